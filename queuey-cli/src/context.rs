@@ -2,7 +2,7 @@
 
 use std::{cell::RefCell, sync::Arc};
 
-use queuey_core::{Backend, QueueConfig};
+use queuey_core::{Backend, Error, QueueConfig, operate::Operate};
 use queuey_ops::{DeadLetters, Management, QueueSeen};
 use queuey_rabbitmq::{RabbitMqBackend, RabbitMqOptions};
 
@@ -101,6 +101,7 @@ impl Context {
             let Failure { exit, why } = error.into();
             Failure { exit: if exit == Exit::Failed { Exit::NoAccess } else { exit }, why }
         })?;
+        backend.name_dead_letter_queues(&self.known_queues);
         self.connections.borrow_mut().push(backend.clone());
         Ok(backend)
     }
@@ -128,8 +129,21 @@ impl Context {
 
     pub(crate) async fn dead_letters(&self, queue: &str) -> Result<DeadLetters> {
         // Accept the name of the dead-letter queue too, because the management UI shows that name.
-        let queue = queue.strip_suffix(&self.dead_suffix).unwrap_or(queue);
-        Ok(DeadLetters::open(&Arc::new(self.connect_to_publish().await?), queue).await?)
+        let owner = self.known_queues.iter().find(|known| known.dead_letter_queue.as_deref() == Some(queue));
+        let queue = owner.map_or(queue.strip_suffix(&self.dead_suffix).unwrap_or(queue), |owner| &owner.name);
+        let backend = Arc::new(self.connect_to_publish().await?);
+        match DeadLetters::open(&backend, queue).await {
+            Err(error @ Error::NoQueue(_))
+                if self.known_queues.is_empty() && backend.level(queue).await.is_ok() =>
+            {
+                let Failure { exit, why } = error.into();
+                Err(Failure {
+                    exit,
+                    why: format!("{why}; if `{queue}` names a `dead_letter_queue`, give `--spec`"),
+                })
+            }
+            opened => Ok(opened?),
+        }
     }
 
     /// Returns the known queues. If there are none, asks the management API for all queues that have a

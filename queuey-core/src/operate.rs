@@ -19,6 +19,12 @@ pub trait Operate: Backend {
     /// Returns the name of the dead-letter queue of `queue`.
     fn dead_letter_queue(&self, queue: &str) -> String;
 
+    /// Makes [`dead_letter_queue`](Self::dead_letter_queue) return the queues that these configurations
+    /// [name](QueueConfig::dead_letter_queue()), as a declare does. The default does nothing.
+    fn name_dead_letter_queues(&self, queues: &[QueueConfig]) {
+        let _ = queues;
+    }
+
     /// Names the broker for people, without a password. Default: `None`.
     fn broker_name(&self) -> Option<String> {
         None

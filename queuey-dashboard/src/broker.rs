@@ -43,6 +43,7 @@ impl Broker {
         management: Option<Management>,
         known: Vec<QueueConfig>,
     ) -> Self {
+        backend.name_dead_letter_queues(&known);
         Broker { backend, management, known, missing: Mutex::default() }
     }
 

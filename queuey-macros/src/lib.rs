@@ -64,6 +64,8 @@ use syn::DeriveInput;
 /// | `kind = "quorum"` | `"classic"` | RabbitMQ queue type |
 /// | `redelivery_limit = 5` | 20 | maximum redeliveries of an unacknowledged job; 0 is no limit |
 /// | `dead_letter_expired = true` | `false` | keep the messages that the broker drops as dead letters |
+/// | `dead_letter_queue = "dlq"` | `{queue}.dead` | an existing queue for the dead letters |
+/// | `dead_letter_exchange = "dlx"`, `dead_letter_key = "k"` | none | an existing exchange that leads to that queue, and the routing key |
 /// | `ack_timeout = "2h"` | 30 min; a day on RabbitMQ 4.3 | time limit to ack a delivery; quorum only |
 /// | `max_deferrals = 50` | no limit | maximum deferrals before a job is dead-lettered |
 /// | `shards = 8` | no order | number of shards of a quorum queue whose jobs run in order per `key` |

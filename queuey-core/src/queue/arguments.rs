@@ -5,18 +5,20 @@ use std::time::Duration;
 use super::{QueueConfig, QueueKind, QueueSuffixes};
 
 /// Returns the arguments that RabbitMQ compares on a redeclaration, in a fixed order.
-pub(crate) fn fixed_arguments(config: &QueueConfig) -> [(&'static str, String); 7] {
+pub(crate) fn fixed_arguments(config: &QueueConfig) -> [(&'static str, String); 8] {
     let quorum = config.kind == QueueKind::Quorum;
     let or_none = |value: Option<String>| value.unwrap_or_else(|| "none".to_owned());
     let millis = |duration: Option<Duration>| or_none(duration.map(|value| value.as_millis().to_string()));
-    let dead = (config.dead_letter_expired || quorum)
-        .then(|| format!("{}{}", config.name, QueueSuffixes::DEFAULT.dead));
+    let is_routed = config.dead_letter_expired || quorum;
+    let own = || format!("{}{}", config.name, QueueSuffixes::DEFAULT.dead);
+    let dead = is_routed.then(|| config.dead_letter_route().map_or_else(own, |(_, key)| key.to_owned()));
     let limit = config.redelivery_limit.filter(|_| quorum).map(|limit| limit.saturating_mul(2).to_string());
     [
         ("x-queue-type", if quorum { "quorum" } else { "classic" }.to_owned()),
         ("durable", config.durable.to_string()),
         ("x-max-priority", or_none(config.max_priority.map(|max| max.to_string()))),
         ("x-message-ttl", millis(config.message_ttl)),
+        ("x-dead-letter-exchange", or_none(config.dead_letter_exchange.clone().filter(|_| is_routed))),
         ("x-dead-letter-routing-key", or_none(dead)),
         ("x-delivery-limit", or_none(limit)),
         ("x-consumer-timeout", millis(config.ack_timeout)),

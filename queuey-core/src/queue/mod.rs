@@ -19,6 +19,7 @@ pub(crate) mod pause;
 mod production;
 mod keys;
 mod validate;
+mod dead_letters;
 pub(crate) mod arguments;
 mod name;
 mod sets;
@@ -117,6 +118,12 @@ pub struct QueueConfig {
     /// If true, the broker dead-letters expired and rejected messages instead of dropping them. Default:
     /// false.
     pub dead_letter_expired: bool,
+    /// An existing queue that stores the dead letters. Default: `None`, queuey's own `{name}.dead`.
+    pub dead_letter_queue: Option<String>,
+    /// An existing exchange that leads to `dead_letter_queue`. Default: `None`, the default exchange.
+    pub dead_letter_exchange: Option<String>,
+    /// The routing key for `dead_letter_exchange`. Default: `None`, the name of `dead_letter_queue`.
+    pub dead_letter_key: Option<String>,
     /// Time that a delivery may stay unacknowledged. Quorum queues only. Default: `None`, which uses the
     /// broker's timeout (30 min unless configured).
     pub ack_timeout: Option<Duration>,
@@ -156,6 +163,9 @@ impl QueueConfig {
             kind: QueueKind::Classic,
             redelivery_limit: Some(20),
             dead_letter_expired: false,
+            dead_letter_queue: None,
+            dead_letter_exchange: None,
+            dead_letter_key: None,
             ack_timeout: None,
             max_deferrals: None,
             rate: None,

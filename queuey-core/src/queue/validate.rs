@@ -11,7 +11,7 @@ use crate::{Error, RateOver, Result};
 const MAX_MESSAGE_TTL: Duration = Duration::from_millis(u32::MAX as u64);
 
 /// Maximum size of a queue name, which is an AMQP 0-9-1 short string.
-const MAX_NAME_BYTES: usize = 255;
+pub(super) const MAX_NAME_BYTES: usize = 255;
 
 impl QueueConfig {
     /// Checks that `queue`, the result of `QueueSet::name`, equals the configured name. Otherwise a manual
@@ -30,6 +30,7 @@ impl QueueConfig {
     fn validate(&self, suffixes: QueueSuffixes<'_>) -> Result<(), String> {
         validate_name(&self.name, suffixes)?;
         self.validate_shards()?;
+        self.validate_dead_letters()?;
         if let Some(old) = &self.drains {
             if *old == self.name {
                 return Err(
@@ -133,6 +134,12 @@ pub fn validate_queues(configs: &[QueueConfig], suffixes: QueueSuffixes<'_>) -> 
         let owner = owner.or(config.name.strip_suffix(SHARD_COUNTS_SUFFIX)).and_then(|owner| seen.get(owner));
         if let Some(owner) = owner.filter(|owner| owner.shards.is_some()) {
             let why = format!("the name belongs to a shard of queue `{}`; choose another name", owner.name);
+            return Err(invalid(config, why));
+        }
+        if let Some(dead) = &config.dead_letter_queue
+            && configs.iter().any(|other| other.name == *dead || other.drains.as_ref() == Some(dead))
+        {
+            let why = format!("workers consume `{dead}`, and would run its dead letters; name another queue");
             return Err(invalid(config, why));
         }
         let Some(old) = &config.drains else { continue };

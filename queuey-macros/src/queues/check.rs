@@ -26,6 +26,7 @@ impl QueueSet<'_> {
                 );
             }
             queue.check_shards(errors);
+            queue.check_dead_letters(errors);
             if let Some(retry) = queue.retry.given() {
                 retry.value.check(retry.key, errors);
                 if self.is_production() && retry.value.lacks_attempts() {
@@ -139,6 +140,18 @@ impl Queue<'_> {
         } else if self.shards.is_absent() && !self.unknown.may_be_misspelled("shards") {
             let message = "this key is for ordered queues only: leave it out, or add `shards = 8`";
             errors.push_if(self.on_retry.key_span(), message);
+        }
+    }
+
+    /// Rejects an exchange without its queue, and a routing key without its exchange.
+    fn check_dead_letters(&self, errors: &mut Errors) {
+        if self.dead_letter_queue.is_absent() && !self.unknown.may_be_misspelled("dead_letter_queue") {
+            let message = "`dead_letter_exchange` needs the queue that it leads to, so that tools can read it: add `dead_letter_queue = \"…\"`";
+            errors.push_if(self.dead_letter_exchange.key_span(), message);
+        }
+        if self.dead_letter_exchange.is_absent() && !self.unknown.may_be_misspelled("dead_letter_exchange") {
+            let message = "`dead_letter_key` needs an exchange: add `dead_letter_exchange = \"…\"`";
+            errors.push_if(self.dead_letter_key.key_span(), message);
         }
     }
 

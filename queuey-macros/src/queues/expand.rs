@@ -63,6 +63,10 @@ impl Queue<'_> {
         let redelivery_limit = self.redelivery_limit.value().map(|limit| quote!(.redelivery_limit(#limit)));
         let dead_letter_expired =
             self.dead_letter_expired.value().map(|route| quote!(.dead_letter_expired(#route)));
+        let dead_queue = self.dead_letter_queue.value().map(|name| quote!(.dead_letter_queue(#name)));
+        let dead_exchange =
+            self.dead_letter_exchange.value().map(|name| quote!(.dead_letter_exchange(#name)));
+        let dead_key = self.dead_letter_key.value().map(|key| quote!(.dead_letter_key(#key)));
         let ack_timeout = rt.duration_call("ack_timeout", &self.ack_timeout);
         let max_deferrals = self.max_deferrals.value().map(|limit| quote!(.max_deferrals(#limit)));
         let rate = self.rate.value().map(|rate| quote!(.rate(#rt::rate(#rate))));
@@ -85,7 +89,7 @@ impl Queue<'_> {
             #defaults
                 #kind #prefetch #durable #message_ttl #max_priority #redelivery_limit #dead_letter_expired
                 #ack_timeout #max_deferrals #rate #rate_over #retry #keeps_priority
-                #shards #drains_shards #on_retry
+                #shards #drains_shards #on_retry #dead_queue #dead_exchange #dead_key
         }
     }
 }

@@ -33,6 +33,8 @@ fn each_mistake_is_one_error() {
         ("max_prioritty = 3", "unknown key `max_prioritty`: did you mean `max_priority`?"),
         ("ttl = 3", "unknown key `ttl`: did you mean `message_ttl`?"),
         ("deadLetterExpired = true", "did you mean `dead_letter_expired`?"),
+        ("dead_letter_exchange = \"dlx\"", "add `dead_letter_queue = \"…\"`"),
+        ("dead_letter_queue = \"dlq\", dead_letter_key = \"k\"", "add `dead_letter_exchange = \"…\"`"),
         ("timeout = 30", "unknown key `timeout`: it belongs in `#[job(…)]` or `#[handler(…)]`"),
         ("max_attempts = 3", "unknown key `max_attempts`: it belongs in `retry(…)`"),
         ("colour = 1", "unknown key `colour`: expected one of name, prefetch, durable,"),

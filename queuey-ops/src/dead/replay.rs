@@ -209,7 +209,7 @@ impl LetterProcessor for Replayer<'_> {
 
 pub(super) async fn replay(source: &SourceQueue, replay: Replay) -> Result<ReplayReport> {
     let suffix = source.backend.dead_letter_queue("");
-    if let Some(to) = replay.to.as_ref().filter(|to| to.ends_with(&suffix)) {
+    if let Some(to) = replay.to.as_ref().filter(|to| to.ends_with(&suffix) || **to == source.name) {
         return Err(Error::backend(format!(
             "`{to}` is a dead-letter queue, so jobs on it never run: replay to a work queue"
         )));

@@ -68,14 +68,9 @@ impl IntakeTransport for RabbitMqBackend {
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let (queue, services) = (&intake.queue.name, &self.0.services);
-            let (dead_queue, detail) = (&services.dead_queue(queue), Some(reason));
-            let death = Death {
-                queue,
-                dead_queue,
-                cause: "malformed",
-                reason: "no job can hold the message",
-                detail,
-            };
+            let (route, detail) = (&services.dead_route(&intake.queue), Some(reason));
+            let death =
+                Death { queue, route, cause: "malformed", reason: "no job can hold the message", detail };
             services.publisher.publish(Message::malformed(message.into(), &death)?).await
         })
     }

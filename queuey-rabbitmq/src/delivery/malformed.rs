@@ -12,7 +12,6 @@ use crate::{
     amqp::{acks::AckMethod, message::Message},
     error::format_error_chain,
     message::{Death, ForeignMessage},
-    options::DeadLetters,
 };
 
 /// Value of the `x-death-reason` header of a malformed message.
@@ -35,10 +34,10 @@ pub(crate) async fn dead_letter_malformed(
     let queue = ack_handle.source().config.name.clone();
     let detail = format_error_chain(&why);
     let reported = foreign.body.get(..MAX_REPORTED_BYTES).unwrap_or(&foreign.body).to_vec();
-    let dead_queue = &services.dead_queue(&queue);
+    let route = &services.dead_route(&ack_handle.source().config);
     let death =
-        Death { queue: &queue, dead_queue, cause: "malformed", reason: DEATH_REASON, detail: Some(&detail) };
-    let settled = if services.context.options.dead_letters == DeadLetters::Reject {
+        Death { queue: &queue, route, cause: "malformed", reason: DEATH_REASON, detail: Some(&detail) };
+    let settled = if route.is_rejected {
         ack_handle.reject(&death, None).await
     } else {
         match Message::malformed(foreign, &death) {

@@ -53,7 +53,6 @@ use crate::{
     delay::DelayRequest,
     error::failure,
     message::{Death, ReceivedHeaders},
-    options::DeadLetters,
 };
 
 /// A received job and the handle that settles it.
@@ -135,11 +134,10 @@ impl RabbitMqDelivery {
 
     /// Moves the job to its dead-letter queue, or rejects it with `DeadLetters::Reject`.
     async fn publish_dead_letter(&self, cause: &str, reason: &str) -> Result<(), SettleFailure> {
-        let services = &self.ack_handle.source().services;
-        let queue = self.ack_handle.source().config.name.as_str();
-        let dead_queue = &services.dead_queue(queue);
-        let death = Death { queue, dead_queue, cause, reason, detail: None };
-        if services.context.options.dead_letters == DeadLetters::Reject {
+        let source = self.ack_handle.source();
+        let route = &source.services.dead_route(&source.config);
+        let death = Death { queue: &source.config.name, route, cause, reason, detail: None };
+        if route.is_rejected {
             return self.ack_handle.reject(&death, Some(self.envelope.attempt)).await;
         }
         let successor = Successor::DeadLetter(

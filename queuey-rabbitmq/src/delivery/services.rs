@@ -22,7 +22,7 @@ use crate::{
     blocked_settlements::BlockedSettlements,
     context::BackendContext,
     delay::{DelayQueues, DelayRequest},
-    topology::{StartupDeclare, dead_queue_name},
+    topology::{DeadRoute, StartupDeclare},
 };
 
 /// Interval between checks of the connection while the copy of a redelivery is being published.
@@ -89,9 +89,8 @@ impl SettleServices {
         recently_settled.entry(queue.to_owned()).or_default().clone()
     }
 
-    /// Returns the name of the dead-letter queue of `queue`.
-    pub(crate) fn dead_queue(&self, queue: &str) -> String {
-        dead_queue_name(queue, &self.context.options.dead_suffix)
+    pub(crate) fn dead_route(&self, queue: &QueueConfig) -> DeadRoute {
+        DeadRoute::of(queue, &self.context.options)
     }
 
     /// Resolves when the publish of a redelivery copy should be cancelled: as soon as the broker blocks

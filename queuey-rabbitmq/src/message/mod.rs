@@ -26,6 +26,7 @@ pub(crate) use received::{ForeignMessage, Received, ReceivedHeaders, count};
 
 use crate::{
     amqp::message::{Message, Purpose, short_name},
+    topology::DeadRoute,
     topology::headers::{
         HEADER_ATTEMPT, HEADER_ATTEMPTS, HEADER_AVAILABLE_AT_MS, HEADER_DEAD_AT, HEADER_DEATH_CAUSE,
         HEADER_DEATH_DETAIL, HEADER_DEATH_REASON, HEADER_DEFERRALS, HEADER_NONCE, HEADER_NOT_BEFORE_MS,
@@ -120,10 +121,7 @@ impl Message {
     pub(crate) fn dead_letter(envelope: &Envelope, death: &Death<'_>) -> Result<Self> {
         let message = Message::new(envelope, death.queue, true, None)?.with_priority(DEAD_LETTER_PRIORITY);
         let attempts = AMQPValue::LongUInt(envelope.attempt);
-        Ok(message
-            .routed_to(&short_name(death.dead_queue)?)
-            .with_death(death)
-            .with_header(HEADER_ATTEMPTS, attempts))
+        Ok(message.routed_along(death.route)?.with_death(death).with_header(HEADER_ATTEMPTS, attempts))
     }
 
     /// Builds the dead letter for a message that is not a valid envelope. The body is unchanged.
@@ -133,8 +131,8 @@ impl Message {
             .with_message_id(id)
             .with_delivery_mode(PERSISTENT)
             .with_priority(DEAD_LETTER_PRIORITY);
-        let message =
-            Message { id: Uuid::nil(), ..Message::raw(death.dead_queue, properties, foreign.body)? };
+        let message = Message { id: Uuid::nil(), ..Message::raw("", properties, foreign.body)? }
+            .routed_along(death.route)?;
         let former_id = foreign.properties.message_id().iter();
         Ok(former_id.fold(message.with_death(death), |message, id| {
             message.with_header(HEADER_ORIGINAL_MESSAGE_ID, text(id.as_str()))
@@ -158,6 +156,11 @@ impl Message {
             death.at.map(|at| (HEADER_DEAD_AT, AMQPValue::Timestamp(seconds(at)))),
         ];
         headers.into_iter().flatten().fold(self, |message, (name, value)| message.with_header(name, value))
+    }
+
+    fn routed_along(self, route: &DeadRoute) -> Result<Self> {
+        let purpose = if route.exchange.is_empty() { Purpose::Queue } else { Purpose::Event };
+        Ok(Message { exchange: short_name(&route.exchange)?, key: short_name(&route.key)?, purpose, ..self })
     }
 
     fn routed_to(mut self, queue: &ShortString) -> Self {
@@ -238,7 +241,7 @@ pub(crate) use warn_about_message;
 pub(crate) struct Death<'a> {
     /// The work queue of the message.
     pub(crate) queue: &'a str,
-    pub(crate) dead_queue: &'a str,
+    pub(crate) route: &'a DeadRoute,
     pub(crate) cause: &'a str,
     pub(crate) reason: &'a str,
     pub(crate) detail: Option<&'a str>,

@@ -21,7 +21,10 @@ fn headers(message: &Message) -> Vec<(String, AMQPValue)> {
 }
 
 fn death<'a>(reason: &'a str, detail: Option<&'a str>) -> Death<'a> {
-    Death { queue: "q", dead_queue: "q.dead", cause: "fatal", reason, detail }
+    static ROUTE: std::sync::LazyLock<DeadRoute> = std::sync::LazyLock::new(|| {
+        DeadRoute::of(&queuey_core::QueueConfig::new("q"), &crate::RabbitMqOptions::default())
+    });
+    Death { queue: "q", route: &ROUTE, cause: "fatal", reason, detail }
 }
 
 #[test]

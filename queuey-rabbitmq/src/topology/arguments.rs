@@ -221,6 +221,9 @@ pub(crate) fn work_queue_spec(config: &QueueConfig, options: &RabbitMqOptions) -
     if !quorum && !config.dead_letter_expired {
         return Ok(spec);
     }
+    if let Some((exchange, key)) = config.dead_letter_route() {
+        return Ok(spec.dead_lettering_to(key).with(ARG_DEAD_LETTER_EXCHANGE, text(exchange)));
+    }
     let routed = spec.clone().dead_lettering_to(&dead_queue_name(&config.name, &options.dead_suffix));
     if options.dead_letters != DeadLetters::Reject {
         return Ok(routed);

@@ -54,12 +54,12 @@ impl Topology {
         Ok((differences.found_so_far, None))
     }
 
-    /// Returns the specs of a work queue, its dead-letter queue and its shards, in every topology mode.
+    /// Returns the specs of a work queue, its own dead-letter queue and its shards, in every topology mode.
     pub(crate) fn work_and_dead_specs(&self, config: &QueueConfig) -> Result<Vec<QueueSpec>> {
-        let mut specs = vec![
-            work_queue_spec(config, &self.options)?,
-            dead_queue_spec(&config.name, config.kind, &self.options)?,
-        ];
+        let mut specs = vec![work_queue_spec(config, &self.options)?];
+        if config.dead_letter_queue.is_none() {
+            specs.push(dead_queue_spec(&config.name, config.kind, &self.options)?);
+        }
         specs.extend(shard_specs(config, &self.options)?);
         Ok(specs)
     }

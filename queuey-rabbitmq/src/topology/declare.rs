@@ -6,6 +6,7 @@ use tracing::warn;
 
 use super::{
     arguments::{QueueSpec, dead_queue_spec, schedule_queue_spec, shard_specs, work_queue_spec},
+    dead_route::check_named,
     levels::{can_fall_back_to_hold_queues, declare_level_exchange, has_levels},
     names::dead_queue_name,
     queue_declare::{
@@ -34,6 +35,9 @@ impl Topology {
         config: &QueueConfig,
     ) -> Result<Vec<String>, DeclareError> {
         let (mut channel, mut missing) = (channels.take_spare(), Vec::new());
+        if self.options.topology != TopologyMode::Assume {
+            skip_unavailable(config, check_named(&mut channel, channels, config).await)?;
+        }
         for spec in self.specs(config).map_err(local_refusal)? {
             match self.declare_one(&mut channel, channels, &spec).await {
                 Err(DeclareError::Refused { missing: true, .. }) => missing.push(spec.name.to_string()),
@@ -113,6 +117,7 @@ impl Topology {
         );
         let mut specs = match (self.options.topology, self.options.dead_letters) {
             (TopologyMode::Assume, _) => return Ok(vec![]),
+            _ if config.dead_letter_queue.is_some() => vec![work],
             (TopologyMode::Declare, DeadLetters::Declare) => vec![dead, work],
             (TopologyMode::Declare, _) | (TopologyMode::Verify, DeadLetters::Reject) => vec![work],
             (TopologyMode::Verify, _) => vec![dead, work],
@@ -141,10 +146,11 @@ impl Topology {
         Ok(())
     }
 
-    /// Declares the dead-letter queue of `queue`. Does nothing if the options leave that to an operator.
+    /// Declares the dead-letter queue of `queue`. Does nothing if the settings leave that to an operator.
     pub(crate) async fn declare_dead(&self, channels: &Channels, queue: &str) -> Result<(), DeclareError> {
-        if self.options.dead_letters != DeadLetters::Declare || self.options.topology != TopologyMode::Declare
-        {
+        let may_declare = self.options.dead_letters == DeadLetters::Declare
+            && self.options.topology == TopologyMode::Declare;
+        if !may_declare || self.named_dead_queues.lock().contains_key(queue) {
             return Ok(());
         }
         let kind = self.declared_config(queue).map_or(QueueKind::Classic, |config| config.kind);

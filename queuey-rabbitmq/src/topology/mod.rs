@@ -4,7 +4,7 @@
 //! operator sees them in the list of queues.
 //!
 //! - `q` is the work queue.
-//! - `q.dead` stores its dead letters.
+//! - `q.dead` stores its dead letters, unless its settings name an existing queue.
 //! - `q.deferred.{ms}` is the hold queue for one delay. Its messages move to `q` after that time. The broker
 //!   deletes it when it has been unused for twice as long.
 //! - `q.delay.{level}` replaces hold queues for a quorum queue, and with [`Holds::Replicated`](crate::Holds).
@@ -22,6 +22,7 @@
 mod names;
 pub(crate) mod headers;
 mod arguments;
+mod dead_route;
 mod differences;
 mod queue_declare;
 mod shard_routes;
@@ -55,6 +56,7 @@ pub(crate) use arguments::{
     consumer_timeout, control_log_spec, hold_queue_spec, job_consumer_arguments, permit_consumer_arguments,
     permit_queue_spec, schedule_consumer_arguments, shard_consumer_arguments, shard_counts_spec,
 };
+pub(crate) use dead_route::DeadRoute;
 pub(crate) use intakes::{declare_exchange, declare_intake};
 pub(crate) use levels::{
     LEVEL_COUNT, LevelRoute, Levels, MAX_LEVEL_DELAY, can_fall_back_to_hold_queues, has_levels,

@@ -11,13 +11,14 @@ use queuey_core::{Error, QueueConfig, QueueKind, Result, backend::validate_queue
 use tracing::{error, info, warn};
 
 use super::{
+    dead_route::DeadRoute,
     levels::{LEVEL_COUNT, has_levels},
     names::{dead_queue_name, delay_level_name},
     queue_declare::DeclareError,
 };
 use crate::{
     error::RefusalDuration,
-    options::{DeadLetters, RabbitMqOptions, TopologyMode},
+    options::{RabbitMqOptions, TopologyMode},
 };
 
 /// Registry of the queues that this backend has declared, with their configurations.
@@ -25,6 +26,8 @@ use crate::{
 pub(crate) struct Topology {
     pub(super) options: Arc<RabbitMqOptions>,
     known: Mutex<BTreeMap<String, DeclaredQueue>>,
+    /// The existing dead-letter queues that settings name, by work queue.
+    pub(super) named_dead_queues: Mutex<BTreeMap<String, String>>,
     /// Queues for which a warning about outdated arguments was logged.
     logged_drawbacks: Mutex<BTreeSet<ShortString>>,
 }
@@ -44,7 +47,8 @@ pub(crate) struct Suspension {
 
 impl Topology {
     pub(crate) fn new(options: Arc<RabbitMqOptions>) -> Self {
-        Topology { options, known: Mutex::default(), logged_drawbacks: Mutex::default() }
+        let (known, named_dead_queues, logged_drawbacks) = Default::default();
+        Topology { options, known, named_dead_queues, logged_drawbacks }
     }
 
     /// Validates queue configurations and checks for name collisions, without contacting the broker.
@@ -78,6 +82,23 @@ impl Topology {
         self.known.lock().values().map(|known| QueueConfig::clone(&known.config)).collect()
     }
 
+    /// Records the dead-letter queue that `config` names, if there is one.
+    pub(crate) fn name_dead_queue(&self, config: &QueueConfig) {
+        let named = config.dead_letter_queue.clone().map(|dead| (config.name.clone(), dead));
+        self.named_dead_queues.lock().extend(named);
+    }
+
+    /// Returns the name of the queue that stores the dead letters of `queue`.
+    pub(crate) fn dead_queue(&self, queue: &str) -> String {
+        let named = self.named_dead_queues.lock().get(queue).cloned();
+        named.unwrap_or_else(|| dead_queue_name(queue, &self.options.dead_suffix))
+    }
+
+    pub(crate) fn is_dead_queue(&self, name: &str) -> bool {
+        name.ends_with(&self.options.dead_suffix)
+            || self.named_dead_queues.lock().values().any(|dead| dead == name)
+    }
+
     /// Returns `true` unless this backend declared the queue as non-durable.
     pub(crate) fn is_durable(&self, queue: &str) -> bool {
         self.declared_config(queue).is_none_or(|config| config.durable)
@@ -97,6 +118,7 @@ impl Topology {
     /// Registers a queue to be redeclared after a reconnect. For a known queue, keeps the first configuration
     /// and clears the [`Suspension`].
     pub(crate) fn remember(&self, config: &QueueConfig) {
+        self.name_dead_queue(config);
         match self.known.lock().entry(config.name.clone()) {
             Entry::Occupied(mut known) => known.get_mut().suspension = None,
             Entry::Vacant(entry) => {
@@ -152,7 +174,8 @@ impl Topology {
 /// Logs the limitations that follow from the settings of a newly declared queue.
 fn log_caveats(config: &QueueConfig, options: &RabbitMqOptions) {
     let queue = config.name.as_str();
-    if options.dead_letters == DeadLetters::Reject {
+    let dead = DeadRoute::of(config, options);
+    if dead.is_rejected {
         warn!(
             queue,
             "dead letters are rejected: without a dead-letter policy for this queue the broker drops them"
@@ -170,7 +193,7 @@ fn log_caveats(config: &QueueConfig, options: &RabbitMqOptions) {
             );
         }
         if options.topology != TopologyMode::Declare {
-            let dead = dead_queue_name(queue, &options.dead_suffix);
+            let dead = dead.key;
             warn!(
                 queue,
                 "cannot check the delivery limit of a quorum queue that this backend does not declare; it should be twice `redelivery_limit`, with a dead-letter route to `{dead}`"

@@ -32,6 +32,7 @@ mod losses;
 mod malformed;
 mod matrix;
 mod mixed;
+mod named_dead_letters;
 mod older;
 mod operators;
 mod ordered;

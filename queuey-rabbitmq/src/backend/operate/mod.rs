@@ -19,7 +19,7 @@ use crate::{
     delay::DelayRequest,
     error::{describe, failure},
     topology::{
-        DeclareError, LEVEL_COUNT, LevelRoute, Levels, dead_queue_name, delay_level_name, keyed_level_name,
+        DeclareError, LEVEL_COUNT, LevelRoute, Levels, delay_level_name, keyed_level_name,
         schedule_queue_name,
     },
 };
@@ -27,7 +27,13 @@ use delete::delete;
 
 impl Operate for RabbitMqBackend {
     fn dead_letter_queue(&self, queue: &str) -> String {
-        dead_queue_name(queue, &self.0.context.options.dead_suffix)
+        self.0.context.topology.dead_queue(queue)
+    }
+
+    fn name_dead_letter_queues(&self, queues: &[QueueConfig]) {
+        for queue in queues {
+            self.0.context.topology.name_dead_queue(queue);
+        }
     }
 
     fn broker_name(&self) -> Option<String> {

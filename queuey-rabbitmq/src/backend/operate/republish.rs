@@ -36,7 +36,7 @@ impl RabbitMqBackend {
         let dialler = self.0.dialler.named("scan");
         let mut browser = QueueBrowser::open(&dialler, queue).await?;
         let returns = browser.first_delivery_count().await?;
-        if returns < REPUBLISH_AT_DELIVERY_COUNT || !queue.ends_with(&self.0.context.options.dead_suffix) {
+        if returns < REPUBLISH_AT_DELIVERY_COUNT || !self.0.context.topology.is_dead_queue(queue) {
             return Ok(browser);
         }
         let renewed = self.republish_all(&mut browser, queue).await;
