@@ -19,6 +19,7 @@ mod queue;
 mod job;
 mod envelope;
 mod dead_letter;
+pub mod status;
 #[cfg(feature = "contract")]
 pub mod contract;
 mod fleet;
@@ -49,7 +50,7 @@ pub use handler::batch::{BatchHandler, BatchResult, FnBatchHandler, JobBatch};
 pub use handler::context::{Cancelled, JobContext};
 pub use handler::extract::State;
 pub use handler::job_error::{Fatal, JobError, JobErrorKind, JobResult};
-pub use handler::layer::{Layer, Next};
+pub use handler::layer::{Layer, Next, Settling};
 pub use handler::next_job::NextJob;
 pub use handler::required_layers::require_layer;
 pub use handler::{FnHandler, JobHandler};

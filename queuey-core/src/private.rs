@@ -22,13 +22,17 @@ pub use serde::Serialize;
 pub use crate::{
     __path as path,
     clock::now_ms,
-    envelope::attempt_errors::{raw_attempt_errors, set_raw_attempt_errors},
+    envelope::{
+        attempt_errors::{push_error, raw_attempt_errors, set_raw_attempt_errors},
+        tracked::mark_tracked,
+    },
     fleet::recurring::{Missed, Schedule, ScheduleRegistration},
     handler::{
         answer::{IntoAnswer, JobKind, PlainJob, recorded_answer, run_then},
         batch::call_batch,
         extract::{BatchArg, HandlerArg, IntoJobResult, Source, States},
         job_error::{JobResult, requeue_after},
+        tracking::Tracking,
     },
     job::{
         Job, JobRegistration, Question,
@@ -47,6 +51,7 @@ pub use crate::{
         rate::{Rate, RateLimiter, RateOver},
     },
     retry::{RetryKeys, RetryPolicy},
+    status::Tracked,
     worker::{DiscoveredHandler, HandlerBuilder, HandlerRegistration, hostname, run_with_timeout},
 };
 
@@ -59,6 +64,11 @@ pub fn registered_queues() -> Vec<QueueConfig> {
 pub fn with_payload(mut ctx: crate::JobContext, job: &crate::Envelope) -> crate::JobContext {
     ctx.payload = Some(job.payload.get().into());
     ctx
+}
+
+/// Returns the state of a tracked job's delivery, or `None` for another job and in a unit test.
+pub fn tracking(ctx: &crate::JobContext) -> Option<&Tracking> {
+    ctx.tracking.as_deref()
 }
 
 /// Returns `true` if the queue set of `J` requires a `name` on each job.

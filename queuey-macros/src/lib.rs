@@ -166,6 +166,7 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 /// | `rate_by = customer` | none | field with `Display`; `rate` applies to each of its values |
 /// | `key = customer` | none | field with `Display`; jobs with equal keys run in order on a queue with `shards` |
 /// | `answer = Quote` | none | type that the handler returns to `Producer::ask` |
+/// | `tracked` | off | store each job's status, with `queuey_sqlx::Tracker` |
 /// | `on(…)` | none | events of other services that become this job; may repeat |
 /// | `crate = "path"` | found in `Cargo.toml` | path to queuey for the generated code |
 ///

@@ -81,6 +81,11 @@ impl<'a> Value<'a> {
         self.text(expected, |text| queuey_syntax::rate::parse(&text).and(Some(text)))
     }
 
+    /// Reads a boolean. A key without a value is `true`.
+    pub(crate) fn flag(&self) -> syn::Result<bool> {
+        if self.expr.is_none() { Ok(true) } else { self.boolean() }
+    }
+
     pub(crate) fn boolean(&self) -> syn::Result<bool> {
         self.convert("`true` or `false`", |literal| match literal {
             Lit::Bool(flag) => Some(flag.value),

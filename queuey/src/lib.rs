@@ -83,11 +83,13 @@ pub use queuey_core::{
     WorkerBuilder, WorkerHandle, WorkerHealth,
 };
 pub use queuey_core::{
-    AttemptError, Chain, NewJob, NextJob, OnQueue, Question, Unanswered,
+    AttemptError, Chain, NewJob, NextJob, OnQueue, Question, Settling, Unanswered,
     backend::{Continuation, Inbox},
 };
 pub use queuey_core::{BatchHandler, BatchResult, FnBatchHandler, JobBatch};
-pub use queuey_core::{cancel, control, events, observe, operate, outbox, permits, propagator, recurring};
+pub use queuey_core::{
+    cancel, control, events, observe, operate, outbox, permits, propagator, recurring, status,
+};
 #[cfg(feature = "dashboard")]
 pub use queuey_dashboard::dashboard;
 pub use queuey_macros::{Event, Job, Queues, handler};

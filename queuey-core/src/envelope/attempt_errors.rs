@@ -41,8 +41,8 @@ impl Envelope {
     pub(crate) fn record_error(&mut self, attempt: u32, at_ms: u64, reason: &str) {
         if self.estimated_size() < MAX_JOB_BYTES {
             let mut errors = self.attempt_errors();
-            errors.push(AttemptError { attempt, at_ms, message: shorten(reason) });
-            self.set_attempt_errors(&bounded(errors));
+            push_error(&mut errors, attempt, at_ms, reason);
+            self.set_attempt_errors(&errors);
         }
     }
 
@@ -52,6 +52,12 @@ impl Envelope {
             set_raw_attempt_errors(self, errors);
         }
     }
+}
+
+/// Appends an error, within the limits of size and number.
+pub fn push_error(errors: &mut Vec<AttemptError>, attempt: u32, at_ms: u64, reason: &str) {
+    errors.push(AttemptError { attempt, at_ms, message: shorten(reason) });
+    *errors = bounded(std::mem::take(errors));
 }
 
 /// Returns the errors as JSON, or `None` if the job has none.

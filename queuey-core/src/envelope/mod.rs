@@ -16,6 +16,7 @@ mod optional;
 pub(crate) mod event;
 mod order_key;
 mod link;
+pub(crate) mod tracked;
 pub(crate) mod attempt_errors;
 
 pub(crate) use link::{Asker, ChainStep};
@@ -77,6 +78,8 @@ pub struct Envelope {
     pub payload: Box<RawValue>,
     /// `None` unless the job has an asker, or later jobs in a chain. The link's field is in `unknown`.
     pub(crate) link: Option<Link>,
+    /// True if the job's status is stored. Its field is in `unknown`.
+    is_tracked: bool,
     /// Fields that this version doesn't know, in their original order.
     unknown: Vec<(String, Box<RawValue>)>,
 }
@@ -124,6 +127,9 @@ impl Envelope {
         }
         let mut envelope = Self::raw(J::NAME, queue.name(), round_trip::serialize(job)?);
         envelope.set_order_key_of(job)?;
+        if J::IS_TRACKED {
+            tracked::mark_tracked(&mut envelope);
+        }
         Ok(envelope)
     }
 
@@ -146,6 +152,7 @@ impl Envelope {
             trace: None,
             payload,
             link: None,
+            is_tracked: false,
             unknown: Vec::new(),
         }
     }

@@ -21,11 +21,11 @@ impl Serialize for Envelope {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut map = serializer.serialize_map(None)?;
         map.serialize_entry("job_id", &self.job_id)?;
+        let (name, mark) = (&self.job_type, if self.is_tracked { super::tracked::PREFIX } else { "" });
         match self.link {
-            None => map.serialize_entry("job_type", &self.job_type)?,
-            Some(link) => {
-                map.serialize_entry("job_type", &format_args!("{}:{}", link.field(), self.job_type))?;
-            }
+            None if mark.is_empty() => map.serialize_entry("job_type", name)?,
+            None => map.serialize_entry("job_type", &format_args!("{mark}{name}"))?,
+            Some(link) => map.serialize_entry("job_type", &format_args!("{}:{mark}{name}", link.field()))?,
         }
         map.serialize_entry("queue", &self.queue)?;
         map.serialize_entry("attempt", &self.attempt)?;
@@ -161,9 +161,11 @@ impl PartialEnvelope {
             trace: parse_trace(self.traceparent.as_deref(), self.tracestate.as_deref()),
             payload: self.payload.ok_or_else(|| E::missing_field("payload"))?,
             link: None,
+            is_tracked: false,
             unknown: self.unknown,
         };
         envelope.read_link();
+        envelope.read_tracked();
         Ok(envelope)
     }
 }

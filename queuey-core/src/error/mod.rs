@@ -393,6 +393,12 @@ pub enum BuildError {
         /// The layer's name.
         layer: &'static str,
     },
+    /// A handler takes `Progress`, and its job has no status to store it in.
+    #[error("the handler of job `{job}` takes `Progress`: add `tracked` to its `#[job(...)]`")]
+    Untracked {
+        /// The job's name.
+        job: &'static str,
+    },
 }
 
 /// Start of the name that stands for an exchange in place of a queue.

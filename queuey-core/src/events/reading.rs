@@ -88,6 +88,9 @@ impl JobReaders {
                     read_payload(payload.get()).map_err(|error| describe_mismatch(J::NAME, &error))?;
                 let mut envelope = Envelope::raw(J::NAME, J::queue_of(&job).name(), payload);
                 envelope.set_order_key_of(&job).map_err(|error| error.to_string())?;
+                if J::IS_TRACKED {
+                    crate::envelope::tracked::mark_tracked(&mut envelope);
+                }
                 Ok(Decoded(envelope, J::job_event_id(&job)))
             },
             arguments: |arguments| {

@@ -29,6 +29,9 @@ impl JobContext {
         let text = to_raw_value(answer)
             .map_err(|error| JobError::fatal_msg(format!("the answer can't be serialized: {error}")))?;
         let answer = find_change(answer, &text).map_or(Ok(text), Err);
+        if let Some(tracking) = &self.tracking {
+            *tracking.answer.lock() = Some(answer.clone());
+        }
         // A job in a chain has no asker, so its answer leaves a changed next job in place.
         self.access_output(|_, output| {
             if !matches!(output.as_deref(), Some(RunOutput::NextJob(_))) {

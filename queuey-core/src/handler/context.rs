@@ -11,6 +11,7 @@ use serde_json::value::RawValue;
 use tokio::time::Instant;
 use uuid::Uuid;
 
+use super::tracking::Tracking;
 use crate::{AttemptError, BoxFuture, Envelope, Job, QueueSet, monitoring::observe::Subject};
 
 /// Id, counters, metadata and cancellation signal of a running job. Cheap to clone.
@@ -68,6 +69,8 @@ pub struct JobContext {
     /// Key-value pairs that were sent with the payload.
     pub metadata: Arc<BTreeMap<String, String>>,
     pub(crate) payload: Option<Arc<str>>,
+    /// `None` unless a worker runs a tracked job.
+    pub(crate) tracking: Option<Arc<Tracking>>,
     signals: CancelSignals,
 }
 
@@ -181,6 +184,7 @@ impl JobContext {
             correlation_id: None,
             metadata: Arc::default(),
             payload: None,
+            tracking: None,
             signals: CancelSignals::new(Arc::new(TestRun::default()), 0),
         }
     }
@@ -210,6 +214,7 @@ impl JobContext {
             correlation_id: envelope.correlation_id.as_deref().map(Arc::from),
             metadata,
             payload: None,
+            tracking: None,
             signals,
         }
     }

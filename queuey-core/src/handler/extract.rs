@@ -36,6 +36,9 @@ pub struct State<T>(pub T);
     note = "the job comes first; a value that handlers share is taken as `State<{Self}>` and given to `WorkerBuilder::state`"
 )]
 pub trait HandlerArg: Sized {
+    /// `true` if the handler's job must be tracked.
+    const NEEDS_TRACKING: bool = false;
+
     /// Resolves the argument once, when the worker is built. `Err` contains the type name of a missing state.
     fn source(states: &States) -> Result<Source<Self>, &'static str>;
 }
@@ -54,6 +57,11 @@ impl<T: Clone + Send + Sync + 'static> BatchArg for State<T> {}
 pub struct Source<A>(Box<dyn Fn(&JobContext) -> A + Send + Sync>);
 
 impl<A> Source<A> {
+    /// Wraps a function of the job's context.
+    pub fn new(make: impl Fn(&JobContext) -> A + Send + Sync + 'static) -> Self {
+        Source(Box::new(make))
+    }
+
     /// Creates the argument for one run.
     pub fn get(&self, ctx: &JobContext) -> A {
         (self.0)(ctx)

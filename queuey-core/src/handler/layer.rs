@@ -7,7 +7,10 @@ use std::{fmt, future::Future, sync::Arc};
 
 use uuid::Uuid;
 
-use crate::{BoxFuture, DeadLetter, Envelope, JobContext, JobResult};
+use super::tracking::Tracking;
+use crate::{
+    BoxError, BoxFuture, DeadLetter, Envelope, JobContext, JobResult, Settlement, observe::JobOutcome,
+};
 
 /// Middleware around every job of a worker. The layer that is added first is the outermost.
 ///
@@ -32,6 +35,19 @@ use crate::{BoxFuture, DeadLetter, Envelope, JobContext, JobResult};
 pub trait Layer: Send + Sync + 'static {
     /// Wraps one run of a job. Call `next.run(ctx)` to run the inner layers and the handler.
     fn call(&self, ctx: JobContext, next: Next) -> impl Future<Output = JobResult> + Send;
+
+    /// Runs before the worker carries out any outcome, even if the job never reached [`call`](Self::call). It
+    /// precedes the other hooks. A delivery that only returns to the broker, as after an abort, has no such call.
+    /// Does nothing by default.
+    ///
+    /// # Errors
+    ///
+    /// After an error, a panic or 30 s, the delivery stays unsettled, health reports it, and the worker repeats the
+    /// call each second. During a shutdown, the worker carries out an outcome that isn't final anyway.
+    fn before_settle(&self, settling: &Settling<'_>) -> impl Future<Output = Result<(), BoxError>> + Send {
+        let _ = settling;
+        async { Ok(()) }
+    }
 
     /// Runs before the worker publishes a dead letter, even if the job never reached [`call`](Self::call).
     /// It precedes the [`DeadLetterHook`](crate::DeadLetterHook), and has the same limits. Does nothing by
@@ -60,6 +76,22 @@ pub trait Layer: Send + Sync + 'static {
     fn layer_name(&self) -> Option<&'static str> {
         None
     }
+}
+
+/// The outcome that a worker is about to carry out, for [`Layer::before_settle`].
+#[derive(Debug)]
+#[non_exhaustive]
+pub struct Settling<'a> {
+    /// The job as it was delivered.
+    pub job: &'a Envelope,
+    /// The outcome.
+    pub outcome: JobOutcome,
+    /// The request to the backend, with the delay and the successor if there is one.
+    pub settlement: &'a Settlement,
+    /// The reason in the log. Empty after a success.
+    pub reason: &'a str,
+    #[doc(hidden)]
+    pub tracking: Option<&'a Tracking>,
 }
 
 /// Functions and closures are layers: `.layer(async |ctx: JobContext, next: Next| next.run(ctx).await)`.
@@ -112,6 +144,7 @@ impl fmt::Debug for Next {
 /// Dyn-compatible version of [`Layer`].
 pub(crate) trait ErasedLayer: Send + Sync {
     fn call_boxed(self: Arc<Self>, ctx: JobContext, next: Next) -> BoxFuture<'static, JobResult>;
+    fn settle<'a>(&'a self, settling: &'a Settling<'_>) -> BoxFuture<'a, Result<(), BoxError>>;
     fn dead_letter<'a>(&'a self, dead: &'a DeadLetter) -> BoxFuture<'a, ()>;
     fn cancel<'a>(&'a self, job: &'a Envelope) -> BoxFuture<'a, ()>;
     fn cancellations(&self, job_ids: &[Uuid]);
@@ -121,6 +154,10 @@ pub(crate) trait ErasedLayer: Send + Sync {
 impl<L: Layer> ErasedLayer for L {
     fn call_boxed(self: Arc<Self>, ctx: JobContext, next: Next) -> BoxFuture<'static, JobResult> {
         Box::pin(async move { self.call(ctx, next).await })
+    }
+
+    fn settle<'a>(&'a self, settling: &'a Settling<'_>) -> BoxFuture<'a, Result<(), BoxError>> {
+        Box::pin(self.before_settle(settling))
     }
 
     fn dead_letter<'a>(&'a self, dead: &'a DeadLetter) -> BoxFuture<'a, ()> {

@@ -5,6 +5,7 @@ use std::{fmt, future::Future, marker::PhantomData, sync::Arc, time::Duration};
 use crate::{Job, JobContext, JobError, JobResult, RetryPolicy};
 
 pub(crate) mod job_error;
+pub(crate) mod tracking;
 pub(crate) mod context;
 pub(crate) mod batch;
 pub(crate) mod next_job;

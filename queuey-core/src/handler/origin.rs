@@ -1,4 +1,4 @@
-//! The message or the job that has caused a job.
+//! The message, the job or the group that has caused a job.
 
 use crate::{
     EnqueueOptions, JobContext,
@@ -19,6 +19,11 @@ impl JobContext {
     /// Returns a header of the job's message. A value that is no text is JSON. A job keeps 8 KiB of headers.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.metadata.get(&format!("{HEADER_PREFIX}{name}")).map(String::as_str)
+    }
+
+    /// Returns the id of the group that the job is a member or a follow-up of, if any.
+    pub fn group(&self) -> Option<uuid::Uuid> {
+        self.metadata.get(crate::status::GROUP_KEY)?.parse().ok()
     }
 
     /// Returns the id of the job that has [caused](EnqueueOptions::caused_by) this job or its event, if it is known.

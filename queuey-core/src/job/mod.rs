@@ -106,6 +106,10 @@ pub trait Job: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// reported at the start. Default: `false`.
     const HAS_ORDER_KEY: bool = false;
 
+    /// `true` if each job has a stored [status](crate::status::Status). Producers and workers then need a tracker.
+    /// Default: `false`.
+    const IS_TRACKED: bool = false;
+
     /// The events of other services that become this job. Their body is its JSON. Default: none.
     const BINDINGS: &'static [Binding] = &[];
 

@@ -51,6 +51,7 @@ impl<J: Job> Job for OnQueue<J> {
     const QUEUE: J::Queue = J::QUEUE;
     const OTHER_QUEUES: &'static [J::Queue] = J::OTHER_QUEUES;
     const HAS_ORDER_KEY: bool = J::HAS_ORDER_KEY;
+    const IS_TRACKED: bool = J::IS_TRACKED;
     const BINDINGS: &'static [super::Binding] = J::BINDINGS;
 
     fn job_event_id(job: &Self) -> Option<String> {

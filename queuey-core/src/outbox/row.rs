@@ -43,10 +43,10 @@ impl OutboxRow {
     /// # Errors
     ///
     /// The errors of [`EnqueueOptions::into_envelope`], [`Error::TooLarge`] above [`MAX_JOB_SIZE`](Self::MAX_JOB_SIZE),
-    /// and [`Error::InvalidOption`] for a delay of more than 100 years.
+    /// and [`Error::InvalidOption`] for a tracked job or a delay of more than 100 years.
     pub fn new<J: Job>(job: &J, options: EnqueueOptions) -> Result<Self> {
         let (envelope, delay) = options.into_envelope(job)?;
-        Self::from_envelope(&envelope, delay, Self::MAX_JOB_SIZE)
+        Self::of_untracked(&envelope, delay)
     }
 
     /// Creates the row of a chain.
@@ -56,7 +56,15 @@ impl OutboxRow {
     /// The errors of [`new`](Self::new) for any of the jobs, and [`Error::ChainTooLarge`].
     pub fn chain<Q: QueueSet>(chain: Chain<Q>) -> Result<Self> {
         let (envelope, delay) = chain.into_envelope()?;
-        Self::from_envelope(&envelope, delay, Self::MAX_JOB_SIZE)
+        Self::of_untracked(&envelope, delay)
+    }
+
+    fn of_untracked(envelope: &Envelope, delay: Duration) -> Result<Self> {
+        if envelope.needs_tracker() {
+            let why = "a tracked job needs a second row; enqueue it with `queuey_sqlx::Outbox`".to_owned();
+            return Err(Error::InvalidOption { job_type: envelope.job_type.clone(), why });
+        }
+        Self::from_envelope(envelope, delay, Self::MAX_JOB_SIZE)
     }
 
     /// Creates the row of an envelope, for example one with a trace, or for a broker with another size limit.

@@ -4,7 +4,10 @@ use std::time::{Duration, SystemTime};
 
 use uuid::Uuid;
 
-use crate::{BoxError, BoxFuture, Envelope};
+use crate::{
+    BoxError, BoxFuture, Envelope,
+    status::{GroupStatus, Status},
+};
 
 /// The result of a call of [`OutboxTables`]. An error comes from the database.
 pub type TablesReply<'a, T> = BoxFuture<'a, Result<T, BoxError>>;
@@ -32,6 +35,24 @@ pub trait OutboxTables: Send + Sync + 'static {
 
     /// Frees a key. Returns `false` if the listed job no longer holds it.
     fn release<'a>(&'a self, key: &'a HeldKey) -> TablesReply<'a, bool>;
+
+    /// Returns the status of a tracked job of any scope. `None` for an unknown id, and for tables that store no status.
+    fn job_status(&self, id: Uuid) -> TablesReply<'_, Option<Status>> {
+        let _ = id;
+        Box::pin(async { Ok(None) })
+    }
+
+    /// Returns the status of a group, like [`job_status`](Self::job_status).
+    fn group_status(&self, id: Uuid) -> TablesReply<'_, Option<GroupStatus>> {
+        let _ = id;
+        Box::pin(async { Ok(None) })
+    }
+
+    /// Lists up to `limit` groups, the newest first. The upper limit is 1,000.
+    fn groups(&self, limit: u32) -> TablesReply<'_, Vec<GroupStatus>> {
+        let _ = limit;
+        Box::pin(async { Ok(Vec::new()) })
+    }
 }
 
 /// The state of an outbox.

@@ -9,6 +9,7 @@ use crate::{
     backend::erase,
     job::JobRegistration,
     monitoring::{observe::Observer, propagator::Propagator},
+    status::Track,
 };
 
 mod options;
@@ -143,6 +144,17 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         hook: impl Fn(&mut NewJob<'_>) -> Result<(), BoxError> + Send + Sync + 'static,
     ) -> Self {
         Arc::make_mut(&mut self.publisher).hooks.add(hook);
+        self
+    }
+
+    /// Sets the tracker, such as `queuey_sqlx::Tracker`, that records the [tracked](crate::status::Tracked) jobs of this
+    /// producer and its future clones. Default: none, which refuses such jobs.
+    ///
+    /// An enqueue returns [`Error::Unconfirmed`](crate::Error::Unconfirmed) if the broker has the job and the tracker
+    /// can't record it.
+    #[must_use]
+    pub fn with_tracker(mut self, tracker: impl Track) -> Self {
+        Arc::make_mut(&mut self.publisher).tracker = Some(Arc::new(tracker));
         self
     }
 

@@ -24,6 +24,7 @@ use crate::{
         options::PublishMode,
         rounds::{Member, Prepared, Rounds},
     },
+    status::Track,
 };
 
 /// Time after a refusal for which each job of a key waits for the confirm of the previous job.
@@ -36,6 +37,7 @@ pub(super) struct Publisher {
     /// Observers by queue name. Empty if the producer has no observers.
     pub(super) observers: BTreeMap<&'static str, Observers>,
     pub(super) hooks: Hooks,
+    pub(super) tracker: Option<Arc<dyn Track>>,
     propagation: Propagation,
     /// Time of the latest refusal of a job with a key, by queue.
     refused_at: Arc<Mutex<BTreeMap<String, Instant>>>,
@@ -47,6 +49,7 @@ impl Publisher {
             backend,
             observers: BTreeMap::new(),
             hooks: Hooks::new(),
+            tracker: None,
             propagation: Propagation::default(),
             refused_at: Arc::default(),
         })
@@ -85,7 +88,7 @@ impl Publisher {
         mode: PublishMode,
     ) -> BoxFuture<'static, Result<Uuid>> {
         // With `?` inside the future, the future would store the envelope twice.
-        let mut envelope = match envelope {
+        let mut envelope = match self.check_tracker(envelope) {
             Ok(envelope) => envelope,
             Err(error) => return Box::pin(async { Err(error) }),
         };
@@ -93,11 +96,14 @@ impl Publisher {
         Box::pin(async move {
             let span = self.propagation.enqueue(slice::from_mut(&mut envelope));
             let publishing = async {
-                let published = match mode {
+                let mut published = match mode {
                     PublishMode::Now => self.backend.publish(&envelope, None).await,
                     PublishMode::After(delay) => self.backend.publish(&envelope, Some(delay)).await,
                     PublishMode::Deferred(delay) => self.backend.defer(&envelope, delay).await,
                 };
+                if self.tracker.is_some() {
+                    Box::pin(self.record(slice::from_ref(&envelope), slice::from_mut(&mut published))).await;
+                }
                 self.report(&envelope.queue, mode.operation(), started_at, &published);
                 published.map(|()| envelope.job_id)
             };
@@ -109,14 +115,16 @@ impl Publisher {
         self: Arc<Self>,
         jobs: &mut dyn ExactSizeIterator<Item = Prepared>,
     ) -> BoxFuture<'static, Vec<Result<Uuid>>> {
-        let (mut rounds, mut results) = Rounds::new(jobs);
+        let mut jobs = jobs.map(|job| Prepared { envelope: self.check_tracker(job.envelope), ..job });
+        let (mut rounds, mut results) = Rounds::new(&mut jobs);
         let started_at = self.start_timer();
         Box::pin(async move {
             let span = self.propagation.enqueue(rounds.envelopes_mut());
             let publishing = async {
                 while let Some((members, envelopes)) = rounds.take_round(|queue| self.is_full(queue)) {
-                    let mut published = self.backend.publish_many(&envelopes).await.into_iter();
-                    let mut behind_gaps = 0;
+                    let mut published = self.backend.publish_many(&envelopes).await;
+                    self.record(&envelopes, &mut published).await;
+                    let (mut published, mut behind_gaps) = (published.into_iter(), 0);
                     for (Member { position, lane }, job) in members.into_iter().zip(&envelopes) {
                         // A missing result means that the backend has not confirmed the job.
                         let result =
@@ -149,6 +157,35 @@ impl Publisher {
             publishing.instrument(span).await;
             results
         })
+    }
+
+    /// Refuses a tracked job if this producer can't record it.
+    #[inline]
+    fn check_tracker(&self, job: Result<Envelope>) -> Result<Envelope> {
+        match job {
+            Ok(job) if self.tracker.is_none() && job.needs_tracker() => Err(Error::InvalidOption {
+                job_type: job.job_type,
+                why: "a tracked job needs a row; use the outbox, or `Producer::with_tracker`".to_owned(),
+            }),
+            job => job,
+        }
+    }
+
+    /// Records the tracked jobs that may be enqueued. A row before the publish would stay if the publish failed.
+    /// Without its row, a job counts as unconfirmed.
+    async fn record(&self, jobs: &[Envelope], results: &mut [Result<()>]) {
+        let Some(tracker) = &self.tracker else { return };
+        let may_run = |result: &Result<()>| matches!(result, Ok(()) | Err(Error::Unconfirmed { .. }));
+        let (jobs, results): (Vec<_>, Vec<_>) =
+            jobs.iter().zip(results).filter(|(job, result)| may_run(result) && job.needs_tracker()).unzip();
+        if !jobs.is_empty()
+            && let Err(error) = tracker.record_enqueued(&jobs).await
+        {
+            warn!(%error, "cannot record tracked jobs; they get their status when they start");
+            for (job, result) in jobs.iter().zip(results) {
+                *result = Err(Error::Unconfirmed { job_id: job.job_id });
+            }
+        }
     }
 
     /// Returns `true` if `queue` has recently refused a job with a key.

@@ -1,7 +1,7 @@
 //! Settings of a worker: everything that `build()` has resolved, and that stays the same while the worker
 //! runs.
 
-use std::{path::PathBuf, time::Duration};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use tokio::time::Instant;
 
@@ -11,7 +11,7 @@ use crate::{
     clock::FAR_FUTURE,
     dead_letter::ErasedHook,
     events::{JobReaders, Program, Reader},
-    handler::layer::Layers,
+    handler::{layer::Layers, tracking::TrackerHealth},
     observe::{Observation, Observers, Operation, Scope},
     propagator::Propagation,
     worker::{handlers::registry::Registry, window::Bounds},
@@ -34,6 +34,9 @@ pub(crate) struct Settings {
     pub(crate) registry: Registry,
     pub(crate) sources: Vec<ConsumedSource>,
     pub(crate) layers: Layers,
+    /// True if a layer records tracked jobs.
+    pub(crate) has_tracker: bool,
+    pub(crate) tracker_health: Arc<TrackerHealth>,
     pub(crate) dead_letter_hook: Option<Box<dyn ErasedHook>>,
     /// Observers of the worker as a whole.
     pub(crate) observers: Observers,

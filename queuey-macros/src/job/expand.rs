@@ -21,7 +21,8 @@ impl Job<'_> {
         let allowed = self.item.attrs.iter().filter(|attribute| attribute.path().is_ident("allow"));
         let name = self.expand_name(rt);
         let name_check = self.expand_name_check(rt);
-        let question = self.expand_question(rt);
+        let question = self.expand_answer(rt);
+        let tracked = self.is_tracked().then(|| quote!(const IS_TRACKED: #rt::bool = true;));
         let queue = self.queue.value().map(|queue| queue.expand());
         let choice = self.queue.value().and_then(|queue| queue.expand_choice(self.item, rt));
         let aliases = self.aliases.value().map(|aliases| {
@@ -46,6 +47,7 @@ impl Job<'_> {
                 #queue
                 const NAME: &'static #rt::str = #name;
                 #aliases
+                #tracked
                 #bindings
                 #options
             }
@@ -59,16 +61,23 @@ impl Job<'_> {
         }
     }
 
-    /// Generates the `Question` impl, or `None` if the job has no answer.
-    fn expand_question(&self, rt: &RuntimePath) -> Option<TokenStream> {
-        let (answer, ident) = (self.answer.value()?, generated_ident(&self.item.ident));
-        let where_clause = &self.item.generics.where_clause;
-        Some(quote! {
+    /// Generates the impls of `Question` and `Tracked`, if the job has their keys.
+    fn expand_answer(&self, rt: &RuntimePath) -> TokenStream {
+        let (ident, where_clause) = (generated_ident(&self.item.ident), &self.item.generics.where_clause);
+        let answer = self.answer.value();
+        let question = answer.map(|_| quote!(Question));
+        let traits = question.into_iter().chain(self.is_tracked().then(|| quote!(Tracked)));
+        let answer = answer.cloned().unwrap_or_else(|| quote!(()));
+        quote! {#(
             #[automatically_derived]
-            impl #rt::Question for #ident #where_clause {
+            impl #rt::#traits for #ident #where_clause {
                 type Answer = #answer;
             }
-        })
+        )*}
+    }
+
+    fn is_tracked(&self) -> bool {
+        self.tracked.value() == Some(&true)
     }
 
     fn expand_name(&self, rt: &RuntimePath) -> TokenStream {
@@ -136,7 +145,7 @@ impl Job<'_> {
     pub(super) fn stub(&self, rt: &RuntimePath, errors: TokenStream) -> TokenStream {
         if let Some(queue) = self.queue.value() {
             let stub = fallback::job(self.item, &queue.expand(), rt);
-            let question = stub.as_ref().and_then(|_| self.expand_question(rt));
+            let question = stub.as_ref().map(|_| self.expand_answer(rt));
             let choice = stub.as_ref().and_then(|_| queue.expand_choice(self.item, rt));
             return quote!(#errors #stub #question #choice);
         }

@@ -31,8 +31,8 @@ pub struct WorkerHealth {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Check {
-    /// Subject of the check: `worker`, `dispatcher`, `connection`, `alarm`, `slots`, `queue <name>`, or `outbox` for
-    /// a relay on the same backend.
+    /// Subject of the check: `worker`, `dispatcher`, `connection`, `alarm`, `slots`, `queue <name>`, `outbox` for
+    /// a relay on the same backend, or `tracker` while outcomes can't be recorded.
     pub name: String,
     /// Outcome of the check.
     pub state: CheckState,

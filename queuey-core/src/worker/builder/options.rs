@@ -21,6 +21,7 @@ use crate::{
     observe::{Observers, Scope},
     propagator::Propagation,
     recurring::ScheduledJob,
+    status::TRACKER_LAYER,
     worker::{
         builder::{
             batches::{check_batches, raise_prefetches},
@@ -165,9 +166,14 @@ impl WorkerOptions {
             let added = std::mem::take(&mut self.scheduled);
             let names: Vec<&str> = queues.iter().map(|queue| queue.name).collect();
             let schedules = collect_schedules(set.id, &names, &registry, added, &mut errors);
+            let has_tracker = self.layers.iter().any(|layer| layer.name() == Some(TRACKER_LAYER));
             for handler in registry.iter().filter(|handler| names.contains(&handler.queue)) {
                 let layers = self.layers.iter().filter_map(|layer| layer.name()).collect();
-                errors.extend(register_layers(handler.queues[0].0, handler.job, layers));
+                let lacks_tracker = BuildError::MissingLayer { job: handler.job, layer: TRACKER_LAYER };
+                errors.extend(match handler.is_tracked && !has_tracker {
+                    true => Some(lacks_tracker),
+                    false => register_layers(handler.queues[0].0, handler.job, layers),
+                });
             }
             check_retry_delays(&queues, &registry, &mut errors);
             check_nonzero_limits(&registry, self.concurrency, self.job_timeout, &mut errors);
@@ -204,6 +210,8 @@ impl WorkerOptions {
                 registry,
                 sources,
                 layers,
+                has_tracker,
+                tracker_health: Arc::default(),
                 dead_letter_hook: self.hook,
                 observers: self.observers,
                 propagation: self.propagation,

@@ -50,6 +50,7 @@ pub struct HandlerBuilder<'a> {
     origin: Origin,
     /// Type names of the `State` values that the function needs and the worker lacks.
     missing: Vec<&'static str>,
+    needs_tracking: bool,
     timeout: Option<Duration>,
     concurrency: Option<usize>,
     within: Duration,
@@ -68,6 +69,7 @@ impl<J: Job> SingleJob for J {}
 impl HandlerBuilder<'_> {
     /// Returns the source of an argument's values. A missing `State` is recorded for `build()` to report.
     pub fn arg<A: HandlerArg>(&mut self) -> Source<A> {
+        self.needs_tracking |= A::NEEDS_TRACKING;
         A::source(self.states).unwrap_or_else(|state| {
             self.missing.push(state);
             Source::missing()
@@ -144,7 +146,7 @@ impl HandlerBuilder<'_> {
 /// Handler made from a `#[handler]` function. Empty if its job belongs to another queue set.
 pub struct DiscoveredHandler(Option<RegisteredHandler>);
 
-/// A discovered handler, with an error for each `State` that it lacks.
+/// A discovered handler, with an error for each argument that it lacks.
 struct Candidate {
     handler: RegisteredHandler,
     missing: Vec<BuildError>,
@@ -171,6 +173,7 @@ impl Candidate {
             states,
             origin,
             missing: Vec::new(),
+            needs_tracking: false,
             timeout: None,
             concurrency: None,
             within: DEFAULT_WITHIN,
@@ -183,6 +186,8 @@ impl Candidate {
             handler: origin,
             similar: states.similar(state),
         });
+        let untracked = builder.needs_tracking && !handler.is_tracked;
+        let missing = missing.chain(untracked.then_some(BuildError::Untracked { job: handler.job }));
         Some(Candidate { missing: missing.collect(), handler })
     }
 }

@@ -42,6 +42,7 @@ pub(crate) struct RegisteredHandler {
     /// Rust type that payloads are decoded to.
     pub(crate) job_type: JobType,
     pub(crate) has_order_key: bool,
+    pub(crate) is_tracked: bool,
     pub(crate) bindings: &'static [Binding],
     pub(crate) readers: JobReaders,
     /// Retry policy, unless the handler returns one for an individual job.
@@ -159,6 +160,7 @@ impl RegisteredHandler {
             origin,
             job_type: JobType::of::<H::Job>(),
             has_order_key: H::Job::HAS_ORDER_KEY,
+            is_tracked: H::Job::IS_TRACKED,
             bindings: H::Job::BINDINGS,
             readers: JobReaders::of::<H::Job>(),
             policy,

@@ -68,7 +68,9 @@ impl HealthMonitor {
     /// Evaluates the worker's health and updates the history. Durations count from the first check that saw a
     /// condition, so a running worker calls this regularly.
     pub(crate) fn check(&self) -> WorkerHealth {
-        self.probe.check(|health, lasted| Some(self.facts(health, lasted)))
+        let mut health = self.probe.check(|health, lasted| Some(self.facts(health, lasted)));
+        health.checks.extend(self.settings.tracker_health.check());
+        health
     }
 
     fn facts(&self, health: Option<&Health>, lasted: Lasted<'_>) -> WorkerFacts {

@@ -101,6 +101,7 @@ fn prepare(
     let (envelope, queue, signals) = (delivery.envelope(), context.queue.name, in_flight.signals());
     let mut ctx = JobContext::from_envelope(envelope, registered.job, queue, context.max_attempts, signals);
     ctx.redeliveries = redelivery_count(delivery);
+    ctx.tracking.clone_from(&context.tracking);
     let layers = &context.shared.settings.layers;
     ctx.payload = (!layers.is_empty()).then(|| envelope.payload.get().into());
     let permit = registered.batch.as_ref().and_then(|_| in_flight.batch_permit().take());

@@ -34,7 +34,7 @@ use crate::{
             requeue::{RequeueTasks, needs_copy},
             runner::{AssignedJob, Runner},
         },
-        settle::operations::{notify_if_lost, report_malformed},
+        settle::{hooks::report_malformed, operations::notify_if_lost},
         shared::WorkerShared,
         start::starter::{HeldSlot, Start, Starter},
     },

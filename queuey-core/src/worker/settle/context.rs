@@ -7,13 +7,14 @@
 //! Events of a running job are reported inside its span, even if a shutdown has taken the delivery. A
 //! propagator therefore needs no map from jobs to spans.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use tokio::time::Instant;
 
 use crate::{
     Delivery, SettleError, Settlement, clock,
     control::{JobReport, JobStage},
+    handler::tracking::Tracking,
     observe::{Failure, JobOutcome, Observation, Observers, Operation, Subject},
     worker::{
         handlers::registry::RegisteredHandler, queue_state::QueueState, settings::ConsumedQueue,
@@ -41,6 +42,8 @@ pub(crate) struct DeliveryContext<'a> {
     pub(crate) discard_outcome: JobOutcome,
     /// True for a question that is skipped for lack of time. Its asker gets no reply, and times out.
     pub(crate) is_too_late: bool,
+    /// `None` unless the job is tracked.
+    pub(crate) tracking: Option<Arc<Tracking>>,
 }
 
 /// Guard that reports the result of a settlement. If it is dropped before `finish`, it reports the job as
@@ -73,6 +76,8 @@ impl<'a> DeliveryContext<'a> {
         let (queue, state) = (&shared.settings.queues[queue], &shared.states[queue]);
         // A job that arrives on another queue than its own is reported like an unknown job of that queue.
         let own = registered.filter(|registered| registered.queue == queue.name);
+        // The job may have been enqueued before its type became tracked.
+        let is_tracked = delivery.envelope().is_tracked() || registered.is_some_and(|job| job.is_tracked);
         DeliveryContext {
             shared,
             queue,
@@ -86,6 +91,7 @@ impl<'a> DeliveryContext<'a> {
             failure: None,
             discard_outcome: JobOutcome::Discarded,
             is_too_late: false,
+            tracking: is_tracked.then(|| Tracking::new(&shared.settings.tracker_health)),
         }
     }
 

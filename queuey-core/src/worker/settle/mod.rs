@@ -4,5 +4,6 @@ pub(crate) mod judge;
 pub(crate) mod context;
 mod chain;
 pub(crate) mod reply;
+pub(crate) mod hooks;
 pub(crate) mod operations;
 pub(crate) mod cancel;

@@ -1,13 +1,11 @@
-//! Applies a verdict: logs it, calls the dead-letter hook, settles the delivery, and reports the outcome.
+//! Applies a verdict: logs it, calls the hooks, settles the delivery, and reports the outcome.
 
-use std::{panic::AssertUnwindSafe, time::Duration};
+use std::time::Duration;
 
-use futures_util::FutureExt;
-use tracing::{error, info};
+use tracing::info;
 
 use crate::{
-    BoxFuture, DeadLetter, DeadLetterCause, Delivery, Envelope, Error, Malformed, SettleError, Settlement,
-    clock,
+    DeadLetterCause, Delivery, Envelope, Error, Malformed, SettleError, Settlement, Settling, clock,
     error::{format_error_chain, truncate_for_log},
     handler::context::RunOutput,
     observe::{JobOutcome, Observation, Operation, Subject},
@@ -15,19 +13,16 @@ use crate::{
         backlog::redelivery::{Admission, RedeliveryDecision, redelivery_count},
         delivery::Execution,
         log::log,
-        panic::panic_message,
         settle::{
             chain::continue_chain,
             context::DeliveryContext,
+            hooks::{call_hooks, report_malformed},
             judge::{Verdict, keep_priority},
             reply::{failure_reply, outlasts_question, reply_to, success_reply},
         },
         shared::WorkerShared,
     },
 };
-
-/// Time limit of a dead-letter hook.
-const HOOK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Delay before requeuing a job whose dead letter can't be published. It prevents a tight redelivery loop.
 const UNDELIVERABLE_REQUEUE_DELAY: Duration = Duration::from_secs(5);
@@ -38,7 +33,7 @@ const DEFERRALS_PER_WARNING: u32 = 100;
 /// Acks the delivery of a successful job. This common case is separate from [`apply_verdict`] to keep its
 /// future small.
 pub(crate) async fn acknowledge(context: &DeliveryContext<'_>, delivery: Box<dyn Delivery>) {
-    if delivery.envelope().link.is_some() {
+    if delivery.envelope().link.is_some() || !context.shared.settings.layers.is_empty() {
         return Box::pin(acknowledge_linked(context, delivery, None)).await;
     }
     if !check_not_lost(context, &*delivery) {
@@ -66,16 +61,20 @@ pub(crate) async fn acknowledge_linked(
         Some(RunOutput::Answer(answer)) => (None, Some(answer)),
         None => (None, None),
     };
-    let asker = delivery.envelope().asker();
-    if let Some(asker) = asker {
+    let mut reply = delivery.envelope().asker().map(|asker| (asker, success_reply(answer)));
+    // The asker of a tracked job may read its status as soon as it has the answer.
+    if let Some((asker, reply)) = reply.take_if(|_| context.tracking.is_none()) {
         // The guard reports the job as aborted if a shutdown drops this future.
         let settling = context.begin_settling(&*delivery, JobOutcome::Succeeded, None);
-        reply_to(context, &asker, &success_reply(answer)).await;
+        reply_to(context, &asker, &reply).await;
         settling.dismiss();
     }
     let find_queue = context.shared.settings.find_queue;
     let verdict = continue_chain(delivery.envelope(), changed, find_queue, clock::now_ms_floor());
     apply_verdict(context, delivery, verdict).await;
+    if let Some((asker, reply)) = reply {
+        reply_to(context, &asker, &reply).await;
+    }
 }
 
 /// Settles a delivery by its verdict. If that fails permanently, a republish falls back to a plain requeue,
@@ -226,30 +225,30 @@ pub(crate) async fn requeue(context: &DeliveryContext<'_>, delivery: Box<dyn Del
 /// lost.
 type Retriable = Option<(String, Box<dyn Delivery>)>;
 
-/// Logs the verdict, calls the hook for a dead letter, and tries the settlement once.
+/// Logs the verdict, calls the hooks, and tries the settlement once.
 async fn try_settle(
     context: &DeliveryContext<'_>,
     delivery: Box<dyn Delivery>,
     verdict: Verdict,
 ) -> Retriable {
-    if !check_not_lost(context, &*delivery) {
+    let (outcome, operation) = outcome_and_operation(&verdict.settlement);
+    let outcome = if outcome == JobOutcome::Discarded { context.discard_outcome } else { outcome };
+    // The record of a success can spare the redelivery of a lost job its run.
+    let is_recorded = outcome == JobOutcome::Succeeded && context.tracking.is_some();
+    if !is_recorded && !check_not_lost(context, &*delivery) {
         return None;
     }
     log_verdict(context.job, &verdict);
-    let (outcome, operation) = outcome_and_operation(&verdict.settlement);
-    let outcome = if outcome == JobOutcome::Discarded { context.discard_outcome } else { outcome };
     let mut settling = context.begin_settling(&*delivery, outcome, operation);
-    if let Settlement::DeadLetter { cause, reason } = &verdict.settlement {
-        let dead = DeadLetter {
-            envelope: delivery.envelope().clone(),
-            cause: *cause,
-            reason: reason.clone(),
-            max_attempts: context.max_attempts,
-        };
-        call_dead_letter_hook(context, dead).await;
-    }
-    if matches!(outcome, JobOutcome::Cancelled | JobOutcome::Expired) {
-        Box::pin(call_cancel_hooks(context, delivery.envelope())).await;
+    if !context.shared.settings.layers.is_empty() || matches!(outcome, JobOutcome::Dead(_)) {
+        let (Verdict { settlement, reason }, tracking) = (&verdict, context.tracking.as_deref());
+        let request = Settling { job: delivery.envelope(), outcome, settlement, reason, tracking };
+        if !Box::pin(call_hooks(context, &request, delivery.lost())).await {
+            settling.dismiss();
+            warn_of_lost(context, "a layer could not record its outcome in time");
+            context.notify_dropped(&*delivery, JobOutcome::Lost);
+            return None;
+        }
     }
     settling.on_backend_call(&verdict.settlement);
     let reply = failure_reply(delivery.envelope(), &verdict.settlement, &verdict.reason);
@@ -330,55 +329,5 @@ fn log_verdict(subject: Subject<'_>, Verdict { settlement, reason }: &Verdict) {
         Settlement::Redeliver { .. } | Settlement::Rejoin { .. } | Settlement::Requeue => {
             info!(reason, "job requeued");
         }
-    }
-}
-
-async fn call_cancel_hooks(context: &DeliveryContext<'_>, job: &Envelope) {
-    for layer in context.shared.settings.layers.iter() {
-        if let Some(trouble) = run_hook(|| layer.cancel(job)).await {
-            log!(error, context.job, "a layer's `before_cancel` {trouble}; continuing without it");
-        }
-    }
-}
-
-async fn call_dead_letter_hook(context: &DeliveryContext<'_>, dead: DeadLetter) {
-    for layer in context.shared.settings.layers.iter() {
-        if let Some(trouble) = run_hook(|| layer.dead_letter(&dead)).await {
-            context.observers.tell(&Observation::HookFailed { queue: context.queue.name });
-            log!(error, context.job, "a layer's `before_dead_letter` {trouble}; continuing without it");
-        }
-    }
-    if let Some(hook) = &context.shared.settings.dead_letter_hook
-        && let Some(trouble) = run_hook(|| hook.dead_letter(dead)).await
-    {
-        context.observers.tell(&Observation::HookFailed { queue: context.queue.name });
-        log!(error, context.job, "dead-letter hook {trouble}; continuing without it");
-    }
-}
-
-/// Counts and logs a malformed message, and passes it to the dead-letter hook.
-pub(crate) async fn report_malformed(shared: &WorkerShared, queue: usize, malformed: Malformed) {
-    let (queue, state) = (&shared.settings.queues[queue], &shared.states[queue]);
-    let event = Observation::Malformed { queue: queue.name };
-    state.counters.observe(&event);
-    queue.notify(&event);
-    // The reason may quote the message body, so only the hook and the dead letter get it.
-    let bytes = malformed.body.len();
-    error!(queue = queue.name, bytes, "malformed message dead-lettered; the dead letter has the reason");
-    if let Some(hook) = &shared.settings.dead_letter_hook
-        && let Some(trouble) = run_hook(|| hook.malformed(malformed)).await
-    {
-        queue.observers.tell(&Observation::HookFailed { queue: queue.name });
-        error!(queue = queue.name, "dead-letter hook {trouble}; continuing without it");
-    }
-}
-
-/// Runs a hook. Returns a description of its panic or timeout, or `None` if it completed.
-async fn run_hook<'a>(start: impl FnOnce() -> BoxFuture<'a, ()>) -> Option<String> {
-    let run = AssertUnwindSafe(async move { tokio::time::timeout(HOOK_TIMEOUT, start()).await });
-    match run.catch_unwind().await {
-        Ok(Ok(())) => None,
-        Ok(Err(_)) => Some("took longer than 30 s".to_owned()),
-        Err(panic) => Some(format!("panicked ({})", truncate_for_log(&panic_message(panic)))),
     }
 }

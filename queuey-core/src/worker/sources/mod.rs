@@ -16,7 +16,7 @@ use crate::{
     worker::{
         moving::{Moved, RETRY_PAUSE},
         settings::ConsumedSource,
-        settle::operations::report_malformed,
+        settle::hooks::report_malformed,
         shared::WorkerShared,
         subscription::{Resubscribe, Topic},
     },

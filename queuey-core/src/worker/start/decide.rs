@@ -30,6 +30,8 @@ pub(crate) enum StartDecision {
 /// Reason to settle a delivery without running its job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Skip {
+    /// The job is tracked, and this worker has no tracker.
+    NoTracker,
     Cancelled,
     /// The job is a question that can't be answered in time.
     TooLate,
@@ -63,6 +65,7 @@ impl StartDecision {
 pub(crate) struct Facts {
     /// Reason of a lease that has ended. The worker may be missing a cancellation, or have lost the shard.
     missing_lease: Option<StallReason>,
+    lacks_tracker: bool,
     is_cancelled: bool,
     is_too_late: bool,
     is_expired: bool,
@@ -79,6 +82,7 @@ impl Facts {
         Facts {
             // The lease is read first, because it covers only the cancellations that were known before.
             missing_lease: job.missing_lease(known).map(|lease| lease.reason),
+            lacks_tracker: envelope.is_tracked() && !shared.settings.has_tracker,
             is_cancelled: known.is_some_and(|known| known.contains(envelope)),
             is_too_late: envelope
                 .asker()
@@ -108,6 +112,7 @@ pub(crate) fn may_have_started(delivery: &dyn Delivery) -> bool {
 pub(crate) fn decide(facts: Facts) -> StartDecision {
     StartDecision::Skip(match facts {
         Facts { missing_lease: Some(reason), .. } => return StartDecision::Wait(Block::Lease(reason)),
+        Facts { lacks_tracker: true, .. } => Skip::NoTracker,
         Facts { is_cancelled: true, .. } => Skip::Cancelled,
         Facts { is_too_late: true, .. } => Skip::TooLate,
         Facts { is_expired: true, .. } => Skip::Expired,
@@ -126,6 +131,7 @@ mod tests {
     fn an_earlier_rule_precedes_all_later_rules() {
         let mut facts = Facts {
             missing_lease: None,
+            lacks_tracker: false,
             is_cancelled: false,
             is_too_late: false,
             is_expired: false,
@@ -133,13 +139,14 @@ mod tests {
             admission: Admission::Run,
         };
         assert_eq!(decide(facts), StartDecision::Run);
-        let rules: [(fn(&mut Facts), _); 6] = [
+        let rules: [(fn(&mut Facts), _); 7] = [
             (|facts| facts.admission = Admission::Republish, Skip::CountRedelivery),
             (|facts| facts.admission = Admission::GiveUp { count: 9 }, Skip::GiveUp { count: 9 }),
             (|facts| facts.has_handler = false, Skip::Unhandled),
             (|facts| facts.is_expired = true, Skip::Expired),
             (|facts| facts.is_too_late = true, Skip::TooLate),
             (|facts| facts.is_cancelled = true, Skip::Cancelled),
+            (|facts| facts.lacks_tracker = true, Skip::NoTracker),
         ];
         for (add_reason, skip) in rules {
             add_reason(&mut facts);

@@ -6,6 +6,7 @@ use crate::{
     DeadLetterCause, Delivery, SettleError, Settlement,
     error::format_error_chain,
     observe::{JobOutcome, Operation, QuestionOutcome},
+    status::TRACKER_LAYER,
     worker::{
         backlog::redelivery::redelivery_count,
         log::log,
@@ -22,6 +23,9 @@ use crate::{
 
 /// Delay before a job tries again to take the lock of its schedule.
 const LOCKED_DELAY: Duration = Duration::from_secs(2);
+
+/// Delay before a tracked job is offered to the workers again.
+const NO_TRACKER_DELAY: Duration = Duration::from_secs(5);
 
 /// Result of [`settle_skipped`].
 pub(crate) enum Skipped {
@@ -42,6 +46,13 @@ pub(crate) async fn settle_skipped(
     skip: Skip,
 ) -> Skipped {
     let verdict = match skip {
+        Skip::NoTracker => {
+            let problem = format!("tracked jobs wait for a worker with the layer `{TRACKER_LAYER}`: add it");
+            if context.shared.settings.tracker_health.report(problem.clone()) {
+                log!(warn, context.job, "{problem}");
+            }
+            postpone(&*delivery, NO_TRACKER_DELAY, "this worker has no tracker")
+        }
         Skip::Cancelled => discard_cancelled(context),
         Skip::TooLate => {
             report_question(context, QuestionOutcome::Expired);

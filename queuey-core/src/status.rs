@@ -1,0 +1,269 @@
+//! The states of tracked jobs and of groups. `queuey_sqlx::Tracker` stores and reads them.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde_json::value::RawValue;
+use uuid::Uuid;
+
+use crate::{AttemptError, BoxError, BoxFuture, Envelope, Job};
+
+/// Name of the layer that records tracked jobs.
+#[doc(hidden)]
+pub const TRACKER_LAYER: &str = "queuey_sqlx::Tracker";
+
+/// Metadata key with the id of a group, in its members and its follow-ups.
+#[doc(hidden)]
+pub const GROUP_KEY: &str = "queuey.group";
+
+/// A job with a stored [`Status`]. Usually implemented with `#[job(tracked)]`, which also sets [`Job::IS_TRACKED`].
+#[diagnostic::on_unimplemented(
+    message = "the job `{Self}` is not tracked",
+    label = "expected a tracked job",
+    note = "add `tracked` to its `#[job(...)]`"
+)]
+pub trait Tracked: Job {
+    /// The job's `answer`, or `()` if it has none.
+    type Answer: DeserializeOwned + Send + 'static;
+}
+
+/// The store of statuses, as [`Producer::with_tracker`](crate::Producer::with_tracker) uses it.
+pub trait Track: Send + Sync + 'static {
+    /// Records the tracked jobs among `jobs` and their chains as waiting, unless they have a status.
+    fn record_enqueued<'a>(&'a self, jobs: &'a [&'a Envelope]) -> BoxFuture<'a, Result<(), BoxError>>;
+}
+
+/// The state of a tracked job. Its JSON is the [name](Self::as_str).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum JobState {
+    /// The job waits for its start, or for its next run after a deferral or a requeue.
+    #[default]
+    Waiting,
+    /// A worker runs the job.
+    Running,
+    /// An attempt has failed, and the next one is due at [`Status::due_at_ms`].
+    Retrying,
+    /// The job has succeeded. This state never changes.
+    Succeeded,
+    /// The job is a dead letter. A replay reopens it.
+    Dead,
+    /// The handler has discarded the job.
+    Discarded,
+    /// The job or its group was cancelled, or the job expired before its start.
+    Cancelled,
+    /// The job's worker has stopped renewing its lease, for example after a crash. The broker redelivers the job.
+    Interrupted,
+    /// The job is long past its due time. It may be in a backlog or a paused queue, or gone after a purge.
+    Overdue,
+}
+
+impl JobState {
+    /// Returns the name in JSON, such as `running`.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Waiting => "waiting",
+            Self::Running => "running",
+            Self::Retrying => "retrying",
+            Self::Succeeded => "succeeded",
+            Self::Dead => "dead",
+            Self::Discarded => "discarded",
+            Self::Cancelled => "cancelled",
+            Self::Interrupted => "interrupted",
+            Self::Overdue => "overdue",
+        }
+    }
+
+    /// Returns `true` if the job has ended: succeeded, dead, discarded or cancelled.
+    pub const fn is_final(self) -> bool {
+        matches!(self, Self::Succeeded | Self::Dead | Self::Discarded | Self::Cancelled)
+    }
+}
+
+/// The progress that a handler has reported, in units of its choice.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fraction {
+    /// Number of finished units.
+    pub done: u64,
+    /// Number of all units.
+    pub total: u64,
+}
+
+/// The stored status of a job whose answer is an `A`. Times are milliseconds since the Unix epoch, by the
+/// database's clock.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Status<A = Box<RawValue>> {
+    /// Id of the job.
+    pub id: Uuid,
+    /// Name of the job type.
+    pub job_type: String,
+    /// Name of the queue that the job was enqueued to.
+    pub queue: String,
+    /// The present state.
+    pub state: JobState,
+    /// The handler's answer. `None` unless the job has succeeded and its type has an `answer`.
+    pub answer: Option<A>,
+    /// The latest progress. `None` if the handler has reported none.
+    pub progress: Option<Fraction>,
+    /// Number of the latest attempt that has started, or 0 before the first.
+    pub attempt: u32,
+    /// Number of starts, including those after crashes, deferrals and replays.
+    pub runs: u64,
+    /// Time of the next run. `None` if the job runs, has ended, or waits for an earlier job of its chain.
+    pub due_at_ms: Option<u64>,
+    /// Time of the last change.
+    pub updated_at_ms: u64,
+    /// The first error and the latest seven, the oldest first. The last one explains an end without success.
+    pub errors: Vec<AttemptError>,
+    /// The group that the job is a member of, if any.
+    pub group: Option<Uuid>,
+}
+
+impl<A> Status<A> {
+    /// Replaces the answer, which may have another type.
+    pub fn with_answer<B>(self, answer: Option<B>) -> Status<B> {
+        let Status { id, job_type, queue, state, progress, attempt, runs, errors, group, .. } = self;
+        let (due_at_ms, updated_at_ms) = (self.due_at_ms, self.updated_at_ms);
+        Status {
+            id,
+            job_type,
+            queue,
+            state,
+            answer,
+            progress,
+            attempt,
+            runs,
+            due_at_ms,
+            updated_at_ms,
+            errors,
+            group,
+        }
+    }
+}
+
+impl<A> Default for Status<A> {
+    fn default() -> Self {
+        let (job_type, queue, errors) = Default::default();
+        Status {
+            id: Uuid::nil(),
+            job_type,
+            queue,
+            state: JobState::Waiting,
+            answer: None,
+            progress: None,
+            attempt: 0,
+            runs: 0,
+            due_at_ms: None,
+            updated_at_ms: 0,
+            errors,
+            group: None,
+        }
+    }
+}
+
+/// The state of a group. Its JSON is the [name](Self::as_str).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+#[non_exhaustive]
+pub enum GroupState {
+    /// Members are open, and none has failed.
+    #[default]
+    Running,
+    /// Each member has succeeded or was discarded by its handler. This state never changes.
+    Succeeded,
+    /// A member was dead or cancelled, or the deadline has passed. The other members continue.
+    Failed,
+    /// The group was cancelled. This state never changes.
+    Cancelled,
+}
+
+impl GroupState {
+    /// Returns the name in JSON, such as `running`.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Running => "running",
+            Self::Succeeded => "succeeded",
+            Self::Failed => "failed",
+            Self::Cancelled => "cancelled",
+        }
+    }
+}
+
+/// A group, with the number of its members in each state. Times are as in [`Status`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct GroupStatus {
+    /// Id of the group.
+    pub id: Uuid,
+    /// The group's name, or otherwise the job name of its first member.
+    pub name: String,
+    /// The present state.
+    pub state: GroupState,
+    /// Number of all members.
+    pub total: u64,
+    /// Members that wait, including overdue ones.
+    pub waiting: u64,
+    /// Members that run, including interrupted ones.
+    pub running: u64,
+    /// Members that wait for a retry.
+    pub retrying: u64,
+    /// Members that have succeeded.
+    pub succeeded: u64,
+    /// Members that are dead letters.
+    pub dead: u64,
+    /// Members that their handlers have discarded.
+    pub discarded: u64,
+    /// Members that were cancelled or have expired.
+    pub cancelled: u64,
+    /// Time of the enqueue.
+    pub created_at_ms: u64,
+    /// Time from which a group with open members counts as failed.
+    pub deadline_ms: u64,
+}
+
+impl GroupStatus {
+    /// Returns the number of members that have ended, however they ended.
+    pub const fn ended(&self) -> u64 {
+        self.succeeded + self.dead + self.discarded + self.cancelled
+    }
+
+    /// Returns `true` if no member is open.
+    pub const fn has_ended(&self) -> bool {
+        self.ended() >= self.total
+    }
+
+    /// Returns the id that the follow-up `then` has or will have, for reading its status if it is tracked.
+    pub fn then_id(&self) -> Uuid {
+        follow_up_id(self.id, "on_success")
+    }
+
+    /// Returns the id of the follow-up `on_failure`, like [`then_id`](Self::then_id).
+    pub fn on_failure_id(&self) -> Uuid {
+        follow_up_id(self.id, "on_failure")
+    }
+
+    /// Returns the id of the follow-up `finally`, like [`then_id`](Self::then_id).
+    pub fn finally_id(&self) -> Uuid {
+        follow_up_id(self.id, "on_end")
+    }
+}
+
+/// Returns the id of the follow-up that a group stores in this column.
+#[doc(hidden)]
+pub fn follow_up_id(group: Uuid, column: &str) -> Uuid {
+    Uuid::new_v5(&group, column.as_bytes())
+}
+
+impl fmt::Display for JobState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.as_str())
+    }
+}
+
+impl fmt::Display for GroupState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(self.as_str())
+    }
+}

@@ -1,0 +1,125 @@
+//! Calls the hooks of the layers and of the application before a settlement.
+
+use std::{panic::AssertUnwindSafe, time::Duration};
+
+use futures_util::FutureExt;
+use tracing::error;
+
+use crate::{
+    BoxFuture, DeadLetter, Envelope, Malformed, Settlement, Settling,
+    error::{format_error_chain, truncate_for_log},
+    observe::{JobOutcome, Observation},
+    worker::{log::log, panic::panic_message, settle::context::DeliveryContext, shared::WorkerShared},
+};
+
+/// Time limit of a hook.
+const HOOK_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Pause before another call of a failed `before_settle`.
+const RETRY_PAUSE: Duration = Duration::from_secs(1);
+
+/// Calls all hooks for an outcome. Returns `false` if `lost` resolved while a layer refused the settlement.
+pub(super) async fn call_hooks(
+    context: &DeliveryContext<'_>,
+    settling: &Settling<'_>,
+    lost: BoxFuture<'static, ()>,
+) -> bool {
+    if !call_before_settle(context, settling, lost).await {
+        return false;
+    }
+    if let Settlement::DeadLetter { cause, reason } = settling.settlement {
+        let (envelope, max_attempts) = (settling.job.clone(), context.max_attempts);
+        let dead = DeadLetter { envelope, cause: *cause, reason: reason.clone(), max_attempts };
+        Box::pin(call_dead_letter_hook(context, dead)).await;
+    } else if matches!(settling.outcome, JobOutcome::Cancelled | JobOutcome::Expired) {
+        Box::pin(call_cancel_hooks(context, settling.job)).await;
+    }
+    true
+}
+
+/// Calls each layer until it succeeds. Returns `false` if `lost` resolved first.
+async fn call_before_settle(
+    context: &DeliveryContext<'_>,
+    settling: &Settling<'_>,
+    mut lost: BoxFuture<'static, ()>,
+) -> bool {
+    let (shared, health) = (context.shared, &context.shared.settings.tracker_health);
+    let mut has_failed = false;
+    for layer in shared.settings.layers.iter() {
+        loop {
+            let error = match run_limited(|| layer.settle(settling)).await {
+                Ok(Ok(())) => break,
+                Ok(Err(error)) => format_error_chain(&*error),
+                Err(trouble) => format!("a layer's `before_settle` {trouble}"),
+            };
+            has_failed = true;
+            if health.report(format!("jobs wait until their outcome is recorded: {error}")) {
+                log!(warn, context.job, error, "cannot record the job's outcome; its settlement waits");
+            }
+            tokio::select! {
+                biased;
+                () = &mut lost => return false,
+                () = shared.shutdown.cancelled(), if !settling.outcome.is_final() => break,
+                () = tokio::time::sleep(RETRY_PAUSE) => {}
+            }
+        }
+    }
+    if has_failed || (settling.tracking.is_some() && settling.outcome.is_final()) {
+        health.clear();
+    }
+    true
+}
+
+async fn call_cancel_hooks(context: &DeliveryContext<'_>, job: &Envelope) {
+    for layer in context.shared.settings.layers.iter() {
+        if let Some(trouble) = run_hook(|| layer.cancel(job)).await {
+            log!(error, context.job, "a layer's `before_cancel` {trouble}; continuing without it");
+        }
+    }
+}
+
+async fn call_dead_letter_hook(context: &DeliveryContext<'_>, dead: DeadLetter) {
+    for layer in context.shared.settings.layers.iter() {
+        if let Some(trouble) = run_hook(|| layer.dead_letter(&dead)).await {
+            context.observers.tell(&Observation::HookFailed { queue: context.queue.name });
+            log!(error, context.job, "a layer's `before_dead_letter` {trouble}; continuing without it");
+        }
+    }
+    if let Some(hook) = &context.shared.settings.dead_letter_hook
+        && let Some(trouble) = run_hook(|| hook.dead_letter(dead)).await
+    {
+        context.observers.tell(&Observation::HookFailed { queue: context.queue.name });
+        log!(error, context.job, "dead-letter hook {trouble}; continuing without it");
+    }
+}
+
+/// Counts and logs a malformed message, and passes it to the dead-letter hook.
+pub(crate) async fn report_malformed(shared: &WorkerShared, queue: usize, malformed: Malformed) {
+    let (queue, state) = (&shared.settings.queues[queue], &shared.states[queue]);
+    let event = Observation::Malformed { queue: queue.name };
+    state.counters.observe(&event);
+    queue.notify(&event);
+    // The reason may quote the message body, so only the hook and the dead letter get it.
+    let bytes = malformed.body.len();
+    error!(queue = queue.name, bytes, "malformed message dead-lettered; the dead letter has the reason");
+    if let Some(hook) = &shared.settings.dead_letter_hook
+        && let Some(trouble) = run_hook(|| hook.malformed(malformed)).await
+    {
+        queue.observers.tell(&Observation::HookFailed { queue: queue.name });
+        error!(queue = queue.name, "dead-letter hook {trouble}; continuing without it");
+    }
+}
+
+/// Runs a hook. Returns a description of its panic or timeout, or `None` if it completed.
+async fn run_hook<'a>(start: impl FnOnce() -> BoxFuture<'a, ()>) -> Option<String> {
+    run_limited(start).await.err()
+}
+
+async fn run_limited<'a, T>(start: impl FnOnce() -> BoxFuture<'a, T>) -> Result<T, String> {
+    let run = AssertUnwindSafe(async move { tokio::time::timeout(HOOK_TIMEOUT, start()).await });
+    match run.catch_unwind().await {
+        Ok(Ok(output)) => Ok(output),
+        Ok(Err(_)) => Err("took longer than 30 s".to_owned()),
+        Err(panic) => Err(format!("panicked ({})", truncate_for_log(&panic_message(panic)))),
+    }
+}
