@@ -32,6 +32,16 @@ pub trait Dialect: sqlx::Database {
     const SCHEMA: &str;
     /// Scripts that lead to version 2, each with the table that shows whether it has run.
     const UPDATES: &[(Table, &str)];
+    /// Script that adds the tables of version 3.
+    const STATUS_TABLES: &str;
+    /// Script that begins a transaction on those tables. A stopped process must not keep its locks for long.
+    const BEGIN_WRITE: &str;
+    /// Script that follows the end of that transaction, with a leading semicolon.
+    const AFTER_WRITE: &str = "";
+    /// Hint that makes a locking search use the primary key.
+    const BY_PRIMARY_KEY: &str = "";
+    /// True if one parameter can hold a list, which gives all lengths the same statement.
+    const HAS_ARRAYS: bool = false;
     /// Statement that records version 2.
     const RECORD_VERSION: &str = "insert into queuey_schema values (2) on conflict do nothing";
     /// Expression for the *label* of an outbox row: the name of its queue as it stands in the JSON, or an empty
@@ -75,6 +85,15 @@ pub trait Dialect: sqlx::Database {
             "on conflict (name) do update set {} where queuey_once.expires_at <= NOW_MS",
             changes.join(", ")
         )
+    }
+
+    /// Returns the clause of an insert that replaces these columns of the row with the same `id`, or keeps that row.
+    fn replace_columns(columns: &[&str]) -> String {
+        let changes = Vec::from_iter(columns.iter().map(|column| format!("{column} = excluded.{column}")));
+        match columns {
+            [] => "on conflict (id) do nothing".to_owned(),
+            _ => format!("on conflict (id) do update set {}", changes.join(", ")),
+        }
     }
 
     /// Notifies `wake` of each commit that adds outbox rows, until the connection fails. The default waits
@@ -172,4 +191,10 @@ impl<DB: Database> Step<DB> {
 pub(crate) async fn within<T>(limit: Duration, work: impl Future<Output = Result<T>>) -> Result<T> {
     let timed_out = |_| sqlx::Error::Io(io::ErrorKind::TimedOut.into());
     tokio::time::timeout(limit, work).await.map_err(timed_out)?
+}
+
+/// Returns the time of the database, in milliseconds since the Unix epoch.
+pub(crate) async fn now<DB: Database>(connection: &mut DB::Connection) -> Result<i64> {
+    let row = DB::fetch(connection, "select NOW_MS", &[]).await?.pop().ok_or(sqlx::Error::RowNotFound)?;
+    Ok(DB::integer(&row, 0)?)
 }

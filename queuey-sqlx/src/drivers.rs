@@ -15,6 +15,12 @@ impl Dialect for sqlx::Postgres {
         (Table::Outbox, include_str!("schema/postgres_2_outbox.sql")),
         (Table::Once, Schema::postgres_v2()),
     ];
+    const STATUS_TABLES: &str = Schema::postgres_v3();
+    // A plan that was cached for an empty table would otherwise scan it.
+    const BEGIN_WRITE: &str = "begin isolation level read committed; \
+        set local enable_seqscan = off; set local jit = off; \
+        set local idle_in_transaction_session_timeout = '5s'; set local lock_timeout = '7s'";
+    const HAS_ARRAYS: bool = true;
     // `substr` avoids unpacking a large envelope, but is slow because it counts characters.
     const LABEL: &str = r#"split_part(split_part(
         case when octet_length(envelope) < 2000 then envelope else substr(envelope, 1, 2000) end,
@@ -60,6 +66,8 @@ impl Dialect for sqlx::Postgres {
 impl Dialect for sqlx::Sqlite {
     const SCHEMA: &str = Schema::sqlite();
     const UPDATES: &[(Table, &str)] = &[(Table::Once, Schema::sqlite_v2())];
+    const STATUS_TABLES: &str = Schema::sqlite_v3();
+    const BEGIN_WRITE: &str = "begin immediate";
     const LABEL: &str = r#"(case when instr(envelope, '"queue":"') = 0 then '' else
         substr(envelope, instr(envelope, '"queue":"') + 9,
             max(instr(substr(envelope, instr(envelope, '"queue":"') + 9, 600), '"') - 1, 0)) end)"#;
@@ -80,6 +88,12 @@ impl Dialect for sqlx::MySql {
         (Table::Outbox, include_str!("schema/mysql_2_outbox.sql")),
         (Table::Once, include_str!("schema/mysql_2_once.sql")),
     ];
+    const STATUS_TABLES: &str = Schema::mysql_v3();
+    const BEGIN_WRITE: &str = "set @queuey_idle = @@wait_timeout, @queuey_lock_wait = @@innodb_lock_wait_timeout, \
+        wait_timeout = 5, innodb_lock_wait_timeout = 7; set transaction isolation level read committed; begin";
+    const AFTER_WRITE: &str =
+        "; set wait_timeout = @queuey_idle, innodb_lock_wait_timeout = @queuey_lock_wait";
+    const BY_PRIMARY_KEY: &str = "force index (primary)";
     const RECORD_VERSION: &str = "insert ignore into queuey_schema values (2)";
     const LIMIT_TABLE_WAITS: Option<&str> = Some("set lock_wait_timeout = 1");
     const LABEL: &str = r#"(if(locate('"queue":"', envelope) = 0, '',
@@ -98,6 +112,11 @@ impl Dialect for sqlx::MySql {
         "set innodb_lock_wait_timeout = @queuey_lock_wait",
     ]);
     const COUNTS_TAKEN_KEYS: bool = false;
+
+    fn replace_columns(columns: &[&str]) -> String {
+        let changes = columns.iter().map(|column| format!(", {column} = values({column})"));
+        format!("on duplicate key update id = id{}", String::from_iter(changes))
+    }
 
     // Each assignment sees the earlier assignments, so `expires_at` must come last.
     fn replace_expired(columns: &[&str]) -> String {

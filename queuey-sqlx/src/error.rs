@@ -3,7 +3,7 @@
 /// A `Result` whose error type defaults to [`enum@Error`].
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// An error of the outbox, the relay or the key table.
+/// An error of the outbox, the relay, the key table or the tracker.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -31,9 +31,29 @@ pub enum Error {
         /// The feature, such as "a scope".
         feature: &'static str,
     },
-    /// The tables have version 1, and the user that calls [`migrate`](crate::migrate) may not change them.
+    /// The tables have an earlier version, and the user that calls [`migrate`](crate::migrate) may not change them.
     #[error("this database user may not update queuey's tables: run `queuey outbox migrate` as their owner")]
     MigrationDenied(#[source] sqlx::Error),
+    /// The tables of tracked jobs are missing. Roll the transaction back.
+    #[error("tracked jobs and groups need version 3 of queuey's tables: {MIGRATION_HINT}")]
+    NoStatusTables,
+    /// A newer run of the job has started. Roll the transaction back, and return this error from the handler.
+    #[error("a newer run of the job has started, so this run can't save its cursor")]
+    Superseded,
+    /// A cursor's JSON exceeds [`Progress::MAX_BYTES`](crate::Progress::MAX_BYTES).
+    #[error(
+        "the cursor has {size} bytes, and 65536 is the maximum: store the data elsewhere, and save its key"
+    )]
+    CursorTooLarge {
+        /// The size in bytes.
+        size: usize,
+    },
+    /// A cursor or an answer doesn't fit the requested type, or a cursor can't be serialized.
+    #[error("a cursor or an answer doesn't fit its type: {0}")]
+    Json(#[from] serde_json::Error),
+    /// The running job belongs to no group, or all members of its group have ended.
+    #[error("only a running member of a group can add members")]
+    NoOpenGroup,
 }
 
 pub(crate) const MIGRATION_HINT: &str = "call `queuey_sqlx::migrate`, or run `queuey outbox migrate`";

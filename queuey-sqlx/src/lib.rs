@@ -3,10 +3,12 @@
 //! - [`Outbox`] enqueues jobs inside a transaction, and [`Relay`] publishes them after the commit.
 //! - [`Once`] keeps a job that is delivered twice from taking effect twice.
 //! - [`Unique`] allows one job per key.
+//! - [`Tracker`] stores the status and the [`Progress`] of tracked jobs, and runs the follow-ups of a [`Group`].
+//! - [`Store`] sets all of these up with one call.
 //! - [`migrate`] or the SQL of [`Schema`] creates the tables.
 //! - [`Tables`] gives operator tools access to them.
 //!
-//! The manual's page `docs/transactions.md` has examples and the guarantees.
+//! The manual's pages `docs/transactions.md` and `docs/status.md` have examples and the guarantees.
 
 mod error;
 mod schema;
@@ -20,6 +22,7 @@ mod keys;
 mod owned;
 mod rows;
 mod peers;
+mod status;
 mod unique;
 mod claim;
 mod release;
@@ -27,14 +30,21 @@ mod once;
 mod outbox;
 mod tables;
 mod relay;
+mod tracker;
+mod group;
+mod store;
 
 pub use database::Database;
 pub use error::{Error, Result};
+pub use group::Group;
 pub use migration::migrate;
 pub use once::{Begun, Once};
 pub use outbox::Outbox;
+pub use queuey_core::status::{Fraction, GroupState, GroupStatus, JobState, Status};
 pub use relay::{Relay, RelayHandle};
 pub use rows::{OutboxStats, SetAside};
 pub use schema::Schema;
+pub use store::Store;
 pub use tables::Tables;
+pub use tracker::{Answers, Progress, Tracker};
 pub use unique::{Unique, UniqueJob};

@@ -49,7 +49,36 @@ pub async fn migrate<DB: Database>(pool: &Pool<DB>) -> Result<()> {
         }
     }
     // A restored schema has its tables, but no version.
-    run_script(pool, DB::RECORD_VERSION).await
+    run_script(pool, DB::RECORD_VERSION).await?;
+    // Even with `if not exists`, creating an index would wait for the table's writers.
+    if has_status_tables(pool).await? {
+        return run_script(pool, &DB::RECORD_VERSION.replace('2', "3")).await;
+    }
+    run_script(pool, DB::STATUS_TABLES).await.map_err(explain)
+}
+
+/// Returns `true` if the last table of version 3 exists.
+pub(crate) async fn has_status_tables<DB: Database>(pool: &Pool<DB>) -> Result<bool> {
+    let mut step = Step::begin(pool).await?;
+    // PostgreSQL would log each failed statement.
+    let sql = match DB::ABORTS_ON_ERROR {
+        true => "select 1 where to_regclass('queuey_cursors') is null",
+        false => "select 1 from queuey_cursors where 1 = 0",
+    };
+    let found = DB::fetch(step.connection(), sql, &[]).await;
+    step.commit().await?;
+    match found {
+        Ok(missing) => Ok(missing.is_empty()),
+        Err(error) if lacks_table(&error) => Ok(false),
+        Err(error) => Err(error.into()),
+    }
+}
+
+pub(crate) fn lacks_table(error: &sqlx::Error) -> bool {
+    error.as_database_error().is_some_and(|error| {
+        error.code().is_some_and(|code| ["42P01", "42S02"].contains(&&*code))
+            || error.message().starts_with("no such table")
+    })
 }
 
 /// The version of a table in one database. Its clones stop asking once the table is migrated.
@@ -135,7 +164,7 @@ fn explain(error: Error) -> Error {
 }
 
 /// Returns `true` for a lock timeout or a deadlock.
-fn is_lock_timeout(error: &Error) -> bool {
+pub(crate) fn is_lock_timeout(error: &Error) -> bool {
     let Error::Database(sqlx::Error::Database(error)) = error else { return false };
     error.code().is_some_and(|code| ["55P03", "40P01"].contains(&&*code))
         || ["try restarting transaction", "database is locked"]

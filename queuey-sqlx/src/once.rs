@@ -3,7 +3,7 @@
 use std::{collections::HashMap, fmt, sync::Arc, time::Duration};
 
 use queuey_core::{
-    __private::{read_payload, requeue_after},
+    __private::{read_payload, requeue_after, tracking},
     DeadLetter, Envelope, Job, JobContext, JobError, JobErrorKind, JobResult, Layer, Next,
 };
 use sqlx::{Pool, Transaction};
@@ -201,6 +201,8 @@ impl<DB: Database> Once<DB> {
             (done, finished.map(|holder| holder.job_id))
         };
         step.commit().await?;
+        // A crash may have come between the mark and the record of the outcome, so only the tracker can skip the job.
+        let finished = finished.filter(|job_id| *job_id != ctx.job_id || tracking(ctx).is_none());
         Ok(match (finished, other) {
             (Some(job_id), _) => Admission::Done(job_id),
             (None, None) => Admission::Claimed(Box::new(done)),
@@ -259,6 +261,11 @@ impl<DB: Database> Once<DB> {
 impl<DB: Database> Layer for Once<DB> {
     async fn call(&self, ctx: JobContext, next: Next) -> JobResult {
         let identity = self.identify(&ctx, || format!("{}/{}", ctx.job_id, ctx.replays))?;
+        // The tracker recognizes the duplicates of an id, in batches.
+        if tracking(&ctx).is_some() && identity.owner.is_none() && !ctx.metadata.contains_key(UNIQUE_METADATA)
+        {
+            return next.run(ctx).await;
+        }
         // Each transaction that got `Exists` has locked the key, so the run follows its commit.
         if let Some(name) = key_until_start(&ctx)
             && !self.release(name, &ctx).await

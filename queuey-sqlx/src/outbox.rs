@@ -23,6 +23,7 @@ use crate::{
     once::LAYER_NAME,
     owned::OwnedKey,
     rows,
+    status::jobs,
     unique::{DEBOUNCED_METADATA, RUNNING_JOB, UNIQUE_METADATA, UNTIL_STARTED_METADATA, Unique, UniqueJob},
 };
 
@@ -34,7 +35,7 @@ use crate::{
 /// All methods return [`Error::Database`] if a statement fails. An enqueue returns [`Error::Queue`], and
 /// writes nothing, if the job or an option is invalid, or if a hook refuses the job.
 /// A scope or a debounce on tables of version 1 causes
-/// [`Error::NotMigrated`].
+/// [`Error::NotMigrated`], and a tracked job before version 3 causes [`Error::NoStatusTables`].
 ///
 /// # Cancel safety
 ///
@@ -43,9 +44,9 @@ use crate::{
 #[derive(Clone)]
 pub struct Outbox<Q> {
     propagator: Option<Arc<dyn Propagator>>,
-    hooks: Hooks,
+    pub(crate) hooks: Hooks,
     scope: Option<Arc<str>>,
-    max_job_size: usize,
+    pub(crate) max_job_size: usize,
     set: PhantomData<fn() -> Q>,
 }
 
@@ -248,7 +249,7 @@ impl<Q: QueueSet> Outbox<Q> {
         Ok(options.into_hooked_envelope(job, &self.hooks)?)
     }
 
-    fn scope_name(&self) -> &str {
+    pub(crate) fn scope_name(&self) -> &str {
         self.scope.as_deref().unwrap_or_default()
     }
 
@@ -259,19 +260,35 @@ impl<Q: QueueSet> Outbox<Q> {
         delay: Duration,
         max_size: usize,
     ) -> Result<()> {
-        let mut span = Span::none();
-        if let Some(propagator) = self.propagator.as_ref().filter(|_| !envelopes.is_empty()) {
-            match catch_unwind(AssertUnwindSafe(|| propagator.enqueue(&envelopes))) {
-                Ok((opened, trace)) => {
-                    span = opened;
-                    envelopes.iter_mut().for_each(|envelope| envelope.trace.clone_from(&trace));
-                }
-                Err(_) => error!("the propagator panicked; the jobs are enqueued without a trace"),
-            }
-        }
-        let rows = envelopes.into_iter().map(|envelope| OutboxRow::from_envelope(&envelope, delay, max_size));
+        self.insert_rows::<DB>(tx, &mut envelopes, delay, max_size).await?;
+        jobs::record_enqueued::<DB>(tx, &Vec::from_iter(&envelopes), None).await
+    }
+
+    /// Inserts the outbox rows of jobs, without their statuses.
+    pub(crate) async fn insert_rows<DB: Database>(
+        &self,
+        connection: &mut DB::Connection,
+        envelopes: &mut [Envelope],
+        delay: Duration,
+        max_size: usize,
+    ) -> Result<()> {
+        let span = self.trace(envelopes);
+        let rows = envelopes.iter().map(|envelope| OutboxRow::from_envelope(envelope, delay, max_size));
         let rows = rows.collect::<Result<Vec<_>, _>>()?;
-        rows::insert::<DB>(tx, &rows, self.scope_name()).instrument(span).await
+        rows::insert::<DB>(connection, &rows, self.scope_name()).instrument(span).await
+    }
+
+    /// Stores the caller's trace context in jobs, and returns the span of their enqueue.
+    pub(crate) fn trace(&self, envelopes: &mut [Envelope]) -> Span {
+        let Some(propagator) = self.propagator.as_ref().filter(|_| !envelopes.is_empty()) else {
+            return Span::none();
+        };
+        let Ok((span, trace)) = catch_unwind(AssertUnwindSafe(|| propagator.enqueue(envelopes))) else {
+            error!("the propagator panicked; the jobs are enqueued without a trace");
+            return Span::none();
+        };
+        envelopes.iter_mut().for_each(|envelope| envelope.trace.clone_from(&trace));
+        span
     }
 }
 

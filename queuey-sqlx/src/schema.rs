@@ -2,7 +2,7 @@
 
 /// The SQL that [`migrate`](crate::migrate) runs, for your own migration tool.
 ///
-/// Run the script of version 1, and then the script of version 2. A script never changes, and records its version
+/// Run the scripts in the order of their versions. Only tracked jobs and groups need version 3. A script never changes, and records its version
 /// in the table `queuey_schema`. The scripts of version 1 are safe to repeat while that table has its rows.
 #[derive(Debug)]
 #[non_exhaustive]
@@ -37,5 +37,20 @@ impl Schema {
     /// Returns the script from version 1 to version 2 for MySQL and MariaDB.
     pub const fn mysql_v2() -> &'static str {
         concat!(include_str!("schema/mysql_2_outbox.sql"), include_str!("schema/mysql_2_once.sql"))
+    }
+
+    /// Returns the script from version 2 to version 3 for PostgreSQL.
+    pub const fn postgres_v3() -> &'static str {
+        include_str!("schema/postgres_3.sql")
+    }
+
+    /// Returns the script from version 2 to version 3 for SQLite.
+    pub const fn sqlite_v3() -> &'static str {
+        include_str!("schema/sqlite_3.sql")
+    }
+
+    /// Returns the script from version 2 to version 3 for MySQL and MariaDB.
+    pub const fn mysql_v3() -> &'static str {
+        include_str!("schema/mysql_3.sql")
     }
 }

@@ -13,6 +13,7 @@ use queuey_core::{
         HeldKey, KeyFilter, KeyMode, OutboxSurvey, OutboxTables, QueueRows, RowFilter, RowState, StoredRow,
         TablesReply,
     },
+    status::{GroupStatus, JobState, Status},
 };
 use sqlx::Pool;
 use uuid::Uuid;
@@ -21,15 +22,22 @@ use crate::{
     database::{
         Database, Step, Table,
         Value::{Integer, Text},
-        begin, list, storable, within,
+        begin, list, now, storable, within,
     },
-    error::Result,
+    error::{Error, Result},
     keys::{job_id, release_unless_locked},
     migration::is_migrated,
     names::{Purpose, Subject, UNIQUE_NAMES},
     owned::MAX_KEY_CHARACTERS,
     peers,
     rows::{self, Selection, envelope, label, unsigned},
+    status::{
+        OVERDUE_AFTER,
+        changes::{self, Request},
+        groups,
+        job_row::Change,
+        jobs,
+    },
     unique::UNIQUE_METADATA,
 };
 
@@ -175,6 +183,13 @@ impl<DB: Database> Tables<DB> {
             return Ok(None);
         }
         rows::delete::<DB>(&mut tx, &[id]).await?;
+        let mut requests = Vec::new();
+        let lapse =
+            Change::Lapse { state: JobState::Cancelled, reason: "an operator has deleted its outbox row" };
+        jobs::for_each_tracked(&Vec::from_iter(&job), |job, _| {
+            requests.push(Request::new(job, lapse.clone()));
+        });
+        changes::apply_in::<DB>(&mut tx, &requests, groups::DEFAULT_RETENTION).await?;
         tx.commit().await?;
         Ok(Some(true))
     }
@@ -261,6 +276,26 @@ impl<DB: Database> OutboxTables for Tables<DB> {
     fn release<'a>(&'a self, key: &'a HeldKey) -> TablesReply<'a, bool> {
         Box::pin(async move { reply(self.release_key(key)).await?.ok_or_else(|| LOCKED_KEY.into()) })
     }
+
+    fn job_status(&self, id: Uuid) -> TablesReply<'_, Option<Status>> {
+        reply(or_nothing(jobs::status(&self.pool, id, OVERDUE_AFTER)))
+    }
+
+    fn group_status(&self, id: Uuid) -> TablesReply<'_, Option<GroupStatus>> {
+        reply(or_nothing(groups::status(&self.pool, id)))
+    }
+
+    fn groups(&self, count: u32) -> TablesReply<'_, Vec<GroupStatus>> {
+        reply(or_nothing(groups::newest(&self.pool, self.scope.as_deref(), limit(Some(count)))))
+    }
+}
+
+/// Returns an empty result for tables that store no status.
+async fn or_nothing<T: Default>(reading: impl Future<Output = Result<T>>) -> Result<T> {
+    match reading.await {
+        Err(Error::NoStatusTables) => Ok(T::default()),
+        result => result,
+    }
 }
 
 fn reply<'a, T>(work: impl Future<Output = Result<T>> + Send + 'a) -> TablesReply<'a, T> {
@@ -297,11 +332,6 @@ fn add_counts<DB: Database>(rows: &mut QueueRows, counts: &DB::Row, now: i64) ->
     rows.lag = rows.lag.max(Duration::from_millis(lag));
     rows.error = rows.error.take().or(optional::<DB>(counts, 7)?);
     Ok(())
-}
-
-async fn now<DB: Database>(connection: &mut DB::Connection) -> Result<i64> {
-    let row = DB::fetch(connection, "select NOW_MS", &[]).await?.pop().ok_or(sqlx::Error::RowNotFound)?;
-    Ok(DB::integer(&row, 0)?)
 }
 
 fn scope_column(has_scopes: bool) -> &'static str {

@@ -29,8 +29,9 @@ use crate::{
     database::{Database, Table, begin, within},
     error::{Error, Result},
     keys::delete_expired,
-    migration::Version,
+    migration::{Version, has_status_tables},
     rows::{self, OutboxStats, Selection, SetAside, label},
+    status::sweep::sweep,
 };
 use lanes::{Lanes, Place, Task};
 
@@ -157,6 +158,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
                 () = relay.listen() => {}
                 () = relay.watch(check) => {}
                 () = relay.delete_expired_keys() => {}
+                () = relay.sweep_statuses() => {}
             }
         });
         RelayHandle { stop, task }
@@ -276,6 +278,17 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
                 warn!(%error, "the relay cannot listen for commits; polling until it can");
             }
             sleep(MAINTENANCE_INTERVAL).await;
+        }
+    }
+
+    /// Applies the deadlines of groups, and deletes old statuses.
+    async fn sweep_statuses(&self) {
+        let mut has_failed = false;
+        loop {
+            sleep(MAINTENANCE_INTERVAL.min(self.poll_interval.saturating_mul(10))).await;
+            if matches!(within(TRANSACTION_TIMEOUT, has_status_tables(&self.pool)).await, Ok(true)) {
+                has_failed = sweep(&self.pool, has_failed).await;
+            }
         }
     }
 

@@ -1,0 +1,284 @@
+//! Groups: jobs that run side by side, with follow-ups for their end.
+
+use std::{collections::VecDeque, fmt, iter, marker::PhantomData, time::Duration};
+
+use queuey_core::{
+    __private::{mark_tracked, sql_millis as millis},
+    EnqueueOptions, Envelope, Job, JobContext, QueueSet, SameSet,
+    outbox::OutboxRow,
+    status::{GROUP_KEY, GroupState},
+};
+use sqlx::{Connection, Transaction};
+use uuid::Uuid;
+
+use crate::{
+    database::{Database, now, storable},
+    error::{Error, Result},
+    outbox::Outbox,
+    status::{
+        group_row::{FollowUp, GroupRow},
+        groups, jobs,
+        sql::{Write, explain},
+    },
+    tracker::Tracker,
+};
+
+const DEFAULT_DEADLINE: Duration = Duration::from_secs(86_400);
+const MAX_NAME_CHARACTERS: usize = 255;
+
+/// Size of payloads from which members are written before more are serialized.
+const MAX_BUFFERED_BYTES: usize = 1 << 20;
+
+/// A job with its delay.
+type Prepared = queuey_core::Result<(Envelope, Duration)>;
+
+/// Jobs of a queue set that run side by side, and the jobs that follow them:
+/// `Group::of(&rows).then(&summary).on_failure(&warning).enqueue(&outbox, &mut tx)`.
+///
+/// Each member is tracked, whatever its type, so its workers need the [`Tracker`]. A [`Relay`](crate::Relay) publishes
+/// members and follow-ups, and applies the deadline. Each follow-up is enqueued at most once, under a fixed id, and
+/// finds its group with [`JobContext::group`].
+#[must_use = "a group is enqueued by `enqueue()`"]
+pub struct Group<'a, Q> {
+    /// The members, which are serialized while they are written.
+    members: VecDeque<Box<dyn Iterator<Item = Prepared> + Send + 'a>>,
+    follow_ups: [Option<Prepared>; 3],
+    name: Option<String>,
+    deadline: Duration,
+    set: PhantomData<fn() -> Q>,
+}
+
+impl<'a, Q: QueueSet> Group<'a, Q> {
+    /// Starts a group without members.
+    pub fn new() -> Self {
+        let (members, follow_ups) = Default::default();
+        Group { members, follow_ups, name: None, deadline: DEFAULT_DEADLINE, set: PhantomData }
+    }
+
+    /// Starts a group with these members.
+    pub fn of<J: Job<Queue = Q>>(jobs: &'a [J]) -> Self {
+        Self::new().jobs(jobs)
+    }
+
+    /// Adds a member.
+    pub fn job<J: Job<Queue: SameSet<Q>>>(self, job: &J) -> Self {
+        self.job_with(job, EnqueueOptions::now())
+    }
+
+    /// Adds a member with options. Its id must be new.
+    pub fn job_with<J: Job<Queue: SameSet<Q>>>(mut self, job: &J, options: EnqueueOptions) -> Self {
+        self.members.push_back(Box::new(iter::once(options.into_envelope(job))));
+        self
+    }
+
+    /// Adds members.
+    pub fn jobs<J: Job<Queue: SameSet<Q>>>(self, jobs: &'a [J]) -> Self {
+        self.jobs_with(jobs, EnqueueOptions::now())
+    }
+
+    /// Adds members, each with these options. They can't share an id.
+    pub fn jobs_with<J: Job<Queue: SameSet<Q>>>(mut self, jobs: &'a [J], options: EnqueueOptions) -> Self {
+        let options = options.shared_by(jobs.len());
+        self.members.push_back(Box::new(jobs.iter().map(move |job| options.clone().into_envelope(job))));
+        self
+    }
+
+    /// Adds the members that an iterator yields during the enqueue, so that only a few hundred are in memory.
+    pub fn jobs_from<J: Job<Queue: SameSet<Q>>>(
+        mut self,
+        jobs: impl IntoIterator<Item = J, IntoIter: Send + 'a>,
+    ) -> Self {
+        self.members
+            .push_back(Box::new(jobs.into_iter().map(|job| EnqueueOptions::now().into_envelope(&job))));
+        self
+    }
+
+    /// Sets the job that follows when each member has succeeded or was discarded by its handler. A replay of the
+    /// dead members can still lead to it.
+    pub fn then<J: Job<Queue: SameSet<Q>>>(self, job: &J) -> Self {
+        self.follow_up(FollowUp::Success, job)
+    }
+
+    /// Sets the job that follows the first dead or cancelled member, the deadline, or the group's cancellation.
+    pub fn on_failure<J: Job<Queue: SameSet<Q>>>(self, job: &J) -> Self {
+        self.follow_up(FollowUp::Failure, job)
+    }
+
+    /// Sets the job that follows when all members have ended, however they ended. It has no order with the others.
+    pub fn finally<J: Job<Queue: SameSet<Q>>>(self, job: &J) -> Self {
+        self.follow_up(FollowUp::End, job)
+    }
+
+    /// Sets the time from the enqueue after which a group with open members has failed. Default: 24 hours.
+    pub fn deadline(self, deadline: Duration) -> Self {
+        Group { deadline, ..self }
+    }
+
+    /// Sets the name that operators see, of up to 255 characters. Default: the job name of the first member.
+    pub fn name(self, name: impl Into<String>) -> Self {
+        Group { name: Some(name.into()), ..self }
+    }
+
+    /// Adds the group and its members to the transaction, and returns the group's id. A group without members
+    /// succeeds at once.
+    ///
+    /// # Errors
+    ///
+    /// The errors of [`Outbox`] for any of the jobs. Nothing of the group is written then.
+    ///
+    /// # Cancel safety
+    ///
+    /// Roll the transaction back after a cancelled call.
+    pub async fn enqueue<DB: Database>(
+        self,
+        outbox: &Outbox<Q>,
+        tx: &mut Transaction<'_, DB>,
+    ) -> Result<Uuid> {
+        let (id, mut savepoint) = (Uuid::now_v7(), Connection::begin(&mut **tx).await?);
+        match self.insert::<DB>(outbox, &mut savepoint, id).await {
+            Ok(()) => Ok(savepoint.commit().await.map(|()| id)?),
+            Err(error) => {
+                // The first error explains more.
+                let _ = savepoint.rollback().await;
+                Err(explain(error))
+            }
+        }
+    }
+
+    fn follow_up<J: Job>(mut self, kind: FollowUp, job: &J) -> Self {
+        self.follow_ups[kind as usize] = Some(EnqueueOptions::now().into_envelope(job));
+        self
+    }
+
+    async fn insert<DB: Database>(
+        mut self,
+        outbox: &Outbox<Q>,
+        connection: &mut DB::Connection,
+        id: Uuid,
+    ) -> Result<()> {
+        let mut follow_ups: [String; 3] = Default::default();
+        for kind in FollowUp::ALL {
+            let Some(prepared) = self.follow_ups[kind as usize].take() else { continue };
+            let mut job = [join(outbox, prepared?.0, id, Some(kind.job_id(id)))?];
+            drop(outbox.trace(&mut job));
+            follow_ups[kind as usize] =
+                OutboxRow::from_envelope(&job[0], Duration::ZERO, outbox.max_job_size)?.envelope;
+        }
+        if !DB::LOCKS_ROWS {
+            // A transaction of SQLite that has only read so far can't wait for the right to write.
+            DB::execute(connection, "delete from queuey_groups where id = ''", &[]).await?;
+        }
+        let mut group = GroupRow::default();
+        group.add(self.insert_members::<DB>(outbox, connection, id, None).await?);
+        let (status, now) = (&mut group.status, now::<DB>(connection).await?);
+        (status.id, status.name) = (id, storable(&self.name.unwrap_or_default(), MAX_NAME_CHARACTERS));
+        [status.created_at_ms, status.deadline_ms] =
+            [now, now + millis(self.deadline)].map(i64::unsigned_abs);
+        groups::create::<DB>(connection, group, outbox.scope_name(), &follow_ups).await
+    }
+
+    /// Writes the rows of the members, and returns their number. With a `seed`, the ids derive from it.
+    async fn insert_members<DB: Database>(
+        &mut self,
+        outbox: &Outbox<Q>,
+        connection: &mut DB::Connection,
+        group: Uuid,
+        seed: Option<Uuid>,
+    ) -> Result<u64> {
+        let (mut count, mut chunk, mut bytes, mut chunk_delay) = (0_u64, Vec::new(), 0, Duration::ZERO);
+        loop {
+            let next = self.next_member().transpose()?;
+            let is_full = chunk.len() >= jobs::MAX_ROWS || bytes >= MAX_BUFFERED_BYTES;
+            if !chunk.is_empty() && (is_full || next.as_ref().is_none_or(|(_, delay)| *delay != chunk_delay))
+            {
+                outbox.insert_rows::<DB>(connection, &mut chunk, chunk_delay, outbox.max_job_size).await?;
+                jobs::record_enqueued::<DB>(connection, &Vec::from_iter(&chunk), Some(group)).await?;
+                (chunk, bytes) = (Vec::new(), 0);
+            }
+            let Some((job, delay)) = next else { return Ok(count) };
+            let mut job =
+                join(outbox, job, group, seed.map(|seed| Uuid::new_v5(&seed, &count.to_be_bytes())))?;
+            mark_tracked(&mut job);
+            self.name.get_or_insert_with(|| job.job_type.clone());
+            (count, bytes, chunk_delay) = (count + 1, bytes + job.payload.get().len(), delay);
+            chunk.push(job);
+        }
+    }
+
+    fn next_member(&mut self) -> Option<Prepared> {
+        while let Some(members) = self.members.front_mut() {
+            match members.next() {
+                None => self.members.pop_front(),
+                member => return member,
+            };
+        }
+        None
+    }
+}
+
+impl<DB: Database> Tracker<DB> {
+    /// Adds members to the group of the running job, in a transaction of its own. Their ids derive from `name`, so a
+    /// repeat with the same name adds nothing. Names count for the whole group: include the job's id if several
+    /// members add.
+    ///
+    /// Returns the number of added members, which is zero for a repeat and in a cancelled group.
+    ///
+    /// # Errors
+    ///
+    /// The errors of [`Group::enqueue`], and [`Error::NoOpenGroup`]. [`Error::Queue`] if `members` has a follow-up.
+    pub async fn add_members<Q: QueueSet>(
+        &self,
+        outbox: &Outbox<Q>,
+        ctx: &JobContext,
+        name: &str,
+        mut members: Group<'_, Q>,
+    ) -> Result<u64> {
+        let group = ctx.group().ok_or(Error::NoOpenGroup)?;
+        if members.follow_ups.iter().any(Option::is_some) {
+            let why = "added members can't bring follow-ups; set them when the group is enqueued".to_owned();
+            return Err(queuey_core::Error::InvalidOption { job_type: ctx.job_type.to_owned(), why }.into());
+        }
+        let seed = Uuid::new_v5(&group, format!("members {name}").as_bytes());
+        let (mut write, mut is_cancelled) = (Write::begin(&self.pool).await?, false);
+        let adding = async {
+            let count = members.insert_members::<DB>(outbox, write.connection(), group, Some(seed)).await?;
+            // The lock comes last, because the ends of all members wait for it.
+            let (mut row, now) =
+                groups::lock::<DB>(write.connection(), &[group]).await?.pop().ok_or(Error::NoOpenGroup)?;
+            is_cancelled = row.status.state == GroupState::Cancelled;
+            if is_cancelled || row.status.has_ended() || row.status.state == GroupState::Succeeded {
+                return Err(Error::NoOpenGroup);
+            }
+            row.add(count);
+            groups::advance::<DB>(write.connection(), (row, now), self.retention_time()).await.map(|()| count)
+        };
+        let added = adding.await;
+        match write.finish(added).await {
+            Err(Error::Database(sqlx::Error::Database(error))) if error.is_unique_violation() => Ok(0),
+            Err(Error::NoOpenGroup) if is_cancelled => Ok(0),
+            added => added,
+        }
+    }
+}
+
+/// Gives a job its group and optionally an id, and then calls the hooks.
+fn join<Q>(outbox: &Outbox<Q>, mut job: Envelope, group: Uuid, id: Option<Uuid>) -> Result<Envelope> {
+    job.job_id = id.unwrap_or(job.job_id);
+    job.metadata.insert(GROUP_KEY.to_owned(), group.to_string());
+    Ok(outbox.hooks.apply(Ok(job))?)
+}
+
+impl<Q: QueueSet> Default for Group<'_, Q> {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl<Q> fmt::Debug for Group<'_, Q> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Group")
+            .field("name", &self.name)
+            .field("deadline", &self.deadline)
+            .finish_non_exhaustive()
+    }
+}

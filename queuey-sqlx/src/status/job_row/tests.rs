@@ -1,0 +1,130 @@
+use queuey_core::status::GroupState;
+
+use super::*;
+use crate::status::group_row::{FollowUp, GroupRow};
+
+const LEASE: i64 = 30;
+const RETENTION: i64 = 1_000;
+
+fn waiting() -> JobRow {
+    JobRow::waiting(Uuid::nil(), None, Some(0), 1)
+}
+
+fn start(replays: i64, is_redelivery: bool) -> Change {
+    Change::Start { attempt: 1, replays, is_redelivery, lease: LEASE }
+}
+
+/// Returns a run whose progress is its number.
+fn run(run: i64) -> Reporter {
+    Reporter { run, progress: Some(Fraction { done: run.unsigned_abs(), total: 9 }) }
+}
+
+fn end(by: Option<Reporter>, state: JobState) -> Change {
+    Change::End { by, state, attempt: 1, replays: 0, text: format!("{:?}", by.map(|by| by.run)) }
+}
+
+fn changes() -> Vec<Change> {
+    let mut all = vec![start(0, false), start(0, true), start(1, false)];
+    for by in [None, Some(run(1)), Some(run(2))] {
+        all.extend([JobState::Succeeded, JobState::Dead, JobState::Discarded].map(|state| end(by, state)));
+        all.push(Change::Wait { by, delay: 5, error: Some((1, "busy".to_owned())) });
+        all.extend(by.map(|by| Change::Renew { by, lease: LEASE }));
+    }
+    all.extend([
+        Change::Cancel { of_group: true },
+        Change::Lapse { state: JobState::Cancelled, reason: "late" },
+    ]);
+    all
+}
+
+/// Checks every sequence of `depth` more changes on the only member of `group`.
+fn explore(row: &JobRow, group: &GroupRow, fired: &[FollowUp], depth: usize) {
+    for change in changes().iter().filter(|_| depth > 0) {
+        let (mut next, mut group) = (row.clone(), group.clone());
+        let admission = next.apply(change, 2, RETENTION);
+        if row.state == JobState::Succeeded {
+            assert_eq!(&next, row, "{change:?}");
+        }
+        assert_eq!(next.run, row.run + i64::from(admission == Some(Admission::Run(row.run + 1))));
+        assert!(next.progress == row.progress || next.progress == run(next.run).progress, "{change:?}");
+        if row.state.is_final() && !next.state.is_final() {
+            assert!(matches!(change, Change::Start { replays, .. } if *replays > row.replays), "{change:?}");
+        }
+        group.count(row.state, next.state);
+        let due = group.advance(2, RETENTION);
+        let counts = &group.status;
+        assert_eq!(counts.ended() + counts.waiting + counts.running + counts.retrying, 1);
+        assert_eq!(counts.has_ended(), next.state.is_final());
+        assert_eq!(group.expires_at == NEVER, !next.state.is_final());
+        assert!(due.iter().all(|follow_up| !fired.contains(follow_up)));
+        let is_complete = matches!(next.state, JobState::Succeeded | JobState::Discarded);
+        let fired = [fired, &due].concat();
+        assert!(is_complete || !due.contains(&FollowUp::Success));
+        assert!(!is_complete || fired.contains(&FollowUp::Success));
+        explore(&next, &group, &fired, depth - 1);
+    }
+}
+
+fn group_of(members: u64) -> GroupRow {
+    let mut group = GroupRow::default();
+    group.status.deadline_ms = 100;
+    group.add(members);
+    group
+}
+
+#[test]
+fn no_order_of_changes_undoes_a_success_or_miscounts_a_member() {
+    explore(&waiting(), &group_of(1), &[], 4);
+}
+
+#[test]
+fn a_copy_waits_for_the_lease_and_a_redelivery_takes_over() {
+    let mut row = waiting();
+    assert_eq!(row.apply(&start(0, false), 1, RETENTION), Some(Admission::Run(1)));
+    assert_eq!(row.apply(&start(0, false), LEASE, RETENTION), Some(Admission::Busy));
+    assert_eq!(row.apply(&start(0, true), LEASE, RETENTION), Some(Admission::Run(2)));
+    assert_eq!(row.visible_state(2 * LEASE, 0), JobState::Interrupted);
+    assert_eq!(row.apply(&start(0, false), 2 * LEASE, RETENTION), Some(Admission::Run(3)));
+    row.apply(&end(Some(run(2)), JobState::Dead), 2 * LEASE, RETENTION);
+    assert_eq!(row.state, JobState::Running);
+}
+
+#[test]
+fn an_end_that_may_concern_only_a_duplicate_stops_no_other_copy() {
+    let lapse = Change::Lapse { state: JobState::Cancelled, reason: "late" };
+    for change in [end(None, JobState::Discarded), lapse] {
+        let mut row = waiting();
+        row.apply(&change, 1, RETENTION);
+        assert_eq!((row.state.is_final(), row.expires_at), (true, 1 + RETENTION));
+        assert_eq!(row.apply(&start(0, false), 2, RETENTION), Some(Admission::Run(1)));
+        assert!(row.expires_at > OPEN_RETENTION_MS);
+    }
+}
+
+#[test]
+fn an_old_cancellation_of_its_id_spares_a_replayed_job() {
+    let mut row = waiting();
+    row.apply(&start(1, false), 1, RETENTION);
+    row.apply(&Change::Wait { by: Some(run(1)), delay: 5, error: None }, 1, RETENTION);
+    row.apply(&Change::Cancel { of_group: false }, 2, RETENTION);
+    assert_eq!((row.visible_state(9, 3), row.visible_state(10, 3)), (JobState::Waiting, JobState::Overdue));
+}
+
+#[test]
+fn a_cancelled_group_never_succeeds_and_a_late_group_still_can() {
+    for is_cancelled in [true, false] {
+        let mut group = group_of(1);
+        assert_eq!(group.advance(99, RETENTION), []);
+        if is_cancelled {
+            group.cancel();
+        }
+        assert_eq!(group.advance(100, RETENTION), [FollowUp::Failure]);
+        group.count(JobState::Waiting, JobState::Succeeded);
+        let due = group.advance(101, RETENTION);
+        assert_eq!(due.contains(&FollowUp::Success), !is_cancelled);
+        assert_eq!(
+            (group.status.state == GroupState::Cancelled, due.last()),
+            (is_cancelled, Some(&FollowUp::End))
+        );
+    }
+}

@@ -1,0 +1,148 @@
+//! Transactions and lists of values for the status tables.
+
+use std::time::Duration;
+
+use serde::de::{DeserializeOwned, IntoDeserializer, value::Error as ValueError};
+use sqlx::{Pool, pool::PoolConnection};
+use uuid::Uuid;
+
+use crate::{
+    database::{Database, Step, Value, list, within},
+    error::{Error, Result},
+    migration::lacks_table,
+};
+
+/// Time limit of one transaction. It exceeds the time for which a stopped process can keep a lock.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A transaction that changes statuses. Dropping it closes its connection, which rolls it back.
+pub(crate) struct Write<DB: Database> {
+    connection: PoolConnection<DB>,
+    is_open: bool,
+}
+
+impl<DB: Database> Write<DB> {
+    pub(crate) async fn begin(pool: &Pool<DB>) -> Result<Self> {
+        let mut write = Write { connection: pool.acquire().await?, is_open: true };
+        let begun = DB::script(&mut *write.connection, DB::BEGIN_WRITE).await;
+        // A busy SQLite begins nothing. Closing could end a database that exists only in memory.
+        write.is_open = begun.is_ok() || DB::LOCKS_ROWS;
+        Ok(begun.map(|()| write)?)
+    }
+
+    pub(crate) fn connection(&mut self) -> &mut DB::Connection {
+        &mut self.connection
+    }
+
+    /// Commits after `Ok`, and otherwise rolls back.
+    pub(crate) async fn finish<T>(mut self, result: Result<T>) -> Result<T> {
+        let script = format!("{}{}", if result.is_ok() { "commit" } else { "rollback" }, DB::AFTER_WRITE);
+        let ended = DB::script(&mut *self.connection, &script).await;
+        self.is_open = ended.is_err();
+        let value = result.map_err(explain)?;
+        Ok(ended.map(|()| value)?)
+    }
+}
+
+impl<DB: Database> Drop for Write<DB> {
+    fn drop(&mut self) {
+        if self.is_open {
+            self.connection.close_on_drop();
+        }
+    }
+}
+
+/// Runs a query on a connection of the pool.
+pub(crate) async fn read<DB: Database>(
+    pool: &Pool<DB>,
+    sql: &str,
+    values: &[Value<'_>],
+) -> Result<Vec<DB::Row>> {
+    let reading = async {
+        let mut step = Step::begin(pool).await?;
+        let rows = DB::fetch(step.connection(), sql, values).await?;
+        step.commit().await?;
+        Ok(rows)
+    };
+    within(TIMEOUT, reading).await.map_err(explain)
+}
+
+/// Reads and locks the rows of a table that have these ids.
+pub(super) async fn lock<DB: Database>(
+    connection: &mut DB::Connection,
+    (table, columns): (&str, &str),
+    ids: &[Uuid],
+) -> Result<Vec<DB::Row>> {
+    if ids.is_empty() {
+        return Ok(Vec::new());
+    }
+    let (ids, mut values) = (Vec::from_iter(ids.iter().map(Uuid::to_string)), Vec::new());
+    let joined = if DB::HAS_ARRAYS { format!("{{{}}}", ids.join(",")) } else { String::new() };
+    let condition = if DB::HAS_ARRAYS {
+        values.push(Value::Text(&joined));
+        "= any(?::text[])".to_owned()
+    } else {
+        format!("in {}", list(&mut values, &ids))
+    };
+    let (hint, lock) = (DB::BY_PRIMARY_KEY, if DB::LOCKS_ROWS { "for update" } else { "" });
+    let sql = format!("select {columns} from {table} {hint} where id {condition} order by id {lock}");
+    Ok(DB::fetch(connection, &sql, &values).await?)
+}
+
+/// Inserts rows with one statement. Each has one value for each column, of the same type in all rows.
+pub(super) async fn insert<DB: Database>(
+    connection: &mut DB::Connection,
+    (table, columns): (&str, &[&str]),
+    values: &[Value<'_>],
+    on_conflict: &str,
+) -> Result<()> {
+    let start = format!("insert into {table} ({})", columns.join(", "));
+    if !DB::HAS_ARRAYS || values.len() == columns.len() {
+        let row = format!("({})", vec!["?"; columns.len()].join(", "));
+        let rows = vec![row; values.len() / columns.len()].join(", ");
+        DB::execute(connection, &format!("{start} values {rows} {on_conflict}"), values).await?;
+        return Ok(());
+    }
+    let array = |column| array(values.iter().skip(column).step_by(columns.len()));
+    let arrays = Vec::from_iter((0..columns.len()).map(array));
+    let place = |value: &Value<'_>| if let Value::Text(_) = value { "?::text[]" } else { "?::bigint[]" };
+    let places = Vec::from_iter(values.iter().take(columns.len()).map(place)).join(", ");
+    let sql = format!("{start} select * from unnest({places}) {on_conflict}");
+    let arrays = Vec::from_iter(arrays.iter().map(|array| Value::Text(array)));
+    DB::execute(connection, &sql, &arrays).await?;
+    Ok(())
+}
+
+/// Returns the text of an array for PostgreSQL.
+fn array<'a>(values: impl Iterator<Item = &'a Value<'a>>) -> String {
+    use std::fmt::Write;
+    let mut array = String::from("{");
+    for value in values {
+        let _ = match value {
+            Value::Integer(integer) => write!(array, "{integer},"),
+            Value::Text(text) if !text.contains(['"', '\\']) => write!(array, "\"{text}\","),
+            Value::Text(text) => write!(array, "\"{}\",", text.replace('\\', "\\\\").replace('"', "\\\"")),
+        };
+    }
+    array.pop();
+    array + "}"
+}
+
+/// Reads a column with the name of a state.
+pub(super) fn state<DB: Database, S: DeserializeOwned>(row: &DB::Row, column: usize) -> Result<S> {
+    let name = DB::text(row, column)?.into_deserializer();
+    Ok(S::deserialize(name).map_err(|error: ValueError| sqlx::Error::Decode(error.into()))?)
+}
+
+/// Converts a count or a time for a column.
+pub(super) fn signed(number: u64) -> Value<'static> {
+    Value::Integer(number.try_into().unwrap_or(i64::MAX))
+}
+
+/// Converts a missing table into the error that says what to run.
+pub(crate) fn explain(error: Error) -> Error {
+    match error {
+        Error::Database(error) if lacks_table(&error) => Error::NoStatusTables,
+        other => other,
+    }
+}

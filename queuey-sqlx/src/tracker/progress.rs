@@ -1,0 +1,140 @@
+//! A handler's access to the progress and the cursor of its job.
+
+use std::{fmt, io, sync::Arc};
+
+use parking_lot::Mutex;
+use queuey_core::{
+    __private::{HandlerArg, Source, States, tracking},
+    JobContext,
+    status::Fraction,
+};
+use serde::{Serialize, de::DeserializeOwned};
+use sqlx::Transaction;
+
+use super::writer::{FailedSave, Run, RunState};
+use crate::{
+    database::Database,
+    error::{Error, Result},
+    migration::is_lock_timeout,
+    status::cursors,
+};
+
+/// The progress and the cursor of a running [tracked](queuey_core::status::Tracked) job. Cheap to clone.
+///
+/// A `#[handler]` function takes it as a parameter, and other handlers call [`of`](Self::of). The default value is
+/// for unit tests, and keeps both in memory.
+#[derive(Clone, Default)]
+pub struct Progress {
+    run: Option<Arc<Run>>,
+    /// The state without a run.
+    local: Arc<Mutex<RunState>>,
+}
+
+impl Progress {
+    /// Maximum size of the JSON of a cursor or an answer.
+    pub const MAX_BYTES: usize = 64 * 1024;
+
+    /// Returns the progress of a running job. It stores nothing unless a tracker runs the job.
+    pub fn of(ctx: &JobContext) -> Self {
+        Progress { run: tracking(ctx).and_then(|tracking| tracking.run()), local: Arc::default() }
+    }
+
+    /// Reports that `done` of `total` units are finished. The tracker stores the latest values once a second, and
+    /// with the job's outcome. A negative number counts as zero.
+    pub fn set(&self, done: impl TryInto<u64>, total: impl TryInto<u64>) {
+        let (done, total) = (done.try_into().unwrap_or(0), total.try_into().unwrap_or(0));
+        self.state().lock().progress = Some(Fraction { done, total });
+    }
+
+    /// Returns the values of this run's last [`set`](Self::set), if any.
+    pub fn get(&self) -> Option<Fraction> {
+        self.state().lock().progress
+    }
+
+    /// Returns the cursor of an earlier run, or of this run's last save. `None` if there is none.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Json`] if the cursor doesn't fit `T`.
+    pub fn cursor<T: DeserializeOwned>(&self) -> Result<Option<T>> {
+        Ok(self.state().lock().cursor.as_deref().map(serde_json::from_str).transpose()?)
+    }
+
+    /// Stores the place at which a later run continues, and waits for the commit.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::CursorTooLarge`] or [`Error::Json`] for an invalid cursor. Return the other errors from the handler:
+    /// [`Error::Superseded`] then ends this run, and an outage requeues the job without using up an attempt.
+    pub async fn save(&self, cursor: &(impl Serialize + Sync + ?Sized)) -> Result<()> {
+        let cursor = encode(cursor)?;
+        if let Some(run) = &self.run {
+            note_failure(run, run.writer.storage.save(run.key, Some(&cursor)).await)?;
+        }
+        self.state().lock().cursor = Some(cursor);
+        Ok(())
+    }
+
+    /// Stores the cursor inside the handler's transaction, so that it commits with the work. A newer run starts only
+    /// after that transaction has ended.
+    ///
+    /// # Errors
+    ///
+    /// The errors of [`save`](Self::save). Roll the transaction back.
+    pub async fn save_in<DB: Database>(
+        &self,
+        tx: &mut Transaction<'_, DB>,
+        cursor: &(impl Serialize + Sync + ?Sized),
+    ) -> Result<()> {
+        let cursor = encode(cursor)?;
+        if let Some(run) = &self.run {
+            match cursors::save_in::<DB>(tx, run.key, Some(&cursor)).await {
+                // An earlier statement of the handler may have broken the transaction, which must count as an attempt.
+                Err(error @ Error::Database(sqlx::Error::Database(_))) => return Err(error),
+                saved => note_failure(run, saved)?,
+            }
+        }
+        self.state().lock().cursor = Some(cursor);
+        Ok(())
+    }
+
+    fn state(&self) -> &Mutex<RunState> {
+        self.run.as_ref().map_or(&self.local, |run| &run.state)
+    }
+}
+
+fn encode(cursor: &(impl Serialize + ?Sized)) -> Result<String> {
+    let cursor = serde_json::to_string(cursor)?;
+    if cursor.len() > Progress::MAX_BYTES {
+        Err(Error::CursorTooLarge { size: cursor.len() })
+    } else {
+        Ok(cursor)
+    }
+}
+
+fn note_failure<T>(run: &Run, saved: Result<T>) -> Result<()> {
+    run.state.lock().failed_save = saved.as_ref().err().map(|error| match error {
+        Error::Superseded => FailedSave::Superseded,
+        Error::Database(sqlx::Error::Io(error)) if error.kind() == io::ErrorKind::TimedOut => {
+            FailedSave::TimedOut
+        }
+        Error::Database(sqlx::Error::PoolTimedOut) => FailedSave::TimedOut,
+        _ if is_lock_timeout(error) => FailedSave::TimedOut,
+        _ => FailedSave::Outage,
+    });
+    saved.map(drop)
+}
+
+impl HandlerArg for Progress {
+    const NEEDS_TRACKING: bool = true;
+
+    fn source(_: &States) -> Result<Source<Self>, &'static str> {
+        Ok(Source::new(Progress::of))
+    }
+}
+
+impl fmt::Debug for Progress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Progress").field(&self.get()).finish()
+    }
+}
