@@ -39,7 +39,8 @@ pub(crate) enum Command {
     /// Inspects and repairs the outbox and the unique keys in `--database`. Without a subcommand, counts the rows
     /// of each queue
     Outbox(OutboxArgs),
-    /// Says where a job is, and why its earlier attempts failed
+    /// Says where a job is, and why its earlier attempts failed. With `--database`, also shows the status and
+    /// progress of a tracked job or of a group
     Job(JobArgs),
     /// Cancels jobs by id or by tag
     Cancel(CancelArgs),

@@ -1,79 +1,156 @@
 //! `queuey job`, and the search that `queuey cancel` shares.
 
-use std::{
-    collections::BTreeMap,
-    ops::ControlFlow,
-    sync::Arc,
-    time::{Duration, UNIX_EPOCH},
-};
+use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc};
 
 use clap::Args;
 use queuey_core::{
     Error,
     backend::now_ms,
     control::{JobQuery, JobReport, control_names},
-    outbox::{RowFilter, StoredRow},
+    outbox::{OutboxTables, RowFilter, StoredRow},
 };
 use queuey_ops::{
-    DeadLetters, Filter, Fleet, JobSearch, Whereabouts, dead_job, parse_job_id, visit_outbox_rows,
+    DeadLetters, Filter, Fleet, JobSearch, StoredStatus, Whereabouts, dead_job, describe_group,
+    describe_status, parse_job_id, visit_outbox_rows,
 };
 use queuey_rabbitmq::RabbitMqBackend;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::{
-    Context, Exit, Failure, Result,
-    database::{Database, database_failure},
+    Context, Exit, Result,
+    database::database_failure,
     dead::format_details,
     fleet::{ControlLogArg, await_replies, find_logs, log_for_queue, operator_name},
     output::sanitize_line,
-    time::format_time,
+    stored_status::{errors_to_json, format_group, format_status, group_to_json, status_to_json},
+    time::format_epoch_ms,
 };
 
 #[derive(Debug, Args)]
 pub(crate) struct JobArgs {
-    /// The id of the job
+    /// The id of the job, or of a group
     #[arg(value_name = "ID", value_parser = parse_job_id)]
     id: Uuid,
     /// Search only the dead letters and the control log of this queue. Default: all queues, which needs `--spec`
     /// or the management API
     #[arg(long, value_name = "QUEUE")]
     queue: Option<String>,
+    /// Also show the stored answer of a tracked job, which may contain sensitive data
+    #[arg(long)]
+    payload: bool,
     #[command(flatten)]
     control: ControlLogArg,
 }
 
+/// The result of a search.
+#[derive(Default)]
+struct Findings {
+    found: Whereabouts,
+    stored: StoredStatus,
+    /// Sentences about the places that the search has missed.
+    gaps: Vec<String>,
+}
+
 pub(crate) async fn run(args: &JobArgs, context: &Context) -> Result<Exit> {
-    let (database, backend) = (context.optional_database()?, Arc::new(context.connect().await?));
-    let logs = match &args.queue {
-        Some(queue) => log_for_queue(&backend, queue, &args.control).await.map(|log| vec![log]),
-        None => find_logs(context, &backend, &args.control).await.map(Vec::from_iter),
+    let mut findings = Findings::default();
+    (findings.found.id, findings.found.state) = (args.id, "unknown");
+    let tables = match context.optional_database()? {
+        Some(database) => Some(database.tables().await),
+        None => None,
     };
-    let mut search = match logs {
-        Ok(logs) => ask_workers(&backend, &logs, &JobQuery::of(&[args.id], &[])).await,
-        Err(failure) => with_gap(format!("no worker was asked: {}", failure.why)),
-    };
-    let (mut dead, mut row) = (None, None);
-    // Reading dead letters can take minutes, so it is skipped for a job that a worker has.
-    if !matches!(search.whereabouts(args.id, None, now_ms()).state, "running" | "waiting" | "settling") {
-        let queues =
-            queues_to_search(args.queue.as_deref(), args.control.log.as_deref(), context, &mut search).await;
-        search.note_silent_workers(&*backend, &queues).await;
-        dead = find_dead_letters(&backend, &queues, &[args.id], &mut search).await.remove(&args.id);
+    let unread = findings.read_status(tables.as_ref()).await.err();
+    if findings.stored.as_group().is_some() {
+        return findings.print(args.payload, context).map(|()| Exit::Done);
     }
-    let mut found = search.whereabouts(args.id, dead.as_ref(), now_ms());
-    if let Some(database) = database.filter(|_| found.state == "unknown") {
-        let note =
-            |failure: Failure| search.gaps.push(format!("the outbox was not searched: {}", failure.why));
-        row = find_row(database, args.id).await.map_err(note).ok().flatten();
-        found = search.whereabouts(args.id, None, now_ms());
+    match context.connect().await {
+        Ok(backend) => findings.search(&Arc::new(backend), tables.as_ref(), args, context).await,
+        Err(failure) if findings.stored.job.is_some() => {
+            findings.gaps.push(format!("the broker was not searched: {}", failure.why));
+            return findings.print(args.payload, context).map(|()| Exit::PartlyDone);
+        }
+        Err(failure) => return Err(failure),
     }
-    if let Some(row) = &row {
-        (found.state, found.summary) =
-            ("in_outbox", format!("is in the outbox; see `queuey outbox show {}`", row.row));
+    findings.gaps.extend(unread.map(|why| format!("the stored status was not read: {why}")));
+    findings.print(args.payload, context)?;
+    let is_unknown = findings.found.state == "unknown" && findings.stored.job.is_none();
+    Ok(if is_unknown && !findings.gaps.is_empty() { Exit::PartlyDone } else { Exit::Done })
+}
+
+/// The tables of `--database`, or the failure of the connection.
+type Tables = Result<Arc<dyn OutboxTables>>;
+
+impl Findings {
+    /// Reads the stored status if there is a database. An error is the reason for the user.
+    async fn read_status(&mut self, tables: Option<&Tables>) -> Result<(), String> {
+        if let Some(tables) = tables {
+            let stored = StoredStatus::read(connected(tables)?, self.found.id).await;
+            self.stored = stored.map_err(|error| database_failure(error).why)?;
+        }
+        Ok(())
     }
-    print(&found, &search.gaps, context)?;
-    Ok(if found.state == "unknown" && !search.gaps.is_empty() { Exit::PartlyDone } else { Exit::Done })
+
+    /// Searches the workers, the dead letters and the outbox, in this order.
+    async fn search(
+        &mut self,
+        backend: &Arc<RabbitMqBackend>,
+        tables: Option<&Tables>,
+        args: &JobArgs,
+        context: &Context,
+    ) {
+        let logs = match &args.queue {
+            Some(queue) => log_for_queue(backend, queue, &args.control).await.map(|log| vec![log]),
+            None => find_logs(context, backend, &args.control).await.map(Vec::from_iter),
+        };
+        let mut search = match logs {
+            Ok(logs) => ask_workers(backend, &logs, &JobQuery::of(&[args.id], &[])).await,
+            Err(failure) => with_gap(format!("no worker was asked: {}", failure.why)),
+        };
+        let (mut dead, mut row, is_open) = (None, None, !self.stored.has_succeeded());
+        // Reading dead letters can take minutes, so it is skipped for a job that a worker has.
+        if is_open
+            && !matches!(
+                search.whereabouts(args.id, None, now_ms()).state,
+                "running" | "waiting" | "settling"
+            )
+        {
+            let queues =
+                queues_to_search(args.queue.as_deref(), args.control.log.as_deref(), context, &mut search)
+                    .await;
+            search.note_silent_workers(&**backend, &queues).await;
+            dead = find_dead_letters(backend, &queues, &[args.id], &mut search).await.remove(&args.id);
+        }
+        self.found = search.whereabouts(args.id, dead.as_ref(), now_ms());
+        if let Some(tables) = tables.filter(|_| is_open && self.found.state == "unknown") {
+            let note = |why| search.gaps.push(format!("the outbox was not searched: {why}"));
+            row = find_row(tables, args.id).await.map_err(note).ok().flatten();
+            self.found = search.whereabouts(args.id, None, now_ms());
+        }
+        if let Some(row) = &row {
+            (self.found.state, self.found.summary) =
+                ("in_outbox", format!("is in the outbox; see `queuey outbox show {}`", row.row));
+        }
+        self.gaps = search.gaps;
+    }
+
+    fn print(&self, payload: bool, context: &Context) -> Result<()> {
+        let Findings { found, stored, gaps } = self;
+        let mut object = whereabouts_to_json(found);
+        let (subject, summary, details) = match (stored.as_group(), &stored.job) {
+            (Some(group), _) => ("group", describe_group(group), None),
+            (_, Some(job)) if stored.supersedes(found) => ("job", describe_status(job, now_ms()), None),
+            _ => ("job", found.summary.clone(), Some(format_details(&object))),
+        };
+        let sentence = sanitize_line(&format!("{subject} {} {summary}", found.id));
+        let status = stored.job.as_ref().map(|job| format_status(job, payload));
+        let parts = [Some(sentence), details, status, stored.group.as_ref().map(format_group)];
+        (object["id"], object["summary"], object["gaps"]) = (json!(found.id), json!(summary), json!(gaps));
+        object["status"] = stored.job.as_ref().map(|job| status_to_json(job, payload)).into();
+        object["group"] = stored.group.as_ref().map(group_to_json).into();
+        context.output.report(&Vec::from_iter(parts.into_iter().flatten()).join("\n"), &object)?;
+        print_gaps(gaps);
+        Ok(())
+    }
 }
 
 /// Asks the workers on `logs`. A log that fails becomes a gap.
@@ -155,35 +232,32 @@ pub(crate) async fn find_dead_letters(
 }
 
 /// Reads the outbox up to the row of a job. No index has the job's id.
-async fn find_row(database: &Database, id: Uuid) -> Result<Option<StoredRow>> {
+async fn find_row(tables: &Tables, id: Uuid) -> Result<Option<StoredRow>, String> {
     let mut found = None;
     let visit = |row: StoredRow| {
         found = Some(row).filter(|row| row.envelope.as_ref().is_some_and(|job| job.job_id == id));
         if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     };
-    visit_outbox_rows(&*database.tables().await?, RowFilter::default(), visit)
-        .await
-        .map_err(database_failure)?;
+    let visited = visit_outbox_rows(connected(tables)?, RowFilter::default(), visit).await;
+    visited.map_err(|error| database_failure(error).why)?;
     Ok(found)
 }
 
-fn print(found: &Whereabouts, gaps: &[String], context: &Context) -> Result<()> {
-    let time = |ms: Option<u64>| format_time(UNIX_EPOCH.checked_add(Duration::from_millis(ms?))?);
-    let errors = found.earlier_errors.iter();
-    let errors = errors.map(
-        |error| json!({ "attempt": error.attempt, "at": time(Some(error.at_ms)), "message": error.message }),
-    );
-    let mut object = json!({
+fn connected(tables: &Tables) -> Result<&dyn OutboxTables, String> {
+    match tables {
+        Ok(tables) => Ok(&**tables),
+        Err(failure) => Err(failure.why.clone()),
+    }
+}
+
+fn whereabouts_to_json(found: &Whereabouts) -> Value {
+    let time = |ms: Option<u64>| format_epoch_ms(ms?);
+    json!({
         "type": found.job_type, "queue": found.queue, "state": found.state, "attempt": found.attempt, "key": found.key,
         "worker": found.worker, "since": time(found.since_ms), "due": time(found.due_ms),
-        "cancelled_at": time(found.cancelled_ms), "error": found.error, "earlier_errors": Value::from_iter(errors),
-    });
-    let sentence = sanitize_line(&format!("job {} {}", found.id, found.summary));
-    let text = format!("{sentence}\n{}", format_details(&object));
-    (object["id"], object["summary"], object["gaps"]) = (json!(found.id), json!(found.summary), json!(gaps));
-    context.output.report(&text, &object)?;
-    print_gaps(gaps);
-    Ok(())
+        "cancelled_at": time(found.cancelled_ms), "error": found.error,
+        "earlier_errors": errors_to_json(&found.earlier_errors),
+    })
 }
 
 pub(crate) fn print_gaps(gaps: &[String]) {

@@ -27,6 +27,7 @@ mod dead;
 mod queue;
 mod outbox;
 mod workers;
+mod stored_status;
 mod job;
 mod cancel;
 mod stats;

@@ -1,6 +1,6 @@
 //! Parses and formats times and durations.
 
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use jiff::{Span, SpanRelativeTo, Timestamp};
 pub(crate) use queuey_ops::parse_time;
@@ -25,6 +25,11 @@ pub(crate) fn format_duration(length: Duration) -> String {
 /// Formats a time as RFC 3339 in UTC. `None` if it is out of range.
 pub(crate) fn format_time(time: SystemTime) -> Option<String> {
     Timestamp::try_from(time).ok().map(|time| time.to_string())
+}
+
+/// Formats milliseconds since the Unix epoch like [`format_time`].
+pub(crate) fn format_epoch_ms(at_ms: u64) -> Option<String> {
+    format_time(UNIX_EPOCH.checked_add(Duration::from_millis(at_ms))?)
 }
 
 #[cfg(test)]

@@ -52,6 +52,8 @@ pub(crate) fn routes() -> Router<Arc<Shared>> {
             "/job",
             get(async |app: App, uri: Uri| app.job(Params::of_query(&uri)).await.map(|view| to_json(&view))),
         )
+        .route("/groups", get(groups))
+        .route("/group", get(group))
         .route("/schedules", get(async |app: App| app.schedules().await.map(|view| to_json(&*view))))
         .route("/health", get(async |app: App| app.health().await.map(|view| to_json(&*view))))
         .route("/operations", get(async |app: App| to_json(&json!({ "operations": app.dead.list() }))))
@@ -189,6 +191,14 @@ async fn drain(app: App, author: Author, form: String) -> Result<Response> {
     join(&app, &worker.log, &author).await?.drain(&id).await?;
     app.forget_overview().await;
     Ok(changed(format!("process {} on {} was asked to drain", worker.report.pid, worker.report.host)))
+}
+
+async fn groups(app: App) -> Result<Response> {
+    Ok(to_json(&app.outbox()?.groups().await?))
+}
+
+async fn group(app: App, uri: Uri) -> Result<Response> {
+    Ok(to_json(&app.outbox()?.group(Params::of_query(&uri)).await?))
 }
 
 async fn outbox(app: App, uri: Uri) -> Result<Response> {

@@ -9,6 +9,7 @@ use std::{
     hash::{BuildHasher, Hash, RandomState},
 };
 
+use queuey_core::status::Status;
 use queuey_ops::{Edit, Fingerprint, Letter};
 use serde::{
     Deserialize, Deserializer, Serialize,
@@ -123,6 +124,16 @@ impl Hidden {
             PLACEHOLDER.clone_into(&mut edit.reason);
         }
         edit
+    }
+
+    /// Removes the hidden parts of a stored status, and converts its answer to JSON text. The answer loses the same
+    /// fields as a payload. The errors lose their texts, because no stored cause marks the errors of a parser.
+    pub(crate) fn status(&self, mut status: Status) -> Status<String> {
+        for error in status.errors.iter_mut().filter(|_| !self.is_empty()) {
+            PLACEHOLDER.clone_into(&mut error.message);
+        }
+        let answer = status.answer.as_deref().map(|answer| self.payload(answer).into_owned());
+        status.with_answer(answer)
     }
 
     /// Hashes a hash of hidden data again, with a secret of this process. A reader could otherwise compute the

@@ -7,12 +7,16 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use queuey_core::control::{JobStage, Minute};
-use queuey_ops::{JobSearch, Sighting, Whereabouts};
+use queuey_core::{
+    backend::now_ms,
+    control::{JobStage, Minute},
+    status::{GroupStatus, Status},
+};
+use queuey_ops::{JobSearch, Sighting, StoredStatus, Whereabouts, describe_group, describe_status};
 use serde::Serialize;
 use uuid::Uuid;
 
-use crate::{cache::Cache, dead::lookup::Lookup};
+use crate::{cache::Cache, dead::lookup::Lookup, hidden::Hidden};
 
 /// Maximum number of jobs on the page of running jobs.
 const MAX_RUNNING: usize = 200;
@@ -42,6 +46,13 @@ pub(crate) struct JobView {
     pub(crate) is_searching: bool,
     /// Sentences about the places that the search has missed.
     pub(crate) missing: Vec<String>,
+    /// The stored status of a tracked job. Its answer is JSON text.
+    pub(crate) status: Option<Status<String>>,
+    /// The job's group, or the group with the id.
+    pub(crate) group: Option<GroupStatus>,
+    /// `true` if `status` is a better answer than the search of the broker.
+    #[serde(skip)]
+    pub(crate) is_superseded: bool,
 }
 
 /// The searches for the latest ids.
@@ -65,6 +76,30 @@ impl Activity {
         }
         let history = history.into_iter().map(|(queue, minutes)| (queue, minutes.into_values().collect()));
         Activity { running, history: history.collect(), missing, has_workers: !workers.is_empty() }
+    }
+}
+
+impl JobView {
+    pub(crate) fn new(job: Whereabouts, is_searching: bool, missing: Vec<String>) -> Self {
+        JobView { job, is_searching, missing, status: None, group: None, is_superseded: false }
+    }
+
+    /// Creates the view of an id for which the broker wasn't searched.
+    pub(crate) fn unsearched(id: Uuid, missing: Vec<String>) -> Self {
+        let mut job = Whereabouts::default();
+        (job.id, job.state) = (id, "unknown");
+        Self::new(job, false, missing)
+    }
+
+    /// Adds the stored status without its hidden parts.
+    pub(crate) fn with_status(mut self, stored: StoredStatus, hidden: &Hidden) -> Self {
+        self.is_superseded = stored.supersedes(&self.job);
+        if let Some(group) = stored.as_group() {
+            self.job.summary = describe_group(group);
+        } else if let Some(status) = stored.job.as_ref().filter(|_| self.is_superseded) {
+            self.job.summary = describe_status(status, now_ms());
+        }
+        JobView { status: stored.job.map(|status| hidden.status(status)), group: stored.group, ..self }
     }
 }
 

@@ -1,14 +1,18 @@
-//! The view of the outbox and the unique keys, and their changes.
+//! The views of the database: the outbox and the unique keys with their changes, and stored statuses.
 
 use std::{sync::Arc, time::Duration};
 
-use queuey_core::outbox::{
-    HeldKey, KeyFilter, KeyMode, OutboxSurvey, OutboxTables, QueueRows, RowFilter, RowState, StoredRow,
-    TablesReply,
+use queuey_core::{
+    outbox::{
+        HeldKey, KeyFilter, KeyMode, OutboxSurvey, OutboxTables, QueueRows, RowFilter, RowState, StoredRow,
+        TablesReply,
+    },
+    status::GroupStatus,
 };
-use queuey_ops::describe_database_error;
+use queuey_ops::{StoredStatus, describe_database_error, parse_job_id};
 use serde::Serialize;
 use tokio::time::timeout;
+use uuid::Uuid;
 
 use crate::{
     cache::Cache,
@@ -19,7 +23,7 @@ use crate::{
     payload::PLACEHOLDER,
 };
 
-/// Maximum number of rows, and of keys, in a view.
+/// Maximum number of rows, of keys, and of groups in a view.
 pub(crate) const MAX_LISTED: u32 = 100;
 
 /// Time for which a survey is reused. A survey reads all rows.
@@ -27,6 +31,9 @@ const SURVEY_MAX_AGE: Duration = Duration::from_secs(5);
 
 /// Time limit of a request to the database. The page's script waits for 30 s.
 const DATABASE_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Time limit for reading a job's status. The job's page is useful without it, and so shouldn't wait long.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum length of a row's error, job type and queue.
 const MAX_TEXT_CHARS: usize = 500;
@@ -43,6 +50,12 @@ pub(crate) struct OutboxView {
     /// The oldest rows that are set aside.
     pub(crate) set_aside: Vec<Row>,
     pub(crate) keys: Vec<Key>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct Groups {
+    /// The newest groups, the newest first.
+    pub(crate) groups: Vec<GroupStatus>,
 }
 
 #[derive(Debug, Serialize)]
@@ -109,6 +122,23 @@ impl Outbox {
         })
     }
 
+    /// Reads the status of a job or a group. The caller hides its parts.
+    pub(crate) async fn status(&self, id: Uuid) -> Result<StoredStatus> {
+        within(STATUS_TIMEOUT, Box::pin(StoredStatus::read(&*self.tables, id))).await
+    }
+
+    pub(crate) async fn groups(&self) -> Result<Groups> {
+        Ok(Groups { groups: in_time(self.tables.groups(MAX_LISTED)).await? })
+    }
+
+    /// Reads the group with the parameter `id`.
+    pub(crate) async fn group(&self, mut params: Params) -> Result<GroupStatus> {
+        let id = parse_job_id(&params.require::<String>("id")?);
+        let id = id.map_err(|_| Failure::invalid("a group id has 32 hexadecimal digits"))?;
+        let unknown = || Failure::not_found(format!("there is no group {id}; its retention may have ended"));
+        in_time(self.tables.group_status(id)).await?.ok_or_else(unknown)
+    }
+
     pub(crate) async fn put_back(&self, row: i64) -> Result<()> {
         let is_changed = in_time(self.tables.put_back(row, None)).await?;
         self.finish_change(row, is_changed).await
@@ -160,7 +190,11 @@ fn set_aside(rows: Vec<i64>) -> RowFilter {
 }
 
 async fn in_time<T>(request: TablesReply<'_, T>) -> Result<T> {
-    let result = timeout(DATABASE_TIMEOUT, request).await;
+    within(DATABASE_TIMEOUT, request).await
+}
+
+async fn within<T>(limit: Duration, request: TablesReply<'_, T>) -> Result<T> {
+    let result = timeout(limit, request).await;
     let result = result.map_err(|_| Failure::unavailable("the database did not respond in time"))?;
     result.map_err(|error| Failure::unavailable(describe_database_error(&error)))
 }

@@ -10,7 +10,7 @@ use queuey_core::{
     backend::now_ms,
     control::{JobQuery, JobStage},
 };
-use queuey_ops::{JobSearch, parse_job_id};
+use queuey_ops::{JobSearch, StoredStatus, parse_job_id};
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -102,16 +102,46 @@ impl Shared {
             .await
     }
 
-    /// Says where the job with the parameter `id` is. Reads the dead letters unless a worker has the job.
+    /// Says where the job with the parameter `id` is, and adds its stored status. The id may be a group's.
     pub(crate) async fn job(self: &Arc<Self>, mut params: Params) -> Result<JobView> {
         let id = parse_job_id(&params.require::<String>("id")?).map_err(Failure::invalid)?;
         let newer_than = params.take("newer_than")?.unwrap_or_else(|| now_ms().saturating_sub(MAX_AGE_MS));
+        let stored = match &self.outbox {
+            Some(outbox) => outbox.status(id).await,
+            None => Ok(StoredStatus::default()),
+        };
+        let unread = stored
+            .as_ref()
+            .err()
+            .map(|failure| format!("The stored status was not read: {}", failure.message));
+        let stored = stored.unwrap_or_default();
+        if stored.as_group().is_some() {
+            return Ok(JobView::unsearched(id, Vec::new()).with_status(stored, &self.hidden));
+        }
+        let mut view = match self.search_broker(id, newer_than, &stored).await {
+            Err(failure) if stored.job.is_some() => {
+                JobView::unsearched(id, vec![format!("The broker was not searched: {}", failure.message)])
+            }
+            view => view?,
+        };
+        view.missing.extend(unread);
+        Ok(view.with_status(stored, &self.hidden))
+    }
+
+    /// Asks the workers for a job. Reads the dead letters unless a worker has the job, or the job has succeeded.
+    async fn search_broker(
+        self: &Arc<Self>,
+        id: Uuid,
+        newer_than: u64,
+        stored: &StoredStatus,
+    ) -> Result<JobView> {
         let (shared, search) = (self.clone(), self.searches.of(id));
         let replies =
             search.replies.get(async move { shared.ask_workers(&JobQuery::of(&[id], &[])).await }).await?;
         let mut replies = JobSearch::clone(&replies);
         let (mut dead, mut is_searching) = (None, false);
-        if replies.sightings.iter().all(|seen| seen.job.stage == JobStage::Settled) {
+        if !stored.has_succeeded() && replies.sightings.iter().all(|seen| seen.job.stage == JobStage::Settled)
+        {
             let settled_ms = replies.sightings.iter().filter_map(|seen| seen.job.since_ms).max();
             let newer_than = self.dead.scans.changed_ms.load(Relaxed).max(newer_than);
             let mut kept = search.lookup.lock().await;
@@ -128,7 +158,7 @@ impl Shared {
                     .push("Only the dead letters of the queues on the page Queues were searched.".to_owned());
             }
         }
-        if self.outbox.is_some() && dead.is_none() && replies.sightings.is_empty() {
+        if self.outbox.is_some() && stored.job.is_none() && dead.is_none() && replies.sightings.is_empty() {
             replies
                 .gaps
                 .push("The outbox was not searched; `queuey job ID --database URL` does that.".to_owned());
@@ -138,7 +168,7 @@ impl Shared {
         if let [only] = &Vec::from_iter(overview.workers.pauses.keys())[..] {
             job.log.get_or_insert_with(|| (*only).clone());
         }
-        Ok(JobView { job, is_searching, missing: replies.gaps })
+        Ok(JobView::new(job, is_searching, replies.gaps))
     }
 
     /// Discards the views of a job that was cancelled.

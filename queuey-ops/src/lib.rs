@@ -37,6 +37,7 @@ mod audit;
 mod dead;
 mod queue_workers;
 mod job_search;
+mod stored_status;
 mod fleet;
 mod management;
 mod queue_role;
@@ -71,6 +72,7 @@ pub use queue_workers::{QueueWorkers, describe_silent};
 pub use queuey_core::Rate;
 pub use search::Search;
 pub use shards::{Shard, existing_shards, find_shards, recorded_shards};
+pub use stored_status::{StoredStatus, describe_group, describe_status, percent_done};
 pub use time::parse_time;
 pub use topology::{
     CleanUp, Plan, Planned, Standing, clean_up, clean_up_only, declare, declare_with_jobs, delayed_in_place,

@@ -1,28 +1,47 @@
 //! The page of one job.
 
 use maud::{Markup, Render, html};
+use queuey_core::status::{JobState, Status};
 use queuey_ops::Whereabouts;
 use uuid::Uuid;
 
-use super::widgets::{Action, attempt_errors, badge, dead_url, notice, sentence, time};
-use crate::{access::Access, format::capitalize, jobs::JobView, params::Params};
+use super::{
+    group_table,
+    widgets::{Action, attempt_errors, badge, dead_url, error_list, notice, progress_bar, sentence, time},
+};
+use crate::{
+    access::Access,
+    format::capitalize,
+    jobs::JobView,
+    params::Params,
+    payload::{PLACEHOLDER, indent},
+};
 
 pub(super) fn render(view: &JobView, access: Access) -> Markup {
-    let job = &view.job;
+    if let (None, Some(group)) = (&view.status, &view.group) {
+        return group_table::render_one(group);
+    }
+    let (job, status) = (&view.job, view.status.as_ref());
+    let stored_errors = status.map_or(&[][..], |status| &status.errors);
+    let shows_stored_errors = stored_errors.iter().any(|error| error.message != PLACEHOLDER);
     let content = html! {
         div { @for text in &view.missing { (notice("warn", text)) } }
         div #job .card.details {
-            div .toolbar {
-                @if view.is_searching {
-                    strong data-busy { "No worker has the job. Reading the dead letters…" }
-                } @else {
-                    div { (state(job.state)) p { (sentence(&format!("the job {}.", job.summary))) } }
-                    div .actions { (actions(job, access)) }
-                }
+            div .toolbar { (headline(view, access)) }
+            @if let Some(progress) = status.and_then(|status| status.progress) {
+                (progress_bar("", progress.done, progress.total))
             }
-            dl { (facts(job)) }
+            dl { (facts(view)) }
+            @if let Some(answer) = status.and_then(|status| status.answer.as_ref()) { h3 { "Answer" } pre { (indent(answer)) } }
             @if let Some(error) = &job.error { h3 { "Last error" } pre { (error) } }
-            (attempt_errors(&job.earlier_errors))
+            @if shows_stored_errors || job.earlier_errors.is_empty() {
+                (error_list("Errors", stored_errors))
+            } @else {
+                (attempt_errors(&job.earlier_errors))
+            }
+        }
+        @if let Some(group) = &view.group {
+            section #member-of { h2 { "Group" } div .card.details { (group_table::render_link(group)) } }
         }
     };
     frame(&job.id.to_string(), &content)
@@ -65,8 +84,40 @@ fn frame(id: &str, content: &Markup) -> Markup {
     html! { h1 { a href="jobs" { "Jobs" } " / " (id) } (content) }
 }
 
-fn actions(job: &Whereabouts, access: Access) -> Markup {
-    let can_cancel = access == Access::Write && job.is_cancellable() && job.cancelled_ms.is_none();
+fn headline(view: &JobView, access: Access) -> Markup {
+    let job = &view.job;
+    let stored = view.status.as_ref().filter(|_| view.is_superseded);
+    html! {
+        @if view.is_searching && stored.is_none() {
+            strong data-busy { "No worker has the job. Reading the dead letters…" }
+        } @else {
+            div {
+                (stored.map_or_else(|| state(job.state), stored_state))
+                p { (sentence(&format!("the job {}.", job.summary))) }
+                @if view.is_searching { small data-busy { "Reading the dead letters…" } }
+            }
+            div .actions { (actions(view, access)) }
+        }
+    }
+}
+
+fn stored_state(status: &Status<String>) -> Markup {
+    let tone = match status.state {
+        JobState::Running | JobState::Succeeded => "good",
+        JobState::Dead => "bad",
+        JobState::Retrying | JobState::Interrupted | JobState::Overdue => "warn",
+        _ => "",
+    };
+    badge(tone, &capitalize(status.state.as_str()))
+}
+
+fn actions(view: &JobView, access: Access) -> Markup {
+    let job = &view.job;
+    // A replayed job is stored as dead until it starts.
+    let has_ended =
+        view.status.as_ref().is_some_and(|status| status.state.is_final() && status.state != JobState::Dead);
+    let can_cancel =
+        access == Access::Write && job.is_cancellable() && job.cancelled_ms.is_none() && !has_ended;
     html! {
         @if let (Some(queue), "dead") = (&job.queue, job.state) {
             a .button href=(dead_url(&Params::of_queue(queue).with("id", &job.id.to_string()))) { "Show the dead letter" }
@@ -75,15 +126,23 @@ fn actions(job: &Whereabouts, access: Access) -> Markup {
     }
 }
 
-fn facts(job: &Whereabouts) -> Markup {
+fn facts(view: &JobView) -> Markup {
+    let status = view.status.as_ref();
+    // The facts of a superseded search are outdated.
+    let none = Whereabouts::default();
+    let job = if view.is_superseded { &none } else { &view.job };
+    let attempt = job.attempt.or(status.map(|status| status.attempt).filter(|attempt| *attempt > 0));
     let facts = [
-        ("Job type", job.job_type.as_ref().map(Render::render)),
-        ("Queue", job.queue.as_ref().map(Render::render)),
+        ("Stored state", status.filter(|_| !view.is_superseded).map(stored_state)),
+        ("Job type", job.job_type.as_ref().or(status.map(|status| &status.job_type)).map(Render::render)),
+        ("Queue", job.queue.as_ref().or(status.map(|status| &status.queue)).map(Render::render)),
         ("Order key", job.key.as_ref().map(Render::render)),
-        ("Attempt", job.attempt.as_ref().map(Render::render)),
+        ("Attempt", attempt.as_ref().map(Render::render)),
+        ("Starts", status.map(|status| status.runs.render())),
         ("Worker", job.worker.as_ref().map(|worker| html! { a href="workers" { (worker) } })),
         ("Since", job.since_ms.map(time)),
-        ("Due", job.due_ms.map(time)),
+        ("Last change", status.map(|status| time(status.updated_at_ms))),
+        ("Due", job.due_ms.or(status.and_then(|status| status.due_at_ms)).map(time)),
         ("Cancelled", job.cancelled_ms.map(time)),
     ];
     html! { @for (name, value) in facts { @if let Some(value) = value { dt { (name) } dd { (value) } } } }

@@ -10,9 +10,10 @@ use super::widgets::notice;
 use crate::{access::Access, failure::Result, format::is_invisible, state::Shared};
 
 /// Paths and titles of the pages.
-const PAGES: [(&str, &str); 7] = [
+const PAGES: [(&str, &str); 8] = [
     ("queues", "Queues"),
     ("jobs", "Jobs"),
+    ("groups", "Groups"),
     ("dead", "Dead letters"),
     ("workers", "Workers"),
     ("schedules", "Schedules"),
@@ -64,7 +65,8 @@ fn escape_invisible(page: &str) -> String {
 }
 
 fn header(shared: &Shared, path: &str, access: Access) -> Markup {
-    let pages = PAGES.into_iter().filter(|(own, _)| *own != "outbox" || shared.outbox().is_ok());
+    let pages =
+        PAGES.into_iter().filter(|(own, _)| !matches!(*own, "groups" | "outbox") || shared.outbox().is_ok());
     html! {
         header {
             span .brand { img src="icon.svg" alt=""; "queuey" }

@@ -8,6 +8,7 @@ mod widgets;
 mod layout;
 mod queue_table;
 mod worker_table;
+mod group_table;
 mod job_details;
 mod job_table;
 mod schedule_table;
@@ -28,6 +29,7 @@ pub(crate) fn routes() -> Router<Arc<Shared>> {
     Router::new()
         .route("/queues", get(queues))
         .route("/jobs", get(jobs))
+        .route("/groups", get(groups))
         .route("/dead", get(dead_letters))
         .route("/workers", get(workers))
         .route("/schedules", get(schedules))
@@ -51,6 +53,17 @@ async fn jobs(app: App, Extension(access): Extension<Access>, uri: Uri) -> Respo
         },
     };
     respond(&app, "jobs", access, content)
+}
+
+async fn groups(app: App, Extension(access): Extension<Access>, uri: Uri) -> Response {
+    let params = Params::of_query(&uri);
+    let content = async {
+        match params.get("id") {
+            "" => app.outbox()?.groups().await.map(|view| group_table::render(&view.groups)),
+            _ => app.outbox()?.group(params.clone()).await.map(|group| group_table::render_one(&group)),
+        }
+    };
+    respond(&app, "groups", access, content.await)
 }
 
 async fn dead_letters(app: App, Extension(access): Extension<Access>, uri: Uri) -> Response {

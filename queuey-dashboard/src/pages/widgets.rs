@@ -2,6 +2,7 @@
 
 use maud::{Markup, Render, html};
 use queuey_core::{AttemptError, backend::now_ms};
+use queuey_ops::percent_done;
 use uuid::Uuid;
 
 use crate::{
@@ -107,10 +108,31 @@ pub(super) fn time(at_ms: u64) -> Markup {
 
 /// Renders the errors of a job's retried attempts, if it has any.
 pub(super) fn attempt_errors(errors: &[AttemptError]) -> Markup {
+    error_list("Earlier errors", errors)
+}
+
+/// Renders errors below a title, or nothing if there are none. An error from before any start has the attempt 0.
+pub(super) fn error_list(title: &str, errors: &[AttemptError]) -> Markup {
     html! {
         @if !errors.is_empty() {
-            h3 { "Earlier errors" }
-            dl { @for error in errors { dt { "Attempt " (error.attempt) ", " (time(error.at_ms)) } dd { (error.message) } } }
+            h3 { (title) }
+            dl {
+                @for error in errors {
+                    dt { @if error.attempt > 0 { "Attempt " (error.attempt) ", " } (time(error.at_ms)) }
+                    dd { (error.message) }
+                }
+            }
+        }
+    }
+}
+
+/// Renders a progress bar with its figures. An empty `tone` selects the accent colour.
+pub(super) fn progress_bar(tone: &str, done: u64, total: u64) -> Markup {
+    let percent = percent_done(done, total);
+    html! {
+        div .bar.(tone) {
+            progress aria-label="Progress" value=(percent) max="100" {}
+            small { (count(done)) " of " (count(total)) " (" (percent) "%)" }
         }
     }
 }

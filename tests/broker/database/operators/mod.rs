@@ -3,6 +3,7 @@
 mod commands;
 mod queues;
 mod dashboard;
+mod statuses;
 
 use std::process::Stdio;
 

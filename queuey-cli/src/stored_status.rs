@@ -1,0 +1,84 @@
+//! Formats the stored status of a job or a group for `queuey job`.
+
+use queuey_core::{
+    AttemptError,
+    status::{GroupStatus, Status},
+};
+use queuey_ops::percent_done;
+use serde_json::{Value, json};
+
+use crate::{dead::format_details, output::format_count, time::format_epoch_ms};
+
+/// Number of characters between the brackets of a progress bar.
+const BAR_WIDTH: usize = 20;
+
+/// Converts a job's status to its `--json` object. Includes the answer only if `payload` is set.
+pub(crate) fn status_to_json(status: &Status, payload: bool) -> Value {
+    let mut object = json!({
+        "type": status.job_type, "queue": status.queue, "state": status.state, "progress": status.progress,
+        "attempt": status.attempt, "runs": status.runs, "due": status.due_at_ms.and_then(format_epoch_ms),
+        "updated_at": format_epoch_ms(status.updated_at_ms), "errors": errors_to_json(&status.errors),
+    });
+    if payload {
+        // Keep the answer as a string, because parsing it could round large numbers.
+        object["answer"] = status.answer.as_ref().map(|answer| answer.get()).into();
+    }
+    object
+}
+
+pub(crate) fn errors_to_json(errors: &[AttemptError]) -> Value {
+    let to_json = |error: &AttemptError| json!({ "attempt": error.attempt, "at": format_epoch_ms(error.at_ms), "message": error.message });
+    errors.iter().map(to_json).collect()
+}
+
+pub(crate) fn group_to_json(group: &GroupStatus) -> Value {
+    let mut object = json!({
+        "id": group.id, "name": group.name, "state": group.state, "total": group.total, "ended": group.ended(),
+        "created_at": format_epoch_ms(group.created_at_ms), "deadline": format_epoch_ms(group.deadline_ms),
+    });
+    for (state, count) in counts(group) {
+        object[state] = count.into();
+    }
+    object
+}
+
+/// Formats a job's status as lines that start with `status.`.
+pub(crate) fn format_status(status: &Status, payload: bool) -> String {
+    let mut object = status_to_json(status, payload);
+    object["progress"] = status.progress.map(|progress| format_bar(progress.done, progress.total)).into();
+    with_prefix("status", &object)
+}
+
+/// Formats a group as lines that start with `group.`.
+pub(crate) fn format_group(group: &GroupStatus) -> String {
+    let members = counts(group).into_iter().filter(|(_, count)| *count > 0);
+    let members = members.map(|(state, count)| format!("{} {state}", format_count(count)));
+    let object = json!({
+        "id": group.id, "name": group.name, "state": group.state, "progress": format_bar(group.ended(), group.total),
+        "members": members.reduce(|list, next| format!("{list}, {next}")),
+        "created_at": format_epoch_ms(group.created_at_ms), "deadline": format_epoch_ms(group.deadline_ms),
+    });
+    with_prefix("group", &object)
+}
+
+fn counts(group: &GroupStatus) -> [(&'static str, u64); 7] {
+    [
+        ("waiting", group.waiting),
+        ("running", group.running),
+        ("retrying", group.retrying),
+        ("succeeded", group.succeeded),
+        ("dead", group.dead),
+        ("discarded", group.discarded),
+        ("cancelled", group.cancelled),
+    ]
+}
+
+fn with_prefix(prefix: &str, object: &Value) -> String {
+    Vec::from_iter(format_details(object).lines().map(|line| format!("{prefix}.{line}"))).join("\n")
+}
+
+fn format_bar(done: u64, total: u64) -> String {
+    let percent = percent_done(done, total);
+    let filled = "#".repeat(usize::from(percent) * BAR_WIDTH / 100);
+    format!("[{filled:-<BAR_WIDTH$}] {} of {} ({percent}%)", format_count(done), format_count(total))
+}

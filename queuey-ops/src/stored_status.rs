@@ -1,0 +1,138 @@
+//! Reads and describes the stored status of a tracked job or of a group.
+
+use queuey_core::{
+    BoxError,
+    outbox::OutboxTables,
+    status::{GroupState, GroupStatus, JobState, Status},
+};
+use uuid::Uuid;
+
+use crate::{job_search::Whereabouts, time::describe_time};
+
+/// The rows that a database has for one id. Both fields are `None` for an unknown id or an untracked job.
+#[derive(Debug, Clone, Default)]
+#[non_exhaustive]
+pub struct StoredStatus {
+    /// The status of the job with the id.
+    pub job: Option<Status>,
+    /// The group of that job, or otherwise the group with the id.
+    pub group: Option<GroupStatus>,
+}
+
+impl StoredStatus {
+    /// Reads the rows for the id of a job or of a group.
+    ///
+    /// # Errors
+    ///
+    /// The error of the database.
+    pub async fn read(tables: &dyn OutboxTables, id: Uuid) -> Result<Self, BoxError> {
+        let job = tables.job_status(id).await?;
+        let group = match job.as_ref().map_or(Some(id), |job| job.group) {
+            Some(group) => tables.group_status(group).await?,
+            None => None,
+        };
+        Ok(StoredStatus { job, group })
+    }
+
+    /// Returns the group if the id is its own, and `None` if the id is a job's or is unknown.
+    pub fn as_group(&self) -> Option<&GroupStatus> {
+        self.group.as_ref().filter(|_| self.job.is_none())
+    }
+
+    /// Returns `true` if the job has succeeded. That state is final, so a search of dead letters adds nothing.
+    pub fn has_succeeded(&self) -> bool {
+        self.job.as_ref().is_some_and(|job| job.state == JobState::Succeeded)
+    }
+
+    /// Returns `true` if the job's status is a better answer than `found`: the search has no trace of the job, or has
+    /// only a trace from before the job's end.
+    pub fn supersedes(&self, found: &Whereabouts) -> bool {
+        self.job.as_ref().is_some_and(|job| match found.state {
+            "unknown" => true,
+            "on_broker" => job.state.is_final() && found.since_ms <= Some(job.updated_at_ms),
+            "cancelled" | "dead" => job.state == JobState::Succeeded,
+            _ => false,
+        })
+    }
+}
+
+/// Describes a job's status in words that follow "the job". The words contain no text from the job.
+pub fn describe_status(status: &Status, now_ms: u64) -> String {
+    let (changed, attempt) = (describe_time(status.updated_at_ms, now_ms), status.attempt);
+    let due = status.due_at_ms.map(|at_ms| {
+        format!("; it {} due {}", if at_ms > now_ms { "is" } else { "was" }, describe_time(at_ms, now_ms))
+    });
+    let due = due.unwrap_or_default();
+    match status.state {
+        JobState::Waiting if status.runs == 0 => format!("waits for its start{due}"),
+        JobState::Waiting => format!("waits for its next run{due}"),
+        JobState::Running => format!("runs attempt {attempt}"),
+        JobState::Retrying => format!("failed attempt {attempt}, and waits for a retry{due}"),
+        JobState::Succeeded => format!("succeeded {changed}"),
+        JobState::Dead => format!("died {changed}, and has not started since"),
+        JobState::Discarded => format!("was discarded {changed}"),
+        JobState::Cancelled => format!("was cancelled or expired {changed}"),
+        JobState::Interrupted => "has lost its worker, and waits for a redelivery".to_owned(),
+        JobState::Overdue => format!("is in a backlog or a paused queue, or was purged{due}"),
+        other => format!("is {}", other.as_str()),
+    }
+}
+
+/// Describes a group's status in words that follow "the group". The words contain no text from the group.
+pub fn describe_group(group: &GroupStatus) -> String {
+    let state = match group.state {
+        GroupState::Running => "is running",
+        GroupState::Succeeded => "has succeeded",
+        GroupState::Failed => "has failed",
+        GroupState::Cancelled => "was cancelled",
+        other => other.as_str(),
+    };
+    match group.total.saturating_sub(group.ended()) {
+        0 => state.to_owned(),
+        1 => format!("{state}, and 1 member is open"),
+        open => format!("{state}, and {open} members are open"),
+    }
+}
+
+/// Returns the share of finished units from 0 to 100, rounded down. The share is 100 only if all units are finished,
+/// which includes a `total` of zero.
+pub fn percent_done(done: u64, total: u64) -> u8 {
+    (u128::from(done.min(total)) * 100).checked_div(total.into()).map_or(100, |percent| percent as u8)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_share_is_complete_only_if_all_units_are_finished() {
+        for (done, total, percent) in
+            [(0, 3, 0), (999, 1_000, 99), (3, 3, 100), (9, 3, 100), (0, 0, 100), (u64::MAX - 1, u64::MAX, 99)]
+        {
+            assert_eq!(percent_done(done, total), percent, "{done} of {total}");
+        }
+    }
+
+    #[test]
+    fn a_status_supersedes_only_a_missing_or_older_trace() {
+        for (state, found, since_ms, expected) in [
+            (JobState::Waiting, "unknown", 0, true),
+            (JobState::Succeeded, "on_broker", 4, true),
+            (JobState::Succeeded, "cancelled", 4, true),
+            (JobState::Dead, "on_broker", 6, false),
+            (JobState::Retrying, "on_broker", 4, false),
+            (JobState::Dead, "dead", 4, false),
+            (JobState::Interrupted, "running", 4, false),
+        ] {
+            let mut job = Status::default();
+            (job.state, job.updated_at_ms) = (state, 5);
+            let found = Whereabouts { state: found, since_ms: Some(since_ms), ..Whereabouts::default() };
+            assert_eq!(
+                StoredStatus { job: Some(job), group: None }.supersedes(&found),
+                expected,
+                "{found:?}"
+            );
+            assert!(!StoredStatus::default().supersedes(&found));
+        }
+    }
+}
