@@ -22,6 +22,7 @@ mod shutdowns;
 mod contract;
 mod drains;
 mod events;
+mod settling;
 mod stress;
 
 pub(crate) type Log<T> = Arc<Mutex<Vec<T>>>;

@@ -71,6 +71,21 @@ fn a_linked_job_has_a_name_that_older_workers_do_not_know() {
     }
 }
 
+#[test]
+fn a_tracked_job_has_a_name_that_older_workers_do_not_know() {
+    let tracked = golden(include_str!("golden/envelope_tracked.json"));
+    let (unlinked, no_field) = (tracked.replace("chain:", ""), tracked.replace(r#""tracked":true,"#, ""));
+    for (text, name, is_tracked) in [
+        (tracked, "app::Resize", true),
+        (&unlinked, "app::Resize", true),
+        (&no_field, "tracked:app::Resize", false),
+    ] {
+        let envelope = Envelope::from_bytes(text.as_bytes()).unwrap();
+        assert_eq!((envelope.job_type.as_str(), envelope.next_attempt().is_tracked()), (name, is_tracked));
+        assert_eq!(envelope.to_bytes(), text.as_bytes());
+    }
+}
+
 const TRACE: &str = r#""traceparent":"00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01""#;
 
 #[test]
