@@ -8,6 +8,7 @@ mod servers;
 mod work;
 mod ours;
 mod river;
+mod groups;
 mod bull;
 
 use std::time::Duration;
@@ -17,13 +18,14 @@ use anyhow::{Context, Result, bail};
 use servers::Servers;
 use work::{COLUMNS, Figures, Plan};
 
-const USAGE: &str = "usage: queuey-bench-peers [--rounds N] [--round-trip MS] [--job MS]";
+const USAGE: &str = "usage: queuey-bench-peers [tracked | groups] [--rounds N] [--round-trip MS] [--job MS]";
 
 /// A framework with its settings.
 #[derive(Clone, Copy)]
 enum Contender {
     QueueyAuto,
     QueueyDefaults,
+    QueueyTracked,
     RiverDefaults,
     RiverTuned,
     BullDefaults,
@@ -32,9 +34,10 @@ enum Contender {
 }
 
 /// The contenders with their names and what a crash of the server's machine loses. The first is the baseline.
-const CONTENDERS: [(Contender, &str, &str); 7] = [
+const CONTENDERS: [(Contender, &str, &str); 8] = [
     (Contender::QueueyAuto, "queuey, quorum and `auto`", "nothing"),
     (Contender::QueueyDefaults, "queuey, defaults", "jobs not yet on the disk"),
+    (Contender::QueueyTracked, "queuey, tracked", "nothing"),
     (Contender::RiverTuned, "River, tuned", "nothing"),
     (Contender::RiverDefaults, "River, defaults", "nothing"),
     (Contender::BullTuned, "BullMQ, tuned", "all since the last snapshot"),
@@ -43,13 +46,21 @@ const CONTENDERS: [(Contender, &str, &str); 7] = [
 ];
 
 fn main() -> Result<()> {
-    let [rounds, round_trip_ms, job_ms] = arguments(std::env::args().skip(1))?;
+    let mut words = std::env::args().skip(1).peekable();
+    let part = words.next_if(|word| ["tracked", "groups"].contains(&word.as_str()));
+    let [rounds, round_trip_ms, job_ms] = arguments(words)?;
     let servers = Servers::start(Duration::from_millis(round_trip_ms))?;
-    let mut measured = CONTENDERS.map(|_| Vec::new());
+    let runtime = || tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
+    if part.as_deref() == Some("groups") {
+        return runtime()?.block_on(groups::compare(servers.urls.clone(), rounds));
+    }
+    let mut contenders = CONTENDERS.to_vec();
+    contenders
+        .retain(|(it, ..)| part.is_none() || matches!(it, Contender::QueueyTracked | Contender::RiverTuned));
+    let mut measured = vec![Vec::new(); contenders.len()];
     for round in 0..=rounds {
-        for ((contender, name, _), results) in CONTENDERS.iter().zip(&mut measured) {
-            let runtime =
-                tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+        for ((contender, name, _), results) in contenders.iter().zip(&mut measured) {
+            let runtime = runtime()?;
             let turn = turn(*contender, servers.urls.clone(), Duration::from_millis(job_ms));
             let figures = runtime.block_on(runtime.spawn(turn))?.context(*name)?;
             eprintln!("round {round}, {name}: {figures:.1?}");
@@ -60,7 +71,7 @@ fn main() -> Result<()> {
     println!("Medians of {rounds} rounds; round trip {round_trip_ms} ms, jobs of {job_ms} ms.");
     println!("In brackets: the figure of the first row divided by this figure.\n");
     println!("| | {} | A crash can lose |\n|{}", COLUMNS.join(" | "), "---|".repeat(COLUMNS.len() + 2));
-    for ((_, name, loses), results) in CONTENDERS.iter().zip(&measured) {
+    for ((_, name, loses), results) in contenders.iter().zip(&measured) {
         let cells = (0..COLUMNS.len()).map(|column| {
             let figure = median(results.iter().map(|round| round[column]));
             let ratio = median(measured[0].iter().zip(results).map(|(ours, its)| ours[column] / its[column]));
@@ -80,6 +91,10 @@ async fn turn(contender: Contender, urls: servers::Urls, job: Duration) -> Resul
         }
         Contender::QueueyDefaults => {
             work::measure(ours::Queuey::<ours::Plain>::new(&urls.rabbitmq).await?, plan(16, 40_000)).await
+        }
+        Contender::QueueyTracked => {
+            let queuey = ours::Queuey::<ours::Tracked>::new(&urls.rabbitmq).await?;
+            work::measure(queuey.tracking(&urls.postgres).await?, plan(2_000, 50_000)).await
         }
         Contender::RiverTuned => {
             work::measure(river::River::new(&urls.postgres, true).await?, plan(2_000, 50_000)).await

@@ -39,7 +39,7 @@ pub(crate) struct Noop {
     text: String,
 }
 
-fn noop(number: u64) -> Noop {
+pub(crate) fn noop(number: u64) -> Noop {
     let tags = vec!["alpha".into(), "beta".into()];
     Noop { number, name: "a name of some length".into(), tags, text: "x".repeat(120) }
 }
