@@ -1,6 +1,9 @@
-//! End-to-end test of both binaries on a private broker.
+//! End-to-end test of the web service and the worker on a private broker.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
+
+#[cfg(feature = "sqlite")]
+mod import;
 
 use std::{
     io::{BufRead, BufReader, Read, Write},
