@@ -126,6 +126,19 @@ fn outbox_runs_only_committed_jobs_and_one_job_per_key() {
 }
 
 #[test]
+fn status_resumes_at_the_cursor_and_sums_the_answers_of_a_group() {
+    assert_eq!(
+        run("status"),
+        [
+            "waiting",
+            "attempt 2 continues at page 3",
+            "succeeded: 4 of 4 pages, 200 lines",
+            "the group has exported 150 lines",
+        ]
+    );
+}
+
+#[test]
 fn batches_are_full_except_the_last() {
     assert_eq!(
         run("batches"),

@@ -66,6 +66,9 @@ mod from_sidekiq {}
 #[doc = include_str!("../../docs/getting-started.md")]
 mod getting_started {}
 
+#[doc = include_str!("../../docs/groups.md")]
+mod groups {}
+
 #[doc = include_str!("../../docs/guarantees.md")]
 mod guarantees {}
 
@@ -131,6 +134,9 @@ mod security {}
 
 #[doc = include_str!("../../docs/shutdown.md")]
 mod shutdown {}
+
+#[doc = include_str!("../../docs/status.md")]
+mod status {}
 
 #[doc = include_str!("../../docs/testing.md")]
 mod testing {}
