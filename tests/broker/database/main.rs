@@ -1,4 +1,4 @@
-//! The outbox, `Once` and unique jobs on PostgreSQL, SQLite and MariaDB.
+//! The outbox, `Once`, unique jobs, statuses and groups on PostgreSQL, SQLite and MariaDB.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
@@ -66,6 +66,7 @@ mod store;
 mod jobs;
 mod gate;
 mod process;
+mod site;
 
 mod outbox;
 mod once;
@@ -75,6 +76,8 @@ mod relays;
 mod waits;
 mod tables;
 mod busy;
+mod status;
+mod groups;
 mod operators;
 mod crashes;
 mod migration;

@@ -8,7 +8,7 @@ use std::{
 use futures_util::future::{join_all, try_join_all};
 use queuey::{Envelope, prelude::*};
 use queuey_broker_tests::{Running, eventually, is_long, until};
-use queuey_sqlx::{Begun, Error, Once, Outbox, Relay, Schema, Unique, UniqueJob, migrate};
+use queuey_sqlx::{Begun, Error, Group, Once, Outbox, Relay, Schema, Unique, UniqueJob, migrate};
 use sqlx::{MySql, Postgres};
 use tokio::time::{sleep, timeout};
 use uuid::Uuid;
@@ -36,29 +36,27 @@ on_each_database!(without_tables:
 /// | 8, 9, 10 | due, with a key until its end, a key for an hour, and an expired key |
 const ROWS: &str = include_str!("../../wire/golden/tables_1_rows.sql");
 
+const POSTGRES: &str = include_str!("../../wire/golden/tables_1_postgres.sql");
+const SQLITE: &str = include_str!("../../wire/golden/tables_1_sqlite.sql");
+const MYSQL: &str = include_str!("../../wire/golden/tables_1_mysql.sql");
+
 /// Unix time in milliseconds just after [`ROWS`] were written.
 const WRITTEN_AT: i64 = 1_798_276_986_507;
 
 /// Time after which a test treats a writer or a migration as stuck.
 const STUCK: Duration = Duration::from_secs(100);
 
-/// Returns the script of version 1 as users have it, and the present scripts of both versions.
-fn scripts<DB: Db>() -> [&'static str; 3] {
+/// Returns the script of version 1 as users have it, and the present scripts of all versions.
+pub(crate) fn scripts<DB: Db>() -> [&'static str; 4] {
     match DB::KIND {
-        "postgres" => [
-            include_str!("../../wire/golden/tables_1_postgres.sql"),
-            Schema::postgres(),
-            Schema::postgres_v2(),
-        ],
-        "sqlite" => {
-            [include_str!("../../wire/golden/tables_1_sqlite.sql"), Schema::sqlite(), Schema::sqlite_v2()]
-        }
-        _ => [include_str!("../../wire/golden/tables_1_mysql.sql"), Schema::mysql(), Schema::mysql_v2()],
+        "postgres" => [POSTGRES, Schema::postgres(), Schema::postgres_v2(), Schema::postgres_v3()],
+        "sqlite" => [SQLITE, Schema::sqlite(), Schema::sqlite_v2(), Schema::sqlite_v3()],
+        _ => [MYSQL, Schema::mysql(), Schema::mysql_v2(), Schema::mysql_v3()],
     }
 }
 
 /// Creates the tables of version 1 with [`ROWS`], as if these were written just now.
-async fn restore<DB: Db>(store: &Store<DB>) {
+pub(crate) async fn restore<DB: Db>(store: &Store<DB>) {
     store.sql(scripts::<DB>()[0]).await;
     store.sql(&ROWS.replace("shop.orders", Work.name())).await;
     let age = UNIX_EPOCH.elapsed().unwrap().as_millis() as i64 - WRITTEN_AT;
@@ -67,7 +65,7 @@ async fn restore<DB: Db>(store: &Store<DB>) {
 }
 
 /// Returns all columns of version 1.
-async fn dump<DB: Db>(store: &Store<DB>) -> [Vec<String>; 2] {
+pub(crate) async fn dump<DB: Db>(store: &Store<DB>) -> [Vec<String>; 2] {
     let row = "concat_ws(' ', id, due_at, tries, envelope, error)";
     let key = "concat_ws(' ', name, token, job_id, expires_at)";
     [
@@ -116,7 +114,7 @@ async fn publish<DB: Db>(store: &Store<DB>) -> Vec<Envelope> {
 }
 
 /// Checks that each of [`ROWS`] has its effect.
-async fn check_restored<DB: Db>(store: &Store<DB>) {
+pub(crate) async fn check_restored<DB: Db>(store: &Store<DB>) {
     let once = Once::new(store.pool.clone());
     let copies =
         [1, 2].map(|order| EnqueueOptions::now().job_id(id(order)).into_envelope(&Order(order)).unwrap().0);
@@ -160,13 +158,15 @@ async fn check_features<DB: Db>(store: &Store<DB>, order: usize) {
     assert_eq!(run(store, once.key(|job: &Order| job.0), &jobs).await, [ran]);
 }
 
-/// Checks that both tables have the columns of version 2, and that both versions are recorded.
-async fn check_migrated<DB: Db>(store: &Store<DB>) {
+/// Checks that the tables have the columns of versions 2 and 3, and that all versions are recorded.
+pub(crate) async fn check_migrated<DB: Db>(store: &Store<DB>) {
     let mut tx = store.pool.begin().await.unwrap();
     let unique = Unique::key(0).debounce(HOUR, HOUR);
     Outbox::<Work>::new().scope("eu").enqueue_unique(&mut tx, &Order(0), unique).await.unwrap();
+    Group::of(&[Order(0)]).enqueue(&Outbox::new(), &mut tx).await.unwrap();
     tx.rollback().await.unwrap();
-    assert_eq!(store.sql("select concat(version, '') from queuey_schema order by version").await, ["1", "2"]);
+    let versions = store.sql("select concat(version, '') from queuey_schema order by version").await;
+    assert_eq!(versions, ["1", "2", "3"]);
 }
 
 async fn concurrent_and_repeated_migrations_keep_all_rows_keys_and_marks<DB: Db>(store: Store<DB>) {
@@ -185,12 +185,12 @@ async fn concurrent_and_repeated_migrations_keep_all_rows_keys_and_marks<DB: Db>
 }
 
 async fn the_scripts_keep_all_rows_keys_and_marks<DB: Db>(store: Store<DB>) {
-    let [released, first, second] = scripts::<DB>();
+    let [released, first, second, third] = scripts::<DB>();
     assert_eq!(first, released, "migration tools compare checksums");
     restore(&store).await;
     let before = dump(&store).await;
     // An earlier release runs its script at each start.
-    for script in [first, second, released] {
+    for script in [first, second, third, released] {
         store.sql(&format!("begin;\n{script}commit")).await;
     }
     check_migrated(&store).await;
@@ -345,6 +345,7 @@ async fn the_script_finishes_beside_transactions_that_use_the_outbox_first() {
     let Some(store) = Store::<Postgres>::without_tables().await else { return };
     restore(&store).await;
     write_during(&store, &[true; 8], async { drop(store.sql(Schema::postgres_v2()).await) }).await;
+    write_during(&store, &[true; 8], async { drop(store.sql(Schema::postgres_v3()).await) }).await;
     check_migrated(&store).await;
 }
 

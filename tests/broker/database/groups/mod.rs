@@ -1,0 +1,5 @@
+//! Groups of jobs, and their follow-ups.
+
+mod enqueue;
+mod follow_ups;
+mod members;
