@@ -80,5 +80,6 @@ mod status;
 mod groups;
 mod operators;
 mod crashes;
+mod tracked_crashes;
 mod migration;
 mod drivers;

@@ -28,14 +28,18 @@ pub(crate) struct Process(Child);
 
 impl Process {
     pub(crate) fn start(database: &str, broker: &str, step: &str) -> Self {
+        Self::of_test(
+            "process::child",
+            &[("CHILD_DATABASE", database), ("AMQP_URL", broker), ("CHILD_STEP", step)],
+        )
+    }
+
+    /// Runs an ignored test of this program, on the queue of the calling test.
+    pub(crate) fn of_test(test: &str, variables: &[(&str, &str)]) -> Self {
         let child = Command::new(env::current_exe().unwrap())
-            .args(["--exact", "process::child", "--ignored", "--nocapture"])
-            .envs([
-                ("CHILD_DATABASE", database),
-                ("AMQP_URL", broker),
-                ("CHILD_STEP", step),
-                ("CHILD_QUEUE", Work.name()),
-            ])
+            .args(["--exact", test, "--ignored", "--nocapture"])
+            .envs(variables.iter().copied())
+            .env("CHILD_QUEUE", Work.name())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn();
@@ -52,6 +56,11 @@ impl Process {
     pub(crate) fn resume(&mut self) {
         writeln!(self.0.stdin.as_mut().unwrap()).unwrap();
     }
+
+    /// Sends a signal, such as `-STOP`.
+    pub(crate) fn signal(&self, signal: &str) {
+        assert!(Command::new("kill").args([signal, &self.0.id().to_string()]).status().unwrap().success());
+    }
 }
 
 impl Drop for Process {
@@ -64,11 +73,7 @@ impl Drop for Process {
 #[ignore = "other tests run this as a process"]
 async fn child() {
     let Ok(url) = env::var("CHILD_DATABASE") else { return };
-    let gate = Gate::at(&env::var("CHILD_STEP").unwrap());
-    thread::spawn(move || {
-        stdin().lines().for_each(|_| gate.open());
-        exit(0);
-    });
+    let gate = gate_of_child(&env::var("CHILD_STEP").unwrap());
     tokio::spawn(async move {
         gate.reached().await;
         println!("reached");
@@ -78,6 +83,16 @@ async fn child() {
         "sqlite" => serve(connect::<sqlx::Sqlite>(&url), gate).await,
         _ => serve(connect::<sqlx::MySql>(&url), gate).await,
     }
+}
+
+/// Returns a gate that [`Process::resume`] opens. The calling process then also ends with its parent.
+pub(crate) fn gate_of_child(step: &str) -> &'static Gate {
+    let gate = Gate::at(step);
+    thread::spawn(move || {
+        stdin().lines().for_each(|_| gate.open());
+        exit(0);
+    });
+    gate
 }
 
 async fn serve<DB: Db>(pool: Pool<DB>, gate: &'static Gate) {
