@@ -183,8 +183,10 @@ impl<W: World> Driver<W> {
             let (options, called_at) = (task.options(burst.shape), self.recorder.now());
             set_release();
             match burst.shape {
-                Shape::NewType => self.producer.enqueue_with(&task.of_new_type(), options).await.map(drop),
-                Shape::Chain => task.chain(&self.recorder).enqueue(&self.producer).await.map(drop),
+                Shape::NewType => {
+                    self.producer.enqueue_with(&task.cast::<true, false>(), options).await.map(drop)
+                }
+                Shape::Chain => task.chain::<false>(&self.recorder).enqueue(&self.producer).await.map(drop),
                 Shape::Question { limit_ms } => {
                     let asking = self.producer.ask(&task, Duration::from_millis(limit_ms));
                     asks.spawn_local(async move {
@@ -250,7 +252,7 @@ impl<W: World> Driver<W> {
         letters.replay(Replay::of(Filter::new()).limit(jobs.len() as u64)).await.unwrap();
     }
 
-    /// Returns the number of each dead letter, or `None` for a job of the schedule.
+    /// Returns the number of each dead letter, or `None` for a job of the schedule or a follow-up.
     async fn record_dead_letters(&self) -> Vec<Option<JobId>> {
         let record = |(envelope, reason)| {
             let job = number_of(&envelope)?;
@@ -384,7 +386,7 @@ async fn run_worker(
     recorder.record(Event::Left { worker, counts });
 }
 
-/// Returns the number of a job, or `None` for a job of the schedule.
+/// Returns the number of a job, or `None` for a job of the schedule or a follow-up.
 pub(crate) fn number_of(envelope: &Envelope) -> Option<JobId> {
     Some(serde_json::from_str::<Task>(envelope.payload.get()).ok()?.job)
 }

@@ -7,14 +7,18 @@ use std::{
 };
 
 use tokio::time::Instant;
+use uuid::Uuid;
 
-use crate::scenario::{Behavior, Burst, Fault, Release, Shape};
+use crate::scenario::{Behavior, Burst, Fault, Release, Shape, Tracking};
 
 /// Number of events at which a run counts as endless.
 const MAX_EVENTS: usize = 200_000;
 
 /// Number of a job, in the order of the enqueues.
 pub(crate) type JobId = usize;
+
+/// Number of a group, which is that of its first member.
+pub(crate) type GroupId = JobId;
 
 /// Number of a worker, in the order of their starts.
 pub(crate) type WorkerId = usize;
@@ -46,6 +50,7 @@ pub(crate) struct JobPlan {
     pub(crate) key: usize,
     pub(crate) behavior: Behavior,
     pub(crate) shape: Shape,
+    pub(crate) tracking: Tracking,
     /// The previous job of the chain. `None` for a job that the producer publishes itself.
     pub(crate) after: Option<JobId>,
 }
@@ -170,6 +175,7 @@ pub(crate) enum Event {
     },
     #[allow(dead_code, reason = "only a scenario with an outbox has it")]
     Sql(SqlEvent),
+    Status(StatusEvent),
     /// All steps and their faults are over.
     Calm,
     /// The run ends, and the broker still has this number of jobs.
@@ -198,7 +204,7 @@ pub(crate) enum SqlEvent {
         called_at: u64,
         committing_at: u64,
     },
-    /// A delivery has reached `Once`. `None` is a job of the schedule.
+    /// A delivery has reached `Once`. `None` is a job of the schedule or a follow-up.
     Entered {
         job: Option<JobId>,
         worker: WorkerId,
@@ -224,6 +230,48 @@ pub(crate) enum SqlEvent {
     Relaying {
         worker: WorkerId,
     },
+}
+
+/// An event of a tracked job or of a group.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) enum StatusEvent {
+    /// A worker is about to pass this outcome to its tracker. A fault may still prevent the settlement.
+    Settling { job: JobId, outcome: &'static str },
+    /// An open transaction has written a group.
+    Grouped { group: GroupId, id: Uuid },
+    /// `cancel_group` has returned `true`.
+    GroupCancelled { group: GroupId },
+    /// A follow-up with this job id has started, and its context names the group `of`.
+    FollowedUp { group: GroupId, kind: FollowUp, id: Uuid, of: Option<Uuid> },
+    /// A follow-up is a dead letter at the end.
+    FollowUpDead { group: GroupId, kind: FollowUp },
+    /// The database has this status at the end.
+    Stored { job: JobId, status: StoredJob },
+    /// The database has this group at the end.
+    StoredGroup { group: GroupId, status: StoredGroup },
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub(crate) enum FollowUp {
+    Then,
+    OnFailure,
+    Finally,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct StoredJob {
+    pub(crate) state: &'static str,
+    pub(crate) runs: usize,
+    pub(crate) answer: Option<JobId>,
+    pub(crate) group: Option<Uuid>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct StoredGroup {
+    pub(crate) state: &'static str,
+    pub(crate) total: u64,
+    /// Members that are waiting, running, retrying, succeeded, dead, discarded and cancelled.
+    pub(crate) counts: [u64; 7],
 }
 
 /// Totals of one worker, from its statistics and from its observer.
@@ -273,7 +321,17 @@ impl JobPlan {
     /// Returns the plan of the job with this number in a burst.
     pub(crate) fn of(burst: Burst, number: usize) -> Self {
         let behavior = if number.is_multiple_of(burst.every) { burst.behavior } else { Behavior::Succeed };
-        JobPlan { key: number % burst.keys, behavior, shape: burst.shape, after: None }
+        JobPlan {
+            key: number % burst.keys,
+            behavior,
+            shape: burst.shape,
+            tracking: burst.tracking,
+            after: None,
+        }
+    }
+
+    pub(crate) fn is_tracked(&self) -> bool {
+        self.tracking != Tracking::Off
     }
 }
 
@@ -296,6 +354,15 @@ impl Event {
                 | SqlEvent::Admitted { job, .. }
                 | SqlEvent::Marked { job, .. }
                 | SqlEvent::Effect { job },
+            )
+            | Event::Status(
+                StatusEvent::Settling { job, .. }
+                | StatusEvent::Grouped { group: job, .. }
+                | StatusEvent::GroupCancelled { group: job }
+                | StatusEvent::FollowedUp { group: job, .. }
+                | StatusEvent::FollowUpDead { group: job, .. }
+                | StatusEvent::Stored { job, .. }
+                | StatusEvent::StoredGroup { group: job, .. },
             ) => selects(*job),
             Event::Scheduled { .. } | Event::Dropped | Event::Sql(SqlEvent::Entered { .. }) => false,
             _ => true,

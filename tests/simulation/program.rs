@@ -78,9 +78,10 @@ impl QueueSet for Work {
     }
 }
 
-/// A job. The type with `IS_NEW` lacks a handler in some releases.
+/// A job. The type with `IS_NEW` lacks a handler in some releases. Only the producer uses `IS_TRACKED`, so one
+/// handler runs both tracked and untracked jobs.
 #[derive(Clone, Copy, Serialize, Deserialize)]
-pub(crate) struct Task<const IS_NEW: bool = false> {
+pub(crate) struct Task<const IS_NEW: bool = false, const IS_TRACKED: bool = false> {
     pub(crate) job: JobId,
     pub(crate) key: usize,
     pub(crate) run_ms: u64,
@@ -96,15 +97,15 @@ impl Task {
     }
 
     /// Returns a chain of this job, which must be the latest, and of a new job that succeeds.
-    pub(crate) fn chain(self, recorder: &Recorder) -> Chain<Work> {
+    pub(crate) fn chain<const IS_TRACKED: bool>(self, recorder: &Recorder) -> Chain<Work> {
         let plan = JobPlan {
-            key: self.key,
             behavior: Behavior::Succeed,
-            shape: Shape::Chain,
             after: Some(self.job),
+            ..recorder.history().jobs[self.job]
         };
         let next = Task::add(recorder, plan, self.run_ms);
-        Chain::of_with(&self, self.options(Shape::Chain)).then_with(&next, next.options(Shape::Chain))
+        Chain::of_with(&self.cast::<false, IS_TRACKED>(), self.options(Shape::Chain))
+            .then_with(&next.cast::<false, IS_TRACKED>(), next.options(Shape::Chain))
     }
 
     pub(crate) fn options(self, shape: Shape) -> EnqueueOptions {
@@ -121,16 +122,17 @@ impl Task {
         options.job_id(job_id(self.job))
     }
 
-    pub(crate) fn of_new_type(self) -> Task<true> {
+    pub(crate) fn cast<const IS_NEW: bool, const IS_TRACKED: bool>(self) -> Task<IS_NEW, IS_TRACKED> {
         let Task { job, key, run_ms, behavior } = self;
         Task { job, key, run_ms, behavior }
     }
 }
 
-impl<const IS_NEW: bool> Job for Task<IS_NEW> {
+impl<const IS_NEW: bool, const IS_TRACKED: bool> Job for Task<IS_NEW, IS_TRACKED> {
     type Queue = Work;
     const NAME: &'static str = if IS_NEW { "simulation.new" } else { "simulation.task" };
     const QUEUE: Work = Work;
+    const IS_TRACKED: bool = IS_TRACKED;
 
     fn expires_after() -> Option<Duration> {
         SETTINGS.get().0.expires_ms.map(Duration::from_millis)
@@ -303,7 +305,7 @@ impl Observer for Program {
                 } else {
                     outcome.as_str()
                 };
-                // Scheduled jobs and questions have ids of their own.
+                // Scheduled jobs, follow-ups and questions have ids of their own.
                 if let Ok(job) = JobId::try_from(job.job_id.as_u128()) {
                     self.recorder.record(Event::Settled { job, worker: self.worker, outcome });
                 } else if outcome == "discarded" {

@@ -21,6 +21,7 @@ use tokio::runtime::Runtime;
 use crate::{
     broker::{Broker, add_outbox, shorten},
     checker::check,
+    history::{Event, StatusEvent},
     report::{chosen_seeds, describe},
     scenario::{Scenario, Step},
     watched::Watched,
@@ -88,7 +89,13 @@ fn passes(broker: &Broker, seed: u64) -> bool {
     let history = broker.run(&scenario);
     let (ms, jobs) = (history.events.last().unwrap().0, history.jobs.len());
     let database = scenario.outbox.map_or("no outbox", |outbox| outbox.database);
-    let mut text = format!("seed {seed}: {jobs} jobs in {ms} ms, {database}, {:?}\n", history.tolerance);
+    let tracked = history.jobs.iter().filter(|job| job.is_tracked()).count();
+    let is_group =
+        |(_, event): &&(u64, Event)| matches!(event, Event::Status(StatusEvent::StoredGroup { .. }));
+    let (groups, tolerance) = (history.events.iter().filter(is_group).count(), history.tolerance);
+    let mut text = format!(
+        "seed {seed}: {jobs} jobs ({tracked} tracked, {groups} groups) in {ms} ms, {database}, {tolerance:?}\n"
+    );
     let mut passes = true;
     for violation in check(&scenario, &history) {
         passes = false;

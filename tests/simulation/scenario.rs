@@ -16,7 +16,7 @@ pub(crate) struct Scenario {
     pub(crate) outbox: Option<OutboxPlan>,
 }
 
-/// Settings of a scenario whose jobs pass through an outbox, and whose workers have the layer `Once`.
+/// Settings of a scenario whose jobs pass through an outbox, and whose workers have `Once` and a tracker.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct OutboxPlan {
     /// `postgres`, `mysql` or `sqlite`.
@@ -128,6 +128,21 @@ pub(crate) struct Burst {
     pub(crate) behavior: Behavior,
     pub(crate) every: usize,
     pub(crate) shape: Shape,
+    pub(crate) tracking: Tracking,
+}
+
+/// The stored state of the jobs of a burst.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[allow(dead_code, reason = "only a scenario with an outbox has tracked jobs")]
+pub(crate) enum Tracking {
+    Off,
+    Jobs,
+    /// The jobs of each transaction form a group with all three follow-ups. With `cancel_ms`, the producer cancels
+    /// about half of the groups at that time after their commit.
+    Groups {
+        deadline_ms: Option<u64>,
+        cancel_ms: Option<u64>,
+    },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -307,6 +322,7 @@ fn generate_burst(random: &mut Rng) -> Burst {
         behavior: pick(random, &behaviors),
         every: pick(random, &[4, 7, 15]),
         shape: maybe(random, 2, &shapes).unwrap_or(Shape::Plain),
+        tracking: Tracking::Off,
     }
 }
 

@@ -11,7 +11,7 @@ use crate::{
     history::Event,
     link::{Link, Watched},
     memory,
-    scenario::{Behavior, Burst, Fault, QueuePlan, Release, Scenario, Shape, Step},
+    scenario::{Behavior, Burst, Fault, QueuePlan, Release, Scenario, Shape, Step, Tracking},
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -109,7 +109,16 @@ async fn a_leader_that_is_too_far_away_resigns() {
 fn an_isolated_job_takes_its_permit_after_it_has_waited_for_the_broker() {
     let burst = |jobs, gap_ms| {
         let (behavior, shape) = (Behavior::Succeed, Shape::Plain);
-        Step::Enqueue(Burst { jobs, gap_ms, keys: 1, run_ms: 0, behavior, every: 15, shape })
+        Step::Enqueue(Burst {
+            jobs,
+            gap_ms,
+            keys: 1,
+            run_ms: 0,
+            behavior,
+            every: 15,
+            shape,
+            tracking: Tracking::Off,
+        })
     };
     let release = Release { prefetch: 16, rate: Some(5), ..Release::default() };
     let queue = QueuePlan { is_quorum: true, shares_rate: true, ..QueuePlan::default() };
@@ -136,7 +145,16 @@ fn an_isolated_job_takes_its_permit_after_it_has_waited_for_the_broker() {
 #[test]
 fn an_automatic_prefetch_grows_for_a_backlog_of_expired_jobs() {
     let (behavior, shape) = (Behavior::Succeed, Shape::Plain);
-    let burst = Burst { jobs: 200, gap_ms: 0, keys: 1, run_ms: 0, behavior, every: 1, shape };
+    let burst = Burst {
+        jobs: 200,
+        gap_ms: 0,
+        keys: 1,
+        run_ms: 0,
+        behavior,
+        every: 1,
+        shape,
+        tracking: Tracking::Off,
+    };
     let scenario = Scenario {
         seed: 0,
         queue: QueuePlan { attempts: 1, redelivery_limit: 4, expires_ms: Some(100), ..QueuePlan::default() },

@@ -28,11 +28,16 @@ use queuey_broker_tests::{Node, unique};
 use tokio::{sync::Mutex, time::timeout};
 use uuid::Uuid;
 
-use self::{database::Store, link::Link, open_jobs::open_jobs, queues::Queues};
 pub(crate) use self::{database::add_outbox, shorten::shorten};
+use self::{
+    database::{Store, dead_follow_up},
+    link::Link,
+    open_jobs::open_jobs,
+    queues::Queues,
+};
 use crate::{
     driver::{self, number_of, wait},
-    history::{Event, History, JobId, Recorder, SqlEvent, Tolerance, WorkerId},
+    history::{Event, History, Recorder, SqlEvent, Tolerance, WorkerId},
     program::{NAME, Work},
     scenario::{Burst, Scenario},
     world::{Network, World},
@@ -84,6 +89,9 @@ impl Broker {
                 let end = history.events.last().unwrap().0;
                 let effects = store.effects().await.into_iter();
                 history.events.extend(effects.map(|job| (end, Event::Sql(SqlEvent::Effect { job }))));
+                let mut statuses = store.statuses(&history).await;
+                statuses.extend(world.dead.borrow().iter().filter_map(dead_follow_up));
+                history.events.extend(statuses.into_iter().map(|event| (end, Event::Status(event))));
             }
             let (pause_ms, republishes) = (longest_pause_ms.get(), world.republishes.0.load(Relaxed));
             history.tolerance = Tolerance {
@@ -131,8 +139,8 @@ struct Rabbit {
     links: RefCell<Vec<Link>>,
     /// Number of current alarms.
     alarms: Mutex<usize>,
-    /// Dead letters at the last count of the jobs. `None` is a job of the schedule.
-    dead: RefCell<Vec<Option<JobId>>>,
+    /// Dead letters at the last count of the jobs.
+    dead: RefCell<Vec<Envelope>>,
 }
 
 impl Rabbit {
@@ -181,6 +189,13 @@ impl Rabbit {
         let Some(store) = &self.store else { return 0 };
         store.rows().await
     }
+
+    /// Returns the number of follow-ups that have yet to end. The history lacks them until they start.
+    async fn open_follow_ups(&self) -> usize {
+        let Some(store) = &self.store else { return 0 };
+        let open = store.open_follow_ups().await;
+        open.iter().filter(|id| self.dead.borrow().iter().all(|dead| dead.job_id != **id)).count()
+    }
 }
 
 impl World for Rabbit {
@@ -228,15 +243,16 @@ impl World for Rabbit {
     /// how long the driver waits. The checker gets the count of [`Rabbit::clean_up`].
     async fn jobs_left(&self, recorder: &Recorder) -> usize {
         if self.queues.ready(&dead_queue_name(Work.name(), ".dead")).await != self.dead.borrow().len() {
-            self.dead.replace(self.dead_letters().await.iter().map(|(job, _)| number_of(job)).collect());
+            self.dead.replace(self.dead_letters().await.into_iter().map(|(job, _)| job).collect());
         }
-        let (open, last_ms) = open_jobs(&recorder.history(), &self.dead.borrow());
+        let dead = Vec::from_iter(self.dead.borrow().iter().filter_map(number_of));
+        let (open, last_ms) = open_jobs(&recorder.history(), &dead);
         match recorder.now() - last_ms {
             MAX_IDLE_MS.. => 0,
             // A duplicate is missing from the history until it starts.
             ..BROKER_LAG_MS => open.max(1),
             _ if open > 0 => open,
-            _ => self.outbox_rows().await + self.queues.waiting().await,
+            _ => self.outbox_rows().await + self.queues.waiting().await + self.open_follow_ups().await,
         }
     }
 }

@@ -30,6 +30,10 @@ pub(super) fn check(timeline: &Timeline<'_>, report: Report<'_>) {
 fn check_marks(timeline: &Timeline<'_>, plan: OutboxPlan, report: Report<'_>) {
     for (position, (at, event)) in timeline.events.iter().enumerate() {
         let Event::Sql(SqlEvent::Marked { job, worker, replays, is_cancelled }) = *event else { continue };
+        // `Once` leaves the duplicates of a tracked job to the tracker.
+        if timeline.jobs[job].plan.is_tracked() {
+            continue;
+        }
         let mut faults = timeline.workers[worker].faults.iter();
         if is_cancelled
             && faults.any(|(time, fault)| time.contains(at) && (plan.shares_faults || *fault == Fault::Kill))
@@ -52,6 +56,7 @@ fn check_holders(timeline: &Timeline<'_>, report: Report<'_>) {
         };
         let job = &timeline.jobs[holder];
         let may_never_run = job.cancelling != NEVER
+            || job.expired().is_some()
             || job.dead_reasons.iter().any(|reason| ["expired", "delivered"].contains(reason));
         if !may_never_run && !timeline.events.iter().any(is_later_start) {
             let text =

@@ -10,7 +10,7 @@ use crate::{
 };
 
 pub(super) fn check(timeline: &Timeline<'_>, report: Report<'_>) {
-    let is_drained = timeline.events.iter().any(|(_, event)| *event == Event::Finished { left: 0 });
+    let is_drained = timeline.is_drained();
     for job in timeline.jobs.iter().filter(|job| job.due.is_some()) {
         if let Some(problem) = find_wrong_ending(timeline, job, is_drained) {
             report(Rule::Ending, timeline.end, &[job.id], format!("job {} {problem}", job.id));
@@ -32,9 +32,9 @@ fn find_wrong_ending(timeline: &Timeline<'_>, job: &JobLine, is_drained: bool) -
     let has_cause = |outcome: &str| match outcome {
         "succeeded" => ended(Ending::Succeeded),
         // `Once` discards the duplicates of a finished job.
-        "discarded" => {
-            ended(Ending::Discarded) || (timeline.scenario.outbox.is_some() && ended(Ending::Succeeded))
-        }
+        "discarded" if timeline.scenario.outbox.is_some() && ended(Ending::Succeeded) => true,
+        // The tracker discards a job whose status is `cancelled`.
+        "discarded" => ended(Ending::Discarded) || (job.plan.is_tracked() && is_cancelled(job)),
         "cancelled" => is_cancelled(job),
         "expired" => may_expire(timeline, job),
         _ => true,
@@ -43,6 +43,8 @@ fn find_wrong_ending(timeline: &Timeline<'_>, job: &JobLine, is_drained: bool) -
         return Some(format!("is settled as {outcome} without a cause"));
     }
     let has_cause = |reason: &str| match reason {
+        // The tracker fails the duplicate of a dead job.
+        "fatal" if job.outcomes.iter().filter(|(_, outcome)| *outcome == "dead").count() > 1 => true,
         "fatal" | "max attempts" => ended(Ending::GaveUp),
         "delivered" => returns_until(timeline, timeline.end) > timeline.scenario.queue.redelivery_limit,
         "no handler" => job.plan.shape == Shape::NewType && !had_handler(timeline, job),

@@ -12,6 +12,7 @@ mod stalls;
 mod totals;
 mod database;
 mod answers;
+mod statuses;
 
 /// A promise of the product.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -36,7 +37,7 @@ pub(crate) enum Rule {
     Answers,
     /// Only a committed job starts.
     Uncommitted,
-    /// No job starts after `Once` has marked it as done.
+    /// No job starts after `Once` has marked it as done, or after the tracker has recorded its success.
     Done,
     /// An effect that is guarded by `Once::begin` commits exactly once.
     Effect,
@@ -44,6 +45,20 @@ pub(crate) enum Rule {
     Exists,
     /// A debounced job waits for the quiet time after the last enqueue.
     Debounce,
+    /// Exactly the committed tracked jobs have a status, and its state, answer and runs agree with the history.
+    Status,
+    /// No status stays open after the scenario has drained.
+    OpenStatus,
+    /// The counts and the state of a group follow from the states of its members.
+    GroupStatus,
+    /// Each follow-up has one id of its own, knows its group, and starts if its group's state calls for it.
+    FollowUp,
+    /// `then` starts only after each member has succeeded or has discarded itself, and never in a cancelled group.
+    Then,
+    /// `on_failure` starts only after a member's failure, a cancellation or the deadline.
+    OnFailure,
+    /// `finally` starts only after each member has ended.
+    Finally,
 }
 
 #[derive(Debug, Clone)]
@@ -67,6 +82,7 @@ pub(crate) fn check(scenario: &Scenario, history: &History) -> Vec<Violation> {
     totals::check(&timeline, report);
     answers::check(history, report);
     database::check(&timeline, report);
+    statuses::check(&timeline, report);
     all.sort_by_key(|violation| (violation.rule, violation.at));
     all.dedup_by_key(|violation| violation.rule);
     all

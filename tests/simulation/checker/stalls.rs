@@ -6,7 +6,10 @@ use super::{
     Report, Rule,
     timeline::{JobLine, Run, Timeline, WorkerLine},
 };
-use crate::{history::Event, scenario::Shape};
+use crate::{
+    history::{Event, StatusEvent},
+    scenario::Shape,
+};
 
 /// Time without a start and without a reason from which a wait is a silent stall.
 const MAX_SILENCE_MS: u64 = 10_000;
@@ -30,6 +33,7 @@ pub(super) fn check(timeline: &Timeline<'_>, report: Report<'_>) {
                 | Event::Scheduled { .. }
                 | Event::Settled { outcome: "dead" | "expired", .. }
                 | Event::Dropped
+                | Event::Status(StatusEvent::FollowedUp { .. })
         )
     };
     let progress = timeline.events.iter().filter(is_progress).map(|(ms, _)| *ms);

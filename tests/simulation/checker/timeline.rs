@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use crate::{
-    history::{Ending, Event, History, JobId, JobPlan, SqlEvent, Tolerance, Turn, WorkerId},
+    history::{Ending, Event, History, JobId, JobPlan, SqlEvent, StatusEvent, Tolerance, Turn, WorkerId},
     scenario::{Fault, Release, Scenario, Shape},
 };
 
@@ -42,6 +42,8 @@ pub(super) struct JobLine {
     pub(super) due: Option<u64>,
     pub(super) runs: Vec<Run>,
     pub(super) settlements: Vec<(Moment, WorkerId, &'static str)>,
+    /// Outcomes that workers have passed to their trackers.
+    pub(super) outcomes: Vec<(Moment, &'static str)>,
     pub(super) cancelling: Moment,
     pub(super) cancelled: Moment,
     pub(super) dead_reasons: Vec<&'static str>,
@@ -90,6 +92,7 @@ impl<'a> Timeline<'a> {
             due: None,
             runs: Vec::new(),
             settlements: Vec::new(),
+            outcomes: Vec::new(),
             cancelling: NEVER,
             cancelled: NEVER,
             dead_reasons: Vec::new(),
@@ -138,6 +141,9 @@ impl<'a> Timeline<'a> {
             Event::Settled { job, worker, outcome } => {
                 self.jobs[job].settlements.push((now, worker, outcome));
             }
+            Event::Status(StatusEvent::Settling { job, outcome }) => {
+                self.jobs[job].outcomes.push((now, outcome));
+            }
             Event::Joined { release, round_trip, .. } => {
                 let (joined, leaving, left) = (now.ms, NEVER.ms, NEVER.ms);
                 let (faults, health) = Default::default();
@@ -179,8 +185,14 @@ impl<'a> Timeline<'a> {
             | Event::Searched { .. }
             | Event::Failed { .. }
             | Event::Sql(_)
+            | Event::Status(_)
             | Event::Calm => {}
         }
+    }
+
+    /// Returns `true` if the run has ended without a job on the broker or in the outbox.
+    pub(super) fn is_drained(&self) -> bool {
+        self.events.iter().any(|(_, event)| *event == Event::Finished { left: 0 })
     }
 
     /// Returns all runs with their jobs.
@@ -252,6 +264,20 @@ impl JobLine {
     /// Returns the first moment at which a worker has dropped the job for its age.
     pub(super) fn expired(&self) -> Option<Moment> {
         self.settlements.iter().find(|(.., outcome)| *outcome == "expired").map(|(at, ..)| *at)
+    }
+
+    /// Returns the first end of a run with one of these results, or [`NEVER`].
+    pub(super) fn first_end(&self, endings: &[Ending]) -> Moment {
+        self.runs
+            .iter()
+            .filter(|run| endings.contains(&run.ending))
+            .map(|run| run.end)
+            .fold(NEVER, Moment::min)
+    }
+
+    /// Returns the first moment at which a tracker has got one of these outcomes, or [`NEVER`].
+    pub(super) fn first_outcome(&self, outcomes: &[&str]) -> Moment {
+        self.outcomes.iter().find(|(_, outcome)| outcomes.contains(outcome)).map_or(NEVER, |(at, _)| *at)
     }
 
     pub(super) fn is_question(&self) -> bool {

@@ -1,14 +1,14 @@
-//! The layers around `Once`, which record its decisions and write the effect of each job.
+//! The layers around `Once` and the tracker, which record their decisions and write the effect of each job.
 
 use futures_util::FutureExt;
-use queuey::{JobErrorKind, Layer, Next, prelude::*};
+use queuey::{BoxError, JobErrorKind, Layer, Next, Settling, prelude::*};
 use queuey_sqlx::{Begun, Once};
 use sqlx::Pool;
 
 use super::Db;
 use crate::{
     driver::wait,
-    history::{Event, JobId, SqlEvent},
+    history::{Event, JobId, SqlEvent, StatusEvent},
     program::Program,
 };
 
@@ -34,6 +34,15 @@ impl Layer for BeforeOnce {
             recorder.record(Event::Sql(SqlEvent::Marked { job, worker, replays, is_cancelled }));
         }
         result
+    }
+
+    /// Records an outcome before the tracker does, and so before the follow-up that it may cause.
+    async fn before_settle(&self, settling: &Settling<'_>) -> Result<(), BoxError> {
+        if let (Ok(job), true) = (JobId::try_from(settling.job.job_id.as_u128()), settling.job.is_tracked()) {
+            let outcome = settling.outcome.as_str();
+            self.0.recorder.record(Event::Status(StatusEvent::Settling { job, outcome }));
+        }
+        Ok(())
     }
 }
 
@@ -68,7 +77,7 @@ impl<DB: Db> AfterOnce<DB> {
     }
 }
 
-/// Returns the number of a job, or `None` for a job of the schedule.
+/// Returns the number of a job, or `None` for a job of the schedule or a follow-up.
 fn number(ctx: &JobContext) -> Option<JobId> {
     JobId::try_from(ctx.job_id.as_u128()).ok()
 }

@@ -6,6 +6,7 @@ mod raw_sql;
 mod plan;
 mod socket;
 mod layers;
+mod statuses;
 mod process;
 mod transactions;
 
@@ -18,19 +19,19 @@ use std::{
 
 use fastrand::Rng;
 use futures_util::future::LocalBoxFuture;
-use queuey::Backend;
+use queuey::{Backend, Job};
 use queuey_broker_tests::DatabaseServer;
-use queuey_sqlx::migrate;
+use queuey_sqlx::{Tracker, migrate};
 use sqlx::{Pool, pool::PoolOptions};
 use tokio::sync::Semaphore;
 use uuid::Uuid;
 
 pub(crate) use self::plan::add_outbox;
-pub(super) use self::process::Process;
-use self::raw_sql::Db;
+pub(super) use self::{process::Process, statuses::dead_follow_up};
+use self::{raw_sql::Db, statuses::FollowUpJob};
 use crate::{
     Watched,
-    history::{JobId, Recorder},
+    history::{History, JobId, Recorder, StatusEvent},
     scenario::{Burst, OutboxPlan, Scenario},
 };
 
@@ -55,6 +56,12 @@ pub(super) trait Store {
 
     /// Returns the job of each committed effect.
     fn effects(&self) -> LocalBoxFuture<'_, Vec<JobId>>;
+
+    /// Returns the ids of the follow-ups whose status is open.
+    fn open_follow_ups(&self) -> LocalBoxFuture<'_, Vec<Uuid>>;
+
+    /// Returns the stored statuses of the jobs and groups of a history.
+    fn statuses<'a>(&'a self, history: &'a History) -> LocalBoxFuture<'a, Vec<StatusEvent>>;
 }
 
 /// Creates the scenario's database, or returns `None` if it has no outbox.
@@ -130,6 +137,16 @@ impl<DB: Db> Store for Tables<DB> {
                 .map(|job| job.parse().unwrap())
                 .collect()
         })
+    }
+
+    fn open_follow_ups(&self) -> LocalBoxFuture<'_, Vec<Uuid>> {
+        let (name, open) = (FollowUpJob::NAME, "state in ('waiting', 'running', 'retrying')");
+        let sql = format!("select concat(id, '') from queuey_jobs where job_type = '{name}' and {open}");
+        Box::pin(async move { query(&self.pool, &sql).await.iter().map(|id| id.parse().unwrap()).collect() })
+    }
+
+    fn statuses<'a>(&'a self, history: &'a History) -> LocalBoxFuture<'a, Vec<StatusEvent>> {
+        Box::pin(statuses::read(Tracker::new(self.pool.clone()), history))
     }
 }
 

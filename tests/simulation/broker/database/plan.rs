@@ -1,11 +1,14 @@
-//! Gives some scenarios an outbox and unique jobs.
+//! Gives some scenarios an outbox, unique jobs, tracked jobs and groups.
 
 use fastrand::Rng;
 use queuey_broker_tests::DatabaseServer;
 
-use crate::scenario::{Burst, Fault, OutboxPlan, QueuePlan, Scenario, Shape, Step, pick};
+use crate::scenario::{Behavior, Burst, Fault, OutboxPlan, QueuePlan, Scenario, Shape, Step, Tracking, pick};
 
 const DATABASES: [&str; 5] = ["postgres", "postgres", "sqlite", "mysql", "postgres"];
+
+/// Time from the last step to an added replay.
+const REPLAY_AFTER_MS: u64 = 2_000;
 
 /// Adds an outbox to a shortened scenario if its seed is odd and its database is installed.
 pub(crate) fn add_outbox(mut scenario: Scenario) -> Scenario {
@@ -27,7 +30,8 @@ pub(crate) fn add_outbox(mut scenario: Scenario) -> Scenario {
     if relays > 1 {
         challenge_relays(&mut scenario);
     }
-    let steps = add_bursts(random, &scenario.steps);
+    let mut steps = add_bursts(random, &scenario.steps);
+    add_tracking(random, &mut steps);
     Scenario { steps, ..scenario }
 }
 
@@ -72,4 +76,29 @@ fn add_bursts(random: &mut Rng, given: &[(u64, Step)]) -> Vec<(u64, Step)> {
 fn unique(random: &mut Rng, burst: Burst) -> Step {
     let shape = Shape::Unique { debounce_ms: pick(random, &[None, Some((400, 1_200))]) };
     Step::Enqueue(Burst { jobs: 16, gap_ms: pick(random, &[0, 60]), keys: burst.keys.min(2), shape, ..burst })
+}
+
+/// Makes most bursts tracked. A third of the scenarios also get fatal jobs and a replay, which rarely meet by chance.
+fn add_tracking(random: &mut Rng, steps: &mut Vec<(u64, Step)>) {
+    let has_replay = random.fork().u8(..3) == 0;
+    for (_, step) in steps.iter_mut() {
+        let Step::Enqueue(burst) = step else { continue };
+        burst.tracking = choose_tracking(random, burst.shape);
+        if has_replay && burst.tracking != Tracking::Off && random.bool() {
+            burst.behavior = Behavior::Fatal;
+        }
+    }
+    steps.extend(has_replay.then_some((REPLAY_AFTER_MS, Step::Replay)));
+}
+
+fn choose_tracking(random: &mut Rng, shape: Shape) -> Tracking {
+    match (random.u8(..4), shape) {
+        (0, _) => Tracking::Off,
+        // A chain or a unique job can't be a member of a group.
+        (1, _) | (_, Shape::Chain | Shape::Unique { .. }) => Tracking::Jobs,
+        _ => Tracking::Groups {
+            deadline_ms: pick(random, &[None, None, None, Some(500)]),
+            cancel_ms: pick(random, &[None, None, None, Some(0), Some(200)]),
+        },
+    }
 }

@@ -2,8 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
-use queuey::{Backend, WorkerBuilder};
-use queuey_sqlx::{Once, Relay};
+use queuey::{Backend, FnHandler, WorkerBuilder};
+use queuey_sqlx::{Once, Relay, Tracker};
 use tokio::sync::{Notify, Semaphore};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
@@ -13,6 +13,7 @@ use super::{
     layers::{AfterOnce, BeforeOnce},
     open,
     socket::Socket,
+    statuses::follow_up,
 };
 use crate::{
     Watched,
@@ -20,7 +21,7 @@ use crate::{
     program::{Program, Work},
 };
 
-/// Lease of `Once`. It is shorter than the longest freeze.
+/// Lease of `Once` and of the tracker. It is shorter than the longest freeze.
 const LEASE: Duration = Duration::from_millis(1_500);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -69,12 +70,14 @@ impl Process {
             tokio::spawn(run_relay(relay.clone(), permits.clone(), own_life.clone(), program.clone()));
             let once = Once::new(pool.clone()).lease(LEASE);
             let after = AfterOnce { program: program.clone(), once: once.clone(), pool: pool.clone() };
-            builder.layer(BeforeOnce(program.clone())).layer(once).layer(after)
+            let tracker = Tracker::new(pool.clone()).lease(LEASE);
+            let builder = builder.handler(FnHandler::with(program.clone(), follow_up));
+            builder.layer(BeforeOnce(program.clone())).layer(once).layer(tracker).layer(after)
         };
         Process { equip: Box::new(equip), cut: plan.shares_faults.then_some(cut), life }
     }
 
-    /// Adds the layers, and prepares the relay.
+    /// Adds the layers and the handler of follow-ups, and prepares the relay.
     pub(crate) fn equip(&self, builder: WorkerBuilder<Work>, program: &Program) -> WorkerBuilder<Work> {
         (self.equip)(builder, program)
     }

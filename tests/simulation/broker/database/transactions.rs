@@ -3,15 +3,16 @@
 use std::{ops::Range, time::Duration};
 
 use fastrand::Rng;
-use queuey_sqlx::{Error, Outbox, Result, Unique, UniqueJob};
+use queuey_sqlx::{Error, Group, Outbox, Result, Tracker, Unique, UniqueJob};
 use sqlx::{Pool, Transaction};
+use uuid::Uuid;
 
-use super::Db;
+use super::{Db, statuses::FollowUpJob};
 use crate::{
     driver::wait,
-    history::{Event, JobId, JobPlan, Recorder, SqlEvent},
+    history::{Event, FollowUp, JobId, JobPlan, Recorder, SqlEvent, StatusEvent},
     program::{Task, Work},
-    scenario::{Burst, Shape, pick},
+    scenario::{Burst, Shape, Tracking, pick},
 };
 
 /// Enqueues one burst.
@@ -35,30 +36,42 @@ impl<DB: Db> Writer<'_, DB> {
     pub(super) async fn run(self, mut random: Rng) {
         let mut next = 0;
         while next < self.burst.jobs {
-            // Transactions with several unique keys could deadlock.
-            let size = if self.is_unique() { 1 } else { pick(&mut random, &[1, 1, 2, 4]) };
+            let size = match self.burst.tracking {
+                // Transactions with several unique keys could deadlock.
+                _ if self.is_unique() => 1,
+                Tracking::Groups { .. } => pick(&mut random, &[1, 3, 6, 12]),
+                _ => pick(&mut random, &[1, 1, 2, 4]),
+            };
             let numbers = next..self.burst.jobs.min(next + size);
             next = numbers.end;
-            self.transact(numbers, pick(&mut random, &[0, 0, 20, 120]), random.u8(..6) > 0).await;
+            let group = self.transact(numbers, pick(&mut random, &[0, 0, 20, 120]), random.u8(..6) > 0).await;
+            if let (Some((id, members)), Tracking::Groups { cancel_ms: Some(ms), .. }) =
+                (group, self.burst.tracking)
+                && random.bool()
+            {
+                wait(ms).await;
+                self.cancel_group(id, members).await;
+            }
             wait(self.burst.gap_ms).await;
         }
     }
 
-    async fn transact(&self, numbers: Range<usize>, open_ms: u64, commits: bool) {
-        let (mut tx, mut all) = (self.pool.begin().await.unwrap(), Vec::<Written>::new());
-        for number in numbers {
-            let task = Task::add(self.recorder, JobPlan::of(self.burst, number), self.burst.run_ms);
-            let (job, called_at) = (task.job, self.recorder.now());
-            let transaction = all.first().map_or(job, |first| first.job);
-            self.recorder.record(Event::Sql(SqlEvent::Writing { job, transaction }));
-            match self.write(&mut tx, task).await {
-                // MariaDB may choose the transaction as the victim of a deadlock with the release of its key.
-                Err(Error::Database(error)) if self.is_unique() && error.to_string().contains("Deadlock") => {
-                    return;
-                }
-                holder => all.push(Written { job, called_at, holder: holder.unwrap() }),
+    /// Returns the id and the members of the transaction's group, or `None` if it has committed no group.
+    async fn transact(
+        &self,
+        numbers: Range<usize>,
+        open_ms: u64,
+        commits: bool,
+    ) -> Option<(Uuid, Vec<JobId>)> {
+        let mut tx = self.pool.begin().await.unwrap();
+        let (group, all) = match self.burst.tracking {
+            Tracking::Off => (None, self.write_jobs::<false>(&mut tx, numbers).await?),
+            Tracking::Jobs => (None, self.write_jobs::<true>(&mut tx, numbers).await?),
+            Tracking::Groups { deadline_ms, .. } => {
+                let (id, all) = self.write_group(&mut tx, numbers, deadline_ms).await;
+                (Some((id, all.iter().map(|member| member.job).collect())), all)
             }
-        }
+        };
         wait(open_ms).await;
         let committing_at = self.recorder.now();
         if commits { tx.commit().await } else { tx.rollback().await }.unwrap();
@@ -69,15 +82,88 @@ impl<DB: Db> Writer<'_, DB> {
                 None => Event::Enqueued { job, called_at },
             });
         }
+        group.filter(|_| commits)
+    }
+
+    /// Returns `None` if the database has rolled the transaction back.
+    async fn write_jobs<const IS_TRACKED: bool>(
+        &self,
+        tx: &mut Transaction<'_, DB>,
+        numbers: Range<usize>,
+    ) -> Option<Vec<Written>> {
+        let mut all = Vec::new();
+        for number in numbers {
+            let (task, written) = self.add_task(number, &all);
+            match self.write::<IS_TRACKED>(tx, task).await {
+                // MariaDB may choose the transaction as the victim of a deadlock with the release of its key.
+                Err(Error::Database(error)) if self.is_unique() && error.to_string().contains("Deadlock") => {
+                    return None;
+                }
+                holder => all.push(Written { holder: holder.unwrap(), ..written }),
+            }
+        }
+        Some(all)
+    }
+
+    async fn write_group(
+        &self,
+        tx: &mut Transaction<'_, DB>,
+        numbers: Range<usize>,
+        deadline_ms: Option<u64>,
+    ) -> (Uuid, Vec<Written>) {
+        let (mut jobs, mut all) = (Group::<Work>::new(), Vec::new());
+        (self.set_release)();
+        for number in numbers {
+            let (task, written) = self.add_task(number, &all);
+            all.push(written);
+            jobs = match self.burst.shape {
+                shape @ Shape::NewType => jobs.job_with(&task.cast::<true, false>(), task.options(shape)),
+                shape => jobs.job_with(&task, task.options(shape)),
+            };
+        }
+        if let Some(ms) = deadline_ms {
+            jobs = jobs.deadline(Duration::from_millis(ms));
+        }
+        let group = all[0].job;
+        let [then, on_failure, finally] =
+            [FollowUp::Then, FollowUp::OnFailure, FollowUp::Finally].map(|kind| FollowUpJob { group, kind });
+        let jobs = jobs.then(&then).on_failure(&on_failure).finally(&finally);
+        let id = jobs.enqueue(&Outbox::new(), tx).await.unwrap();
+        self.recorder.record(Event::Status(StatusEvent::Grouped { group, id }));
+        (id, all)
+    }
+
+    /// Adds a job to the history, as part of the transaction that has written `earlier`.
+    fn add_task(&self, number: usize, earlier: &[Written]) -> (Task, Written) {
+        let task = Task::add(self.recorder, JobPlan::of(self.burst, number), self.burst.run_ms);
+        let (job, called_at) = (task.job, self.recorder.now());
+        let transaction = earlier.first().map_or(job, |first| first.job);
+        self.recorder.record(Event::Sql(SqlEvent::Writing { job, transaction }));
+        (task, Written { job, called_at, holder: None })
+    }
+
+    async fn cancel_group(&self, id: Uuid, jobs: Vec<JobId>) {
+        self.recorder.record(Event::Cancelling { jobs: jobs.clone() });
+        if Tracker::new(self.pool.clone()).cancel_group(id).await.unwrap() {
+            self.recorder.record(Event::Status(StatusEvent::GroupCancelled { group: jobs[0] }));
+            self.recorder.record(Event::Cancelled { jobs });
+        }
     }
 
     /// Writes a job, or returns the other job that holds its unique key.
-    async fn write(&self, tx: &mut Transaction<'_, DB>, task: Task) -> Result<Option<JobId>> {
+    async fn write<const IS_TRACKED: bool>(
+        &self,
+        tx: &mut Transaction<'_, DB>,
+        task: Task,
+    ) -> Result<Option<JobId>> {
         let (outbox, options) = (Outbox::<Work>::new(), task.options(self.burst.shape));
+        let (job, of_new_type) = (task.cast::<false, IS_TRACKED>(), task.cast::<true, IS_TRACKED>());
         (self.set_release)();
         match self.burst.shape {
-            Shape::NewType => outbox.enqueue_with(tx, &task.of_new_type(), options).await.map(|_| None),
-            Shape::Chain => outbox.enqueue_chain(tx, task.chain(self.recorder)).await.map(|_| None),
+            Shape::NewType => outbox.enqueue_with(tx, &of_new_type, options).await.map(|_| None),
+            Shape::Chain => {
+                outbox.enqueue_chain(tx, task.chain::<IS_TRACKED>(self.recorder)).await.map(|_| None)
+            }
             Shape::Unique { debounce_ms } => {
                 let (key, time) =
                     (Unique::key(format!("{} {debounce_ms:?}", task.key)), Duration::from_millis);
@@ -85,12 +171,12 @@ impl<DB: Db> Writer<'_, DB> {
                     Some((quiet, at_most)) => key.debounce(time(quiet), time(at_most)),
                     None => key.until_started(),
                 };
-                Ok(match outbox.enqueue_unique_with(tx, &task, unique, options).await? {
+                Ok(match outbox.enqueue_unique_with(tx, &job, unique, options).await? {
                     UniqueJob::Enqueued(_) => None,
                     UniqueJob::Exists(holder) => Some(holder.as_u128() as JobId),
                 })
             }
-            _ => outbox.enqueue_with(tx, &task, options).await.map(|_| None),
+            _ => outbox.enqueue_with(tx, &job, options).await.map(|_| None),
         }
     }
 
