@@ -22,7 +22,7 @@ use std::{
 };
 
 use futures_util::FutureExt;
-use queuey_broker_tests::{Admin, Direction, Proxy, is_long, shared_broker, unique, until};
+use queuey_broker_tests::{Admin, Direction, Proxy, eventually, is_long, shared_broker, unique, until};
 
 use crate::ledger::Ledger;
 
@@ -64,6 +64,30 @@ async fn a_deploy_and_a_rollback_that_kill_workers_keep_the_order() {
 #[tokio::test(flavor = "multi_thread")]
 async fn both_releases_keep_one_rate_and_honour_all_cancellations() {
     with_fleet(program::LIMITED, async |fleet| share_a_rate(fleet).await).await;
+}
+
+#[tokio::test]
+async fn a_worker_of_the_earlier_release_keeps_a_tracked_job_without_running_it() {
+    let name = format!("tracked-{}", program::LIMITED);
+    with_fleet(&name, async |fleet| keep_a_tracked_job(fleet).await).await;
+}
+
+async fn keep_a_tracked_job(fleet: &Fleet) {
+    let url = shared_broker().unwrap();
+    let (backend, admin) = (queuey::connect(&url).await.unwrap(), Admin::new(&url));
+    backend.declare(&[program::config(&fleet.queue)]).await.unwrap();
+    let payload = serde_json::value::to_raw_value(&serde_json::json!({ "is_cancelled": false })).unwrap();
+    let mut job = queuey::Envelope::raw("call", &fleet.queue, payload);
+    queuey::__private::mark_tracked(&mut job);
+    backend.publish(&job, None).await.unwrap();
+    let (worker, hold) = (fleet.spawn(Release::Old, None), format!("{}.deferred.5000", fleet.queue));
+    eventually("the worker defers the job", async || admin.queue(&hold).await.is_some_and(|it| it.ready > 0))
+        .await;
+    fleet.stop(worker).await;
+    eventually("the job is back", async || admin.ready(&fleet.queue).await == 1).await;
+    let kept = queuey::Envelope::from_bytes(&admin.take_all(&fleet.queue).await[0].body).unwrap();
+    assert_eq!((kept.job_id, kept.job_type.as_str(), kept.is_tracked()), (job.job_id, "call", true));
+    assert!(!fs::read_to_string(&fleet.ledger).unwrap().contains("called"));
 }
 
 /// Lets each release lead in turn, over a link that is slow enough for shares.

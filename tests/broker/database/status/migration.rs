@@ -86,3 +86,13 @@ async fn version_2_serves_untracked_jobs_and_asks_for_the_migration_for_tracked_
     eventually("the deadline applies", async || site.counts(group).await.starts_with("failed")).await;
     relay.stop().await;
 }
+
+#[test]
+fn the_scripts_of_version_3_never_change() {
+    assert_eq!(
+        queuey_sqlx::Schema::postgres_v3(),
+        include_str!("../../../wire/golden/tables_3_postgres.sql")
+    );
+    assert_eq!(queuey_sqlx::Schema::sqlite_v3(), include_str!("../../../wire/golden/tables_3_sqlite.sql"));
+    assert_eq!(queuey_sqlx::Schema::mysql_v3(), include_str!("../../../wire/golden/tables_3_mysql.sql"));
+}

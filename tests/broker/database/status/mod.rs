@@ -7,3 +7,4 @@ mod limits;
 mod outages;
 mod workers;
 mod migration;
+mod stalls;
