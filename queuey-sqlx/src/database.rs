@@ -42,8 +42,6 @@ pub trait Dialect: sqlx::Database {
     const BY_PRIMARY_KEY: &str = "";
     /// True if one parameter can hold a list, which gives all lengths the same statement.
     const HAS_ARRAYS: bool = false;
-    /// Statement that records version 2.
-    const RECORD_VERSION: &str = "insert into queuey_schema values (2) on conflict do nothing";
     /// Expression for the *label* of an outbox row: the name of its queue as it stands in the JSON, or an empty
     /// text. A column would be missing from the rows of earlier versions.
     const LABEL: &str;
@@ -85,6 +83,11 @@ pub trait Dialect: sqlx::Database {
             "on conflict (name) do update set {} where queuey_once.expires_at <= NOW_MS",
             changes.join(", ")
         )
+    }
+
+    /// Returns the statement that records a version of the tables, and is safe to repeat.
+    fn record_version(version: u8) -> String {
+        format!("insert into queuey_schema values ({version}) on conflict do nothing")
     }
 
     /// Returns the clause of an insert that replaces these columns of the row with the same `id`, or keeps that row.

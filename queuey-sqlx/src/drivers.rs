@@ -94,7 +94,6 @@ impl Dialect for sqlx::MySql {
     const AFTER_WRITE: &str =
         "; set wait_timeout = @queuey_idle, innodb_lock_wait_timeout = @queuey_lock_wait";
     const BY_PRIMARY_KEY: &str = "force index (primary)";
-    const RECORD_VERSION: &str = "insert ignore into queuey_schema values (2)";
     const LIMIT_TABLE_WAITS: Option<&str> = Some("set lock_wait_timeout = 1");
     const LABEL: &str = r#"(if(locate('"queue":"', envelope) = 0, '',
         substring_index(substr(envelope, locate('"queue":"', envelope) + 9, 600), '"', 1)) collate utf8mb4_bin)"#;
@@ -112,6 +111,10 @@ impl Dialect for sqlx::MySql {
         "set innodb_lock_wait_timeout = @queuey_lock_wait",
     ]);
     const COUNTS_TAKEN_KEYS: bool = false;
+
+    fn record_version(version: u8) -> String {
+        format!("insert ignore into queuey_schema values ({version})")
+    }
 
     fn replace_columns(columns: &[&str]) -> String {
         let changes = columns.iter().map(|column| format!(", {column} = values({column})"));

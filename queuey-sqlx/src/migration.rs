@@ -49,10 +49,10 @@ pub async fn migrate<DB: Database>(pool: &Pool<DB>) -> Result<()> {
         }
     }
     // A restored schema has its tables, but no version.
-    run_script(pool, DB::RECORD_VERSION).await?;
+    run_script(pool, &DB::record_version(2)).await?;
     // Even with `if not exists`, creating an index would wait for the table's writers.
     if has_status_tables(pool).await? {
-        return run_script(pool, &DB::RECORD_VERSION.replace('2', "3")).await;
+        return run_script(pool, &DB::record_version(3)).await;
     }
     run_script(pool, DB::STATUS_TABLES).await.map_err(explain)
 }

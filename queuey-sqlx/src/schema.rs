@@ -2,8 +2,9 @@
 
 /// The SQL that [`migrate`](crate::migrate) runs, for your own migration tool.
 ///
-/// Run the scripts in the order of their versions. Only tracked jobs and groups need version 3. A script never changes, and records its version
-/// in the table `queuey_schema`. The scripts of version 1 are safe to repeat while that table has its rows.
+/// Run the scripts in the order of their versions. Only tracked jobs and groups need version 3. A script never
+/// changes, and records its version in the table `queuey_schema`. The scripts of version 1 are safe to repeat while
+/// that table has its rows.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Schema;
