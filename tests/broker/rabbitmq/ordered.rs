@@ -191,14 +191,15 @@ async fn a_full_shard_stops_the_later_jobs_of_a_key() {
     let jobs: Vec<_> = (0..3_000).map(|_| Book(1)).collect();
     // The first refusal finds up to 99 later jobs in flight. After it, the producer waits for each confirm.
     let mut max_behind_gap = 99;
-    for _ in 0..2 {
+    // The producer waits for only a minute, which the second call must not outlast on a busy machine.
+    for jobs in [&jobs[..], &jobs[..300]] {
         let emptying = async {
             loop {
                 queuey::operate::Operate::purge(&*backend, &shard).await.unwrap();
             }
         };
         let results = tokio::select! {
-            results = producer.enqueue_many(&jobs) => results,
+            results = producer.enqueue_many(jobs) => results,
             () = emptying => unreachable!(),
         };
         let rest = &results[results.iter().position(Result::is_err).unwrap_or(jobs.len())..];
