@@ -1,48 +1,69 @@
 //! A type-safe job framework: queues are an enum, jobs are structs, handlers are async functions.
 //!
-//! ```
+//! ```no_run
 //! use queuey::prelude::*;
 //!
 //! #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-//! #[queues(prefix = "myapp")]
-//! enum AppQueues {
-//!     #[queue(retry(max_attempts = 5))]
-//!     Emails,
-//! }
+//! #[queues(prefix = "shop", defaults = "production")] // replicated queues, retries and time limits
+//! enum Shop { Mails }
 //!
 //! #[derive(Serialize, Deserialize, Job)]
-//! #[job(queue = AppQueues::Emails, name = "emails.send")]
-//! struct SendEmail {
-//!     to: String,
-//! }
+//! #[job(queue = Shop::Mails, name = "mails.send")]
+//! struct SendMail { to: String }
 //!
 //! #[handler]
-//! async fn send_email(job: SendEmail, ctx: JobContext) -> Result<(), JobError> {
-//!     println!("mail to {}, attempt {} of {}", job.to, ctx.attempt, ctx.max_attempts);
+//! async fn send_mail(job: SendMail) -> JobResult {
+//!     println!("mail to {}", job.to);
 //!     Ok(())
 //! }
 //!
-//! # #[tokio::main(flavor = "current_thread")]
-//! # async fn main() -> queuey::Result<()> {
-//! let backend = queuey::connect("memory://docs").await?;
-//! let producer = Producer::<AppQueues>::new(backend.clone()).await?;
-//! producer.enqueue(&SendEmail { to: "ada".into() }).await?;
+//! #[tokio::main]
+//! async fn main() -> queuey::Result<()> {
+//!     let backend = queuey::connect("amqp://guest:guest@localhost:5672").await?;
+//!     let producer = Producer::<Shop>::new(backend.clone()).await?;
+//!     producer.enqueue(&SendMail { to: "ada@example.org".into() }).await?;
 //!
-//! let worker = Worker::<AppQueues>::builder(backend).discover_handlers().build().await?;
-//! let stop = std::future::ready(()); // a real service calls `run_until_signal()`
-//! worker.run_until(stop).await?;
-//! # Ok(())
-//! # }
+//!     let worker = Worker::<Shop>::builder(backend).discover_handlers().build().await?;
+//!     worker.run_until_signal().await?;
+//!     std::process::exit(0) // Returning would wait for any `spawn_blocking` threads.
+//! }
 //! ```
 //!
-//! # Overview
+//! The address `memory://shop` runs the same program without a broker. The manual is the repository's folder
+//! `docs`, and begins with `getting-started.md`. The crate `queuey-sqlx` adds the outbox, unique jobs, job status
+//! and groups.
 //!
-//! - [`Queues`](macro@Queues) and [`Job`](macro@Job) define queues and jobs.
-//! - [`Producer`] enqueues jobs. [`EnqueueOptions`] sets options such as a delay.
-//! - A [`handler`](macro@handler) runs a job. Its [`JobError`] decides whether the job can be retried.
-//! - [`WorkerBuilder`] configures a worker.
-//! - [`MemoryBackend`] replaces the broker in tests.
-//! - [`observe`] reports events for monitoring.
+//! # Items by topic
+//!
+//! Most programs need only the first item or two of a row. The [`prelude`] imports the common ones.
+//!
+//! | topic | items |
+//! |---|---|
+//! | Queues | [`Queues`](macro@Queues), [`QueueSet`], [`QueueConfig`], [`QueueKind`], [`QueueName`], [`QueueSets`], [`Prefetch`], [`Rate`], [`RateOver`], [`OnRetry`], [`DEFAULT_MAX_PRIORITY`] |
+//! | Jobs | [`Job`](macro@Job), [`OnQueue`], [`SameSet`] |
+//! | Enqueueing | [`Producer`], [`EnqueueOptions`], [`NewJob`], [`Batch`], [`MAX_DELAY`] |
+//! | Handlers | [`handler`](macro@handler), [`JobResult`], [`JobError`], [`JobContext`], [`State`], [`Fatal`], [`Cancelled`], [`JobErrorKind`], [`JobHandler`], [`FnHandler`] |
+//! | Batch handlers | [`JobBatch`], [`BatchResult`], [`BatchHandler`], [`FnBatchHandler`] |
+//! | Layers | [`Layer`], [`Next`], [`Settling`] |
+//! | Retries | [`RetryPolicy`], [`Backoff`], [`Jitter`], [`RetryDecision`], [`AttemptError`] |
+//! | Dead letters | [`DeadLetter`], [`DeadLetterCause`], [`DeadLetterHook`], [`FnDeadLetterHook`], [`Malformed`], [`Body`] |
+//! | Schedules | [`recurring`] |
+//! | Chains and answers | [`Chain`], [`NextJob`], [`Question`], [`Unanswered`] |
+//! | Events | [`Event`](macro@Event), [`Source`], [`events`] |
+//! | Workers | [`Worker`], [`WorkerBuilder`], [`WorkerHandle`], [`RunReport`] |
+//! | Pausing and cancelling | [`Pause`], [`control`], [`cancel`] |
+//! | Monitoring | [`observe`], [`Stats`], [`Counts`], [`WorkerHealth`], [`Health`], [`Check`], [`CheckState`], [`BackendProbe`], [`Reconnecting`], [`propagator`], [`TraceContext`] |
+//! | Connecting | [`connect()`], [`MemoryBackend`] |
+//! | Errors | [`Error`], [`Result`], [`BuildError`], [`BoxError`], [`Origin`], [`Place`] |
+//! | Messages | [`Envelope`], [`EnvelopeError`] |
+//! | Your own backend | [`Backend`], [`backend`], [`Delivery`], [`DeliveryStream`], [`Settlement`], [`SettleError`], [`AckKind`], [`BoxFuture`], [`ShardTransport`], [`Continuation`], [`Inbox`], [`permits`], [`operate`] |
+//! | Outbox rows and job states | [`outbox`], [`status`] |
+#![cfg_attr(
+    feature = "rabbitmq",
+    doc = "| RabbitMQ | [`RabbitMqBackend`], [`RabbitMqOptions`], [`Credentials`], [`TopologyMode`], [`Holds`], \
+           [`DeadLetters`], [`topology`] |",
+    doc = "| Reconnecting | [`ReconnectPolicy`], [`BackoffPolicy`], [`Attempt`], [`ConnectionEvent`], [`Rebuilding`] |"
+)]
 //!
 //! # Features
 //!

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use syn::{Item, LitStr, Variant, parse::ParseStream};
+use syn::{Item, LitStr, UseTree, Variant, Visibility, parse::ParseStream};
 
 use crate::sources::{all_files, crates, root, rust_files};
 
@@ -23,6 +23,40 @@ fn pages_are_short() {
     for (page, limit) in limits.chain([("ARCHITECTURE.md".to_owned(), 2_500)]) {
         let words = read(&page).split_whitespace().count();
         assert!(words <= limit, "{page} has {words} words");
+    }
+}
+
+#[test]
+fn the_api_reference_gives_each_item_of_the_root_a_topic() {
+    let source = read("queuey/src/lib.rs");
+    let (introduction, _) = source.split_once("\npub mod ").unwrap();
+    let (_, topics) = introduction.split_once("# Items by topic").unwrap();
+    let mut names = Vec::new();
+    for item in syn::parse_file(&source).unwrap().items {
+        match item {
+            Item::Use(item) if matches!(item.vis, Visibility::Public(_)) => {
+                names.extend(imported(&item.tree));
+            }
+            Item::Mod(item) if matches!(item.vis, Visibility::Public(_)) => {
+                names.push(item.ident.to_string());
+            }
+            _ => {}
+        }
+    }
+    let is_listed =
+        |name: &String| ["`", "()`", "::"].iter().any(|end| topics.contains(&format!("`{name}{end}")));
+    names.retain(|name| name != "__private" && !is_listed(name));
+    assert!(names.is_empty(), "{names:?}");
+}
+
+/// Returns the names that a `use` brings into scope.
+fn imported(tree: &UseTree) -> Vec<String> {
+    match tree {
+        UseTree::Path(path) => imported(&path.tree),
+        UseTree::Group(group) => group.items.iter().flat_map(imported).collect(),
+        UseTree::Name(name) => vec![name.ident.to_string()],
+        UseTree::Rename(name) => vec![name.rename.to_string()],
+        UseTree::Glob(_) => panic!("a glob hides its names"),
     }
 }
 
