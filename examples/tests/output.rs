@@ -60,8 +60,9 @@ fn quickstart_prints_its_error_without_lines_of_the_client_library() {
 }
 
 #[test]
-fn the_program_of_the_readme_filters_the_client_library() {
-    assert!(include_str!("../../README.md").contains(r#".with_env_filter("info,lapin=off")"#));
+fn the_program_of_the_tutorial_filters_the_client_library() {
+    let tutorial = include_str!("../../docs/getting-started.md");
+    assert!(tutorial.contains(r#".with_env_filter("info,lapin=off")"#));
 }
 
 #[test]
@@ -266,10 +267,10 @@ fn shutdown_ends_the_process_before_its_blocking_work() {
 #[test]
 fn documented_workers_end_their_process() {
     for text in [
-        include_str!("../../README.md"),
+        include_str!("../../docs/getting-started.md"),
         include_str!("../../docs/from-lapin.md"),
         include_str!("../../docs/health.md"),
-        include_str!("../../docs/shutdown.md"),
+        include_str!("../../docs/deployment.md"),
         include_str!("../service/src/bin/service-worker.rs"),
     ] {
         let (_, rest) = text.split_once("run_until_signal().await?;").unwrap();

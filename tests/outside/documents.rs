@@ -3,9 +3,6 @@
 #[doc = include_str!("../../README.md")]
 mod readme {}
 
-#[doc = include_str!("../../docs/alerts.md")]
-mod alerts {}
-
 #[doc = include_str!("../../docs/batches.md")]
 mod batches {}
 
@@ -48,26 +45,14 @@ mod enqueueing {}
 #[doc = include_str!("../../docs/events.md")]
 mod events {}
 
-#[doc = include_str!("../../docs/faq.md")]
-mod faq {}
-
 #[doc = include_str!("../../docs/from-celery.md")]
 mod from_celery {}
-
-#[doc = include_str!("../../docs/from-delayed-message-plugin.md")]
-mod from_delayed_message_plugin {}
 
 #[doc = include_str!("../../docs/from-lapin.md")]
 mod from_lapin {}
 
-#[doc = include_str!("../../docs/from-sidekiq.md")]
-mod from_sidekiq {}
-
 #[doc = include_str!("../../docs/getting-started.md")]
 mod getting_started {}
-
-#[doc = include_str!("../../docs/groups.md")]
-mod groups {}
 
 #[doc = include_str!("../../docs/guarantees.md")]
 mod guarantees {}
@@ -84,9 +69,6 @@ mod jobs_and_queues {}
 #[doc = include_str!("../../docs/macros.md")]
 mod macros {}
 
-#[doc = include_str!("../../docs/managed-brokers.md")]
-mod managed_brokers {}
-
 #[doc = include_str!("../../docs/message-format.md")]
 mod message_format {}
 
@@ -95,9 +77,6 @@ mod observing {}
 
 #[doc = include_str!("../../docs/operating.md")]
 mod operating {}
-
-#[doc = include_str!("../../docs/outbox-operations.md")]
-mod outbox_operations {}
 
 #[doc = include_str!("../../docs/pausing.md")]
 mod pausing {}
@@ -126,23 +105,14 @@ mod releases {}
 #[doc = include_str!("../../docs/retries.md")]
 mod retries {}
 
-#[doc = include_str!("../../docs/retry-in-place.md")]
-mod retry_in_place {}
-
 #[doc = include_str!("../../docs/security.md")]
 mod security {}
-
-#[doc = include_str!("../../docs/shutdown.md")]
-mod shutdown {}
 
 #[doc = include_str!("../../docs/status.md")]
 mod status {}
 
 #[doc = include_str!("../../docs/testing.md")]
 mod testing {}
-
-#[doc = include_str!("../../docs/tracing.md")]
-mod tracing {}
 
 #[doc = include_str!("../../docs/outbox.md")]
 mod outbox {}

@@ -52,14 +52,14 @@ fn the_dashboard_shows_every_metric_and_the_guide_explains_it() {
 
 #[test]
 fn every_alert_leads_to_a_section_that_says_what_to_do() {
-    let (alerts, guide) = (read("ops/alerts.yml"), read("docs/alerts.md"));
+    let (alerts, guide) = (read("ops/alerts.yml"), read("docs/operating.md"));
     let sections: BTreeSet<String> = guide
         .lines()
         .filter_map(|line| line.strip_prefix("### "))
         .map(|title| title.to_lowercase().replace(' ', "-"))
         .collect();
     let led: Vec<&str> =
-        alerts.lines().filter_map(|line| line.split_once("alerts.md#")).map(|(_, section)| section).collect();
+        alerts.lines().filter_map(|line| line.split_once("operating.md#")).map(|(_, section)| section).collect();
     assert_eq!(led.len(), alerts.matches("- alert:").count());
     let missing: Vec<_> = led.iter().filter(|section| !sections.contains(**section)).collect();
     assert!(missing.is_empty(), "{missing:?} of {sections:?}");

@@ -27,6 +27,13 @@ fn pages_are_short() {
 }
 
 #[test]
+fn the_manual_has_at_most_42_pages_and_40_000_words() {
+    let manual = Vec::from_iter(pages().into_iter().filter(|page| page.starts_with("docs/")));
+    let words: usize = manual.iter().map(|page| read(page).split_whitespace().count()).sum();
+    assert!(manual.len() <= 42 && words <= 40_000, "{} pages, {words} words", manual.len());
+}
+
+#[test]
 fn the_api_reference_gives_each_item_of_the_root_a_topic() {
     let source = read("queuey/src/lib.rs");
     let (introduction, _) = source.split_once("\npub mod ").unwrap();
