@@ -38,13 +38,25 @@ pub(crate) enum Command {
     Queue(QueueCommand),
     /// Inspects and repairs the outbox and the unique keys in `--database`. Without a subcommand, counts the rows
     /// of each queue
+    ///
+    /// WAITING includes the LATE rows, which have been due for more than 30 seconds. LAG S is the time for
+    /// which the oldest waiting row has been due. Counting reads the whole table. Only `relay` needs the
+    /// broker
     Outbox(OutboxArgs),
     /// Says where a job is, and why its earlier attempts failed. With `--database`, also shows the status and
     /// progress of a tracked job or of a group
+    ///
+    /// The id of a group needs no broker. A group's bar counts the members that have ended, with or without
+    /// success. In `--json`, `status` and `group` are null unless the database has them, and the outer
+    /// `state` describes only the search. If the broker is unreachable, the command prints a stored status
+    /// and exits with 4
     Job(JobArgs),
     /// Cancels jobs by id or by tag
     Cancel(CancelArgs),
     /// Lists the workers with their queues and running jobs
+    ///
+    /// While the broker blocks publishers, shows the broker's statistics instead of the list, and exits with
+    /// 4
     Workers(WorkersArgs),
     /// Controls a single worker
     #[command(subcommand)]
@@ -55,8 +67,14 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Topology(TopologyCommand),
     /// Lists the schedules of a queue with their last and next runs
+    ///
+    /// While the broker blocks publishers, shows the broker's statistics instead of the list, and exits with
+    /// 4
     Schedules(SchedulesArgs),
     /// Checks the broker for alarms and for settings that can lose or delay jobs
+    ///
+    /// Exits with 3 for a problem. A warning, such as a silent worker or a cluster's missing policy, leaves
+    /// the exit code at 0
     Doctor,
     /// Serves a web page with queues, dead letters, workers, schedules and health
     Dashboard(DashboardArgs),

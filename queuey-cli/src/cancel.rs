@@ -24,6 +24,9 @@ use crate::{
 #[derive(Debug, Args)]
 pub(crate) struct CancelArgs {
     /// The ids of the jobs
+    ///
+    /// A dead letter can't be cancelled: the command reports it and exits with 1, or with 4 if it has
+    /// cancelled other jobs
     #[arg(value_name = "ID", required_unless_present = "tags", value_parser = parse_job_id)]
     ids: Vec<Uuid>,
     /// Cancel all jobs that were enqueued with this tag until now. Can be repeated

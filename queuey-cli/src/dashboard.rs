@@ -20,7 +20,7 @@ pub(crate) struct DashboardArgs {
     /// The IP address and port to listen on. An address other than loopback needs a token
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:7839")]
     listen: SocketAddr,
-    /// Allow pausing, draining, replaying and deleting. Default: read-only
+    /// Allow pausing, draining, cancelling, replaying and deleting. Default: read-only
     #[arg(long)]
     write: bool,
     /// The password of the dashboard, at least 16 characters. Prefer the variable, because other users can

@@ -30,6 +30,9 @@ use crate::{
 #[derive(Debug, Args)]
 pub(crate) struct JobArgs {
     /// The id of the job, or of a group
+    ///
+    /// The command exits with 4 if the job is unknown and the search has missed a place, such as a frozen
+    /// worker. A cancelled tag shows only once a worker has the job
     #[arg(value_name = "ID", value_parser = parse_job_id)]
     id: Uuid,
     /// Search only the dead letters and the control log of this queue. Default: all queues, which needs `--spec`

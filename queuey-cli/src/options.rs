@@ -11,12 +11,22 @@ pub(crate) struct GlobalOptions {
     #[arg(long, global = true, value_name = "URL")]
     pub(crate) url: Option<String>,
     /// The management API URL. Default: $QUEUEY_MGMT_URL, then port 15672 of the broker (15671 with TLS)
+    ///
+    /// Uses the broker's login and certificates. `$HTTP_PROXY` is ignored, because the proxy would see the
+    /// login; set `$QUEUEY_MGMT_PROXY` instead
     #[arg(long, global = true, value_name = "URL")]
     pub(crate) mgmt_url: Option<String>,
     /// The database with the outbox: postgres://…, mysql://… or sqlite:FILE. Default: $QUEUEY_DATABASE_URL
+    ///
+    /// `postgresql://` and `mariadb://` work too. `$DATABASE_URL` is ignored. TLS uses rustls with the
+    /// system's certificates. Percent-encode `/`, `?` and `#` in a password. If the database is unreachable,
+    /// `stats` shows no outbox counts, `doctor` reports a problem, `queue wait` and `queue retire` fail, and
+    /// `cancel` still cancels but exits with 4
     #[arg(long, global = true, value_name = "URL")]
     pub(crate) database: Option<String>,
     /// Use only the outbox rows and unique keys of this scope; '' selects those without a scope. Default: all
+    ///
+    /// Without this option, a change by name is refused if it matches in several scopes
     #[arg(long, global = true, value_name = "NAME")]
     pub(crate) scope: Option<String>,
     /// A file with the application's queues, written by `topology print`

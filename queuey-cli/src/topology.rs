@@ -22,8 +22,13 @@ pub(crate) enum TopologyCommand {
     /// Prints the program's queues as JSON, for `--spec`. Needs no broker
     Print,
     /// Compares the program's queues with those on the broker and suggests fixes. Changes nothing
+    ///
+    /// Needs the configure permission
     Plan,
     /// Runs the same comparison as `plan` but prints only the problems, for use in CI
+    ///
+    /// Needs the configure permission. The check for stranded jobs needs the management API. It recognizes a
+    /// queue of jobs by its dead-letter queue, and counts its ready and delayed jobs
     Verify,
     /// Creates the missing queues and leaves existing queues unchanged
     Declare {

@@ -116,6 +116,9 @@ impl fmt::Debug for Malformed {
 /// between, the hook may be called again for the same job. If the hook panics or times out, the worker logs
 /// that and still publishes the dead letter.
 ///
+/// While the hook runs, the worker can start another job, but the failed job still counts towards the
+/// prefetch.
+///
 /// ```
 /// # extern crate queuey_core as queuey;
 /// use queuey::{DeadLetter, DeadLetterHook};

@@ -15,7 +15,8 @@ pub enum Access {
     /// Allows all pages and exports, including the payloads of dead letters.
     #[default]
     Read,
-    /// Also allows pausing, resuming, draining, replaying, editing and deleting, and changing the outbox.
+    /// Also allows pausing, resuming, draining, cancelling, replaying, editing and deleting, and changing the
+    /// outbox.
     Write,
 }
 

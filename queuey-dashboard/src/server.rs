@@ -39,11 +39,18 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 /// The dashboard shows payloads and has no login, so nest it behind yours. It is read-only unless a request
 /// has the extension [`Access::Write`]. The extension [`Operator`] names the author of a change. [`Dashboard`]
 /// has more options.
+///
+/// With `nest`, axum responds to `/jobs/` with 404. `nest_service` serves both `/jobs` and `/jobs/`.
 pub fn dashboard<B: Operable + ?Sized, S: Clone + Send + Sync + 'static>(backend: Arc<B>) -> Router<S> {
     Dashboard::new(backend).router()
 }
 
 /// Builder of a [`dashboard`].
+///
+/// Errors that differ only in numbers, ids or mail addresses form one group, except for an HTTP status or an
+/// error code. A page lists the 200 largest groups of errors, and the 200 most frequent values of a field.
+/// With the newest first, dead letters appear only after the whole queue is read. The pages Groups and Outbox
+/// list up to 100 groups, set-aside rows and unique keys.
 #[must_use]
 pub struct Dashboard {
     backend: Result<Arc<dyn Operate>, Failure>,
@@ -113,6 +120,9 @@ impl Dashboard {
     ///
     /// A job with a hidden field can't be edited, and no export can be imported. Metadata and the errors of
     /// handlers are still shown, even if they quote a hidden value.
+    ///
+    /// A filter on a hidden field is refused, or matches nothing. An export is named `….redacted.jsonl`. Each
+    /// replay or deletion reads the queue twice.
     pub fn hide_fields(mut self, fields: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
         fields.into_iter().for_each(|field| self.hidden.add(field.as_ref()));
         self
@@ -120,6 +130,16 @@ impl Dashboard {
 
     /// Returns the routes, to nest behind your login. They all respond with 503 if the backend doesn't support
     /// operators.
+    ///
+    /// A `POST` under `/api` responds with 400 to a query string, and to an unknown or repeated parameter.
+    /// Only `id` and `payload` in a filter, and `fingerprint`, may be repeated. A failure returns
+    /// `{"error": "…"}`. Instead of a `snapshot`, a request can pass the `fingerprint` of each dead letter. A
+    /// snapshot is kept in the memory of one process, and an unknown snapshot returns 409. `is_lower_bound`
+    /// and `lower_bounds` mark counts that may be too low.
+    ///
+    /// Requests from other sites are refused, except links. Without TLS, another site can also send a `GET`,
+    /// but can't read the response. Text from jobs is escaped, and the content security policy forbids frames
+    /// and other hosts.
     pub fn router<S: Clone + Send + Sync + 'static>(self) -> Router<S> {
         let origin = self.origin.clone();
         match self.into_shared() {

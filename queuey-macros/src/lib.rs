@@ -57,7 +57,7 @@ use syn::DeriveInput;
 /// | key | default | meaning |
 /// |---|---|---|
 /// | `name = "img"` | the variant in snake_case (`IPv4` is `i_pv4`) | queue name after the prefix |
-/// | `prefetch = 10` | 16 | unacknowledged deliveries per consumer, 1 to 65535 |
+/// | `prefetch = 10` | 16 | unacknowledged deliveries per consumer, 1 to 65535, or `"auto"` |
 /// | `durable = false` | `true` | the queue and its messages survive a broker restart |
 /// | `message_ttl = "30s"` | none | time until the broker drops a waiting job, at most 4294967295 ms |
 /// | `max_priority = 5` | 10 | the highest priority, 0 to 255; 0 is a queue without priorities |
@@ -99,7 +99,10 @@ use syn::DeriveInput;
 /// `jitter = true` picks a random time between zero and the delay. `jitter = 0.2` varies the delay by up to
 /// 20% in either direction. The maximum delay, including jitter, is 2147483647 ms (24d 20h 31m 23s 647ms).
 ///
-/// # Durations
+/// # Keys, numbers and durations
+///
+/// Separate keys with commas, or spread them over several attributes of the same name. Numbers are literals
+/// without a type suffix.
 ///
 /// A duration is a string of integers with a unit of `ms`, `s`, `m`, `h` or `d` (`"500ms"`, `"2 m"`,
 /// `"1h 30m"`), or a bare number of seconds. It must be above zero.
@@ -107,21 +110,23 @@ use syn::DeriveInput;
 /// # Compile errors
 ///
 /// Each error points at the invalid token and suggests a fix. All errors of an item are reported in one run,
-/// without follow-up errors at the uses of the item. All macros reject:
+/// without follow-up errors at the uses of the item. Among other mistakes, all macros reject:
 ///
 /// - unknown keys, with the likely spelling or the attribute that accepts the key
 /// - duplicate keys, keys without a value, and values of the wrong type or out of range
 /// - durations of zero or with an unknown unit
 /// - misplaced attributes
 ///
-/// `Queues` also rejects:
+/// `Queues` also rejects, for example:
 ///
 /// - structs, unions, and enums with fields, with generic parameters or without variants
 /// - a name or prefix that is blank, contains a control character or starts with `amq.`
 /// - a prefix that ends in a dot, and a full queue name longer than 235 bytes
 /// - a name that collides with another queue of the set, or with its dead-letter, hold, schedule or pause
 ///   marker queue
-/// - `ack_timeout` on a classic queue
+/// - `ack_timeout`, `shards` or `drains_shards` on a classic queue
+/// - `shards` with `message_ttl`, `on_retry` without `shards`, and `rate_over` without `rate`
+/// - with the production defaults: a queue named `{prefix}.control`, and `retry(…)` without `max_attempts`
 /// - `durable = false`, `max_priority` or `redelivery_limit = 0` on a quorum queue
 /// - in `retry(…)`: a `base` longer than `max`, a key of another backoff, `"fixed"` without `delay`, and
 ///   `"steps"` without `delays`
@@ -208,7 +213,7 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 ///
 /// # Compile errors
 ///
-/// In addition to the invalid keys listed for [`Queues`], the macro rejects:
+/// In addition to the invalid keys listed for [`Queues`], the macro rejects, for example:
 ///
 /// - unions and generic types
 /// - a missing `queue`, or a variant without its queue set
@@ -251,7 +256,7 @@ pub fn derive_job(item: TokenStream) -> TokenStream {
 ///
 /// # Compile errors
 ///
-/// In addition to the invalid keys listed for [`Queues`], the macro rejects:
+/// In addition to the invalid keys listed for [`Queues`], the macro rejects, for example:
 ///
 /// - unions, a missing `exchange` or `key`, a blank `name`, and any of the three over 255 bytes
 /// - in `key`: the wildcards `*` and `#`, unbalanced braces, an unknown field, and any field of an enum
@@ -264,7 +269,7 @@ pub fn derive_event(item: TokenStream) -> TokenStream {
 ///
 /// The first parameter is the job. Any number of `JobContext` and `State<T>` parameters may follow, in any
 /// order. Each attempt gets a clone of the value passed to `WorkerBuilder::state`. The function is unchanged,
-/// so you can still call it directly.
+/// so you can still call it directly. The macro works on free functions, not inside `impl` blocks.
 ///
 /// A `NextJob<J>` parameter gives access to the next job of a chain. The handler of a job with
 /// `#[job(answer = T)]` returns `T` in place of `()`.
@@ -298,15 +303,15 @@ pub fn derive_event(item: TokenStream) -> TokenStream {
 ///
 /// # Compile errors
 ///
-/// In addition to the invalid keys listed for [`Queues`], the macro rejects:
+/// In addition to the invalid keys listed for [`Queues`], the macro rejects, for example:
 ///
 /// - items other than async functions
 /// - `unsafe`, `extern` and generic functions
 /// - a function without a job as its first parameter
 /// - `self`, `impl Trait`, references and `#[cfg]` in parameters
 ///
-/// The compiler reports further parameters other than `JobContext` and `State<T>`, an unsupported return
-/// type, and a future that isn't `Send`.
+/// The compiler reports further parameters other than `JobContext`, `State<T>`, `NextJob<J>` and
+/// `queuey_sqlx::Progress`, an unsupported return type, and a future that isn't `Send`.
 #[proc_macro_attribute]
 pub fn handler(keys: TokenStream, item: TokenStream) -> TokenStream {
     handler::attribute(keys.into(), &item.into()).into()

@@ -17,6 +17,9 @@ use queuey_core::{
 ///
 /// Label values are bounded to declared queues and job types with a handler. Other jobs count as `_OTHER`.
 ///
+/// Instrument names use dots, and omit `_total` and `_seconds`. Metrics under `messaging.` also have the
+/// attributes `messaging.system`, `messaging.operation.name` and `messaging.destination.name`.
+///
 /// ```
 /// use opentelemetry::global;
 /// use queuey_otel::Metrics;

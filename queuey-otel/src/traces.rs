@@ -29,6 +29,9 @@ use crate::{
 ///
 /// The spans are `tracing` spans, which the `tracing-opentelemetry` layer exports. Without that layer, jobs
 /// only carry the current OpenTelemetry context, if any.
+///
+/// `enqueue_many` has one span with a job count. The worker's log lines for an attempt become events of its
+/// span. They carry the job's fields themselves, because your log may omit this span.
 #[derive(Clone)]
 pub struct Traces {
     relation: Relation,

@@ -23,8 +23,8 @@ impl Credentials {
         Credentials { user: user.into(), password: password.into(), valid_for: None }
     }
 
-    /// Sets how long the password is valid. Before that time is over, the backend asks for new credentials
-    /// and sends the new password over the open connection.
+    /// Sets how long the password is valid. After three quarters of that time, the backend asks for new
+    /// credentials and sends the new password over the open connection.
     #[must_use]
     pub fn valid_for(self, time: Duration) -> Self {
         Credentials { valid_for: Some(time), ..self }

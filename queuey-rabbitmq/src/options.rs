@@ -17,6 +17,9 @@ use crate::{
 };
 
 /// Mode that decides if the backend creates its queues or expects them to exist.
+///
+/// In every mode, the backend creates `{name}.rate-permits` and `{name}.shard-counts` if it needs them. It
+/// also creates delay queues if the user has the permission.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub enum TopologyMode {
@@ -142,13 +145,18 @@ fn program() -> String {
 
 impl RabbitMqOptions {
     /// Sets the connection name that the broker shows. Default: the program's name and its process id.
+    ///
+    /// The purpose of each connection follows the name, such as `(publish)` or `(consume)`.
     #[must_use]
     pub fn connection_name(self, name: impl Into<String>) -> Self {
         Self { connection_name: name.into(), ..self }
     }
 
-    /// Sets more addresses of the same cluster, tried in order after the main address. An address without
-    /// parameters has those of the main address. Default: none.
+    /// Sets more addresses of the same cluster. An address without parameters has those of the main address.
+    /// Default: none.
+    ///
+    /// Each connection begins with a random address, which may be the main one, and tries the others in turn.
+    /// After a loss, it begins with the next address.
     #[must_use]
     pub fn with_addresses<A: Into<String>>(self, addresses: impl IntoIterator<Item = A>) -> Self {
         Self { addresses: addresses.into_iter().map(Into::into).collect(), ..self }
@@ -198,7 +206,7 @@ impl RabbitMqOptions {
     }
 
     /// Shares the rates of classic queues through quorum queues, so that no other node's failure stops them.
-    /// Default: `false`. **Upgrade all workers first:** a version without this option then fails to start.
+    /// Default: `false`.
     #[must_use]
     pub fn replicated_permits(self, enabled: bool) -> Self {
         Self { replicated_permits: enabled, ..self }
@@ -215,11 +223,15 @@ impl RabbitMqOptions {
     ///
     /// Due retries run before all ready jobs, so failing jobs can starve a queue. The jobs of a frozen worker
     /// return after three of the broker's heartbeats, whatever [`heartbeat`](Self::heartbeat) says. Due times
-    /// rely on synchronized clocks. **Upgrade all workers first:** a version without this option counts
-    /// attempts from 1 again.
+    /// rely on synchronized clocks.
     ///
     /// **A length limit on such a queue needs `overflow = reject-publish`.** Otherwise RabbitMQ 4.3.6 hangs
     /// the queue permanently once the waiting jobs exceed the limit.
+    ///
+    /// The worker consumes these queues over a connection whose name ends in `(in place)`, and opens more at
+    /// the broker's limit of sessions. If the broker delivers a job up to 250 ms too soon, the worker waits
+    /// itself. If more time remains, it uses the delay queues. With [`DeadLetters::Reject`], the worker adds
+    /// the cause, the reason, the attempts and the time to a rejected job.
     #[must_use]
     pub fn retry_in_place(self, enabled: bool) -> Self {
         Self { retry_in_place: enabled, ..self }
@@ -238,12 +250,19 @@ impl RabbitMqOptions {
     }
 
     /// Sets the maximum number of channels that publish to one queue. Zero means 1. Default: 2.
+    ///
+    /// A channel carries up to 200 unconfirmed messages, with up to 1 MiB in total. A message above 64 KiB
+    /// has a channel to itself until the broker confirms the message.
     #[must_use]
     pub fn publish_channels(self, channels: u16) -> Self {
         Self { publish_channels: channels.max(1), ..self }
     }
 
     /// Sets the timeout for connecting, including the handshake. Default: 10 s.
+    ///
+    /// The timeout applies to each address, and also covers name resolution and TLS. If a host name has
+    /// several IP addresses, the backend tries them in turn. Each but the last gets half of the remaining
+    /// time.
     #[must_use]
     pub fn connect_timeout(self, timeout: Duration) -> Self {
         Self { connect_timeout: timeout, ..self }

@@ -23,10 +23,13 @@ const MAX_LOCK_WAIT: Duration = Duration::from_secs(600);
 /// Pause in which writers catch up after they have waited behind a migration.
 const LOCK_PAUSE: Duration = Duration::from_secs(1);
 
-/// Creates or updates the tables. Several processes may call this at once, and earlier versions of queuey keep
-/// working on the result.
+/// Creates or updates the tables. Several processes may call this at once, and programs may keep running.
 ///
 /// An update waits until no open transaction uses the tables, for up to ten minutes. Writers continue meanwhile.
+///
+/// Each try holds writers up for at most a second while it waits. On PostgreSQL, they also wait while an
+/// index of `queuey_once` is built. If that table exceeds 256 MiB, a warning names the index for you to
+/// create instead.
 ///
 /// # Errors
 ///

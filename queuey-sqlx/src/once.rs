@@ -47,6 +47,11 @@ type KeyFn = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
 /// the layer requeues the job without using up an attempt. Add it before any layer that changes results.
 ///
 /// A crash between the handler and the mark still repeats the job. [`begin`](Self::begin) closes that gap.
+///
+/// A requeued job waits up to a second without a slot, keeps its priority, and uses up no deferral. The layer
+/// leaves a tracked job to the [`Tracker`](crate::Tracker), unless the job is unique or has a
+/// [`key`](Self::key). If a process enqueues a unique job and runs it without the layer, `build()` or
+/// `enqueue_unique` fails, whichever comes second.
 pub struct Once<DB: Database> {
     pool: Pool<DB>,
     scope: Arc<str>,
@@ -132,6 +137,8 @@ impl<DB: Database> Once<DB> {
     ///
     /// If another run has an open transaction with the mark, this call waits for its outcome. The mark also
     /// holds for a replay, because a job can become a dead letter after its commit.
+    ///
+    /// Without a [`Store`](crate::Store), give the handler a clone of the layer with `.state(once.clone())`.
     ///
     /// # Errors
     ///

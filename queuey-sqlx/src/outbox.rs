@@ -176,6 +176,9 @@ impl<Q: QueueSet> Outbox<Q> {
 
     /// Adds a job unless another job of its type holds the key. Locks the key until the transaction ends.
     ///
+    /// The job that holds the key waits for that lock before it ends, or with [`Unique::until_started`]
+    /// before it starts. Only one such job at a time waits on a connection.
+    ///
     /// # Errors
     ///
     /// See [`Outbox`], and [`Error::MissingLayer`] if this process has built a worker for `J` that would

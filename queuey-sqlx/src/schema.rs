@@ -5,6 +5,9 @@
 /// Run the scripts in the order of their versions. Only tracked jobs and groups need version 3. A script never
 /// changes, and records its version in the table `queuey_schema`. The scripts of version 1 are safe to repeat while
 /// that table has its rows.
+///
+/// The tables are `queuey_outbox`, `queuey_once` and `queuey_schema`, and from version 3 also `queuey_jobs`,
+/// `queuey_groups` and `queuey_cursors`.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Schema;
@@ -26,6 +29,8 @@ impl Schema {
     }
 
     /// Returns the script from version 1 to version 2 for PostgreSQL.
+    ///
+    /// The script locks both tables at once, so prefer [`migrate`](crate::migrate) on a busy database.
     pub const fn postgres_v2() -> &'static str {
         include_str!("schema/postgres_2.sql")
     }

@@ -45,6 +45,9 @@ pub struct Unique {
 impl Unique {
     /// Allows one job of a type with this key, until that job succeeds, is discarded or becomes a dead
     /// letter. Its workers need the layer [`Once`](crate::Once), which releases the key.
+    ///
+    /// If the running job enqueues its successor under its own key, the call adds no job and logs a warning.
+    /// Use [`until_started`](Self::until_started) for such a job.
     pub fn key(key: impl Display) -> Self {
         Unique {
             key: key.to_string(),
@@ -66,6 +69,8 @@ impl Unique {
     /// job has the payload of the first enqueue. Includes [`until_started`](Self::until_started).
     ///
     /// An enqueue fails if `quiet` is longer than `at_most`.
+    ///
+    /// A relay publishes a due job at its next poll, after which an enqueue no longer postpones the job.
     pub fn debounce(self, quiet: Duration, at_most: Duration) -> Self {
         Unique { debounce: Some(Debounce { quiet, at_most }), ..self.until_started() }
     }

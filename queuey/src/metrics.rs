@@ -25,6 +25,9 @@ const NANOS_PER_SECOND: u64 = 1_000_000_000;
 /// Install the recorder first, because metric handles are created once and cached. [`ALL`] lists the metrics.
 /// Label values are bounded to declared queues and job types with a handler. Other jobs count as `_OTHER`.
 ///
+/// Names that start with `messaging_` follow OpenTelemetry's semantic conventions 1.42, which are still in
+/// development.
+///
 /// ```
 /// use queuey::{metrics::Metrics, prelude::*};
 ///

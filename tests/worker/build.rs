@@ -87,7 +87,7 @@ async fn all_build_errors_are_reported_together() {
     assert_eq!(has(|m| matches!(m, BuildError::NoRoom { .. })), 1, "{error}");
     assert_eq!(mistakes.len(), 7, "{error}");
     assert_eq!(error.to_string().lines().count(), 8, "{error}");
-    assert!(error.to_string().contains("delay of 50d is longer than a hold queue can wait"), "{error}");
+    assert!(error.to_string().contains("delay of 50d is longer than the queue allows"), "{error}");
 }
 
 #[tokio::test]

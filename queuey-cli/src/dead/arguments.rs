@@ -79,6 +79,8 @@ pub(crate) enum DeadCommand {
         remove: bool,
     },
     /// Imports the output of `export` as jobs or as dead letters
+    ///
+    /// Skips duplicates within the file. An import from a pipe or from standard input needs `--yes`
     Import(ImportArgs),
     /// Permanently deletes old dead letters
     Prune {
@@ -148,6 +150,8 @@ pub(crate) struct ReplayArgs {
     #[arg(long)]
     pub(crate) new_id: bool,
     /// Replace the payload of one job with the JSON in this file. The job keeps a record of its former payload
+    ///
+    /// `show` prints that record as `before_edit`. Later jobs of a chain stay unchanged
     #[arg(long, value_name = "FILE", conflicts_with_all = ["all", "limit"])]
     pub(crate) new_payload: Option<PathBuf>,
     /// Replace the order key of one job

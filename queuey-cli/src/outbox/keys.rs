@@ -45,6 +45,8 @@ pub(super) struct ReleaseArgs {
     #[arg(value_name = "KEY", allow_negative_numbers = true)]
     key: Option<String>,
     /// Free the keys of the job with this id
+    ///
+    /// Use it for a key of 255 characters or more, and for a key that several queue sets hold
     #[arg(long, value_name = "ID", conflicts_with = "job_type")]
     job: Option<Uuid>,
 }

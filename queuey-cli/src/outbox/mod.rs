@@ -37,6 +37,9 @@ enum OutboxCommand {
         payload: bool,
     },
     /// Gives rows that are set aside ten more tries
+    ///
+    /// Changes only the rows that the confirmation has counted. Exits with 4 if it skips a row, such as one
+    /// that a relay is publishing, or with 1 if it skips all
     PutBack {
         #[command(flatten)]
         selection: select::Selection,
@@ -45,12 +48,20 @@ enum OutboxCommand {
         to: Option<String>,
     },
     /// Deletes rows, and frees the unique keys that their jobs would release
+    ///
+    /// Deletes only the rows that the confirmation has counted. Exits with 4 if it skips a row, such as one
+    /// that a relay is publishing, or with 1 if it skips all
     Rm(select::Selection),
     /// Lists the unique keys that jobs hold
+    ///
+    /// Lists at most 1,000 keys, with their first 255 characters
     Keys(keys::KeysArgs),
     /// Frees a unique key, so that the next enqueue creates a job
     Release(keys::ReleaseArgs),
     /// Creates or updates the tables
+    ///
+    /// No other command creates a SQLite file. `doctor` doesn't report missing tables for tracked jobs and
+    /// groups, without which `job` and the dashboard show no statuses
     Migrate,
     /// Publishes the rows of `--scope`, or the rows without a scope, until Ctrl-C or SIGTERM. First declares the
     /// queues of `--spec`, whose renames and shards the relay then follows

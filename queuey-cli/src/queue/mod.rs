@@ -16,17 +16,28 @@ use crate::{Context, Exit, Result, fleet::ControlLogArg, signal::unless_interrup
 #[derive(Debug, Subcommand)]
 pub(crate) enum QueueCommand {
     /// Pauses queues on all workers. Running jobs finish, and other jobs stay queued
+    ///
+    /// If the command is interrupted after the broker has confirmed its request, the pause takes effect and
+    /// the exit code is 4
     Pause(pause::PauseArgs),
     /// Resumes paused queues on all workers
     Resume(pause::QueueSelection),
     /// Moves ready jobs to another queue, and delayed jobs too with `--holds`. If the command is killed, no
     /// job is lost, but up to 256 may run twice
+    ///
+    /// Exits with 4 if jobs are left, also in shards. After a prompt, it moves at most the counted number of
+    /// jobs
     Move(relocate::MoveArgs),
     /// Deletes a queue after checking that it is no longer used
+    ///
+    /// With `--database`, refuses while outbox rows are addressed to the queue or shard, even with `--blind`
     Retire(retire::RetireArgs),
     /// Shows the first jobs of a work queue. This counts as one delivery of each job
     Peek(peek::PeekArgs),
     /// Waits until a queue is empty
+    ///
+    /// Counting jobs in flight needs workers with `control(true)` or the management API. With the API, the
+    /// command takes 12 s or longer, because the broker's statistics lag
     Wait {
         /// The queue, such as myapp.emails
         queue: String,

@@ -49,6 +49,9 @@ pub(crate) struct QueueSelection {
     #[arg(long, conflicts_with = "queues")]
     all: bool,
     /// Use the marker queue QUEUE.paused, for workers with `pause_by_markers`. Needs no stream
+    ///
+    /// A pause waits up to 15 s for the queue's consumers to leave, and exits with 4 if some remain. Any
+    /// other tool can create and delete the marker too
     #[arg(long, conflicts_with_all = ["all", "log"])]
     marker: bool,
     /// Show what would be done without changing anything

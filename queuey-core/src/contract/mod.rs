@@ -44,6 +44,10 @@ const VARIABLE: &str = "QUEUEY_CONTRACT";
 ///
 /// A relative `path` starts at the folder of the package. For a payload that needs a sample, use [`Contract`].
 ///
+/// The test generates payloads with each variant and the extremes of each number, and knows UUIDs, dates,
+/// decimals and URLs. Adding or removing a job's order key is harmless. The file may have CRLF line ends or a
+/// byte order mark.
+///
 /// # Panics
 ///
 /// Panics with the affected jobs and fields, and the safe way for each.

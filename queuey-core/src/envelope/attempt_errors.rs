@@ -32,6 +32,8 @@ pub struct AttemptError {
 impl Envelope {
     /// Returns the errors of the first retried attempt and of the latest seven, the oldest first. The error that has
     /// made a job a dead letter is the dead letter's reason instead.
+    ///
+    /// A job of 15 MiB or more records no errors.
     pub fn attempt_errors(&self) -> Vec<AttemptError> {
         let errors = raw_attempt_errors(self).and_then(|errors| serde_json::from_str(errors.get()).ok());
         errors.map(bounded).unwrap_or_default()

@@ -28,7 +28,7 @@ const MAX_CORRELATION_ID_BYTES: usize = 255;
 /// The message that carries a job: its JSON payload, id, counters and metadata.
 ///
 /// The payload stays raw JSON text, which preserves all digits and the order of keys. Envelope fields that
-/// this version doesn't know are preserved too.
+/// this version doesn't know are preserved too. Counters stop at their maximum.
 ///
 /// ```
 /// # extern crate queuey_core as queuey;
@@ -244,6 +244,9 @@ impl Envelope {
     }
 
     /// Serializes the envelope to a JSON message body. The keys have a fixed order.
+    ///
+    /// The body always has `deferrals` and `priority`, and omits the other optional fields that have their
+    /// default. Unknown fields follow `payload` in their original order.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut body = Vec::with_capacity(256 + self.queue.len() + self.estimated_size());
         serde_json::to_writer(&mut body, self)

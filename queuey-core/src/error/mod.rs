@@ -179,7 +179,7 @@ pub enum Error {
     },
     /// A delay exceeds the maximum that the queue supports. See [`MAX_DELAY`](crate::MAX_DELAY).
     #[error(
-        "delay of {} is longer than a hold queue can wait ({}); it was refused rather than released early",
+        "delay of {} is longer than the queue allows ({}); it was refused rather than released early",
         format_distinct_from(*.delay, *.max), format_distinct_from(*.max, *.delay)
     )]
     DelayTooLong {
@@ -427,7 +427,7 @@ mod tests {
         };
         assert_eq!(
             error.to_string(),
-            "delay of 30d is longer than a hold queue can wait (24d 20h 31m); it was refused rather than released early"
+            "delay of 30d is longer than the queue allows (24d 20h 31m); it was refused rather than released early"
         );
     }
 
@@ -437,7 +437,7 @@ mod tests {
             let delay = crate::MAX_DELAY + Duration::from_nanos(above);
             let text = Error::DelayTooLong { delay, max: crate::MAX_DELAY }.to_string();
             let start =
-                "delay of 24d 20h 31m 23s 648ms is longer than a hold queue can wait (24d 20h 31m 23s 647ms)";
+                "delay of 24d 20h 31m 23s 648ms is longer than the queue allows (24d 20h 31m 23s 647ms)";
             assert!(text.starts_with(start), "{text}");
         }
     }

@@ -59,6 +59,8 @@ impl Message {
 
     /// Parses the [text](Self::text) of the body as JSON.
     ///
+    /// Integers above 2^53 stay exact if the field's type holds them.
+    ///
     /// # Errors
     ///
     /// Fails if the body is no text, or doesn't fit `T`.

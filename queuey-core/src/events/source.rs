@@ -9,6 +9,10 @@ use crate::{BoxError, Job, QueueSet, backend::IntakeOwner};
 
 /// A queue of another program whose messages become jobs of the set `Q`. Pass it to
 /// [`WorkerBuilder::source`](crate::WorkerBuilder::source).
+///
+/// A job keeps the priority of its message, up to the highest priority of its queue. The payload of an
+/// unreadable message has its `source`, `exchange`, `routing_key`, properties and headers, and `body` or
+/// `body_base64`.
 #[must_use = "a source does nothing until it is passed to a worker"]
 pub struct Source<Q>(pub(crate) ErasedSource, PhantomData<fn() -> Q>);
 
@@ -68,6 +72,8 @@ impl ExistingQueue {
 impl<Q: QueueSet> Source<Q> {
     /// Runs the Celery tasks of a queue. A task's name is the name or an alias of its job, and its arguments fill the
     /// job's fields.
+    ///
+    /// Bodies with gzip or zlib compression are unpacked, up to 8 MiB.
     pub fn celery(queue: impl Into<String>) -> Self {
         Self::new(queue.into(), Reader::Celery, None)
     }

@@ -85,6 +85,14 @@ impl<J> fmt::Debug for JobBatch<J> {
 ///
 /// Each job keeps its own attempts and outcome. A redelivered job comes in a batch of one, because it may
 /// have crashed a worker.
+///
+/// While a redelivered job runs, the handler runs no other call in that worker. A job with an undecodable
+/// payload becomes a dead letter, and the call runs without that job. A shutdown republishes the waiting
+/// jobs, so that the next worker can batch them.
+///
+/// The call starts when all jobs have passed their layers, or 100 ms after the latest job did. The remaining
+/// jobs get a further call. Statistics count jobs. Each job has its own span, and the call belongs to the
+/// trace of its first job.
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a batch handler",
     label = "expected a batch handler",
@@ -105,6 +113,8 @@ pub trait BatchHandler: Send + Sync + 'static {
     fn size(&self) -> usize;
 
     /// Returns the maximum time that a received job waits for its batch to fill. Default: 500 ms.
+    ///
+    /// On an ordered queue, the time that a job waits behind its order key counts too.
     fn within(&self) -> Duration {
         DEFAULT_WITHIN
     }

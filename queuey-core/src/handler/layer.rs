@@ -17,6 +17,10 @@ use crate::{
 /// A layer receives the handler's result, including panics and timeouts, and may replace it. A panic in a
 /// layer fails the attempt.
 ///
+/// The timeout applies only to the handler. Changes to the context don't affect retries or the stored job. A
+/// job skips the layers if it is cancelled, has expired, has no handler, can't be deserialized, or exceeds
+/// its queue's `redelivery_limit`.
+///
 /// ```
 /// # extern crate queuey_core as queuey;
 /// use queuey::{JobContext, JobResult, Layer, Next};

@@ -76,6 +76,8 @@ pub trait JobHandler: Send + Sync + 'static {
     }
 
     /// Returns the timeout of one run. Default: `None`, which uses the job's timeout, or else the worker's.
+    ///
+    /// `Some(Duration::MAX)` in effect turns the timeout off for this handler.
     fn timeout(&self) -> Option<Duration> {
         None
     }
@@ -177,6 +179,8 @@ impl<J: Job> FnHandler<J, ()> {
 
 impl<J, F> FnHandler<J, F> {
     /// Sets the timeout of one run. Default: the job's timeout, or else the worker's.
+    ///
+    /// `Duration::MAX` in effect turns the timeout off for this handler.
     #[must_use]
     pub fn timeout(self, limit: Duration) -> Self {
         Self { timeout: Some(limit), ..self }

@@ -34,6 +34,8 @@ impl JobContext {
 
 impl EnqueueOptions {
     /// Records the running job as the cause of a job or an event, and passes its correlation id on. Default: no cause.
+    ///
+    /// A job stores the id as the metadata `queuey.cause`, and `queuey dead show` displays it.
     pub fn caused_by(self, job: &JobContext) -> Self {
         let options = self.metadata(CAUSE_KEY, job.job_id.to_string());
         job.correlation_id.iter().fold(options, |options, id| options.correlation_id(&**id))

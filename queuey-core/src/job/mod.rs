@@ -149,6 +149,8 @@ pub trait Job: Serialize + DeserializeOwned + Send + Sync + 'static {
 
     /// Returns the maximum rate at which all workers together start jobs of this type that have the same
     /// [key](Self::job_rate_key). Default: `None`, no limit.
+    ///
+    /// Statistics count each delay of a job above its rate as `deferred`.
     fn job_rate() -> Option<Rate> {
         None
     }
@@ -162,6 +164,9 @@ pub trait Job: Serialize + DeserializeOwned + Send + Sync + 'static {
 
     /// Returns the key of a job. Jobs with equal keys run one at a time and in order, even if their types
     /// differ. The queue needs [`shards`](crate::QueueConfig::shards). Default: `None`, no order.
+    ///
+    /// On a queue without shards, `build()` refuses the handler of a job with a key, and its enqueue fails.
+    /// If a message lacks the key, a worker with the job's handler reads it from the payload.
     fn order_key(job: &Self) -> Option<String> {
         let _ = job;
         None

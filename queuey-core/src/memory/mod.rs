@@ -55,7 +55,7 @@ use queue::{MemoryQueue, Message, check_size};
 /// redelivery counts, dead letters and errors.
 ///
 /// Delays are exact, whereas RabbitMQ's are rounded up. They use tokio's clock, so tests can pause time.
-/// Clones share their queues.
+/// Clones share their queues. All waiting jobs stay in your process, without a limit.
 ///
 /// Inspection methods such as [`pending`](Self::pending) return a snapshot. They take a variant of a queue
 /// set or a queue name.

@@ -186,7 +186,7 @@ impl KeyMode {
     }
 }
 
-/// A unique key that a job holds. The optional fields are `None` if an earlier version has stored the key.
+/// A unique key that a job holds. The optional fields are `None` if the key was stored without them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct HeldKey {

@@ -21,6 +21,12 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     /// the enqueue and all attempts. A worker discards the job if it would start later, or under overload if
     /// it would probably end later.
     ///
+    /// A worker is overloaded if other jobs wait in it, and in the last ten seconds a question of this type
+    /// expired or ended within the margin before its limit. The margin is a tenth of the limit, and at most
+    /// 250 ms. The worker then discards a question whose time left is below two margins plus 1.5 times the
+    /// recent run time, and below nine tenths of the limit. A question waits for its batch to fill for at
+    /// most half of its remaining time.
+    ///
     /// # Errors
     ///
     /// [`Error::Unanswered`] with the [reason](Unanswered), or an [error of the enqueue](Producer#errors).

@@ -12,6 +12,10 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     /// also returns `Ok` for an unknown id, a finished job and a dead letter. A cancellation is remembered
     /// for 400 days.
     ///
+    /// A running batch handler sees the cancellation only in that job's context. On an ordered queue, the
+    /// key's next job runs without waiting for the cancelled job's retry delay. `assert_settled!` sees a
+    /// cancelled job as `Discarded`.
+    ///
     /// # Errors
     ///
     /// [`Error::CannotCancel`](crate::Error::CannotCancel) if no worker was ever built with `control(true)`,

@@ -15,6 +15,9 @@ use crate::{
 /// Each job carries the rest of the chain in its message. A dead letter keeps that rest, and a replay
 /// continues the chain. A discarded job ends the chain. A handler can change the following job through
 /// [`NextJob`](crate::NextJob).
+///
+/// Each job has its own attempts, priority, metadata and age. All jobs carry the trace of the chain's
+/// enqueue.
 #[must_use = "a chain is enqueued by `enqueue()`"]
 pub struct Chain<Q> {
     first: (Result<Envelope>, PublishMode),
@@ -68,6 +71,8 @@ impl<Q: QueueSet> Chain<Q> {
 
     /// Adds a [tag](EnqueueOptions::tag) to all jobs, including those appended later.
     /// [`Producer::cancel_tag`] then stops the chain at any step.
+    ///
+    /// The replay of a dead letter overrides that cancellation for the later jobs that share a tag with it.
     pub fn tag(self, tag: impl AsRef<str>) -> Self {
         self.metadata(format!("{TAG_PREFIX}{}", tag.as_ref()), "")
     }

@@ -11,6 +11,8 @@ use crate::{
 impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     /// Publishes an event as plain, persistent JSON. Returns its `message-id` when the broker has confirmed it.
     ///
+    /// The producer's hooks also see events. Errors name `exchange:{name}` in place of a queue.
+    ///
     /// # Errors
     ///
     /// [`Error::Unroutable`] if its exchange is missing, or if no queue gets it and its type doesn't allow that. The

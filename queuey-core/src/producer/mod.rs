@@ -218,6 +218,9 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
 
     /// Enqueues several jobs and awaits their confirms together. Returns one result per job, in order.
     ///
+    /// On RabbitMQ, the jobs are published 1,000 at a time, and the `publish_timeout` applies to each such
+    /// part. If a part times out, the later parts fail without being published.
+    ///
     /// # Errors
     ///
     /// See [`Producer`]. The call is not atomic: some jobs may be enqueued while others fail.

@@ -72,6 +72,9 @@ impl EnqueueOptions {
 
     /// Delays the job until `time`, then adds it to the back of its queue. A time in the past enqueues the
     /// job at once.
+    ///
+    /// The producer converts the time to a delay at the enqueue, so later changes of its clock have no
+    /// effect.
     pub fn at(time: SystemTime) -> Self {
         EnqueueOptions { when: RequestedTime::At(time), ..Self::default() }
     }

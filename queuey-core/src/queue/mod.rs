@@ -231,6 +231,9 @@ impl QueueConfig {
 
     /// Sets the maximum number of redeliveries before a job is dead-lettered. 0 means no limit, which only
     /// classic queues allow. Default: 20.
+    ///
+    /// On a quorum queue, a crash also counts for prefetched jobs. During an isolation, the worker therefore
+    /// stops consuming the queue and republishes its other suspected poison jobs.
     #[must_use]
     pub fn redelivery_limit(self, limit: u32) -> Self {
         Self { redelivery_limit: (limit > 0).then_some(limit), ..self }

@@ -19,6 +19,11 @@ const EXPECTED: &str = "\"auto\", or a number from 1 to 65535";
 #[non_exhaustive]
 pub enum Prefetch {
     /// The worker holds enough jobs to keep its slots busy while it waits for the broker, and returns a surplus.
+    ///
+    /// The worker adjusts the prefetch up to ten times per second, and each adjustment replaces its consumer.
+    /// A quorum queue counts the former consumer until its jobs have ended. The reserve of jobs is limited to
+    /// 16 MiB, which one reserve can exceed if the jobs suddenly become larger. The prefetch never falls
+    /// below the number that the queue's batch handlers need.
     Auto,
     /// This many jobs, from 1 to 65535.
     Fixed(u16),

@@ -32,6 +32,10 @@ pub enum RateOver {
     #[serde(rename = "each worker")]
     EachWorker,
     /// All workers of the queue share the rate.
+    ///
+    /// On RabbitMQ, the shared rates use one more connection, whose name ends in `(rates)`. A busy worker
+    /// that is far from the leader renews a share of the rate and paces itself. On the memory backend, all
+    /// workers of one backend share the rate.
     #[serde(rename = "all workers")]
     AllWorkers,
 }

@@ -8,6 +8,15 @@ impl QueueConfig {
     /// Makes jobs with the same [key](crate::Job::order_key) run one at a time, in order. The keys are spread
     /// over 1 to 256 shards, and one worker at a time consumes each shard. The prefetch applies to each
     /// shard. Quorum queues only. Default: no order.
+    ///
+    /// A worker resubscribes before a waiting job reaches the ack timeout, so a deferral may be longer than
+    /// that timeout.
+    ///
+    /// To hand a shard over, a worker waits a second for its running jobs, and longer at each further try. An
+    /// orderly handover counts no redelivery. If saving the shard's state fails, the worker delays the
+    /// handover by up to a minute. A worker that loses its connection starts no job after a second, and other
+    /// workers continue a second after the broker notices. If returned jobs fill the prefetch at a takeover,
+    /// the worker uses the largest prefetch that the queue has had.
     #[must_use]
     pub fn shards(self, shards: u16) -> Self {
         Self { shards: Some(shards), ..self }
@@ -15,6 +24,10 @@ impl QueueConfig {
 
     /// Names the former number of [shards](Self::shards), also of a queue that no longer has shards. Workers finish
     /// the jobs of those shards first. Default: the numbers that the broker has on record.
+    ///
+    /// All workers consume the shards of one number at a time, and prefer the earliest number that has jobs.
+    /// Once one worker has received all jobs of the former shards, it runs the new jobs too. The broker logs
+    /// each check for a missing record as `not_found`.
     #[must_use]
     pub fn drains_shards(self, shards: u16) -> Self {
         Self { drains_shards: Some(shards), ..self }

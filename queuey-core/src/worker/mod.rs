@@ -154,7 +154,8 @@ impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future aborts running jobs and requeues all unacknowledged deliveries.
+    /// Dropping the future aborts running jobs and requeues all unacknowledged deliveries. Tasks that handlers
+    /// have spawned see [`cancelled()`](crate::JobContext::cancelled).
     pub async fn run(self) -> Result<RunReport> {
         run(self.backend, self.shared).await
     }

@@ -39,6 +39,10 @@ use crate::{filter::Filter, letter::Letter, progress::Progress};
 /// Reading leaves dead letters on the queue in their order, even if the process crashes. Only one reader is
 /// allowed at a time; a second gets [`Error::InUse`](queuey_core::Error::InUse). See [`Replay::rate`] for an
 /// exception.
+///
+/// A second reader waits up to five seconds before it fails. RabbitMQ 4.3 logs
+/// `invalid arg 'x-consumer-timeout'` when a classic queue is read. That line is harmless: the argument keeps
+/// a long read of a quorum queue from timing out, and the read is repeated without it.
 #[derive(Clone)]
 pub struct DeadLetters {
     source: SourceQueue,

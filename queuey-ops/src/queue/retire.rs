@@ -96,6 +96,9 @@ impl UsageErrors {
 /// omits their count, the queue is always kept. Without the API, intake queues are detected only if this program
 /// has their jobs on `queue`.
 ///
+/// The broker collects no statistics with `management_agent.disable_metrics_collector` or
+/// `management.rates_mode = none`.
+///
 /// # Errors
 ///
 /// [`Error::NoQueue`], a failure to count the dead letters, or a connection error.

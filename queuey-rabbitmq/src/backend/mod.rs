@@ -59,6 +59,10 @@ const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_millis(100);
 ///
 /// Clones share the connections. They close when the backend is closed or its last clone is dropped.
 ///
+/// The broker closes a channel when it refuses a request, and a connection can open only a limited number of
+/// channels in its lifetime. Before that limit, the backend switches to a new connection without interrupting
+/// jobs.
+///
 /// ```no_run
 /// # async fn example() -> queuey_core::Result<()> {
 /// use queuey_rabbitmq::{RabbitMqBackend, RabbitMqOptions};

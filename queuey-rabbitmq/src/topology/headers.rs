@@ -9,6 +9,8 @@ pub const HEADER_AVAILABLE_AT_MS: &str = "x-available-at-ms";
 /// Due time of a job that waits in its work queue, in milliseconds since the Unix epoch. Workers enforce it.
 pub const HEADER_NOT_BEFORE_MS: &str = "x-not-before-ms";
 /// Counters of a job that was retried in place. They override the envelope.
+///
+/// The worker writes them as an AMQP 1.0 message annotation, and the body stays unchanged.
 pub const HEADER_COUNTERS: &str = "x-counters";
 /// Human-readable reason for a dead letter.
 pub const HEADER_DEATH_REASON: &str = "x-death-reason";

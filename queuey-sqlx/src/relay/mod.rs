@@ -119,6 +119,9 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
 
     /// Takes only the rows of this queue set, and follows its renames and shards. Call it once for each set.
     /// Default: the rows of all queues.
+    ///
+    /// An undelayed job keeps its former shard while that shard exists. The relay takes the events of its
+    /// scope regardless of this option.
     pub fn queues<Q: QueueSet>(mut self) -> Self {
         self.sets.push(Q::configs());
         Relay { state: Arc::default(), ..self }
@@ -143,6 +146,11 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     /// Starts the relay. It outlasts outages, and ends when it finds its pool or its backend closed.
     ///
     /// While it runs, the health of each worker and probe of the same backend has the check `outbox`.
+    ///
+    /// The check is renewed every ten seconds, or less often if counting the rows takes longer than half a
+    /// second. It also reports relays of virtual hosts with different names that take the same rows. The
+    /// relay applies the deadlines of groups every ten seconds, or every ten poll intervals if that is
+    /// shorter.
     ///
     /// # Panics
     ///

@@ -45,6 +45,9 @@ const POLL_PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::
 /// Each worker of such jobs needs the tracker as a layer, after [`Once`](crate::Once) if it has both. A producer
 /// needs it in [`with_tracker`](queuey_core::Producer::with_tracker), unlike the [`Outbox`](crate::Outbox).
 ///
+/// A worker without the layer defers a tracked job or a group member by 5 s. Relays and busy trackers delete
+/// old statuses.
+///
 /// # Errors
 ///
 /// The async methods return [`Error::Database`](crate::Error::Database) if a statement fails or takes 10 s, and
@@ -79,6 +82,8 @@ impl<DB: Database> Tracker<DB> {
     }
 
     /// Sets the time after its due time from which a waiting job reads as overdue. Default: 15 minutes.
+    ///
+    /// The value of the reading tracker counts.
     #[must_use]
     pub fn overdue_after(self, overdue_after: Duration) -> Self {
         Tracker { overdue_after, ..self }

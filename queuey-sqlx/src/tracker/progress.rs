@@ -23,6 +23,9 @@ use crate::{
 ///
 /// A `#[handler]` function takes it as a parameter, and other handlers call [`of`](Self::of). The default value is
 /// for unit tests, and keeps both in memory.
+///
+/// Only the newest run writes progress and cursors. A handler that takes this parameter needs
+/// `#[job(tracked)]`, even for the member of a group.
 #[derive(Clone, Default)]
 pub struct Progress {
     run: Option<Arc<Run>>,

@@ -48,6 +48,9 @@
 //! Feature `ops`: `plan` compares queues with their declaration, and `declare` creates missing queues.
 //! `relocate` moves jobs between queues, and `retire` deletes an unused queue.
 //!
+//! These functions take an `Operate`. For the backend that `connect` returns, import
+//! `queuey::operate::Operable` and call `backend.clone().operate()?`.
+//!
 //! # All workers
 //!
 //! Feature `ops`: `Fleet` pauses queues, lists workers and their jobs, and stops a worker. It reaches all

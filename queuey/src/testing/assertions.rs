@@ -211,6 +211,9 @@ macro_rules! assert_enqueued {
 ///
 /// A count or a closure may follow, as in [`assert_enqueued!`](crate::assert_enqueued). The panic message
 /// lists the backend's jobs.
+///
+/// The backend remembers all dead letters, and the last 10,000 acknowledged runs up to 64 MiB. The assertion
+/// can't find older runs.
 #[macro_export]
 macro_rules! assert_settled {
     ($backend:expr, $job:ty, $how:ident,) => {

@@ -160,6 +160,6 @@ pub(crate) async fn an_impossible_deferral_becomes_a_dead_letter(world: World) {
     worker.until_ended(1).await;
     assert_eq!(worker.stats().dead["undeliverable"], 1);
     let reason = dead_reasons(&world, Set::Work).await.remove(0);
-    assert!(reason.contains(&format!("delay of {days}d is longer than a hold queue can wait")), "{reason}");
+    assert!(reason.contains(&format!("delay of {days}d is longer than the queue allows")), "{reason}");
     worker.stop().await;
 }

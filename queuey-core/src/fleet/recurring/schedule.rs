@@ -92,11 +92,18 @@ impl Schedule {
     }
 
     /// Sets the time zone of a cron expression, as an IANA name such as `Europe/Berlin`. Default: UTC.
+    ///
+    /// If workers have different time zone data, a new leader doesn't repeat a run that the former leader
+    /// enqueued up to three hours earlier. If the former leader was still waiting for the run, the new leader
+    /// enqueues it late, or may skip it with [`Missed::Skip`].
     pub fn zone(self, name: impl Into<String>) -> Self {
         Schedule { zone: Some(name.into()), ..self }
     }
 
     /// Sets the policy for missed runs. Default: [`Missed::Latest`].
+    ///
+    /// The runs of a schedule are enqueued in order. With `Missed::Latest`, a late run is skipped once the
+    /// next run is due.
     pub fn missed(self, missed: Missed) -> Self {
         Schedule { missed, ..self }
     }

@@ -87,6 +87,8 @@ pub enum QuestionOutcome {
     /// The worker published the answer or the failure to the asker.
     Replied,
     /// The reply was dropped, because the time limit had passed, the asker was gone or the publish failed.
+    ///
+    /// RabbitMQ doesn't report that an asker is gone, so such a reply counts as `Replied` there.
     Dropped,
     /// The worker discarded the job, because it couldn't be answered within the time limit.
     Expired,

@@ -89,6 +89,9 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     /// Provides a value for the discovered handlers that take `State<T>`. Each attempt gets a clone.
     ///
     /// [`build`](Self::build) fails if a required value is missing, or if two values have the same type.
+    ///
+    /// A value may be omitted if only replaced handlers, or handlers of queues that this worker doesn't
+    /// consume, need it. To provide two values of one type, wrap one in a struct.
     #[track_caller]
     pub fn state<T: Clone + Send + Sync + 'static>(mut self, value: T) -> Self {
         self.options.errors.extend(self.options.states.insert(value, Location::caller().into()).err());
@@ -230,6 +233,11 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     /// The messages need a stream on the broker, named after the common prefix of the queues:
     /// `myapp.control`. If the stream can't be declared, the worker logs a warning. It then checks every ten
     /// seconds whether a queue `{queue}.paused` exists, and doesn't share rate limits.
+    ///
+    /// A worker reads all cancellations before it consumes, and keeps them in memory. [`build`](Self::build)
+    /// fails if the cancel log exists and the worker may not read it. The first job after an idle time waits
+    /// for one round trip, and jobs wait while the broker doesn't reply. After a slow link, cancellations
+    /// stay slow for five minutes. A running worker writes its cancellations back into a deleted log.
     pub fn control(mut self, control: bool) -> Self {
         self.options.control = control;
         self
@@ -272,7 +280,17 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     }
 
     /// Validates the settings, declares the queues, prepares delays and schedules, and returns the worker.
-    /// Logs a warning for each risky setting.
+    ///
+    /// Logs a warning for each risky setting, such as:
+    ///
+    /// - a job type without a handler
+    /// - a handler or a retry override for a queue that the worker doesn't consume
+    /// - `message_ttl` on a classic queue without `dead_letter_expired`
+    /// - a wait for a slot plus a timeout that can exceed the ack timeout
+    /// - fixed prefetches whose sum is below the concurrency
+    /// - `shards` without a job that has a `key`
+    /// - a queue whose jobs have no retry policy
+    /// - a handler whose concurrency is below the prefetch of a queue that it shares
     ///
     /// # Errors
     ///

@@ -44,7 +44,7 @@ pub enum Request {
     },
     /// A request that this version can't parse, probably from a newer version.
     Unknown,
-    /// Asks every worker for a [`JobsReport`](super::JobsReport). Older workers don't reply.
+    /// Asks every worker for a [`JobsReport`](super::JobsReport).
     Jobs(JobQuery),
 }
 
@@ -94,7 +94,7 @@ pub struct WorkerReport {
     pub pid: u32,
     /// The version of queuey.
     pub version: String,
-    /// Time at which the worker was built, in milliseconds since the Unix epoch. `None` for older workers.
+    /// Time at which the worker was built, in milliseconds since the Unix epoch. `None` if unreported.
     #[serde(default)]
     pub started_ms: Option<u64>,
     /// Maximum number of concurrent jobs.
@@ -108,7 +108,7 @@ pub struct WorkerReport {
     #[serde(default)]
     pub drains: bool,
     /// True if the worker reads the counters and due times that RabbitMQ's `retry_in_place` option writes,
-    /// with that option on or off. False for older workers, which omit the field.
+    /// with that option on or off. False if the report omits the field.
     #[serde(default)]
     pub understands_retry_in_place: bool,
     /// Status of each consumed queue, by name.
