@@ -1,77 +1,78 @@
-//! The web service. It responds with 202 once the broker has confirmed the job, and otherwise with an error.
-
-use std::{sync::Arc, time::Duration};
+//! The web service. Its requests need only the database, so they also succeed while the broker is down.
 
 use axum::{
     Json, Router,
-    extract::State,
+    extract::{Path, State},
     http::StatusCode,
-    response::{IntoResponse, Response},
-    routing::post,
+    response::{Html, IntoResponse, Response},
+    routing::{get, post},
 };
-use queuey::{
-    Error, Producer, RabbitMqBackend, RabbitMqOptions,
-    metrics::Metrics,
-    ops::{self, Probed},
-};
-use queuey_otel::Traces;
-use queuey_service::{Queue, SendReceipt, Telemetry, setting};
+use queuey::ops::{self, Probed};
+use queuey_service::{Store, Telemetry, connect, disconnect, imports::Import, orders::Order, setting};
 use tokio::{
     net::TcpListener,
     signal::unix::{SignalKind, signal},
 };
 use tracing::instrument;
-
-type Jobs = Producer<Queue, RabbitMqBackend>;
+use uuid::Uuid;
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let telemetry = Telemetry::begin("web")?;
-    // Keep the timeouts short, because an HTTP client is waiting.
-    let options = RabbitMqOptions::default()
-        .publish_timeout(Duration::from_secs(5))
-        .blocked_timeout(Duration::from_secs(1))
-        .observer(Metrics::new());
-    let backend = Arc::new(RabbitMqBackend::with_options(&setting("AMQP_URL")?, options).await?);
-    let jobs = Jobs::new(backend.clone()).await?.with_observer(Metrics::new()).with_propagator(Traces::new());
-
-    let probes = Probed::from(&backend).metrics(telemetry.metrics()).unready_when_blocked();
+    let store = connect().await?;
     // Probes and metrics use a separate port, so that they can stay private.
+    let probes = Probed::from(store.producer.backend()).metrics(telemetry.metrics());
     let probes = ops::serve(setting("PROBES")?, probes).await?;
-    let app = Router::new().route("/receipts", post(receipt)).with_state(jobs);
+    // These routes have no login. Add yours as a layer.
+    let app = Router::new()
+        .route("/", get(Html(include_str!("../import.html"))))
+        .route("/orders", post(place_order))
+        .route("/imports", post(start_import))
+        .route("/imports/{id}", get(read_import).delete(cancel_import))
+        .with_state(store.clone());
     let listener = TcpListener::bind(setting("LISTEN")?).await?;
-    println!("http://{}\nhttp://{}", probes.address(), listener.local_addr()?);
-    let mut terminated = signal(SignalKind::terminate())?;
-    let stop = async move {
-        terminated.recv().await;
-    };
-    axum::serve(listener, app).with_graceful_shutdown(stop).await?;
-    queuey::Backend::close(&*backend).await?;
+    let mut sigterm = signal(SignalKind::terminate())?;
+    tracing::info!(probes = %probes.address(), requests = %listener.local_addr()?, "listening");
+
+    axum::serve(listener, app).with_graceful_shutdown(async move { _ = sigterm.recv().await }).await?;
+    disconnect(&store).await?;
     telemetry.end();
     Ok(())
 }
 
-#[instrument(skip_all, fields(order = job.order))]
-async fn receipt(State(jobs): State<Jobs>, Json(job): Json<SendReceipt>) -> Response {
-    match jobs.enqueue(&job).await {
-        Ok(job_id) => (StatusCode::ACCEPTED, format!("{job_id}\n")).into_response(),
-        // The job may have been enqueued. Retrying is safe, because the provider deduplicates by order.
-        Err(error @ (Error::Unconfirmed { .. } | Error::Refused { .. })) => {
-            tracing::warn!(%error, "it is not certain that the job was enqueued");
-            try_again()
-        }
-        Err(error @ (Error::NotConnected | Error::Blocked { .. })) => {
-            tracing::warn!(%error, "the job was not enqueued");
-            try_again()
-        }
-        Err(error) => {
-            tracing::error!(%error, "jobs can't be enqueued");
-            StatusCode::INTERNAL_SERVER_ERROR.into_response()
-        }
+#[instrument(skip_all, fields(order = order.id))]
+async fn place_order(State(store): State<Store>, Json(order): Json<Order>) -> Result<StatusCode, Failure> {
+    if !order.is_valid() {
+        return Ok(StatusCode::UNPROCESSABLE_ENTITY);
+    }
+    Ok(if order.place(&store).await? { StatusCode::CREATED } else { StatusCode::CONFLICT })
+}
+
+#[instrument(skip_all)]
+async fn start_import(State(store): State<Store>, Json(import): Json<Import>) -> Result<Response, Failure> {
+    Ok((StatusCode::ACCEPTED, Json(import.start(&store).await?)).into_response())
+}
+
+async fn read_import(State(store): State<Store>, Path(id): Path<Uuid>) -> Result<Response, Failure> {
+    Ok(store.tracker.group(id).await?.map(Json).ok_or(StatusCode::NOT_FOUND).into_response())
+}
+
+async fn cancel_import(State(store): State<Store>, Path(id): Path<Uuid>) -> Result<StatusCode, Failure> {
+    Ok(if store.tracker.cancel_group(id).await? { StatusCode::NO_CONTENT } else { StatusCode::CONFLICT })
+}
+
+/// An error of a request. The log gets its text, and the client gets the status 500.
+struct Failure(anyhow::Error);
+
+impl<E: Into<anyhow::Error>> From<E> for Failure {
+    fn from(error: E) -> Self {
+        Failure(error.into())
     }
 }
 
-/// Asks the client to repeat its request in five seconds.
-fn try_again() -> Response {
-    (StatusCode::SERVICE_UNAVAILABLE, [("retry-after", "5")], "try again\n").into_response()
+impl IntoResponse for Failure {
+    fn into_response(self) -> Response {
+        tracing::error!(error = format!("{:#}", self.0), "the request failed");
+        StatusCode::INTERNAL_SERVER_ERROR.into_response()
+    }
 }
