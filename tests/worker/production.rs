@@ -98,3 +98,17 @@ async fn a_priority_orders_jobs_or_is_refused() {
     drain(&backend, worker.handler(handler).build().await.unwrap()).await.unwrap();
     assert_eq!(noted(&runs), [10, 9, 2, 1, 0]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_classic_queue_delays_a_job_for_388_days() {
+    queuey_tests::queue_set!(Set {
+        Work: |queue| QueueConfig::production(queue.name).kind(queuey::QueueKind::Classic)
+    });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, name = "reminder")]
+    struct Reminder;
+    let producer = Producer::<Set>::new(Arc::new(MemoryBackend::new())).await.unwrap();
+    let day = Duration::from_secs(86_400);
+    producer.enqueue_after(&Reminder, 388 * day).await.unwrap();
+    assert!(matches!(producer.enqueue_after(&Reminder, 389 * day).await, Err(Error::DelayTooLong { .. })));
+}

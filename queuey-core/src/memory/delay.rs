@@ -8,7 +8,7 @@ use std::{
 
 use tokio::time::Instant;
 
-use crate::{Error, MAX_DELAY, QueueKind, Result};
+use crate::{Error, MAX_DELAY, QueueConfig, QueueKind, Result};
 
 /// Delayed messages of a queue, ordered by due time and then by insertion.
 pub(super) struct DelayQueue<T> {
@@ -23,8 +23,8 @@ static NEXT_NUMBER: AtomicU64 = AtomicU64::new(0);
 /// Delay of a deferral that asks for zero.
 const ZERO_DEFERRAL_DELAY: Duration = Duration::from_secs(1);
 
-/// The longest delay on RabbitMQ's quorum queues: 388 days, which is 25 bits of seconds.
-const MAX_QUORUM_DELAY: Duration = Duration::from_secs((1 << 25) - 1);
+/// The longest delay in RabbitMQ's delay levels: 388 days, which is 25 bits of seconds.
+const MAX_LEVELS_DELAY: Duration = Duration::from_secs((1 << 25) - 1);
 
 /// Replaces a zero delay, because a deferred job must always wait.
 pub(super) fn deferral_delay(delay: Duration) -> Duration {
@@ -35,9 +35,10 @@ pub(super) fn deferral_delay(delay: Duration) -> Duration {
 ///
 /// # Errors
 ///
-/// [`Error::DelayTooLong`] if RabbitMQ can't delay a job that long on a queue of this kind.
-pub(super) fn due_after(delay: Duration, kind: QueueKind) -> Result<Instant> {
-    let max = if kind == QueueKind::Quorum { MAX_QUORUM_DELAY } else { MAX_DELAY };
+/// [`Error::DelayTooLong`] if RabbitMQ can't delay a job that long on this queue.
+pub(super) fn due_after(delay: Duration, queue: &QueueConfig) -> Result<Instant> {
+    let has_levels = queue.kind == QueueKind::Quorum || queue.production;
+    let max = if has_levels { MAX_LEVELS_DELAY } else { MAX_DELAY };
     if delay > max {
         return Err(Error::DelayTooLong { delay, max });
     }
@@ -94,8 +95,8 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_quorum_queue_holds_jobs_longer_than_a_classic_one() {
         let month = Duration::from_secs(30 * 86_400);
-        assert!(due_after(month, QueueKind::Quorum).is_ok());
-        assert!(due_after(month, QueueKind::Classic).is_err());
-        assert!(due_after(13 * month, QueueKind::Quorum).is_err());
+        assert!(due_after(month, &QueueConfig::new("q").kind(QueueKind::Quorum)).is_ok());
+        assert!(due_after(month, &QueueConfig::new("q").kind(QueueKind::Classic)).is_err());
+        assert!(due_after(13 * month, &QueueConfig::new("q").kind(QueueKind::Quorum)).is_err());
     }
 }

@@ -117,7 +117,7 @@ impl MemoryQueue {
             self.push(Message::new(envelope));
             return Ok(());
         }
-        let due = due_after(delay, self.config.kind)?;
+        let due = due_after(delay, &self.config)?;
         let mut state = self.state.lock();
         state.activity += 1;
         state.delayed.insert(due, Message::new(envelope));

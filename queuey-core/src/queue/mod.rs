@@ -10,7 +10,7 @@ use crate::{Rate, RateOver, RetryPolicy};
 pub const DEFAULT_MAX_PRIORITY: u8 = 10;
 
 /// The longest delay that every backend and queue supports: 2^31 - 1 ms (24d 20h 31m 23.647s). Quorum queues
-/// on RabbitMQ support up to 388 days.
+/// and queues with the production defaults support up to 388 days.
 pub const MAX_DELAY: Duration = Duration::from_millis(queuey_syntax::retry::MAX_DELAY_MS);
 
 pub(crate) mod rate;
