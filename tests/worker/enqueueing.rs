@@ -171,3 +171,27 @@ async fn a_schedule_takes_all_options_but_a_time_and_an_id() {
     assert_eq!(backend.succeeded(Farm::Intel)[0].priority, 4);
     worker.stop().await;
 }
+
+#[test]
+fn the_first_job_of_a_stored_chain_can_wait_as_long_as_a_single_job() {
+    queuey_tests::queue_set!(Set { Work });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, name = "step")]
+    struct Step;
+    let days = |days: u64| std::time::Duration::from_secs(days * 86_400);
+    let chain = |delay| queuey::Chain::of_with(&Step, EnqueueOptions::after(delay)).then(&Step);
+    assert_eq!(chain(days(390)).tag("a").into_envelope().unwrap().1, days(390));
+
+    // A cancellation would end before these jobs run, so they refuse tags, and the first id shows the due time.
+    let tagged_later = chain(days(391)).then_with(&Step, EnqueueOptions::now().tag("a"));
+    for tagged in [chain(days(391)).tag("a"), tagged_later] {
+        assert!(matches!(tagged.into_envelope(), Err(queuey::Error::InvalidOption { .. })));
+    }
+    let (first, _) = chain(days(391)).into_envelope().unwrap();
+    assert_eq!(Some((first.job_id.as_u128() >> 80) as u64), first.due_at_ms);
+    let own = uuid::Uuid::from_u128(7);
+    let with_option = queuey::Chain::of_with(&Step, EnqueueOptions::after(days(391)).job_id(own));
+    for chain in [chain(days(391)).id(own), with_option] {
+        assert_eq!(chain.into_envelope().unwrap().0.job_id, own);
+    }
+}

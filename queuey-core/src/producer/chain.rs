@@ -6,7 +6,10 @@ use uuid::Uuid;
 
 use crate::{
     Backend, BoxFuture, EnqueueOptions, Envelope, Error, Job, MAX_DELAY, Producer, QueueSet, Result, SameSet,
-    cancel::log::record::TAG_PREFIX, clock, envelope::ChainStep, producer::options::PublishMode,
+    cancel::log::record::{MAX_CANCEL_DELAY, TAG_PREFIX, id_with_due_time},
+    clock,
+    envelope::ChainStep,
+    producer::options::{PublishMode, refuse_tags},
 };
 
 /// Jobs of a queue set, each of which is enqueued when the previous job has succeeded:
@@ -21,6 +24,8 @@ use crate::{
 #[must_use = "a chain is enqueued by `enqueue()`"]
 pub struct Chain<Q> {
     first: (Result<Envelope>, PublishMode),
+    /// True if the options of the first job have set its id.
+    has_own_id: bool,
     rest: Vec<Result<ChainStep>>,
     /// Metadata of all jobs, with the tags.
     metadata: Vec<(String, String)>,
@@ -38,6 +43,7 @@ impl<Q: QueueSet> Chain<Q> {
     /// Starts a chain with its first job and that job's options.
     pub fn of_with<J: Job<Queue = Q>>(job: &J, options: EnqueueOptions) -> Self {
         Chain {
+            has_own_id: options.job_id.is_some(),
             first: options.apply(job),
             rest: Vec::new(),
             metadata: Vec::new(),
@@ -122,13 +128,21 @@ impl<Q: QueueSet> Chain<Q> {
     ///
     /// # Errors
     ///
-    /// The errors of [`EnqueueOptions::into_envelope`] for any of the jobs, and [`Error::DelayTooLong`] above
-    /// [`MAX_DELAY`].
+    /// The errors of [`EnqueueOptions::into_envelope`] for any of the jobs, and [`Error::DelayTooLong`] if the
+    /// delay of a later job exceeds [`MAX_DELAY`].
     pub fn into_envelope(self) -> Result<(Envelope, Duration)> {
+        let has_own_id = self.has_own_id || self.id.is_some();
         let (first, mode, _) = self.assemble();
-        let first = first?;
+        let (mut first, delay) = (first?, mode.delay());
         first.check()?;
-        Ok((first, checked_delay(mode)?))
+        if let Some(due_at_ms) = first.due_at_ms.filter(|_| delay > MAX_CANCEL_DELAY) {
+            let rest = first.rest_of_chain().map_err(Error::backend)?;
+            iter::once(&first).chain(&rest).try_for_each(refuse_tags)?;
+            if !has_own_id {
+                first.job_id = id_with_due_time(due_at_ms);
+            }
+        }
+        Ok((first, delay))
     }
 
     /// Returns the queue and the key of the first job, or `None` if it has no key or is invalid.

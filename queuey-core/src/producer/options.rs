@@ -29,7 +29,7 @@ pub struct EnqueueOptions {
     priority: Option<u8>,
     correlation_id: Option<String>,
     metadata: Vec<(String, String)>,
-    job_id: Option<Uuid>,
+    pub(super) job_id: Option<Uuid>,
     expires_after: Option<Duration>,
     exchange: Option<String>,
     /// True if several jobs have these options.
@@ -52,6 +52,15 @@ pub(super) enum PublishMode {
     Now,
     After(Duration),
     Deferred(Duration),
+}
+
+impl PublishMode {
+    pub(super) fn delay(self) -> Duration {
+        match self {
+            PublishMode::Now => Duration::ZERO,
+            PublishMode::After(delay) | PublishMode::Deferred(delay) => delay,
+        }
+    }
 }
 
 impl EnqueueOptions {
@@ -144,16 +153,10 @@ impl EnqueueOptions {
         let own_id = self.job_id;
         let (envelope, mode) = self.apply(job);
         let mut envelope = hooks.apply(envelope)?;
-        let delay = match mode {
-            PublishMode::Now => Duration::ZERO,
-            PublishMode::After(delay) | PublishMode::Deferred(delay) => delay,
-        };
+        let delay = mode.delay();
         envelope.check()?;
         if let Some(due_at_ms) = envelope.due_at_ms.filter(|_| delay > MAX_CANCEL_DELAY) {
-            if envelope.metadata.keys().any(|key| key.starts_with(TAG_PREFIX)) {
-                let why = "a delay of more than 390 days could outlast a cancellation; remove the tag";
-                return Err(Error::InvalidOption { job_type: envelope.job_type, why: why.to_owned() });
-            }
+            refuse_tags(&envelope)?;
             envelope.job_id = own_id.unwrap_or_else(|| id_with_due_time(due_at_ms));
         }
         Ok((envelope, delay))
@@ -313,4 +316,13 @@ impl PublishMode {
             }
         }
     }
+}
+
+/// Fails if a job has a tag. Call it for a job that is due after [`MAX_CANCEL_DELAY`].
+pub(super) fn refuse_tags(job: &Envelope) -> Result<()> {
+    if job.metadata.keys().any(|key| key.starts_with(TAG_PREFIX)) {
+        let why = "a delay of more than 390 days could outlast a cancellation; remove the tag";
+        return Err(Error::InvalidOption { job_type: job.job_type.clone(), why: why.to_owned() });
+    }
+    Ok(())
 }
