@@ -112,3 +112,12 @@ async fn a_classic_queue_delays_a_job_for_388_days() {
     producer.enqueue_after(&Reminder, 388 * day).await.unwrap();
     assert!(matches!(producer.enqueue_after(&Reminder, 389 * day).await, Err(Error::DelayTooLong { .. })));
 }
+
+#[test]
+fn a_retry_in_a_file_needs_its_attempts() {
+    let read = |keys: &str| serde_json::from_str::<QueueConfig>(&format!(r#"{{"name":"q",{keys}}}"#));
+    let error = read(r#""retry":{"base":"2s"},"defaults":"production""#).unwrap_err().to_string();
+    assert!(error.starts_with("queue `q`: `retry` replaces") && error.contains("`max_attempts`"), "{error}");
+    assert_eq!(read(r#""defaults":"production","retry":{"max_attempts":5}"#).unwrap().retry.max_attempts, 5);
+    assert_eq!(read(r#""retry":{"base":"2s"}"#).unwrap().retry.max_attempts, 3);
+}

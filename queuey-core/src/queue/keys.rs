@@ -3,7 +3,7 @@
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use super::{OnRetry, Prefetch, QueueConfig, QueueKind, production::Defaults};
-use crate::{Rate, RateOver, RetryPolicy, config_keys::config_keys, duration::ConfigDuration};
+use crate::{Rate, RateOver, config_keys::config_keys, duration::ConfigDuration, retry::ConfigRetry};
 
 config_keys! {
     "the keys of a queue",
@@ -25,7 +25,7 @@ config_keys! {
         max_deferrals: Option<u32>,
         rate: Option<Rate>,
         rate_over: Option<RateOver>,
-        retry: Option<RetryPolicy>,
+        retry: Option<ConfigRetry>,
         retry_keeps_priority: Option<bool>,
         drains: Option<String>,
         shards: Option<u16>,
@@ -48,6 +48,12 @@ impl<'de> Deserialize<'de> for QueueConfig {
             Some(Defaults::Production) => QueueConfig::production(name),
             None => QueueConfig::new(name),
         };
+        if config.production && keys.retry.as_ref().is_some_and(|retry| !retry.has_attempts) {
+            return Err(de::Error::custom(format_args!(
+                "queue `{}`: `retry` replaces all retries of the production defaults: set its `max_attempts` to their {}, or to your own",
+                config.name, config.retry.max_attempts
+            )));
+        }
         let config = keys.kind.into_iter().fold(config, QueueConfig::kind);
         let config = keys.prefetch.into_iter().fold(config, QueueConfig::with_prefetch);
         Ok(QueueConfig {
@@ -63,7 +69,7 @@ impl<'de> Deserialize<'de> for QueueConfig {
             max_deferrals: keys.max_deferrals.or(config.max_deferrals),
             rate: keys.rate,
             rate_over: keys.rate_over.unwrap_or_default(),
-            retry: keys.retry.unwrap_or(config.retry),
+            retry: keys.retry.map_or(config.retry, |retry| retry.policy),
             retry_keeps_priority: keys.retry_keeps_priority.unwrap_or(config.retry_keeps_priority),
             drains: keys.drains,
             shards: keys.shards,
@@ -94,7 +100,7 @@ impl Serialize for QueueConfig {
             max_deferrals: config.max_deferrals,
             rate: config.rate,
             rate_over: Some(config.rate_over).filter(|over| *over != RateOver::EachWorker),
-            retry: Some(config.retry),
+            retry: Some(ConfigRetry { policy: config.retry, has_attempts: true }),
             retry_keeps_priority: Some(config.retry_keeps_priority)
                 .filter(|keeps| *keeps != config.production),
             drains: config.drains,

@@ -178,6 +178,24 @@ impl RetryKeys {
     }
 }
 
+/// A retry policy in the configuration of a queue.
+#[derive(Debug, Serialize)]
+#[serde(transparent)]
+pub(crate) struct ConfigRetry {
+    pub(crate) policy: RetryPolicy,
+    /// False if the policy has the default `max_attempts` because that key is missing.
+    #[serde(skip)]
+    pub(crate) has_attempts: bool,
+}
+
+impl<'de> Deserialize<'de> for ConfigRetry {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let keys = RetryKeys::deserialize(deserializer)?;
+        keys.validate().map_err(de::Error::custom)?;
+        Ok(ConfigRetry { has_attempts: keys.max_attempts.is_some(), policy: keys.policy() })
+    }
+}
+
 impl Serialize for RetryPolicy {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         // Serialize the effective values, because deserialization rejects zero.
@@ -203,7 +221,6 @@ impl Serialize for RetryPolicy {
 
 impl<'de> Deserialize<'de> for RetryPolicy {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let keys = RetryKeys::deserialize(deserializer)?;
-        keys.validate().map(|()| keys.policy()).map_err(de::Error::custom)
+        ConfigRetry::deserialize(deserializer).map(|retry| retry.policy)
     }
 }

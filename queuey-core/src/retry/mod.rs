@@ -7,6 +7,7 @@ use std::time::Duration;
 
 mod keys;
 
+pub(crate) use keys::ConfigRetry;
 pub use keys::RetryKeys;
 
 const DEFAULT_ATTEMPTS: u32 = 3;
