@@ -25,6 +25,8 @@ const LOCK_PAUSE: Duration = Duration::from_secs(1);
 
 /// Creates or updates the tables. Several processes may call this at once, and programs may keep running.
 ///
+/// If the tables have the current version, the call changes nothing, and needs only the right to read them.
+///
 /// An update waits until no open transaction uses the tables, for up to ten minutes. Writers continue meanwhile.
 ///
 /// Each try holds writers up for at most a second while it waits. On PostgreSQL, they also wait while an
@@ -36,6 +38,12 @@ const LOCK_PAUSE: Duration = Duration::from_secs(1);
 /// [`Error::MigrationDenied`] if the database user may not change the tables. [`Error::Database`] if the database is
 /// unreachable, the user may not create the tables, or the wait ends.
 pub async fn migrate<DB: Database>(pool: &Pool<DB>) -> Result<()> {
+    match is_current(pool).await {
+        Ok(true) => return Ok(()),
+        // A table may be missing, or unreadable for this user.
+        Ok(false) | Err(Error::Database(sqlx::Error::Database(_))) => {}
+        Err(error) => return Err(error),
+    }
     run_script(pool, DB::SCHEMA).await?;
     let deadline = Instant::now() + MAX_LOCK_WAIT;
     for (table, script) in DB::UPDATES {
@@ -58,6 +66,24 @@ pub async fn migrate<DB: Database>(pool: &Pool<DB>) -> Result<()> {
         return run_script(pool, &DB::record_version(3)).await;
     }
     run_script(pool, DB::STATUS_TABLES).await.map_err(explain)
+}
+
+/// Returns `true` if a migration has nothing to do. A concurrent migration records version 3 as its last step.
+async fn is_current<DB: Database>(pool: &Pool<DB>) -> Result<bool> {
+    if !has_status_tables(pool).await? {
+        return Ok(false);
+    }
+    let mut sql = "select version from queuey_schema where version in (1, 2, 3)".to_owned();
+    if DB::ABORTS_ON_ERROR {
+        // PostgreSQL also finds the tables of later schemas in the search path.
+        sql += " and to_regclass(quote_ident(current_schema()) || '.queuey_schema') is not null";
+    }
+    let mut step = Step::begin(pool).await?;
+    let is_current = DB::fetch(step.connection(), &sql, &[]).await?.len() == 3
+        && is_migrated::<DB>(step.connection(), Table::Outbox).await?
+        && is_migrated::<DB>(step.connection(), Table::Once).await?;
+    step.commit().await?;
+    Ok(is_current)
 }
 
 /// Returns `true` if the last table of version 3 exists.

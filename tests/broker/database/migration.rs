@@ -417,3 +417,53 @@ async fn migrate_a_million<DB: Db>(numbers: &str) {
     assert_eq!(store.count(&format!("queuey_once where expires_at = {later}")).await, 1_000_000);
     check_migrated(&store).await;
 }
+
+#[tokio::test]
+async fn grants_on_the_tables_suffice_for_a_store_on_postgres() {
+    let Some(store) = Store::<Postgres>::shared().await else { return };
+    let user = format!("user_{}", Uuid::now_v7().simple());
+    let grant = "grant select, insert, update, delete on all tables in schema public";
+    store.sql(&format!("create role {user} login; {grant} to {user}")).await;
+    store.sql("revoke create on schema public from public").await;
+    check_limited_store::<Postgres>(&store.url.replace("postgres@", &format!("{user}@"))).await;
+}
+
+#[tokio::test]
+async fn grants_on_the_tables_suffice_for_a_store_on_mysql() {
+    let Some(store) = Store::<MySql>::dedicated().await else { return };
+    // The server starts without grant tables, and checks privileges once it has loaded them.
+    let script = ["/usr/share/mysql/mysql_system_tables.sql", "/usr/share/mariadb/mariadb_system_tables.sql"]
+        .into_iter()
+        .find_map(|path| std::fs::read_to_string(path).ok())
+        .expect("MariaDB has installed the script of its system tables");
+    let database = &store.sql("select database()").await[0];
+    let grants = String::from_iter(["outbox", "once", "schema", "jobs", "groups", "cursors"].map(|table| {
+        format!("; grant select, insert, update, delete on {database}.queuey_{table} to app@localhost")
+    }));
+    let user = "flush privileges; create user app@localhost";
+    store.sql(&format!("create database mysql; use mysql;\n{script}\n{user}{grants}")).await;
+    check_limited_store::<MySql>(&store.url.replace("root@", "app@")).await;
+}
+
+/// Checks that the user of `url` can't create a table, and still starts a store that publishes a job.
+async fn check_limited_store<DB: Db>(url: &str) {
+    let (pool, backend) = (connect::<DB>(url), memory().await);
+    let created = DB::run(&mut pool.acquire().await.unwrap(), "create table own (id bigint)").await;
+    assert!(created.unwrap_err().to_string().contains("denied"));
+    let store = queuey_sqlx::Store::<Work, DB>::start(pool, backend.clone()).await.unwrap();
+    let mut tx = store.pool.begin().await.unwrap();
+    store.outbox.enqueue(&mut tx, &Order(0)).await.unwrap();
+    tx.commit().await.unwrap();
+    until("the row is published", || backend.pending(Work).len() == 1).await;
+    store.stop().await;
+}
+
+#[tokio::test]
+async fn the_tables_of_a_later_schema_in_the_search_path_do_not_replace_the_migration() {
+    let Some(store) = Store::<Postgres>::shared().await else { return };
+    store.sql("create schema tenant").await;
+    migrate(&connect::<Postgres>(&format!("{}&options[search_path]=tenant,public", store.url)))
+        .await
+        .unwrap();
+    assert_eq!(store.count("tenant.queuey_outbox").await, 0);
+}
