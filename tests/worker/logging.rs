@@ -1,6 +1,9 @@
 //! Log lines identify their job and omit its payload.
 
-use std::time::Duration;
+use std::{
+    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    time::Duration,
+};
 
 use queuey::Settlement;
 use queuey_tests::{Running, captured_at, line_that_shows, queue_set};
@@ -117,5 +120,32 @@ async fn warnings_identify_their_job_without_the_span() {
             assert!(fields.iter().all(|field| line.contains(field)), "{line}");
             assert!(line.contains(said), "{said}: {log}");
         }
+    }
+}
+
+/// Returns the log of a worker that runs one job until it ends, and then shuts down.
+async fn log_of(how: &str) -> String {
+    let (log, _guard) = captured_at("info");
+    let backend = Arc::new(MemoryBackend::new());
+    let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
+    producer.enqueue(&Task { how: how.into() }).await.unwrap();
+    let has_run = Arc::new(AtomicBool::new(false));
+    let handler = FnHandler::<Task, _>::with(has_run, async |has_run, job: Task, _| match job.how.as_str() {
+        _ if has_run.swap(true, Relaxed) => Ok(()),
+        "defers" => Err(JobError::deferred(Duration::from_secs(1))),
+        "requeues" => Err(JobError::requeue()),
+        _ => Ok(()),
+    });
+    let worker = Running::start(Worker::<Set>::builder(backend).handler(handler)).await;
+    worker.until_ended(1).await;
+    worker.stop().await;
+    log.text()
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_empty_reason_is_omitted() {
+    for (how, said) in [("defers", "job deferred"), ("requeues", "job requeued")] {
+        let log = log_of(how).await;
+        assert!(log.contains(said) && !log.contains("reason=\"\""), "{log}");
     }
 }

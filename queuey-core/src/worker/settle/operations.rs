@@ -307,7 +307,8 @@ fn outcome_and_operation(settlement: &Settlement) -> (JobOutcome, Option<Operati
 }
 
 fn log_verdict(subject: Subject<'_>, Verdict { settlement, reason }: &Verdict) {
-    let reason = &*truncate_for_log(reason);
+    let reason = truncate_for_log(reason);
+    let reason = Some(&*reason).filter(|reason| !reason.is_empty());
     match settlement {
         Settlement::Ack => info!("job succeeded"),
         Settlement::Continue(chain) => info!(next_job_id = %chain.next.job_id, "job succeeded"),
