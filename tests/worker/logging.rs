@@ -149,3 +149,13 @@ async fn an_empty_reason_is_omitted() {
         assert!(log.contains(said) && !log.contains("reason=\"\""), "{log}");
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_last_line_reports_the_finished_shutdown() {
+    let log = log_of("succeeds").await;
+    let last = log.lines().last().unwrap();
+    assert!(
+        last.contains("INFO") && last.contains("worker stopped finished=0 returned=0 aborted=0"),
+        "{log}"
+    );
+}

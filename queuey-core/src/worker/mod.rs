@@ -191,6 +191,8 @@ fn run(backend: Arc<dyn Backend>, shared: Arc<WorkerShared>) -> BoxFuture<'stati
         let _ = shared.report.set(report.clone());
         run_guard.mark_finished();
         close_backend(&*backend, &shared).await;
+        let RunReport { finished, returned, aborted } = &report;
+        info!(finished, returned, aborted = aborted.len(), "worker stopped");
         ended.map(|()| report)
     })
 }

@@ -25,8 +25,7 @@ async fn main() -> anyhow::Result<()> {
     let probes = ops::serve(setting("PROBES")?, probes).await?;
     tracing::info!(probes = %probes.address(), "listening");
 
-    let report = worker.run_until_signal().await?;
-    tracing::info!(?report, "worker has ended");
+    worker.run_until_signal().await?;
     disconnect(&store).await?;
     telemetry.end();
     // A return from `main` would wait for the threads of `spawn_blocking`, which may take long.
