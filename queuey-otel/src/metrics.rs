@@ -15,7 +15,7 @@ use queuey_core::{
 /// Pass a clone to each worker with [`observer`](queuey_core::WorkerBuilder::observer), to each producer with
 /// [`with_observer`](queuey_core::Producer::with_observer), and to the options of the backend.
 ///
-/// Label values are bounded to declared queues and job types with a handler. Other jobs count as `_OTHER`.
+/// The label `job_type` is `_OTHER` for a job type without a handler, which bounds the number of series.
 ///
 /// Instrument names use dots, and omit `_total` and `_seconds`. Metrics under `messaging.` also have the
 /// attributes `messaging.system`, `messaging.operation.name` and `messaging.destination.name`.

@@ -23,7 +23,7 @@ const NANOS_PER_SECOND: u64 = 1_000_000_000;
 /// backend.
 ///
 /// Install the recorder first, because metric handles are created once and cached. [`ALL`] lists the metrics.
-/// Label values are bounded to declared queues and job types with a handler. Other jobs count as `_OTHER`.
+/// The label `job_type` is `_OTHER` for a job type without a handler, which bounds the number of series.
 ///
 /// Names that start with `messaging_` follow OpenTelemetry's semantic conventions 1.42, which are still in
 /// development.
