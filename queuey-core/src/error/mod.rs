@@ -36,7 +36,7 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 ///
 /// - [`Unconfirmed`](Error::Unconfirmed): the job may be enqueued.
 /// - [`Refused`](Error::Refused): the job is not enqueued, unless the node of its classic queue failed at
-///   that moment.
+///   that moment, or its quorum queue was electing a leader.
 /// - All other errors mean that the job is not enqueued. They include `NotConnected`, `GaveUp`, `Blocked`,
 ///   `Unroutable`, `Unavailable`, `TooLarge`, `AccessRefused`, `UnknownQueue` and `DelayTooLong`.
 ///
