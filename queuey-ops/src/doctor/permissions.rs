@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 
-use queuey_core::{backend::shard_owner, cancel::cancel_stream_names};
+use queuey_core::{QueueConfig, backend::shard_owner, cancel::cancel_stream_names};
 use regex::Regex;
 
 use super::finding::{Finding, Severity, finding};
@@ -15,6 +15,10 @@ use crate::{
 /// Name of the default exchange in permission patterns.
 const DEFAULT_EXCHANGE: &str = "amq.default";
 
+/// Suffixes of the delay queues that stand for all delay levels, and for all hold queues.
+const FIRST_LEVEL: &str = ".delay.00";
+const SHORTEST_HOLD: &str = ".deferred.1000";
+
 /// Names of permissions.
 type Rights = &'static [&'static str];
 
@@ -23,18 +27,21 @@ const CONSUME: Rights = &["configure", "read"];
 const BIND: Rights = &["read"];
 
 /// Checks that the user has the permissions that workers need for the `listed` queues, and to bind intake queues
-/// to `exchanges`.
+/// to `exchanges`. The `known` queues tell which classic queues have the production defaults.
 pub(super) fn check(
     user: &str,
     granted: &Permissions,
-    listed: &[QueueSeen],
+    (listed, known): (&[QueueSeen], &[QueueConfig]),
     exchanges: &BTreeSet<String>,
     dead_suffix: &str,
 ) -> Vec<Finding> {
     let intakes = owned_intakes(listed);
     let others = || listed.iter().filter(|queue| !intakes.contains(&*queue.name));
     let existing = others().map(|queue| &*queue.name).collect();
-    let mut needed: Vec<_> = others().flat_map(|queue| needs(queue, &existing, dead_suffix)).collect();
+    let configure = Regex::new(&granted.configure).ok();
+    let has_levels = |queue: &QueueSeen| has_levels(queue, &existing, known, configure.as_ref());
+    let mut needed: Vec<_> =
+        others().flat_map(|queue| needs(queue, &existing, dead_suffix, has_levels)).collect();
     needed.extend(intakes.iter().map(|name| ((*name).to_owned(), ALL)));
     let (mut lacking, mut unseen) = (Vec::new(), Vec::new());
     if needed.is_empty() {
@@ -68,8 +75,31 @@ pub(super) fn check(
     unseen.into_iter().map(|why| finding(Severity::Unseen, "permissions", why)).collect()
 }
 
+/// Returns `true` if the delayed jobs of a work queue wait in delay levels, and `false` for hold queues.
+fn has_levels(
+    queue: &QueueSeen,
+    existing: &HashSet<&str>,
+    known: &[QueueConfig],
+    configure: Option<&Regex>,
+) -> bool {
+    let [level, hold] = [FIRST_LEVEL, SHORTEST_HOLD].map(|suffix| format!("{}{suffix}", queue.name));
+    if queue.is_quorum() || existing.contains(&*level) {
+        return true;
+    }
+    match known.iter().find(|config| config.name == queue.name) {
+        Some(config) => config.production,
+        // The broker doesn't show the production defaults, so the `configure` pattern is the only evidence.
+        None => configure.is_some_and(|pattern| pattern.is_match(&level) && !pattern.is_match(&hold)),
+    }
+}
+
 /// Returns the permissions that workers need on `queue`, and on the queues that they create for it on demand.
-fn needs(queue: &QueueSeen, existing: &HashSet<&str>, dead_suffix: &str) -> Vec<(String, Rights)> {
+fn needs(
+    queue: &QueueSeen,
+    existing: &HashSet<&str>,
+    dead_suffix: &str,
+    has_levels: impl Fn(&QueueSeen) -> bool,
+) -> Vec<(String, Rights)> {
     let name = &*queue.name;
     let own = |rights: Rights| vec![(name.to_owned(), rights)];
     let is_shard = |name: &str| shard_owner(name).is_some_and(|owner| existing.contains(owner));
@@ -77,8 +107,10 @@ fn needs(queue: &QueueSeen, existing: &HashSet<&str>, dead_suffix: &str) -> Vec<
         Some((owner, QueueRole::Dead)) if existing.contains(owner) => own(&["configure"]),
         Some((_, QueueRole::Hold)) => own(ALL),
         _ if existing.contains(&*format!("{name}{dead_suffix}")) => {
-            let delay_queue = if queue.is_quorum() { "delay.00" } else { "deferred.1000" };
-            vec![(name.to_owned(), CONSUME), (format!("{name}.{delay_queue}"), ALL)]
+            // Binding a queue to its delay levels needs the write permission on the queue.
+            let (rights, suffix) =
+                if has_levels(queue) { (ALL, FIRST_LEVEL) } else { (CONSUME, SHORTEST_HOLD) };
+            vec![(name.to_owned(), rights), (format!("{name}{suffix}"), ALL)]
         }
         Some((owner, QueueRole::Schedules)) if existing.contains(owner) => own(ALL),
         Some((owner, QueueRole::Permits)) if existing.contains(owner) => own(CONSUME),
@@ -99,7 +131,8 @@ mod tests {
     use crate::intakes::tests::{plain, single};
 
     /// The documented minimum of the write permission for the queues of `examine`.
-    const WRITE: &str = r"^(amq\.default|app\.(mails\.(deferred\..*|cron)|safe\.(delay\..*|s1\.0)|control))$";
+    const WRITE: &str =
+        r"^(amq\.default|app\.(mails\.(deferred\..*|cron)|safe|safe\.(delay\..*|s1\.0)|control))$";
 
     fn examine(configure: &str, write: &str, read: &str) -> Finding {
         let queue = |name: &str, kind: &str| json!({ "name": format!("app.{name}"), "arguments": { "x-queue-type": kind } });
@@ -112,7 +145,7 @@ mod tests {
         let listed: Vec<QueueSeen> =
             from_value(queues.chain([queue("control", "stream")]).collect()).unwrap();
         let granted = Permissions { configure: configure.into(), write: write.into(), read: read.into() };
-        check("me", &granted, &listed, &BTreeSet::new(), ".dead").remove(0)
+        check("me", &granted, (&listed, &[]), &BTreeSet::new(), ".dead").remove(0)
     }
 
     #[test]
@@ -137,11 +170,28 @@ mod tests {
     }
 
     #[test]
+    fn a_classic_queue_needs_the_write_permission_only_with_delay_levels() {
+        let write = r"default|\.(delay|deferred)\.".to_owned();
+        let granted = Permissions { configure: ".*".into(), write, read: ".*".into() };
+        let listed = [plain("q"), plain("q.dead"), plain("q.delay.00")];
+        for (listed, known, expected) in [
+            (&listed[..2], QueueConfig::new("q"), "has all"),
+            (&listed[..2], QueueConfig::production("q"), "lacks `write` on `q`"),
+            (&listed[..], QueueConfig::new("q"), "lacks `write` on `q`"),
+        ] {
+            let found = check("me", &granted, (listed, &[known]), &BTreeSet::new(), ".dead").remove(0);
+            assert!(found.detail.contains(expected), "{found:?}");
+        }
+    }
+
+    #[test]
     fn a_subscription_needs_all_permissions_on_its_intake_queue_and_read_on_its_exchange() {
         let listed = [plain("q"), single("q.intake.a"), single("foreign.intake.a")];
         let detail = |configure: &str, write: &str, read: &str| {
             let granted = Permissions { configure: configure.into(), write: write.into(), read: read.into() };
-            check("me", &granted, &listed, &BTreeSet::from(["users".to_owned()]), ".dead").remove(0).detail
+            check("me", &granted, (&listed, &[]), &BTreeSet::from(["users".to_owned()]), ".dead")
+                .remove(0)
+                .detail
         };
         for (found, expected) in [
             (detail("^q", "^q|default", "^q|users"), "has all"),
@@ -158,6 +208,6 @@ mod tests {
     fn an_unreadable_pattern_or_an_empty_broker_is_unseen() {
         assert_eq!(examine("(?!a)", ".*", ".*").severity, Severity::Unseen);
         let all = Permissions { configure: ".*".into(), write: ".*".into(), read: ".*".into() };
-        assert_eq!(check("me", &all, &[], &BTreeSet::new(), ".dead")[0].severity, Severity::Unseen);
+        assert_eq!(check("me", &all, (&[], &[]), &BTreeSet::new(), ".dead")[0].severity, Severity::Unseen);
     }
 }

@@ -58,7 +58,8 @@ async fn a_user_without_delay_levels_lets_jobs_wait_in_classic_queues() {
     let producer = Producer::<Set, _>::new(producing).await.unwrap();
     producer.enqueue_after(&Task, SECOND).await.unwrap();
     producer.enqueue_after(&Task, SECOND).await.unwrap();
-    let warnings = || log.lines_with(&["WARN", "wait in classic queues", Set::Work.name()]);
+    let hint = format!("write to `{}`", Set::Work.name());
+    let warnings = || log.lines_with(&["WARN", "wait in classic queues", &hint]);
     assert_eq!(warnings(), 1, "{}", log.text());
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
     let handler = FnHandler::<Task, _>::new(async |_, ctx: JobContext| match ctx.deferrals {

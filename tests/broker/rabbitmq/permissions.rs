@@ -2,10 +2,13 @@
 
 use std::{collections::BTreeSet, sync::Mutex};
 
-use queuey::{Credentials, DeliveryStream, Error, Result, TopologyMode, prelude::*};
+use queuey::{Credentials, DeliveryStream, Error, Holds, Result, TopologyMode, prelude::*};
 use queuey_broker_tests::{Admin, Node, Running, eventually, queue_set, unique};
 
-use crate::scene::{SECOND, connect, hold, job};
+use crate::{
+    command_line::{run, run_for},
+    scene::{SECOND, connect, hold, job},
+};
 
 queue_set!(Set { Handled, Bare });
 
@@ -63,6 +66,54 @@ async fn building_a_worker_fails_without_permission_to_declare_hold_queues() {
     worker.until_ended(3).await;
     assert_eq!(worker.stats().deferred, 3);
     worker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_documented_permissions_for_delay_levels_are_enough_and_the_doctor_checks_them() {
+    let Some(node) = Node::options().management().start().await else { return };
+    let queues = [QueueKind::Classic, QueueKind::Quorum]
+        .map(|kind| QueueConfig::production(format!("{kind:?}").to_lowercase()).kind(kind));
+    let (configure, read) = (r"^(classic|quorum)(\.dead|\.delay\..*)?$", r"^(classic|quorum)(\.delay\..*)?$");
+    let write = |bound: &str| format!(r"^(amq\.default|{bound}|(classic|quorum)\.delay\..*)$");
+    // The doctor checks the user of the management API.
+    let assert_doctor_says = async |code, expected: &str| {
+        let with_spec = run_for(&node, &queues, &["doctor", "--json"]).await;
+        let without = run(node.url(), &["doctor", "--json", "--mgmt-url", &node.management_url()]).await;
+        for ran in [with_spec, without] {
+            assert!(ran.code == code && ran.data.contains(expected), "{}{}", ran.data, ran.talk);
+        }
+    };
+    let connect_with_write_on = async |bound: &str| {
+        node.ctl(&["set_permissions", "guest", configure, &write(bound), read]).await;
+        let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
+        backend.declare(&queues).await.unwrap();
+        backend
+    };
+    for (queue, other) in [(&queues[0], &queues[1]), (&queues[1], &queues[0])] {
+        let backend = connect_with_write_on(&other.name).await;
+        let error = backend.publish(&job(queue, "refused"), Some(SECOND)).await.expect_err("delayed");
+        assert!(matches!(error, Error::AccessRefused { .. }), "{error}");
+        assert_doctor_says(3, &format!("lacks `write` on `{}`:", queue.name)).await;
+    }
+
+    let (backend, admin) = (connect_with_write_on("classic|quorum").await, Admin::new(node.url()));
+    assert_doctor_says(0, "has all required permissions").await;
+    for queue in &queues {
+        backend.publish(&job(queue, "delayed"), Some(SECOND)).await.unwrap();
+    }
+    for queue in &queues {
+        eventually("the job is due", async || admin.ready(&queue.name).await == 1).await;
+    }
+    assert_doctor_says(0, "has all required permissions").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_worker_that_may_not_bind_its_delay_levels_names_the_write_permission() {
+    let Some(node) = Node::start().await else { return };
+    let url = user(&node, "unbound", [".*", r"^amq\.default$|\.delay\.", ".*"]).await;
+    let (backend, _) = connect(&url, RabbitMqOptions::default().holds(Holds::Replicated)).await;
+    let error = build(&backend).await.expect_err("built").to_string();
+    assert!(error.contains(&format!("write to `{}`", Set::Handled.name())), "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
