@@ -182,10 +182,6 @@ fn log_caveats(config: &QueueConfig, options: &RabbitMqOptions) {
         );
     }
     if config.kind == QueueKind::Quorum {
-        info!(
-            queue,
-            "quorum queue: a deferred job that is due runs before the backlog on RabbitMQ 4.3, is interleaved with it 2:1 on 4.0, and runs after it on 3.x"
-        );
         if config.ack_timeout.is_some() {
             info!(
                 queue,

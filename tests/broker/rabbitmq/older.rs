@@ -72,6 +72,15 @@ async fn a_user_without_delay_levels_lets_jobs_wait_in_classic_queues() {
     worker.stop().await;
 }
 
+#[tokio::test]
+async fn declaring_a_quorum_queue_logs_nothing_about_deferrals() {
+    let Some(node) = Node::start().await else { return };
+    let (log, _guard) = captured();
+    let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
+    backend.declare(&[QueueConfig::new("quiet").kind(QueueKind::Quorum)]).await.unwrap();
+    assert_eq!(log.lines_with(&["INFO", "deferred"]), 0, "{}", log.text());
+}
+
 /// A queue that was migrated from classic to quorum also has a classic dead-letter queue.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_plan_names_dead_letters_that_are_not_replicated() {
