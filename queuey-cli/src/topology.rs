@@ -17,6 +17,8 @@ use crate::{Context, Exit, Failure, Result, spec};
 
 const COLUMNS: [&str; 3] = ["state", "queue", "detail"];
 
+const STRICT_HINT: &str = "; with `--strict`, a skipped check exits with 6";
+
 #[derive(Debug, Subcommand)]
 pub(crate) enum TopologyCommand {
     /// Prints the program's queues as JSON, for `--spec`. Needs no broker
@@ -29,7 +31,11 @@ pub(crate) enum TopologyCommand {
     ///
     /// Needs the configure permission. The check for stranded jobs needs the management API. It recognizes a
     /// queue of jobs by its dead-letter queue, and counts its ready and delayed jobs
-    Verify,
+    Verify {
+        /// Exit with 6 if a check was skipped, for example because the management API can't be used
+        #[arg(long)]
+        strict: bool,
+    },
     /// Creates the missing queues and leaves existing queues unchanged
     Declare {
         /// Also create all delay queues, for programs whose user may not declare queues
@@ -65,11 +71,15 @@ pub(crate) async fn run(command: &TopologyCommand, context: &Context) -> Result<
             let management = context.management()?;
             let plan = compare(&context.connect().await?, &management, context).await?;
             let is_shown = |one: &&Planned| match command {
-                TopologyCommand::Verify => one.state.is_wrong(),
+                TopologyCommand::Verify { .. } => one.state.is_wrong(),
                 TopologyCommand::Declare { .. } => one.state == Standing::Create,
                 _ => true,
             };
-            print_plan(&plan, is_shown, context)?;
+            let is_verify = matches!(command, TopologyCommand::Verify { .. });
+            print_plan(&plan, is_shown, if is_verify { STRICT_HINT } else { "" }, context)?;
+            if plan.unseen.is_some() && matches!(command, TopologyCommand::Verify { strict: true }) {
+                return Ok(Exit::NoAccess);
+            }
             if matches!(command, TopologyCommand::Declare { delays: true, .. }) {
                 message!("all missing delay queues would be created too");
             }
@@ -87,7 +97,13 @@ async fn compare(backend: &impl Operate, management: &Management, context: &Cont
     })
 }
 
-fn print_plan(plan: &Plan, is_shown: impl Fn(&&Planned) -> bool, context: &Context) -> Result<()> {
+/// Prints the rows, the warnings and the skipped checks of a plan. The line of skipped checks ends with `hint`.
+fn print_plan(
+    plan: &Plan,
+    is_shown: impl Fn(&&Planned) -> bool,
+    hint: &str,
+    context: &Context,
+) -> Result<()> {
     let difference =
         |one: &Difference| json!({ "argument": one.argument, "found": one.found, "wanted": one.wanted });
     let object = |one: &Planned| {
@@ -106,7 +122,7 @@ fn print_plan(plan: &Plan, is_shown: impl Fn(&&Planned) -> bool, context: &Conte
         message!("warning: {warning}");
     }
     if let Some(unseen) = &plan.unseen {
-        message!("not checked: {unseen}");
+        message!("not checked: {unseen}{hint}");
     }
     Ok(())
 }
@@ -135,6 +151,7 @@ async fn run_declare(delays: bool, context: &Context) -> Result<Exit> {
     print_plan(
         &made,
         |one| matches!(one.state, Standing::Create | Standing::Change | Standing::Problem),
+        "",
         context,
     )?;
     let is_skipped =

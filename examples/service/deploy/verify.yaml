@@ -10,5 +10,5 @@ spec:
       containers:
         - name: verify
           image: shop/service
-          command: [sh, -c, "service-ops topology declare --yes && service-ops topology verify"]
+          command: [sh, -c, "service-ops topology declare --yes && service-ops topology verify --strict"]
           envFrom: [{ secretRef: { name: shop } }]

@@ -5,7 +5,7 @@ use queuey::{Backend, QueueConfig, QueueKind, RabbitMqBackend};
 use queuey_broker_tests::{Admin, Node, eventually};
 
 use crate::{
-    command_line::run_for,
+    command_line::{run, run_for},
     scene::{SECOND, job},
 };
 
@@ -72,4 +72,22 @@ async fn the_jobs_of_removed_shards_fail_the_checks_until_they_are_drained() {
     assert_stranded(&node, &plain.clone().drains_shards(2), None).await;
     // `drains` covers no shards.
     assert_stranded(&node, &renamed.drains(&old.name), Some(shard)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_strict_verify_fails_if_it_skips_a_check() {
+    let Some(node) = Node::options().management().start().await else { return };
+    let release = [QueueConfig::production("shop.mails")];
+    RabbitMqBackend::connect(node.url()).await.unwrap().declare(&release).await.unwrap();
+    let complete = run_for(&node, &release, &["topology", "verify", "--strict"]).await;
+    assert_eq!(complete.code, 0, "{}", complete.talk);
+
+    let spec = node.folder().join("data/release.json");
+    let api = node.management_url().replace("http://", "http://guest:wrong@");
+    let verify = ["topology", "verify", "--spec", spec.to_str().unwrap(), "--mgmt-url", &api];
+    for (flags, code) in [(&[][..], 0), (&["--strict"], 6)] {
+        let ran = run(node.url(), &[&verify, flags].concat()).await;
+        let names_flag = |line: &str| line.starts_with("not checked: ") && line.contains("`--strict`");
+        assert!(ran.code == code && ran.talk.lines().any(names_flag), "{}: {}", ran.code, ran.talk);
+    }
 }
