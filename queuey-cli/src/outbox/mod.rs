@@ -43,7 +43,8 @@ enum OutboxCommand {
     PutBack {
         #[command(flatten)]
         selection: select::Selection,
-        /// Address the jobs to this queue. This also changes waiting and delayed rows
+        /// Address the jobs to this queue. Jobs with an order key lose their order. This also changes waiting
+        /// and delayed rows
         #[arg(long, value_name = "QUEUE", value_parser = clap::builder::NonEmptyStringValueParser::new())]
         to: Option<String>,
     },

@@ -405,3 +405,10 @@ async fn a_command_leaves_no_warning_in_the_log_of_the_broker() {
     let loud = |line: &&str| line.contains("[warning]") || line.contains("[error]");
     assert_eq!(log()[before..].lines().find(loud), None);
 }
+
+#[test]
+fn the_help_of_put_back_says_that_moved_jobs_lose_their_order() {
+    let help = Ran::of(program("", &["outbox", "put-back", "--help"]).output().unwrap());
+    let text = Vec::from_iter(help.data.split_whitespace()).join(" ");
+    assert!(text.contains("lose their order"), "{text}{}", help.talk);
+}
