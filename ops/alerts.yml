@@ -46,7 +46,7 @@ groups:
           summary: '{{ $labels.instance }} has no connection to the broker'
           runbook: docs/operating.md#queueynotconnected
       - alert: QueueyNobodyConsumes
-        expr: label_replace(rabbitmq_detailed_queue_consumers == 0 and on (queue, vhost) rabbitmq_detailed_queue_messages_ready{queue!~".*\\.(dead|parked|deferred\\..*|delay\\..*|s\\d+\\.\\d+\\.state|cron|rate-permits|control|control\\..*)"} > 0, "owner", "$1", "queue", "(.*?)(\\.s\\d+\\.\\d+)?") unless on (owner) label_replace(max by (queue) (queuey_paused) == 1, "owner", "$1", "queue", "(.*)")
+        expr: label_replace(rabbitmq_detailed_queue_consumers == 0 and on (queue, vhost) rabbitmq_detailed_queue_messages_ready{queue!~".*\\.(dead|parked|deferred\\..*|delay\\..*|s\\d+\\.\\d+\\.state|shard-counts|cron|rate-permits|control|control\\..*)"} > 0, "owner", "$1", "queue", "(.*?)(\\.s\\d+\\.\\d+)?") unless on (owner) label_replace(max by (queue) (queuey_paused) == 1, "owner", "$1", "queue", "(.*)")
         for: 5m
         labels: { severity: critical }
         annotations:

@@ -5,6 +5,28 @@
 use std::{collections::BTreeSet, fs, path::PathBuf};
 
 use queuey::metrics::{ALL, Kind, SECONDS};
+use regex::Regex;
+
+/// Queues that keep messages without a consumer, or whose messages are not jobs.
+const AUXILIARY_QUEUES: [&str; 13] = [
+    "app.mails.dead",
+    "app.mails.delay.00",
+    "app.mails.delay.24",
+    "app.mails.delay.000",
+    "app.mails.deferred.30000",
+    "app.mails.cron",
+    "app.mails.rate-permits",
+    "app.mails.s16.12.state",
+    "app.mails.shard-counts",
+    "app.control",
+    "app.control.cancel",
+    "app.control.packs",
+    "app.control.slow",
+];
+
+/// Queues whose messages wait for a worker.
+const CONSUMED_QUEUES: [&str; 5] =
+    ["app.mails", "app.mails.s16.12", "app.mails.intake.welcome", "app.state", "app.deadlines"];
 
 fn read(path: &str) -> String {
     let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../..");
@@ -58,20 +80,48 @@ fn every_alert_leads_to_a_section_that_says_what_to_do() {
         .filter_map(|line| line.strip_prefix("### "))
         .map(|title| title.to_lowercase().replace(' ', "-"))
         .collect();
-    let led: Vec<&str> =
-        alerts.lines().filter_map(|line| line.split_once("operating.md#")).map(|(_, section)| section).collect();
+    let led: Vec<&str> = alerts
+        .lines()
+        .filter_map(|line| line.split_once("operating.md#"))
+        .map(|(_, section)| section)
+        .collect();
     assert_eq!(led.len(), alerts.matches("- alert:").count());
     let missing: Vec<_> = led.iter().filter(|section| !sections.contains(**section)).collect();
     assert!(missing.is_empty(), "{missing:?} of {sections:?}");
 }
 
+/// Asserts that the matcher `queue!~` of `query` excludes the auxiliary queues and keeps the consumed queues.
+/// Returns its pattern, anchored as in Prometheus.
+fn assert_excludes_auxiliary_queues(query: &str) -> Regex {
+    let (_, rest) = query.split_once("queue!~\"").unwrap_or_else(|| panic!("excludes no queue: {query}"));
+    let pattern = rest.split_once('"').unwrap().0.replace(r"\\", r"\");
+    let excluded = Regex::new(&format!("^(?:{pattern})$")).unwrap();
+    let kept = AUXILIARY_QUEUES.into_iter().chain(CONSUMED_QUEUES).filter(|name| !excluded.is_match(name));
+    assert_eq!(Vec::from_iter(kept), CONSUMED_QUEUES, "{query}");
+    excluded
+}
+
 #[test]
 fn alerts_exclude_auxiliary_queues() {
     let alerts = read("ops/alerts.yml");
-    let (_, left_out) = alerts.split_once("queue!~").unwrap();
-    let left_out = left_out.split_once('}').unwrap().0;
-    for companion in ["dead", "parked", "deferred", "delay", "cron", "control"] {
-        assert!(left_out.contains(companion), "{companion}: {left_out}");
+    // Workers report their jobs only for work queues, so a join with that metric needs no pattern.
+    let queries = Vec::from_iter(alerts.lines().filter(|line| {
+        line.contains("rabbitmq_detailed_queue_")
+            && !line.contains("and on (queue) sum by (queue) (queuey_worker_jobs")
+    }));
+    assert!(!queries.is_empty());
+    for query in queries {
+        assert!(assert_excludes_auxiliary_queues(query).is_match("app.parked"), "{query}");
+    }
+}
+
+#[test]
+fn the_dashboard_excludes_auxiliary_queues() {
+    let dashboard = read("ops/grafana.json");
+    let queries = Vec::from_iter(dashboard.lines().filter(|line| line.contains("rabbitmq_detailed_queue_")));
+    assert!(!queries.is_empty());
+    for query in queries {
+        assert_excludes_auxiliary_queues(&query.replace("\\\"", "\""));
     }
 }
 
