@@ -270,6 +270,7 @@ fn documented_workers_end_their_process() {
         include_str!("../../docs/getting-started.md"),
         include_str!("../../docs/from-lapin.md"),
         include_str!("../../docs/health.md"),
+        include_str!("../../docs/status.md"),
         include_str!("../../docs/deployment.md"),
         include_str!("../service/src/bin/service-worker.rs"),
     ] {

@@ -2,15 +2,11 @@
 
 use queuey_core::{
     AttemptError,
-    status::{GroupStatus, Status},
+    status::{Fraction, GroupStatus, Status},
 };
-use queuey_ops::percent_done;
 use serde_json::{Value, json};
 
 use crate::{dead::format_details, output::format_count, time::format_epoch_ms};
-
-/// Number of characters between the brackets of a progress bar.
-const BAR_WIDTH: usize = 20;
 
 /// Converts a job's status to its `--json` object. Includes the answer only if `payload` is set.
 pub(crate) fn status_to_json(status: &Status, payload: bool) -> Value {
@@ -45,7 +41,7 @@ pub(crate) fn group_to_json(group: &GroupStatus) -> Value {
 /// Formats a job's status as lines that start with `status.`.
 pub(crate) fn format_status(status: &Status, payload: bool) -> String {
     let mut object = status_to_json(status, payload);
-    object["progress"] = status.progress.map(|progress| format_bar(progress.done, progress.total)).into();
+    object["progress"] = status.progress.map(format_bar).into();
     with_prefix("status", &object)
 }
 
@@ -54,7 +50,7 @@ pub(crate) fn format_group(group: &GroupStatus) -> String {
     let members = counts(group).into_iter().filter(|(_, count)| *count > 0);
     let members = members.map(|(state, count)| format!("{} {state}", format_count(count)));
     let object = json!({
-        "id": group.id, "name": group.name, "state": group.state, "progress": format_bar(group.ended(), group.total),
+        "id": group.id, "name": group.name, "state": group.state, "progress": format_bar(group.progress()),
         "members": members.reduce(|list, next| format!("{list}, {next}")),
         "created_at": format_epoch_ms(group.created_at_ms), "deadline": format_epoch_ms(group.deadline_ms),
     });
@@ -77,8 +73,7 @@ fn with_prefix(prefix: &str, object: &Value) -> String {
     Vec::from_iter(format_details(object).lines().map(|line| format!("{prefix}.{line}"))).join("\n")
 }
 
-fn format_bar(done: u64, total: u64) -> String {
-    let percent = percent_done(done, total);
-    let filled = "#".repeat(usize::from(percent) * BAR_WIDTH / 100);
-    format!("[{filled:-<BAR_WIDTH$}] {} of {} ({percent}%)", format_count(done), format_count(total))
+fn format_bar(progress: Fraction) -> String {
+    let (done, total) = (format_count(progress.done), format_count(progress.total));
+    format!("{} {done} of {total} ({}%)", progress.bar(), progress.percent())
 }

@@ -81,13 +81,28 @@ impl JobState {
     }
 }
 
-/// The progress that a handler has reported, in units of its choice.
+/// The progress that a handler has reported, in units of its choice, or that of a group in members.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fraction {
     /// Number of finished units.
     pub done: u64,
     /// Number of all units.
     pub total: u64,
+}
+
+impl Fraction {
+    /// Returns the share of finished units from 0 to 100, rounded down. The share is 100 only if all units are
+    /// finished, which includes a `total` of zero.
+    pub fn percent(self) -> u8 {
+        let done = u128::from(self.done.min(self.total));
+        (done * 100).checked_div(self.total.into()).map_or(100, |percent| percent as u8)
+    }
+
+    /// Draws a progress bar for a terminal, such as `[#####---------------]`.
+    pub fn bar(self) -> String {
+        const WIDTH: usize = 20;
+        format!("[{:-<WIDTH$}]", "#".repeat(usize::from(self.percent()) * WIDTH / 100))
+    }
 }
 
 /// The stored status of a job whose answer is an `A`. Times are milliseconds since the Unix epoch, by the
@@ -229,6 +244,11 @@ impl GroupStatus {
         self.succeeded + self.dead + self.discarded + self.cancelled
     }
 
+    /// Returns the [`ended`](Self::ended) members as a share of all members.
+    pub const fn progress(&self) -> Fraction {
+        Fraction { done: self.ended(), total: self.total }
+    }
+
     /// Returns `true` if no member is open.
     pub const fn has_ended(&self) -> bool {
         self.ended() >= self.total
@@ -265,5 +285,25 @@ impl fmt::Display for JobState {
 impl fmt::Display for GroupState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(self.as_str())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_share_is_complete_only_if_all_units_are_finished() {
+        for (done, total, percent) in
+            [(0, 3, 0), (999, 1_000, 99), (3, 3, 100), (9, 3, 100), (0, 0, 100), (u64::MAX - 1, u64::MAX, 99)]
+        {
+            assert_eq!(Fraction { done, total }.percent(), percent, "{done} of {total}");
+        }
+    }
+
+    #[test]
+    fn the_bar_of_a_group_counts_each_ended_member() {
+        let group = GroupStatus { total: 8, succeeded: 1, dead: 1, running: 6, ..GroupStatus::default() };
+        assert_eq!(group.progress().bar(), "[#####---------------]");
     }
 }

@@ -72,7 +72,7 @@ pub use queue_workers::{QueueWorkers, describe_silent};
 pub use queuey_core::Rate;
 pub use search::Search;
 pub use shards::{Shard, existing_shards, find_shards, recorded_shards};
-pub use stored_status::{StoredStatus, describe_group, describe_status, percent_done};
+pub use stored_status::{StoredStatus, describe_group, describe_status};
 pub use time::parse_time;
 pub use topology::{
     CleanUp, Plan, Planned, Standing, clean_up, clean_up_only, declare, declare_with_jobs, delayed_in_place,

@@ -94,24 +94,9 @@ pub fn describe_group(group: &GroupStatus) -> String {
     }
 }
 
-/// Returns the share of finished units from 0 to 100, rounded down. The share is 100 only if all units are finished,
-/// which includes a `total` of zero.
-pub fn percent_done(done: u64, total: u64) -> u8 {
-    (u128::from(done.min(total)) * 100).checked_div(total.into()).map_or(100, |percent| percent as u8)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_share_is_complete_only_if_all_units_are_finished() {
-        for (done, total, percent) in
-            [(0, 3, 0), (999, 1_000, 99), (3, 3, 100), (9, 3, 100), (0, 0, 100), (u64::MAX - 1, u64::MAX, 99)]
-        {
-            assert_eq!(percent_done(done, total), percent, "{done} of {total}");
-        }
-    }
 
     #[test]
     fn a_status_supersedes_only_a_missing_or_older_trace() {

@@ -87,7 +87,7 @@ fn state(group: &GroupStatus) -> Markup {
 }
 
 fn bar(group: &GroupStatus) -> Markup {
-    progress_bar(tone(group), group.ended(), group.total)
+    progress_bar(tone(group), group.progress())
 }
 
 fn dead(group: &GroupStatus) -> Markup {

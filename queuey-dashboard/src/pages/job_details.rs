@@ -29,7 +29,7 @@ pub(super) fn render(view: &JobView, access: Access) -> Markup {
         div #job .card.details {
             div .toolbar { (headline(view, access)) }
             @if let Some(progress) = status.and_then(|status| status.progress) {
-                (progress_bar("", progress.done, progress.total))
+                (progress_bar("", progress))
             }
             dl { (facts(view)) }
             @if let Some(answer) = status.and_then(|status| status.answer.as_ref()) { h3 { "Answer" } pre { (indent(answer)) } }

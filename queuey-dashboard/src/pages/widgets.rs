@@ -1,8 +1,7 @@
 //! The elements that several pages use.
 
 use maud::{Markup, Render, html};
-use queuey_core::{AttemptError, backend::now_ms};
-use queuey_ops::percent_done;
+use queuey_core::{AttemptError, backend::now_ms, status::Fraction};
 use uuid::Uuid;
 
 use crate::{
@@ -127,12 +126,12 @@ pub(super) fn error_list(title: &str, errors: &[AttemptError]) -> Markup {
 }
 
 /// Renders a progress bar with its figures. An empty `tone` selects the accent colour.
-pub(super) fn progress_bar(tone: &str, done: u64, total: u64) -> Markup {
-    let percent = percent_done(done, total);
+pub(super) fn progress_bar(tone: &str, progress: Fraction) -> Markup {
+    let percent = progress.percent();
     html! {
         div .bar.(tone) {
             progress aria-label="Progress" value=(percent) max="100" {}
-            small { (count(done)) " of " (count(total)) " (" (percent) "%)" }
+            small { (count(progress.done)) " of " (count(progress.total)) " (" (percent) "%)" }
         }
     }
 }
