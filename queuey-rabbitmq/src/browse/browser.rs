@@ -34,6 +34,7 @@ use tokio::time::Instant;
 use super::{
     message::from_amqp,
     queue_level::{level, operator_error},
+    windows::{FIRST_WINDOW_SIZE, MAX_WINDOWS, next_window_size},
 };
 use crate::{
     amqp::{
@@ -45,16 +46,6 @@ use crate::{
     message::{ReceivedHeaders, truncate},
     topology::{ARG_CONSUMER_TIMEOUT, headers::HEADER_ACQUIRED_COUNT},
 };
-
-/// Maximum number of successive consumers in a scan. The broker requeues in order for at most 32 consumers.
-const MAX_WINDOWS: usize = 30;
-
-/// Prefetch of a scan's first consumer: enough for most queues, and small enough for large messages.
-const FIRST_WINDOW_SIZE: u16 = 1_000;
-
-/// Target for the total body size that each consumer after the first prefetches. The prefetch count is
-/// estimated from the average body size so far.
-pub(crate) const MAX_WINDOW_BYTES: u64 = 32 * 1024 * 1024;
 
 /// Time for which a scan may leave a message unacknowledged: one day. From RabbitMQ 4.3 on, a quorum queue
 /// otherwise requeues the message after its own timeout (default 30 minutes), and silently ignores a later
@@ -233,9 +224,8 @@ impl QueueBrowser {
         let tag = self.window.consumer.tag();
         let cancelled = self.channel.basic_cancel(tag, BasicCancelOptions::default()).await;
         cancelled.map_err(|error| operator_error(&error, &self.queue))?;
-        let average = (self.bytes / self.delivered.max(1)).max(1);
-        let size = (MAX_WINDOW_BYTES / average).clamp(FIRST_WINDOW_SIZE.into(), u16::MAX.into());
-        let size = u16::try_from(size).unwrap_or(u16::MAX);
+        let size =
+            next_window_size(self.windows, self.ready - self.delivered, self.bytes / self.delivered.max(1));
         let opening = Window::open(&self.channel, &self.queue, self.windows, size, &self.arguments);
         self.window = opening.await.map_err(|error| consume_error(&error, &self.queue))?;
         self.window.first = self.delivered + 1;

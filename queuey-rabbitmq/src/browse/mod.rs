@@ -3,7 +3,9 @@
 mod json;
 pub(crate) mod message;
 mod queue_level;
+mod windows;
 mod browser;
 
-pub(crate) use browser::{MAX_WINDOW_BYTES, QueueBrowser};
+pub(crate) use browser::QueueBrowser;
 pub(crate) use queue_level::{level, operator_error};
+pub(crate) use windows::MAX_WINDOW_BYTES;

@@ -141,6 +141,6 @@ async fn the_ten_largest_of_5_000_errors_and_customers_are_on_the_first_page_in_
         assert!(visible("Why they failed").contains(&format!("bank {name} refused")), "{name}");
         assert!(visible("By customer").contains(&format!("<span>{name}</span>")), "{name}");
     }
-    assert!(server.peak_memory() < 150);
+    assert!(server.peak_memory() < 115);
     dead.end().await;
 }
