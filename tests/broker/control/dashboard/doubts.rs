@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuey::prelude::*;
-use queuey_broker_tests::{Browser, Proxy, Running, queue_set, shared_broker};
+use queuey_broker_tests::{Browser, Proxy, Running, queue_set, shared_broker, until};
 
 use super::{confirm, server::Server};
 use crate::scene::Place;
@@ -74,9 +74,15 @@ async fn a_blocked_key_leads_to_its_job_and_a_schedule_shows_its_outcome() {
     browser.assert_no_errors();
 
     let hiding = Server::start(&url, &[Set::Work.name(), "--hide-field", "account"]);
-    for route in ["queues".to_owned(), "workers".to_owned(), format!("job?id={first}")] {
-        let json = super::get(&format!("{}api/{route}", hiding.url));
-        assert!(json.contains(&first.to_string()) && !json.contains("acme"), "{json}");
+    let (id, job) = (first.to_string(), format!("job?id={first}"));
+    for (route, reported) in [("queues", &*id), ("workers", &*id), (&*job, r#""state":"waiting""#)] {
+        // A view lacks the job if the worker's reply was late. No view may have the key.
+        until(&format!("`{route}` has the worker's report"), || {
+            let json = super::get(&format!("{}api/{route}", hiding.url));
+            assert!(!json.contains("acme"), "{json}");
+            json.contains(reported)
+        })
+        .await;
     }
     running.stop().await;
     Place::broker(&url).clear::<Set>().await;
