@@ -10,6 +10,7 @@ mod node;
 mod network;
 mod cluster;
 mod database_server;
+mod port;
 mod proxy;
 mod admin;
 mod graveyard;

@@ -11,7 +11,7 @@ use std::{
 
 use uuid::Uuid;
 
-use crate::broker::skip;
+use crate::{broker::skip, port::PortReservation};
 
 /// Returns the RabbitMQ version for test nodes: `QUEUEY_BROKER_VERSION`, by default 3.10. The value `host`
 /// selects the system's installation.
@@ -446,10 +446,18 @@ impl Drop for Node {
     }
 }
 
-/// Returns a free port below the ephemeral range and above the ports that nodes pick themselves.
+/// Returns a free port below the ephemeral range and above the ports that nodes pick themselves. The port
+/// stays reserved until the process exits, because a node listens only seconds later, and may restart.
 fn free_port() -> u16 {
-    let free = |port: &u16| TcpListener::bind((Ipv4Addr::LOCALHOST, *port)).is_ok();
-    (0..1000).map(|_| fastrand::u16(20_000..25_000)).find(free).expect("a port is free")
+    static RESERVED: Mutex<Vec<PortReservation>> = Mutex::new(Vec::new());
+    let reserve = |port: u16| {
+        let reservation = PortReservation::new(port)?;
+        TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok().then_some((port, reservation))
+    };
+    let (port, reservation) =
+        (0..1000).map(|_| fastrand::u16(20_000..25_000)).find_map(reserve).expect("a port is free");
+    RESERVED.lock().unwrap_or_else(PoisonError::into_inner).push(reservation);
+    port
 }
 
 /// Returns the broker version if it is installed. Otherwise reports a skipped test and returns `None`.

@@ -11,7 +11,7 @@ use std::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicBool, AtomicUsize, Ordering},
     },
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use tokio::{net::TcpListener, sync::watch, task::JoinHandle};
@@ -19,8 +19,12 @@ use tokio::{net::TcpListener, sync::watch, task::JoinHandle};
 pub use frame::{Direction, Frame, NoFrame};
 pub use record::Fault;
 
+use crate::port::PortReservation;
 use line::Line;
 use record::Record;
+
+/// Time limit for listening again on the port of a proxy.
+const REBIND_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A fault-injecting TCP proxy for a broker. Dropping it resets all its connections.
 ///
@@ -31,6 +35,7 @@ pub struct Proxy {
     shared: Arc<Shared>,
     url: String,
     port: u16,
+    _reservation: PortReservation,
     door: Mutex<Option<JoinHandle<()>>>,
 }
 
@@ -69,10 +74,10 @@ impl Proxy {
             taken: AtomicUsize::new(0),
             open: AtomicUsize::new(0),
         });
-        let (listener, port) = listen().await;
+        let (listener, port, reservation) = listen().await;
         let url = format!("{before}127.0.0.1:{port}{after}");
         let door = Mutex::new(Some(tokio::spawn(attend(listener, Arc::clone(&shared)))));
-        Proxy { shared, url, port, door }
+        Proxy { shared, url, port, _reservation: reservation, door }
     }
 
     /// Returns the broker's URL with the host and port of this proxy.
@@ -141,8 +146,7 @@ impl Proxy {
     pub async fn accept_new(&self) {
         self.shared.closing.store(false, Ordering::SeqCst);
         self.refuse_new().await;
-        let listener =
-            TcpListener::bind((Ipv4Addr::LOCALHOST, self.port)).await.expect("the port is still free");
+        let listener = listen_again(self.port).await;
         let door = tokio::spawn(attend(listener, Arc::clone(&self.shared)));
         *self.door.lock().unwrap_or_else(PoisonError::into_inner) = Some(door);
     }
@@ -189,14 +193,28 @@ async fn attend(listener: TcpListener, shared: Arc<Shared>) {
 
 /// Binds a port below the ephemeral range. Within that range, a client could take the port or connect to
 /// itself while the proxy is not listening.
-async fn listen() -> (TcpListener, u16) {
+async fn listen() -> (TcpListener, u16, PortReservation) {
     for _ in 0..1000 {
         let port = fastrand::u16(10_000..20_000);
+        let Some(reservation) = PortReservation::new(port) else { continue };
         if let Ok(listener) = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await {
-            return (listener, port);
+            return (listener, port, reservation);
         }
     }
     panic!("no free port");
+}
+
+/// Binds the port of a closed listener. Retries, because a child process that another test is starting has a
+/// copy of that listener until its `exec`.
+async fn listen_again(port: u16) -> TcpListener {
+    let started = Instant::now();
+    loop {
+        match TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await {
+            Ok(listener) => return listener,
+            Err(error) => assert!(started.elapsed() < REBIND_TIMEOUT, "cannot bind port {port}: {error}"),
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
 }
 
 /// Splits a URL into prefix, `host:port` and suffix. A missing port is replaced by the default.
@@ -212,7 +230,17 @@ pub(crate) fn split(url: &str) -> (&str, String, &str) {
 
 #[cfg(test)]
 mod tests {
-    use super::split;
+    use super::{PortReservation, Proxy, split};
+    use crate::ClosedPort;
+
+    #[tokio::test]
+    async fn a_proxy_keeps_its_port_reserved_while_it_refuses_connections() {
+        let broker = ClosedPort::new();
+        let proxy = Proxy::start(&format!("amqp://{}", broker.address())).await;
+        proxy.refuse_new().await;
+        assert!(PortReservation::new(proxy.port).is_none());
+        proxy.accept_new().await;
+    }
 
     #[test]
     fn host_and_port_are_found_in_a_url() {
