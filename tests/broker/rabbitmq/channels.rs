@@ -4,7 +4,7 @@ use std::{fmt::Debug, time::Duration};
 
 use queuey::{Error, operate::Operate as _, prelude::*};
 use queuey_broker_tests::{
-    Admin, Fault, Frame, Node, Proxy, Running, eventually, queue_set, shared_broker, unique, until,
+    Admin, Direction, Fault, Frame, Node, Proxy, Running, eventually, queue_set, shared_broker, unique, until,
 };
 use tokio::task::JoinSet;
 
@@ -26,6 +26,9 @@ async fn refused_publishes_keep_the_connection_and_succeed_once_permitted() {
     let (backend, events) =
         connect(&node.url().replace("guest:guest", "mute:secret"), RabbitMqOptions::default()).await;
     backend.declare(std::slice::from_ref(&work)).await.unwrap();
+    // The first refusal of concurrent publishes may close the connection, because of a race in lapin 4.12.
+    let first = backend.publish(&job(&work, "a"), None).await;
+    assert!(matches!(first, Err(Error::AccessRefused { .. })), "{first:?}");
     let mut tasks = JoinSet::new();
     for _ in 0..64 {
         let (backend, work) = (backend.clone(), work.clone());
@@ -41,6 +44,43 @@ async fn refused_publishes_keep_the_connection_and_succeed_once_permitted() {
     node.ctl(&["set_permissions", "mute", ".*", ".*", ".*"]).await;
     // The backend caches a refusal for half a second.
     eventually("it is allowed", async || backend.publish(&job(&work, "b"), None).await.is_ok()).await;
+    assert_eq!(events.lost(), 0);
+    backend.close().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn after_a_refusal_one_message_at_a_time_probes_the_permission() {
+    let Some(node) = Node::start().await else { return };
+    let work = QueueConfig::new(unique("channels", "probed"));
+    node.ctl(&["add_user", "mute", "secret"]).await;
+    node.ctl(&["set_permissions", "mute", ".*", "^$", ".*"]).await;
+    let proxy = Proxy::start(&node.url().replace("guest:guest", "mute:secret")).await;
+    let (backend, events) = connect(proxy.url(), RabbitMqOptions::default()).await;
+    backend.declare(std::slice::from_ref(&work)).await.unwrap();
+    backend.publish(&job(&work, "a"), None).await.expect_err("published");
+    let count = |direction: Direction, name: &str| {
+        proxy.frames().iter().filter(|frame| frame.direction == direction && frame.name == name).count()
+    };
+    let publishes = || count(Direction::ToBroker, "basic.publish");
+    let refusals = || count(Direction::ToClient, "channel.close");
+    let before = (publishes(), refusals());
+    let jobs: Vec<_> = (0..40).map(|_| job(&work, "b")).collect();
+    eventually("the broker has refused three probes", async || {
+        for result in backend.publish_many(&jobs).await {
+            assert!(matches!(result, Err(Error::AccessRefused { .. })), "{result:?}");
+        }
+        refusals() >= before.1 + 3
+    })
+    .await;
+    assert_eq!(publishes() - before.0, refusals() - before.1);
+
+    node.ctl(&["set_permissions", "mute", ".*", ".*", ".*"]).await;
+    eventually("it is allowed", async || backend.publish_many(&jobs).await.iter().all(Result::is_ok)).await;
+    // Further probes would wait for each confirm, and exceed the publish timeout of 30 s.
+    proxy.set_latency(Direction::ToClient, SECOND);
+    let results = backend.publish_many(&jobs).await;
+    assert!(results.iter().all(Result::is_ok), "{results:?}");
+    proxy.set_latency(Direction::ToClient, Duration::ZERO);
     assert_eq!(events.lost(), 0);
     backend.close().await.unwrap();
 }

@@ -41,7 +41,8 @@ pub(super) struct ChannelPool {
     /// Channels without a lease, and their opening times. The reference is weak so that a replaced connection
     /// can close.
     idle: Mutex<Vec<(Weak<LiveConnection>, Channel, Instant)>>,
-    /// Time and content of the broker's last refusal to let this user publish.
+    /// Time and content of the broker's last refusal to let this user publish. `None` once a later publish is
+    /// confirmed.
     forbidden: Mutex<Option<(Instant, Refusal)>>,
 }
 
@@ -123,6 +124,16 @@ impl ChannelPool {
     /// Records that this user may not publish.
     pub(super) fn forbid(&self, refusal: Refusal) {
         *self.forbidden.lock() = Some((Instant::now(), refusal));
+    }
+
+    /// Returns true from [`Self::forbid`] until [`Self::allow`].
+    pub(super) fn is_forbidden(&self) -> bool {
+        self.forbidden.lock().is_some()
+    }
+
+    /// Records that this user may publish again. Keeps a recent refusal, which another writer has received.
+    pub(super) fn allow(&self) {
+        self.forbidden.lock().take_if(|(at, _)| at.elapsed() >= ACCESS_REFUSED_PAUSE);
     }
 
     /// Returns the refusal from [`Self::forbid`]. `None` after [`ACCESS_REFUSED_PAUSE`].
