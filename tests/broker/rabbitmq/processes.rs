@@ -469,6 +469,9 @@ async fn a_backlog_stays_on_the_broker_and_is_shared_with_new_workers() {
     for member in members {
         ended += member.leave().await;
     }
+    // The broker may requeue the prefetched jobs after their worker has exited.
+    eventually("the others are requeued", async || ended + admin.ready(&scene.queue).await as usize >= jobs)
+        .await;
     assert_eq!(ended + admin.ready(&scene.queue).await as usize, jobs, "each is done once, or is there");
     scene.backend.close().await.unwrap();
 }

@@ -254,6 +254,7 @@ async fn a_worker_holds_four_times_its_prefetch_at_most_while_nothing_can_be_set
     let handler = FnHandler::<Broken, _>::new(async |_, _| Err(JobError::fatal_msg("broken")));
     let worker = Running::start(Worker::<Own, _>::builder(backend.clone()).handler(handler)).await;
     eventually("it takes no more", async || admin.ready(queue).await == 40 - 4 * 4).await;
+    until("the delivered jobs have started", || worker.stats().started >= 4 * 4).await;
     tokio::time::sleep(if is_long() { 35 * SECOND } else { 3 * SECOND }).await;
     assert_eq!((admin.ready(queue).await, worker.stats().started), (40 - 4 * 4, 4 * 4));
     admin.declare(&dead(queue), table(&[])).await.unwrap();
