@@ -1,7 +1,5 @@
 //! The conformance suite on the memory backend.
 
-#![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
-
 #[macro_use]
 mod suite;
 mod backend;
@@ -14,7 +12,7 @@ macro_rules! in_memory {
             $(mod $file {
                 $(#[tokio::test(start_paused = true)]
                 async fn $case() {
-                    crate::$group::$file::$case(queuey_tests::World::memory()).await;
+                    crate::conformance::$group::$file::$case(queuey_tests::World::memory()).await;
                 })+
             })+
         }

@@ -1,7 +1,5 @@
 //! The conformance suite on RabbitMQ: on classic queues, and on quorum queues with `retry_in_place`.
 
-#![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
-
 #[macro_use]
 mod suite;
 mod backend;
@@ -22,7 +20,7 @@ macro_rules! on_rabbitmq {
                 async fn $case() {
                     let Some(url) = queuey_broker_tests::shared_broker() else { return };
                     let world = queuey_broker_tests::rabbit_world(&url, false).await;
-                    crate::$group::$file::$case(world.clone()).await;
+                    crate::conformance::$group::$file::$case(world.clone()).await;
                     queuey_broker_tests::clean_up(&world, &url).await;
                 })+
             })+
@@ -41,7 +39,7 @@ macro_rules! in_place {
                     $case
                     #[test]
                     fn $case() {
-                        crate::run_in_place(|world| Box::pin(crate::$group::$file::$case(world)));
+                        crate::conformance::run_in_place(|world| Box::pin(crate::conformance::$group::$file::$case(world)));
                     }
                 })+
             })+

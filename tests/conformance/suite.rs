@@ -93,7 +93,7 @@ macro_rules! suite {
                 a_timeout_is_a_failed_attempt,
                 timeout_precedence_is_handler_then_job_then_worker,
             }
-            cases::starts {
+            cases::start_order {
                 a_returning_deferral_overtakes_all_but_the_prefetched,
                 the_backlog_drains_beside_jobs_that_defer_for_ever,
                 jobs_start_in_the_order_each_producer_enqueued_them,
@@ -104,7 +104,7 @@ macro_rules! suite {
                 a_lock_has_one_holder_until_it_is_dropped,
                 a_run_is_skipped_while_an_earlier_run_is_running,
             }
-            cases::keys {
+            cases::order_keys {
                 keys_run_side_by_side_and_each_key_in_order,
                 a_waiting_key_blocks_no_other_until_it_fills_the_prefetch,
                 later_jobs_overtake_a_waiting_job_if_allowed,
@@ -119,7 +119,7 @@ macro_rules! suite {
                 a_job_that_no_shard_accepts_passes_the_dead_letter_hook,
                 a_key_without_shards_and_a_long_retry_are_refused,
             }
-            cases::handovers {
+            cases::shard_handovers {
                 different_prefetches_keep_the_order,
                 a_job_past_the_ack_timeout_leaves_the_other_keys_in_order,
                 a_shard_that_passes_through_idle_consumers_counts_no_redelivery,

@@ -3,14 +3,14 @@
 #![allow(clippy::missing_panics_doc, reason = "a test support library panics where a test fails")]
 
 mod ledger;
-mod closed;
-mod heard;
+mod closed_port;
+mod recording_observer;
 mod http;
 mod log;
 mod queues;
-mod running;
-mod scraped;
-mod starts;
+mod running_worker;
+mod scraped_metrics;
+mod start_times;
 mod world;
 
 use std::{
@@ -19,15 +19,15 @@ use std::{
     time::{Duration, Instant},
 };
 
-pub use closed::ClosedPort;
-pub use heard::Heard;
+pub use closed_port::ClosedPort;
 pub use http::get;
 pub use ledger::Ledger;
 pub use log::{Captured, captured, captured_at, line_that_shows};
 pub use queues::{configure, default_kind, set_default_kind, unique};
-pub use running::Running;
-pub use scraped::Scraped;
-pub use starts::{Starts, shared_rate};
+pub use recording_observer::Heard;
+pub use running_worker::Running;
+pub use scraped_metrics::Scraped;
+pub use start_times::{Starts, shared_rate};
 pub use world::{DeadBody, Operator, World};
 
 /// Returns true if `QUEUEY_TEST_LONG` is set, which selects the long variants of tests.

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::golden;
+use super::golden;
 
 #[allow(dead_code, unreachable_pub, reason = "the tests use only the names and times")]
 #[path = "../../queuey-core/src/fleet/cancel/log/transport.rs"]

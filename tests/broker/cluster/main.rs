@@ -2,15 +2,15 @@
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
-mod fleet;
+mod worker_coordination;
 mod load;
-#[path = "../rabbitmq/ordered_fleet.rs"]
+#[path = "../rabbitmq/order/worker_processes.rs"]
 mod ordered_fleet;
 mod replay;
-#[path = "../recurring/scene.rs"]
+#[path = "../rabbitmq/schedules/worker_processes.rs"]
 #[allow(dead_code, reason = "it is that of the recurring jobs, which die in more ways")]
 mod scene;
-mod ticks;
+mod schedules;
 mod unreachable;
 
 use std::time::{Duration, Instant};

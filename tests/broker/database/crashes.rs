@@ -13,7 +13,7 @@ use tokio::{
 use crate::{
     jobs::{MOMENT, Order, Work, envelope, rabbit},
     process::{Process, STEPS},
-    store::{Db, Store, add_fact},
+    test_database::{Db, Store, add_fact},
 };
 
 on_each_database!(dedicated:

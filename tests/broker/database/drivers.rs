@@ -10,7 +10,7 @@ use tokio_postgres::{Client, NoTls};
 
 use crate::{
     jobs::{HOUR, MOMENT, Work, memory},
-    store::{Db, Store},
+    test_database::{Db, Store},
 };
 
 const AWKWARD: &str = "🦀 ' \" \\ \0 \n ? $1 %s NOW_MS \"queue\":\"other\" '); drop table queuey_outbox; --";

@@ -13,7 +13,7 @@ macro_rules! on_each_database {
         mod $module {$(
             #[tokio::test]
             async fn $test() {
-                if let Some(store) = crate::store::Store::<sqlx::$database>::$open().await {
+                if let Some(store) = crate::test_database::Store::<sqlx::$database>::$open().await {
                     super::$test(store).await;
                 }
             }
@@ -62,20 +62,20 @@ macro_rules! reindex_on {
 }
 
 mod raw_sql;
-mod store;
+mod test_database;
 mod jobs;
 mod gate;
 mod process;
-mod site;
+mod tracked_application;
 
 mod outbox;
 mod once;
 mod unique;
-mod owners;
+mod scopes;
 mod relays;
-mod waits;
-mod tables;
-mod busy;
+mod debounce_and_claims;
+mod rows_and_keys;
+mod contention;
 mod status;
 mod groups;
 mod operators;

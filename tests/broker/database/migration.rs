@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 use crate::{
     jobs::{HOUR, MOMENT, Order, Work, envelope, memory, worker},
-    store::{Db, Store, add_fact, connect},
+    test_database::{Db, Store, add_fact, connect},
 };
 
 on_each_database!(without_tables:

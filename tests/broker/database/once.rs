@@ -13,7 +13,7 @@ use queuey_sqlx::{Begun, Once, Outbox};
 use crate::{
     gate::Gate,
     jobs::{HOUR, MOMENT, Order, Work, envelope, memory, worker},
-    store::{Db, Store},
+    test_database::{Db, Store},
 };
 
 on_each_database!(shared:

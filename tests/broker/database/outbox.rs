@@ -21,7 +21,7 @@ use uuid::Uuid;
 use crate::{
     gate::Gate,
     jobs::{HOUR, MOMENT, Order, Work, memory, rabbit},
-    store::{Db, Store, add_fact},
+    test_database::{Db, Store, add_fact},
 };
 
 on_each_database!(shared:

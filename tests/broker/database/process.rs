@@ -16,7 +16,7 @@ use tokio::{task::spawn_blocking, time::timeout};
 use crate::{
     gate::Gate,
     jobs::{MOMENT, Work, rabbit, worker},
-    store::{Db, add_fact, connect},
+    test_database::{Db, add_fact, connect},
 };
 
 /// The steps of a job from the outbox to its ack.

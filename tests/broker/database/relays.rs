@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use crate::{
     gate::Gate,
     jobs::{HOUR, MOMENT, Order, Work, memory, rabbit, worker},
-    store::{Db, Store},
+    test_database::{Db, Store},
 };
 
 on_each_database!(shared:

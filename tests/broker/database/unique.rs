@@ -17,7 +17,7 @@ use queuey_sqlx::{
 
 use crate::{
     jobs::{HOUR, MOMENT, Order, Work, memory, worker},
-    store::{Db, Store},
+    test_database::{Db, Store},
 };
 
 on_each_database!(shared:
@@ -45,7 +45,7 @@ async fn competing_tasks_get_one_job_per_key_at_a_time<DB: Db>(store: Store<DB>)
         async { Ok(()) }
     });
     // Separate pools let jobs finish while the tasks still compete for their keys.
-    let pool = || crate::store::connect::<DB>(&store.url);
+    let pool = || crate::test_database::connect::<DB>(&store.url);
     let running = Running::start(worker.layer(Once::new(pool()))).await;
     let relay = Relay::new(pool(), backend).poll_interval(MOMENT).spawn();
     let compete = async |key: usize| {

@@ -1,66 +1,27 @@
-//! Tests that need a real RabbitMQ broker.
+//! Tests on a real RabbitMQ broker, one folder per topic.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
-mod access;
-mod acks;
-mod addresses;
-mod answers;
-mod arguments;
-mod audited;
-mod auto_prefetch;
-mod breaking;
-mod channels;
-mod client_certificates;
+mod fixtures;
+
+#[path = "../../conformance/rabbitmq.rs"]
+mod conformance;
+
 mod command_line;
-mod counted;
+mod connection;
+mod control;
+mod crashes;
+mod dashboard;
 mod dead_letters;
-mod deleted;
-mod edited;
-mod figures;
-mod giving_up;
+mod delays;
+mod enqueueing;
+mod events;
 mod health;
-mod hosted;
-mod idle;
-mod in_place;
-mod in_place_commands;
-mod intake_commands;
-mod leases;
-mod levels;
-mod linked;
-mod losses;
-mod malformed;
-mod matrix;
-mod mixed;
-mod named_dead_letters;
-mod older;
-mod operators;
-mod ordered;
-mod ordered_delays;
-mod ordered_fleet;
-mod permissions;
-mod permit_queues;
-mod policies;
-mod processes;
-mod production;
-mod prompts;
-mod publishing;
-#[path = "../../../queuey-rabbitmq/tests/raw/mod.rs"]
-mod raw;
-mod recovery;
-mod scene;
-mod session;
+mod order;
+mod schedules;
+mod security;
 mod settling;
-mod stopping;
-mod storm;
-mod stranded;
-mod stuck;
-mod successors;
-mod support;
-mod texts;
-mod tls;
-mod too_long;
+mod shutdown;
+mod sweep;
+mod test_support;
 mod topology;
-mod unconfirmed;
-mod unwell;
-mod waits;

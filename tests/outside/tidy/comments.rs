@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::sources::{crates, root, rust_files};
+use crate::tidy::sources::{crates, root, rust_files};
 
 /// Words that open a clause. A comment on an item opens with a noun or a verb.
 const CLAUSE_OPENERS: [&str; 9] = ["What", "How", "Whether", "Who", "Whose", "Where", "When", "Why", "Which"];

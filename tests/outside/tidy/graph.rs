@@ -10,7 +10,7 @@ use syn::{
     visit::{self, Visit},
 };
 
-use crate::sources::{root, rust_files};
+use crate::tidy::sources::{root, rust_files};
 
 /// The files of a crate, each with the other files that define the items it uses. The crate root has the empty name.
 pub(crate) struct Graph(pub(crate) BTreeMap<String, BTreeSet<String>>);

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::{
+use crate::tidy::{
     graph::Graph,
     sources::{crates, root},
 };

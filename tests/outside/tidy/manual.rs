@@ -4,7 +4,7 @@ use std::fs;
 
 use syn::{Item, LitStr, UseTree, Variant, Visibility, parse::ParseStream};
 
-use crate::sources::{all_files, crates, root, rust_files};
+use crate::tidy::sources::{all_files, crates, root, rust_files};
 
 fn read(path: &str) -> String {
     fs::read_to_string(root().join(path)).unwrap()

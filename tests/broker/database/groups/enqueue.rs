@@ -8,8 +8,8 @@ use uuid::Uuid;
 
 use crate::{
     jobs::HOUR,
-    site::{AWKWARD, Export, Mail, PATIENCE, Plain, Shop, Site, Summary},
-    store::{Db, Store, add_fact},
+    test_database::{Db, Store, add_fact},
+    tracked_application::{AWKWARD, Export, Mail, PATIENCE, Plain, Shop, Site, Summary},
 };
 
 on_each_database!(shared:

@@ -7,8 +7,8 @@ use uuid::Uuid;
 
 use crate::{
     jobs::{HOUR, MOMENT},
-    site::{Export, Plain, Remote, Shop, Site, Summary, fatal, late_retry},
-    store::{Db, Store},
+    test_database::{Db, Store},
+    tracked_application::{Export, Plain, Remote, Shop, Site, Summary, fatal, late_retry},
 };
 
 on_each_database!(shared:

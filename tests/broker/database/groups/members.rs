@@ -5,8 +5,8 @@ use queuey_broker_tests::Running;
 use queuey_sqlx::{Error, Group};
 
 use crate::{
-    site::{Export, Link, PATIENCE, Plain, Shop, Site, Summary, link},
-    store::{Db, Store},
+    test_database::{Db, Store},
+    tracked_application::{Export, Link, PATIENCE, Plain, Shop, Site, Summary, link},
 };
 
 on_each_database!(shared:

@@ -12,7 +12,7 @@ use uuid::Uuid;
 use super::{Cli, HOSTILE, Service, enqueue_unique, set_all_aside};
 use crate::{
     jobs::{HOUR, Order, Work, rabbit},
-    store::{Db, Store},
+    test_database::{Db, Store},
 };
 
 on_each_database!(shared: rows_and_keys_are_shown_and_changed_without_a_broker);

@@ -8,7 +8,7 @@ use sqlx::Sqlite;
 use super::{Cli, HOSTILE, Service, enqueue_unique, set_all_aside};
 use crate::{
     jobs::{Order, Work, rabbit},
-    store::Store,
+    test_database::Store,
 };
 
 /// Starts the dashboard, and returns it with its address.

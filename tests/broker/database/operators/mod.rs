@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 use crate::{
     jobs::{Order, Work},
-    store::{Db, Store},
+    test_database::{Db, Store},
 };
 
 const HOSTILE: &str = "<img src=x onerror=alert(1)>\u{1b}[31m\nred";

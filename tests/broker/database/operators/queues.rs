@@ -9,7 +9,7 @@ use sqlx::Sqlite;
 use super::{Cli, enqueue_unique, insert_late, set_all_aside};
 use crate::{
     jobs::{HOUR, Order, Work, envelope, rabbit, worker},
-    store::Store,
+    test_database::Store,
 };
 
 #[tokio::test]

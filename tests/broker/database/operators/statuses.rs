@@ -13,7 +13,7 @@ use uuid::Uuid;
 use super::{Cli, HOSTILE, Service};
 use crate::{
     jobs::{HOUR, MOMENT, Work},
-    store::Store,
+    test_database::Store,
 };
 
 /// The queue of [`Work`] in a set of its own, so that only these tests discover the handler.

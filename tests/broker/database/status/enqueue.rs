@@ -6,8 +6,8 @@ use uuid::Uuid;
 
 use crate::{
     jobs::HOUR,
-    site::{Export, PATIENCE, Plain, Shop, Site, Summary, broker, link},
-    store::{Db, Store},
+    test_database::{Db, Store},
+    tracked_application::{Export, PATIENCE, Plain, Shop, Site, Summary, broker, link},
 };
 
 on_each_database!(shared:

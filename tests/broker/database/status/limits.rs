@@ -7,8 +7,8 @@ use queuey_broker_tests::eventually;
 use queuey_sqlx::{Error, Fraction, Group, JobState::*, Progress};
 
 use crate::{
-    site::{AWKWARD, Export, Link, Remote, Shop, Site, link},
-    store::{Db, Store},
+    test_database::{Db, Store},
+    tracked_application::{AWKWARD, Export, Link, Remote, Shop, Site, link},
 };
 
 on_each_database!(shared:

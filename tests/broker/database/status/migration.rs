@@ -9,8 +9,8 @@ use uuid::Uuid;
 use crate::{
     jobs::MOMENT,
     migration::{check_migrated, check_restored, dump, restore, scripts},
-    site::{Export, Plain, Remote, Shop, Site, link},
-    store::{Db, Store, connect},
+    test_database::{Db, Store, connect},
+    tracked_application::{Export, Plain, Remote, Shop, Site, link},
 };
 
 on_each_database!(without_tables:

@@ -8,8 +8,8 @@ use queuey_sqlx::{JobState::*, Tracker};
 use sqlx::SqlitePool;
 
 use crate::{
-    site::{Export, Plain, Remote, Shop, Site, broker, fatal, late_retry, link},
-    store::{Db, Store},
+    test_database::{Db, Store},
+    tracked_application::{Export, Plain, Remote, Shop, Site, broker, fatal, late_retry, link},
 };
 
 on_each_database!(shared:

@@ -8,8 +8,8 @@ use queuey_sqlx::{Error, Fraction, JobState::*, Progress};
 
 use crate::{
     jobs::MOMENT,
-    site::{Export, Shop, Site, fatal, late_retry, link},
-    store::{Db, Store, add_fact},
+    test_database::{Db, Store, add_fact},
+    tracked_application::{Export, Shop, Site, fatal, late_retry, link},
 };
 
 on_each_database!(shared:

@@ -6,8 +6,8 @@ use queuey_sqlx::{Group, JobState, Tables};
 use sqlx::Sqlite;
 
 use crate::{
-    site::{Export, Site},
-    store::{Db, Store, add_fact},
+    test_database::{Db, Store, add_fact},
+    tracked_application::{Export, Site},
 };
 
 on_each_database!(shared:

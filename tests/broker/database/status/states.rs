@@ -10,8 +10,8 @@ use serde_json::json;
 
 use crate::{
     jobs::{HOUR, MOMENT},
-    site::{Export, Link, PATIENCE, Plain, Remote, Shop, Site, fatal, late_retry, link},
-    store::{Db, Store},
+    test_database::{Db, Store},
+    tracked_application::{Export, Link, PATIENCE, Plain, Remote, Shop, Site, fatal, late_retry, link},
 };
 
 on_each_database!(shared:

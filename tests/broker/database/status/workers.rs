@@ -10,8 +10,8 @@ use uuid::Uuid;
 
 use crate::{
     jobs::MOMENT,
-    site::{Export, PATIENCE, Plain, Remote, Shop, Site, broker, fatal, link},
-    store::{Db, Store},
+    test_database::{Db, Store},
+    tracked_application::{Export, PATIENCE, Plain, Remote, Shop, Site, broker, fatal, link},
 };
 
 on_each_database!(shared:

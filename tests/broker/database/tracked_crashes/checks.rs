@@ -10,7 +10,7 @@ use super::{
     ledger::Entry,
     program::{Fate, FollowUp, Task},
 };
-use crate::store::{Db, Store};
+use crate::test_database::{Db, Store};
 
 /// The ledger, by job and by group.
 #[derive(Default)]

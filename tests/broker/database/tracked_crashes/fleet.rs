@@ -19,7 +19,7 @@ use super::{
 use crate::{
     jobs::{MOMENT, Work, rabbit},
     process::Process,
-    store::{Db, Store},
+    test_database::{Db, Store},
 };
 
 /// Longest wait in which no job ends.

@@ -14,7 +14,7 @@ use queuey_sqlx::{Group, Outbox};
 
 use crate::{
     jobs::Work,
-    store::{Db, Store},
+    test_database::{Db, Store},
 };
 use checks::History;
 use fleet::Fleet;

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use sqlx::Pool;
 use uuid::Uuid;
 
-use crate::store::Db;
+use crate::test_database::Db;
 
 /// The groups that have succeeded before one of their members.
 const EARLY_GROUPS: &str = "from queuey_groups g join queuey_jobs j on j.group_id = g.id \

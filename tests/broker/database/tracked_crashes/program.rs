@@ -22,7 +22,7 @@ use crate::{
     gate::Gate,
     jobs::{MOMENT, Work, rabbit},
     process::{Process, gate_of_child},
-    store::{Db, add_fact, connect},
+    test_database::{Db, add_fact, connect},
 };
 
 /// The steps of a run, from its start to its settlement.

@@ -3,7 +3,7 @@
 mod frame;
 mod record;
 mod inflow;
-mod line;
+mod connection;
 
 use std::{
     net::Ipv4Addr,
@@ -20,7 +20,7 @@ pub use frame::{Direction, Frame, NoFrame};
 pub use record::Fault;
 
 use crate::port::PortReservation;
-use line::Line;
+use connection::Line;
 use record::Record;
 
 /// Time limit for listening again on the port of a proxy.

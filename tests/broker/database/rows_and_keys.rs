@@ -1,0 +1,120 @@
+//! The operator's access to rows and keys.
+
+use queuey::{
+    outbox::{KeyFilter, KeyMode, OutboxTables, QueueRows, RowFilter, RowState},
+    prelude::*,
+};
+use queuey_sqlx::{Outbox, Relay, Tables, Unique, UniqueJob};
+use sqlx::Postgres;
+
+use crate::{
+    jobs::{HOUR, Order, Work, memory},
+    test_database::{Db, Store},
+};
+
+on_each_database!(shared:
+    rows_are_counted_and_listed_by_queue_state_and_scope,
+    a_row_can_be_put_back_on_another_queue_or_deleted_with_its_key,
+    keys_are_found_by_text_or_job_and_released_only_for_that_job,
+);
+
+reindex_on!(Gone Lost "gone");
+
+async fn rows_are_counted_and_listed_by_queue_state_and_scope<DB: Db>(store: Store<DB>) {
+    for options in
+        [EnqueueOptions::now(), EnqueueOptions::now(), EnqueueOptions::now(), EnqueueOptions::after(HOUR)]
+    {
+        store.enqueue(&Lost(0, 0), options).await;
+    }
+    store.sql("update queuey_outbox set due_at = due_at - 3600000 where id = 1").await;
+    store.sql("update queuey_outbox set due_at = null, error = 'why' where id = 2").await;
+    store.sql("insert into queuey_outbox (due_at, envelope) values (null, 'malformed')").await;
+    let mut tx = store.pool.begin().await.unwrap();
+    Outbox::<Gone>::new().scope("eu").enqueue(&mut tx, &Lost(0, 0)).await.unwrap();
+    tx.commit().await.unwrap();
+
+    let tables = Tables::new(store.pool.clone());
+    let survey = tables.survey().await.unwrap();
+    let counts = |rows: &QueueRows| {
+        format!("{}/{} {:?}", rows.scope, rows.queue, [rows.waiting, rows.late, rows.delayed, rows.set_aside])
+    };
+    assert!(
+        survey.queues.iter().map(counts).eq(["/ [0, 0, 0, 1]", "/gone [2, 1, 1, 1]", "eu/gone [1, 0, 0, 0]"]),
+        "{survey:?}"
+    );
+    assert!(survey.queues[1].lag >= HOUR && survey.queues[1].error.as_deref() == Some("why"));
+    assert!(!survey.needs_migration && !survey.is_contested);
+
+    let ids = async |tables: &Tables<DB>, select: fn(&mut RowFilter)| {
+        let mut filter = RowFilter::default();
+        select(&mut filter);
+        Vec::from_iter(tables.rows(&filter).await.unwrap().iter().map(|row| row.row))
+    };
+    assert_eq!(ids(&tables, |filter| filter.state = Some(RowState::Waiting)).await, [1, 3, 6]);
+    assert_eq!(ids(&tables, |filter| filter.state = Some(RowState::Delayed)).await, [4]);
+    assert_eq!(ids(&tables, |filter| filter.state = Some(RowState::SetAside)).await, [2, 5]);
+    assert_eq!(ids(&tables, |filter| (filter.after, filter.limit) = (Some(3), Some(2))).await, [4, 5]);
+    assert_eq!(ids(&tables, |filter| filter.rows = vec![6, 2, 9]).await, [2, 6]);
+    assert_eq!(
+        ids(&tables.clone().scope(""), |filter| filter.queue = Some("gone".into())).await,
+        [1, 2, 3, 4]
+    );
+    assert!(!tables.clone().scope("eu").delete(1).await.unwrap() && tables.delete(5).await.unwrap());
+}
+
+async fn a_row_can_be_put_back_on_another_queue_or_deleted_with_its_key<DB: Db>(store: Store<DB>) {
+    let (tables, backend) = (Tables::new(store.pool.clone()), memory().await);
+    let id = store.enqueue(&Lost(0, 0), EnqueueOptions::now()).await;
+    store.sql("update queuey_outbox set due_at = null").await;
+    store.enqueue(&Lost(0, 0), EnqueueOptions::after(HOUR)).await;
+    assert!(!tables.put_back(2, None).await.unwrap());
+    for row in [1, 2] {
+        assert!(tables.put_back(row, Some(Work.name())).await.unwrap());
+    }
+    Relay::new(store.pool.clone(), backend.clone()).run_once().await.unwrap();
+    assert!(backend.pending(Work).iter().map(|job| job.job_id).eq([id]));
+
+    store.enqueue_unique(&Order(1), Unique::key(1)).await;
+    assert_eq!([tables.delete(3).await.unwrap(), tables.delete(3).await.unwrap()], [true, false]);
+    assert!(matches!(store.enqueue_unique(&Order(1), Unique::key(1)).await, UniqueJob::Enqueued(_)));
+}
+
+async fn keys_are_found_by_text_or_job_and_released_only_for_that_job<DB: Db>(store: Store<DB>) {
+    let (tables, text) = (Tables::new(store.pool.clone()), format!("🦀'\0{}", "x".repeat(300)));
+    let enqueue = async || store.enqueue_unique(&Order(1), Unique::key(&text).until_started()).await.id();
+    let (first, other) =
+        (enqueue().await, store.enqueue_unique(&Order(1), Unique::key("b").for_(HOUR)).await.id());
+    let (mut by_text, mut by_job) = (KeyFilter::default(), KeyFilter::default());
+    (by_text.job_type, by_text.key, by_job.job_ids) = (Some("order".into()), Some(text.clone()), vec![other]);
+    assert_eq!(tables.keys(&KeyFilter::default()).await.unwrap().len(), 2);
+    let [period] = &tables.keys(&by_job).await.unwrap()[..] else { panic!("not one key") };
+    assert_eq!((period.key.as_deref(), period.mode), (Some("b"), Some(KeyMode::ForPeriod)));
+
+    assert_eq!(tables.keys(&by_text).await.unwrap()[0].mode, Some(KeyMode::UntilStarted));
+
+    // An earlier version stores only the name.
+    store.sql("update queuey_once set job_type = null, key_text = null, key_mode = null").await;
+    let [key] = &tables.keys(&by_text).await.unwrap()[..] else { panic!("not one key") };
+    assert_eq!((key.job_id, &key.key, tables.release(key).await.unwrap()), (first, &None, true));
+    let second = enqueue().await;
+    assert_eq!((tables.release(key).await.unwrap(), enqueue().await), (false, second));
+}
+
+#[tokio::test]
+async fn a_survey_adds_up_the_rows_of_all_its_statements() {
+    let Some(store) = Store::<Postgres>::shared().await else { return };
+    let rows = r#"select 0, '"queue":"' || number % 2 || '"' from generate_series(1, 50000) number"#;
+    store.sql(&format!("insert into queuey_outbox (due_at, envelope) {rows}")).await;
+    let survey = Tables::new(store.pool.clone()).survey().await.unwrap();
+    assert!(survey.queues.iter().map(|rows| rows.late).eq([25_000; 2]));
+}
+
+#[tokio::test]
+async fn a_row_whose_key_is_locked_stays() {
+    let Some(store) = Store::<Postgres>::shared().await else { return };
+    let (tables, mut open) = (Tables::new(store.pool.clone()), store.pool.begin().await.unwrap());
+    store.enqueue_unique(&Order(1), Unique::key(1)).await;
+    Outbox::<Work>::new().enqueue_unique(&mut open, &Order(1), Unique::key(1)).await.unwrap();
+    assert!(tables.delete(1).await.unwrap_err().to_string().contains("an open transaction"));
+    assert_eq!(store.count("queuey_outbox").await, 1);
+}

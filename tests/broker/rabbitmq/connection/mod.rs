@@ -1,0 +1,9 @@
+//! Connections and channels, and their recovery.
+
+mod channel_limits;
+mod reconnect_backoff;
+mod recovery;
+mod resets_and_outages;
+mod subscriptions;
+mod timeouts;
+mod urls;

@@ -1,0 +1,6 @@
+//! Crashes of workers and of the broker.
+
+mod broker_restarts;
+mod documented_losses;
+mod killed_processes;
+mod production_defaults;

@@ -1,0 +1,129 @@
+//! Tests of queues with `defaults = "production"` and no other setting.
+
+use std::time::{Duration, Instant};
+
+use futures_util::{StreamExt, stream};
+use queuey::prelude::*;
+use queuey_broker_tests::{
+    Admin, Ledger, Node, Running, broker_version, captured, is_long, queue_set, shared_broker, until,
+};
+use tokio::time::sleep;
+use uuid::Uuid;
+
+use crate::fixtures::backend_and_jobs::{SECOND, next};
+
+const KILLS: usize = 20;
+const JOBS_PER_KILL: usize = 1_000;
+
+/// Time limit for the last jobs. After a crash, the broker may repeat a move between queues only after 3 minutes.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(400);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[queues(prefix = "shop", defaults = "production")]
+enum Shop {
+    Orders,
+}
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Orders, name = "order")]
+struct Order;
+
+/// Enqueues a job until the broker confirms it. Every third job has a delay of 7 s or less.
+async fn enqueue(producer: &Producer<Shop>, ledger: &Ledger, number: usize) {
+    let (id, mut options) = (Uuid::now_v7(), EnqueueOptions::now());
+    if number.is_multiple_of(3) {
+        let delay = SECOND * (7 - number % 7) as u32;
+        ledger.delayed(id, delay);
+        options = EnqueueOptions::after(delay);
+    }
+    loop {
+        // The pause spreads the jobs over seconds, so that delays end while the broker is killed.
+        sleep(Duration::from_millis(40)).await;
+        match producer.enqueue_with(&Order, options.clone().job_id(id)).await {
+            Ok(_) => return ledger.enqueued(id),
+            Err(error) => ledger.not_enqueued(id, &error),
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn twenty_kills_of_the_broker_lose_no_job_and_start_none_early() {
+    if !is_long() {
+        return;
+    }
+    let Some(node) = Node::start().await else { return };
+    let (ledger, start) = (Arc::new(Ledger::default()), Instant::now());
+    let handler = FnHandler::<Order, _>::with(ledger.clone(), async |ledger, _, ctx: JobContext| {
+        ledger.began(&ctx);
+        sleep(Duration::from_millis(5)).await;
+        ledger.finished(ctx.job_id);
+        Ok(())
+    });
+    let connect = async || queuey::connect(node.url()).await.unwrap();
+    let worker = Running::start(Worker::<Shop>::builder(connect().await).handler(handler)).await;
+    let producer = Producer::<Shop>::new(connect().await).await.unwrap();
+    // The first job declares the delay levels, which older brokers write to disk only later.
+    enqueue(&producer, &ledger, 0).await;
+    node.flush().await;
+    let mut open_at_kills = Vec::new();
+    for round in 1..=KILLS {
+        let (numbers, ended) = (ledger.len()..round * JOBS_PER_KILL, ledger.ended());
+        let kill_at = numbers.start + fastrand::usize(300..900);
+        let enqueuing =
+            stream::iter(numbers).for_each_concurrent(16, |number| enqueue(&producer, &ledger, number));
+        let killing = async {
+            until("jobs are enqueued and run", || ledger.len() >= kill_at && ledger.ended() > ended).await;
+            node.kill9().await;
+            open_at_kills.push(ledger.open());
+            node.restart().await;
+        };
+        tokio::join!(enqueuing, killing);
+    }
+    let last_enqueue = Instant::now();
+    while ledger.open() > 0 && last_enqueue.elapsed() < DRAIN_TIMEOUT {
+        sleep(SECOND / 10).await;
+    }
+    worker.stop().await;
+    let (repeated, errors, drained) = (ledger.assert_balanced(&[]), ledger.errors(), last_enqueue.elapsed());
+    println!("{repeated} jobs ended again; unconfirmed and failed enqueues: {errors:?}");
+    println!("open jobs at each kill: {open_at_kills:?}; {:?} in all, {drained:?} to drain", start.elapsed());
+    assert_eq!(ledger.len(), KILLS * JOBS_PER_KILL);
+    node.remove();
+}
+
+#[tokio::test]
+async fn a_quorum_queue_delivers_by_priority_and_an_older_broker_causes_a_warning() {
+    queue_set!(Set { Work: |queue| QueueConfig::production(queue.name) });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, name = "ranked")]
+    struct Ranked(u8);
+    let Some(url) = shared_broker() else { return };
+    let (log, _guard) = captured();
+    let backend = queuey::connect(&url).await.unwrap();
+    let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
+    let priorities = [0, 3, 10, 1, 5, 4, 9, 0];
+    for priority in priorities {
+        producer.enqueue_with(&Ranked(priority), EnqueueOptions::now().priority(priority)).await.unwrap();
+    }
+    // The broker would give a job without a priority the priority 4.
+    producer.enqueue(&Ranked(0)).await.unwrap();
+    let mut stream = backend.consume(&Set::Work.config()).await.unwrap();
+    let mut delivered = Vec::new();
+    while delivered.len() <= priorities.len() {
+        let delivery = next(&mut stream).await;
+        delivered.push(delivery.envelope().decode::<Ranked>().unwrap().0);
+        delivery.ack().await.unwrap();
+    }
+    assert_eq!(log.lines_with(&["the broker is RabbitMQ"]), 1, "{}", log.text());
+    let warnings = log.lines_with(&["WARN", "priorities", Set::Work.name()]);
+    match &*broker_version() {
+        "4.3" => assert_eq!((delivered, warnings), (vec![10, 9, 5, 4, 3, 1, 0, 0, 0], 0)),
+        "3.10" | "4.0" => assert_eq!(warnings, 1, "{}", log.text()),
+        _ => {}
+    }
+    drop(stream);
+    backend.close().await.unwrap();
+    let admin = Admin::new(&url);
+    admin.delete_all(Set::Work.name(), &[]).await;
+    admin.delete_levels(Set::Work.name(), 0).await;
+}

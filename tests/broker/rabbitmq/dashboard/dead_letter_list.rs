@@ -1,0 +1,146 @@
+//! The list of dead letters: selection, order, edits and the most frequent errors.
+
+use queuey::ops::Filter;
+
+use super::*;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ticks_stay_on_their_rows_and_limit_a_replay_and_a_deletion() {
+    let Some(url) = shared_broker() else { return };
+    let Some(browser) = Browser::start() else { return };
+    let dead = Graveyard::dig(&url, "dashboard_ticks", QueueKind::Classic, 30).await;
+    let server = Server::start(&url, &["--write", &dead.queue]);
+    browser.open(&format!("{}dead?queue={}", server.url, dead.dead_queue()));
+    browser.sees("button", "Delete all 30");
+    browser.sees("#ticked button:disabled", "Replay ticked");
+    browser.click(".entry:nth-child(2) .tick[aria-label^='Tick task ']", "");
+    browser.press("\t\t\t\t ");
+    browser.sees("#ticked:has(:indeterminate) button:enabled", "Replay 2 ticked");
+
+    // A colleague deletes the first row, which moves the others up. The rows vanish if the next scan is slow.
+    browser.evaluate("document.querySelector('#jobs').remove()");
+    assert_eq!(
+        post(&format!("{}api/delete", server.url), &format!("queue={}&limit=1", dead.dead_queue())),
+        202
+    );
+    browser.sees("button", "Delete all 29");
+    browser.sees(".entry:first-child:has(:checked) code", "1");
+    browser.click("#ticked button", "Replay 2 ticked");
+    browser.sees("#question", "Replay 2 ticked dead letters of");
+    browser.click("#confirm", "");
+    browser.sees("#operations", "Replayed 2 of 2");
+    assert_eq!(dead.take(&dead.queue).await, [1, 3]);
+
+    browser.sees("button", "Delete all 27");
+    browser.click("#ticked label", "Tick all");
+    confirm(&browser, "#ticked button", "Delete 25 ticked");
+    browser.sees("#operations", "Deleted 25 of 25");
+    browser.sees("button", "Delete all 2");
+    browser.sees("#ticked:not(:has(:checked)) button:disabled", "Delete ticked");
+
+    // The export is limited to the listed dead letters, too.
+    eventually("the scan is over", async || dead.admin.ready(&dead.dead_queue()).await == 2).await;
+    assert_eq!(dead.letters().await.remove_at_most(Filter::new(), 1).await.unwrap().done, 1);
+    dead.bury(30, 1).await;
+    browser.click("a", "Export all 2");
+    let file = browser.download(&format!("{}.dead.jsonl", dead.queue));
+    assert!(file.lines().count() == 1 && file.contains(r#""payload":29"#), "{file}");
+    browser.sees("#operations", "1 dead letter was already gone");
+    browser.assert_no_errors();
+    dead.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_newest_come_first_on_request() {
+    let Some(url) = shared_broker() else { return };
+    let dead = Graveyard::dig(&url, "dashboard_newest", QueueKind::Classic, 130).await;
+    let server = Server::start(&url, &[&dead.queue]);
+    let payloads = |query: &str| -> Vec<usize> {
+        let view = listing(&server.url, &format!("queue={}{query}", dead.queue));
+        let entries = view["dead_letters"].as_array().unwrap();
+        entries.iter().map(|entry| entry["payload"].as_str().unwrap().parse().unwrap()).collect()
+    };
+    assert_eq!(payloads(""), Vec::from_iter(0..25));
+    assert_eq!(payloads("&order=newest&page=2"), Vec::from_iter((80..105).rev()));
+    assert_eq!(payloads("&order=newest&page=6"), [4, 3, 2, 1, 0]);
+    assert_eq!(payloads("&order=newest&cause=fatal"), [100, 0]);
+    let page = |query: &str| get(&format!("{}dead?queue={}{query}", server.url, dead.queue));
+    assert!(page("").contains(r#"&amp;order=newest#jobs">Show newest first"#));
+    assert!(page("&order=newest").contains("order=newest&amp;page=2"));
+    assert!(page("&order=new").contains("must be <code>oldest"));
+    dead.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_edit_warns_of_a_stale_order_key_and_the_job_keeps_its_former_payload() {
+    let Some(browser) = Browser::start() else { return };
+    queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).shards(1) });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, key = customer)]
+    struct Book {
+        customer: String,
+    }
+    let (backend, queue) = (Arc::new(MemoryBackend::new()), Set::Work.name());
+    Producer::<Set>::new(backend.clone()).await.unwrap();
+    let job = Envelope::new(&Book { customer: "acem".to_owned() }).unwrap();
+    backend.put(&format!("{queue}.dead"), &[Message::new(job.to_bytes())]).await;
+    let root = serve(queuey::dashboard(backend.clone()).layer(Extension(Access::Write))).await;
+    browser.open(&format!("{root}dead?queue={queue}"));
+    browser.click(".entry summary", "acem");
+    browser.click("button", "Edit and replay");
+    browser.fill("textarea", r#"{"customer":"acme"}"#);
+    browser.click("#confirm", "");
+    browser.sees("#refusal", r#"keeps the order key "acem""#);
+    browser.fill("[name=new_order_key]", "acme\n");
+    browser.sees("#operations", "Replayed 1 of 1");
+
+    let fail = FnHandler::<Book, _>::new(async |_, ctx| {
+        Err(JobError::fatal_msg(format!("key {:?}", ctx.order_key())))
+    });
+    let running =
+        Running::start(Worker::<Set>::builder(backend).close_backend_on_shutdown(false).handler(fail)).await;
+    running.until_ended(1).await;
+    browser.click("a", "Refresh");
+    browser.click(".entry summary", r#"key Some("acme")"#);
+    browser.sees(".entry .badge", "Edited");
+    browser.sees(".entry pre", r#"{"customer":"acem"}"#);
+}
+
+/// Prints the time and the memory of the scan.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_ten_largest_of_5_000_errors_and_customers_are_on_the_first_page_in_bounded_memory() {
+    let Some(url) = shared_broker().filter(|_| is_long()) else { return };
+    let dead = Graveyard::dig(&url, "dashboard_large", QueueKind::Classic, 0).await;
+    let word = |number: usize| -> String {
+        number.to_string().bytes().map(|digit| char::from(digit + 49)).collect()
+    };
+    let message = |order: usize| {
+        // The ten largest have 30 dead letters each, at the end of the queue. The others have 19 or 20.
+        let name = word(if order < 99_700 { order % 4_990 } else { 4_990 + order % 10 });
+        let payload = to_raw_value(&json!({ "customer": name, "order": order })).unwrap();
+        let death = Death::new(&dead.queue, "fatal", format!("bank {name} refused order {order}"));
+        Message::new(Envelope::raw("task", &dead.queue, payload).to_bytes()).with_death(death)
+    };
+    for first in (0..100_000).step_by(5_000) {
+        let messages: Vec<_> = (first..first + 5_000).map(message).collect();
+        assert!(dead.backend.put(&dead.dead_queue(), &messages).await.iter().all(Result::is_ok));
+    }
+    let server = Server::start(&url, &[&dead.queue]);
+    let (address, started) = (format!("{}dead?queue={}", server.url, dead.queue), Instant::now());
+    eventually("the first jobs are listed", async || get(&address).contains("<summary><strong>task")).await;
+    let first_page = started.elapsed();
+    assert_eq!(listing(&server.url, &format!("queue={}", dead.queue))["matched"], 100_000);
+    println!(
+        "first jobs after {first_page:?}, counts after {:?}, {} MiB",
+        started.elapsed(),
+        server.peak_memory()
+    );
+    let page = get(&address);
+    let visible = |from: &str| page.split_once(from).unwrap().1.split_once("<details").unwrap().0;
+    for name in (4_990..5_000).map(word) {
+        assert!(visible("Why they failed").contains(&format!("bank {name} refused")), "{name}");
+        assert!(visible("By customer").contains(&format!("<span>{name}</span>")), "{name}");
+    }
+    assert!(server.peak_memory() < 115);
+    dead.end().await;
+}

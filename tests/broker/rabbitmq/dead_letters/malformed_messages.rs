@@ -1,0 +1,48 @@
+//! Tests of the dead letter of a message that another client has published.
+
+use futures_util::StreamExt;
+use lapin::{BasicProperties, types::FieldTable};
+use queuey::{Backend, Error, QueueConfig, QueueKind, RabbitMqOptions, topology};
+use queuey_broker_tests::{Admin, Node, eventually};
+
+use crate::{
+    command_line::run_for,
+    fixtures::backend_and_jobs::{connect, dead},
+};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_malformed_message_keeps_its_id_and_route_and_has_its_reason_once() {
+    let Some(node) = Node::options().management().start().await else { return };
+    // With this option, a quorum queue uses AMQP 1.0 if the broker supports that.
+    let (backend, _) = connect(node.url(), RabbitMqOptions::default().retry_in_place(true)).await;
+    let admin = Admin::new(node.url());
+    for kind in [QueueKind::Classic, QueueKind::Quorum] {
+        let work = [QueueConfig::new(format!("foreign.{kind:?}")).kind(kind)];
+        let (queue, key) = (&*work[0].name, format!("orders.{kind:?}"));
+        backend.declare(&work).await.unwrap();
+        let (channel, none) = (admin.channel().await, FieldTable::default());
+        let (exchange, route) = (|| "amq.direct".into(), || key.as_str().into());
+        channel.queue_bind(queue.into(), exchange(), route(), Default::default(), none).await.unwrap();
+        let properties = BasicProperties::default().with_message_id("order-17".into());
+        channel
+            .basic_publish(exchange(), route(), Default::default(), b"<order/>", properties)
+            .await
+            .unwrap();
+        let mut stream = backend.consume(&work[0]).await.unwrap();
+        assert!(matches!(stream.next().await, Some(Err(Error::Malformed { .. }))));
+        eventually("it is a dead letter", async || admin.ready(&dead(queue)).await == 1).await;
+
+        let ran = run_for(&node, &work, &["dead", "ls", queue, "--json"]).await;
+        let reason = ran.objects()[0]["reason"].to_string();
+        assert_eq!(reason.matches("malformed envelope").count(), 1, "{kind:?}: {reason}");
+        eventually("it is requeued", async || admin.ready(&dead(queue)).await == 1).await;
+        let headers = admin.take_all(&dead(queue)).await[0].properties.headers().clone().unwrap();
+        let text = |name| Some(headers.inner().get(name)?.as_long_string()?.to_string());
+        assert_eq!(
+            [topology::HEADER_ORIGINAL_MESSAGE_ID, topology::HEADER_EXCHANGE, topology::HEADER_ROUTING_KEY]
+                .map(text),
+            ["order-17", "amq.direct", &key].map(|value| Some(value.to_owned())),
+            "{kind:?}"
+        );
+    }
+}

@@ -1,0 +1,5 @@
+//! Order per key.
+
+mod delayed_jobs;
+mod keys_and_shards;
+mod worker_processes;

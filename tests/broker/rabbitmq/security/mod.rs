@@ -1,0 +1,6 @@
+//! TLS, logins and permissions.
+
+mod client_certificates;
+mod hosted_brokers;
+mod permissions;
+mod tls;

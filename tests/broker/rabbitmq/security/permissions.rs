@@ -1,0 +1,356 @@
+//! Tests of missing broker permissions and of credential rotation.
+
+use std::{collections::BTreeSet, sync::Mutex};
+
+use queuey::{Credentials, DeliveryStream, Error, Holds, Result, TopologyMode, prelude::*};
+use queuey_broker_tests::{Admin, Node, Running, eventually, queue_set, unique};
+
+use crate::{
+    command_line::{run, run_for},
+    fixtures::backend_and_jobs::{SECOND, connect, hold, job},
+};
+
+queue_set!(Set { Handled, Bare });
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Set::Handled, name = "task")]
+struct Task;
+
+/// Creates a user with these permission patterns, and returns a URL with its login.
+async fn user(node: &Node, name: &str, [configure, write, read]: [&str; 3]) -> String {
+    node.ctl(&["add_user", name, "secret"]).await;
+    node.ctl(&["set_permissions", name, configure, write, read]).await;
+    node.url().replace("guest:guest", &format!("{name}:secret"))
+}
+
+async fn build(backend: &Arc<RabbitMqBackend>) -> Result<Worker<Set, RabbitMqBackend>> {
+    let handler = FnHandler::<Task, _>::new(async |_, ctx: JobContext| match ctx.deferrals {
+        0 => Err(JobError::deferred(SECOND)),
+        _ => Ok(()),
+    });
+    Worker::<Set, _>::builder(backend.clone()).handler(handler).build().await
+}
+
+async fn holds(node: &Node) -> BTreeSet<String> {
+    node.queues().await.into_iter().filter(|name| name.contains(".deferred.")).collect()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn building_a_worker_fails_without_permission_to_declare_hold_queues() {
+    let Some(node) = Node::start().await else { return };
+    // The user may declare only work queues and dead-letter queues.
+    let limited = user(&node, "limited", [r"(Handled|Bare)(\.dead)?$", ".*", ".*"]).await;
+    for mode in [TopologyMode::Declare, TopologyMode::Verify, TopologyMode::Assume] {
+        let (backend, events) = connect(&limited, RabbitMqOptions::default().topology(mode)).await;
+        let error = build(&backend).await.expect_err("built");
+        let Error::AccessRefused { what } = &error else { panic!("{mode:?}: {error}") };
+        for word in [Set::Handled.name(), ".deferred.*", "configure", "can't be delayed", "limited"] {
+            assert!(what.contains(word), "{mode:?}: {what}");
+        }
+        // A plain enqueue still works, and a delayed enqueue returns an error.
+        let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+        producer.enqueue(&Task).await.unwrap();
+        let error = producer.enqueue_after(&Task, SECOND).await.expect_err("held");
+        assert!(matches!(error, Error::AccessRefused { .. }), "{mode:?}: {error}");
+        assert_eq!(events.lost(), 0);
+        backend.close().await.unwrap();
+    }
+    assert_eq!(holds(&node).await, BTreeSet::new());
+
+    let free = user(&node, "free", [".*", ".*", ".*"]).await;
+    let (backend, _) = connect(&free, RabbitMqOptions::default().topology(TopologyMode::Assume)).await;
+    let worker = build(&backend).await.unwrap();
+    assert!(holds(&node).await.is_subset(&BTreeSet::from([hold(Set::Handled.name(), SECOND)])));
+    eventually("it is gone by itself", || async { holds(&node).await.is_empty() }).await;
+    let worker = Running::start_built(worker);
+    worker.until_ended(3).await;
+    assert_eq!(worker.stats().deferred, 3);
+    worker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_documented_permissions_for_delay_levels_are_enough_and_the_doctor_checks_them() {
+    let Some(node) = Node::options().management().start().await else { return };
+    let queues = [QueueKind::Classic, QueueKind::Quorum]
+        .map(|kind| QueueConfig::production(format!("{kind:?}").to_lowercase()).kind(kind));
+    let (configure, read) = (r"^(classic|quorum)(\.dead|\.delay\..*)?$", r"^(classic|quorum)(\.delay\..*)?$");
+    let write = |bound: &str| format!(r"^(amq\.default|{bound}|(classic|quorum)\.delay\..*)$");
+    // The doctor checks the user of the management API.
+    let assert_doctor_says = async |code, expected: &str| {
+        let with_spec = run_for(&node, &queues, &["doctor", "--json"]).await;
+        let without = run(node.url(), &["doctor", "--json", "--mgmt-url", &node.management_url()]).await;
+        for ran in [with_spec, without] {
+            assert!(ran.code == code && ran.data.contains(expected), "{}{}", ran.data, ran.talk);
+        }
+    };
+    let connect_with_write_on = async |bound: &str| {
+        node.ctl(&["set_permissions", "guest", configure, &write(bound), read]).await;
+        let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
+        backend.declare(&queues).await.unwrap();
+        backend
+    };
+    for (queue, other) in [(&queues[0], &queues[1]), (&queues[1], &queues[0])] {
+        let backend = connect_with_write_on(&other.name).await;
+        let error = backend.publish(&job(queue, "refused"), Some(SECOND)).await.expect_err("delayed");
+        assert!(matches!(error, Error::AccessRefused { .. }), "{error}");
+        assert_doctor_says(3, &format!("lacks `write` on `{}`:", queue.name)).await;
+    }
+
+    let (backend, admin) = (connect_with_write_on("classic|quorum").await, Admin::new(node.url()));
+    assert_doctor_says(0, "has all required permissions").await;
+    for queue in &queues {
+        backend.publish(&job(queue, "delayed"), Some(SECOND)).await.unwrap();
+    }
+    for queue in &queues {
+        eventually("the job is due", async || admin.ready(&queue.name).await == 1).await;
+    }
+    assert_doctor_says(0, "has all required permissions").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_worker_that_may_not_bind_its_delay_levels_names_the_write_permission() {
+    let Some(node) = Node::start().await else { return };
+    let url = user(&node, "unbound", [".*", r"^amq\.default$|\.delay\.", ".*"]).await;
+    let (backend, _) = connect(&url, RabbitMqOptions::default().holds(Holds::Replicated)).await;
+    let error = build(&backend).await.expect_err("built").to_string();
+    assert!(error.contains(&format!("write to `{}`", Set::Handled.name())), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_ordered_queue_is_declared_even_if_its_shard_count_cannot_be_recorded() {
+    let Some(node) = Node::start().await else { return };
+    let queue = QueueConfig::new(unique("permissions", "counts")).kind(QueueKind::Quorum);
+    let declare = async |url: &str, shards| {
+        let (backend, events) = connect(url, RabbitMqOptions::default()).await;
+        backend.declare(&[queue.clone().shards(shards)]).await.unwrap();
+        assert_eq!(events.lost(), 0);
+        backend
+    };
+    let counts = async |backend: &RabbitMqBackend| {
+        backend.shard_transport().unwrap().shard_counts(&queue.name).await.unwrap()
+    };
+    let all_but_the_record = "^(?!.*shard-counts$)";
+    let limited = user(&node, "no-record", [all_but_the_record; 3]).await;
+    assert_eq!(counts(&*declare(&limited, 1).await).await, [1]);
+    let first = declare(node.url(), 2).await;
+    // This user can still publish to the record.
+    declare(&limited, 1).await;
+    eventually("both are recorded", async || counts(&first).await == [2, 1]).await;
+
+    node.memory_alarm(true).await;
+    let blocked = declare(node.url(), 3).await;
+    assert!(blocked.health().await.blocked.is_none());
+    assert_eq!(counts(&blocked).await, [2, 1, 3]);
+    node.memory_alarm(false).await;
+    eventually("the count is recorded", async || counts(&blocked).await == counts(&first).await).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_forbidden_operation_returns_access_refused() {
+    let Some(node) = Node::start().await else { return };
+    let (work, other) =
+        (QueueConfig::new(unique("permissions", "work")), QueueConfig::new(unique("permissions", "x")));
+    let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
+    backend.declare(&[work.clone(), other.clone()]).await.unwrap();
+    let may = |queue: &QueueConfig| format!("^({}|amq.default)", queue.name);
+    let refused =
+        |error: &Error| matches!(error, Error::AccessRefused { what } if what.contains("refused for user"));
+
+    let mute = user(&node, "mute", [".*", "^$", ".*"]).await;
+    let (backend, _) = connect(&mute, RabbitMqOptions::default()).await;
+    backend.declare(std::slice::from_ref(&work)).await.unwrap();
+    let error = backend.publish(&job(&work, "a"), None).await.expect_err("published");
+    assert!(refused(&error), "{error}");
+
+    let deaf = user(&node, "deaf", [".*", ".*", &may(&other)]).await;
+    let (backend, events) = connect(&deaf, RabbitMqOptions::default()).await;
+    backend.declare(&[work.clone(), other.clone()]).await.unwrap();
+    let consumed: Result<DeliveryStream> = backend.consume(&work).await;
+    let error = consumed.err().expect("consumed");
+    assert!(refused(&error), "{error}");
+    drop(backend.consume(&other).await.unwrap());
+
+    let idle = user(&node, "idle", ["^$", ".*", ".*"]).await;
+    let (backend, _) = connect(&idle, RabbitMqOptions::default()).await;
+    let error = backend.declare(std::slice::from_ref(&work)).await.expect_err("declared");
+    assert!(refused(&error), "{error}");
+    assert_eq!(events.lost(), 0);
+    assert_eq!(Admin::new(node.url()).ready(&work.name).await, 0);
+}
+
+/// A producer needs no permission on a queue: it publishes to the default exchange.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_producer_in_verify_mode_needs_no_permission_on_its_queue() {
+    let Some(node) = Node::start().await else { return };
+    let work = QueueConfig::new(unique("permissions", "verified"));
+    let (owner, _) = connect(node.url(), RabbitMqOptions::default()).await;
+    owner.declare(std::slice::from_ref(&work)).await.unwrap();
+    let producer = user(&node, "producer", ["^$", r"^amq\.default$", "^$"]).await;
+    let verify = RabbitMqOptions::default().topology(TopologyMode::Verify);
+    let (backend, _) = connect(&producer, verify).await;
+    backend.declare(std::slice::from_ref(&work)).await.unwrap();
+    backend.publish(&job(&work, "a"), None).await.unwrap();
+    assert_eq!(Admin::new(node.url()).ready(&work.name).await, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_permission_takes_effect_on_the_next_connection() {
+    let Some(node) = Node::start().await else { return };
+    let work = QueueConfig::new(unique("permissions", "again"));
+    let url = user(&node, "mailer", [".*", ".*", ".*"]).await;
+    let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
+    backend.declare(std::slice::from_ref(&work)).await.unwrap();
+    let mut stream = backend.consume(&work).await.unwrap();
+    node.ctl(&["set_permissions", "mailer", ".*", ".*", "^$"]).await;
+    node.ctl(&["close_all_connections", "permission taken"]).await;
+    eventually("it is suspended", || async {
+        let health = backend.health().await;
+        health.connected
+            && health.consuming.is_empty()
+            && health.suspended.iter().any(|queue| queue.0 == work.name)
+    })
+    .await;
+    node.ctl(&["set_permissions", "mailer", ".*", ".*", ".*"]).await;
+    node.ctl(&["close_all_connections", "permission given"]).await;
+    eventually("it is consumed", || async {
+        let health = backend.health().await;
+        health.suspended.is_empty() && health.consuming == [work.name.clone()]
+    })
+    .await;
+    backend.publish(&job(&work, "a"), None).await.unwrap();
+    assert_eq!(crate::fixtures::backend_and_jobs::drain(&mut stream, 1).await, ["a"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_password_that_changes_needs_no_restart() {
+    let Some(node) = Node::start().await else { return };
+    let work = QueueConfig::new(unique("permissions", "rotated"));
+    user(&node, "rotated", [".*", ".*", ".*"]).await;
+    let password = Arc::new(Mutex::new(("secret", 0)));
+    let known = password.clone();
+    let options = RabbitMqOptions::default().credentials(move || {
+        let mut known = known.lock().unwrap();
+        known.1 += 1;
+        let credentials = Credentials::new("rotated", known.0).valid_for(2 * SECOND);
+        async move { Ok(credentials) }
+    });
+    // The URL has a wrong login, which the credentials callback overrides.
+    let (backend, events) = connect(&node.url().replace("guest:guest", "nobody:wrong"), options).await;
+    backend.declare(std::slice::from_ref(&work)).await.unwrap();
+    let asked = || password.lock().unwrap().1;
+    eventually("the password is renewed twice", async || asked() >= 3).await;
+    backend.publish(&job(&work, "a"), None).await.unwrap();
+    assert_eq!(events.lost(), 0);
+    node.ctl(&["change_password", "rotated", "other"]).await;
+    password.lock().unwrap().0 = "other";
+    node.ctl(&["close_all_connections", "rotated"]).await;
+    eventually("the loss is noticed", async || events.lost() > 0).await;
+    backend.publish(&job(&work, "b"), None).await.unwrap();
+    assert_eq!(Admin::new(node.url()).ready(&work.name).await, 2);
+}
+
+/// A connection that was replaced because it ran out of channels keeps its consumers and deliveries.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_replaced_connection_gets_new_passwords_as_well() {
+    let Some(node) = Node::options().conf("channel_max = 128").start().await else { return };
+    // A flag that switches to non-expiring credentials, and the number of times that they were requested.
+    let last = Arc::new(Mutex::new((false, 0)));
+    let known = last.clone();
+    let options = RabbitMqOptions::default().credentials(move || {
+        let mut known = known.lock().unwrap();
+        known.1 += u32::from(known.0);
+        let credentials = Credentials::new("guest", "guest");
+        let credentials = if known.0 { credentials } else { credentials.valid_for(2 * SECOND) };
+        async move { Ok(credentials) }
+    });
+    let (backend, events) = connect(node.url(), options).await;
+    let work = QueueConfig::new(unique("permissions", "replaced"));
+    backend.declare(std::slice::from_ref(&work)).await.unwrap();
+    let mut stream = backend.consume(&work).await.unwrap();
+    let connections = async || node.ctl(&["list_connections", "pid"]).await.matches('<').count();
+    assert_eq!(connections().await, 2);
+    // Each refusal uses up a channel.
+    let foreign = work.clone().max_priority(3);
+    for _ in 0..80 {
+        backend.declare(std::slice::from_ref(&foreign)).await.expect_err("declared");
+    }
+    eventually("the connection is replaced", async || connections().await == 3).await;
+    last.lock().unwrap().0 = true;
+    eventually("each has its last password", async || last.lock().unwrap().1 == 3).await;
+    backend.publish(&job(&work, "a"), None).await.unwrap();
+    assert_eq!(crate::fixtures::backend_and_jobs::drain(&mut stream, 1).await, ["a"]);
+    assert_eq!(events.lost(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_connection_for_a_shared_rate_gets_new_passwords_as_well() {
+    let Some(node) = Node::start().await else { return };
+    let calls = Arc::new(Mutex::new(0));
+    let counted = calls.clone();
+    // Only the login after the backend's own two expires.
+    let options = RabbitMqOptions::default().credentials(move || {
+        let mut calls = counted.lock().unwrap();
+        *calls += 1;
+        let credentials = Credentials::new("guest", "guest");
+        std::future::ready(Ok(if *calls == 3 { credentials.valid_for(2 * SECOND) } else { credentials }))
+    });
+    let (backend, _) = connect(node.url(), options).await;
+    let work = queuey_tests::shared_rate(QueueConfig::new(unique("permissions", "rates")), "1/s");
+    backend.declare(std::slice::from_ref(&work)).await.unwrap();
+    let _stream = backend.consume(&work).await.unwrap();
+    let _subscription = backend.permit_transport().unwrap().join_permits(&work).await.unwrap();
+    eventually("the password is renewed", async || *calls.lock().unwrap() == 4).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn health_and_a_metric_name_a_permit_queue_that_the_worker_may_not_read() {
+    queue_set!(Limited { Work: |queue| queuey_tests::shared_rate(queue, "10/s") });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Limited::Work, name = "call")]
+    struct Call;
+    let Some(node) = Node::start().await else { return };
+    queuey_tests::Scraped::begin();
+    let url = user(&node, "unpermitted", [".*", ".*", r"^(?!.*rate-permits)"]).await;
+    let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
+    let build = || {
+        let builder = Worker::<Limited>::builder(backend.clone()).observer(queuey::metrics::Metrics::new());
+        builder.handler(FnHandler::<Call, _>::new(async |_, _| Ok(()))).build()
+    };
+    assert!(matches!(build().await, Err(Error::AccessRefused { .. })));
+    node.ctl(&["set_permissions", "unpermitted", ".*", ".*", ".*"]).await;
+    let built = build().await.unwrap();
+    node.ctl(&["set_permissions", "unpermitted", ".*", ".*", r"^(?!.*rate-permits)"]).await;
+    let worker = Running::start_built(built);
+    Producer::<Limited>::new(backend).await.unwrap().enqueue(&Call).await.unwrap();
+    let detail = || worker.handle.health().checks.pop().unwrap().detail;
+    let stalled = || {
+        let labels = [Limited::Work.name(), r#"reason="permits""#];
+        queuey_tests::Scraped::now().sum("queuey_queue_stalled", &labels)
+    };
+    eventually("the stall is reported", async || stalled() == 1.0).await;
+    assert!(detail().starts_with("no job starts") && detail().contains("rate-permits"), "{}", detail());
+    assert!(worker.handle.health().ready);
+    node.ctl(&["set_permissions", "unpermitted", ".*", ".*", ".*"]).await;
+    worker.until_ended(1).await;
+    eventually("the stall has ended", async || stalled() == 0.0 && detail().is_empty()).await;
+    worker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_worker_that_may_not_read_the_cancel_log_lets_no_cancellation_succeed() {
+    queue_set!(Shop { Work });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Shop::Work, name = "call")]
+    struct Call;
+    let Some(node) = Node::start().await else { return };
+    let narrow = user(&node, "narrow", [".*", ".*", r"^(?!.*\.(cancel|packs)$)"]).await;
+    let build = async |url: &str| {
+        let builder = Worker::<Shop>::builder(queuey::connect(url).await.unwrap()).control(true);
+        builder.handler(FnHandler::<Call, _>::new(async |_, _| Ok(()))).build().await
+    };
+    let producer = Producer::<Shop>::new(queuey::connect(node.url()).await.unwrap()).await.unwrap();
+    drop(build(&narrow).await.unwrap());
+    assert!(matches!(producer.cancel_tag("tag").await, Err(Error::CannotCancel(_))));
+    drop(build(node.url()).await.unwrap());
+    assert!(matches!(build(&narrow).await, Err(Error::AccessRefused { .. })));
+}

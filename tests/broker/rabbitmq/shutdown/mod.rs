@@ -1,0 +1,4 @@
+//! Stopping a worker.
+
+mod permanent_failures;
+mod unresponsive_broker;

@@ -1,6 +1,0 @@
-//! Run-time behaviour of the generated code.
-
-mod log;
-
-mod discovery;
-mod job_names;

@@ -1,0 +1,249 @@
+//! Errors and warnings of `WorkerBuilder::build`.
+
+use std::time::Duration;
+
+use queuey::{BuildError, Error};
+use queuey_tests::{captured, queue_set};
+
+use crate::fixtures::*;
+
+queue_set!(Set {
+    Work,
+    Other,
+    Slow: |queue| queue.retry(RetryPolicy::fixed(2, Duration::from_secs(40 * 86_400))),
+    Expiring: |queue| queue.message_ttl(Duration::from_secs(90)),
+});
+
+macro_rules! jobs {
+    ($($job:ident on $queue:ident),+ $(,)?) => { $(
+        #[derive(Serialize, Deserialize, Job)]
+        #[job(queue = Set::$queue)]
+        struct $job;
+    )+ };
+}
+jobs!(Handled on Work, Forgotten on Work, Elsewhere on Other, Patient on Slow, Brief on Expiring);
+
+fn builder() -> WorkerBuilder<Set> {
+    Worker::<Set>::builder(Arc::new(MemoryBackend::new()))
+}
+
+fn ok<J: Job>() -> impl JobHandler<Job = J> {
+    FnHandler::<J, _>::new(async |_job: J, _ctx: JobContext| Ok(()))
+}
+
+async fn mistakes(builder: WorkerBuilder<Set>) -> Vec<BuildError> {
+    match builder.build().await {
+        Err(Error::Build(mistakes)) => mistakes,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[tokio::test]
+async fn a_worker_without_handlers_is_refused() {
+    assert!(matches!(builder().build().await, Err(Error::NoHandler)));
+}
+
+#[tokio::test]
+async fn two_handlers_for_one_job_are_refused_with_both_places() {
+    let mistakes =
+        mistakes(builder().queues(&[Set::Work]).handler(ok::<Handled>()).handler(ok::<Handled>())).await;
+    assert_eq!(mistakes.len(), 1);
+    let text = mistakes[0].to_string();
+    assert!(text.contains("Handled") && text.matches("build_errors.rs:").count() == 2, "{text}");
+}
+
+#[tokio::test]
+async fn two_job_types_with_one_name_are_refused() {
+    queue_set!(Own { Work, Other });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Own::Work, name = "same")]
+    struct One;
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Own::Other, name = "same")]
+    struct Two;
+    let builder = Worker::<Own>::builder(Arc::new(MemoryBackend::new()));
+    let error = builder.handler(ok::<One>()).handler(ok::<Two>()).build().await.unwrap_err().to_string();
+    assert!(error.contains("`same` has two handlers"), "{error}");
+}
+
+#[tokio::test]
+async fn all_build_errors_are_reported_together() {
+    let builder = builder()
+        .handler(ok::<Handled>())
+        .handler(ok::<Handled>())
+        .handler(ok::<Elsewhere>())
+        .handler(ok::<Brief>())
+        .job_retry_override::<Elsewhere>(RetryPolicy::fixed(2, Duration::from_secs(50 * 86_400)))
+        .job_retry_override::<Patient>(RetryPolicy::none())
+        .concurrency(0)
+        .require_all_handlers();
+    let error = builder.build().await.unwrap_err();
+    let Error::Build(mistakes) = &error else { panic!("{error}") };
+    let has = |wanted: fn(&BuildError) -> bool| mistakes.iter().filter(|mistake| wanted(mistake)).count();
+    assert_eq!(has(|m| matches!(m, BuildError::DuplicateHandler { .. })), 1, "{error}");
+    assert_eq!(has(|m| matches!(m, BuildError::MissingHandler { .. })), 2, "Forgotten and Patient: {error}");
+    assert_eq!(has(|m| matches!(m, BuildError::RetryTooLong { .. })), 2, "Slow and Elsewhere: {error}");
+    assert_eq!(has(|m| matches!(m, BuildError::UnusedOverride { .. })), 1, "{error}");
+    assert_eq!(has(|m| matches!(m, BuildError::NoRoom { .. })), 1, "{error}");
+    assert_eq!(mistakes.len(), 7, "{error}");
+    assert_eq!(error.to_string().lines().count(), 8, "{error}");
+    assert!(error.to_string().contains("delay of 50d is longer than the queue allows"), "{error}");
+}
+
+#[tokio::test]
+async fn a_worker_that_consumes_nothing_is_refused() {
+    let mistakes = mistakes(builder().queues(&[]).handler(ok::<Handled>())).await;
+    assert!(matches!(mistakes[..], [BuildError::NoQueues]));
+}
+
+#[tokio::test]
+async fn a_zero_job_timeout_is_reported_once() {
+    let builder =
+        builder().queues(&[Set::Work, Set::Other]).handler(ok::<Handled>()).handler(ok::<Elsewhere>());
+    let mistakes = mistakes(builder.job_timeout(Duration::ZERO)).await;
+    assert_eq!(mistakes.len(), 1, "{mistakes:?}");
+    assert!(mistakes[0].to_string().starts_with("the worker's `job_timeout` is zero"), "{mistakes:?}");
+}
+
+#[tokio::test]
+async fn a_set_by_hand_with_two_names_for_one_queue_is_refused() {
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+    enum Own {
+        Mails,
+    }
+    impl QueueSet for Own {
+        fn all() -> &'static [Self] {
+            &[Own::Mails]
+        }
+        fn name(&self) -> &'static str {
+            "mails"
+        }
+        fn config(&self) -> QueueConfig {
+            QueueConfig::new("shop.mails")
+        }
+        fn from_name(name: &str) -> Option<Self> {
+            (name == "mails").then_some(Own::Mails)
+        }
+    }
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Own::Mails)]
+    struct Mail;
+    let backend = Arc::new(MemoryBackend::new());
+    let wanted = "queue `shop.mails` can't be declared: `name()` of its queue set returns `mails`, unlike `config().name`: \
+                  make them the same";
+    assert_eq!(Producer::<Own>::new(backend.clone()).await.unwrap_err().to_string(), wanted);
+    let built = Worker::<Own>::builder(backend.clone()).handler(ok::<Mail>()).build().await;
+    assert_eq!(built.unwrap_err().to_string(), wanted);
+    assert!(backend.queue_names().is_empty());
+}
+
+#[tokio::test]
+async fn only_the_consumed_queues_are_declared_and_asked_for_handlers() {
+    let backend = Arc::new(MemoryBackend::new());
+    let worker = Worker::<Set>::builder(backend.clone())
+        .queues(&[Set::Other, Set::Other])
+        .handler(ok::<Elsewhere>())
+        .require_all_handlers()
+        .build()
+        .await;
+    assert!(worker.is_ok(), "{worker:?}");
+    assert_eq!(backend.queue_names(), [Set::Other.name()]);
+}
+
+#[tokio::test]
+async fn a_refused_declare_is_the_error_of_the_build() {
+    let backend = Arc::new(MemoryBackend::new());
+    backend.declare(&[Set::Work.config().max_priority(3)]).await.unwrap();
+    let built = Worker::<Set>::builder(backend).queues(&[Set::Work]).handler(ok::<Handled>()).build().await;
+    assert!(matches!(built, Err(Error::QueueMismatch { .. })), "{built:?}");
+}
+
+#[tokio::test]
+async fn risky_settings_log_warnings() {
+    let (log, _guard) = captured();
+    let worker = builder()
+        .queues(&[Set::Work, Set::Expiring])
+        .handler(ok::<Handled>())
+        .handler(ok::<Brief>())
+        .concurrency(2)
+        .job_timeout(Duration::from_secs(10 * 60))
+        .build()
+        .await;
+    drop(worker.unwrap());
+    let log = log.text();
+    assert!(log.contains("WARN") && log.contains("Forgotten"), "{log}");
+    assert!(log.contains("jobs that wait longer than 1m 30s are destroyed by the broker"), "{log}");
+    assert!(log.contains("a delivery may wait for 8 runs of up to 10m, longer than"), "{log}");
+}
+
+#[tokio::test]
+async fn a_queue_without_any_retry_policy_is_warned_of_once() {
+    queue_set!(Own {
+        Bare,
+        BareToo,
+        Retried: |queue| queue.retry(RetryPolicy::exponential(3)),
+        Meant: |queue| queue.retry(RetryPolicy::exponential(1)),
+        Unhandled,
+    });
+    macro_rules! own {
+        ($($job:ident on $queue:ident),+) => { $(
+            #[derive(Serialize, Deserialize, Job)]
+            #[job(queue = Own::$queue)]
+            struct $job;
+        )+ };
+    }
+    own!(A on Bare, B on BareToo, C on Retried, D on Meant);
+    let (log, _guard) = captured();
+    let builder = Worker::<Own>::builder(Arc::new(MemoryBackend::new()));
+    let builder = builder.handler(ok::<A>()).handler(ok::<B>()).handler(ok::<C>()).handler(ok::<D>());
+    let worker = builder.build().await.unwrap();
+    let log = log.text();
+    let warnings: Vec<_> = log.lines().filter(|line| line.contains("a first failure is final")).collect();
+    assert_eq!(warnings.len(), 1, "{log}");
+    assert!(warnings[0].contains(&format!("{:?}", [Own::Bare.name(), Own::BareToo.name()])), "{log}");
+    assert_eq!(worker.retry_policy_for::<C>(), Some(&RetryPolicy::exponential(3)));
+    assert_eq!(worker.retry_policy_for::<A>(), Some(&RetryPolicy::none()));
+}
+
+#[tokio::test]
+async fn a_limited_handler_that_can_fill_the_prefetch_of_others_is_warned_of() {
+    queue_set!(Own { Shared, Alone });
+    macro_rules! own {
+        ($($job:ident on $queue:ident),+) => { $(
+            #[derive(Serialize, Deserialize, Job)]
+            #[job(queue = Own::$queue)]
+            struct $job;
+        )+ };
+    }
+    own!(Limited on Shared, Wide on Shared, Free on Shared, Single on Alone);
+    fn limited<J: Job>(most: usize) -> impl JobHandler<Job = J> {
+        FnHandler::<J, _>::new(async |_: J, _: JobContext| Ok(())).concurrency(most)
+    }
+    let (log, _guard) = captured();
+    let builder = Worker::<Own>::builder(Arc::new(MemoryBackend::new()))
+        .handler(limited::<Limited>(2))
+        .handler(limited::<Wide>(16))
+        .handler(ok::<Free>())
+        .handler(limited::<Single>(2));
+    drop(builder.build().await.unwrap());
+    let log = log.text();
+    let warnings: Vec<_> = log.lines().filter(|line| line.contains("can fill the prefetch")).collect();
+    assert_eq!(warnings.len(), 1, "{log}");
+    assert!(warnings[0].contains("::Limited") && warnings[0].contains("prefetch=16"), "{log}");
+}
+
+#[tokio::test]
+async fn a_queue_named_like_the_control_log_is_refused_if_control_is_on() {
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+    #[queues(prefix = "desk")]
+    enum Desk {
+        Control,
+    }
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Desk::Control)]
+    struct Steer;
+    let builder = || Worker::<Desk>::builder(Arc::new(MemoryBackend::new())).handler(ok::<Steer>());
+    let refused = builder().control(true).build().await.expect_err("built");
+    assert!(matches!(&refused, Error::InvalidQueue { name, .. } if name == "desk.control"), "{refused}");
+    drop(builder().build().await.unwrap());
+}

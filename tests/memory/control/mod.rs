@@ -1,0 +1,5 @@
+//! Pauses, cancellations and other messages to running workers.
+
+mod cancel_log_lease;
+mod job_search;
+mod pausing;

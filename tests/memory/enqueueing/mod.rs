@@ -1,0 +1,6 @@
+//! Enqueueing jobs, chains and questions.
+
+mod chains_and_questions;
+mod mixed_job_types;
+mod options_and_hooks;
+mod payloads;

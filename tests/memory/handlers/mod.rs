@@ -1,0 +1,11 @@
+//! Handlers, layers and hooks, and their failures.
+
+mod batches;
+mod before_settle_hook;
+mod blocked_threads;
+mod context_and_timeouts;
+mod error_reasons;
+mod layers;
+mod repeated_failures;
+mod unknown_jobs;
+mod unusual_failures;

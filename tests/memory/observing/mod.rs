@@ -1,0 +1,4 @@
+//! Logs, observers and metrics.
+
+mod logging;
+mod observers_and_metrics;

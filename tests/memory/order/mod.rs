@@ -1,0 +1,4 @@
+//! Order per key.
+
+mod keys;
+mod priorities_and_shards;

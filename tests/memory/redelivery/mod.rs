@@ -1,0 +1,6 @@
+//! Redelivered jobs and poison jobs.
+
+mod copies_and_isolation;
+mod crashes;
+mod poison_jobs;
+mod stops_under_load;

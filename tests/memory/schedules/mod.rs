@@ -1,0 +1,4 @@
+//! Recurring jobs.
+
+mod expiry;
+mod restarts_and_missed_runs;

@@ -1,0 +1,67 @@
+//! Shutdowns that a handler or a hook begins.
+
+use crate::fixtures::scripted_backend::*;
+
+queue_set!(Set { Work });
+
+/// The first handler triggers the shutdown.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_job_starts_after_a_shutdown() {
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, name = "shutdowns-2")]
+    struct Task;
+    let mut late = 0;
+    for _ in 0..3000 {
+        let backend = MemoryBackend::new();
+        let p = Producer::<Set>::new(Arc::new(backend.clone())).await.unwrap();
+        for _ in 0..6 {
+            p.enqueue(&Task).await.unwrap();
+        }
+        let slot: Arc<std::sync::OnceLock<WorkerHandle>> = Arc::default();
+        let begun: Log<bool> = Log::default();
+        let worker = Worker::<Set>::builder(Arc::new(backend.clone()))
+            .concurrency(1)
+            .handler(FnHandler::<Task, _>::with(
+                (slot.clone(), begun.clone()),
+                async |(slot, begun): (Arc<std::sync::OnceLock<WorkerHandle>>, Log<bool>), _, _| {
+                    let h = slot.get().unwrap();
+                    note(&begun, h.is_shutdown());
+                    h.shutdown();
+                    Ok(())
+                },
+            ))
+            .build()
+            .await
+            .unwrap();
+        let _ = slot.set(worker.handle());
+        tokio::spawn(worker.run()).await.unwrap().unwrap();
+        if noted(&begun).len() > 1 {
+            late += 1;
+        }
+    }
+    assert_eq!(late, 0, "of 3000");
+}
+
+#[tokio::test(start_paused = true)]
+async fn shutdown_from_the_hook_does_not_hang() {
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, name = "shutdowns-6")]
+    struct Task;
+    let backend = MemoryBackend::new();
+    let p = Producer::<Set>::new(Arc::new(backend.clone())).await.unwrap();
+    p.enqueue(&Task).await.unwrap();
+    let slot: Arc<std::sync::OnceLock<WorkerHandle>> = Arc::default();
+    let s = slot.clone();
+    let worker = Worker::<Set>::builder(Arc::new(backend.clone()))
+        .handler(FnHandler::<Task, _>::new(async |_, _| Err(JobError::fatal_msg("x"))))
+        .on_dead_letter(FnDeadLetterHook::new(move |_: DeadLetter| {
+            s.get().unwrap().shutdown();
+            std::future::ready(())
+        }))
+        .build()
+        .await
+        .unwrap();
+    let _ = slot.set(worker.handle());
+    let report = tokio::time::timeout(Duration::from_secs(1), worker.run()).await.unwrap().unwrap();
+    assert_eq!((report.finished, backend.dead_letters(Set::Work.name()).len()), (1, 1));
+}

@@ -1,0 +1,8 @@
+//! Tests of the documents, the layout of the code, the alerts and OpenTelemetry.
+
+#![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
+
+mod alerts;
+mod links;
+mod otel;
+mod tidy;
