@@ -140,7 +140,7 @@ mod tests {
 
     #[tokio::test]
     async fn on_the_broker_both_sides_have_the_same_message() {
-        let Some(url) = queuey_broker_tests::shared_broker() else { return };
+        let url = queuey_broker_tests::shared_broker();
         let queue = format!("bench.{}", Uuid::now_v7().simple());
         let backend = ours::connect(&url).await.unwrap();
         backend.declare(&[QueueConfig::new(&queue).max_priority(0)]).await.unwrap();

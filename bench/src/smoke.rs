@@ -1,6 +1,6 @@
 //! Smoke tests that run every scenario with a few jobs.
 
-use queuey_broker_tests::DatabaseServer;
+use queuey_broker_tests::{DatabaseServer, require};
 
 use crate::{
     broker::{Broker, has_nodes},
@@ -47,19 +47,13 @@ fn every_scenario_in_memory_runs() {
 }
 
 #[test]
+#[ignore = "long: scripts/test --all"]
 fn every_scenario_on_a_broker_runs() {
-    let Some(_) = queuey_broker_tests::shared_broker() else { return };
+    // `stalled-queue` needs a private node, and `outbox` a database.
+    require(has_nodes(), "rabbitmq-server");
+    require(DatabaseServer::is_installed("postgres"), "postgres");
     let broker = Broker::set_up().unwrap();
     check(&run_all(|scenario| match scenario.run {
-        // This scenario needs a private node to suspend a queue.
-        Run::OnABroker(_) if scenario.known.name == "stalled-queue" && !has_nodes() => {
-            assert!(std::env::var_os("QUEUEY_NODE_REQUIRED").is_none(), "there are no nodes");
-            eprintln!("SKIPPED: stalled-queue: this machine runs no node of its own");
-            None
-        }
-        Run::OnABroker(_) if scenario.known.name == "outbox" && !DatabaseServer::is_installed("postgres") => {
-            None
-        }
         Run::OnABroker(run) => Some(run(FEW, &broker)),
         Run::InMemory(_) => None,
     }));

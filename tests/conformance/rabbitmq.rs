@@ -8,7 +8,7 @@ mod cases;
 use futures_util::future::LocalBoxFuture;
 use queuey::{QueueKind, topology::delay_level_name};
 use queuey_broker_tests::{
-    Admin, World, can_retry_in_place, clean_up, rabbit_world, set_default_kind, shared_broker,
+    Admin, World, clean_up, rabbit_world, require_4_3, set_default_kind, shared_broker,
 };
 
 /// Runs every case on the broker of `AMQP_URL`, on the real clock.
@@ -18,7 +18,7 @@ macro_rules! on_rabbitmq {
             $(mod $file {
                 $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
                 async fn $case() {
-                    let Some(url) = queuey_broker_tests::shared_broker() else { return };
+                    let url = queuey_broker_tests::shared_broker();
                     let world = queuey_broker_tests::rabbit_world(&url, false).await;
                     crate::conformance::$group::$file::$case(world.clone()).await;
                     queuey_broker_tests::clean_up(&world, &url).await;
@@ -35,7 +35,7 @@ macro_rules! in_place {
     ($($group:ident :: $file:ident { $($case:ident),+ $(,)? })+) => {
         mod in_place {
             $(mod $file {
-                $(ignore_if_exempt! {
+                $(unless_exempt! {
                     $case
                     #[test]
                     fn $case() {
@@ -47,28 +47,18 @@ macro_rules! in_place {
     };
 }
 
-/// Marks the cases that don't apply with `retry_in_place`, each with its reason.
-macro_rules! ignore_if_exempt {
-    (a_priority_above_the_maximum_counts_as_the_maximum $test:item) => {
-        #[ignore = "a quorum queue has no `max_priority`"]
-        $test
-    };
-    (a_queue_without_priorities_ignores_them $test:item) => {
-        #[ignore = "a quorum queue always has priorities"]
-        $test
-    };
-    (a_queue_with_other_arguments_is_a_mismatch $test:item) => {
-        #[ignore = "it changes arguments that only a classic queue has"]
-        $test
-    };
-    (a_limit_of_zero_makes_no_copies $test:item) => {
-        #[ignore = "a quorum queue needs a redelivery limit"]
-        $test
-    };
-    (a_redelivery_is_counted_on_the_message_before_it_runs $test:item) => {
-        #[ignore = "a quorum queue counts redeliveries itself"]
-        $test
-    };
+/// Leaves out the cases that don't apply with `retry_in_place`.
+macro_rules! unless_exempt {
+    // A quorum queue has no `max_priority`.
+    (a_priority_above_the_maximum_counts_as_the_maximum $test:item) => {};
+    // A quorum queue always has priorities.
+    (a_queue_without_priorities_ignores_them $test:item) => {};
+    // It changes arguments that only a classic queue has.
+    (a_queue_with_other_arguments_is_a_mismatch $test:item) => {};
+    // A quorum queue needs a redelivery limit.
+    (a_limit_of_zero_makes_no_copies $test:item) => {};
+    // A quorum queue counts redeliveries itself.
+    (a_redelivery_is_counted_on_the_message_before_it_runs $test:item) => {};
     ($case:ident $test:item) => {
         $test
     };
@@ -77,15 +67,13 @@ macro_rules! ignore_if_exempt {
 suite!(in_place);
 
 fn run_in_place(case: fn(World) -> LocalBoxFuture<'static, ()>) {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let use_quorum_queues = || set_default_kind(QueueKind::Quorum);
     use_quorum_queues();
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
     runtime.worker_threads(2).enable_all().on_thread_start(use_quorum_queues);
     runtime.build().unwrap().block_on(async {
-        if !can_retry_in_place(&url).await {
-            return;
-        }
+        require_4_3(&url);
         let (world, admin) = (rabbit_world(&url, true).await, Admin::new(&url));
         case(world.clone()).await;
         clean_up(&world, &url).await;

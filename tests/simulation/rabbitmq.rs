@@ -35,31 +35,29 @@ const LOG_LINES: usize = 10;
 
 #[test]
 fn fleets_keep_their_promises_on_one_node() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let seeds = chosen_seeds().unwrap_or(0..if is_long() { 60 } else { 6 });
     run_all(&Broker { urls: vec![url], own_node: None }, seeds, MAX_SCENARIOS);
 }
 
 #[test]
+#[ignore = "long: scripts/test --all"]
 fn fleets_keep_their_promises_on_three_nodes() {
-    let Some(cluster) = start_if_long(Cluster::start()) else { return };
+    let cluster = Runtime::new().unwrap().block_on(Cluster::start());
     let urls = cluster.members().iter().map(|node| node.url().to_owned()).collect();
     run_all(&Broker { urls, own_node: None }, chosen_seeds().unwrap_or(60..90), MAX_SCENARIOS / 2);
 }
 
 #[test]
+#[ignore = "long: scripts/test --all"]
 fn fleets_keep_their_promises_during_real_alarms() {
-    let Some(node) = start_if_long(Node::start()) else { return };
+    let node = Runtime::new().unwrap().block_on(Node::start());
     let has_alarm = |seed: &u64| {
         Scenario::generate(*seed).steps.iter().any(|(_, step)| matches!(step, Step::Alarm { .. }))
     };
     let seeds = chosen_seeds().unwrap_or(0..1_000).filter(has_alarm).take(5);
     // An alarm would also block the publishers of other scenarios.
     run_all(&Broker { urls: vec![node.url().to_owned()], own_node: Some(node.into()) }, seeds, 1);
-}
-
-fn start_if_long<T>(start: impl Future<Output = Option<T>>) -> Option<T> {
-    is_long().then(|| Runtime::new().unwrap().block_on(start))?
 }
 
 /// Runs each seed on a thread of its own, and fails if a seed has a violation.

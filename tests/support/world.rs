@@ -18,6 +18,8 @@ pub struct World {
     pub slack: Duration,
     /// True if the queues are quorum queues and the backend has the option `retry_in_place`.
     pub in_place: bool,
+    /// Major and minor version of RabbitMQ. `None` for the memory backend.
+    pub broker_version: Option<(u32, u32)>,
 }
 
 impl std::fmt::Debug for World {
@@ -37,6 +39,7 @@ impl World {
             operator: Arc::new(backend),
             slack: Duration::ZERO,
             in_place: false,
+            broker_version: None,
         }
     }
 }

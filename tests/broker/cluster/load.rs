@@ -11,9 +11,7 @@ use std::{
 
 use futures_util::future::join_all;
 use queuey::{Error, prelude::*};
-use queuey_broker_tests::{
-    Admin, Cluster, Ledger, Node, Running, broker_version, can_retry_in_place, queue_set, until,
-};
+use queuey_broker_tests::{Admin, Cluster, Ledger, Node, Running, node_release, queue_set, require, until};
 use tokio::time::{interval_at, sleep, timeout, timeout_at};
 use uuid::Uuid;
 
@@ -109,20 +107,14 @@ pub(crate) async fn load(kind: QueueKind, faults: &[Fault]) {
     let start = Instant::now();
     let has_partition = faults.iter().any(|fault| matches!(fault, Fault::Partition(..)));
     let cluster = if has_partition { Cluster::start_with_proxies().await } else { Cluster::start().await };
-    let Some(cluster) = cluster else { return };
     println!("a cluster in {:.1?}", start.elapsed());
     run_load(Scene::set(cluster, kind, false).await, faults).await;
 }
 
 /// Runs jobs like [`load`] with `retry_in_place`, and injects `faults` one after another.
 pub(crate) async fn load_in_place(faults: &[Fault]) {
-    if matches!(&*broker_version(), "3.10" | "4.0") {
-        return;
-    }
-    let Some(cluster) = Cluster::start().await else { return };
-    if can_retry_in_place(cluster.members()[0].url()).await {
-        run_load(Scene::set(cluster, QueueKind::Quorum, true).await, faults).await;
-    }
+    require(node_release() == "4.3", "RabbitMQ 4.3");
+    run_load(Scene::set(Cluster::start().await, QueueKind::Quorum, true).await, faults).await;
 }
 
 async fn run_load(scene: Scene, faults: &[Fault]) {
@@ -233,7 +225,7 @@ impl Scene {
                 let had = self.open();
                 self.go_on(away).await;
                 // Before 4.3, a delay level may stall for minutes; see docs/clusters.md.
-                if away >= LONG_OUTAGE && broker_version() == "4.3" {
+                if away >= LONG_OUTAGE && node_release() == "4.3" {
                     assert_eq!(self.until_ended(&had).await, 0, "jobs wait for the node");
                 }
                 node.restart().await;

@@ -93,7 +93,7 @@ async fn jobs_that_retry_in_place_finish_when_nodes_fail() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn keys_keep_their_order_while_workers_change_on_three_nodes() {
-    let Some(cluster) = Cluster::start().await else { return };
+    let cluster = Cluster::start().await;
     let urls = cluster.members().iter().map(|node| node.url().to_owned());
     ordered_fleet::run_with_changing_workers(urls.collect()).await;
 }
@@ -121,7 +121,7 @@ async fn a_worker_starts_though_the_node_of_one_of_its_queues_has_crashed() {
 
 /// Takes down the node of a classic queue with `go_away`, and checks that a worker still starts.
 async fn a_worker_starts_without(go_away: impl AsyncFn(&Node)) {
-    let Some(cluster) = Cluster::start().await else { return };
+    let cluster = Cluster::start().await;
     let [ours, _, theirs] = cluster.members() else { panic!("three members") };
     // A queue lives on the node on which it was declared.
     let elsewhere = Arc::new(RabbitMqBackend::connect(theirs.url()).await.unwrap());

@@ -14,7 +14,7 @@ const TWICE: usize = 256;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replay_during_a_node_crash_loses_no_job() {
-    let Some(cluster) = Cluster::start().await else { return };
+    let cluster = Cluster::start().await;
     let count = if is_long() { 10_000 } else { 6_000 };
     let [first, others @ ..] = cluster.members() else { panic!("three members") };
     let options =

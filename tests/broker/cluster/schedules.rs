@@ -12,7 +12,7 @@ const AWAY: Duration = Duration::from_secs(10);
 /// Each node has one worker, and one of the workers is the schedule leader.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_node_crash_skips_no_scheduled_run_and_duplicates_at_most_one() {
-    let Some(cluster) = Cluster::start().await else { return };
+    let cluster = Cluster::start().await;
     cluster.set_failover_policy().await;
     // Workers catch up on 100 missed runs, which covers the broker's restart at this interval.
     let mut scene = Scene::new(cluster.members()[0].url(), "cluster", "quorum", 1_000);

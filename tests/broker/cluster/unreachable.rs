@@ -26,7 +26,7 @@ struct Call;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_reports_a_frozen_or_cut_off_node_and_keeps_cancellations() {
-    let Some(cluster) = Cluster::start_with_proxies().await else { return };
+    let cluster = Cluster::start_with_proxies().await;
     let [home, second, third] = cluster.members() else { panic!("three members") };
     let producer = Producer::<Set>::new(queuey::connect(home.url()).await.unwrap()).await.unwrap();
     let scene = Scene { producer, runs: Arc::default() };

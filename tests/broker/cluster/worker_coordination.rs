@@ -37,7 +37,7 @@ async fn connect_at(cluster: &Cluster, first: &Node) -> Arc<RabbitMqBackend> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn workers_find_a_replica_of_the_streams_and_survive_each_node() {
-    let Some(cluster) = Cluster::start().await else { return };
+    let cluster = Cluster::start().await;
     let ([home, others @ ..], starts) = (cluster.members(), Starts::default()) else { panic!("no members") };
     cluster.set_failover_policy().await;
     let start = |backend| {

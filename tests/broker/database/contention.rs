@@ -213,7 +213,7 @@ async fn an_open_transaction_holds_up_only_its_own_keys<DB: Db>(store: Store<DB>
 
 #[tokio::test]
 async fn serializable_transactions_with_distinct_keys_do_not_conflict() {
-    let Some(store) = Store::<Postgres>::shared().await else { return };
+    let store = Store::<Postgres>::shared().await;
     let begin = || store.pool.begin_with("begin isolation level serializable");
     let mut both = [begin().await.unwrap(), begin().await.unwrap()];
     for order in 0..4 {
@@ -227,7 +227,7 @@ async fn serializable_transactions_with_distinct_keys_do_not_conflict() {
 
 #[tokio::test]
 async fn repeatable_transactions_that_meet_one_held_key_do_not_conflict() {
-    let Some(store) = Store::<Postgres>::shared().await else { return };
+    let store = Store::<Postgres>::shared().await;
     let id = store.enqueue_unique(&Order(0), Unique::key(0).until_started()).await.id();
     let begin = || store.pool.begin_with("begin isolation level repeatable read; select 1");
     for mut tx in [begin().await.unwrap(), begin().await.unwrap()] {
@@ -238,7 +238,7 @@ async fn repeatable_transactions_that_meet_one_held_key_do_not_conflict() {
 
 #[tokio::test]
 async fn each_job_runs_once_through_a_pooler_in_transaction_mode() {
-    let Some(store) = Store::<Postgres>::shared().await else { return };
+    let store = Store::<Postgres>::shared().await;
     let pool = connect::<Postgres>(&format!("{}&port=6432&statement-cache-capacity=0", store.url));
     let (backend, jobs) = (memory().await, if is_long() { 1_000 } else { 200 });
     let running =
@@ -259,7 +259,7 @@ async fn each_job_runs_once_through_a_pooler_in_transaction_mode() {
 
 #[tokio::test]
 async fn a_wait_for_a_key_leaves_the_lock_timeout_of_a_mysql_session_unchanged() {
-    let Some(store) = Store::<MySql>::shared().await else { return };
+    let store = Store::<MySql>::shared().await;
     let (job, open) = job_with_locked_key(&store).await;
     let pool = PoolOptions::<MySql>::new().max_connections(1).connect_lazy(&store.url).unwrap();
     let once = Once::new(pool.clone());

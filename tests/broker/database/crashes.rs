@@ -43,8 +43,8 @@ fn faults() -> Vec<(Victim, Option<&'static str>)> {
 }
 
 async fn crashes_lose_no_committed_job_and_run_no_rolled_back_job<DB: Db>(store: Store<DB>) {
-    let node = if is_long() { Node::start().await } else { None };
-    let Some(url) = node.as_ref().map(|node| node.url().to_owned()).or_else(shared_broker) else { return };
+    let node = if is_long() { Some(Node::start().await) } else { None };
+    let url = node.as_ref().map_or_else(shared_broker, |node| node.url().to_owned());
     rabbit(&url).await.close().await.unwrap();
     if let Some(node) = &node {
         node.flush().await;
@@ -96,7 +96,7 @@ async fn place_orders<DB: Db>(store: &Store<DB>, orders: Range<usize>) {
 }
 
 async fn duplicates_and_killed_workers_leave_each_effect_once<DB: Db>(store: Store<DB>) {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let jobs: Vec<_> = (0..if is_long() { 400 } else { 150 }).map(envelope).collect();
     let mut copies: Vec<_> = jobs.iter().flat_map(|job| vec![job.clone(); fastrand::usize(1..=4)]).collect();
     // Some copies run at the same time, and others after their job has finished.

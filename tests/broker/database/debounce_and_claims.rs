@@ -93,7 +93,7 @@ async fn crash<J: Job>(store: &Store<Postgres>, backend: &Arc<MemoryBackend>, cl
 
 #[tokio::test]
 async fn the_claims_of_a_crashed_worker_hold_up_no_other_job_of_a_batch_queue() {
-    let Some(store) = Store::<Postgres>::shared().await else { return };
+    let store = Store::<Postgres>::shared().await;
     let backend = memory().await;
     backend.publish_many(&Vec::from_iter((0..100).map(envelope))).await;
     crash::<Order>(&store, &backend, 16).await;
@@ -108,7 +108,7 @@ async fn the_claims_of_a_crashed_worker_hold_up_no_other_job_of_a_batch_queue() 
 
 #[tokio::test]
 async fn the_claim_of_a_job_on_an_ordered_queue_has_a_short_lease() {
-    let Some(store) = Store::<Postgres>::shared().await else { return };
+    let store = Store::<Postgres>::shared().await;
     let backend = memory().await;
     backend.declare(&[Ledger.config()]).await.unwrap();
     backend.publish(&Envelope::new(&Book(1, 1)).unwrap(), None).await.unwrap();
@@ -121,7 +121,7 @@ async fn the_claim_of_a_job_on_an_ordered_queue_has_a_short_lease() {
 
 #[tokio::test]
 async fn a_job_keeps_its_priority_while_the_database_fails() {
-    let Some(store) = Store::<Postgres>::shared().await else { return };
+    let store = Store::<Postgres>::shared().await;
     let (backend, priorities) = (memory().await, Arc::new(Mutex::new(Vec::new())));
     let seen = priorities.clone();
     let worker = worker(backend.clone(), move |_, ctx| {
@@ -143,7 +143,7 @@ async fn a_job_keeps_its_priority_while_the_database_fails() {
 
 #[tokio::test]
 async fn a_test_can_alternate_between_the_relay_and_a_worker() {
-    let Some(store) = Store::<Postgres>::shared().await else { return };
+    let store = Store::<Postgres>::shared().await;
     let (backend, key) = (memory().await, || Unique::key(1).debounce(HOUR, HOUR));
     let relay = Relay::new(store.pool.clone(), backend.clone());
     store.enqueue_unique(&Order(3), key()).await;

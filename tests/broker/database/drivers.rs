@@ -91,7 +91,7 @@ async fn connect(store: &Store<Postgres>) -> Client {
 
 #[tokio::test]
 async fn tokio_postgres_enqueues_the_jobs_of_committed_transactions() {
-    let Some(store) = Store::<Postgres>::shared().await else { return };
+    let store = Store::<Postgres>::shared().await;
     let mut client = connect(&store).await;
     for commits in [false, true] {
         let tx = client.transaction().await.unwrap();
@@ -107,7 +107,7 @@ async fn tokio_postgres_enqueues_the_jobs_of_committed_transactions() {
 async fn tokio_postgres_enqueues_into_a_scope() {
     const INSERT: &str = "insert into queuey_outbox (due_at, envelope, scope) \
         values ((extract(epoch from statement_timestamp()) * 1000)::bigint + $1, $2, $3)";
-    let Some(store) = Store::<Postgres>::shared().await else { return };
+    let store = Store::<Postgres>::shared().await;
     let client = connect(&store).await;
     for scope in ["us", "eu"] {
         for row in rows() {
@@ -123,7 +123,7 @@ macro_rules! with_plain_queries {
     ($test:ident, $database:ty, $statement:expr) => {
         #[tokio::test]
         async fn $test() {
-            let Some(store) = Store::<$database>::shared().await else { return };
+            let store = Store::<$database>::shared().await;
             for commits in [false, true] {
                 let mut tx = store.pool.begin().await.unwrap();
                 for row in rows() {

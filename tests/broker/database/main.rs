@@ -13,9 +13,8 @@ macro_rules! on_each_database {
         mod $module {$(
             #[tokio::test]
             async fn $test() {
-                if let Some(store) = crate::test_database::Store::<sqlx::$database>::$open().await {
-                    super::$test(store).await;
-                }
+                let store = crate::test_database::Store::<sqlx::$database>::$open().await;
+                super::$test(store).await;
             }
         )+}
     };

@@ -7,7 +7,7 @@ use std::{
 
 use futures_util::future::{join_all, try_join_all};
 use queuey::{Envelope, prelude::*};
-use queuey_broker_tests::{Running, eventually, is_long, until};
+use queuey_broker_tests::{Running, eventually, until};
 use queuey_sqlx::{Begun, Error, Group, Once, Outbox, Relay, Schema, Unique, UniqueJob, migrate};
 use sqlx::{MySql, Postgres};
 use tokio::time::{sleep, timeout};
@@ -246,8 +246,7 @@ async fn a_running_relay_leaves_scoped_rows_after_the_migration<DB: Db>(store: S
 
 #[tokio::test]
 async fn a_migration_that_ended_after_the_outbox_is_usable_and_continues() {
-    async fn check<DB: Db>(store: Option<Store<DB>>, column: &str) {
-        let Some(store) = store else { return };
+    async fn check<DB: Db>(store: Store<DB>, column: &str) {
         restore(&store).await;
         store.sql(&format!("alter table queuey_outbox add scope {column} not null default ''")).await;
         check_restored(&store).await;
@@ -261,7 +260,7 @@ async fn a_migration_that_ended_after_the_outbox_is_usable_and_continues() {
 
 #[tokio::test]
 async fn the_grants_of_version_1_suffice_before_and_after_the_migration() {
-    let Some(mut store) = Store::<Postgres>::without_tables().await else { return };
+    let mut store = Store::<Postgres>::without_tables().await;
     restore(&store).await;
     let user = format!("user_{}", Uuid::now_v7().simple());
     let grant = "grant select, insert, update, delete on queuey_outbox, queuey_once, facts";
@@ -276,7 +275,7 @@ async fn the_grants_of_version_1_suffice_before_and_after_the_migration() {
 
 #[tokio::test]
 async fn a_user_who_may_only_create_tables_is_told_what_to_run() {
-    let Some(store) = Store::<Postgres>::without_tables().await else { return };
+    let store = Store::<Postgres>::without_tables().await;
     restore(&store).await;
     let user = format!("user_{}", Uuid::now_v7().simple());
     let grants = format!("grant create on schema public to {user}; grant insert on queuey_schema to {user}");
@@ -289,7 +288,7 @@ async fn a_user_who_may_only_create_tables_is_told_what_to_run() {
 
 #[tokio::test]
 async fn a_migration_passes_through_a_pooler_in_transaction_mode() {
-    let Some(mut store) = Store::<Postgres>::without_tables().await else { return };
+    let mut store = Store::<Postgres>::without_tables().await;
     store.pool = connect(&format!("{}&port=6432&statement-cache-capacity=0", store.url));
     restore(&store).await;
     try_join_all([(); 6].map(|()| migrate(&store.pool))).await.unwrap();
@@ -300,14 +299,14 @@ async fn a_migration_passes_through_a_pooler_in_transaction_mode() {
 
 #[tokio::test]
 async fn writers_pass_a_migration_that_waits_on_postgres() {
-    let Some(store) = Store::<Postgres>::without_tables().await else { return };
+    let store = Store::<Postgres>::without_tables().await;
     let waiting = "pg_stat_activity where datname = current_database() and wait_event = 'relation' and query";
     writers_pass_a_migration_that_waits(&store, waiting).await;
 }
 
 #[tokio::test]
 async fn writers_pass_a_migration_that_waits_on_mysql() {
-    let Some(store) = Store::<MySql>::without_tables().await else { return };
+    let store = Store::<MySql>::without_tables().await;
     let waiting =
         "information_schema.processlist where db = database() and state like '%metadata lock' and info";
     writers_pass_a_migration_that_waits(&store, waiting).await;
@@ -334,7 +333,7 @@ async fn writers_pass_a_migration_that_waits<DB: Db>(store: &Store<DB>, waiting:
 
 #[tokio::test]
 async fn a_migration_finishes_beside_transactions_that_use_the_tables_in_both_orders() {
-    let Some(store) = Store::<Postgres>::without_tables().await else { return };
+    let store = Store::<Postgres>::without_tables().await;
     restore(&store).await;
     write_during(&store, &[true, false].repeat(4), async { migrate(&store.pool).await.unwrap() }).await;
     check_migrated(&store).await;
@@ -342,7 +341,7 @@ async fn a_migration_finishes_beside_transactions_that_use_the_tables_in_both_or
 
 #[tokio::test]
 async fn the_script_finishes_beside_transactions_that_use_the_outbox_first() {
-    let Some(store) = Store::<Postgres>::without_tables().await else { return };
+    let store = Store::<Postgres>::without_tables().await;
     restore(&store).await;
     write_during(&store, &[true; 8], async { drop(store.sql(Schema::postgres_v2()).await) }).await;
     write_during(&store, &[true; 8], async { drop(store.sql(Schema::postgres_v3()).await) }).await;
@@ -387,18 +386,20 @@ async fn write_during<DB: Db>(
 }
 
 #[tokio::test]
+#[ignore = "long: scripts/test --all"]
 async fn a_million_rows_and_keys_migrate_beside_writers_on_postgres() {
     migrate_a_million::<Postgres>("generate_series(1, 1000000) seq").await;
 }
 
 #[tokio::test]
+#[ignore = "long: scripts/test --all"]
 async fn a_million_rows_and_keys_migrate_beside_writers_on_mysql() {
     migrate_a_million::<MySql>("seq_1_to_1000000").await;
 }
 
 /// `numbers` is a table with the column `seq`.
 async fn migrate_a_million<DB: Db>(numbers: &str) {
-    let Some(store) = (if is_long() { Store::<DB>::without_tables().await } else { None }) else { return };
+    let store = Store::<DB>::without_tables().await;
     restore(&store).await;
     let (later, job) = (4_000_000_000_000_u64, String::from_utf8(envelope(0).to_bytes().to_vec()).unwrap());
     let (row, key) = (
@@ -420,7 +421,7 @@ async fn migrate_a_million<DB: Db>(numbers: &str) {
 
 #[tokio::test]
 async fn grants_on_the_tables_suffice_for_a_store_on_postgres() {
-    let Some(store) = Store::<Postgres>::shared().await else { return };
+    let store = Store::<Postgres>::shared().await;
     let user = format!("user_{}", Uuid::now_v7().simple());
     let grant = "grant select, insert, update, delete on all tables in schema public";
     store.sql(&format!("create role {user} login; {grant} to {user}")).await;
@@ -430,7 +431,7 @@ async fn grants_on_the_tables_suffice_for_a_store_on_postgres() {
 
 #[tokio::test]
 async fn grants_on_the_tables_suffice_for_a_store_on_mysql() {
-    let Some(store) = Store::<MySql>::dedicated().await else { return };
+    let store = Store::<MySql>::dedicated().await;
     // The server starts without grant tables, and checks privileges once it has loaded them.
     let script = ["/usr/share/mysql/mysql_system_tables.sql", "/usr/share/mariadb/mariadb_system_tables.sql"]
         .into_iter()
@@ -460,7 +461,7 @@ async fn check_limited_store<DB: Db>(url: &str) {
 
 #[tokio::test]
 async fn the_tables_of_a_later_schema_in_the_search_path_do_not_replace_the_migration() {
-    let Some(store) = Store::<Postgres>::shared().await else { return };
+    let store = Store::<Postgres>::shared().await;
     store.sql("create schema tenant").await;
     migrate(&connect::<Postgres>(&format!("{}&options[search_path]=tenant,public", store.url)))
         .await

@@ -170,7 +170,7 @@ async fn a_delay_counts_from_the_enqueue<DB: Db>(store: Store<DB>) {
 }
 
 async fn refused_rows_are_set_aside_after_ten_tries_and_can_be_put_back<DB: Db>(store: Store<DB>) {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     Scraped::begin();
     let relay =
         Relay::new(store.pool.clone(), queuey::connect(&url).await.unwrap()).retry_pause(Duration::ZERO);
@@ -202,7 +202,7 @@ async fn refused_rows_are_set_aside_after_ten_tries_and_can_be_put_back<DB: Db>(
 }
 
 async fn a_stalled_broker_costs_no_try_and_keeps_no_lock<DB: Db>(store: Store<DB>) {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (healthy, proxy) = (rabbit(&url).await, Proxy::start(&url).await);
     let options = RabbitMqOptions::default().publish_timeout(Duration::from_secs(1));
     let stalled: Arc<dyn Backend> =
@@ -287,7 +287,7 @@ async fn a_cancelled_relay_leaves_no_open_transaction_in_the_pool<DB: Db>(store:
 
 #[tokio::test]
 async fn a_commit_wakes_a_postgres_relay_even_with_a_pool_of_one() {
-    let Some(store) = Store::<Postgres>::shared().await else { return };
+    let store = Store::<Postgres>::shared().await;
     let backend = memory().await;
     let pool = PoolOptions::<Postgres>::new().max_connections(1).connect_lazy(&store.url).unwrap();
     let relay = Relay::new(pool, backend.clone()).poll_interval(HOUR).spawn();
@@ -300,7 +300,7 @@ async fn a_commit_wakes_a_postgres_relay_even_with_a_pool_of_one() {
 
 #[tokio::test]
 async fn a_postgres_relay_reads_only_its_batch_of_a_sudden_backlog() {
-    let Some(store) = Store::<Postgres>::shared().await else { return };
+    let store = Store::<Postgres>::shared().await;
     let pool = PoolOptions::<Postgres>::new().max_connections(1).connect_lazy(&store.url).unwrap();
     let relay = Relay::new(pool.clone(), memory().await);
     // The server caches plans for an empty table.
@@ -322,7 +322,7 @@ async fn a_postgres_relay_reads_only_its_batch_of_a_sudden_backlog() {
 
 #[tokio::test]
 async fn a_row_whose_delete_fails_is_published_only_once() {
-    let Some(store) = Store::<Postgres>::shared().await else { return };
+    let store = Store::<Postgres>::shared().await;
     let backend = memory().await;
     let relay = Relay::new(store.pool.clone(), backend.clone());
     store.enqueue(&Order(1), EnqueueOptions::now()).await;

@@ -29,7 +29,7 @@ pub(crate) struct Process(Child);
 impl Process {
     pub(crate) fn start(database: &str, broker: &str, step: &str) -> Self {
         Self::of_test(
-            "process::child",
+            "process::child_process",
             &[("CHILD_DATABASE", database), ("AMQP_URL", broker), ("CHILD_STEP", step)],
         )
     }
@@ -71,7 +71,7 @@ impl Drop for Process {
 
 #[tokio::test]
 #[ignore = "other tests run this as a process"]
-async fn child() {
+async fn child_process() {
     let Ok(url) = env::var("CHILD_DATABASE") else { return };
     let gate = gate_of_child(&env::var("CHILD_STEP").unwrap());
     tokio::spawn(async move {

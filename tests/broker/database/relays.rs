@@ -105,7 +105,7 @@ async fn a_missing_queue_keeps_the_order_of_a_key<DB: Db>(store: Store<DB>) {
 }
 
 async fn a_full_queue_keeps_its_order_and_holds_up_no_other_queue<DB: Db>(store: Store<DB>) {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (admin, backend, full) = (Admin::new(&url), rabbit(&url).await, format!("{}.full", Work.name()));
     let mut limited = FieldTable::default();
     limited.insert("x-max-length".into(), AMQPValue::LongInt(3));

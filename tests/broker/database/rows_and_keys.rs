@@ -102,7 +102,7 @@ async fn keys_are_found_by_text_or_job_and_released_only_for_that_job<DB: Db>(st
 
 #[tokio::test]
 async fn a_survey_adds_up_the_rows_of_all_its_statements() {
-    let Some(store) = Store::<Postgres>::shared().await else { return };
+    let store = Store::<Postgres>::shared().await;
     let rows = r#"select 0, '"queue":"' || number % 2 || '"' from generate_series(1, 50000) number"#;
     store.sql(&format!("insert into queuey_outbox (due_at, envelope) {rows}")).await;
     let survey = Tables::new(store.pool.clone()).survey().await.unwrap();
@@ -111,7 +111,7 @@ async fn a_survey_adds_up_the_rows_of_all_its_statements() {
 
 #[tokio::test]
 async fn a_row_whose_key_is_locked_stays() {
-    let Some(store) = Store::<Postgres>::shared().await else { return };
+    let store = Store::<Postgres>::shared().await;
     let (tables, mut open) = (Tables::new(store.pool.clone()), store.pool.begin().await.unwrap());
     store.enqueue_unique(&Order(1), Unique::key(1)).await;
     Outbox::<Work>::new().enqueue_unique(&mut open, &Order(1), Unique::key(1)).await.unwrap();

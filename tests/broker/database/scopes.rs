@@ -173,8 +173,8 @@ async fn a_relay_with_queues_takes_all_events_of_its_scope<DB: Db>(store: Store<
 
 #[tokio::test]
 async fn relays_of_two_virtual_hosts_report_each_other_and_spare_foreign_rows() {
-    let Some(store) = Store::<Postgres>::shared().await else { return };
-    let Some(node) = Node::start().await else { return };
+    let store = Store::<Postgres>::shared().await;
+    let node = Node::start().await;
     node.ctl(&["add_vhost", "other"]).await;
     node.ctl(&["set_permissions", "-p", "other", "guest", ".*", ".*", ".*"]).await;
     let (own, other) =
@@ -200,7 +200,7 @@ async fn relays_of_two_virtual_hosts_report_each_other_and_spare_foreign_rows() 
 
 #[tokio::test]
 async fn a_handler_with_a_key_function_can_be_tested_alone() {
-    let Some(store) = Store::<sqlx::Sqlite>::shared().await else { return };
+    let store = Store::<sqlx::Sqlite>::shared().await;
     let once = Once::new(store.pool.clone()).key(|order: &Order| order.0);
     let handler = async |_: Order, ctx: JobContext| {
         let mut tx = store.pool.begin().await?;

@@ -24,20 +24,20 @@ pub(crate) struct Store<DB: Db> {
 }
 
 impl<DB: Db> Store<DB> {
-    /// Creates a database on a shared server. Returns `None` if the test is skipped.
-    pub(crate) async fn shared() -> Option<Self> {
-        Some(Self::without_tables().await?.migrated().await)
+    /// Creates a database on a shared server.
+    pub(crate) async fn shared() -> Self {
+        Self::without_tables().await.migrated().await
     }
 
     /// Creates a database like [`shared`](Self::shared), but without the tables of queuey.
-    pub(crate) async fn without_tables() -> Option<Self> {
+    pub(crate) async fn without_tables() -> Self {
         static SERVERS: [OnceLock<Arc<DatabaseServer>>; 2] = [const { OnceLock::new() }; 2];
         Self::on(&SERVERS[usize::from(DB::KIND == "mysql")]).await
     }
 
-    /// Creates a database on a server that the test may kill. Returns `None` if the test is skipped.
-    pub(crate) async fn dedicated() -> Option<Self> {
-        Some(Self::on(&OnceLock::new()).await?.migrated().await)
+    /// Creates a database on a server that the test may kill.
+    pub(crate) async fn dedicated() -> Self {
+        Self::on(&OnceLock::new()).await.migrated().await
     }
 
     async fn migrated(self) -> Self {
@@ -45,14 +45,13 @@ impl<DB: Db> Store<DB> {
         self
     }
 
-    async fn on(server: &OnceLock<Arc<DatabaseServer>>) -> Option<Self> {
+    async fn on(server: &OnceLock<Arc<DatabaseServer>>) -> Self {
         let name = format!("queuey_{}", Uuid::now_v7().simple());
         let folder = env::temp_dir().join(&name);
         let (url, server) = if DB::KIND == "sqlite" {
             fs::create_dir(&folder).unwrap();
             (format!("sqlite://{}/data?mode=rwc", folder.display()), None)
         } else {
-            DatabaseServer::is_installed(DB::KIND).then_some(())?;
             let server = server.get_or_init(|| Arc::new(DatabaseServer::start(DB::KIND)));
             let mut admin = connect::<DB>(&server.url("")).acquire().await.unwrap();
             DB::run(&mut admin, &format!("create database {name}")).await.unwrap();
@@ -60,7 +59,7 @@ impl<DB: Db> Store<DB> {
         };
         let store = Store { pool: connect(&url), url, server, folder };
         store.sql("create table facts (kind text, fact text)").await;
-        Some(store)
+        store
     }
 
     pub(crate) async fn sql(&self, sql: &str) -> Vec<String> {

@@ -2,7 +2,6 @@
 
 use std::{
     env, fs,
-    io::{Write, stderr},
     path::{Path, PathBuf},
     process::Command,
     sync::{Mutex, PoisonError},
@@ -23,21 +22,23 @@ tokio.workspace = true
 tracing-subscriber.workspace = true
 "#;
 
-/// Returns the path of the program. If the clone lacks the commit, reports the test as skipped and returns `None`.
+/// Ends the test as not run unless the clone has the commit.
+pub(crate) fn require_commit(commit: &str) {
+    let has_commit =
+        git().args(["cat-file", "-e", commit]).output().is_ok_and(|output| output.status.success());
+    queuey_broker_tests::require(has_commit, "the git history");
+}
+
+/// Returns the path of the program.
 ///
 /// The build shares this checkout's target folder, so it reuses the third-party dependencies.
-pub(crate) fn build_against(commit: &str, name: &str, code: &str) -> Option<PathBuf> {
+pub(crate) fn build_against(commit: &str, name: &str, code: &str) -> PathBuf {
     // All programs share the unpacked commit.
     static BUILD: Mutex<()> = Mutex::new(());
     let _guard = BUILD.lock().unwrap_or_else(PoisonError::into_inner);
     let scratch = Path::new(env!("CARGO_TARGET_TMPDIR"));
     let (sources, target) = (scratch.join(format!("release-{commit}")), scratch.parent().unwrap());
     if !sources.exists() {
-        if !git().args(["cat-file", "-e", commit]).output().is_ok_and(|output| output.status.success()) {
-            // The test harness captures `eprintln!`.
-            let _ = writeln!(stderr(), "SKIPPED: releases: this clone lacks the commit {commit}");
-            return None;
-        }
         unpack(commit, &sources);
     }
     // With equal versions, the crates of both checkouts would overwrite each other in the target folder.
@@ -56,7 +57,7 @@ pub(crate) fn build_against(commit: &str, name: &str, code: &str) -> Option<Path
         cargo.env_remove(variable);
     }
     run(cargo.arg("--target-dir").arg(target).current_dir(sources));
-    Some(target.join("debug/examples").join(name))
+    target.join("debug/examples").join(name)
 }
 
 /// Writes the files of a commit to `sources`, and adds the package of the program to their workspace.

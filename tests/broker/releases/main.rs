@@ -1,4 +1,4 @@
-//! Processes of an earlier release and of this checkout share a queue or a database. These tests run only if `is_long()`.
+//! Processes of an earlier release and of this checkout share a queue or a database.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
@@ -22,14 +22,14 @@ use std::{
 };
 
 use futures_util::FutureExt;
-use queuey_broker_tests::{Admin, Direction, Proxy, eventually, is_long, shared_broker, unique, until};
+use queuey_broker_tests::{Admin, Direction, Proxy, eventually, shared_broker, unique, until};
 
 use crate::ledger::Ledger;
 
 const OLD_COMMIT: &str = "c9ca557";
 
-/// The program of the earlier release. `None` if the clone lacks its commit.
-static OLD_PROGRAM: LazyLock<Option<PathBuf>> =
+/// The program of the earlier release.
+static OLD_PROGRAM: LazyLock<PathBuf> =
     LazyLock::new(|| earlier::build_against(OLD_COMMIT, "program", include_str!("program.rs")));
 
 const WORKERS: usize = 3;
@@ -45,7 +45,8 @@ enum Release {
 
 /// Runs the program of this checkout. Does nothing unless [`Fleet::spawn`] started the process.
 #[test]
-fn new_program() {
+#[ignore = "other tests run this as a process"]
+fn child_process() {
     if env::var_os(program::PROCESS).is_some() {
         program::main();
     }
@@ -73,7 +74,7 @@ async fn a_worker_of_the_earlier_release_keeps_a_tracked_job_without_running_it(
 }
 
 async fn keep_a_tracked_job(fleet: &Fleet) {
-    let url = shared_broker().unwrap();
+    let url = shared_broker();
     let (backend, admin) = (queuey::connect(&url).await.unwrap(), Admin::new(&url));
     backend.declare(&[program::config(&fleet.queue)]).await.unwrap();
     let payload = serde_json::value::to_raw_value(&serde_json::json!({ "is_cancelled": false })).unwrap();
@@ -92,7 +93,7 @@ async fn keep_a_tracked_job(fleet: &Fleet) {
 
 /// Lets each release lead in turn, over a link that is slow enough for shares.
 async fn share_a_rate(fleet: &Fleet) {
-    let (url, config) = (shared_broker().unwrap(), program::config(&fleet.queue));
+    let (url, config) = (shared_broker(), program::config(&fleet.queue));
     let (backend, proxy) = (queuey::connect(&url).await.unwrap(), Proxy::start(&url).await);
     backend.declare(&[config]).await.unwrap();
     let payload = serde_json::value::to_raw_value(&serde_json::json!({ "is_cancelled": false })).unwrap();
@@ -164,8 +165,9 @@ async fn deploy_and_roll_back(fleet: &Fleet, kills: bool) {
 
 /// Runs a test on a new queue, and deletes the queue. The ledger and the logs of a failed test are kept.
 async fn with_fleet(name: &str, test: impl AsyncFnOnce(&Fleet)) {
-    let Some(url) = is_long().then(shared_broker).flatten() else { return };
-    let Some(old_program) = OLD_PROGRAM.clone() else { return };
+    let url = shared_broker();
+    earlier::require_commit(OLD_COMMIT);
+    let old_program = OLD_PROGRAM.clone();
     let queue = unique("releases", name);
     let folder = env::temp_dir().join(&queue);
     let ledger = folder.join("ledger");
@@ -222,7 +224,7 @@ impl Fleet {
             Release::New => env::current_exe().unwrap(),
         });
         // The old program ignores its arguments.
-        command.args(["--exact", "new_program", "--nocapture"]);
+        command.args(["--exact", "child_process", "--ignored", "--nocapture"]);
         command
             .env("AMQP_URL", &*self.url.borrow())
             .env(program::QUEUE, &self.queue)

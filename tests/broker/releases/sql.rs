@@ -12,7 +12,7 @@ use std::{
 };
 
 use futures_util::FutureExt;
-use queuey_broker_tests::{Admin, DatabaseServer, eventually, is_long, shared_broker, unique, until};
+use queuey_broker_tests::{Admin, DatabaseServer, eventually, shared_broker, unique, until};
 use sqlx::Pool;
 
 use crate::{
@@ -22,7 +22,7 @@ use crate::{
     sql_program::{self, Db},
 };
 
-static OLD_PROGRAM: LazyLock<Option<PathBuf>> =
+static OLD_PROGRAM: LazyLock<PathBuf> =
     LazyLock::new(|| build_against(OLD_COMMIT, "sql_program", include_str!("sql_program.rs")));
 
 /// Each step replaces one of three processes. It has the release, and `true` if the process migrates at its start.
@@ -41,7 +41,8 @@ const EVENTS_PER_STEP: usize = 15;
 
 /// Runs the program of this checkout. Does nothing unless [`Application::spawn`] started the process.
 #[test]
-fn new_program() {
+#[ignore = "other tests run this as a process"]
+fn child_process() {
     if env::var_os(sql_program::DATABASE).is_some() {
         sql_program::main();
     }
@@ -64,9 +65,9 @@ async fn a_deploy_and_a_rollback_on_mysql_apply_each_committed_job_once() {
 
 /// Runs the test on a new database and a new queue. The logs of a failed test are kept.
 async fn run_on<DB: Db>(kind: &str) {
-    let Some(broker) = is_long().then(shared_broker).flatten() else { return };
-    let is_installed = kind == "sqlite" || DatabaseServer::is_installed(kind);
-    let Some(old_program) = is_installed.then(|| OLD_PROGRAM.as_deref()).flatten() else { return };
+    let broker = shared_broker();
+    crate::earlier::require_commit(OLD_COMMIT);
+    let old_program = OLD_PROGRAM.as_path();
     let (queue, server) = (unique("releases", kind), (kind != "sqlite").then(|| DatabaseServer::start(kind)));
     let folder = env::temp_dir().join(&queue);
     fs::create_dir(&folder).unwrap();
@@ -188,7 +189,7 @@ impl<DB: Db> Application<'_, DB> {
             Old => self.old_program.to_owned(),
             New => env::current_exe().unwrap(),
         });
-        command.args(["--exact", "sql::new_program", "--nocapture"]).envs([
+        command.args(["--exact", "sql::child_process", "--ignored", "--nocapture"]).envs([
             ("AMQP_URL", &self.broker),
             (sql_program::DATABASE, &self.url),
             (sql_program::QUEUE, &self.queue),

@@ -1,68 +1,57 @@
-//! Finds the shared broker, and skips tests if it is missing.
+//! The broker that tests share, and the version of a broker.
 
-use std::{env, io::Write};
-
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
+use std::{
+    env,
+    io::{Read, Write},
     net::TcpStream,
+    sync::OnceLock,
 };
 
-use crate::proxy::split;
+use crate::{
+    node::{require_nodes, start_shared_node},
+    proxy::split,
+    require,
+};
 
-/// Returns the URL of the shared broker, from `AMQP_URL`.
-///
-/// If the variable is unset or empty, reports the test as skipped and returns `None`:
-/// `let Some(url) = shared_broker() else { return };`.
-///
-/// # Panics
-///
-/// Panics instead of skipping if `QUEUEY_BROKER_REQUIRED` is set.
-pub fn shared_broker() -> Option<String> {
-    let url = env::var("AMQP_URL").ok().filter(|url| !url.is_empty());
-    if url.is_none() {
-        skip("QUEUEY_BROKER_REQUIRED", "AMQP_URL is not set");
-    }
-    url
+/// Returns the URL of the shared broker: `AMQP_URL`, or without that variable a private node, which the first
+/// call starts and which ends with this process.
+pub fn shared_broker() -> String {
+    static PRIVATE: OnceLock<String> = OnceLock::new();
+    env::var("AMQP_URL").ok().filter(|url| !url.is_empty()).unwrap_or_else(|| {
+        require_nodes();
+        PRIVATE.get_or_init(start_shared_node).clone()
+    })
 }
 
-/// Returns true if the broker at `url` is RabbitMQ 4.3 or later, without TLS. Otherwise reports the test as
-/// skipped.
-pub async fn can_retry_in_place(url: &str) -> bool {
-    let can =
-        url.starts_with("amqp:") && version(url).await.expect("the broker states its version") >= (4, 3);
-    if !can {
-        report_skipped("tests of retry_in_place need RabbitMQ 4.3 or later, without TLS");
-    }
-    can
+/// Returns true if the broker at `url` is RabbitMQ 4.3 or later, without TLS.
+pub fn can_retry_in_place(url: &str) -> bool {
+    broker_version(url) >= (4, 3)
 }
 
-/// Reads the major and minor version from `connection.start`. Returns `None` if the broker doesn't send them.
-async fn version(url: &str) -> Option<(u32, u32)> {
+/// Ends the test as not run unless the broker at `url` is RabbitMQ 4.3 or later, without TLS.
+#[track_caller]
+pub fn require_4_3(url: &str) {
+    require(can_retry_in_place(url), "RabbitMQ 4.3");
+}
+
+/// Returns the major and minor version of the broker at `url`, or `(0, 0)` for a URL with TLS.
+///
+/// The call blocks, so `url` must not lead through a [`Proxy`](crate::Proxy).
+pub fn broker_version(url: &str) -> (u32, u32) {
+    if url.starts_with("amqp:") { read_version(url).expect("the broker states its version") } else { (0, 0) }
+}
+
+/// Reads the version from `connection.start`. Returns `None` if the broker doesn't send it.
+fn read_version(url: &str) -> Option<(u32, u32)> {
     const KEY: &[u8] = b"\x07versionS";
-    let mut socket = TcpStream::connect(split(url).1).await.ok()?;
-    socket.write_all(b"AMQP\0\0\x09\x01").await.ok()?;
-    socket.read_exact(&mut [0; 3]).await.ok()?;
-    let mut start = vec![0; socket.read_u32().await.ok()? as usize];
-    socket.read_exact(&mut start).await.ok()?;
+    let mut socket = TcpStream::connect(split(url).1).ok()?;
+    socket.write_all(b"AMQP\0\0\x09\x01").ok()?;
+    let mut header = [0; 7];
+    socket.read_exact(&mut header).ok()?;
+    let mut start = vec![0; u32::from_be_bytes(*header.last_chunk()?) as usize];
+    socket.read_exact(&mut start).ok()?;
     let at = start.windows(KEY.len()).position(|bytes| bytes == KEY)?;
     let text = String::from_utf8_lossy(start.get(at + KEY.len() + size_of::<u32>()..)?);
     let mut numbers = text.split('.').map_while(|number| number.parse().ok());
     numbers.next().zip(numbers.next())
-}
-
-/// Reports the current test as skipped.
-///
-/// # Panics
-///
-/// Panics if the environment variable named by `required` is set.
-pub(crate) fn skip(required: &str, why: &str) {
-    assert!(env::var_os(required).is_none(), "{why}, and {required} is set");
-    report_skipped(&format!("{why} (scripts/test sets up the servers)"));
-}
-
-fn report_skipped(why: &str) {
-    let thread = std::thread::current();
-    let test = thread.name().unwrap_or("a test");
-    // The test harness captures `eprintln!` and shows the output only for failed tests.
-    let _ = writeln!(std::io::stderr(), "SKIPPED: {test}: {why}");
 }

@@ -14,7 +14,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 use ureq::Agent;
 
-use crate::broker::skip;
+use crate::require;
 
 /// Time limit for a request, and for a page to reach an expected state.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -53,14 +53,11 @@ pub fn http_client() -> Agent {
 }
 
 impl Browser {
-    /// Starts `chromedriver` from the `PATH`. If it is missing, reports the test as skipped and returns `None`,
-    /// or panics if `QUEUEY_BROWSER_REQUIRED` is set.
-    pub fn start() -> Option<Self> {
-        let Ok(mut driver) = Command::new("chromedriver").arg("--port=0").stdout(Stdio::piped()).spawn()
-        else {
-            skip("QUEUEY_BROWSER_REQUIRED", "chromedriver is not installed");
-            return None;
-        };
+    /// Starts `chromedriver` from the `PATH`.
+    pub fn start() -> Self {
+        let driver = Command::new("chromedriver").arg("--port=0").stdout(Stdio::piped()).spawn();
+        require(driver.is_ok(), "Chromium");
+        let mut driver = driver.expect("the driver has started");
         let mut output = BufReader::new(driver.stdout.take().expect("the output is piped"));
         let port = (&mut output)
             .lines()
@@ -71,7 +68,7 @@ impl Browser {
         let folder = std::env::temp_dir().join(format!("queuey-browser-{}", uuid::Uuid::now_v7()));
         let mut browser = Browser { driver, client: http_client(), session, folder };
         browser.open_session();
-        Some(browser)
+        browser
     }
 
     fn open_session(&mut self) {

@@ -2,32 +2,25 @@
 
 use std::{env, ffi::OsString, path::Path, process::Command};
 
-use crate::broker::skip;
+use crate::require;
 
 /// A program that talks to the broker without queuey.
 #[derive(Debug)]
 pub struct Client(Vec<OsString>);
 
 impl Client {
-    /// Returns a program in `clients/`, which runs on the interpreter that `QUEUEY_PYTHON` names. Without that variable,
-    /// reports the test as skipped and returns `None`, or panics if `QUEUEY_PYTHON_REQUIRED` is set.
-    pub fn python(file: &str, url: &str) -> Option<Self> {
-        let Some(python) = env::var_os("QUEUEY_PYTHON") else {
-            skip("QUEUEY_PYTHON_REQUIRED", "QUEUEY_PYTHON names no Python with pika and Celery");
-            return None;
-        };
+    /// Returns a program in `clients/`, which runs on the interpreter that `QUEUEY_PYTHON` names.
+    pub fn python(file: &str, url: &str) -> Self {
+        let python = env::var_os("QUEUEY_PYTHON").unwrap_or_default();
+        require(!python.is_empty(), "pika and Celery");
         let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients").join(file);
-        Some(Client(vec![python, file.into(), url.into()]))
+        Client(vec![python, file.into(), url.into()])
     }
 
-    /// Returns `amqp-publish`. If it is missing, reports the test as skipped and returns `None`, or panics if
-    /// `QUEUEY_AMQP_TOOLS_REQUIRED` is set.
-    pub fn amqp_publish(url: &str) -> Option<Self> {
-        if Command::new("amqp-publish").arg("--help").output().is_err() {
-            skip("QUEUEY_AMQP_TOOLS_REQUIRED", "amqp-publish is not installed");
-            return None;
-        }
-        Some(Client(vec!["amqp-publish".into(), "--url".into(), url.into()]))
+    /// Returns `amqp-publish`.
+    pub fn amqp_publish(url: &str) -> Self {
+        require(Command::new("amqp-publish").arg("--help").output().is_ok(), "amqp-publish");
+        Client(vec!["amqp-publish".into(), "--url".into(), url.into()])
     }
 
     /// Runs the program to its end, and returns its output.

@@ -2,7 +2,8 @@
 
 use crate::{
     network::Network,
-    node::{Node, broker_version, installed_version, new_place, script, started},
+    node::{Node, new_place, node_release, require_nodes, script, started},
+    require,
 };
 
 const MEMBERS: usize = 3;
@@ -24,27 +25,23 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Starts three nodes of [`broker_version`](crate::broker_version) and waits until they form a cluster,
+    /// Starts three nodes of [`node_release`] and waits until they form a cluster,
     /// which takes 10 to 30 seconds.
-    ///
-    /// If that version is not installed, reports the test as skipped and returns `None`.
-    ///
-    /// # Panics
-    ///
-    /// Panics if the start fails, or instead of skipping if `QUEUEY_NODE_REQUIRED` is set.
-    pub async fn start() -> Option<Self> {
+    pub async fn start() -> Self {
         Self::launch(false).await
     }
 
     /// Starts a cluster like [`start`](Self::start), with the proxies that [`cut_off`](Self::cut_off) needs.
     ///
-    /// Returns `None` before RabbitMQ 4.3, where a node needs a restart after a long partition.
-    pub async fn start_with_proxies() -> Option<Self> {
-        if broker_version() == "4.3" { Self::launch(true).await } else { None }
+    /// Ends the test as not run before RabbitMQ 4.3, where a node needs a restart after a long partition.
+    pub async fn start_with_proxies() -> Self {
+        require(node_release() == "4.3", "RabbitMQ 4.3");
+        Self::launch(true).await
     }
 
-    async fn launch(has_proxies: bool) -> Option<Self> {
-        let version = installed_version().await?;
+    async fn launch(has_proxies: bool) -> Self {
+        require_nodes();
+        let version = node_release();
         let (name, folder) = new_place();
         // Create the `Node`s first, so that their `Drop` cleans up after a failed start.
         let member = |member| {
@@ -54,7 +51,7 @@ impl Cluster {
         };
         let mut members: Vec<_> = (1..=MEMBERS).map(member).collect();
         let folder = folder.to_str().expect("a folder's name is text");
-        let mut start = script(&["cluster", &MEMBERS.to_string(), &version, &name, folder]);
+        let mut start = script(&["cluster", &MEMBERS.to_string(), version, &name, folder]);
         if version == "3.10" {
             start.env("ADVANCED_CONF", SHORT_REPEAT);
         }
@@ -69,14 +66,14 @@ impl Cluster {
         for (member, url) in members.iter_mut().zip(urls) {
             member.url = url;
         }
-        Some(Cluster { members, network })
+        Cluster { members, network }
     }
 
     /// Sets the policy that `queuey doctor` prints for a cluster of RabbitMQ 4.3. Earlier versions need none.
     pub async fn set_failover_policy(&self) {
         let (pattern, keys) =
             (r"\.(rate-permits|cron|s\d+\.\d+|intake\..+)$", r#"{"consumer-disconnected-timeout":2000}"#);
-        if broker_version() == "4.3" {
+        if node_release() == "4.3" {
             let command = ["set_policy", "queuey-failover", pattern, keys, "--apply-to", "quorum_queues"];
             self.members[0].ctl(&command).await;
         }

@@ -36,7 +36,14 @@ pub async fn rabbit_world(url: &str, in_place: bool) -> World {
     let recorded = Arc::new(Recorded { backend, queues: Mutex::default() });
     let connection = Connection::connect(url, ConnectionProperties::default()).await.expect("connected");
     let operator = Arc::new(RabbitOperator { connection, queues: recorded.clone(), has_levels: in_place });
-    World { backend: recorded, operable, operator, slack: Duration::from_secs(20), in_place }
+    World {
+        backend: recorded,
+        operable,
+        operator,
+        slack: Duration::from_secs(20),
+        in_place,
+        broker_version: Some(crate::broker_version(url)),
+    }
 }
 
 /// Closes the backend of `world` and deletes its queues, including hold and dead-letter queues.

@@ -6,7 +6,7 @@ use std::{
     sync::Mutex,
 };
 
-use crate::broker::skip;
+use crate::require;
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/database-server");
 
@@ -18,18 +18,14 @@ pub struct DatabaseServer {
 }
 
 impl DatabaseServer {
-    /// Returns `true` if `postgres` or `mysql` is installed. Otherwise reports the test as skipped, or panics
-    /// if `QUEUEY_POSTGRES_REQUIRED` or `QUEUEY_MYSQL_REQUIRED` is set.
+    /// Returns `true` if `postgres` or `mysql` is installed.
     pub fn is_installed(kind: &str) -> bool {
-        let found = Command::new(SCRIPT).args(["has", kind]).status().is_ok_and(|status| status.success());
-        if !found {
-            skip(&format!("QUEUEY_{}_REQUIRED", kind.to_uppercase()), &format!("{kind} is not installed"));
-        }
-        found
+        Command::new(SCRIPT).args(["has", kind]).status().is_ok_and(|status| status.success())
     }
 
-    /// Starts an empty server.
+    /// Starts an empty server, or ends the test as not run if the server is not installed.
     pub fn start(kind: &str) -> Self {
+        require(Self::is_installed(kind), kind);
         let script =
             Command::new(SCRIPT).args(["run", kind]).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
         let mut script = script.expect("the script runs");

@@ -17,13 +17,13 @@ mod dead_letter_queue;
 mod conformance_world;
 
 pub use admin::{Admin, Message, QueueState};
-pub use broker::{can_retry_in_place, shared_broker};
+pub use broker::{broker_version, can_retry_in_place, require_4_3, shared_broker};
 pub use browser::{Browser, http_client};
 pub use clients::Client;
 pub use cluster::Cluster;
 pub use conformance_world::{clean_up, rabbit_world};
 pub use database_server::DatabaseServer;
 pub use dead_letter_queue::Graveyard;
-pub use node::{Node, NodeOptions, broker_version};
+pub use node::{Node, NodeOptions, node_release};
 pub use proxy::{Direction, Fault, Frame, NoFrame, Proxy};
 pub use queuey_tests::*;

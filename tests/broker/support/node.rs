@@ -5,18 +5,23 @@ use std::{
     net::{Ipv4Addr, TcpListener},
     path::{Path, PathBuf},
     process::{Command, Stdio},
-    sync::{Mutex, PoisonError},
+    sync::{LazyLock, Mutex, PoisonError},
     thread,
 };
 
+use tokio::task::spawn_blocking;
 use uuid::Uuid;
 
-use crate::{broker::skip, port::PortReservation};
+use crate::{port::PortReservation, require};
 
-/// Returns the RabbitMQ version for test nodes: `QUEUEY_BROKER_VERSION`, by default 3.10. The value `host`
-/// selects the system's installation.
-pub fn broker_version() -> String {
-    env::var("QUEUEY_BROKER_VERSION").unwrap_or_else(|_| "3.10".to_owned())
+/// Returns the release of the nodes that tests start, as `scripts/broker-node` names it: `QUEUEY_BROKER_VERSION`,
+/// otherwise `4.3` if that is installed, otherwise `host`, the system's installation.
+pub fn node_release() -> &'static str {
+    static RELEASE: LazyLock<String> = LazyLock::new(|| {
+        let default = || if is_installed("4.3") { "4.3" } else { "host" }.to_owned();
+        env::var("QUEUEY_BROKER_VERSION").unwrap_or_else(|_| default())
+    });
+    &RELEASE
 }
 
 /// Pool of idle nodes. Tests reuse nodes because a start costs five seconds of CPU time.
@@ -140,39 +145,32 @@ impl NodeOptions {
     }
 
     /// Reuses an idle node with these options, or starts a new node, which takes a few seconds.
-    ///
-    /// If the broker version is not installed, reports the test as skipped and returns `None`:
-    /// `let Some(node) = Node::start().await else { return };`.
-    ///
-    /// # Panics
-    ///
-    /// Panics if the start fails, or instead of skipping if `QUEUEY_NODE_REQUIRED` is set.
-    pub async fn start(self) -> Option<Node> {
+    pub async fn start(self) -> Node {
+        require_nodes();
         while let Some(mut spare) = take_spare(&self) {
             if spare.renew().await {
                 spare.shared_as = Some(self);
-                return Some(spare);
+                return spare;
             }
         }
-        let version = installed_version().await?;
         let (name, folder) = new_place();
         // Create the `Node` first, so that its `Drop` cleans up after a failed start.
         let mut node = Node::to_be(name, folder);
         node.tls_port = self.tls.is_some().then(free_port);
         node.management_port = self.has_management.then(free_port);
         node.management_tls_port = self.has_management.then(free_port);
-        node.url = node.boot(&version, &self).await;
+        node.url = node.boot(&self).await;
         if self.client_authority.is_some() {
             node.enable_external_login().await;
         }
         node.shared_as = Some(self);
-        Some(node)
+        node
     }
 }
 
 impl Node {
     /// Starts a node without options; see [`NodeOptions::start`].
-    pub async fn start() -> Option<Self> {
+    pub async fn start() -> Self {
         NodeOptions::default().start().await
     }
 
@@ -315,10 +313,10 @@ impl Node {
         self.ctl(&["eval", &format!("rabbit_disk_monitor:set_disk_free_limit({bytes}).")]).await;
     }
 
-    async fn boot(&self, version: &str, options: &NodeOptions) -> String {
+    async fn boot(&self, options: &NodeOptions) -> String {
         let folder = self.folder.to_str().expect("a folder's name is text");
         // Port 0 selects a free port.
-        let mut start = script(&["start", version, &self.name, "0", folder]);
+        let mut start = script(&["start", node_release(), &self.name, "0", folder]);
         start.env("EXTRA_CONF", options.set_up(self)).env("ADVANCED_CONF", &options.advanced);
         if let Some(port) = self.management_port {
             start.env("MGMT_PORT", port.to_string());
@@ -460,14 +458,21 @@ fn free_port() -> u16 {
     port
 }
 
-/// Returns the broker version if it is installed. Otherwise reports a skipped test and returns `None`.
-pub(crate) async fn installed_version() -> Option<String> {
-    let version = broker_version();
-    if blocking(script(&["has", &version])).await.is_err() {
-        skip("QUEUEY_NODE_REQUIRED", &format!("RabbitMQ {version} is not on this machine"));
-        return None;
-    }
-    Some(version)
+/// Ends the test as not run unless this machine can start nodes.
+pub(crate) fn require_nodes() {
+    static HAS_NODES: LazyLock<bool> = LazyLock::new(|| is_installed(node_release()));
+    require(*HAS_NODES, "rabbitmq-server");
+}
+
+fn is_installed(release: &str) -> bool {
+    output(script(&["has", release])).is_ok()
+}
+
+/// Starts a node that ends with this process, and returns its URL. Blocks for some seconds.
+pub(crate) fn start_shared_node() -> String {
+    let (name, folder) = new_place();
+    let folder = folder.to_str().expect("a folder's name is text");
+    start_nodes(script(&["start", node_release(), &name, "0", folder])).remove(0)
 }
 
 /// Returns a unique node name and a path for the node's directory.
@@ -478,10 +483,14 @@ pub(crate) fn new_place() -> (String, PathBuf) {
 }
 
 /// Runs a command that starts nodes, and returns the AMQP URLs that it prints.
-pub(crate) async fn started(mut start: Command) -> Vec<String> {
+pub(crate) async fn started(start: Command) -> Vec<String> {
+    spawn_blocking(move || start_nodes(start)).await.expect("the nodes start")
+}
+
+fn start_nodes(mut start: Command) -> Vec<String> {
     // The nodes stop when this process exits, even if it is killed.
     start.env("OWNER", std::process::id().to_string());
-    let printed = blocking(start).await.unwrap_or_else(|error| panic!("no node: {error}"));
+    let printed = output(start).unwrap_or_else(|error| panic!("no node: {error}"));
     let urls: Vec<_> = printed.lines().filter_map(|line| line.strip_prefix("AMQP_URL=")).collect();
     assert!(!urls.is_empty(), "no URL in {printed:?}");
     urls.into_iter().map(str::to_owned).collect()
@@ -494,11 +503,14 @@ pub(crate) fn script(arguments: &[&str]) -> Command {
     command
 }
 
-/// Runs a command on a blocking thread. Returns its stdout, or else its stderr or the spawn error.
-async fn blocking(mut command: Command) -> Result<String, String> {
-    let output = tokio::task::spawn_blocking(move || command.output());
-    let output =
-        output.await.expect("running a command does not panic").map_err(|error| error.to_string())?;
+/// Runs [`output`] on a blocking thread.
+async fn blocking(command: Command) -> Result<String, String> {
+    spawn_blocking(move || output(command)).await.expect("running a command does not panic")
+}
+
+/// Runs a command. Returns its stdout, or else its stderr or the spawn error.
+fn output(mut command: Command) -> Result<String, String> {
+    let output = command.output().map_err(|error| error.to_string())?;
     let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
     if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
 }

@@ -239,10 +239,7 @@ pub(crate) async fn expired_jobs_are_dropped_or_kept(world: World) {
 pub(crate) async fn a_delivery_past_the_ack_timeout_is_lost_and_redelivered_uncounted(world: World) {
     const TIMEOUT: Duration = Duration::from_secs(2);
     // Before 4.3, RabbitMQ checks the timeout once a minute, and counts the redelivery.
-    let is_older = std::env::var("QUEUEY_BROKER_VERSION").as_deref() != Ok("4.3");
-    if is_older && !world.slack.is_zero() {
-        return;
-    }
+    queuey_tests::require(world.broker_version.is_none_or(|version| version >= (4, 3)), "RabbitMQ 4.3");
     let config = queue("late").kind(queuey::QueueKind::Quorum).ack_timeout(TIMEOUT).prefetch(1);
     declared(&world, &config).await;
     let (mut stream, began) = (consumer(&world, &config).await, tokio::time::Instant::now());

@@ -6,8 +6,8 @@ use crate::site::Site;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_import_shows_its_progress_and_ends_with_one_summary() {
-    let Some(site) = Site::start().await else { return };
-    let Some(browser) = Browser::start() else { return };
+    let site = Site::start().await;
+    let browser = Browser::start();
     let [mut web, mut worker] = site.deploy().await;
     let rows = if is_long() { 1_000 } else { 50 };
     browser.open(&web.url("requests", "/"));
@@ -34,8 +34,8 @@ async fn an_import_shows_its_progress_and_ends_with_one_summary() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cancelled_import_ends_its_progress_and_sends_its_summary() {
-    let Some(site) = Site::start().await else { return };
-    let Some(browser) = Browser::start() else { return };
+    let site = Site::start().await;
+    let browser = Browser::start();
     let [web, worker] = site.deploy().await;
     site.execute("alter table orders add constraint refuse check (id <> 3)").await;
 

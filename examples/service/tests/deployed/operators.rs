@@ -11,7 +11,7 @@ const TOKEN: &str = "a token for this test";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn operators_verify_the_queues_pause_a_worker_and_need_the_token_for_the_dashboard() {
-    let Some(site) = Site::start().await else { return };
+    let site = Site::start().await;
     assert!(site.ops("topology verify", 3).contains("shop.orders.intake.orders.record_payment"));
     site.ops("topology declare --yes", 0);
     site.ops("topology verify", 0);

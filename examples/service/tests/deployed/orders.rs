@@ -1,6 +1,6 @@
 //! The outbox, the event of the billing service, and the telemetry.
 
-use queuey_broker_tests::{Client, is_long, until};
+use queuey_broker_tests::{Client, until};
 use serde_json::json;
 
 use crate::site::{Program, Site};
@@ -19,8 +19,8 @@ async fn settles(worker: &Program, job: &str, outcome: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_order_is_confirmed_once_in_the_trace_of_its_request_and_paid_by_an_event() {
-    let Some(site) = Site::start().await else { return };
-    let Some(billing) = Client::amqp_publish(site.node.url()) else { return };
+    let site = Site::start().await;
+    let billing = Client::amqp_publish(site.node.url());
     let [mut web, mut worker] = site.deploy().await;
 
     let order = json!({ "id": 7, "email": "ada@example.org" });
@@ -52,8 +52,8 @@ async fn an_order_is_confirmed_once_in_the_trace_of_its_request_and_paid_by_an_e
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_order_is_rolled_back_with_its_job_and_its_payment_becomes_a_dead_letter() {
-    let Some(site) = Site::start().await else { return };
-    let Some(billing) = Client::amqp_publish(site.node.url()) else { return };
+    let site = Site::start().await;
+    let billing = Client::amqp_publish(site.node.url());
     let [web, worker] = site.deploy().await;
 
     site.execute("alter table queuey_outbox add constraint refuse check (false)").await;
@@ -66,11 +66,9 @@ async fn an_order_is_rolled_back_with_its_job_and_its_payment_becomes_a_dead_let
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: scripts/test --all"]
 async fn an_order_from_a_broker_outage_is_confirmed_afterwards() {
-    if !is_long() {
-        return;
-    }
-    let Some(site) = Site::start().await else { return };
+    let site = Site::start().await;
     let [web, worker] = site.deploy().await;
     site.node.stop().await;
     assert_eq!(web.post("/orders", &json!({ "id": 7, "email": "ada@example.org" })), 201);

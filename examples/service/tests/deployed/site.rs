@@ -8,7 +8,7 @@ use std::{
 };
 
 use axum::{Router, body::Bytes, routing::post};
-use queuey_broker_tests::{DatabaseServer, Node, eventually, http_client, until};
+use queuey_broker_tests::{DatabaseServer, Node, eventually, http_client, require, until};
 use serde_json::Value;
 use sqlx::PgPool;
 use tokio::{net::TcpListener, sync::MutexGuard};
@@ -30,12 +30,11 @@ pub(crate) struct Site {
 }
 
 impl Site {
-    /// Returns `None` and reports the test as skipped if a server is not installed.
-    pub(crate) async fn start() -> Option<Self> {
-        DatabaseServer::is_installed("postgres").then_some(())?;
+    pub(crate) async fn start() -> Self {
+        require(DatabaseServer::is_installed("postgres"), "postgres");
         let _turn = TURN.lock().await;
         let database = tokio::task::spawn_blocking(|| DatabaseServer::start("postgres"));
-        let (node, database) = (Node::options().management().start().await?, database.await.unwrap());
+        let (node, database) = (Node::options().management().start().await, database.await.unwrap());
         let pool = PgPool::connect(&database.url("postgres")).await.unwrap();
         let exports = Arc::<Mutex<Vec<Bytes>>>::default();
         let kept = exports.clone();
@@ -43,7 +42,7 @@ impl Site {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let collector = format!("http://{}", listener.local_addr().unwrap());
         tokio::spawn(axum::serve(listener, Router::new().route("/v1/traces", collect)).into_future());
-        Some(Site { node, pool, exports, collector, database, _turn })
+        Site { node, pool, exports, collector, database, _turn }
     }
 
     pub(crate) fn command(&self, program: &str) -> Command {

@@ -60,7 +60,7 @@ async fn rows_and_keys_are_shown_and_changed_without_a_broker<DB: Db>(store: Sto
 
 #[tokio::test]
 async fn a_name_that_matches_in_several_scopes_changes_nothing() {
-    let store = Store::<Sqlite>::shared().await.unwrap();
+    let store = Store::<Sqlite>::shared().await;
     let cli = Cli::new(&store.url);
     enqueue_unique(&store, "shop", Unique::key(1)).await;
     let other = enqueue_unique(&store, "", Unique::key(1)).await;
@@ -79,7 +79,7 @@ reindex_on!(Shipping Ship "shipping");
 
 #[tokio::test]
 async fn a_key_of_two_queue_sets_stays_and_a_mistyped_scope_is_pointed_out() {
-    let Some(store) = Store::<sqlx::Sqlite>::shared().await else { return };
+    let store = Store::<sqlx::Sqlite>::shared().await;
     let (cli, key) = (Cli::new(&store.url), || Unique::key(1).for_(HOUR));
     store.enqueue_unique(&Bill(1, 0), key()).await;
     store.enqueue_unique(&Ship(1, 0), key()).await;
@@ -89,7 +89,7 @@ async fn a_key_of_two_queue_sets_stays_and_a_mistyped_scope_is_pointed_out() {
 
 #[tokio::test]
 async fn a_long_key_is_not_mistaken_for_another_with_the_same_start() {
-    let (store, start) = (Store::<Sqlite>::shared().await.unwrap(), "k".repeat(300));
+    let (store, start) = (Store::<Sqlite>::shared().await, "k".repeat(300));
     enqueue_unique(&store, "", Unique::key(format!("{start}a"))).await;
     let cli = Cli::new(&store.url);
     let refused = cli.command(&format!("outbox release order {start}b --yes")).output().unwrap();
@@ -99,7 +99,7 @@ async fn a_long_key_is_not_mistaken_for_another_with_the_same_start() {
 
 #[tokio::test]
 async fn a_list_continues_after_the_first_thousand_rows() {
-    let store = Store::<Sqlite>::shared().await.unwrap();
+    let store = Store::<Sqlite>::shared().await;
     let (cli, mut tx) = (Cli::new(&store.url), store.pool.begin().await.unwrap());
     Outbox::<Work>::new().enqueue_many(&mut tx, &Vec::from_iter((0..1_002).map(Order))).await.unwrap();
     tx.commit().await.unwrap();
@@ -132,8 +132,8 @@ async fn an_unusable_url_fails_with_its_cause_and_without_its_password() {
 
 #[tokio::test]
 async fn the_relay_publishes_the_rows_of_its_scope_until_it_is_terminated() {
-    let Some(store) = Store::<sqlx::Postgres>::shared().await else { return };
-    let Some((cli, url)) = Cli::with_broker(&store.url) else { return };
+    let store = Store::<sqlx::Postgres>::shared().await;
+    let (cli, url) = Cli::with_broker(&store.url);
     let (_backend, admin) = (rabbit(&url).await, Admin::new(&url));
     let (mut relay, _) = Service::start(&cli, "outbox relay --scope shop");
     enqueue_unique(&store, "", Unique::key(1)).await;

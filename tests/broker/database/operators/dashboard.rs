@@ -28,9 +28,9 @@ fn post(url: &str, form: &str) -> u16 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operator_puts_back_deletes_and_releases_in_the_browser() {
-    let store = Store::<Sqlite>::shared().await.unwrap();
-    let Some((cli, broker)) = Cli::with_broker(&store.url) else { return };
-    let Some(browser) = Browser::start() else { return };
+    let store = Store::<Sqlite>::shared().await;
+    let (cli, broker) = Cli::with_broker(&store.url);
+    let browser = Browser::start();
     let _backend = rabbit(&broker).await;
     enqueue_unique(&store, "shop", Unique::key(HOSTILE)).await;
     store.enqueue(&Order(2), EnqueueOptions::now()).await;
@@ -65,8 +65,8 @@ async fn an_operator_puts_back_deletes_and_releases_in_the_browser() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dashboard_changes_only_with_permission_and_within_its_scope() {
-    let store = Store::<Sqlite>::shared().await.unwrap();
-    let Some((cli, _)) = Cli::with_broker(&store.url) else { return };
+    let store = Store::<Sqlite>::shared().await;
+    let (cli, _) = Cli::with_broker(&store.url);
     let id = enqueue_unique(&store, "shop", Unique::key(1)).await;
     set_all_aside(&store).await;
     let name = &store.sql("select name from queuey_once where key_mode is not null").await[0];
@@ -85,7 +85,7 @@ async fn a_dashboard_changes_only_with_permission_and_within_its_scope() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_hidden_unique_key_is_neither_shown_nor_found_and_can_be_released() {
-    let store = Store::<Sqlite>::shared().await.unwrap();
+    let store = Store::<Sqlite>::shared().await;
     let id = enqueue_unique(&store, "", Unique::key("s3cret")).await;
     let names = async || store.sql("select name from queuey_once where key_mode is not null").await;
     let tables = Arc::new(queuey_sqlx::Tables::new(store.pool.clone()));

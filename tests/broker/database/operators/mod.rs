@@ -39,10 +39,9 @@ impl Cli {
         Cli { database: Some(database.to_owned()), broker: None, management: ClosedPort::new() }
     }
 
-    /// Returns `None` if the test is skipped.
-    fn with_broker(database: &str) -> Option<(Self, String)> {
-        let url = shared_broker()?;
-        Some((Cli { broker: Some(url.clone()), ..Cli::new(database) }, url))
+    fn with_broker(database: &str) -> (Self, String) {
+        let url = shared_broker();
+        (Cli { broker: Some(url.clone()), ..Cli::new(database) }, url)
     }
 
     /// Prepares a command whose arguments are separated by spaces.

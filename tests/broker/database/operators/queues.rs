@@ -14,8 +14,8 @@ use crate::{
 
 #[tokio::test]
 async fn stats_and_doctor_show_rows_even_if_their_queue_is_missing() {
-    let store = Store::<Sqlite>::shared().await.unwrap();
-    let Some((cli, url)) = Cli::with_broker(&store.url) else { return };
+    let store = Store::<Sqlite>::shared().await;
+    let (cli, url) = Cli::with_broker(&store.url);
     let (_backend, queue, mut stray) = (rabbit(&url).await, Work.name(), envelope(1));
     let findings = async |cli: &Cli, code| {
         let all = cli.json("doctor", code).await.into_iter();
@@ -54,8 +54,8 @@ async fn the_doctor_expects_no_queue_for_the_row_of_an_event() {
     #[derive(Serialize, Event)]
     #[event(exchange = "orders", key = "order.shipped")]
     struct Shipped;
-    let store = Store::<Sqlite>::shared().await.unwrap();
-    let Some((cli, _)) = Cli::with_broker(&store.url) else { return };
+    let store = Store::<Sqlite>::shared().await;
+    let (cli, _) = Cli::with_broker(&store.url);
     let mut tx = store.pool.begin().await.unwrap();
     Outbox::<Work>::new().publish_with(&mut tx, &Shipped, EnqueueOptions::after(HOUR)).await.unwrap();
     tx.commit().await.unwrap();
@@ -67,8 +67,8 @@ async fn the_doctor_expects_no_queue_for_the_row_of_an_event() {
 
 #[tokio::test]
 async fn wait_and_retire_count_rows_and_cancel_frees_keys() {
-    let store = Store::<Sqlite>::shared().await.unwrap();
-    let Some((cli, url)) = Cli::with_broker(&store.url) else { return };
+    let store = Store::<Sqlite>::shared().await;
+    let (cli, url) = Cli::with_broker(&store.url);
     let (backend, queue) = (rabbit(&url).await, Work.name());
     let running = Running::start(
         worker(backend, async |_, _| Ok(())).control(true).layer(Once::new(store.pool.clone())),
@@ -125,8 +125,8 @@ impl Job for Entry {
 
 #[tokio::test]
 async fn a_shard_stays_while_a_row_is_addressed_to_it() {
-    let store = Store::<Sqlite>::shared().await.unwrap();
-    let Some((cli, url)) = Cli::with_broker(&store.url) else { return };
+    let store = Store::<Sqlite>::shared().await;
+    let (cli, url) = Cli::with_broker(&store.url);
     let (backend, config) = (queuey::connect(&url).await.unwrap(), Ledger::Entries.config());
     backend.declare(std::slice::from_ref(&config)).await.unwrap();
     store.enqueue(&Entry, EnqueueOptions::now()).await;

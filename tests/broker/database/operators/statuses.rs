@@ -83,10 +83,9 @@ struct Scene {
 }
 
 impl Scene {
-    /// Returns `None` if the test is skipped.
-    async fn start() -> Option<Self> {
-        let store = Store::<Sqlite>::shared().await?;
-        let (cli, url) = Cli::with_broker(&store.url)?;
+    async fn start() -> Self {
+        let store = Store::<Sqlite>::shared().await;
+        let (cli, url) = Cli::with_broker(&store.url);
         let backend = queuey::connect(&url).await.unwrap();
         let parts = queuey_sqlx::Store::start(store.pool.clone(), backend).await.unwrap();
         let [succeeded, running, dead] = [(); 3].map(|()| Uuid::now_v7());
@@ -104,7 +103,7 @@ impl Scene {
         let status = async || scene.parts.tracker.raw_status(running).await.unwrap().unwrap();
         eventually("the progress is stored", async || status().await.progress.is_some()).await;
         scene.has_dead_letters(1).await;
-        Some(scene)
+        scene
     }
 
     async fn start_worker(&mut self) {
@@ -177,7 +176,7 @@ fn assert_has(text: &str, parts: &[&str]) {
 
 #[tokio::test]
 async fn the_command_shows_the_state_progress_and_errors_of_a_job_and_the_bar_of_its_group() {
-    let Some(scene) = Scene::start().await else { return };
+    let scene = Scene::start().await;
     let (cli, job) = (&scene.cli, |id: Uuid| format!("job {id} --queue {}", Work.name()));
     let bar = "group.progress: [#############-------] 2 of 3 (66%)";
 
@@ -222,7 +221,7 @@ async fn the_command_shows_the_state_progress_and_errors_of_a_job_and_the_bar_of
 
 #[tokio::test]
 async fn statuses_and_groups_are_shown_while_the_broker_is_down() {
-    let (store, closed) = (Store::<Sqlite>::shared().await.unwrap(), ClosedPort::new());
+    let (store, closed) = (Store::<Sqlite>::shared().await, ClosedPort::new());
     let cli = Cli { broker: Some(format!("amqp://{}", closed.address())), ..Cli::new(&store.url) };
     let job = store.enqueue(&Export::Succeed, EnqueueOptions::after(HOUR)).await;
     let empty = enqueue(&store, Group::new()).await;
@@ -244,8 +243,8 @@ async fn statuses_and_groups_are_shown_while_the_broker_is_down() {
 
 #[tokio::test]
 async fn a_job_is_found_in_an_outbox_of_version_2_which_the_command_then_migrates() {
-    let store = Store::<Sqlite>::without_tables().await.unwrap();
-    let Some((cli, _)) = Cli::with_broker(&store.url) else { return };
+    let store = Store::<Sqlite>::without_tables().await;
+    let (cli, _) = Cli::with_broker(&store.url);
     store.sql(queuey_sqlx::Schema::sqlite()).await;
     store.sql(queuey_sqlx::Schema::sqlite_v2()).await;
     let id = store.enqueue(&crate::jobs::Order(1), EnqueueOptions::now()).await;
@@ -263,7 +262,7 @@ async fn a_job_is_found_in_an_outbox_of_version_2_which_the_command_then_migrate
 
 #[tokio::test]
 async fn the_routes_show_jobs_and_groups_without_their_hidden_parts() {
-    let Some(scene) = Scene::start().await else { return };
+    let scene = Scene::start().await;
     let Scene { group, succeeded, running, dead, .. } = scene;
     let (_server, url) = scene.dashboard(" --write");
     let view = get_json(format!("{url}api/job?id={running}")).await;
@@ -306,10 +305,10 @@ async fn the_routes_show_jobs_and_groups_without_their_hidden_parts() {
 
 #[tokio::test]
 async fn the_bar_of_a_group_advances_in_the_browser() {
-    let Some(scene) = Scene::start().await else { return };
+    let scene = Scene::start().await;
     let ((_server, url), gate, running) = (scene.dashboard(""), scene.gate.clone(), scene.running);
     let visit = move || {
-        let Some(browser) = Browser::start() else { return };
+        let browser = Browser::start();
         browser.open(&format!("{url}jobs?id={running}"));
         browser.sees("#job .bar:has(progress[value='75'])", "3 of 4");
         browser.click("#member-of a", "<img src=x");
@@ -327,7 +326,7 @@ async fn the_bar_of_a_group_advances_in_the_browser() {
 
 #[tokio::test]
 async fn a_dead_member_keeps_its_name_and_completes_its_group_after_an_export_an_import_and_an_edit() {
-    let Some(mut scene) = Scene::start().await else { return };
+    let mut scene = Scene::start().await;
     scene.stop_worker().await;
     let (cli, queue, id) = (&scene.cli, Work.name(), scene.dead);
     assert_eq!(cli.json(&format!("dead ls {queue} --type export"), 0).await[0]["type"], "export");

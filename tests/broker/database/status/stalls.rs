@@ -36,7 +36,7 @@ async fn a_member_whose_outbox_row_is_deleted_counts_as_cancelled<DB: Db>(store:
 
 #[tokio::test]
 async fn a_handler_that_blocks_its_own_save_uses_an_attempt() {
-    let site = Site::new(Store::<Sqlite>::shared().await.unwrap()).await;
+    let site = Site::new(Store::<Sqlite>::shared().await).await;
     let (id, mut worker) = (site.export(1).await.job_id, site.worker().await);
     let (run, mut tx) = (worker.next().await, site.pool.begin().await.unwrap());
     add_fact::<Sqlite>(&mut tx, "row", "1").await.unwrap();

@@ -113,7 +113,7 @@ async fn an_ordered_queue_keeps_its_order_through_a_retry<DB: Db>(store: Store<D
 
 #[tokio::test]
 async fn an_asker_and_a_dead_letter_hook_find_the_final_status() {
-    let site = Site::new(Store::<Sqlite>::shared().await.unwrap()).await;
+    let site = Site::new(Store::<Sqlite>::shared().await).await;
     let (tracker, seen) = (site.tracker.clone(), Arc::new(Mutex::new(None::<JobState>)));
     let found = seen.clone();
     let hook = FnDeadLetterHook::new(move |dead: DeadLetter| {
@@ -144,7 +144,7 @@ async fn an_asker_and_a_dead_letter_hook_find_the_final_status() {
 
 #[tokio::test]
 async fn a_worker_without_the_tracker_neither_runs_nor_acknowledges_a_tracked_job() {
-    let site = Site::new(Store::<Sqlite>::shared().await.unwrap()).await;
+    let site = Site::new(Store::<Sqlite>::shared().await).await;
     let builder = || Worker::<Shop, _>::builder(site.backend.clone()).queues(&[Shop::Work]);
     let refused = builder().handler(FnHandler::<Export, _>::new(async |_, _| Ok(()))).build().await.err();
     let Some(Error::Build(errors)) = refused else { panic!("{refused:?}") };

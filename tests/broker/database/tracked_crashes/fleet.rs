@@ -59,11 +59,10 @@ pub(super) struct Fleet<'a, DB: Db> {
 }
 
 impl<'a, DB: Db> Fleet<'a, DB> {
-    /// Returns `None` if the test is skipped.
-    pub(super) async fn start(store: &'a Store<DB>) -> Option<Self> {
+    pub(super) async fn start(store: &'a Store<DB>) -> Self {
         let (is_long, started) = (is_long() && DB::KIND == "postgres", Instant::now());
-        let node = if is_long { Node::start().await } else { None };
-        let broker = node.as_ref().map(|node| node.url().to_owned()).or_else(shared_broker)?;
+        let node = if is_long { Some(Node::start().await) } else { None };
+        let broker = node.as_ref().map_or_else(shared_broker, |node| node.url().to_owned());
         rabbit(&broker).await.close().await.unwrap();
         let proxies = [Proxy::start(&broker).await, Proxy::start(&broker).await];
         let (ledger, observer) = (Ledger::create(), Observer::default());
@@ -74,7 +73,7 @@ impl<'a, DB: Db> Fleet<'a, DB> {
         if let Some(node) = &fleet.node {
             node.flush().await;
         }
-        Some(fleet)
+        fleet
     }
 
     /// Returns the faults in a random order.

@@ -29,7 +29,7 @@ const GROUP_SIZE: usize = 4;
 
 async fn each_status_agrees_with_the_ledger_and_no_success_or_cursor_is_undone<DB: Db>(store: Store<DB>) {
     use Fate::{Discard, Exhaust, Fatal, Random, RetryOnce, Succeed};
-    let Some(mut fleet) = Fleet::start(&store).await else { return };
+    let mut fleet = Fleet::start(&store).await;
     let fates = [Succeed, RetryOnce, Fatal, Succeed, Discard, Succeed, Exhaust, Random, Succeed, Succeed];
     let (faults, mut tasks) = (fleet.faults(), Vec::new());
     let each = if fleet.is_long { 10_000_usize.div_ceil(faults.len()) } else { 30 };
@@ -49,7 +49,7 @@ async fn each_status_agrees_with_the_ledger_and_no_success_or_cursor_is_undone<D
 }
 
 async fn a_group_of_members_that_arrive_twice_has_one_follow_up_and_none_early<DB: Db>(store: Store<DB>) {
-    let Some(mut fleet) = Fleet::start(&store).await else { return };
+    let mut fleet = Fleet::start(&store).await;
     let (faults, mut groups) = (fleet.faults(), HashMap::new());
     // The long form completes 1,000 groups, beside those with a dead member.
     let each = if fleet.is_long { 1_100_usize.div_ceil(faults.len()) } else { 5 };

@@ -109,13 +109,13 @@ pub(super) struct Role {
 impl Role {
     pub(super) fn start(&self) -> Process {
         let role = serde_json::to_string(self).unwrap();
-        Process::of_test("tracked_crashes::program::child", &[("CHILD_ROLE", &role)])
+        Process::of_test("tracked_crashes::program::child_process", &[("CHILD_ROLE", &role)])
     }
 }
 
 #[tokio::test]
 #[ignore = "other tests run this as a process"]
-async fn child() {
+async fn child_process() {
     let Ok(role) = env::var("CHILD_ROLE") else { return };
     let role: Role = serde_json::from_str(&role).unwrap();
     let (gate, ledger, url) = (gate_of_child(&role.step), Writer::open(&role.ledger), role.database.clone());

@@ -40,7 +40,7 @@ fn assert_one_event(log: &str, parts: &[&str]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_confirmed_command_logs_one_event_with_its_result() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let yard = Graveyard::dig(&url, "audit", QueueKind::Classic, 5).await;
     let (queue, path) = (&*yard.queue, temporary(&yard, "log"));
     let options = ["--audit-log", path.to_str().unwrap(), "--url", &url];
@@ -78,7 +78,7 @@ async fn each_confirmed_command_logs_one_event_with_its_result() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_interrupted_command_logs_its_progress() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let yard = Graveyard::dig(&url, "audit_signal", QueueKind::Classic, 600).await;
     let (path, lines) = (temporary(&yard, "log"), run(&url, &["dead", "export", &yard.queue]).await.data);
     for arguments in
@@ -101,7 +101,7 @@ async fn an_interrupted_command_logs_its_progress() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_dashboard_starts_without_its_broker_and_later_names_a_missing_queue() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (yard, proxy) =
         (Graveyard::dig(&url, "late_broker", QueueKind::Classic, 3).await, Proxy::start(&url).await);
     let (path, closed, mistyped) = (temporary(&yard, "err"), ClosedPort::new(), format!("{}x", yard.queue));

@@ -11,7 +11,7 @@ use queuey::{
     Backend, Envelope, QueueConfig, QueueKind, RabbitMqBackend,
     operate::{Death, Message, Operate},
 };
-use queuey_broker_tests::{Admin, Node, eventually, is_long};
+use queuey_broker_tests::{Admin, Node, eventually};
 use tokio::task::spawn_blocking;
 use uuid::Uuid;
 
@@ -107,7 +107,7 @@ async fn check(column: usize, broker: Broker) -> Vec<String> {
             .tls(include_str!("../fixtures/tls/broker.pem"), include_str!("../fixtures/tls/broker.key")),
         _ => options,
     };
-    let Some(node) = options.start().await else { return Vec::new() };
+    let node = options.start().await;
     let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
     let mut ledger = Vec::new();
     for (queue, ..) in CASES {
@@ -179,10 +179,8 @@ async fn check(column: usize, broker: Broker) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: scripts/test --all"]
 async fn six_commands_account_for_every_job_on_five_kinds_of_broker() {
-    if !is_long() {
-        return;
-    }
     let checks = BROKERS.into_iter().enumerate().map(|(column, broker)| check(column, broker));
     let deviations = join_all(checks).await.concat();
     assert!(deviations.is_empty(), "{}", deviations.join("\n"));

@@ -25,7 +25,7 @@ async fn ended(mut program: std::process::Command) -> Ran {
 async fn the_management_client_uses_system_certificates_and_ignores_http_proxies() {
     let options = Node::options()
         .tls(include_str!("../fixtures/tls/broker.pem"), include_str!("../fixtures/tls/broker.key"));
-    let Some(node) = options.management().start().await else { return };
+    let node = options.management().start().await;
     let authority = Path::new(env!("CARGO_MANIFEST_DIR")).join("rabbitmq/fixtures/tls/authority.pem");
     let api = node.management_tls_url();
     let ask = |api: &str, is_trusted: bool| {
@@ -54,7 +54,7 @@ async fn the_management_client_uses_system_certificates_and_ignores_http_proxies
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replay_that_is_stopped_in_an_alarm_names_what_may_run_and_stats_still_answer() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let yard = Graveyard::dig(node.url(), "alarm", QueueKind::Classic, 3).await;
     let (queue, api) = (yard.queue.clone(), node.management_url());
     // Create the control log, so that `stats` tries to query the workers.
@@ -89,7 +89,7 @@ async fn a_replay_that_is_stopped_in_an_alarm_names_what_may_run_and_stats_still
 
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_handle_delayed_jobs_active_consumers_and_restricted_users() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let (url, api) = (node.url(), node.management_url());
     let backend = queuey::RabbitMqBackend::connect(url).await.unwrap();
     let (from, to) = (QueueConfig::new("see.from"), QueueConfig::new("see.to"));
@@ -141,7 +141,7 @@ async fn commands_handle_delayed_jobs_active_consumers_and_restricted_users() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn schedules_of_a_queue_that_is_gone_are_pruned() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let admin = queuey_broker_tests::Admin::new(node.url());
     let alone = [("x-single-active-consumer", lapin::types::AMQPValue::Boolean(true))];
     admin.declare("denied.cron", crate::fixtures::backend_and_jobs::table(&alone)).await.unwrap();
@@ -185,7 +185,7 @@ async fn schedules_of_a_queue_that_is_gone_are_pruned() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_move_counts_unread_delayed_jobs_as_remaining() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let backend: Arc<dyn Operate> = Arc::new(queuey::RabbitMqBackend::connect(node.url()).await.unwrap());
     let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
     let (from, to) = (QueueConfig::new("unread.from"), QueueConfig::new("unread.to"));
@@ -200,7 +200,7 @@ async fn a_move_counts_unread_delayed_jobs_as_remaining() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn retire_keeps_a_queue_whose_dead_letters_cannot_be_counted() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (admin, queue) = (queuey_broker_tests::Admin::new(&url), unique("retire", "uncounted"));
     admin.declare(&queue, Default::default()).await.unwrap();
     // The broker refuses to count an exclusive queue of another connection.
@@ -217,14 +217,14 @@ async fn retire_keeps_a_queue_whose_dead_letters_cannot_be_counted() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn listing_the_schedules_of_an_overlong_queue_name_is_an_error() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let ran = run(&url, &["schedules", &"q".repeat(251)]).await;
     assert!(ran.code == 1 && ran.talk.contains("at most 255 bytes"), "{}: {}", ran.code, ran.talk);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn pause_and_resume_report_that_the_broker_blocks_publishers() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let backend = Arc::new(queuey::RabbitMqBackend::connect(node.url()).await.unwrap());
     backend.declare(&[QueueConfig::new("alarm.work")]).await.unwrap();
     let log = "alarm.control";

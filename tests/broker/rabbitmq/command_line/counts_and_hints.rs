@@ -12,7 +12,7 @@ use crate::command_line::run;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn workers_and_schedules_show_the_figures_of_the_broker_in_an_alarm() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let yard = Graveyard::dig(node.url(), "figures", QueueKind::Classic, 3).await;
     let (queue, api) = (&yard.queue, node.management_url());
     Fleet::join(&yard.backend, &control_names(queue)[0], "ana").await.unwrap();
@@ -30,7 +30,7 @@ async fn workers_and_schedules_show_the_figures_of_the_broker_in_an_alarm() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn stats_count_dead_letters_in_a_scan_and_wait_names_a_queue_without_consumers() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let yard = Graveyard::dig(node.url(), "scanned", QueueKind::Classic, 3).await;
     let (queue, api) = (&yard.queue, node.management_url());
     let letters = yard.letters().await;

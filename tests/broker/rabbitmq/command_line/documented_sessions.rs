@@ -104,7 +104,7 @@ fn any_version(line: &str) -> &str {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_session_of_the_documents_prints_what_they_show() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     set_the_scene(node.url()).await;
     let folder = node.folder().join("data");
     let node_urls = (node.url().to_owned(), node.management_url());
@@ -138,7 +138,7 @@ async fn every_session_of_the_documents_prints_what_they_show() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_import_from_a_pipe_needs_yes() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let yard = Graveyard::dig(&url, "pipe", queuey::QueueKind::Classic, 3).await;
     let import = format!("queuey dead import <(queuey dead export {} 2>/dev/null)", yard.queue);
     let command = format!("{import}; echo exit $?; wait $!; {import} --yes");

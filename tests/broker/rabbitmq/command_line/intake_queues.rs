@@ -26,7 +26,7 @@ struct Welcome;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_commands_create_check_and_count_intake_queues() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let (backend, admin) = (RabbitMqBackend::connect(node.url()).await.unwrap(), Admin::new(node.url()));
     let (transport, api_url) = (backend.intake_transport().unwrap(), node.management_url());
     let (known, api) = ([Shop::Mails.config()], Management::new(node.url(), Some(&api_url)).unwrap());
@@ -74,7 +74,7 @@ async fn the_commands_create_check_and_count_intake_queues() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_queue_is_retired_only_after_its_intake_queues() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let (backend, admin) = (RabbitMqBackend::connect(node.url()).await.unwrap(), Admin::new(node.url()));
     let (api, mails) =
         (Management::new(node.url(), Some(&node.management_url())).unwrap(), Shop::Mails.config());
@@ -108,7 +108,7 @@ async fn a_queue_is_retired_only_after_its_intake_queues() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn retire_warns_of_intake_queues_if_it_lacks_the_management_api() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (queue, closed) = (unique("retire", "unlisted"), ClosedPort::new());
     queuey::connect(&url).await.unwrap().declare(&[QueueConfig::new(&queue)]).await.unwrap();
     let api = format!("http://{}", closed.address());
@@ -118,7 +118,7 @@ async fn retire_warns_of_intake_queues_if_it_lacks_the_management_api() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn prune_keeps_intake_queues_that_are_named_like_schedule_queues() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
     let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
     backend.declare(&[QueueConfig::new("kept")]).await.unwrap();
@@ -142,7 +142,7 @@ async fn prune_keeps_intake_queues_that_are_named_like_schedule_queues() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_doctor_reports_a_policy_and_a_permission_that_break_a_subscription() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let (backend, known) = (RabbitMqBackend::connect(node.url()).await.unwrap(), [QueueConfig::new("work")]);
     backend.declare(&known).await.unwrap();
     node.ctl(&["set_policy", "short", "intake", r#"{"max-length":9}"#]).await;

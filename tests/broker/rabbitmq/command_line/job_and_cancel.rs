@@ -46,7 +46,7 @@ async fn run(url: &str, arguments: &[&str]) -> (i32, Vec<Value>, String) {
 #[tokio::test(flavor = "multi_thread")]
 async fn job_and_cancel_tell_each_state_apart() {
     tasks!();
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (running, queue) = (worker(&url, true).await, Set::Work.name());
     let producer = Producer::<Set>::new(queuey::connect(&url).await.unwrap()).await.unwrap();
     let enqueue = async |behavior| {
@@ -89,7 +89,7 @@ async fn job_and_cancel_tell_each_state_apart() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_frozen_worker_is_named_instead_of_blaming_the_broker() {
     tasks!();
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (proxy, queue) = (Proxy::start(&url).await, Set::Work.name());
     let frozen = worker(proxy.url(), true).await;
     let producer = Producer::<Set>::new(queuey::connect(&url).await.unwrap()).await.unwrap();

@@ -62,7 +62,7 @@ fn keys(object: &Value) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_json_keys_of_each_command_match_the_snapshot() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let yard = Graveyard::dig(node.url(), "answers", QueueKind::Classic, 300).await;
     let (queue, old) = (yard.queue.clone(), format!("{}.old", yard.queue));
     yard.backend.declare(&[QueueConfig::new(&old), QueueConfig::new(format!("{queue}.idle"))]).await.unwrap();

@@ -22,7 +22,7 @@ use crate::fixtures::backend_and_jobs::memory;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_print_json_and_change_nothing_without_confirmation() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let yard = Graveyard::dig(&url, "commands", QueueKind::Classic, 300).await;
     let queue = &*yard.queue.clone();
     let listed = run(&url, &["dead", "ls", queue, "--cause", "fatal", "--json"]).await;
@@ -140,7 +140,7 @@ async fn no_password_is_shown_whatever_goes_wrong() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_interrupted_import_prints_the_line_to_resume_from() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let yard = Graveyard::dig(&url, "import", QueueKind::Classic, 300).await;
     let path = std::env::temp_dir().join(format!("{}.jsonl", yard.queue));
     let exported = run(&url, &["dead", "export", &yard.queue]).await;
@@ -165,7 +165,7 @@ async fn an_interrupted_import_prints_the_line_to_resume_from() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_second_signal_ends_a_replay_and_says_what_may_still_arrive() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (proxy, yard) =
         (Proxy::start(&url).await, Graveyard::dig(&url, "signals", QueueKind::Classic, 300).await);
     let replay = ["dead", "replay", &yard.queue, "--all", "--rate", "20/s", "--yes"];
@@ -198,7 +198,7 @@ async fn stats_reports_rates_and_queue_wait_waits_for_running_jobs() {
     struct Task {
         is_long: bool,
     }
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let (api, backend) = (node.management_url(), RabbitMqBackend::connect(node.url()).await.unwrap());
     let backend = Arc::new(backend);
     let handler = FnHandler::<Task, _>::new(async |job: Task, ctx: JobContext| {
@@ -231,7 +231,7 @@ async fn stats_reports_rates_and_queue_wait_waits_for_running_jobs() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replay_that_is_killed_loses_none() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (count, kills) = if is_long() { (8_000, 8) } else { (3_000, 4) };
     let yard = Graveyard::dig(&url, "killed", QueueKind::Classic, count).await;
     let arguments = ["dead", "replay", &yard.queue, "--cause", "fatal", "--yes"];
@@ -265,7 +265,7 @@ async fn a_replay_that_is_killed_loses_none() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_export_that_is_killed_while_it_removes_loses_none() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (count, kills) = if is_long() { (8_000, 8) } else { (3_000, 4) };
     let yard = Graveyard::dig(&url, "exported", QueueKind::Quorum, count).await;
     let path = std::env::temp_dir().join(format!("{}.jsonl", yard.queue));
@@ -295,7 +295,7 @@ async fn an_export_that_is_killed_while_it_removes_loses_none() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn listing_dead_letters_uses_bounded_memory() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     // A scan buffers a few megabytes. Either many small or few large messages fill that buffer.
     let (few, many, size) = if is_long() { (10_000, 40_000, 2_000) } else { (270, 540, 200_000) };
     let yard = Graveyard::dig(&url, "memory", QueueKind::Classic, 0).await;
@@ -352,7 +352,7 @@ async fn memory_to_list(url: &str, queue: &str, letters: usize) -> usize {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_command_leaves_no_warning_in_the_log_of_the_broker() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let yard = Graveyard::dig(node.url(), "quiet", QueueKind::Quorum, 3).await;
     let log = || std::fs::read_to_string(node.folder().join("log/node.log")).unwrap();
     let before = node.log().await.len();

@@ -25,7 +25,7 @@ async fn an_edited_job_reaches_the_shard_of_its_new_key_and_dies_with_its_former
         customer: String,
         orders: Vec<u8>,
     }
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (backend, admin, queue) = (queuey::connect(&url).await.unwrap(), Admin::new(&url), Set::Work.name());
     let run_until_dead = async || {
         let fails =

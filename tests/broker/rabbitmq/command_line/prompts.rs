@@ -60,7 +60,7 @@ async fn enqueue(yard: &Graveyard, numbers: std::ops::Range<usize>, enqueued_at_
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_move_leaves_the_jobs_that_arrive_during_its_prompt() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     // In the first case, the new jobs have the time of a slow clock. In the second, they replace the counted jobs.
     for (kind, enqueued_at_ms, moved) in [(QueueKind::Classic, Some(1), 3), (QueueKind::Quorum, None, 0)] {
         let from = Graveyard::dig(&url, "move_from", kind, 0).await;
@@ -86,7 +86,7 @@ async fn a_move_leaves_the_jobs_that_arrive_during_its_prompt() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_export_and_an_import_change_only_what_their_prompts_counted() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let yard = Graveyard::dig(&url, "export_prompt", QueueKind::Classic, 3).await;
     let path = std::env::temp_dir().join(format!("{}.jsonl", yard.queue));
     let terminal =
@@ -116,7 +116,7 @@ async fn two_operators_who_confirm_at_once_replay_no_job_twice() {
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, name = "task")]
     struct Task(usize);
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (backend, queue) = (queuey::connect(&url).await.unwrap(), Set::Work.name());
     let (admin, dead) = (queuey_broker_tests::Admin::new(&url), format!("{queue}.dead"));
     let fails = FnHandler::<Task, _>::new(async |_, _| Err(JobError::fatal_msg("again")));

@@ -28,7 +28,7 @@ pub(crate) async fn run(url: &str, arguments: &[&str]) -> (i32, Vec<Value>, Stri
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_queue_with_prefetched_jobs_is_not_reported_as_empty() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     queue_set!(Busy { Work, Other });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Busy::Work, name = "blocks")]
@@ -61,7 +61,7 @@ async fn a_queue_with_prefetched_jobs_is_not_reported_as_empty() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operator_pauses_a_queue_lists_its_workers_and_drains_them() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (place, log, queue) = (Place::broker(&url), log_of::<Set>(), Set::Work.name());
     let mut workers = Vec::new();
     for _ in 0..3 {
@@ -163,7 +163,7 @@ async fn an_interrupted_pause_command_reports_that_the_pause_is_in_effect() {
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Mixed::Work, name = "mixed")]
     struct Quiet;
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let place = Place::broker(&url);
     let mut workers = Vec::new();
     // The worker without control messages keeps the command waiting.

@@ -27,7 +27,7 @@ async fn assert_stranded(node: &Node, release: &QueueConfig, stranded: Option<&s
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_jobs_of_a_renamed_queue_fail_the_checks_until_it_is_drained() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let (backend, admin) = (RabbitMqBackend::connect(node.url()).await.unwrap(), Admin::new(node.url()));
     let [old, new, unrelated] = ["shop.mails", "shop.emails", "blog.mails"].map(QueueConfig::production);
     backend.declare(&[old.clone(), new.clone(), unrelated.clone()]).await.unwrap();
@@ -58,7 +58,7 @@ async fn the_jobs_of_a_renamed_queue_fail_the_checks_until_it_is_drained() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_jobs_of_removed_shards_fail_the_checks_until_they_are_drained() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let (backend, admin) = (RabbitMqBackend::connect(node.url()).await.unwrap(), Admin::new(node.url()));
     let [plain, renamed] =
         ["shop.books", "shop.ledger"].map(|name| QueueConfig::new(name).kind(QueueKind::Quorum));
@@ -76,7 +76,7 @@ async fn the_jobs_of_removed_shards_fail_the_checks_until_they_are_drained() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_strict_verify_fails_if_it_skips_a_check() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let release = [QueueConfig::production("shop.mails")];
     RabbitMqBackend::connect(node.url()).await.unwrap().declare(&release).await.unwrap();
     let complete = run_for(&node, &release, &["topology", "verify", "--strict"]).await;

@@ -7,7 +7,7 @@ use queuey::{
     operate::{Message, Operate},
     ops::{DeadLetters, Filter, Move, Progress, Replay, relocate},
 };
-use queuey_broker_tests::{Graveyard, Node, Proxy, eventually, is_long, shared_broker};
+use queuey_broker_tests::{Graveyard, Node, Proxy, eventually, shared_broker};
 
 use crate::command_line::queues_and_workers::run;
 
@@ -68,7 +68,7 @@ impl Scene {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replay_removes_restored_dead_letters_without_a_second_job() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     for limit in [512, 900] {
         let scene = Scene::new(&url, "restored_replay", 1_000).await;
         let Scene { yard, letters, .. } = &scene;
@@ -83,7 +83,7 @@ async fn a_replay_removes_restored_dead_letters_without_a_second_job() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_export_removes_restored_dead_letters_without_a_second_line() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (scene, mut file) = (Scene::new(&url, "restored_export", 1_000).await, Vec::new());
     let export = Box::pin(scene.letters.export(&mut file, Filter::new(), true));
     assert_eq!(scene.crash_during(scene.letters.progress(), export).await.unwrap().done, 1_000);
@@ -95,7 +95,7 @@ async fn an_export_removes_restored_dead_letters_without_a_second_line() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_move_removes_restored_jobs_without_a_second_copy() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let scene = Scene::new(&url, "restored_move", 1_000).await;
     let report = scene.move_through_a_crash().await;
     assert_eq!((report.moved, report.remaining, report.unconfirmed), (1_000, 0, 0));
@@ -105,7 +105,7 @@ async fn a_move_removes_restored_jobs_without_a_second_copy() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_move_keeps_and_reports_messages_without_an_id_that_may_be_restored() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let scene = Scene::new(&url, "restored_no_id", 0).await;
     let put = scene.yard.backend.put(&scene.yard.dead_queue(), &vec![Message::new("ping"); 600]).await;
     assert!(put.iter().all(Result::is_ok));
@@ -115,11 +115,9 @@ async fn a_move_keeps_and_reports_messages_without_an_id_that_may_be_restored() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: scripts/test --all"]
 async fn a_replay_and_a_move_through_a_killed_broker_publish_each_job_once() {
-    if !is_long() {
-        return;
-    }
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let url = node.url();
     let replayed = Graveyard::dig(url, "replayed", QueueKind::Classic, 5_000).await;
     let moved = Graveyard::dig(url, "moved", QueueKind::Classic, 5_000).await;

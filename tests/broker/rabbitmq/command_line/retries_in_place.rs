@@ -11,7 +11,7 @@ use queuey::{
     Backend, DeadLetterCause, DeadLetters, QueueConfig, QueueKind, QueueSet, Settlement, backend::now_ms,
     prelude::*, topology::HEADER_NOT_BEFORE_MS,
 };
-use queuey_broker_tests::{Admin, ClosedPort, Node, Running, broker_version, eventually};
+use queuey_broker_tests::{Admin, ClosedPort, Node, Running, eventually, require_4_3};
 use serde_json::Value;
 
 use crate::{
@@ -19,12 +19,11 @@ use crate::{
     fixtures::backend_and_jobs::{SECOND, connect, job, label, next, table},
 };
 
-/// Starts a node with the management API and small frames. Returns `None` unless the tests run on RabbitMQ 4.3.
-async fn start_node() -> Option<Node> {
-    if !broker_version().starts_with("4.3") {
-        return None;
-    }
-    Node::options().management().conf("frame_max = 8192").start().await
+/// Starts a node with the management API and small frames. Needs RabbitMQ 4.3.
+async fn start_node() -> Node {
+    let node = Node::options().management().conf("frame_max = 8192").start().await;
+    require_4_3(node.url());
+    node
 }
 
 async fn command(node: &Node, line: &str) -> Ran {
@@ -57,7 +56,7 @@ async fn leave_a_retry(node: &Node, queue: &QueueConfig, delay: Duration) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_count_and_keep_a_job_that_waits_inside_its_queue() {
-    let Some(node) = start_node().await else { return };
+    let node = start_node().await;
     Admin::new(node.url()).declare("elsewhere", Default::default()).await.unwrap();
     leave_a_retry(&node, &quorum("inside"), 300 * SECOND).await;
     // These commands start before the statistics include the job.
@@ -85,7 +84,7 @@ async fn commands_count_and_keep_a_job_that_waits_inside_its_queue() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn moved_jobs_keep_their_attempt_and_their_due_time() {
-    let Some(node) = start_node().await else { return };
+    let node = start_node().await;
     let (from, to, admin) = (quorum("due.from"), quorum("due.to"), Admin::new(node.url()));
     leave_a_retry(&node, &from, SECOND).await;
     let (backend, _) = connect(node.url(), in_place()).await;
@@ -110,7 +109,7 @@ async fn moved_jobs_keep_their_attempt_and_their_due_time() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn dead_letters_that_the_broker_routed_are_listed_and_replayed() {
-    let Some(node) = start_node().await else { return };
+    let node = start_node().await;
     let (queue, admin) = (quorum("routed"), Admin::new(node.url()));
     let route = r#"{"dead-letter-exchange":"","dead-letter-routing-key":"routed.dead",
         "dead-letter-strategy":"at-least-once","overflow":"reject-publish"}"#;
@@ -166,7 +165,7 @@ async fn the_doctor_offers_the_option_and_reports_policies_that_conflict_with_it
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Advised::WorkInOrder, name = "ordered")]
     struct Ordered;
-    let Some(node) = start_node().await else { return };
+    let node = start_node().await;
     let start_worker = |backend: Arc<RabbitMqBackend>| {
         let handler = FnHandler::<Task, _>::with((), async |(), _, _: JobContext| Ok(()));
         let ordered = FnHandler::<Ordered, _>::new(async |_, _| Ok(()));

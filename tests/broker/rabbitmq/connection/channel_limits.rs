@@ -19,7 +19,7 @@ async fn channels(node: &Node, user: &str) -> usize {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn refused_publishes_keep_the_connection_and_succeed_once_permitted() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let work = QueueConfig::new(unique("channels", "refused"));
     node.ctl(&["add_user", "mute", "secret"]).await;
     node.ctl(&["set_permissions", "mute", ".*", "^$", ".*"]).await;
@@ -50,7 +50,7 @@ async fn refused_publishes_keep_the_connection_and_succeed_once_permitted() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn after_a_refusal_one_message_at_a_time_probes_the_permission() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let work = QueueConfig::new(unique("channels", "probed"));
     node.ctl(&["add_user", "mute", "secret"]).await;
     node.ctl(&["set_permissions", "mute", ".*", "^$", ".*"]).await;
@@ -89,7 +89,7 @@ async fn after_a_refusal_one_message_at_a_time_probes_the_permission() {
 async fn a_queue_that_is_refused_for_ever_leaves_channels_for_the_others() {
     // Each refusal uses up a channel, here on a backend that also consumes.
     let (most, times) = if is_long() { (2047, 2_200) } else { (128, 200) };
-    let Some(node) = Node::options().conf(&format!("channel_max = {most}")).start().await else { return };
+    let node = Node::options().conf(&format!("channel_max = {most}")).start().await;
     let (backend, events) = connect(node.url(), RabbitMqOptions::default()).await;
     let (work, other) =
         (QueueConfig::new(unique("channels", "work")), QueueConfig::new(unique("channels", "x")));
@@ -116,7 +116,7 @@ async fn a_queue_that_is_refused_for_ever_leaves_channels_for_the_others() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_exhausted_connection_is_replaced_despite_a_limit_of_one_connection() {
-    let Some(node) = Node::options().conf("channel_max = 128").start().await else { return };
+    let node = Node::options().conf("channel_max = 128").start().await;
     node.ctl(&["set_vhost_limits", "-p", "/", r#"{"max-connections": 1}"#]).await;
     let (backend, events) = connect(node.url(), RabbitMqOptions::default()).await;
     let work = QueueConfig::new(unique("channels", "only"));
@@ -133,7 +133,7 @@ async fn an_exhausted_connection_is_replaced_despite_a_limit_of_one_connection()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cancelled_request_keeps_the_connection() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let proxy = Proxy::start(&url).await;
     let (backend, events) = connect(proxy.url(), RabbitMqOptions::default()).await;
     let work = QueueConfig::new(unique("channels", "given_up"));
@@ -164,7 +164,7 @@ async fn cancel_at(proxy: &Proxy, answer: Frame, request: impl Future<Output: De
 /// The broker's late reply to the cancelled declare closes its channel.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cancelled_declare_does_not_fail_the_next_declare() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let proxy = Proxy::start(&url).await;
     let (backend, _) = connect(proxy.url(), RabbitMqOptions::default()).await;
     let [work, other] = ["refused", "next"].map(|name| QueueConfig::new(unique("channels", name)));
@@ -178,7 +178,7 @@ async fn a_cancelled_declare_does_not_fail_the_next_declare() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn redeclaring_queues_does_not_exhaust_a_replacement_connection() {
-    let Some(node) = Node::options().conf("channel_max = 128").start().await else { return };
+    let node = Node::options().conf("channel_max = 128").start().await;
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
     let queues: Vec<_> =
         (0..120).map(|number| QueueConfig::new(unique("channels", &format!("many.{number}")))).collect();
@@ -204,7 +204,7 @@ struct Task;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_connection_limit_is_reported_and_the_worker_starts_once_it_is_raised() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     node.ctl(&["add_vhost", "small"]).await;
     node.ctl(&["set_permissions", "-p", "small", "guest", ".*", ".*", ".*"]).await;
     node.ctl(&["set_vhost_limits", "-p", "small", r#"{"max-connections": 1}"#]).await;
@@ -231,7 +231,7 @@ async fn a_connection_limit_is_reported_and_the_worker_starts_once_it_is_raised(
 
 #[test]
 fn a_backend_whose_runtime_has_ended_returns_errors_without_hanging() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let runtime = || tokio::runtime::Runtime::new().unwrap();
     let work = QueueConfig::new(unique("channels", "runtime"));
     let first = runtime();
@@ -266,7 +266,7 @@ fn a_backend_whose_runtime_has_ended_returns_errors_without_hanging() {
 /// One channel for each queue and a few more are enough.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_of_many_queues_starts_with_few_channels() {
-    let Some(node) = Node::options().conf("channel_max = 30").start().await else { return };
+    let node = Node::options().conf("channel_max = 30").start().await;
     let (backend, events) = connect(node.url(), RabbitMqOptions::default()).await;
     let queues: Vec<_> =
         (0..24).map(|number| QueueConfig::new(unique("channels", &format!("few{number}")))).collect();

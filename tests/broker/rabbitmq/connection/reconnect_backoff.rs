@@ -139,7 +139,7 @@ async fn is_refused(url: &str, wanted: impl Fn(&Error) -> bool) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_changed_password_is_reported_and_retried_with_backoff() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     node.ctl(&["add_user", "mailer", "first"]).await;
     node.ctl(&["set_permissions", "mailer", ".*", ".*", ".*"]).await;
     let url = node.url().replace("guest:guest", "mailer:first");
@@ -156,7 +156,7 @@ async fn a_changed_password_is_reported_and_retried_with_backoff() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deleted_virtual_host_is_reported_and_retried_with_backoff() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let make = async || {
         node.ctl(&["add_vhost", "mails"]).await;
         node.ctl(&["set_permissions", "-p", "mails", "guest", ".*", ".*", ".*"]).await;
@@ -175,7 +175,7 @@ async fn a_deleted_virtual_host_is_reported_and_retried_with_backoff() {
 
 /// Breaks the network with `fail`, restores it, and checks the backoff and the recovery.
 async fn outlasts(label: &str, fail: impl AsyncFnOnce(&Proxy)) {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let proxy = Proxy::start(&url).await;
     let mut fleet = fleet(proxy.url(), label).await;
     let start = Instant::now();

@@ -44,7 +44,7 @@ job!(Three, Third);
 /// The module `mixed` covers broker restarts.
 #[tokio::test(flavor = "multi_thread")]
 async fn after_every_cut_each_queue_has_one_consumer_and_its_jobs_run() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let scene =
         Scene::set(&url, Backoff::Exponential { base: SECOND / 10, factor: 2.0, max: CAP }, 100).await;
     let (cuts, over) = (if is_long() { 12 } else { 5 }, AtomicBool::new(false));
@@ -210,7 +210,7 @@ async fn run(ledger: &Ledger, ctx: &JobContext) -> JobResult {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_due_during_an_outage_run_once_and_not_early() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let ledger = Arc::new(Ledger::default());
     let options = RabbitMqOptions::default().reconnect(BackoffPolicy::new(Backoff::Fixed(CAP)));
     let backend = Arc::new(RabbitMqBackend::with_options(node.url(), options).await.unwrap());
@@ -308,7 +308,7 @@ fn threads() -> usize {
 }
 
 async fn reconnect_many_times() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let scene = Scene::set(node.url(), Backoff::Fixed(SECOND / 20), 1).await;
     // Warm up: lapin starts a permanent thread when it first loses a connection.
     for round in 0..3 {
@@ -334,7 +334,7 @@ async fn reconnect_many_times() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_reconnect_tries_other_nodes_before_the_unresponsive_node() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let nodes = [Proxy::start(&url).await, Proxy::start(&url).await];
     // With this timeout, trying the unresponsive node first would outlast the test.
     let options = RabbitMqOptions::default()

@@ -54,7 +54,7 @@ mod reset {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn an_enqueue_over_a_connection_that_was_closed_for_being_idle_succeeds() {
-        let Some(url) = shared_broker() else { return };
+        let url = shared_broker();
         let (admin, proxy) = (Admin::new(&url), Proxy::start(&url).await);
         // The heartbeat interval is too long to keep the connection alive.
         let options = RabbitMqOptions::default().heartbeat(600 * SECOND);
@@ -102,7 +102,7 @@ mod away {
     /// The second call fails like the first, and a third call succeeds after the reconnect.
     #[tokio::test(flavor = "multi_thread")]
     async fn enqueues_fail_consistently_during_an_outage_and_succeed_afterwards() {
-        let Some(url) = shared_broker() else { return };
+        let url = shared_broker();
         let (admin, proxy) = (Admin::new(&url), Proxy::start(&url).await);
         let options = RabbitMqOptions::default()
             .publish_timeout(LIMIT)

@@ -1,5 +1,4 @@
-//! Tests that connections, subscriptions, queues and delayed jobs recover from failures. They need a broker
-//! at `AMQP_URL`.
+//! Tests that connections, subscriptions, queues and delayed jobs recover from failures.
 
 use std::{
     sync::{Arc, Mutex},
@@ -16,6 +15,7 @@ use queuey::{
     Backend, ConnectionEvent, Delivery, DeliveryStream, Envelope, Error, QueueConfig, RabbitMqBackend,
     RabbitMqOptions, Settlement,
 };
+use queuey_broker_tests::shared_broker;
 use serde_json::value::to_raw_value;
 
 use crate::fixtures::{raw_client, tcp_relay::Relay};
@@ -33,13 +33,9 @@ struct Scene {
 }
 
 impl Scene {
-    /// Connects a backend through a relay, and declares one queue. `None` if `AMQP_URL` is unset.
-    async fn set(label: &str, options: RabbitMqOptions) -> Option<Self> {
-        let Ok(url) = std::env::var("AMQP_URL") else {
-            assert!(std::env::var_os("QUEUEY_BROKER_REQUIRED").is_none(), "AMQP_URL names no broker");
-            println!("skipped: AMQP_URL names no broker");
-            return None;
-        };
+    /// Connects a backend through a relay, and declares one queue.
+    async fn set(label: &str, options: RabbitMqOptions) -> Self {
+        let url = shared_broker();
         let (relay, through) = Relay::start(&url).await;
         let events = Arc::new(Mutex::new(Vec::new()));
         let heard = events.clone();
@@ -49,7 +45,7 @@ impl Scene {
         backend.declare(std::slice::from_ref(&config)).await.unwrap();
         let operators = Connection::connect(&url, ConnectionProperties::default()).await.unwrap();
         let operator = operators.create_channel().await.unwrap();
-        Some(Scene { relay, backend, events, config, operator, _operators: operators })
+        Scene { relay, backend, events, config, operator, _operators: operators }
     }
 
     fn job(&self, label: &str) -> Envelope {
@@ -99,7 +95,7 @@ async fn until(what: &str, condition: impl Fn() -> bool) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_lost_connection_is_restored_with_its_consumers() {
-    let Some(scene) = Scene::set("lost", RabbitMqOptions::default()).await else { return };
+    let scene = Scene::set("lost", RabbitMqOptions::default()).await;
     let mut stream = scene.consume().await;
     scene.publish("first").await;
     let held = next(&mut stream).await;
@@ -128,7 +124,7 @@ async fn a_lost_connection_is_restored_with_its_consumers() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deleted_queue_is_recreated_and_consumed() {
-    let Some(scene) = Scene::set("deleted", RabbitMqOptions::default()).await else { return };
+    let scene = Scene::set("deleted", RabbitMqOptions::default()).await;
     let mut stream = scene.consume().await;
     for round in 0..3 {
         scene.delete(&scene.config.name).await;
@@ -145,7 +141,7 @@ async fn a_deleted_queue_is_recreated_and_consumed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_mismatched_hold_queue_fails_only_enqueues_with_its_delay() {
-    let Some(scene) = Scene::set("mismatch", RabbitMqOptions::default()).await else { return };
+    let scene = Scene::set("mismatch", RabbitMqOptions::default()).await;
     let foreign = format!("{}.deferred.3000", scene.config.name);
     let mut arguments = FieldTable::default();
     arguments.insert("x-message-ttl".into(), AMQPValue::LongInt(5));
@@ -183,7 +179,7 @@ async fn a_mismatched_hold_queue_fails_only_enqueues_with_its_delay() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_delayed_job_with_a_late_confirm_is_neither_lost_nor_early() {
-    let Some(scene) = Scene::set("late", RabbitMqOptions::default()).await else { return };
+    let scene = Scene::set("late", RabbitMqOptions::default()).await;
     let mut stream = scene.consume().await;
     for stall in [0, 400, 700, 1_200, 1_700, 1_900, 2_300] {
         let start = Instant::now();
@@ -213,7 +209,7 @@ async fn a_delayed_job_with_a_late_confirm_is_neither_lost_nor_early() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_enqueue_during_an_outage_times_out_and_sends_nothing() {
     let options = RabbitMqOptions::default().publish_timeout(2 * SECOND);
-    let Some(scene) = Scene::set("outage", options).await else { return };
+    let scene = Scene::set("outage", options).await;
     scene.relay.refuse(true);
     scene.relay.cut();
     until("the loss is noticed", || {
@@ -239,12 +235,12 @@ async fn an_enqueue_during_an_outage_times_out_and_sends_nothing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_message_that_can_not_be_read_suspends_its_queue_and_no_other() {
-    let Some(scene) = Scene::set("unreadable", RabbitMqOptions::default()).await else { return };
+    let scene = Scene::set("unreadable", RabbitMqOptions::default()).await;
     let poisoned = QueueConfig::new(format!("{}.poisoned", scene.config.name));
     scene.backend.declare(std::slice::from_ref(&poisoned)).await.unwrap();
     let _poisoned_stream = scene.backend.consume(&poisoned).await.unwrap();
     let mut stream = scene.consume().await;
-    let url = std::env::var("AMQP_URL").unwrap();
+    let url = shared_broker();
     raw_client::publish_unreadable(&url, &poisoned.name, b"x");
     let start = Instant::now();
     let suspended = loop {

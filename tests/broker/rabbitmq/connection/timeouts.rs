@@ -7,7 +7,7 @@ use std::sync::{
 
 use queuey::{QueueConfig, prelude::*};
 use queuey_broker_tests::{
-    Admin, Ledger, Node, Proxy, Running, broker_version, eventually, queue_set, shared_broker, unique, until,
+    Admin, Ledger, Node, Proxy, Running, eventually, queue_set, require_4_3, shared_broker, unique, until,
 };
 
 use crate::fixtures::backend_and_jobs::{SECOND, connect, job};
@@ -19,7 +19,7 @@ mod run {
     const LIMIT: u32 = 5;
 
     /// Starts a node with a consumer timeout of `LIMIT` seconds, checked every second.
-    async fn impatient() -> Option<Node> {
+    async fn impatient() -> Node {
         let options = Node::options()
             .conf(&format!("consumer_timeout = {}", LIMIT * 1_000))
             .advanced("[{rabbit, [{channel_tick_interval, 1000}]}].");
@@ -43,7 +43,7 @@ mod run {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_job_that_exceeds_the_ack_timeout_runs_again_and_blocks_no_other_job() {
-        let Some(node) = impatient().await else { return };
+        let node = impatient().await;
         let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
         let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
         let runs = Arc::new(AtomicUsize::new(0));
@@ -88,10 +88,8 @@ mod run {
     /// RabbitMQ 4.3 takes the timeout from the consumer, older versions from the node.
     #[tokio::test(flavor = "multi_thread")]
     async fn a_shorter_timeout_of_the_node_runs_no_job_twice() {
-        if broker_version() != "4.3" {
-            return;
-        }
-        let Some(node) = Node::options().conf("consumer_timeout = 1000").start().await else { return };
+        let node = Node::options().conf("consumer_timeout = 1000").start().await;
+        require_4_3(node.url());
         let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
         let runs = Arc::new(AtomicUsize::new(0));
         let handler = FnHandler::<Lasts, _>::with(runs.clone(), async |runs: Arc<AtomicUsize>, _, _| {
@@ -117,7 +115,7 @@ mod run {
     /// Up to 4.0 the broker closes the channel, which the paused worker no longer reads.
     #[tokio::test(flavor = "multi_thread")]
     async fn a_job_that_the_broker_requeues_during_a_pause_is_not_also_retried() {
-        let Some(node) = impatient().await else { return };
+        let node = impatient().await;
         let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
         let runs = Arc::new(AtomicUsize::new(0));
         let handler = FnHandler::<Fails, _>::with(runs.clone(), async |runs: Arc<AtomicUsize>, _, _| {
@@ -153,7 +151,7 @@ mod answer {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_silent_network_outage_is_detected_and_the_worker_recovers() {
-        let Some(url) = shared_broker() else { return };
+        let url = shared_broker();
         let (proxy, ledger) = (Proxy::start(&url).await, Arc::new(Ledger::default()));
         let (backend, events) = connect(proxy.url(), RabbitMqOptions::default().heartbeat(SECOND)).await;
         let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
@@ -189,7 +187,7 @@ mod answer {
     /// The heartbeat is ten minutes, so only the liveness probe can detect the stall.
     #[tokio::test(flavor = "multi_thread")]
     async fn an_unresponsive_broker_causes_a_failover_or_shows_in_health() {
-        let Some(url) = shared_broker() else { return };
+        let url = shared_broker();
         let options = || RabbitMqOptions::default().heartbeat(600 * SECOND);
         let alone = Proxy::start(&url).await;
         let both = [Proxy::start(&url).await, Proxy::start(&url).await];
@@ -214,7 +212,7 @@ mod answer {
     /// On a slow network, sending a large body can take longer than the timeout for a broker's reply.
     #[tokio::test(flavor = "multi_thread")]
     async fn a_large_publish_over_a_slow_network_keeps_its_connection() {
-        let Some(url) = shared_broker() else { return };
+        let url = shared_broker();
         let both = [Proxy::start(&url).await, Proxy::start(&url).await];
         let options = RabbitMqOptions::default().heartbeat(600 * SECOND).with_addresses([both[1].url()]);
         let (backend, events) = connect(both[0].url(), options).await;

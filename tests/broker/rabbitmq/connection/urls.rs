@@ -49,8 +49,8 @@ impl Said {
 }
 
 /// Starts a node on which `USER` can access the virtual hosts `hosts`.
-async fn node(hosts: &[&str]) -> Option<Node> {
-    let node = Node::start().await?;
+async fn node(hosts: &[&str]) -> Node {
+    let node = Node::start().await;
     node.ctl(&["add_user", USER, PASSWORD]).await;
     for host in hosts {
         if *host != "/" {
@@ -58,13 +58,13 @@ async fn node(hosts: &[&str]) -> Option<Node> {
         }
         node.ctl(&["set_permissions", "-p", host, USER, ".*", ".*", ".*"]).await;
     }
-    Some(node)
+    node
 }
 
 /// Runs a job on every virtual host, and checks that the backend's output contains no password.
 #[tokio::test]
 async fn an_encoded_address_leads_to_its_user_and_virtual_host() {
-    let Some(node) = node(&["/", "", "a/b", "ü"]).await else { return };
+    let node = node(&["/", "", "a/b", "ü"]).await;
     let port = port(&node);
     let mut said = Said::default();
     let (log, _guard) = captured_at(OURS);
@@ -102,7 +102,7 @@ async fn an_encoded_address_leads_to_its_user_and_virtual_host() {
 
 #[tokio::test]
 async fn the_heartbeat_of_an_address_reaches_the_broker() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let mut backends = Vec::new();
     for ending in
         ["?heartbeat=30", "/?heartbeat=30", "//?heartbeat=30", "/%2f?connection_timeout=60000&heartbeat=30"]
@@ -117,7 +117,7 @@ async fn the_heartbeat_of_an_address_reaches_the_broker() {
 /// Covers both the initial connect and reconnects.
 #[tokio::test]
 async fn a_refused_login_is_reported_without_the_password() {
-    let Some(node) = node(&["ü"]).await else { return };
+    let node = node(&["ü"]).await;
     let port = port(&node);
     let mut said = Said::default();
     let (log, _guard) = captured_at(OURS);

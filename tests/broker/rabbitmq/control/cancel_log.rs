@@ -42,7 +42,7 @@ async fn producer<Q: QueueSet>(url: &str) -> Producer<Q> {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_cancelled_job_starts_and_no_other_is_lost_despite_restarts() {
     tasks!();
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let (url, starts) = (node.url(), Starts::default());
     let (jobs, seconds) = if is_long() { (3_000, 20) } else { (600, 6) };
     let mut workers = vec![worker::<Task>(url, &starts).await, worker::<Task>(url, &starts).await];
@@ -85,7 +85,7 @@ async fn no_cancelled_job_starts_and_no_other_is_lost_despite_restarts() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_on_a_stalled_connection_starts_no_cancelled_job() {
     tasks!();
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (proxy, producer, gate) =
         (Proxy::start(&url).await, producer::<Set>(&url).await, Arc::new(Notify::new()));
     let handler = FnHandler::<Task, _>::with(gate.clone(), async |gate: Arc<Notify>, _, _| {
@@ -113,7 +113,7 @@ async fn a_worker_on_a_stalled_connection_starts_no_cancelled_job() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_read_reaches_the_end_only_after_all_confirmed_messages() {
     queue_set!(Set { Work });
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (place, [log, _]) = (Place::broker(&url), cancel_stream_names(&log_of::<Set>()));
     let streams = place.backend().await.cancel_streams().unwrap();
     streams.declare(&log).await.unwrap();
@@ -134,7 +134,7 @@ async fn a_read_reaches_the_end_only_after_all_confirmed_messages() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_worker_reads_the_packs_and_the_rest_of_even_a_recreated_log() {
     tasks!();
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (starts, admin, producer) = (Starts::default(), Admin::new(&url), producer::<Set>(&url).await);
     let ([log, packs], first) = (cancel_stream_names(&log_of::<Set>()), worker::<Task>(&url, &starts).await);
     for stream in [&log, &packs] {
@@ -167,7 +167,7 @@ async fn a_new_worker_reads_the_packs_and_the_rest_of_even_a_recreated_log() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_started_during_an_alarm_knows_the_cancellations() {
     tasks!();
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let (starts, producer) = (Starts::default(), producer::<Set>(node.url()).await);
     worker::<Task>(node.url(), &starts).await.stop().await;
     producer.cancel(producer.enqueue(&Task).await.unwrap()).await.unwrap();
@@ -183,7 +183,7 @@ async fn a_worker_started_during_an_alarm_knows_the_cancellations() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_command_cancels_ids_and_tags_and_reports_a_dead_letter() {
     tasks!();
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (starts, producer, queue) = (Starts::default(), producer::<Set>(&url).await, Set::Work.name());
     let cancel = async |rest: &[&str]| {
         crate::command_line::queues_and_workers::run(&url, &[&["cancel", "--queue", queue], rest].concat())
@@ -215,7 +215,7 @@ async fn the_command_cancels_ids_and_tags_and_reports_a_dead_letter() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_writes_its_cancellations_back_to_a_deleted_log() {
     tasks!();
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (starts, producer) = (Starts::default(), producer::<Set>(&url).await);
     let ([log, _], first) = (cancel_stream_names(&log_of::<Set>()), worker::<Task>(&url, &starts).await);
     let job = Envelope::new(&Task).unwrap();
@@ -240,7 +240,7 @@ async fn a_worker_writes_its_cancellations_back_to_a_deleted_log() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cancellation_waits_for_the_longer_lease_of_a_slow_link() {
     tasks!();
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (admin, proxy, producer) = (Admin::new(&url), Proxy::start(&url).await, producer::<Set>(&url).await);
     let (worker, slow) =
         (worker::<Task>(proxy.url(), &Starts::default()).await, format!("{}.slow", log_of::<Set>()));

@@ -28,7 +28,7 @@ fn is_paused(worker: &Running) -> bool {
 /// Needs a dedicated node, because the test kills the broker.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_pause_outlives_garbage_a_cut_a_deleted_log_and_the_crash_of_the_broker() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let (admin, proxy) = (Admin::new(node.url()), Proxy::start(node.url()).await);
     let (place, log) = (Place::broker(node.url()), log_of::<Set>());
     let steady = worker(proxy.url()).await;
@@ -79,7 +79,7 @@ async fn a_pause_outlives_garbage_a_cut_a_deleted_log_and_the_crash_of_the_broke
 /// During an alarm, the worker cannot publish to the control log.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_started_during_an_alarm_obeys_pause_and_resume() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let place = Place::broker(node.url());
     let first = worker(node.url()).await;
     let mut tool = control_log::tool::<Set>(&place).await;
@@ -101,7 +101,7 @@ async fn a_worker_started_during_an_alarm_obeys_pause_and_resume() {
 /// The revision must survive, because workers ignore changes with an outdated revision.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_control_log_deleted_while_nothing_is_paused_keeps_working() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let (admin, place, log) = (Admin::new(node.url()), Place::broker(node.url()), log_of::<Set>());
     let worker = worker(node.url()).await;
     let mut first = tool::<Set>(&place).await;
@@ -128,7 +128,7 @@ async fn however_often_a_busy_queue_is_paused_no_job_counts_as_redelivered() {
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Busy::Work, name = "busy")]
     struct Quick;
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let place = Place::broker(&url);
     let handler = FnHandler::<Quick, _>::new(async |_, ctx: JobContext| {
         assert_eq!((ctx.attempt, ctx.deferrals), (1, 0));
@@ -162,7 +162,7 @@ async fn redelivered_jobs_survive_any_number_of_pauses() {
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Counting::Work, name = "waits")]
     struct Waits;
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let place = Place::broker(&url);
     let backend = place.backend().await;
     let producer = Producer::<Counting>::new(backend.clone()).await.unwrap();
@@ -200,7 +200,7 @@ async fn redelivered_jobs_survive_any_number_of_pauses() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_truncated_control_log_keeps_the_current_state() {
     queue_set!(Full { Work });
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (place, admin) = (Place::broker(&url), Admin::new(&url));
     let mut tool = tool::<Full>(&place).await;
     change(&mut tool, pause(Full::Work)).await.unwrap();
@@ -226,7 +226,7 @@ async fn a_truncated_control_log_keeps_the_current_state() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_marker_pauses_a_queue_when_the_control_log_is_forbidden() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     node.ctl(&["add_user", "limited", "secret"]).await;
     node.ctl(&["set_permissions", "limited", r"Work", ".*", ".*"]).await;
     let (admin, limited) = (Admin::new(node.url()), node.url().replace("guest:guest", "limited:secret"));
@@ -242,7 +242,7 @@ async fn a_marker_pauses_a_queue_when_the_control_log_is_forbidden() {
 
 #[tokio::test]
 async fn a_worker_that_may_not_check_for_a_pause_warns_once() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let (log, _guard) = captured();
     node.ctl(&["add_user", "limited", "secret"]).await;
     let marker = topology::pause_marker_name(Set::Work.name());
@@ -250,7 +250,7 @@ async fn a_worker_that_may_not_check_for_a_pause_warns_once() {
     node.ctl(&["set_permissions", "limited", &own, &own, &own]).await;
     Admin::new(node.url()).declare(&marker, Default::default()).await.unwrap();
     let worker = worker(&node.url().replace("guest:guest", "limited:secret")).await;
-    let is_hidden = queuey_broker_tests::broker_version() == "4.3";
+    let is_hidden = queuey_broker_tests::broker_version(node.url()) >= (4, 3);
     until("the marker is checked", || log.text().contains("worker runs") || is_paused(&worker)).await;
     assert_eq!(is_paused(&worker), !is_hidden);
     let warnings = log.lines_with(&["WARN", "cannot check whether the queue is paused", &marker]);

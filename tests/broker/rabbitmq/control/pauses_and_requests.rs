@@ -16,7 +16,7 @@ macro_rules! everywhere {
         mod on_a_broker {
             $(#[tokio::test(flavor = "multi_thread")]
             async fn $name() {
-                let Some(url) = super::shared_broker() else { return };
+                let url = super::shared_broker();
                 super::$name(super::Place::broker(&url)).await;
             })+
         }

@@ -9,7 +9,7 @@ use crate::fixtures::backend_and_jobs::{connect, table};
 
 #[tokio::test]
 async fn replicated_permits_give_a_classic_queue_a_quorum_permit_queue() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let admin = Admin::new(&url);
     for (is_replicated, kind) in [(false, "classic"), (true, "quorum")] {
         let queues = [shared_rate(QueueConfig::new(unique("permits", kind)), "1/s")];

@@ -59,7 +59,7 @@ async fn fill<J: Job + Default>(url: &str, jobs: usize) -> World {
 
 /// Goes from one worker to eight and back, and kills the leader once. Prints the share of the limit in use.
 async fn check_changing_fleet<J: Job + Default>(limit: usize) {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let seconds = if is_long() { 16 } else { 4 };
     let world = fill::<J>(&url, limit * (seconds as usize + 15)).await;
     let (starts, mut members, began) = (Starts::default(), VecDeque::new(), Instant::now());
@@ -106,7 +106,7 @@ async fn a_changing_fleet_keeps_to_5000_per_second() {
 #[tokio::test]
 async fn jobs_continue_after_a_frozen_leader_and_a_deleted_permit_queue() {
     limited!("20/s", 4);
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (world, starts) = (fill::<Call>(&url, 1_000).await, Starts::default());
     let ten_more = async |member: &Member| member.0.until_ended(member.0.ended() + 10).await;
     let leader = Member::start::<Call>(&url, &starts).await;
@@ -130,7 +130,7 @@ async fn jobs_continue_after_a_frozen_leader_and_a_deleted_permit_queue() {
 /// Prints the share of the limit in use, for each round trip, without and with the cancel log. Needs a
 /// runtime with one thread, because a descheduled handler would seem to start above the limit.
 async fn check_slow_links<J: Job + Default>(limit: usize) {
-    let Some(url) = shared_broker().filter(|_| is_long()) else { return };
+    let url = shared_broker();
     for (round_trip_ms, has_control) in [0, 100, 300].into_iter().flat_map(|ms| [(ms, false), (ms, true)]) {
         let (world, starts, proxy) =
             (fill::<J>(&url, limit * 20).await, Starts::default(), Proxy::start(&url).await);
@@ -154,12 +154,14 @@ async fn check_slow_links<J: Job + Default>(limit: usize) {
 }
 
 #[tokio::test]
+#[ignore = "long: scripts/test --all"]
 async fn a_slow_link_keeps_to_10_per_second() {
     limited!("10/s", 100);
     check_slow_links::<Call>(10).await;
 }
 
 #[tokio::test]
+#[ignore = "long: scripts/test --all"]
 async fn a_slow_link_keeps_to_100_per_second() {
     limited!("100/s", 100);
     check_slow_links::<Call>(100).await;
@@ -167,7 +169,7 @@ async fn a_slow_link_keeps_to_100_per_second() {
 
 #[tokio::test]
 async fn limited_queues_share_one_connection_whatever_the_kind_of_their_permit_queues() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (admin, proxy) = (Admin::new(&url), Proxy::start(&url).await);
     let name = |number| queuey_broker_tests::unique("rates", &format!("queue-{number}"));
     let queues = Vec::from_iter((0..20).map(|number| shared_rate(QueueConfig::new(name(number)), "1/s")));

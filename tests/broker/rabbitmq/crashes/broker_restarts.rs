@@ -111,7 +111,7 @@ async fn jobs_of_every_kind_finish_across_broker_crashes() {
 
 /// Runs the workload while the broker is taken down with `end` and restarted, `ends` times.
 async fn run_with_restarts(ends: usize, end: impl AsyncFn(&Node)) {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let (jobs, start) = (if is_long() { 6_000 } else { 2_000 }, Instant::now());
     let (book, admin) = (Book::default(), Admin::new(node.url()));
     let worker = start_worker(&node, &book).await;

@@ -13,7 +13,7 @@ const WAIT: Duration = Duration::from_secs(5);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_delayed_job_is_lost_if_its_classic_queue_is_missing_when_it_is_due() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (admin, work) = (Admin::new(&url), QueueConfig::new(unique("losses", "held")));
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
     backend.declare(std::slice::from_ref(&work)).await.unwrap();
@@ -33,7 +33,7 @@ async fn a_delayed_job_is_lost_if_its_classic_queue_is_missing_when_it_is_due() 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_expired_job_is_lost_if_the_dead_letter_queue_is_missing() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (admin, (backend, _)) = (Admin::new(&url), connect(&url, RabbitMqOptions::default()).await);
     for kind in [QueueKind::Classic, QueueKind::Quorum] {
         let work = QueueConfig::new(unique("losses", &format!("{kind:?}"))).kind(kind);
@@ -56,7 +56,7 @@ async fn an_expired_job_is_lost_if_the_dead_letter_queue_is_missing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rejected_job_is_lost_without_a_dead_letter_route() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (admin, work) = (Admin::new(&url), QueueConfig::new(unique("losses", "rejected")));
     let (backend, _) = connect(&url, RabbitMqOptions::default().dead_letters(DeadLetters::Reject)).await;
     backend.declare(std::slice::from_ref(&work)).await.unwrap();
@@ -73,7 +73,7 @@ async fn a_rejected_job_is_lost_without_a_dead_letter_route() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_non_durable_queue_is_lost_in_a_broker_restart() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let (admin, (backend, _)) =
         (Admin::new(node.url()), connect(node.url(), RabbitMqOptions::default()).await);
     let durable = QueueConfig::new(unique("losses", "durable"));

@@ -13,7 +13,7 @@ use std::{
 
 use queuey::{Backend, Envelope, QueueConfig, QueueKind, RabbitMqBackend};
 use queuey_broker_tests::{
-    Admin, Ledger, Node, can_retry_in_place, eventually, is_long, shared_broker, unique, until,
+    Admin, Ledger, Node, can_retry_in_place, eventually, is_long, require_4_3, shared_broker, unique, until,
 };
 use serde_json::value::{RawValue, to_raw_value};
 use tokio::task::spawn_blocking;
@@ -97,14 +97,14 @@ struct Scene {
 }
 
 impl Scene {
-    async fn set(name: &str) -> Option<Self> {
-        Some(Self::on(&shared_broker()?, name, None).await)
+    async fn set(name: &str) -> Self {
+        Self::on(&shared_broker(), name, None).await
     }
 
-    async fn in_place(name: &str) -> Option<Self> {
-        let url = shared_broker()?;
-        can_retry_in_place(&url).await.then_some(())?;
-        Some(Self::on(&url, &format!("{name}-in-place"), Some(4)).await)
+    async fn in_place(name: &str) -> Self {
+        let url = shared_broker();
+        require_4_3(&url);
+        Self::on(&url, &format!("{name}-in-place"), Some(4)).await
     }
 
     async fn on(url: &str, name: &str, in_place_limit: Option<u32>) -> Self {
@@ -158,21 +158,22 @@ impl Scene {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn workers_that_are_killed_under_load_lose_no_job() {
-    let Some(scene) = Scene::set("killed").await else { return };
+    let scene = Scene::set("killed").await;
     kill_workers_under_load(scene).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn workers_that_retry_in_place_and_are_killed_lose_no_job() {
-    let Some(scene) = Scene::in_place("killed").await else { return };
+    let scene = Scene::in_place("killed").await;
     kill_workers_under_load(scene).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn chains_stay_complete_and_in_order_despite_kills() {
     // Only the long variant kills the broker, because a restart takes long.
-    let (count, kills, node) = if is_long() { (1_500, 16, Node::start().await) } else { (200, 4, None) };
-    let Some(url) = node.as_ref().map(|node| node.url().to_owned()).or_else(shared_broker) else { return };
+    let (count, kills, node) =
+        if is_long() { (1_500, 16, Some(Node::start().await)) } else { (200, 4, None) };
+    let url = node.as_ref().map_or_else(shared_broker, |node| node.url().to_owned());
     let scene = Scene::on(&url, "chains", None).await;
     let (_, lines) = Process::start(&scene, &["chain", &count.to_string()], &scene.ledger).end().await;
     let chains: Vec<[Uuid; 5]> = lines.iter().map(|line| serde_json::from_str(line).unwrap()).collect();
@@ -250,13 +251,13 @@ async fn kill_workers_under_load(scene: Scene) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deploy_loses_nothing_and_repeats_nothing() {
-    let Some(scene) = Scene::set("stopped").await else { return };
+    let scene = Scene::set("stopped").await;
     deploy_repeatedly(scene).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deploy_with_retry_in_place_loses_nothing_and_repeats_nothing() {
-    let Some(scene) = Scene::in_place("stopped").await else { return };
+    let scene = Scene::in_place("stopped").await;
     deploy_repeatedly(scene).await;
 }
 
@@ -284,13 +285,13 @@ async fn deploy_repeatedly(scene: Scene) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_job_that_takes_its_process_down_is_a_dead_letter_and_its_neighbours_finish() {
-    let Some(scene) = Scene::set("aborting").await else { return };
+    let scene = Scene::set("aborting").await;
     run_a_poison_job(scene).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_poison_job_is_a_dead_letter_with_retry_in_place() {
-    let Some(scene) = Scene::in_place("aborting").await else { return };
+    let scene = Scene::in_place("aborting").await;
     run_a_poison_job(scene).await;
 }
 
@@ -306,7 +307,9 @@ async fn run_a_poison_job(scene: Scene) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_job_that_aborts_the_process_costs_its_batch_one_repetition() {
     let size = if is_long() { 200 } else { 20 };
-    for scene in [Scene::set("batch").await, Scene::in_place("batch").await].into_iter().flatten() {
+    let in_place =
+        if can_retry_in_place(&shared_broker()) { Some(Scene::in_place("batch").await) } else { None };
+    for scene in [Scene::set("batch").await].into_iter().chain(in_place) {
         scene.enqueue(size, |number| if number == size / 2 { "Aborts" } else { "Succeeds" }.into()).await;
         restart_until_poison_is_dead(&scene, &["batch", &size.to_string()]).await;
         assert_eq!(scene.ledger.runs(), 2 * (size - 1) + 5, "{}", scene.queue);
@@ -341,7 +344,7 @@ async fn restart_until_poison_is_dead(scene: &Scene, arguments: &[&str]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn confirmed_jobs_survive_an_immediate_exit_of_the_producer() {
-    let Some(scene) = Scene::set("enqueued").await else { return };
+    let scene = Scene::set("enqueued").await;
     let producer = Process::start(&scene, &["enqueue", "200"], &scene.ledger);
     assert!(producer.end().await.0.success());
     assert_eq!((scene.ledger.len(), Admin::new(&scene.url).ready(&scene.queue).await), (200, 200));
@@ -354,10 +357,8 @@ async fn confirmed_jobs_survive_an_immediate_exit_of_the_producer() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn workers_that_are_killed_while_they_retry_in_place_leave_no_duplicate() {
-    let Some(node) = Node::start().await else { return };
-    if !can_retry_in_place(node.url()).await {
-        return;
-    }
+    let node = Node::start().await;
+    require_4_3(node.url());
     let scene = Scene::on(node.url(), "retrying", Some(1_000)).await;
     let (jobs, kills) = (100, if is_long() { 25 } else { 6 });
     scene.enqueue(jobs, |_| "Succeeds".into()).await;
@@ -424,7 +425,7 @@ async fn held_by_each(node: &Node) -> Vec<usize> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backlog_stays_on_the_broker_and_is_shared_with_new_workers() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let (scene, admin) = (Scene::on(node.url(), "shared", None).await, Admin::new(node.url()));
     // The backlog must outlast the `ctl` calls, which take many seconds on a busy machine.
     let (jobs, ms, share) = if is_long() { (20_000, 100, 1_500) } else { (5_000, 1_000, 100) };

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use futures_util::{StreamExt, stream};
 use queuey::prelude::*;
 use queuey_broker_tests::{
-    Admin, Ledger, Node, Running, broker_version, captured, is_long, queue_set, shared_broker, until,
+    Admin, Ledger, Node, Running, broker_version, captured, queue_set, shared_broker, until,
 };
 use tokio::time::sleep;
 use uuid::Uuid;
@@ -47,11 +47,9 @@ async fn enqueue(producer: &Producer<Shop>, ledger: &Ledger, number: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: scripts/test --all"]
 async fn twenty_kills_of_the_broker_lose_no_job_and_start_none_early() {
-    if !is_long() {
-        return;
-    }
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let (ledger, start) = (Arc::new(Ledger::default()), Instant::now());
     let handler = FnHandler::<Order, _>::with(ledger.clone(), async |ledger, _, ctx: JobContext| {
         ledger.began(&ctx);
@@ -97,7 +95,7 @@ async fn a_quorum_queue_delivers_by_priority_and_an_older_broker_causes_a_warnin
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, name = "ranked")]
     struct Ranked(u8);
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (log, _guard) = captured();
     let backend = queuey::connect(&url).await.unwrap();
     let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
@@ -116,9 +114,9 @@ async fn a_quorum_queue_delivers_by_priority_and_an_older_broker_causes_a_warnin
     }
     assert_eq!(log.lines_with(&["the broker is RabbitMQ"]), 1, "{}", log.text());
     let warnings = log.lines_with(&["WARN", "priorities", Set::Work.name()]);
-    match &*broker_version() {
-        "4.3" => assert_eq!((delivered, warnings), (vec![10, 9, 5, 4, 3, 1, 0, 0, 0], 0)),
-        "3.10" | "4.0" => assert_eq!(warnings, 1, "{}", log.text()),
+    match broker_version(&url) {
+        (4, 3) => assert_eq!((delivered, warnings), (vec![10, 9, 5, 4, 3, 1, 0, 0, 0], 0)),
+        (3, 10) | (4, 0) => assert_eq!(warnings, 1, "{}", log.text()),
         _ => {}
     }
     drop(stream);

@@ -8,8 +8,8 @@ use super::{confirm, sample_shop::Shop, server_process::Server};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_operator_uses_every_page_and_action() {
-    let Some(browser) = Browser::start() else { return };
-    let Some(node) = Node::options().management().start().await else { return };
+    let browser = Browser::start();
+    let node = Node::options().management().start().await;
     let shop = Shop::start(node.url()).await;
     node.ctl(&["set_policy", "tidy", "mails.dead$", r#"{"message-ttl":60000}"#, "--apply-to", "queues"])
         .await;
@@ -30,7 +30,7 @@ async fn an_operator_uses_every_page_and_action() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "serves the shop until it is interrupted"]
 async fn demo() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let _shop = Shop::start(node.url()).await;
     let server = Server::start(node.url(), &["--write", "--mgmt-url", &node.management_url()]);
     println!("{}", server.url);

@@ -6,7 +6,7 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_slow_replay_makes_way_for_other_readers_and_replays_each_job_once() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let check = async |kind| {
         let dead = Graveyard::dig(&url, "dashboard_slow", kind, 600).await;
         let server = Server::start(&url, &["--write", &dead.queue]);
@@ -67,7 +67,7 @@ async fn waiting_scans_block_no_other_queue_and_are_dropped_when_abandoned() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_operators_who_confirm_at_once_replay_each_job_once_although_it_dies_again() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]

@@ -11,8 +11,8 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_button_spares_dead_letters_that_replaced_the_listed_ones() {
-    let Some(url) = shared_broker() else { return };
-    let Some(browser) = Browser::start() else { return };
+    let url = shared_broker();
+    let browser = Browser::start();
     for (kind, verb, done) in
         [(QueueKind::Classic, "Delete", "Deleted"), (QueueKind::Quorum, "Replay", "Replayed")]
     {
@@ -37,8 +37,8 @@ async fn a_button_spares_dead_letters_that_replaced_the_listed_ones() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_button_of_a_row_spares_another_dead_letter_with_its_id() {
-    let Some(url) = shared_broker() else { return };
-    let Some(browser) = Browser::start() else { return };
+    let url = shared_broker();
+    let browser = Browser::start();
     let dead = Graveyard::dig(&url, "dashboard_same_id", QueueKind::Classic, 0).await;
     let mut job = Envelope::raw("task", &dead.queue, Default::default());
     let messages = [1, 2].map(|number| {
@@ -58,7 +58,7 @@ async fn the_button_of_a_row_spares_another_dead_letter_with_its_id() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_prompt_binds_the_dead_letters_that_it_counted() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     for (command, done) in [("rm --all", "deleted"), ("purge", "deleted"), ("replay --all", "replayed")] {
         let dead = Graveyard::dig(&url, "prompt", QueueKind::Classic, 3).await;
         let typed = format!("{} dead {command} {}", env!("CARGO_BIN_EXE_command-line"), dead.queue);

@@ -6,8 +6,8 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn ticks_stay_on_their_rows_and_limit_a_replay_and_a_deletion() {
-    let Some(url) = shared_broker() else { return };
-    let Some(browser) = Browser::start() else { return };
+    let url = shared_broker();
+    let browser = Browser::start();
     let dead = Graveyard::dig(&url, "dashboard_ticks", QueueKind::Classic, 30).await;
     let server = Server::start(&url, &["--write", &dead.queue]);
     browser.open(&format!("{}dead?queue={}", server.url, dead.dead_queue()));
@@ -52,7 +52,7 @@ async fn ticks_stay_on_their_rows_and_limit_a_replay_and_a_deletion() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_newest_come_first_on_request() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let dead = Graveyard::dig(&url, "dashboard_newest", QueueKind::Classic, 130).await;
     let server = Server::start(&url, &[&dead.queue]);
     let payloads = |query: &str| -> Vec<usize> {
@@ -73,7 +73,7 @@ async fn the_newest_come_first_on_request() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_edit_warns_of_a_stale_order_key_and_the_job_keeps_its_former_payload() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).shards(1) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, key = customer)]
@@ -108,8 +108,9 @@ async fn an_edit_warns_of_a_stale_order_key_and_the_job_keeps_its_former_payload
 
 /// Prints the time and the memory of the scan.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: scripts/test --all"]
 async fn the_ten_largest_of_5_000_errors_and_customers_are_on_the_first_page_in_bounded_memory() {
-    let Some(url) = shared_broker().filter(|_| is_long()) else { return };
+    let url = shared_broker();
     let dead = Graveyard::dig(&url, "dashboard_large", QueueKind::Classic, 0).await;
     let word = |number: usize| -> String {
         number.to_string().bytes().map(|digit| char::from(digit + 49)).collect()

@@ -13,7 +13,7 @@ async fn the_page_and_the_command_line_show_why_the_first_attempt_failed() {
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]
     struct Charge;
-    let (Some(url), Some(browser)) = (shared_broker(), Browser::start()) else { return };
+    let (url, browser) = (shared_broker(), Browser::start());
     let (backend, queue) = (queuey::connect(&url).await.unwrap(), Set::Work.name());
     let handler = FnHandler::<Charge, _>::new(async |_, ctx| {
         Err(JobError::retryable_msg(if ctx.attempt == 1 { "<b>the bank is down" } else { "declined" }))

@@ -7,7 +7,7 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn intake_queues_are_listed_and_counted_with_the_queue_of_their_jobs() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let (backend, admin) = (queuey::connect(node.url()).await.unwrap(), Admin::new(node.url()));
     let mails = QueueConfig::new("mails");
     backend.declare(std::slice::from_ref(&mails)).await.unwrap();

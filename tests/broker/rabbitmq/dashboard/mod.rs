@@ -74,8 +74,8 @@ async fn serve(app: Router) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn many_dead_letters_are_paged_and_their_replay_can_be_stopped() {
-    let Some(url) = shared_broker() else { return };
-    let Some(browser) = Browser::start() else { return };
+    let url = shared_broker();
+    let browser = Browser::start();
     let thousands: usize = if is_long() { 20 } else { 3 };
     let dead = Graveyard::dig(&url, "dashboard_many", QueueKind::Classic, thousands * 1_000).await;
     let server = Server::start(&url, &["--write", &dead.queue]);
@@ -108,8 +108,8 @@ async fn many_dead_letters_are_paged_and_their_replay_can_be_stopped() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_open_page_reports_an_outage_and_recovers() {
-    let Some(url) = shared_broker() else { return };
-    let Some(browser) = Browser::start() else { return };
+    let url = shared_broker();
+    let browser = Browser::start();
     let dead = Graveyard::dig(&url, "dashboard_outage", QueueKind::Classic, 3).await;
     let proxy = Proxy::start(&url).await;
     let server = Server::start(proxy.url(), &[&dead.queue]);
@@ -136,7 +136,7 @@ async fn an_open_page_reports_an_outage_and_recovers() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_in_shards_are_counted_without_the_management_api() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).shards(1) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, key = 0)]
@@ -156,8 +156,8 @@ async fn jobs_in_shards_are_counted_without_the_management_api() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn hostile_jobs_stay_text() {
-    let Some(url) = shared_broker() else { return };
-    let Some(browser) = Browser::start() else { return };
+    let url = shared_broker();
+    let browser = Browser::start();
     let dead = Graveyard::dig(&url, r#"<img>'"&é"#, QueueKind::Classic, 0).await;
     let job = || {
         let mut job = Envelope::raw(
@@ -213,7 +213,7 @@ async fn hostile_jobs_stay_text() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_command_checks_host_token_and_origin_and_shows_no_password() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let closed = queuey_broker_tests::ClosedPort::new();
     let open =
         Server::start(&url, &["--write", "--mgmt-url", &format!("http://ana:s3cret@{}", closed.address())]);
@@ -257,7 +257,7 @@ async fn the_command_checks_host_token_and_origin_and_shows_no_password() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_change_names_the_parameter_that_it_would_ignore() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let server = Server::start(&url, &["--write"]);
     let refusal = |route: &str, form: &str| {
         let request = http_client().post(format!("{}api/{route}", server.url));
@@ -289,8 +289,8 @@ async fn a_change_names_the_parameter_that_it_would_ignore() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_page_works_with_the_token_in_its_address_and_names_a_missing_page() {
-    let Some(url) = shared_broker() else { return };
-    let Some(browser) = Browser::start() else { return };
+    let url = shared_broker();
+    let browser = Browser::start();
     let dead = Graveyard::dig(&url, "dashboard_token", QueueKind::Classic, 3).await;
     let server = Server::start(&url, &["--write", "--token", "0123456789abcdef", &dead.queue]);
     let address = server.url.replace("://", "://u:0123456789abcdef@");
@@ -305,7 +305,7 @@ async fn a_page_works_with_the_token_in_its_address_and_names_a_missing_page() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_browser_finds_the_first_page_below_a_stripped_prefix_with_or_without_a_slash() {
-    let Some(browser) = Browser::start() else { return };
+    let browser = Browser::start();
     // Like a proxy, this router removes the prefix and leaves no trace of it.
     let forget_prefix = axum::middleware::map_request(async |mut request: axum::extract::Request| {
         request.extensions_mut().remove::<axum::extract::NestedPath>();

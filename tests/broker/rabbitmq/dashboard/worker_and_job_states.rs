@@ -14,7 +14,7 @@ async fn a_worker_that_ignores_a_pause_or_is_frozen_is_counted() {
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]
     struct Task;
-    let (Some(url), Some(browser)) = (shared_broker(), Browser::start()) else { return };
+    let (url, browser) = (shared_broker(), Browser::start());
     let start = async |url: &str, has_control| {
         let builder = Worker::<Set>::builder(queuey::connect(url).await.unwrap()).control(has_control);
         Running::start(builder.handler(FnHandler::<Task, _>::new(async |_, _| Ok(())))).await
@@ -52,7 +52,7 @@ async fn a_blocked_key_leads_to_its_job_and_a_schedule_shows_its_outcome() {
     #[derive(Default, Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, every = "2s")]
     struct Doomed;
-    let (Some(url), Some(browser)) = (shared_broker(), Browser::start()) else { return };
+    let (url, browser) = (shared_broker(), Browser::start());
     let backend = queuey::connect(&url).await.unwrap();
     let builder = Worker::<Set>::builder(backend.clone())
         .control(true)

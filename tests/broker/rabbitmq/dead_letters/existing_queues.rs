@@ -54,7 +54,7 @@ async fn create_deployment(backend: &Arc<RabbitMqBackend>, admin: &Admin) -> Pro
 
 #[tokio::test(flavor = "multi_thread")]
 async fn dead_letters_reach_the_queues_of_an_existing_deployment_and_are_replayed_from_there() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let (backend, admin) =
         (Arc::new(RabbitMqBackend::connect(node.url()).await.unwrap()), Admin::new(node.url()));
     let producer = create_deployment(&backend, &admin).await;

@@ -13,7 +13,7 @@ struct Task;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn valid_jobs_run_behind_malformed_and_poison_messages_that_cannot_be_dead_lettered() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
     let (admin, queue, dead) = (Admin::new(node.url()), Set::Work.name(), dead(Set::Work.name()));
     let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();

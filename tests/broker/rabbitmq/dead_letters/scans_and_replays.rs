@@ -18,7 +18,7 @@ use queuey::{
     ops::{DeadLetters, Filter, Replay},
 };
 use queuey_broker_tests::{
-    Admin, Graveyard, Node, Proxy, broker_version, eventually, is_long, shared_broker, unique, until,
+    Admin, Graveyard, Node, Proxy, broker_version, eventually, is_long, require, shared_broker, unique, until,
 };
 use serde_json::value::to_raw_value;
 
@@ -26,7 +26,7 @@ use crate::command_line::run;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dropped_or_finished_scan_keeps_the_order() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let count = if is_long() { 8_000 } else { 3_000 };
     for kind in [QueueKind::Classic, QueueKind::Quorum] {
         let yard = Graveyard::dig(&url, "look", kind, count).await;
@@ -53,7 +53,7 @@ async fn a_dropped_or_finished_scan_keeps_the_order() {
 /// The broker releases a scan's lock shortly after the scan's connection closes.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_scan_that_just_ended_does_not_block_the_next() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let yard = Graveyard::dig(&url, "ended", QueueKind::Classic, 3).await;
     let (letters, lock) = (yard.letters().await, format!("{}.scan", yard.dead_queue()));
     let other = Connection::connect(&url, ConnectionProperties::default()).await.unwrap();
@@ -72,10 +72,9 @@ async fn a_scan_that_just_ended_does_not_block_the_next() {
 /// On 4.3 a quorum queue requeues messages after the ack timeout, and silently ignores the late acks.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_move_slower_than_the_ack_timeout_duplicates_no_job() {
-    let Some(url) = shared_broker() else { return };
-    if broker_version() == "4.0" {
-        return println!("NOT RUN: RabbitMQ 4.0 heeds the limit of the queue, whatever its readers ask for");
-    }
+    let url = shared_broker();
+    // RabbitMQ 4.0 applies the limit of the queue, even if a consumer asks for a longer one.
+    require(broker_version(&url) != (4, 0), "RabbitMQ 4.3");
     let (from, to) = (unique("slowly", "from"), unique("slowly", "to"));
     let of = |name: &str| QueueConfig::new(name).kind(QueueKind::Quorum).ack_timeout(Duration::from_secs(5));
     let backend = RabbitMqBackend::connect(&url).await.unwrap();
@@ -93,7 +92,7 @@ async fn a_move_slower_than_the_ack_timeout_duplicates_no_job() {
 /// A quorum queue delivers by priority, but a replay needs the order in which the jobs were dead-lettered.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dead_letter_has_no_priority_though_its_job_has_one() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (admin, queue) = (Admin::new(&url), QueueConfig::new(unique("dead", "priority")));
     let backend = RabbitMqBackend::connect(&url).await.unwrap();
     backend.declare(std::slice::from_ref(&queue)).await.unwrap();
@@ -123,7 +122,7 @@ async fn a_dead_letter_has_no_priority_though_its_job_has_one() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replay_over_cut_connections_loses_none_and_keeps_the_order_of_the_rest() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (count, most) = if is_long() { (10_000, 20) } else { (5_000, 12) };
     let proxy = Proxy::start(&url).await;
     let yard = Graveyard::dig(&url, "cut", QueueKind::Classic, count).await;
@@ -152,7 +151,7 @@ async fn a_replay_over_cut_connections_loses_none_and_keeps_the_order_of_the_res
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replay_waits_while_the_broker_blocks_publishers() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let yard = Graveyard::dig(node.url(), "alarm", QueueKind::Classic, 2_000).await;
     let letters = yard.letters().await;
     node.memory_alarm(true).await;
@@ -172,7 +171,7 @@ async fn a_replay_waits_while_the_broker_blocks_publishers() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn operations_time_out_when_the_broker_does_not_reply() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (proxy, config) = (Proxy::start(&url).await, QueueConfig::new(unique("dead_letters", "silent")));
     let options = RabbitMqOptions::default().publish_timeout(Duration::from_secs(1));
     let backend = RabbitMqBackend::with_options(proxy.url(), options).await.unwrap();
@@ -196,7 +195,7 @@ async fn operations_time_out_when_the_broker_does_not_reply() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replay_skips_new_dead_letters_and_can_be_stopped() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let yard = Arc::new(Graveyard::dig(&url, "slow", QueueKind::Quorum, 200).await);
     let letters = yard.letters().await;
     let slow = Replay::of(Filter::new()).rate("200/s".parse().unwrap());
@@ -224,7 +223,7 @@ async fn a_replay_skips_new_dead_letters_and_can_be_stopped() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_dead_lettered_by_the_broker_have_a_cause() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (queue, backend) = (unique("dead_letters", "expired"), RabbitMqBackend::connect(&url).await.unwrap());
     let of_kind = |kind: QueueKind| {
         QueueConfig::new(format!("{queue}.{kind:?}"))
@@ -270,7 +269,7 @@ async fn foreign(admin: &Admin, queue: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn repeated_scans_drop_no_dead_letters() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (admin, queue) = (Admin::new(&url), unique("looks", "many"));
     let dead = foreign(&admin, &queue).await;
     let backend = Arc::new(RabbitMqBackend::connect(&url).await.unwrap());
@@ -287,7 +286,7 @@ async fn repeated_scans_drop_no_dead_letters() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_user_without_write_permission_gets_an_error_before_scans_drop_dead_letters() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let (admin, queue) = (Admin::new(node.url()), unique("looks", "mute"));
     let dead = foreign(&admin, &queue).await;
     node.ctl(&["add_user", "reader", "secret"]).await;
@@ -306,7 +305,7 @@ async fn a_user_without_write_permission_gets_an_error_before_scans_drop_dead_le
         }
     }
     // On 4.3 only killed scans count towards the delivery limit.
-    assert_eq!(refused.is_some(), broker_version() != "4.3");
+    assert_eq!(refused.is_some(), broker_version(node.url()) < (4, 3));
     if let Some(error) = refused {
         assert!(matches!(&error, Error::AccessRefused { what } if what.contains(&dead)), "{error}");
     }
@@ -315,7 +314,7 @@ async fn a_user_without_write_permission_gets_an_error_before_scans_drop_dead_le
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_alarm_stops_a_sweep_near_the_delivery_limit_and_is_no_missing_permission() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (admin, proxy, queue) = (Admin::new(&url), Proxy::start(&url).await, unique("looks", "alarm"));
     let dead = foreign(&admin, &queue).await;
     for _ in 0..16 {

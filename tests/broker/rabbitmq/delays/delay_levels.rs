@@ -6,7 +6,7 @@ use std::{
 };
 
 use queuey::{ConnectionEvent, Error, Holds, MAX_DELAY, QueueKind, prelude::*, topology::delay_level_name};
-use queuey_broker_tests::{Admin, Node, broker_version, eventually, shared_broker, unique};
+use queuey_broker_tests::{Admin, Node, eventually, node_release, shared_broker, unique};
 
 use crate::fixtures::backend_and_jobs::{SECOND, connect, dead, drain, job, label, next};
 
@@ -18,7 +18,7 @@ fn quorum(name: &str) -> QueueConfig {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn delay_levels_never_deliver_early_to_either_queue_kind() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let replicated = RabbitMqOptions::default().holds(Holds::Replicated);
     for (config, options) in
         [(quorum("own"), RabbitMqOptions::default()), (QueueConfig::new(unique("levels", "any")), replicated)]
@@ -46,7 +46,7 @@ async fn delay_levels_never_deliver_early_to_either_queue_kind() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn queues_deleted_while_jobs_are_delayed_are_recreated() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let (admin, config) = (Admin::new(node.url()), quorum("gone"));
     let (backend, events) = connect(node.url(), RabbitMqOptions::default()).await;
     backend.declare(std::slice::from_ref(&config)).await.unwrap();
@@ -66,7 +66,7 @@ async fn queues_deleted_while_jobs_are_delayed_are_recreated() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_recreated_queue_is_bound_to_its_delay_levels_again() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (admin, config) = (Admin::new(&url), quorum("anew"));
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
     for name in ["before", "after"] {
@@ -83,7 +83,7 @@ async fn a_recreated_queue_is_bound_to_its_delay_levels_again() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_quorum_queue_allows_a_delay_of_a_year_and_reuses_a_classic_dead_letter_queue() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let (admin, config) = (Admin::new(node.url()), quorum("long"));
     let classic = QueueConfig::new(&config.name);
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
@@ -109,8 +109,8 @@ async fn a_quorum_queue_allows_a_delay_of_a_year_and_reuses_a_classic_dead_lette
 async fn jobs_due_while_the_only_node_is_down_arrive_after_its_restart() {
     // RabbitMQ 3.x repeats an unconfirmed dead-lettering only after this timeout, by default three minutes.
     let timeout = "[{rabbit, [{dead_letter_worker_publisher_confirm_timeout, 5000}]}].";
-    let options = Node::options().advanced(if broker_version() == "3.10" { timeout } else { "" });
-    let Some(node) = options.start().await else { return };
+    let options = Node::options().advanced(if node_release() == "3.10" { timeout } else { "" });
+    let node = options.start().await;
     let (admin, config) = (Admin::new(node.url()), quorum("restarted"));
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
     backend.declare(std::slice::from_ref(&config)).await.unwrap();
@@ -138,7 +138,7 @@ async fn jobs_due_while_the_only_node_is_down_arrive_after_its_restart() {
 /// A publish to a missing exchange closes its channel.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deleted_level_exchange_is_recreated_without_failing_other_publishes() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let (admin, config) = (Admin::new(node.url()), quorum("exchange"));
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
     backend.declare(std::slice::from_ref(&config)).await.unwrap();
@@ -161,7 +161,7 @@ async fn a_deleted_level_exchange_is_recreated_without_failing_other_publishes()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_mismatched_level_fails_only_the_delays_that_use_it() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (admin, config) = (Admin::new(&url), quorum("taken"));
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
     backend.declare(std::slice::from_ref(&config)).await.unwrap();
@@ -186,7 +186,7 @@ async fn a_mismatched_level_fails_only_the_delays_that_use_it() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deferral_goes_ahead_of_a_quorum_queues_backlog_from_4_0_on() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let (admin, config) = (Admin::new(node.url()), quorum("priorities"));
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
     backend.declare(std::slice::from_ref(&config)).await.unwrap();

@@ -40,19 +40,19 @@ enum Waiting {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_enqueue_that_reaches_its_hold_queue_late_is_neither_lost_nor_doubled_nor_early() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     join_all(STALLS.map(|times| stall(&url, Waiting::EnqueueAfter, times))).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_retry_that_reaches_its_hold_queue_late_is_neither_lost_nor_doubled_nor_early() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     join_all(STALLS.map(|times| stall(&url, Waiting::Retry, times))).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deferral_that_reaches_its_hold_queue_late_is_neither_lost_nor_doubled_nor_early() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     join_all(STALLS.map(|times| stall(&url, Waiting::Deferral, times))).await;
 }
 
@@ -197,7 +197,7 @@ struct Last;
 /// declared, and the message then waits in the socket until the alarm ends.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_retry_that_an_alarm_holds_up_is_neither_lost_nor_run_twice_nor_early() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     for _ in 0..8 {
         let (runs, took) = alarm_around_retries(&node).await;
         // If the hold queue may have expired, the backend republishes and duplicates are legitimate.
@@ -283,7 +283,7 @@ const BUSY_DELAY: Duration = Duration::from_secs(2);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_confirmed_delayed_job_arrives_despite_random_stalls() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let ledger = Arc::new(Ledger::default());
     let handler =
         FnHandler::<Held, _>::with(ledger.clone(), async |ledger: Arc<Ledger>, _, ctx: JobContext| {

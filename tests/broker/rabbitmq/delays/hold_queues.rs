@@ -67,7 +67,7 @@ mod jitter {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn jittered_retries_share_few_hold_queues_and_leave_none_behind() {
-        let Some(node) = Node::start().await else { return };
+        let node = Node::start().await;
         let jobs = if is_long() { 500 } else { 100 };
         let runs = Runs::default();
         let handler =
@@ -119,7 +119,7 @@ mod without_a_worker {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_job_that_falls_due_before_there_is_a_worker_is_kept_for_it() {
-        let Some(url) = shared_broker() else { return };
+        let url = shared_broker();
         let (admin, queue) = (Admin::new(&url), Set::Work.name());
         let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
         let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
@@ -147,7 +147,7 @@ mod deleted {
 
     #[tokio::test]
     async fn a_queue_deleted_while_a_job_is_delayed_is_recreated() {
-        let Some(url) = shared_broker() else { return };
+        let url = shared_broker();
         let (log, _guard) = captured();
         let (admin, queue) = (Admin::new(&url), Set::Work.name());
         let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
@@ -215,7 +215,7 @@ mod timeout {
         let options = Node::options()
             .conf("consumer_timeout = 5000")
             .advanced("[{rabbit, [{channel_tick_interval, 1000}]}].");
-        let Some(node) = options.start().await else { return };
+        let node = options.start().await;
         let (backend, events) = connect(node.url(), RabbitMqOptions::default()).await;
         let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
         let ended = Ended::default();
@@ -317,7 +317,7 @@ mod outage {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn delayed_jobs_survive_a_broker_restart() {
-        let Some(node) = Node::start().await else { return };
+        let node = Node::start().await;
         nine_jobs_outlive(&node, async |node| {
             node.ctl(&["stop_app"]).await;
             node.ctl(&["start_app"]).await;
@@ -327,7 +327,7 @@ mod outage {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn delayed_jobs_survive_a_broker_crash() {
-        let Some(node) = Node::start().await else { return };
+        let node = Node::start().await;
         nine_jobs_outlive(&node, async |node| {
             node.flush().await;
             node.kill9().await;

@@ -17,7 +17,9 @@ use queuey::{
     Backend, Credentials, Delivery, DeliveryStream, Error, QueueConfig, QueueKind, RabbitMqBackend,
     RabbitMqOptions, TopologyMode, topology,
 };
-use queuey_broker_tests::{Admin, Fault, Node, Proxy, broker_version, shared_broker, unique};
+use queuey_broker_tests::{
+    Admin, Fault, Node, Proxy, can_retry_in_place, require_4_3, shared_broker, unique,
+};
 use queuey_tests::{captured, captured_at, eventually, until};
 
 use crate::fixtures::{
@@ -35,9 +37,11 @@ fn quorum(name: &str) -> QueueConfig {
     QueueConfig::new(unique("in-place", name)).kind(QueueKind::Quorum)
 }
 
-/// Returns the shared broker if it can retry in place.
-fn broker() -> Option<String> {
-    shared_broker().filter(|_| broker_version() == "4.3")
+/// Returns the shared broker, which must be able to retry in place.
+fn broker() -> String {
+    let url = shared_broker();
+    require_4_3(&url);
+    url
 }
 
 /// A consumed queue.
@@ -109,18 +113,18 @@ impl Scene {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_large_job_on_a_queue_with_an_odd_name_is_retried_on_every_broker_version() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let mut scene = Scene::new(&url, in_place(), quorum("é/%2f+?")).await;
     let delivery = scene.deliver(&"x".repeat(400_000)).await;
     scene.retried(delivery, DELAY).await.ack().await.unwrap();
-    assert_eq!(scene.has_delay_levels().await, broker().is_none());
+    assert_eq!(scene.has_delay_levels().await, !can_retry_in_place(&url));
     assert_eq!(scene.events.lost(), 0);
     scene.end().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_retry_that_is_lost_with_its_connection_is_neither_repeated_nor_early() {
-    let Some(url) = broker() else { return };
+    let url = broker();
     let proxy = Proxy::start(&url).await;
     let mut scene = Scene::new(proxy.url(), in_place(), quorum("lost")).await;
     let delivery = scene.deliver("lost").await;
@@ -136,7 +140,7 @@ async fn a_retry_that_is_lost_with_its_connection_is_neither_repeated_nor_early(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn redeliveries_of_earlier_attempts_never_add_up_to_the_brokers_limit() {
-    let Some(url) = broker() else { return };
+    let url = broker();
     let mut scene = Scene::new(&url, in_place(), quorum("limit").redelivery_limit(2)).await;
     let mut delivery = scene.deliver("unlucky").await;
     for _ in 0..8 {
@@ -151,7 +155,7 @@ async fn redeliveries_of_earlier_attempts_never_add_up_to_the_brokers_limit() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_without_the_option_keeps_counters_and_due_times() {
-    let Some(url) = broker() else { return };
+    let url = broker();
     let mut scene = Scene::new(&url, in_place(), quorum("off")).await;
     let delivery = scene.deliver("retried").await;
     let delivery = scene.retried(delivery, Duration::ZERO).await;
@@ -170,7 +174,7 @@ async fn a_worker_without_the_option_keeps_counters_and_due_times() {
 
 #[tokio::test]
 async fn a_job_that_an_earlier_version_enqueued_with_a_due_time_waits_in_place() {
-    let Some(url) = broker() else { return };
+    let url = broker();
     let mut scene = Scene::new(&url, in_place(), quorum("stored")).await;
     scene.receive_when_due(DELAY, None).await.ack().await.unwrap();
     assert!(!scene.has_delay_levels().await);
@@ -179,7 +183,7 @@ async fn a_job_that_an_earlier_version_enqueued_with_a_due_time_waits_in_place()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn delayed_enqueues_and_long_retries_wait_in_delay_levels() {
-    let Some(url) = broker() else { return };
+    let url = broker();
     let mut scene = Scene::new(&url, in_place(), quorum("long")).await;
     scene.backend.publish(&job(&scene.config, "delayed"), Some(SECOND)).await.unwrap();
     assert!(scene.has_delay_levels().await);
@@ -197,7 +201,7 @@ async fn delayed_enqueues_and_long_retries_wait_in_delay_levels() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_expiration_of_a_foreign_job_ends_with_its_first_run() {
-    let Some(url) = broker() else { return };
+    let url = broker();
     let mut scene = Scene::new(&url, in_place(), quorum("expiration")).await;
     scene.publish_with("expires", BasicProperties::default().with_expiration("2000".into())).await;
     let delivery = next(&mut scene.stream).await;
@@ -208,7 +212,7 @@ async fn the_expiration_of_a_foreign_job_ends_with_its_first_run() {
 
 #[tokio::test]
 async fn a_header_that_breaks_the_connection_stops_no_queue_and_the_option_returns_later() {
-    let Some(url) = broker() else { return };
+    let url = broker();
     let (log, _guard) = captured();
     let mut scene = Scene::new(&url, in_place(), quorum("decimal")).await;
     let classic = QueueConfig::new(unique("in-place", "unrelated"));
@@ -239,7 +243,7 @@ async fn a_header_that_breaks_the_connection_stops_no_queue_and_the_option_retur
 
 #[tokio::test]
 async fn a_worker_that_cannot_open_the_connection_uses_delay_levels() {
-    let Some(url) = broker() else { return };
+    let url = broker();
     let (log, _guard) = captured();
     let proxy = Proxy::start(&url).await;
     proxy.plan("3>amqp1.open#1".parse().unwrap(), Fault::CutAfter);
@@ -252,7 +256,7 @@ async fn a_worker_that_cannot_open_the_connection_uses_delay_levels() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_retry_of_a_running_job_survives_the_deletion_of_its_queue() {
-    let Some(url) = broker() else { return };
+    let url = broker();
     let mut scene = Scene::new(&url, in_place(), quorum("deleted")).await;
     let running = scene.deliver("running").await;
     scene.admin.delete(&scene.config.name).await;
@@ -263,7 +267,7 @@ async fn the_retry_of_a_running_job_survives_the_deletion_of_its_queue() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_dead_letter_of_a_foreign_message_keeps_its_properties_and_simple_headers() {
-    let Some(url) = broker() else { return };
+    let url = broker();
     let mut scene = Scene::new(&url, in_place(), quorum("foreign")).await;
     let headers = [
         ("bytes", AMQPValue::ByteArray(vec![0xff, 0].into())),
@@ -288,7 +292,7 @@ async fn the_dead_letter_of_a_foreign_message_keeps_its_properties_and_simple_he
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_type_that_is_not_utf8_damages_neither_a_job_nor_a_malformed_message() {
-    let Some(url) = broker() else { return };
+    let url = broker();
     let mut scene = Scene::new(&url, in_place(), quorum("type")).await;
     publish_unreadable(&url, &scene.config.name, &job(&scene.config, "valid").to_bytes());
     let delivery = next(&mut scene.stream).await;
@@ -302,7 +306,7 @@ async fn a_type_that_is_not_utf8_damages_neither_a_job_nor_a_malformed_message()
 
 #[tokio::test]
 async fn a_job_that_the_broker_redelivers_early_waits_anyway() {
-    let Some(url) = broker() else { return };
+    let url = broker();
     let mut scene = Scene::new(&url, in_place(), quorum("early")).await;
     for delay in [Duration::from_millis(200), 2 * SECOND] {
         let delivery = scene.receive_when_due(delay, Some("3 0 0 0 0 0 1")).await;
@@ -314,7 +318,7 @@ async fn a_job_that_the_broker_redelivers_early_waits_anyway() {
 
 #[tokio::test]
 async fn a_queue_with_a_ttl_and_a_queue_that_turns_out_classic_use_delay_queues() {
-    let Some(url) = broker() else { return };
+    let url = broker();
     let mut scene = Scene::new(&url, in_place(), quorum("ttl").message_ttl(2 * SECOND)).await;
     scene.retry_one(3 * SECOND).await;
     scene.end().await;
@@ -331,7 +335,7 @@ async fn a_queue_with_a_ttl_and_a_queue_that_turns_out_classic_use_delay_queues(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn consuming_continues_after_an_ack_timeout_and_after_the_queue_is_deleted() {
-    let Some(url) = broker() else { return };
+    let url = broker();
     let mut scene = Scene::new(&url, in_place(), quorum("timeout").ack_timeout(2 * SECOND)).await;
     let slow = scene.deliver("slow").await;
     assert_eq!(drain(&mut scene.stream, 1).await, ["slow"]);
@@ -348,7 +352,7 @@ async fn consuming_continues_after_an_ack_timeout_and_after_the_queue_is_deleted
 
 #[tokio::test(flavor = "multi_thread")]
 async fn more_consumers_than_one_connection_has_sessions_all_receive_jobs() {
-    let Some(url) = broker() else { return };
+    let url = broker();
     let mut scene = Scene::new(&url, in_place(), quorum("many").prefetch(1)).await;
     let mut held = vec![scene.deliver("first").await];
     let mut streams = try_join_all((0..70).map(|_| scene.backend.consume(&scene.config))).await.unwrap();
@@ -363,7 +367,7 @@ async fn more_consumers_than_one_connection_has_sessions_all_receive_jobs() {
 
 #[tokio::test]
 async fn an_idle_connection_stays_open_and_renews_its_password() {
-    let Some(url) = broker() else { return };
+    let url = broker();
     let (log, _guard) = captured_at("queuey_rabbitmq=debug");
     let login = url.parse::<lapin::uri::AMQPUri>().unwrap().authority.userinfo;
     let calls = Arc::new(AtomicUsize::new(0));
@@ -381,8 +385,8 @@ async fn an_idle_connection_stays_open_and_renews_its_password() {
 
 #[tokio::test]
 async fn short_retries_need_only_the_permission_to_read_and_continue_in_an_alarm() {
-    let Some(_) = broker() else { return };
-    let Some(node) = Node::start().await else { return };
+    broker();
+    let node = Node::start().await;
     let queues = [quorum("allowed"), quorum("forbidden"), quorum("allowed-missing")];
     let (owner, _) = connect(node.url(), in_place()).await;
     owner.declare(&queues[..2]).await.unwrap();

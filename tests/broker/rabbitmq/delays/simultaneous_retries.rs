@@ -27,7 +27,7 @@ type Runs = Arc<Mutex<HashMap<usize, Vec<Instant>>>>;
 /// Jobs with the same delay share one declare while the hold queue's lease is valid.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_storm_of_retries_makes_a_few_declares_and_loses_none() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let proxy = Proxy::start(&url).await;
     let jobs = if is_long() { 8_000 } else { 2_000 };
     let runs = Runs::default();

@@ -33,9 +33,9 @@ impl Setting {
         Setting { backend, admin: Admin::new(broker), queue }
     }
 
-    async fn on_shared(name: &str) -> Option<Self> {
-        let url = shared_broker()?;
-        Some(Setting::new(&url, &url, name, RabbitMqOptions::default()).await)
+    async fn on_shared(name: &str) -> Self {
+        let url = shared_broker();
+        Setting::new(&url, &url, name, RabbitMqOptions::default()).await
     }
 
     /// Empties the queue and returns its payloads, including duplicates.
@@ -54,7 +54,7 @@ impl Setting {
 
 /// Publishes from `tasks` concurrent tasks, and asserts that exactly the publishes to a missing queue fail.
 async fn exactly_those_fail(tasks: usize, name: &str) {
-    let Some(setting) = Setting::on_shared(name).await else { return };
+    let setting = Setting::on_shared(name).await;
     let missing = format!("{}.missing", setting.queue);
     let rounds = if is_long() { 4 } else { 1 };
     for percent in [1, 10, 50] {
@@ -100,7 +100,7 @@ async fn of_512_callers_exactly_those_fail_whose_queue_is_missing() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn many_jobs_in_one_call_keep_their_order_and_each_has_its_own_result() {
-    let Some(setting) = Setting::on_shared("many").await else { return };
+    let setting = Setting::on_shared("many").await;
     let missing = format!("{}.missing", setting.queue);
     let is_missing = |nr: usize| nr % 7 == 3;
     let jobs: Vec<_> = (0..2_500)
@@ -122,7 +122,7 @@ async fn many_jobs_in_one_call_keep_their_order_and_each_has_its_own_result() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_publishes_of_the_same_job_are_each_confirmed() {
-    let Some(setting) = Setting::on_shared("twice").await else { return };
+    let setting = Setting::on_shared("twice").await;
     let job = Arc::new(job(&setting.queue, "same"));
     let mut publishing = JoinSet::new();
     for _ in 0..50 {
@@ -136,7 +136,7 @@ async fn concurrent_publishes_of_the_same_job_are_each_confirmed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn cancelled_publishes_do_not_affect_their_batch() {
-    let Some(setting) = Setting::on_shared("vanish").await else { return };
+    let setting = Setting::on_shared("vanish").await;
     let missing = format!("{}.missing", setting.queue);
     let mut staying = JoinSet::new();
     for task in 0..32 {
@@ -174,7 +174,7 @@ async fn cancelled_publishes_do_not_affect_their_batch() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_message_that_kills_its_channel_fails_alone() {
     // Small enough for the message to be in a batch with others.
-    let Some(node) = Node::options().conf("max_message_size = 20000").start().await else { return };
+    let node = Node::options().conf("max_message_size = 20000").start().await;
     let setting = Setting::new(node.url(), node.url(), "too_large", RabbitMqOptions::default()).await;
     for round in 0..20 {
         let mut publishing = JoinSet::new();
@@ -204,7 +204,7 @@ async fn a_message_that_kills_its_channel_fails_alone() {
 /// All messages arrive, and only those in flight may be duplicated.
 #[tokio::test(flavor = "multi_thread")]
 async fn messages_are_republished_after_an_operator_closes_the_connection() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let setting = Setting::new(node.url(), node.url(), "operator", RabbitMqOptions::default()).await;
     let (stop, published) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU32::new(0)));
     let mut publishing = JoinSet::new();
@@ -245,7 +245,7 @@ async fn messages_are_republished_after_an_operator_closes_the_connection() {
 /// Cuts the connection at several frames of a batch. Only messages in flight may be duplicated.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_batch_that_is_cut_anywhere_arrives() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let faults = [
         ("1>basic.publish#1", Fault::CutBefore),
         ("1>basic.publish#20", Fault::CutWithin),
@@ -276,7 +276,7 @@ async fn a_batch_that_is_cut_anywhere_arrives() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_queue_that_never_confirms_blocks_no_other_queue() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let options = RabbitMqOptions::default().publish_timeout(Duration::from_secs(6));
     let setting = Setting::new(node.url(), node.url(), "healthy", options).await;
     let stuck = format!("{}.stuck", setting.queue);

@@ -17,7 +17,7 @@ async fn an_ask_ends_with_its_answer_or_a_true_error_despite_a_cut_at_any_frame(
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, answer = u64)]
     struct Echo(u64);
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
     let handler = FnHandler::<Echo, _>::answering(async |job: Echo, _| Ok(job.0));
     let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
@@ -59,7 +59,7 @@ async fn answers_arrive_while_the_connections_of_the_worker_are_cut() {
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, answer = u32)]
     struct Echo(u32);
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let proxy = Proxy::start(&url).await;
     let (working, _) = connect(proxy.url(), RabbitMqOptions::default()).await;
     let handler = FnHandler::<Echo, _>::answering(async |job: Echo, _| Ok(job.0));
@@ -85,7 +85,7 @@ async fn an_answer_for_a_closed_connection_disturbs_no_other_answer() {
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, answer = u8)]
     struct Ping;
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (admin, heard) = (Admin::new(&url), Heard::default());
     let (asking, _) = connect(&url, RabbitMqOptions::default()).await;
     tokio::spawn(Producer::<Set, _>::new(asking.clone()).await.unwrap().ask(&Ping, 9 * SLACK));
@@ -108,7 +108,7 @@ async fn an_answer_at_the_queue_limit_keeps_the_connection() {
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, answer = u8)]
     struct Ping;
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     node.ctl(&["add_vhost", "limited"]).await;
     node.ctl(&["set_permissions", "-p", "limited", "guest", ".*", ".*", ".*"]).await;
     let (backend, events) = connect(&node.url().replace("%2f", "limited"), RabbitMqOptions::default()).await;
@@ -130,7 +130,7 @@ async fn a_chain_survives_missing_queues_and_shows_in_its_dead_letter() {
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Later, name = "second")]
     struct Second(String);
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let ((backend, _), admin) = (connect(&url, RabbitMqOptions::default()).await, Admin::new(&url));
     let handler = FnHandler::<First, _>::new(
         async |job: First, _| if job.0 { Ok(()) } else { Err(JobError::fatal_msg("no")) },

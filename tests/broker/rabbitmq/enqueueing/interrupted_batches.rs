@@ -40,7 +40,7 @@ async fn declare(admin: &Admin, queue: &str, arguments: &[(&str, AMQPValue)]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_sent_publish_is_unconfirmed_when_reconnecting_is_off() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (admin, queue) = (Admin::new(&url), unique("breaking", "no_reconnect"));
     declare(&admin, &queue, &[]).await;
     let (_proxy, backend) = cut_after_the_first(&url, RabbitMqOptions::default().reconnect(None)).await;
@@ -57,7 +57,7 @@ async fn a_sent_publish_is_unconfirmed_when_reconnecting_is_off() {
 /// The queue has room for one message, so it nacks the republished copy.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_nack_of_a_republished_message_is_reported_as_unconfirmed() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (admin, queue) = (Admin::new(&url), unique("breaking", "refused"));
     let full = [
         ("x-max-length", AMQPValue::LongInt(1)),
@@ -77,7 +77,7 @@ async fn a_nack_of_a_republished_message_is_reported_as_unconfirmed() {
 /// that gets no confirm must not block the next.
 #[tokio::test(flavor = "multi_thread")]
 async fn an_isolated_publish_to_a_stalled_queue_blocks_no_other_queue() {
-    let Some(node) = Node::options().conf("max_message_size = 20000").start().await else { return };
+    let node = Node::options().conf("max_message_size = 20000").start().await;
     let (backend, _) = connect(node.url(), patient()).await;
     let (admin, healthy) = (Admin::new(node.url()), unique("breaking", "alone"));
     let stuck = format!("{healthy}.stuck");
@@ -106,7 +106,7 @@ async fn an_isolated_publish_to_a_stalled_queue_blocks_no_other_queue() {
 /// `publish_many` sends chunks of 1,000 jobs. A stalled queue would cause a timeout in every chunk.
 #[tokio::test(flavor = "multi_thread")]
 async fn publish_many_stops_after_an_unconfirmed_chunk() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let (backend, _) = connect(node.url(), RabbitMqOptions::default().publish_timeout(4 * SECOND)).await;
     let (admin, healthy) = (Admin::new(node.url()), unique("breaking", "rows"));
     let stuck = format!("{healthy}.stuck");
@@ -128,7 +128,7 @@ async fn publish_many_stops_after_an_unconfirmed_chunk() {
 /// The broker stops reading from the whole connection if a channel has too many messages for a stalled queue.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_thousand_publishes_to_a_stalled_queue_block_no_other_queue() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let (backend, _) = connect(node.url(), patient()).await;
     let (admin, healthy) = (Admin::new(node.url()), unique("breaking", "thousand"));
     let stuck = format!("{healthy}.stuck");
@@ -156,7 +156,7 @@ async fn a_thousand_publishes_to_a_stalled_queue_block_no_other_queue() {
 /// With this limit, the publisher has three channels for its queues.
 #[tokio::test(flavor = "multi_thread")]
 async fn many_queues_keep_their_order_on_few_channels_beside_stalled_queues() {
-    let Some(node) = Node::options().conf("channel_max = 30").start().await else { return };
+    let node = Node::options().conf("channel_max = 30").start().await;
     let (backend, events) = connect(node.url(), patient()).await;
     let admin = Admin::new(node.url());
     let queues: Vec<_> = (0..40).map(|nr| unique("breaking", &format!("turns{nr}"))).collect();
@@ -191,7 +191,7 @@ async fn many_queues_keep_their_order_on_few_channels_beside_stalled_queues() {
 async fn a_message_that_closes_the_connection_fails_alone() {
     use queuey::operate::{Message, Operate as _};
 
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (backend, _) = connect(&url, patient()).await;
     let (admin, queue) = (Admin::new(&url), unique("breaking", "frame"));
     let other = format!("{queue}.other");

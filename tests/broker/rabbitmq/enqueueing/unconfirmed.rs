@@ -72,7 +72,7 @@ fn next_confirm(proxy: &Proxy) -> Frame {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_time_out_like_publishes_while_the_broker_is_unreachable() {
-    let Some(url) = queuey_broker_tests::shared_broker() else { return };
+    let url = queuey_broker_tests::shared_broker();
     let proxy = Proxy::start(&url).await;
     let (backend, events) = connect(proxy.url(), RabbitMqOptions::default().publish_timeout(SECOND)).await;
     proxy.refuse_new().await;
@@ -95,7 +95,7 @@ async fn requests_time_out_like_publishes_while_the_broker_is_unreachable() {
 /// recovers.
 #[tokio::test(flavor = "multi_thread")]
 async fn every_publish_returns_when_the_broker_fails_with_confirms_outstanding() {
-    let Some(node) = Node::options().conf("max_message_size = 1048576").start().await else { return };
+    let node = Node::options().conf("max_message_size = 1048576").start().await;
     let proxy = Proxy::start(node.url()).await;
     let limit = 15 * SECOND;
     let (backend, _) = connect(proxy.url(), RabbitMqOptions::default().publish_timeout(limit)).await;
@@ -151,7 +151,7 @@ async fn every_publish_returns_when_the_broker_fails_with_confirms_outstanding()
 /// Each result must also match the contents of the queue, and the connection must survive.
 #[tokio::test(flavor = "multi_thread")]
 async fn enqueues_during_an_alarm_time_out_and_report_the_block() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let options = RabbitMqOptions::default().publish_timeout(4 * SECOND).blocked_timeout(Some(2 * SECOND));
     let (backend, events) = connect(node.url(), options).await;
     let (admin, queue) = (Admin::new(node.url()), unique("unconfirmed", "alarm"));
@@ -187,7 +187,7 @@ async fn enqueues_during_an_alarm_time_out_and_report_the_block() {
 /// The error has the size and the limit. The other jobs include sizes around the frame size.
 #[tokio::test(flavor = "multi_thread")]
 async fn only_the_oversized_message_of_a_batch_fails() {
-    let Some(node) = Node::options().conf("max_message_size = 1048576").start().await else { return };
+    let node = Node::options().conf("max_message_size = 1048576").start().await;
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
     let (admin, queue) = (Admin::new(node.url()), unique("unconfirmed", "large"));
     backend.declare(&[QueueConfig::new(&queue)]).await.unwrap();
@@ -212,7 +212,7 @@ async fn only_the_oversized_message_of_a_batch_fails() {
 /// If a retry exceeds the size limit, the error returns the delivery, so that the worker can dead-letter it.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_job_that_grows_past_the_limit_is_neither_lost_nor_looped() {
-    let Some(node) = Node::options().conf("max_message_size = 1048576").start().await else { return };
+    let node = Node::options().conf("max_message_size = 1048576").start().await;
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
     let (admin, queue) = (Admin::new(node.url()), unique("unconfirmed", "grows"));
     let config = QueueConfig::new(&queue);
@@ -272,7 +272,7 @@ async fn resend_after_deletion(
 
 #[tokio::test]
 async fn a_job_that_may_have_arrived_is_unconfirmed_if_its_queue_is_missing_at_the_second_try() {
-    let Some(url) = queuey_broker_tests::shared_broker() else { return };
+    let url = queuey_broker_tests::shared_broker();
     let (log, _guard) = captured();
     let results = tokio::join!(
         resend_after_deletion(&url, QueueKind::Classic, None, false),
@@ -287,7 +287,7 @@ async fn a_job_that_may_have_arrived_is_unconfirmed_if_its_queue_is_missing_at_t
 
 #[tokio::test]
 async fn a_delay_queue_that_is_missing_at_the_second_try_is_recreated() {
-    let Some(url) = queuey_broker_tests::shared_broker() else { return };
+    let url = queuey_broker_tests::shared_broker();
     let resend = |kind| resend_after_deletion(&url, kind, Some(RESEND_DELAY), true);
     tokio::try_join!(resend(QueueKind::Classic), resend(QueueKind::Quorum)).unwrap();
 }

@@ -53,7 +53,7 @@ async fn other_subscribers_see_an_event_once_while_it_fails_three_times_and_is_r
     struct Audit {
         user: u64,
     }
-    let Some(scene) = Scene::new(Set::Work, "test.retries").await else { return };
+    let scene = Scene::new(Set::Work, "test.retries").await;
     let (welcomes, audits) = (Runs::<Welcome>::new(), Runs::<Audit>::new());
     let runs = welcomes.clone();
     let failing = FnHandler::<Welcome, _>::new(move |job: Welcome, context: JobContext| {
@@ -100,7 +100,7 @@ async fn an_unreadable_event_is_kept_whole_and_runs_after_a_fix_and_a_replay() {
             u64::deserialize(field).map(|id| id.to_string())
         }
     }
-    let Some(scene) = Scene::new(Set::Work, "test.unread").await else { return };
+    let scene = Scene::new(Set::Work, "test.unread").await;
     let worker = Running::start(scene.worker::<Set>().handler(Runs::<Welcome>::new().handler())).await;
     let body = "{ \"user\":\t\"Zoë\" }\n";
     scene.publish("user.created", body.as_bytes(), properties()).await;
@@ -142,7 +142,7 @@ async fn a_body_above_the_limit_becomes_a_malformed_dead_letter_and_the_next_eve
     struct Welcome {
         user: u64,
     }
-    let Some(scene) = Scene::new(Set::Work, "test.large").await else { return };
+    let scene = Scene::new(Set::Work, "test.large").await;
     let runs = Runs::<Welcome>::new();
     let worker = Running::start(scene.worker::<Set>().handler(runs.handler())).await;
     let mut body = br#"{"user": 1}"#.to_vec();

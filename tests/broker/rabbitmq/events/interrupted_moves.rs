@@ -40,7 +40,7 @@ async fn start(url: &str, runs: &Runs<Book>) -> (Proxy, Running) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn events_with_keys_stay_complete_and_in_order_despite_cuts_and_ended_workers() {
-    let Some(scene) = Scene::new(Set::Work, "test.cuts").await else { return };
+    let scene = Scene::new(Set::Work, "test.cuts").await;
     let (rounds, per_round) = if is_long() { (20, 25) } else { (6, 4) };
     let (runs, producer) = (Runs::<Book>::new(), scene.producer::<Set>().await);
     let have_run = |numbers: u32| {

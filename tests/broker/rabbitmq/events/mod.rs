@@ -32,12 +32,11 @@ struct Scene {
 }
 
 impl Scene {
-    /// Returns `None` if the test is skipped.
-    async fn new(queue: impl QueueSet, exchange: &'static str) -> Option<Self> {
-        let (url, queue) = (shared_broker()?, queue.name());
+    async fn new(queue: impl QueueSet, exchange: &'static str) -> Self {
+        let (url, queue) = (shared_broker(), queue.name());
         let (admin, backend) = (Admin::new(&url), Arc::new(RabbitMqBackend::connect(&url).await.unwrap()));
         admin.delete_exchange(exchange).await;
-        Some(Scene { url, admin, backend, queue, exchange, other: format!("{queue}-other") })
+        Scene { url, admin, backend, queue, exchange, other: format!("{queue}-other") }
     }
 
     fn worker<Q: QueueSet>(&self) -> WorkerBuilder<Q> {

@@ -23,8 +23,8 @@ async fn an_event_from_pika_runs_and_pika_reads_the_event_that_it_causes() {
         region: String,
         user: u64,
     }
-    let Some(scene) = Scene::new(Set::Work, "test.pika").await else { return };
-    let Some(pika) = Client::python("with_pika.py", &scene.url) else { return };
+    let scene = Scene::new(Set::Work, "test.pika").await;
+    let pika = Client::python("with_pika.py", &scene.url);
     let (producer, runs) = (scene.producer::<Set>().await, Runs::<Welcome>::new());
     producer.declare_exchange(scene.exchange, ExchangeKind::Topic).await.unwrap();
     scene.subscribe("mail.#").await;
@@ -65,8 +65,8 @@ async fn equal_bodies_from_amqp_publish_are_separate_jobs_and_a_source_reads_any
     struct Note {
         text: String,
     }
-    let Some(scene) = Scene::new(Set::Work, "test.tools").await else { return };
-    let Some(tool) = Client::amqp_publish(&scene.url) else { return };
+    let scene = Scene::new(Set::Work, "test.tools").await;
+    let tool = Client::amqp_publish(&scene.url);
     scene.admin.declare(&scene.other, Default::default()).await.unwrap();
     let source = Source::queue(&scene.other)
         .map(|message| String::from_utf8(message.body().to_vec()).map(|text| Note { text }));
@@ -95,8 +95,8 @@ async fn celery_tasks_keep_their_arguments_and_options_or_become_dead_letters_th
         width: u64,
         image: Option<Uuid>,
     }
-    let Some(scene) = Scene::new(Set::Work, "test.celery").await else { return };
-    let Some(celery) = Client::python("with_celery.py", &scene.url) else { return };
+    let scene = Scene::new(Set::Work, "test.celery").await;
+    let celery = Client::python("with_celery.py", &scene.url);
     let send = async |group: &str| -> BTreeMap<String, Uuid> {
         serde_json::from_str(&celery.run(&[&scene.other, group]).await).unwrap()
     };

@@ -24,7 +24,7 @@ async fn an_event_needs_its_exchange_and_a_subscriber_unless_it_allows_none() {
     struct Viewed {
         page: u64,
     }
-    let Some(scene) = Scene::new(Set::Work, "test.routes").await else { return };
+    let scene = Scene::new(Set::Work, "test.routes").await;
     let producer = scene.producer::<Set>().await;
     let is_unroutable = |result: &queuey::Result<Uuid>| matches!(result, Err(Error::Unroutable { queue, .. }) if queue == "exchange:test.routes");
 
@@ -59,7 +59,7 @@ async fn a_worker_is_not_built_if_the_exchange_of_a_job_is_missing() {
     #[derive(Clone, Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, name = "welcome", on(exchange = "test.missing", key = "user.created"))]
     struct Welcome;
-    let Some(scene) = Scene::new(Set::Work, "test.missing").await else { return };
+    let scene = Scene::new(Set::Work, "test.missing").await;
     let built = scene.worker::<Set>().handler(Runs::<Welcome>::new().handler()).build().await;
     let error = format!("{:#}", anyhow::Error::new(built.map(drop).unwrap_err()));
     assert!(error.contains("`test.missing`") && error.contains("declare"), "{error}");
@@ -74,7 +74,7 @@ async fn a_relay_keeps_a_committed_event_until_it_has_a_subscriber() {
     struct Shipped {
         order: u64,
     }
-    let Some(scene) = Scene::new(Set::Work, "test.outbox").await else { return };
+    let scene = Scene::new(Set::Work, "test.outbox").await;
     let folder = env::temp_dir().join(format!("queuey_{}", Uuid::now_v7().simple()));
     fs::create_dir(&folder).unwrap();
     let pool = SqlitePool::connect(&format!("sqlite://{}/data?mode=rwc", folder.display())).await.unwrap();

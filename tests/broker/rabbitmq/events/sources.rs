@@ -36,7 +36,7 @@ async fn one_worker_at_a_time_moves_keyed_jobs_and_the_waiting_worker_is_healthy
     struct Post {
         account: u32,
     }
-    let Some(scene) = Scene::new(Set::Work, "test.lock").await else { return };
+    let scene = Scene::new(Set::Work, "test.lock").await;
     scene.admin.declare(&scene.other, Default::default()).await.unwrap();
     let runs = Runs::<Post>::new();
     let start = async || {
@@ -82,7 +82,7 @@ async fn a_worker_leaves_its_source_when_only_the_connection_of_the_lock_is_lost
     struct Book {
         account: u32,
     }
-    let Some(scene) = Scene::new(Set::Work, "test.lost-lock").await else { return };
+    let scene = Scene::new(Set::Work, "test.lost-lock").await;
     scene.admin.declare(&scene.other, Default::default()).await.unwrap();
     let (runs, proxy) = (Runs::<Book>::new(), Proxy::start(&scene.url).await);
     let backend = Arc::new(RabbitMqBackend::connect(proxy.url()).await.unwrap());
@@ -114,7 +114,7 @@ async fn the_publisher_can_declare_a_queue_that_a_source_has_created_with_its_ar
     #[derive(Clone, Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, name = "count")]
     struct Count(u32);
-    let Some(scene) = Scene::new(Set::Work, "test.arguments").await else { return };
+    let scene = Scene::new(Set::Work, "test.arguments").await;
     let source = Source::queue(&scene.other).map(|message| message.json().map(Count));
     let source = source.argument("x-dead-letter-exchange", "dlx").argument("x-max-length", 9);
     let (runs, (_proxy, builder)) = (Runs::<Count>::new(), behind_proxy::<Set>(&scene).await);
@@ -136,7 +136,7 @@ async fn a_binding_returns_within_a_minute_after_its_exchange_was_recreated() {
     #[derive(Clone, Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, name = "greet", on(exchange = EXCHANGE, key = "joined"))]
     struct Greet(u32);
-    let Some(scene) = Scene::new(Set::Work, EXCHANGE).await else { return };
+    let scene = Scene::new(Set::Work, EXCHANGE).await;
     let (runs, producer) = (Runs::<Greet>::new(), scene.producer::<Set>().await);
     producer.declare_exchange(scene.exchange, ExchangeKind::Direct).await.unwrap();
     let (proxy, builder) = behind_proxy::<Set>(&scene).await;

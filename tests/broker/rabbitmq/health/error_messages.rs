@@ -63,7 +63,7 @@ async fn a_connect_error_names_every_address_that_was_tried() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_timeout_error_names_the_queue() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let proxy = Proxy::start(&url).await;
     let (backend, _) = connect(proxy.url(), RabbitMqOptions::default().publish_timeout(5 * SECOND)).await;
     let queues = ["a", "b"].map(|queue| QueueConfig::new(unique("texts", queue)));
@@ -83,7 +83,7 @@ async fn a_timeout_error_names_the_queue() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn errors_mention_that_reconnecting_is_off() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let busy = Busy::start(&url, RabbitMqOptions::default().reconnect(None), &[Off]).await;
     busy.proxy.cut();
     eventually("both are given up", || async { busy.events.count(|e| *e == ConnectionEvent::GaveUp) == 2 })
@@ -111,7 +111,7 @@ async fn errors_mention_that_reconnecting_is_off() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_whose_reconnecting_was_given_up_ends_with_the_reason() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let twice = BackoffPolicy::new(Backoff::Fixed(SECOND / 100)).max_attempts(2);
     let busy = Busy::start(&url, RabbitMqOptions::default().reconnect(twice), &[GivenUp]).await;
     busy.proxy.refuse_new().await;
@@ -131,7 +131,7 @@ async fn a_worker_whose_reconnecting_was_given_up_ends_with_the_reason() {
 
 #[tokio::test]
 async fn a_lost_connection_is_logged_once_with_the_number_of_unacked_deliveries() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (log, _guard) = captured();
     let busy = Busy::start(&url, RabbitMqOptions::default(), &[Lost, Lost, Lost]).await;
     busy.proxy.cut();
@@ -144,7 +144,7 @@ async fn a_lost_connection_is_logged_once_with_the_number_of_unacked_deliveries(
 
 #[tokio::test]
 async fn the_warning_for_a_blocked_settlement_names_the_job() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let full = r#"{"max-length": 0, "overflow": "reject-publish"}"#;
     node.ctl(&["set_policy", "full", r"\.dead$", full, "--apply-to", "queues"]).await;
     let (log, _guard) = captured_at("warn");
@@ -165,7 +165,7 @@ async fn the_warning_for_a_blocked_settlement_names_the_job() {
 /// lapin logs an error for any operation that is in flight when its connection closes.
 #[tokio::test]
 async fn a_graceful_shutdown_logs_no_error() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (log, _guard) = captured();
     for _ in 0..20 {
         let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
@@ -188,7 +188,7 @@ async fn a_graceful_shutdown_logs_no_error() {
 fn a_refused_login_is_one_line_where_the_log_is_filtered_as_documented() {
     const FILTER: &str = "info,lapin=off";
     assert!(include_str!("../../../../docs/rabbitmq.md").contains(&format!("RUST_LOG={FILTER}")));
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (login, place) = url.rsplit_once('@').unwrap();
     let url = format!("{}:hunter2@{place}", login.rsplit_once(':').unwrap().0);
     let mut program = std::process::Command::new(env!("CARGO_BIN_EXE_ends-in-an-error"));

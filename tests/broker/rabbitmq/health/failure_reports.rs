@@ -73,7 +73,7 @@ mod huge_reasons {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_huge_reason_is_truncated_and_keeps_the_connection() {
-        let Some(url) = shared_broker() else { return };
+        let url = shared_broker();
         let (admin, dead) = (Admin::new(&url), dead(Set::Work.name()));
         let (backend, events) = connect(&url, RabbitMqOptions::default()).await;
         let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
@@ -191,7 +191,7 @@ mod foreign_headers {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn foreign_headers_are_dropped_on_the_first_republish() {
-        let Some(url) = shared_broker() else { return };
+        let url = shared_broker();
         let (admin, queue) = (Admin::new(&url), Set::Work.name());
         let (backend, events) = connect(&url, RabbitMqOptions::default()).await;
         let handler = FnHandler::<Task, _>::new(async |_, ctx: JobContext| match ctx.attempt {
@@ -260,7 +260,7 @@ mod told {
     /// Covers the states connected, consuming, blocked, reconnecting, suspended and running a job.
     #[tokio::test]
     async fn health_and_logs_distinguish_every_kind_of_failure() {
-        let Some(node) = Node::start().await else { return };
+        let node = Node::start().await;
         node.ctl(&["add_user", "mailer", "hunter2-pass"]).await;
         node.ctl(&["set_permissions", "mailer", ".*", ".*", ".*"]).await;
         let (log, _guard) = captured_at("trace,lapin=off,amq_protocol=off,hyper=off");

@@ -83,7 +83,7 @@ mod outage {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_worker_is_live_through_an_alarm_and_an_outage() {
-        let Some(node) = Node::start().await else { return };
+        let node = Node::start().await;
         let (backend, events) = connect(node.url(), RabbitMqOptions::default()).await;
         let builder = Worker::<Set, _>::builder(backend.clone());
         let worker = Running::start(builder.handler(FnHandler::<Task, _>::new(async |_, _| Ok(())))).await;
@@ -136,7 +136,7 @@ mod gone {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_worker_whose_connection_was_given_up_is_not_live() {
-        let Some(url) = shared_broker() else { return };
+        let url = shared_broker();
         let (admin, proxy) = (Admin::new(&url), Proxy::start(&url).await);
         let options = RabbitMqOptions::default().reconnect(None);
         let (backend, _) = connect(proxy.url(), options).await;
@@ -166,7 +166,7 @@ mod deleted {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_worker_is_unready_while_a_queue_is_suspended_and_while_it_drains() {
-        let Some(url) = shared_broker() else { return };
+        let url = shared_broker();
         let admin = Admin::new(&url);
         let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
         let gate = Arc::new(Semaphore::new(0));

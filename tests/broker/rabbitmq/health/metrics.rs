@@ -72,7 +72,7 @@ async fn run(ledger: Arc<Ledger>, Task(how): Task, ctx: JobContext) -> JobResult
 #[tokio::test(flavor = "multi_thread")]
 async fn metrics_match_the_statistics_and_the_ledger_despite_connection_cuts() {
     const CUTS: usize = 5;
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     Scraped::begin();
     let (proxy, heard, ledger) = (Proxy::start(&url).await, Heard::default(), Arc::<Ledger>::default());
     let options = RabbitMqOptions::default().observer(Metrics::new()).observer(heard.clone());

@@ -24,7 +24,7 @@ fn keyed(config: &QueueConfig) -> Envelope {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_of_a_deleted_shard_reach_the_queue_and_a_cleanup_deletes_their_route() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (admin, old) = (Admin::new(&url), ordered("deleted"));
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
     backend.declare(std::slice::from_ref(&old)).await.unwrap();
@@ -80,7 +80,7 @@ async fn jobs_of_a_deleted_shard_reach_the_queue_and_a_cleanup_deletes_their_rou
 
 #[tokio::test]
 async fn a_user_who_may_not_bind_the_shards_delays_jobs_to_the_queue() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let ((log, _guard), admin) = (captured(), Admin::new(node.url()));
     node.ctl(&["add_user", "narrow", "secret"]).await;
     let write = r"^(amq\.default|.*\.delay\..*|levels|inside)$";

@@ -14,13 +14,13 @@ use crate::{
 
 #[tokio::test(flavor = "multi_thread")]
 async fn keys_keep_their_order_while_workers_change() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     run_with_changing_workers(vec![url]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_poison_job_is_the_only_dead_letter_of_an_ordered_queue() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let healthy = (0..60).map(|n| (n % 12, n / 12));
     let fleet = Fleet::new(vec![url.clone()], "poison", [(0, POISON)].into_iter().chain(healthy)).await;
     let (worker, admin) = (RefCell::new(fleet.spawn()), Admin::new(&url));
@@ -39,7 +39,7 @@ async fn a_poison_job_is_the_only_dead_letter_of_an_ordered_queue() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_count_and_protect_the_jobs_in_shards() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let fleet = Fleet::new(vec![node.url().to_owned()], "commands", (0..30).map(|key| (key, 0))).await;
     let (api, queue) = (node.management_url(), &fleet.queue.name);
     let command = async |line: String| {
@@ -64,7 +64,7 @@ async fn commands_count_and_protect_the_jobs_in_shards() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_find_former_shards_without_the_management_api() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (admin, queue, closed) = (Admin::new(&url), unique("ordered", "former"), ClosedPort::new());
     let config = |shards| QueueConfig::new(&queue).kind(QueueKind::Quorum).shards(shards);
     let backend = RabbitMqBackend::connect(&url).await.unwrap();
@@ -112,7 +112,7 @@ async fn commands_find_former_shards_without_the_management_api() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_that_declares_nothing_finishes_former_shards_that_are_partly_retired() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).shards(1) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, name = "late")]
@@ -149,7 +149,7 @@ async fn a_worker_that_declares_nothing_finishes_former_shards_that_are_partly_r
 
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_programs_keep_all_shard_counts_in_one_message() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (admin, queue) = (Admin::new(&url), unique("ordered", "counts"));
     let config = |shards| QueueConfig::new(&queue).kind(QueueKind::Quorum).shards(shards);
     let connect = async || RabbitMqBackend::connect(&url).await.unwrap();
@@ -176,7 +176,7 @@ async fn concurrent_programs_keep_all_shard_counts_in_one_message() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_shard_stops_the_later_jobs_of_a_key() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).shards(1) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, key = 0)]
@@ -213,7 +213,7 @@ async fn a_full_shard_stops_the_later_jobs_of_a_key() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_policy_that_rejects_publishes_keeps_no_old_state() {
-    let Some(node) = Node::options().start().await else { return };
+    let node = Node::options().start().await;
     node.ctl(&["set_policy", "reject", ".*", r#"{"overflow":"reject-publish"}"#, "--apply-to", "queues"])
         .await;
     let config = QueueConfig::new(unique("ordered", "policy")).kind(QueueKind::Quorum).shards(1);

@@ -63,7 +63,8 @@ fn log_path(queue: &str) -> PathBuf {
 
 /// Runs a worker until its standard input closes. Does nothing unless [`Fleet::spawn`] started the process.
 #[tokio::test]
-async fn worker_process() {
+#[ignore = "other tests run this as a process"]
+async fn child_process() {
     let Ok(queue) = env::var(QUEUE_VARIABLE) else { return };
     let log = Arc::new(File::options().append(true).open(log_path(&queue)).unwrap());
     let handler = FnHandler::<Book, _>::with(log, async |log: Arc<File>, Book { key, number }, _| {
@@ -111,7 +112,7 @@ impl Fleet {
         let mut command = Command::new(env::current_exe().unwrap());
         // Two programs include this file, under different paths.
         let (_program, module) = module_path!().split_once("::").unwrap();
-        command.args(["--exact", &format!("{module}::worker_process"), "--nocapture"]);
+        command.args(["--exact", &format!("{module}::child_process"), "--ignored", "--nocapture"]);
         command.env(QUEUE_VARIABLE, &self.queue.name).env("AMQP_URL", fastrand::choice(&self.urls).unwrap());
         command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap()
     }

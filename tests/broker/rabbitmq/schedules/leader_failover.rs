@@ -20,7 +20,7 @@ fn fill(scene: &Scene, keepers: &mut Vec<Keeper>, points: &[&str]) -> usize {
 
 #[tokio::test]
 async fn worker_crashes_neither_skip_nor_duplicate_scheduled_runs() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     for_each_kind(async |kind| {
         let scene = Scene::new(&url, "dying", kind, 200);
         let (mut keepers, mut killed, start) = (vec![scene.start("never")], 0, Instant::now());
@@ -49,7 +49,7 @@ async fn worker_crashes_neither_skip_nor_duplicate_scheduled_runs() {
 
 #[tokio::test]
 async fn a_broker_crash_skips_no_scheduled_run_and_duplicates_at_most_one() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     // The catch-up limit of 100 runs must cover a restart, which may take minutes on a busy machine.
     let scenes = KINDS.map(|kind| Scene::new(node.url(), "broker", kind, 3_000));
     let keepers = scenes.each_ref().map(|scene| [(); 3].map(|()| scene.start("never")));
@@ -73,7 +73,7 @@ async fn a_broker_crash_skips_no_scheduled_run_and_duplicates_at_most_one() {
 
 #[tokio::test]
 async fn a_frozen_leader_is_replaced_and_enqueues_nothing_when_it_wakes() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     for_each_kind(async |kind| {
         // The catch-up limit of 100 runs must cover the heartbeat timeout, up to ten seconds on a busy
         // broker.
@@ -100,7 +100,7 @@ async fn a_frozen_leader_is_replaced_and_enqueues_nothing_when_it_wakes() {
 
 #[tokio::test]
 async fn a_leader_that_stops_gracefully_hands_over() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     for_each_kind(async |kind| {
         let scene = Scene::new(&url, "orderly", kind, 200);
         let mut keepers = vec![];

@@ -13,7 +13,7 @@ use crate::schedules::worker_processes::{Scene, for_each_kind};
 
 #[tokio::test]
 async fn a_full_queue_gets_every_scheduled_run_once_it_has_room() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     for_each_kind(async |kind| {
         let scene = Scene::new(node.url(), "full", kind, 1_000);
         // Set the limit before any job exists, because the broker drops the excess when a limit is set.
@@ -35,7 +35,7 @@ async fn a_full_queue_gets_every_scheduled_run_once_it_has_room() {
 
 #[tokio::test]
 async fn a_deleted_schedule_queue_is_recreated_and_the_schedule_continues() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     for_each_kind(async |kind| {
         let scene = Scene::new(&url, "deleted", kind, 300);
         let keepers = [scene.start("never"), scene.start("never"), scene.start("never")];
@@ -54,7 +54,7 @@ async fn a_deleted_schedule_queue_is_recreated_and_the_schedule_continues() {
 
 #[tokio::test]
 async fn a_deleted_queue_gets_its_scheduled_runs_once_it_is_recreated() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     for_each_kind(async |kind| {
         let scene = Scene::new(&url, "missing", kind, 300);
         let keepers = [scene.start("never"), scene.start("never")];
@@ -72,7 +72,7 @@ async fn a_deleted_queue_gets_its_scheduled_runs_once_it_is_recreated() {
 
 #[tokio::test]
 async fn schedules_are_listed_with_and_without_a_worker() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let backend = RabbitMqBackend::connect(&url).await.unwrap();
     for_each_kind(async |kind| {
         let scene = Scene::new(&url, "listed", kind, 1_000);
@@ -149,7 +149,7 @@ async fn worker(url: &str, runs: &Runs, schedules: [(&'static str, u64); 3]) -> 
 
 #[tokio::test]
 async fn a_rolling_deploy_changes_adds_and_removes_schedules() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (runs, mut workers) = (Runs::default(), Vec::new());
     for _ in 0..3 {
         workers.push(worker(&url, &runs, [("kept", FAST), ("changed", FAST), ("removed", FAST)]).await);
@@ -202,7 +202,7 @@ async fn a_schedule_interval_may_exceed_the_ack_timeout() {
     let options = Node::options()
         .conf("consumer_timeout = 5000")
         .advanced("[{rabbit, [{channel_tick_interval, 1000}]}].");
-    let Some(node) = options.start().await else { return };
+    let node = options.start().await;
     for_each_kind(async |kind| {
         let scene = Scene::new(node.url(), "silence", kind, 12_000);
         let keepers = [scene.start("never"), scene.start("never")];

@@ -44,17 +44,17 @@ struct Scene {
 }
 
 impl Scene {
-    async fn start() -> Option<Self> {
+    async fn start() -> Self {
         let options = Node::options()
             .tls(include_str!("../fixtures/tls/broker.pem"), include_str!("../fixtures/tls/broker.key"));
-        let node = options.client_certificates(include_str!("../fixtures/tls/clients.pem")).start().await?;
+        let node = options.client_certificates(include_str!("../fixtures/tls/clients.pem")).start().await;
         let [certificate, key, authority] =
             ["client.pem", "client.key", "trusted.pem"].map(|name| node.folder().join("data").join(name));
         let scene = Scene { node, certificate, key, authority };
         fs::copy(fixture("authority.pem"), &scene.authority).unwrap();
         scene.add_user("first").await;
         scene.install("first");
-        Some(scene)
+        scene
     }
 
     async fn add_user(&self, name: &str) {
@@ -89,7 +89,7 @@ impl Scene {
             let listed = self.node.ctl(&["list_connections", "user", "protocol"]).await;
             listed.lines().all(|line| line.starts_with(user))
                 && listed.contains("{0,9,1}")
-                && (listed.contains("{1,0}") || broker_version() != "4.3")
+                && (listed.contains("{1,0}") || broker_version(self.node.url()) < (4, 3))
         })
         .await;
     }
@@ -101,7 +101,7 @@ fn fixture(name: &str) -> PathBuf {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn worker_producer_and_command_line_run_through_the_renewal_of_their_certificate() {
-    let Some(scene) = Scene::start().await else { return };
+    let scene = Scene::start().await;
     let (url, api) = (scene.url(), scene.api());
     let (consuming, _) = connect(&url, RabbitMqOptions::default().retry_in_place(true)).await;
     let (publishing, events) = connect(&url, RabbitMqOptions::default()).await;
@@ -140,7 +140,7 @@ async fn worker_producer_and_command_line_run_through_the_renewal_of_their_certi
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_management_client_reads_its_certificate_for_each_request() {
-    let Some(scene) = Scene::start().await else { return };
+    let scene = Scene::start().await;
     let anonymous = Management::new(&scene.anonymous_url(), Some(&scene.api())).unwrap();
     anonymous.queues().await.expect_err("the API needs no certificate");
     let api = Management::new(&scene.url(), Some(&scene.api())).unwrap();
@@ -157,7 +157,7 @@ async fn the_management_client_reads_its_certificate_for_each_request() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_error_names_a_missing_or_wrong_file() {
-    let Some(scene) = Scene::start().await else { return };
+    let scene = Scene::start().await;
     let assert_refused = async |url: &str, words: &[&str]| {
         let ran = run(url, &["dead", "ls", "certified.work", "--mgmt-url", &scene.api()]).await;
         assert!(ran.code == 6 && words.iter().all(|word| ran.talk.contains(word)), "{words:?}: {}", ran.talk);

@@ -38,7 +38,7 @@ async fn declare(node: &Node, queue: impl QueueSet, flags: &[&str]) {
 /// Checks that a user without the permission to configure gets errors until the delay levels exist, and then runs a
 /// delay, a retry and a deferral.
 async fn run_without_declaring<J: Job + Default>() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     node.ctl(&["add_user", "guarded", "secret"]).await;
     node.ctl(&["set_permissions", "guarded", "^$", ".*", ".*"]).await;
     let url = node.url().replace("guest:guest", "guarded:secret");
@@ -91,7 +91,7 @@ async fn a_user_who_may_not_declare_runs_retries_and_delays_on_shards() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_marker_pauses_and_resumes_a_queue_without_any_stream() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let (admin, queue) = (Admin::new(node.url()), Plain::Mails.name());
     let backend = queuey::connect(node.url()).await.unwrap();
     let builder = Worker::<Plain>::builder(backend.clone()).control(true).pause_by_markers();

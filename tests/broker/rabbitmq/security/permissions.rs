@@ -37,7 +37,7 @@ async fn holds(node: &Node) -> BTreeSet<String> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn building_a_worker_fails_without_permission_to_declare_hold_queues() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     // The user may declare only work queues and dead-letter queues.
     let limited = user(&node, "limited", [r"(Handled|Bare)(\.dead)?$", ".*", ".*"]).await;
     for mode in [TopologyMode::Declare, TopologyMode::Verify, TopologyMode::Assume] {
@@ -70,7 +70,7 @@ async fn building_a_worker_fails_without_permission_to_declare_hold_queues() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_documented_permissions_for_delay_levels_are_enough_and_the_doctor_checks_them() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let queues = [QueueKind::Classic, QueueKind::Quorum]
         .map(|kind| QueueConfig::production(format!("{kind:?}").to_lowercase()).kind(kind));
     let (configure, read) = (r"^(classic|quorum)(\.dead|\.delay\..*)?$", r"^(classic|quorum)(\.delay\..*)?$");
@@ -109,7 +109,7 @@ async fn the_documented_permissions_for_delay_levels_are_enough_and_the_doctor_c
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_that_may_not_bind_its_delay_levels_names_the_write_permission() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let url = user(&node, "unbound", [".*", r"^amq\.default$|\.delay\.", ".*"]).await;
     let (backend, _) = connect(&url, RabbitMqOptions::default().holds(Holds::Replicated)).await;
     let error = build(&backend).await.expect_err("built").to_string();
@@ -118,7 +118,7 @@ async fn a_worker_that_may_not_bind_its_delay_levels_names_the_write_permission(
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_ordered_queue_is_declared_even_if_its_shard_count_cannot_be_recorded() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let queue = QueueConfig::new(unique("permissions", "counts")).kind(QueueKind::Quorum);
     let declare = async |url: &str, shards| {
         let (backend, events) = connect(url, RabbitMqOptions::default()).await;
@@ -147,7 +147,7 @@ async fn an_ordered_queue_is_declared_even_if_its_shard_count_cannot_be_recorded
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_forbidden_operation_returns_access_refused() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let (work, other) =
         (QueueConfig::new(unique("permissions", "work")), QueueConfig::new(unique("permissions", "x")));
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
@@ -181,7 +181,7 @@ async fn a_forbidden_operation_returns_access_refused() {
 /// A producer needs no permission on a queue: it publishes to the default exchange.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_producer_in_verify_mode_needs_no_permission_on_its_queue() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let work = QueueConfig::new(unique("permissions", "verified"));
     let (owner, _) = connect(node.url(), RabbitMqOptions::default()).await;
     owner.declare(std::slice::from_ref(&work)).await.unwrap();
@@ -195,7 +195,7 @@ async fn a_producer_in_verify_mode_needs_no_permission_on_its_queue() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restored_permission_takes_effect_on_the_next_connection() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let work = QueueConfig::new(unique("permissions", "again"));
     let url = user(&node, "mailer", [".*", ".*", ".*"]).await;
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
@@ -223,7 +223,7 @@ async fn a_restored_permission_takes_effect_on_the_next_connection() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_password_that_changes_needs_no_restart() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let work = QueueConfig::new(unique("permissions", "rotated"));
     user(&node, "rotated", [".*", ".*", ".*"]).await;
     let password = Arc::new(Mutex::new(("secret", 0)));
@@ -252,7 +252,7 @@ async fn a_password_that_changes_needs_no_restart() {
 /// A connection that was replaced because it ran out of channels keeps its consumers and deliveries.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replaced_connection_gets_new_passwords_as_well() {
-    let Some(node) = Node::options().conf("channel_max = 128").start().await else { return };
+    let node = Node::options().conf("channel_max = 128").start().await;
     // A flag that switches to non-expiring credentials, and the number of times that they were requested.
     let last = Arc::new(Mutex::new((false, 0)));
     let known = last.clone();
@@ -284,7 +284,7 @@ async fn a_replaced_connection_gets_new_passwords_as_well() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_connection_for_a_shared_rate_gets_new_passwords_as_well() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let calls = Arc::new(Mutex::new(0));
     let counted = calls.clone();
     // Only the login after the backend's own two expires.
@@ -308,7 +308,7 @@ async fn health_and_a_metric_name_a_permit_queue_that_the_worker_may_not_read() 
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Limited::Work, name = "call")]
     struct Call;
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     queuey_tests::Scraped::begin();
     let url = user(&node, "unpermitted", [".*", ".*", r"^(?!.*rate-permits)"]).await;
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
@@ -342,7 +342,7 @@ async fn a_worker_that_may_not_read_the_cancel_log_lets_no_cancellation_succeed(
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Shop::Work, name = "call")]
     struct Call;
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let narrow = user(&node, "narrow", [".*", ".*", r"^(?!.*\.(cancel|packs)$)"]).await;
     let build = async |url: &str| {
         let builder = Worker::<Shop>::builder(queuey::connect(url).await.unwrap()).control(true);

@@ -42,7 +42,7 @@ async fn only_certificates_that_the_system_trusts_are_accepted() {
     }
     let options = Node::options()
         .tls(include_str!("../fixtures/tls/broker.pem"), include_str!("../fixtures/tls/broker.key"));
-    let Some(node) = options.start().await else { return };
+    let node = options.start().await;
     let text = refusal(&node.tls_url()).await;
     assert!(text.contains("certificate"), "{text}");
     for word in ["localhost", "could not connect"] {

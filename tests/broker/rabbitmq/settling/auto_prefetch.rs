@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use queuey::{QueueKind, prelude::*};
 use queuey_broker_tests::{
-    Admin, Direction, Ledger, Proxy, Running, can_retry_in_place, eventually, queue_set, shared_broker,
+    Admin, Direction, Ledger, Proxy, Running, eventually, queue_set, require_4_3, shared_broker,
 };
 use tokio::{sync::watch, time::sleep};
 
@@ -76,20 +76,19 @@ async fn grows_and_shrinks<J: Job<Queue = Set>>(url: &str, job: J) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_prefetch_follows_the_jobs_of_a_classic_queue() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     grows_and_shrinks(&url, Task::<0>).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_prefetch_follows_the_jobs_of_a_quorum_queue() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     grows_and_shrinks(&url, Task::<1>).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_prefetch_follows_the_jobs_of_a_queue_that_retries_in_place() {
-    let Some(url) = shared_broker() else { return };
-    if can_retry_in_place(&url).await {
-        grows_and_shrinks(&url, Task::<2>).await;
-    }
+    let url = shared_broker();
+    require_4_3(&url);
+    grows_and_shrinks(&url, Task::<2>).await;
 }

@@ -26,9 +26,9 @@ struct Scene {
 }
 
 impl Scene {
-    /// Creates a queue with `jobs` jobs that drops rejected messages. Returns `None` without a broker.
-    async fn set(name: &str, prefetch: u16, jobs: usize) -> Option<Self> {
-        let url = shared_broker()?;
+    /// Creates a queue with `jobs` jobs that drops rejected messages.
+    async fn set(name: &str, prefetch: u16, jobs: usize) -> Self {
+        let url = shared_broker();
         let proxy = Proxy::start(&url).await;
         let events = Arc::new(Mutex::new(Vec::new()));
         let heard = events.clone();
@@ -43,7 +43,7 @@ impl Scene {
         for published in backend.publish_many(&jobs).await {
             published.unwrap();
         }
-        Some(Scene { proxy, admin: Admin::new(&url), backend, config, events })
+        Scene { proxy, admin: Admin::new(&url), backend, config, events }
     }
 
     async fn consume(&self) -> DeliveryStream {
@@ -92,7 +92,7 @@ async fn take(stream: &mut DeliveryStream, count: usize) -> Vec<Box<dyn Delivery
 
 #[tokio::test]
 async fn a_burst_of_acknowledgements_is_few_frames() {
-    let Some(scene) = Scene::set("burst", 100, 1000).await else { return };
+    let scene = Scene::set("burst", 100, 1000).await;
     let mut stream = scene.consume().await;
     for _ in 0..10 {
         let burst = take(&mut stream, 100).await;
@@ -112,7 +112,7 @@ async fn a_burst_of_acknowledgements_is_few_frames() {
 #[tokio::test]
 async fn with_the_smallest_prefetch_each_acknowledgement_brings_the_next() {
     for prefetch in 1..=3 {
-        let Some(scene) = Scene::set(&format!("small.{prefetch}"), prefetch, 20).await else { return };
+        let scene = Scene::set(&format!("small.{prefetch}"), prefetch, 20).await;
         let mut stream = scene.consume().await;
         for _ in 0..20 {
             next(&mut stream).await.ack().await.unwrap();
@@ -184,7 +184,7 @@ impl Hand {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn deliveries_settled_in_random_order_each_get_their_own_outcome() {
-    let Some(scene) = Scene::set("ways", 40, 400).await else { return };
+    let scene = Scene::set("ways", 40, 400).await;
     let (mut stream, mut hand) = (scene.consume().await, Hand::default());
     let (mut owed, mut gone) = (HashMap::<Uuid, i32>::new(), HashSet::new());
     while gone.len() < 400 {
@@ -219,7 +219,7 @@ async fn deliveries_settled_in_random_order_each_get_their_own_outcome() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_flush_waits_for_the_last_acknowledgement_after_its_stream_is_gone() {
     const HELD: Duration = Duration::from_secs(2);
-    let Some(scene) = Scene::set("last", 20, 1).await else { return };
+    let scene = Scene::set("last", 20, 1).await;
     let mut stream = scene.consume().await;
     let last = next(&mut stream).await;
     drop(stream);
@@ -236,7 +236,7 @@ async fn a_flush_waits_for_the_last_acknowledgement_after_its_stream_is_gone() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_delivery_tag_of_a_closed_channel_settles_nothing_on_the_new_channel() {
-    let Some(scene) = Scene::set("generations", 20, 40).await else { return };
+    let scene = Scene::set("generations", 20, 40).await;
     let mut stream = scene.consume().await;
     let old = take(&mut stream, 20).await;
     scene.proxy.cut();
@@ -257,7 +257,7 @@ async fn a_delivery_tag_of_a_closed_channel_settles_nothing_on_the_new_channel()
 
 #[tokio::test(flavor = "multi_thread")]
 async fn connection_cuts_cause_no_lost_jobs_or_unknown_tags() {
-    let Some(scene) = Scene::set("cuts", 40, 300).await else { return };
+    let scene = Scene::set("cuts", 40, 300).await;
     let (mut stream, mut hand, mut gone) = (scene.consume().await, Hand::default(), HashSet::new());
     // Jobs whose settlement failed in a cut. If it still reached the broker, they are never redelivered.
     let mut perhaps = HashSet::new();

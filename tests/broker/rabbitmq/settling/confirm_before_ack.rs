@@ -35,7 +35,7 @@ fn settlements(job: &Envelope) -> Vec<(&'static str, Settlement)> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_process_that_ends_while_it_settles_loses_no_job() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let count = settlements(&job("any")).len();
     let all = (0..count).flat_map(|index| [(index, QueueKind::Classic), (index, QueueKind::Quorum)]);
     let lost = join_all(all.map(|(index, kind)| is_lost(&url, index, kind))).await;

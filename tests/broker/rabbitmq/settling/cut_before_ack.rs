@@ -15,7 +15,7 @@ const ACK: &str = "basic.ack";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_copy_is_the_only_message_though_the_acknowledgement_of_its_original_is_cut_off() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     // Two enqueues under one job id are two jobs.
     join_all([1, 2].map(|enqueues| copy_and_cut(&url, enqueues))).await;
 }
@@ -73,7 +73,7 @@ struct Task;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_redelivered_job_succeeds_once_though_no_acknowledgement_gets_through_for_a_while() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (admin, proxy) = (Admin::new(&url), Proxy::start(&url).await);
     let (backend, _) = connect(proxy.url(), RabbitMqOptions::default()).await;
     let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();

@@ -57,7 +57,7 @@ async fn on_vhost(node: &Node, name: &str) -> (String, Arc<RabbitMqBackend>, Eve
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_keep_running_exactly_once_while_dead_letters_are_refused() {
     // The dead-letter queue is either full, or missing without permission to recreate it.
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     for fault in ["full", "forbidden"] {
         let (url, backend, events) = on_vhost(&node, fault).await;
         let (admin, dead) = (Admin::new(&url), dead(Set::Work.name()));
@@ -132,7 +132,7 @@ async fn failing_once(backend: &Arc<RabbitMqBackend>, jobs: usize) -> (Running, 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_temporary_queue_limit_loses_no_job() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let (_, backend, events) = on_vhost(&node, "limited").await;
     drop(Producer::<Set, _>::new(backend.clone()).await.unwrap());
     // The limit equals the number of existing queues, so declaring a hold queue fails.
@@ -155,7 +155,7 @@ async fn a_temporary_queue_limit_loses_no_job() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_retry_skips_a_mismatched_hold_queue() {
     // A retry falls back to a slightly longer delay. An enqueue returns an error instead.
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let (url, backend, events) = on_vhost(&node, "foreign").await;
     let admin = Admin::new(&url);
     let foreign = table(&[("x-max-length", lapin::types::AMQPValue::LongInt(7))]);
@@ -173,7 +173,7 @@ async fn a_retry_skips_a_mismatched_hold_queue() {
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_still_run_after_a_connection_cut_during_an_alarm() {
     // The alarm keeps the worker from republishing redelivered jobs.
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let proxy = Proxy::start(node.url()).await;
     let (backend, _) = connect(proxy.url(), RabbitMqOptions::default()).await;
     let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
@@ -210,7 +210,7 @@ async fn jobs_still_run_after_a_connection_cut_during_an_alarm() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_job_redelivered_during_an_alarm_runs_once() {
     // A republished copy would arrive after the alarm and run the job again.
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let (first, _) = connect(node.url(), RabbitMqOptions::default()).await;
     let producer = Producer::<Set, _>::new(first.clone()).await.unwrap();
     for _ in 0..10 {
@@ -240,7 +240,7 @@ async fn a_job_redelivered_during_an_alarm_runs_once() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_holds_four_times_its_prefetch_at_most_while_nothing_can_be_settled() {
-    let Some(url) = queuey_broker_tests::shared_broker() else { return };
+    let url = queuey_broker_tests::shared_broker();
     queue_set!(Own { Work: |queue| queue.prefetch(4) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Own::Work, name = "broken")]
@@ -267,7 +267,7 @@ async fn a_worker_holds_four_times_its_prefetch_at_most_while_nothing_can_be_set
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_run_that_ends_around_the_deadline_is_settled_or_not_and_never_half() {
-    let Some(url) = queuey_broker_tests::shared_broker() else { return };
+    let url = queuey_broker_tests::shared_broker();
     let admin = Admin::new(&url);
     queue_set!(Own { Work });
     #[derive(Serialize, Deserialize, Job)]
@@ -317,7 +317,7 @@ async fn a_run_that_ends_around_the_deadline_is_settled_or_not_and_never_half() 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_queue_is_still_consumed_when_its_dead_letter_queue_is_missing() {
-    let Some(url) = queuey_broker_tests::shared_broker() else { return };
+    let url = queuey_broker_tests::shared_broker();
     let (admin, proxy) = (Admin::new(&url), Proxy::start(&url).await);
     let work = QueueConfig::new(queuey_broker_tests::unique("settling", "verified"));
     let (owner, _) = connect(&url, RabbitMqOptions::default()).await;
@@ -344,7 +344,7 @@ async fn a_queue_is_still_consumed_when_its_dead_letter_queue_is_missing() {
 async fn a_job_that_blocks_its_thread_past_the_heartbeat_stays_one_job() {
     const RUDE: usize = 3;
     const QUICK: usize = 10;
-    let Some(url) = queuey_broker_tests::shared_broker() else { return };
+    let url = queuey_broker_tests::shared_broker();
     queue_set!(Own { Work, Other });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Own::Work, name = "rude")]
@@ -393,7 +393,7 @@ fn publishes_that_time_out_in_an_outage_release_their_memory() {
 }
 
 async fn publish_in_an_outage() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let proxy = Proxy::start(&url).await;
     let options = RabbitMqOptions::default().publish_timeout(Duration::from_millis(200));
     let (backend, _) = connect(proxy.url(), options).await;
@@ -429,7 +429,7 @@ async fn a_broker_that_is_silent_for_some_seconds_makes_no_job_run_twice() {
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Few::Work, name = "fails once")]
     struct FailsOnce;
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (proxy, runs) = (Arc::new(Proxy::start(&url).await), Runs::default());
     let (backend, events) = connect(proxy.url(), RabbitMqOptions::default()).await;
     let state = (runs.clone(), proxy.clone());

@@ -19,7 +19,7 @@ async fn a_worker_that_cannot_publish_stops_and_runs_no_deferred_job_early() {
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Own::Work)]
     struct Later;
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let backend = RabbitMqBackend::with_options(node.url(), RabbitMqOptions::default().reconnect(None));
     let backend = Arc::new(backend.await.unwrap());
     let cut = Arc::new(Notify::new());
@@ -44,7 +44,7 @@ async fn a_worker_that_cannot_publish_stops_and_runs_no_deferred_job_early() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn deleting_a_paused_queue_does_not_affect_other_queues() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     queue_set!(Own { Gone, Other });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Own::Gone)]

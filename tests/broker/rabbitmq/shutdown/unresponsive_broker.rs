@@ -105,7 +105,7 @@ impl Trouble {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn shutdown_finishes_in_time_during_any_broker_failure() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     for trouble in [Trouble::TakesNoMessages, Trouble::IsFrozen, Trouble::IsGone] {
         let ledger = Arc::default();
         let (worker, endless) = busy(node.url(), &ledger).await;
@@ -135,7 +135,7 @@ enum Moment {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_idle_worker_stops_promptly_in_any_connection_state() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     for moment in [Moment::Connecting, Moment::Subscribing, Moment::Pausing] {
         let proxy = Proxy::start(&url).await;
         let seldom = BackoffPolicy::new(Backoff::Fixed(600 * SECOND));
@@ -175,7 +175,7 @@ async fn an_idle_worker_stops_promptly_in_any_connection_state() {
 /// Before a worker exists, a program shuts down by dropping the pending future.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_cancelled_connect_or_declare_leaks_no_connection() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let proxy = Proxy::start(&url).await;
     proxy.stall();
     let address = proxy.url().to_owned();

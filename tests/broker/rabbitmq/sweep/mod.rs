@@ -31,7 +31,7 @@ const TRIES: u32 = 3;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_job_finishes_despite_a_fault_at_any_frame() {
-    let (Some(calm), Some(alarmed)) = (Node::start().await, Node::start().await) else { return };
+    let (calm, alarmed) = (Node::start().await, Node::start().await);
     let brokers = Brokers { calm: calm.url(), alarmed: alarmed.url() };
     tokio::select! {
         () = sweep(brokers) => {}
@@ -64,7 +64,7 @@ async fn sweep(brokers: Brokers<'_>) {
     let start = Instant::now();
     let only = env::var("QUEUEY_SWEEP").unwrap_or_default();
     let done = Done::read();
-    let in_place = can_retry_in_place(brokers.calm).await;
+    let in_place = can_retry_in_place(brokers.calm);
     let scenarios = SCENARIOS.iter().filter(|scenario| {
         (in_place || !scenario.in_place)
             && scenario.name.starts_with(only.split(' ').next().unwrap_or_default())

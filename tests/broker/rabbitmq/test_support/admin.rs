@@ -10,7 +10,7 @@ use super::declare;
 
 #[tokio::test]
 async fn a_message_is_taken_as_it_was_published() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (admin, queue) = (Admin::new(&url), unique("admin", "taken"));
     declare(&admin, &queue).await;
     let mut headers = FieldTable::default();
@@ -30,7 +30,7 @@ async fn a_message_is_taken_as_it_was_published() {
 
 #[tokio::test]
 async fn inspecting_a_queue_keeps_its_messages_in_order() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (admin, queue) = (Admin::new(&url), unique("admin", "looked_at"));
     declare(&admin, &queue).await;
     for body in [b"a", b"b", b"c"] {
@@ -49,7 +49,7 @@ async fn inspecting_a_queue_keeps_its_messages_in_order() {
 
 #[tokio::test]
 async fn a_missing_queue_is_distinguished_from_an_empty_queue() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (admin, queue) = (Admin::new(&url), unique("admin", "missing"));
     assert_eq!(admin.queue(&queue).await, None);
     assert_eq!(admin.take_all(&queue).await, []);

@@ -8,14 +8,14 @@ use std::{
 };
 
 use lapin::{BasicProperties, types::AMQPValue};
-use queuey_broker_tests::{Admin, Node, broker_version, eventually, unique, until};
+use queuey_broker_tests::{Admin, Node, eventually, node_release, unique, until};
 use tokio::{net::TcpStream, task::spawn_blocking};
 
 use super::{Client, declare};
 
 #[tokio::test]
 async fn a_crash_and_a_stop_keep_durable_messages_and_the_url() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let (admin, queue) = (Admin::new(node.url()), unique("node", "durable"));
     declare(&admin, &queue).await;
     node.flush().await;
@@ -38,7 +38,7 @@ async fn a_crash_and_a_stop_keep_durable_messages_and_the_url() {
 async fn a_node_has_the_requested_version_and_configuration() {
     let options = Node::options().conf("consumer_timeout = 5000\nheartbeat = 7");
     let options = options.advanced("[{rabbit, [{channel_tick_interval, 1000}]}].");
-    let Some(node) = options.start().await else { return };
+    let node = options.start().await;
     let keys = ["consumer_timeout", "heartbeat", "channel_tick_interval"];
     let keys = keys.map(|key| format!("application:get_env(rabbit, {key})")).join(", ");
     node.kill9().await;
@@ -46,12 +46,12 @@ async fn a_node_has_the_requested_version_and_configuration() {
     let values = node.ctl(&["eval", &format!("[{keys}].")]).await;
     assert_eq!(values.trim(), "[{ok,5000},{ok,7},{ok,1000}]");
     let version = node.ctl(&["version"]).await;
-    assert!(broker_version() == "host" || version.starts_with(&broker_version()), "{version}");
+    assert!(node_release() == "host" || version.starts_with(node_release()), "{version}");
 }
 
 #[tokio::test]
 async fn a_memory_alarm_holds_publishes_up_until_it_ends() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let (admin, queue) = (Admin::new(node.url()), unique("node", "alarm"));
     declare(&admin, &queue).await;
     let client = Client::connect(node.url()).await.unwrap();
@@ -72,7 +72,6 @@ async fn a_memory_alarm_holds_publishes_up_until_it_ends() {
 #[tokio::test]
 async fn nodes_run_side_by_side_and_end_with_their_test() {
     let (one, other) = tokio::join!(Node::options().start(), Node::options().start());
-    let (Some(one), Some(other)) = (one, other) else { return };
     assert_ne!(address(&one), address(&other));
     let (gone, folder) = (address(&one), one.folder().to_owned());
     assert!(folder.join("log/node.log").exists());
@@ -87,11 +86,11 @@ async fn nodes_run_side_by_side_and_end_with_their_test() {
 
 #[tokio::test]
 async fn an_interrupted_start_leaves_no_process_or_files() {
-    let Some(_) = Node::start().await else { return };
+    Node::start().await;
     let name = unique("node", "interrupted").replace('.', "-");
     let folder = env::temp_dir().join(&name);
     let mut start = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/broker-node"));
-    start.args(["start", &broker_version(), &name, "0"]).arg(&folder);
+    start.args(["start", node_release(), &name, "0"]).arg(&folder);
     let mut start = start.stdin(Stdio::null()).process_group(0).spawn().unwrap();
     let environment = format!("RABBITMQ_PID_FILE={}/pid", folder.display());
     let runs = || {
@@ -119,7 +118,7 @@ fn port(address: &str) -> u16 {
 
 #[tokio::test]
 async fn a_reused_node_is_reset() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let client = Client::connect(node.url()).await.unwrap();
     let admin = Admin::new(node.url());
     for (name, kind) in [("classic", "classic"), ("quorum", "quorum"), ("stream", "stream")] {
@@ -132,7 +131,7 @@ async fn a_reused_node_is_reset() {
     let url = node.url().to_owned();
     drop(node);
     // This may be a different node, if another test took the first from the pool.
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     if node.url() == url {
         until("its connections are closed", || !client.connection.status().connected()).await;
     }

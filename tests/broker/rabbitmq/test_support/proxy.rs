@@ -19,11 +19,11 @@ struct Setting {
 }
 
 impl Setting {
-    async fn new(name: &str) -> Option<Self> {
-        let url = shared_broker()?;
+    async fn new(name: &str) -> Self {
+        let url = shared_broker();
         let (admin, queue) = (Admin::new(&url), unique("proxy", name));
         declare(&admin, &queue).await;
-        Some(Setting { proxy: Proxy::start(&url).await, admin, queue })
+        Setting { proxy: Proxy::start(&url).await, admin, queue }
     }
 
     async fn client(&self) -> Client {
@@ -45,7 +45,7 @@ impl Setting {
 
 #[tokio::test]
 async fn every_byte_passes_in_its_order() {
-    let Some(setting) = Setting::new("unharmed").await else { return };
+    let setting = Setting::new("unharmed").await;
     let through = Admin::new(setting.proxy.url());
     let bodies: Vec<Vec<u8>> = [0, 1, 4_000, 131_064, 131_065, 2 << 20]
         .into_iter()
@@ -62,7 +62,7 @@ async fn every_byte_passes_in_its_order() {
 
 #[tokio::test]
 async fn frames_are_named_both_ways_and_on_each_connection() {
-    let Some(setting) = Setting::new("named").await else { return };
+    let setting = Setting::new("named").await;
     for _ in 0..2 {
         let client = setting.client().await;
         for body in [b"a", b"b"] {
@@ -95,7 +95,7 @@ async fn frames_are_named_both_ways_and_on_each_connection() {
 
 #[tokio::test]
 async fn a_cut_towards_the_broker_is_where_it_was_planned() {
-    let Some(setting) = Setting::new("cut_there").await else { return };
+    let setting = Setting::new("cut_there").await;
     // Repeat, because a reset might overtake the data forwarded before it.
     for round in 0..5 {
         for (frame, fault, arrives) in [
@@ -124,7 +124,7 @@ async fn a_cut_towards_the_broker_is_where_it_was_planned() {
 
 #[tokio::test]
 async fn a_cut_towards_the_client_is_where_it_was_planned() {
-    let Some(setting) = Setting::new("cut_here").await else { return };
+    let setting = Setting::new("cut_here").await;
     for round in 0..5 {
         for (fault, answered) in
             [(Fault::CutBefore, false), (Fault::CutWithin, false), (Fault::CutAfter, true)]
@@ -143,7 +143,7 @@ async fn a_cut_towards_the_client_is_where_it_was_planned() {
 
 #[tokio::test]
 async fn a_cut_ends_all_connections_and_new_ones_are_taken() {
-    let Some(setting) = Setting::new("cut_all").await else { return };
+    let setting = Setting::new("cut_all").await;
     let clients = [setting.client().await, setting.client().await];
     assert_eq!(setting.proxy.open(), 2);
     setting.proxy.cut();
@@ -156,7 +156,7 @@ async fn a_cut_ends_all_connections_and_new_ones_are_taken() {
 
 #[tokio::test]
 async fn a_stall_holds_all_back_and_loses_nothing() {
-    let Some(setting) = Setting::new("stall").await else { return };
+    let setting = Setting::new("stall").await;
     let client = setting.client().await;
     setting.proxy.stall();
     let publishing = client.publish(&setting.queue, b"body");
@@ -175,7 +175,7 @@ async fn a_stall_holds_all_back_and_loses_nothing() {
 
 #[tokio::test]
 async fn a_connection_can_be_cut_while_it_stalls() {
-    let Some(setting) = Setting::new("stalled_cut").await else { return };
+    let setting = Setting::new("stalled_cut").await;
     let client = setting.client().await;
     setting.proxy.stall();
     let publishing = client.publish(&setting.queue, b"body");
@@ -192,7 +192,7 @@ async fn a_connection_can_be_cut_while_it_stalls() {
 
 #[tokio::test]
 async fn a_planned_stall_delays_its_frame_and_later_frames() {
-    let Some(setting) = Setting::new("stalled_frame").await else { return };
+    let setting = Setting::new("stalled_frame").await;
     let stall = Duration::from_millis(300);
     for frame in ["1>content.body#1", "2<basic.ack#1"] {
         setting.plan(frame, Fault::Stall(stall));
@@ -212,7 +212,7 @@ async fn a_planned_stall_delays_its_frame_and_later_frames() {
 
 #[tokio::test]
 async fn new_connections_can_be_closed_or_refused() {
-    let Some(setting) = Setting::new("door").await else { return };
+    let setting = Setting::new("door").await;
     let client = setting.client().await;
     setting.proxy.close_new();
     assert!(Client::connect(setting.proxy.url()).await.is_err());

@@ -76,7 +76,7 @@ mod at_start {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_mismatch_at_start_fails_with_both_values_and_is_not_retried() {
-        let Some(url) = shared_broker() else { return };
+        let url = shared_broker();
         let admin = Admin::new(&url);
         let made = make(&admin).await;
         let proxy = Proxy::start(&url).await;
@@ -109,7 +109,7 @@ mod at_start {
 /// The broker truncates its error text, which includes the queue name, to 255 bytes.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_mismatch_reports_the_wanted_value_for_long_queue_names() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (admin, (backend, _)) = (Admin::new(&url), connect(&url, RabbitMqOptions::default()).await);
     for length in [100, 115, 130, 145, 160, 235] {
         let mut name = unique("arguments", "long.");
@@ -127,7 +127,7 @@ async fn a_mismatch_reports_the_wanted_value_for_long_queue_names() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn all_mismatched_arguments_are_reported_together() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (admin, (backend, events)) = (Admin::new(&url), connect(&url, RabbitMqOptions::default()).await);
     let config = QueueConfig::new(unique("arguments", "several"));
     let arguments = [("x-max-priority", AMQPValue::LongInt(3)), ("x-message-ttl", AMQPValue::LongInt(5_000))];
@@ -163,7 +163,7 @@ mod at_a_reconnect {
 
     #[tokio::test]
     async fn a_mismatch_at_a_reconnect_is_logged_and_other_queues_keep_running() {
-        let Some(url) = shared_broker() else { return };
+        let url = shared_broker();
         let (log, _guard) = captured();
         let (admin, proxy) = (Admin::new(&url), Proxy::start(&url).await);
         let (backend, _) = connect(proxy.url(), RabbitMqOptions::default()).await;
@@ -237,7 +237,7 @@ mod migration {
     /// Follows the migration steps in docs/operating.md.
     #[tokio::test(flavor = "multi_thread")]
     async fn the_documented_migration_loses_nothing() {
-        let Some(url) = shared_broker() else { return };
+        let url = shared_broker();
         let admin = Admin::new(&url);
         let (queue, held) = (Set::Work.name(), hold(Set::Work.name(), 2 * SECOND));
         let (first, _) = connect(&url, RabbitMqOptions::default()).await;
@@ -274,7 +274,7 @@ mod migration {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_queue_without_priorities_is_taken_over_with_priority_zero() {
-        let Some(url) = shared_broker() else { return };
+        let url = shared_broker();
         let (admin, (backend, _)) = (Admin::new(&url), connect(&url, RabbitMqOptions::default()).await);
         let config = QueueConfig::new(unique("arguments", "taken_over")).max_priority(0);
         admin.declare(&config.name, FieldTable::default()).await.unwrap();
@@ -290,18 +290,16 @@ mod migration {
 
 mod transient {
     use queuey::{Error, QueueConfig, prelude::*};
-    use queuey_broker_tests::{Node, broker_version, unique};
+    use queuey_broker_tests::{Node, node_release, require, unique};
 
     use crate::fixtures::backend_and_jobs::connect;
 
     /// Official packages of RabbitMQ 4.3 have this setting by default; 3.10 does not know it.
     #[tokio::test(flavor = "multi_thread")]
     async fn a_queue_that_is_not_durable_is_refused_with_what_to_do() {
-        if !["4.0", "4.3"].contains(&&*broker_version()) {
-            return;
-        }
+        require(["4.0", "4.3"].contains(&node_release()), "RabbitMQ 4.3");
         let options = Node::options().conf("deprecated_features.permit.transient_nonexcl_queues = false");
-        let Some(node) = options.start().await else { return };
+        let node = options.start().await;
         let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
         let queue = QueueConfig::new(unique("arguments", "transient"));
         let error = backend.declare(&[queue.clone().durable(false)]).await.expect_err("declared");

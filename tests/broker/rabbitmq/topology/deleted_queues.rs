@@ -70,7 +70,7 @@ mod again_and_again {
     /// Runs on one thread, so that the log can be captured.
     #[tokio::test]
     async fn a_repeatedly_deleted_queue_is_retried_with_backoff_and_blocks_no_other_queue() {
-        let Some(url) = shared_broker() else { return };
+        let url = shared_broker();
         let (log, _guard) = captured();
         let (admin, proxy) = (Admin::new(&url), Proxy::start(&url).await);
         let (backend, events) = connect(proxy.url(), RabbitMqOptions::default()).await;
@@ -136,7 +136,7 @@ mod paused {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_queue_paused_while_suspended_stays_paused_when_it_is_recreated() {
-        let Some(url) = shared_broker() else { return };
+        let url = shared_broker();
         let (admin, name) = (Admin::new(&url), Set::Taken.name());
         let (backend, events) = connect(&url, RabbitMqOptions::default()).await;
         let resumed = || {
@@ -202,7 +202,7 @@ mod while_stopping {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn a_worker_stops_even_if_its_queue_is_deleted_during_shutdown() {
-        let Some(url) = shared_broker() else { return };
+        let url = shared_broker();
         let admin = Admin::new(&url);
         for moment in MOMENTS {
             stop_at(&url, &admin, moment).await;

@@ -9,7 +9,7 @@ use crate::fixtures::backend_and_jobs::{SECOND, clear, connect, dead, drain, job
 /// The older version gave these queues a dead-letter route even with `DeadLetters::Reject`.
 #[tokio::test]
 async fn queues_with_the_old_route_are_opened_with_a_warning() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let (log, _guard) = captured();
     let admin = Admin::new(&url);
     let quorum = QueueConfig::new(unique("older", "quorum")).kind(QueueKind::Quorum);
@@ -48,7 +48,7 @@ struct Task;
 
 #[tokio::test]
 async fn a_user_without_delay_levels_lets_jobs_wait_in_classic_queues() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let (log, _guard) = captured();
     let own = format!(r"^(amq\.default|{}(\.dead|\.deferred\..*)?)$", Set::Work.name().replace('.', r"\."));
     node.ctl(&["add_user", "older", "secret"]).await;
@@ -74,7 +74,7 @@ async fn a_user_without_delay_levels_lets_jobs_wait_in_classic_queues() {
 
 #[tokio::test]
 async fn declaring_a_quorum_queue_logs_nothing_about_deferrals() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let (log, _guard) = captured();
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
     backend.declare(&[QueueConfig::new("quiet").kind(QueueKind::Quorum)]).await.unwrap();
@@ -84,7 +84,7 @@ async fn declaring_a_quorum_queue_logs_nothing_about_deferrals() {
 /// A queue that was migrated from classic to quorum also has a classic dead-letter queue.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_plan_names_dead_letters_that_are_not_replicated() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let admin = Admin::new(&url);
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
     let queue = QueueConfig::new(unique("older", "dead")).kind(QueueKind::Quorum);
@@ -98,7 +98,7 @@ async fn a_plan_names_dead_letters_that_are_not_replicated() {
 
 #[tokio::test]
 async fn a_slow_link_is_announced_with_the_golden_arguments() {
-    let Some(url) = shared_broker() else { return };
+    let url = shared_broker();
     let golden: serde_json::Value =
         serde_json::from_str(include_str!("../../../wire/golden/slow_link.json")).unwrap();
     let mut arguments = lapin::types::FieldTable::default();

@@ -1,4 +1,4 @@
-//! Tests of the topology and dead-letter modes. They need a broker at `AMQP_URL`.
+//! Tests of the topology and dead-letter modes.
 
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use queuey::{
     Backend, DeadLetterCause, DeadLetters, Delivery, Envelope, Error, QueueConfig, RabbitMqBackend,
     RabbitMqOptions, Settlement, TopologyMode,
 };
+use queuey_broker_tests::shared_broker;
 
 struct Scene {
     backend: RabbitMqBackend,
@@ -21,18 +22,14 @@ struct Scene {
 }
 
 impl Scene {
-    /// Connects a backend, without declaring its queue. `None` if `AMQP_URL` is unset.
-    async fn set(label: &str, options: RabbitMqOptions) -> Option<Self> {
-        let Ok(url) = std::env::var("AMQP_URL") else {
-            assert!(std::env::var_os("QUEUEY_BROKER_REQUIRED").is_none(), "AMQP_URL names no broker");
-            println!("skipped: AMQP_URL names no broker");
-            return None;
-        };
+    /// Connects a backend, without declaring its queue.
+    async fn set(label: &str, options: RabbitMqOptions) -> Self {
+        let url = shared_broker();
         let backend = RabbitMqBackend::with_options(&url, options).await.unwrap();
         let config = QueueConfig::new(format!("test.modes.{label}.{}", uuid::Uuid::now_v7().simple()));
         let operators = Connection::connect(&url, ConnectionProperties::default()).await.unwrap();
         let operator = operators.create_channel().await.unwrap();
-        Some(Scene { backend, config, operator, _operators: operators })
+        Scene { backend, config, operator, _operators: operators }
     }
 
     /// Declares a durable queue on the operator's connection.
@@ -88,7 +85,7 @@ fn fatal() -> Settlement {
 #[tokio::test(flavor = "multi_thread")]
 async fn verify_mode_reports_all_missing_queues_and_creates_none() {
     let options = RabbitMqOptions::default().topology(TopologyMode::Verify);
-    let Some(scene) = Scene::set("verify", options).await else { return };
+    let scene = Scene::set("verify", options).await;
     let name = scene.config.name.clone();
     let error = queuey_error(&scene.declare().await.expect_err("found"));
     assert!(error.contains(&format!("{name}.dead, {name}")), "{error}");
@@ -110,7 +107,7 @@ fn queuey_error(error: &Error) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn assume_mode_neither_checks_nor_creates_queues() {
     let options = RabbitMqOptions::default().topology(TopologyMode::Assume);
-    let Some(scene) = Scene::set("assume", options).await else { return };
+    let scene = Scene::set("assume", options).await;
     scene.declare().await.unwrap();
     let error = scene.backend.publish(&scene.job(), None).await.expect_err("published");
     assert!(matches!(error, Error::Unroutable { .. }), "{error}");
@@ -122,7 +119,7 @@ async fn assume_mode_neither_checks_nor_creates_queues() {
 #[tokio::test(flavor = "multi_thread")]
 async fn rejected_dead_letters_take_the_route_of_the_operator() {
     let options = RabbitMqOptions::default().topology(TopologyMode::Assume).dead_letters(DeadLetters::Reject);
-    let Some(scene) = Scene::set("reject", options).await else { return };
+    let scene = Scene::set("reject", options).await;
     let elsewhere = format!("{}.elsewhere", scene.config.name);
     scene.make(&elsewhere, &[]).await;
     let route = [
@@ -139,7 +136,7 @@ async fn rejected_dead_letters_take_the_route_of_the_operator() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_deleted_dead_letter_queue_is_recreated() {
-    let Some(scene) = Scene::set("dead", RabbitMqOptions::default()).await else { return };
+    let scene = Scene::set("dead", RabbitMqOptions::default()).await;
     scene.declare().await.unwrap();
     let (delivery, dead) = (scene.delivery().await, format!("{}.dead", scene.config.name));
     scene.operator.queue_delete(dead.as_str().into(), QueueDeleteOptions::default()).await.unwrap();
@@ -151,7 +148,7 @@ async fn a_deleted_dead_letter_queue_is_recreated() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_queue_refuses_an_enqueue_and_keeps_a_retry_waiting() {
     let options = RabbitMqOptions::default().topology(TopologyMode::Assume);
-    let Some(scene) = Scene::set("full", options).await else { return };
+    let scene = Scene::set("full", options).await;
     let full = [
         ("x-max-length", AMQPValue::LongInt(1)),
         ("x-overflow", AMQPValue::LongString("reject-publish".into())),

@@ -83,7 +83,7 @@ async fn drift(node: &Node, backend: &RabbitMqBackend, admin: &Admin) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_plan_finds_each_drift_and_nothing_where_there_is_none() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
     let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
     let (queues, admin) = (queues(), Admin::new(node.url()));
@@ -144,7 +144,7 @@ async fn refusal(backend: &RabbitMqBackend, api: Option<&Management>, queue: &st
 #[tokio::test(flavor = "multi_thread")]
 async fn a_queue_in_use_is_not_retired() {
     // A configuration of its own gets a new node. A reused node may be older than ten minutes.
-    let Some(node) = Node::options().management().conf("# retire").start().await else { return };
+    let node = Node::options().management().conf("# retire").start().await;
     let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
     let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
     let (api, admin) = (Some(&api), Admin::new(node.url()));
@@ -220,7 +220,7 @@ async fn a_queue_in_use_is_not_retired() {
 #[tokio::test(flavor = "multi_thread")]
 async fn no_queue_is_retired_on_a_broker_that_counts_no_messages() {
     for conf in ["management_agent.disable_metrics_collector = true", "management.rates_mode = none"] {
-        let Some(node) = Node::options().management().conf(conf).start().await else { return };
+        let node = Node::options().management().conf(conf).start().await;
         let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
         let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
         backend.declare(&[QueueConfig::new("uncounted")]).await.unwrap();
@@ -234,7 +234,7 @@ async fn no_queue_is_retired_on_a_broker_that_counts_no_messages() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_doctor_reports_the_policy_that_the_broker_applies() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
     let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
     backend.declare(&[QueueConfig::new("applied.work")]).await.unwrap();
@@ -249,7 +249,7 @@ async fn the_doctor_reports_the_policy_that_the_broker_applies() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_doctor_detects_an_alarm_on_an_idle_connection() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let about = async || {
         let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
         let first = examine(&backend, None).await.swap_remove(0);
@@ -272,7 +272,7 @@ async fn jobs_that_are_moved_under_load_are_neither_lost_nor_early() {
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = To::Work, name = "move")]
     struct Task(u32);
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let ledger = Arc::new(Ledger::default());
     let backend = Arc::new(RabbitMqBackend::connect(node.url()).await.unwrap());
     backend.declare(&[To::Work.config()]).await.unwrap();
@@ -323,7 +323,7 @@ async fn jobs_that_are_moved_under_load_are_neither_lost_nor_early() {
 /// Delayed jobs stay in delay levels, both after a move and after their queue is deleted.
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_that_wait_for_quorum_queues_are_moved_to_levels_and_never_pruned() {
-    let Some(node) = Node::options().management().start().await else { return };
+    let node = Node::options().management().start().await;
     let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
     let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
     let quorum = |name: &str| QueueConfig::new(name).kind(QueueKind::Quorum);

@@ -202,7 +202,7 @@ async fn dead_letter_exchange(scene: Scene<'_>) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn policies_do_what_is_documented_and_no_more() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let ((backend, events), admin) =
         (connect(node.url(), RabbitMqOptions::default()).await, Admin::new(node.url()));
     let set = async |name, definition| Scene::set(&node, &backend, &admin, (name, definition)).await;
@@ -228,7 +228,7 @@ async fn policies_do_what_is_documented_and_no_more() {
 /// After a nack for a full quorum queue, RabbitMQ 3.10 keeps nacking on that channel even without the limit.
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_are_taken_again_once_the_limit_of_their_queue_is_lifted() {
-    let Some(node) = Node::start().await else { return };
+    let node = Node::start().await;
     let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
     for kind in [QueueKind::Classic, QueueKind::Quorum] {
         let config = QueueConfig::new(format!("limited.{kind:?}")).kind(kind);
