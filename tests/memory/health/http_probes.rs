@@ -71,8 +71,13 @@ async fn a_worker_is_probed_from_its_start_until_its_drain_is_over() {
     }
 }
 
-#[tokio::test]
-async fn bind_errors_name_the_address_and_stop_frees_the_port() {
+#[test]
+fn bind_errors_name_the_address_and_stop_frees_the_port() {
+    // A child process that another test is starting has a copy of the listener until its `exec`.
+    queuey_tests::in_own_process(bind_and_stop());
+}
+
+async fn bind_and_stop() {
     let backend = Arc::new(MemoryBackend::new());
     let probes = ops::serve(ANY, &backend).await.unwrap();
     let address = probes.address();

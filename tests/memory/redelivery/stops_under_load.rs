@@ -64,7 +64,8 @@ async fn run(book: Arc<Book>, ctx: JobContext, limited: bool) -> JobResult {
         0 if ctx.queue == Set::Work.name() => Err(JobError::retryable_msg("again")),
         1 => Err(JobError::deferred(Duration::from_millis(1))),
         2 => Err(JobError::requeue()),
-        3 if ctx.queue == Set::Work.name() => panic!("again"),
+        // Unlike `panic!`, this skips the hook, which would print thousands of messages.
+        3 if ctx.queue == Set::Work.name() => std::panic::resume_unwind(Box::new("again")),
         _ => {
             *book.ended.lock().unwrap().entry(ctx.job_id).or_default() += 1;
             Ok(())
@@ -74,11 +75,6 @@ async fn run(book: Arc<Book>, ctx: JobContext, limited: bool) -> JobResult {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn graceful_stops_and_dropped_deliveries_end_every_job_exactly_once() {
-    std::panic::set_hook(Box::new(|info| {
-        if !info.to_string().contains("again") {
-            eprintln!("{info}");
-        }
-    }));
     let begin = std::time::Instant::now();
     let mut rounds = 0;
     let time = Duration::from_secs(if is_long() { 60 } else { 4 });

@@ -9,7 +9,7 @@ use std::{
 };
 
 use queuey::prelude::*;
-use queuey_tests::{queue_set, until};
+use queuey_tests::{in_own_process, queue_set, until};
 
 queue_set!(Set { Work });
 
@@ -43,8 +43,12 @@ async fn worker(backend: &Arc<MemoryBackend>, endless: bool) -> Worker<Set> {
         .unwrap()
 }
 
-#[tokio::test]
-async fn a_stop_drains_even_if_delivered_twice_and_a_later_one_stops_at_once() {
+#[test]
+fn a_stop_drains_even_if_delivered_twice_and_a_later_one_stops_at_once() {
+    in_own_process(signal_two_workers());
+}
+
+async fn signal_two_workers() {
     let backend = Arc::new(MemoryBackend::new());
     let polite = worker(&backend, false).await;
     let (handle, running) = (polite.handle(), tokio::spawn(polite.run_until_signal()));
