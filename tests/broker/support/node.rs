@@ -1,15 +1,19 @@
 //! A dedicated broker that a test can kill, stop or put into an alarm, run by `scripts/broker-node`.
 
 use std::{
+    collections::BTreeMap,
     env, fs, mem,
     net::{Ipv4Addr, TcpListener},
     path::{Path, PathBuf},
     process::{Command, Stdio},
-    sync::{LazyLock, Mutex, PoisonError},
+    sync::{Arc, LazyLock, Mutex, PoisonError},
     thread,
 };
 
-use tokio::task::spawn_blocking;
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore},
+    task::spawn_blocking,
+};
 use uuid::Uuid;
 
 use crate::{port::PortReservation, require};
@@ -24,8 +28,12 @@ pub fn node_release() -> &'static str {
     &RELEASE
 }
 
-/// Pool of idle nodes. Tests reuse nodes because a start costs five seconds of CPU time.
+/// Pool of idle nodes. Tests reuse nodes because a start costs three seconds of CPU time.
 static SPARE: Mutex<Vec<(NodeOptions, Node)>> = Mutex::new(Vec::new());
+
+/// Maximum number of nodes with equal options. Further tests wait for one of them. It must exceed the number of
+/// tests that take a second node while they hold their first.
+const MAX_EQUAL_NODES: usize = 4;
 
 /// Erlang code that resets a node: removes a test's connections, queues, users, virtual hosts and alarm.
 const AS_NEW: &str = r#"
@@ -61,10 +69,12 @@ pub struct Node {
     folder: PathBuf,
     /// Options under which the node returns to the pool on drop. `None` removes the node instead.
     shared_as: Option<NodeOptions>,
+    /// The node's place among those with equal options. `None` for a member of a cluster, and in the pool.
+    permit: Option<OwnedSemaphorePermit>,
 }
 
 /// The configuration of a node.
-#[derive(Debug, Clone, Default, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct NodeOptions {
     conf: String,
     advanced: String,
@@ -144,12 +154,14 @@ impl NodeOptions {
         )
     }
 
-    /// Reuses an idle node with these options, or starts a new node, which takes a few seconds.
+    /// Reuses an idle node with these options, or starts a new node, which takes a few seconds. Waits while
+    /// other tests use four such nodes.
     pub async fn start(self) -> Node {
         require_nodes();
+        let permit = self.permits().acquire_owned().await.ok();
         while let Some(mut spare) = take_spare(&self) {
             if spare.renew().await {
-                spare.shared_as = Some(self);
+                (spare.shared_as, spare.permit) = (Some(self), permit);
                 return spare;
             }
         }
@@ -163,8 +175,15 @@ impl NodeOptions {
         if self.client_authority.is_some() {
             node.enable_external_login().await;
         }
-        node.shared_as = Some(self);
+        (node.shared_as, node.permit) = (Some(self), permit);
         node
+    }
+
+    /// Returns the permits of the nodes with these options.
+    fn permits(&self) -> Arc<Semaphore> {
+        static PERMITS: Mutex<BTreeMap<NodeOptions, Arc<Semaphore>>> = Mutex::new(BTreeMap::new());
+        let mut permits = PERMITS.lock().unwrap_or_else(PoisonError::into_inner);
+        permits.entry(self.clone()).or_insert_with(|| Arc::new(Semaphore::new(MAX_EQUAL_NODES))).clone()
     }
 }
 
@@ -191,6 +210,7 @@ impl Node {
             management_tls_port: None,
             folder,
             shared_as: None,
+            permit: None,
         }
     }
 
@@ -431,6 +451,7 @@ impl Drop for Node {
                 url: mem::take(&mut self.url),
                 folder: mem::take(&mut self.folder),
                 shared_as: None,
+                permit: None,
                 ..*self
             };
             SPARE.lock().unwrap_or_else(PoisonError::into_inner).push((options, spare));
