@@ -7,12 +7,13 @@ use crate::{
     crates::{SERDE, TinyCrate, dependency},
 };
 
-/// Additional dependencies and lint settings of the programs.
+/// Additional dependencies and lint settings of the programs. Any feature that queuey lacks would build queuey
+/// again.
 const OTHERS: &str = "
 anyhow = \"1\"
 serde_json = \"1\"
-tokio = { version = \"1\", features = [\"macros\", \"rt\"] }
-tracing = \"0.1\"
+tokio = { version = \"1\", default-features = false, features = [\"macros\", \"rt\"] }
+tracing = { version = \"0.1\", default-features = false }
 
 [lints.rust]
 dead_code = \"allow\"

@@ -90,7 +90,7 @@ fn workspace() -> TinyCrate {
     };
     let (queues, jobs) =
         ("my_queues = { path = \"../my_queues\" }\n", "my_jobs = { path = \"../my_jobs\" }\n");
-    let tokio = "tokio = { version = \"1\", features = [\"macros\", \"rt\"] }\n";
+    let tokio = "tokio = { version = \"1\", default-features = false, features = [\"macros\", \"rt\"] }\n";
     TinyCrate::new("linking")
         .file("Cargo.toml", MEMBERS)
         .file("my_queues/Cargo.toml", &manifest("my_queues", SERDE))

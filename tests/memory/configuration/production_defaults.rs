@@ -62,7 +62,8 @@ async fn a_job_outlasts_an_outage_of_four_hours() {
         if tokio::time::Instant::now() < end { Err(JobError::retryable_msg("down")) } else { Ok(()) }
     });
     producer.enqueue(&Mail(0)).await.unwrap();
-    let worker = Worker::<Shop>::builder(backend.clone()).queues(&[Shop::Mails]).handler(handler);
+    // An automatic prefetch would take ten steps in each of these seconds.
+    let worker = Worker::<Shop>::builder(backend.clone()).queues(&[Shop::Mails]).prefetch(1).handler(handler);
     assert_eq!(drain(&backend, worker.build().await.unwrap()).await.unwrap().succeeded, 1);
 }
 

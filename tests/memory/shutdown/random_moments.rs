@@ -87,7 +87,8 @@ async fn answer(how: How, ctx: &JobContext) -> JobResult {
     match how {
         How::Succeeds => Ok(()),
         How::Fails => Err(JobError::retryable_msg("fails")),
-        How::Panics => panic!("panics"),
+        // Unlike `panic!`, this skips the hook, whose backtraces would block all threads in turn.
+        How::Panics => std::panic::resume_unwind(Box::new("panics")),
         How::IsFatal => Err(JobError::fatal_msg("is fatal")),
         How::Defers => Err(JobError::deferred(Duration::from_millis(200))),
         How::IsDiscarded => Err(JobError::discard_msg("is discarded")),
