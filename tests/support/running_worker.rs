@@ -1,6 +1,6 @@
 //! Background workers for tests.
 
-use queuey::{Backend, QueueSet, Result, RunReport, Stats, Worker, WorkerBuilder, WorkerHandle};
+use queuey::{Backend, BoxFuture, QueueSet, Result, RunReport, Stats, Worker, WorkerBuilder, WorkerHandle};
 use tokio::task::JoinHandle;
 
 /// A worker that runs in a task of its own.
@@ -19,8 +19,12 @@ impl Running {
 
     /// Starts a worker that was built.
     pub fn start_built<Q: QueueSet, B: Backend + ?Sized>(worker: Worker<Q, B>) -> Self {
-        let handle = worker.handle();
-        Running { run: tokio::spawn(worker.run()), handle }
+        Self::spawn(worker.handle(), Box::pin(worker.run()))
+    }
+
+    // Not generic, because tokio's code for a task would be compiled again for each queue set.
+    fn spawn(handle: WorkerHandle, run: BoxFuture<'static, Result<RunReport>>) -> Self {
+        Running { run: tokio::spawn(run), handle }
     }
 
     /// Returns the worker's statistics.

@@ -14,7 +14,9 @@ use std::{
 use crate::{
     Envelope, Job, QueueSet, SameSet,
     backend::Intake,
-    job::{JobRegistration, NamedQueue, binding::Binding, named_queues, payload_type::PayloadType},
+    job::{
+        JobRegistration, NamedQueue, binding::Binding, name_queues, named_queues, payload_type::PayloadType,
+    },
     queue::arguments::fixed_arguments,
 };
 
@@ -78,11 +80,7 @@ struct KnownJob {
 impl<Q: QueueSet> Contract<Q> {
     /// Creates the test for all jobs of the set with `#[derive(Job)]`.
     pub fn new(path: impl AsRef<Path>) -> Self {
-        let known = |&JobRegistration { name, aliases, bindings, queues, payload, .. }| {
-            (name, KnownJob { aliases, bindings, queues, payload, samples: Vec::new() })
-        };
-        let jobs = JobRegistration::all(TypeId::of::<Q>()).map(known).collect();
-        Contract { path: path.as_ref().to_owned(), jobs, set: PhantomData }
+        Contract { path: path.as_ref().to_owned(), jobs: derived_jobs(TypeId::of::<Q>()), set: PhantomData }
     }
 
     /// Adds an example of a job, with fixed values. Give one for each variant, with all optional fields set. A sample
@@ -123,10 +121,17 @@ impl<Q: QueueSet> Contract<Q> {
     ///
     /// The message with which [`check`](Self::check) would panic.
     pub fn check_with(&self, request: &str) -> Result<(), String> {
-        let queues = Q::all().iter().map(|queue| (queue.name(), queue.config())).collect();
-        check(&self.path, queues, &self.jobs, request)
+        check(&self.path, name_queues(Q::all()), &self.jobs, request)
             .map_err(|why| format!("{}: {why}", self.path.display()))
     }
+}
+
+/// Returns the derived jobs of the queue set `set`, by name.
+fn derived_jobs(set: TypeId) -> BTreeMap<&'static str, KnownJob> {
+    let known = |&JobRegistration { name, aliases, bindings, queues, payload, .. }| {
+        (name, KnownJob { aliases, bindings, queues, payload, samples: Vec::new() })
+    };
+    JobRegistration::all(set).map(known).collect()
 }
 
 impl<Q> fmt::Debug for Contract<Q> {

@@ -276,7 +276,23 @@ pub fn queues_of<J: Job>() -> impl Iterator<Item = J::Queue> {
 }
 
 pub(crate) fn named_queues<J: Job>() -> Vec<NamedQueue> {
-    queues_of::<J>().map(|queue| (queue.name(), queue.config())).collect()
+    let mut queues = name_queues(&[J::QUEUE]);
+    for queue in J::OTHER_QUEUES {
+        if *queue != J::QUEUE {
+            queues.push((queue.name(), queue.config()));
+        }
+    }
+    queues
+}
+
+/// Returns the name and the configuration of each queue.
+pub(crate) fn name_queues<Q: QueueSet>(queues: &[Q]) -> Vec<NamedQueue> {
+    // Iterator adapters and `collect` would be compiled again for each queue set.
+    let mut named = Vec::new();
+    for queue in queues {
+        named.push((queue.name(), queue.config()));
+    }
+    named
 }
 
 /// Returns `true` if `name` is the name of `J` or one of its aliases.

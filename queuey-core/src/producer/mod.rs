@@ -7,7 +7,7 @@ use uuid::Uuid;
 use crate::{
     Backend, BoxError, BoxFuture, Envelope, Job, QueueConfig, QueueSet, Result, SameSet,
     backend::erase,
-    job::JobRegistration,
+    job::{JobRegistration, NamedQueue, name_queues},
     monitoring::{observe::Observer, propagator::Propagator},
     status::Track,
 };
@@ -97,12 +97,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     /// [`Error::InvalidQueue`](crate::Error::InvalidQueue) if an implementation of [`QueueSet`] is
     /// inconsistent, and the errors of [`Backend::declare`].
     pub async fn new(backend: Arc<B>) -> Result<Self> {
-        let configs: Vec<QueueConfig> = Q::all().iter().map(QueueSet::config).collect();
-        Q::all()
-            .iter()
-            .zip(&configs)
-            .try_for_each(|(queue, config)| config.check_name_matches(queue.name()))?;
-        warn_of_keys_without_shards(TypeId::of::<Q>());
+        let configs = check_queues(TypeId::of::<Q>(), name_queues(Q::all()))?;
         backend.declare(&configs).await?;
         Ok(Self::new_undeclared(backend))
     }
@@ -306,6 +301,13 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     pub fn backend(&self) -> &Arc<B> {
         &self.backend
     }
+}
+
+/// Checks the queues of the set `set`, and returns their configurations.
+fn check_queues(set: TypeId, queues: Vec<NamedQueue>) -> Result<Vec<QueueConfig>> {
+    queues.iter().try_for_each(|(name, config)| config.check_name_matches(name))?;
+    warn_of_keys_without_shards(set);
+    Ok(queues.into_iter().map(|(_, config)| config).collect())
 }
 
 /// Warns of the jobs of a queue set whose enqueue will fail. The program may never enqueue them.

@@ -26,8 +26,8 @@ use assertions::BackendDump;
 
 use crate::{
     __private::{IntoJobResult, recorded_answer, run_with_timeout, with_payload},
-    Backend, Envelope, Job, JobContext, JobError, JobHandler, JobResult, MemoryBackend, Question, QueueSet,
-    Result, RetryPolicy, Stats, Worker,
+    Backend, Envelope, Job, JobContext, JobError, JobHandler, JobResult, MemoryBackend, Question,
+    QueueConfig, QueueSet, Result, RetryPolicy, Stats, Worker, WorkerHandle,
 };
 
 /// Time limit of [`drain`] on tokio's clock. It exceeds the longest single delay.
@@ -236,50 +236,52 @@ pub async fn drain<Q: QueueSet, B: Backend + ?Sized>(
     worker: Worker<Q, B>,
 ) -> Result<Stats> {
     let handle = worker.handle();
+    let queues = Q::all().iter().map(|queue| (queue.name(), queue.config())).collect();
+    worker.run_until(until_idle(backend, &handle, queues)).await?;
+    Ok(handle.stats())
+}
+
+/// Waits until the consumed queues, and the queues that they drain, are idle. Is compiled once for all queue sets.
+async fn until_idle(
+    backend: &MemoryBackend,
+    handle: &WorkerHandle,
+    queues: Vec<(&'static str, QueueConfig)>,
+) {
     let mut consumed: Vec<&str> = handle.stats().queues.into_keys().collect();
     let mut drained = Vec::new();
-    for queue in Q::all().iter().filter(|queue| consumed.contains(&queue.name())) {
-        let Some(old) = queue.config().drains else { continue };
+    for (_, queue) in queues.iter().filter(|(name, _)| consumed.contains(name)) {
+        let Some(old) = queue.drains.clone() else { continue };
         if backend.level(&old).await.is_ok() {
             drained.push(old);
         }
     }
     consumed.extend(drained.iter().map(String::as_str));
-    let is_idle = || backend.is_idle(&consumed);
-    let idle = async {
-        let deadline = Instant::now() + DRAIN_TIMEOUT;
-        let (mut pause, mut seen, mut since) = (MIN_POLL_INTERVAL, handle.stats(), Instant::now());
-        let mut deferral_threshold = u64::from(DEFERRAL_LIMIT);
-        let mut in_shards = OrderedDeferrals::new::<Q>();
-        while !is_idle() {
-            assert!(
-                Instant::now() < deadline,
-                "the queues are still busy after 30 days; the backend contains {}",
-                BackendDump(backend)
-            );
-            tokio::time::sleep(pause).await;
-            let now = handle.stats();
-            let mut is_endless = in_shards.are_endless(backend, &now);
-            if now.deferred > deferral_threshold {
-                // The total may come from many jobs. Checking each job is slow, so the threshold doubles.
-                is_endless |= consumed.iter().any(|queue| defers_for_ever(backend, queue));
-                deferral_threshold *= 2;
-            }
-            assert!(
-                !is_endless,
-                "a job defers itself for ever; the backend contains {}",
-                BackendDump(backend)
-            );
-            if now == seen {
-                // Back off, because delays can last weeks. The overshoot is at most 1 s or 0.1% of the wait.
-                pause = (pause * 2).min((since.elapsed() / 1000).max(Duration::from_secs(1)));
-            } else {
-                (pause, seen, since) = (MIN_POLL_INTERVAL, now, Instant::now());
-            }
+    let deadline = Instant::now() + DRAIN_TIMEOUT;
+    let (mut pause, mut seen, mut since) = (MIN_POLL_INTERVAL, handle.stats(), Instant::now());
+    let mut deferral_threshold = u64::from(DEFERRAL_LIMIT);
+    let mut in_shards = OrderedDeferrals::new(&queues);
+    while !backend.is_idle(&consumed) {
+        assert!(
+            Instant::now() < deadline,
+            "the queues are still busy after 30 days; the backend contains {}",
+            BackendDump(backend)
+        );
+        tokio::time::sleep(pause).await;
+        let now = handle.stats();
+        let mut is_endless = in_shards.are_endless(backend, &now);
+        if now.deferred > deferral_threshold {
+            // The total may come from many jobs. Checking each job is slow, so the threshold doubles.
+            is_endless |= consumed.iter().any(|queue| defers_for_ever(backend, queue));
+            deferral_threshold *= 2;
         }
-    };
-    worker.run_until(idle).await?;
-    Ok(handle.stats())
+        assert!(!is_endless, "a job defers itself for ever; the backend contains {}", BackendDump(backend));
+        if now == seen {
+            // Back off, because delays can last weeks. The overshoot is at most 1 s or 0.1% of the wait.
+            pause = (pause * 2).min((since.elapsed() / 1000).max(Duration::from_secs(1)));
+        } else {
+            (pause, seen, since) = (MIN_POLL_INTERVAL, now, Instant::now());
+        }
+    }
 }
 
 fn defers_for_ever(backend: &MemoryBackend, queue: &str) -> bool {
@@ -293,9 +295,9 @@ struct OrderedDeferrals {
 }
 
 impl OrderedDeferrals {
-    fn new<Q: QueueSet>() -> Self {
-        let ordered = Q::all().iter().filter(|queue| queue.config().shards.is_some());
-        OrderedDeferrals { marks: ordered.map(|queue| (queue.name(), (0, 0))).collect() }
+    fn new(queues: &[(&'static str, QueueConfig)]) -> Self {
+        let ordered = queues.iter().filter(|(_, queue)| queue.shards.is_some());
+        OrderedDeferrals { marks: ordered.map(|(name, _)| (*name, (0, 0))).collect() }
     }
 
     /// Returns `true` if the deferrals since the last end exceed the limit for all jobs of a queue together.

@@ -43,16 +43,16 @@ struct VerifiedShapes {
 }
 
 impl VerifiedShapes {
-    /// Returns a snapshot of the cache for `J`, which is empty before the first check.
-    fn of<J: 'static>() -> Arc<Self> {
+    /// Returns a snapshot of the cache for a type, which is empty before the first check.
+    fn of(id: TypeId) -> Arc<Self> {
         let known = VERIFIED_SHAPES.read();
-        known.get(&TypeId::of::<J>()).cloned().unwrap_or_default()
+        known.get(&id).cloned().unwrap_or_default()
     }
 
-    /// Adds the fingerprints and the size of a payload that passed the check to the cache for `J`.
-    fn record<J: 'static>(new: &[u64], verified_bytes: usize) {
+    /// Adds the fingerprints and the size of a payload that passed the check to the cache for its type.
+    fn record(id: TypeId, new: &[u64], verified_bytes: usize) {
         let mut known = VERIFIED_SHAPES.write();
-        let known = Arc::make_mut(known.entry(TypeId::of::<J>()).or_default());
+        let known = Arc::make_mut(known.entry(id).or_default());
         known.verified_bytes = known.verified_bytes.saturating_add(verified_bytes);
         for fingerprint in new {
             match known.fingerprints.binary_search(fingerprint) {
@@ -100,9 +100,23 @@ enum Flaw {
 
 /// Checks the round trip of `job`, whose JSON is `text`. `Ok` means that the check passed or was skipped.
 fn check<J: Serialize + DeserializeOwned + 'static>(job: &J, text: &RawValue) -> Result<(), Flaw> {
-    let known = VerifiedShapes::of::<J>();
+    let scan = |known: &[u64]| new_fingerprints(job, known);
+    check_erased(TypeId::of::<J>(), text, &scan, &|shape_error| verify(job, text, shape_error))
+}
+
+/// A function that returns the fingerprints of a value, except the given ones.
+type Scan<'a> = &'a dyn Fn(&[u64]) -> Result<Vec<u64>, ShapeError>;
+
+/// Does the work of [`check`], and is compiled once for all types.
+fn check_erased(
+    id: TypeId,
+    text: &RawValue,
+    scan: Scan<'_>,
+    verify: &dyn Fn(Option<&ShapeError>) -> Result<(), Flaw>,
+) -> Result<(), Flaw> {
+    let known = VerifiedShapes::of(id);
     // A custom `Serialize` may unwrap results that never fail with serde_json, but do fail here.
-    let scanned = catch_unwind(AssertUnwindSafe(|| new_fingerprints(job, &known.fingerprints)));
+    let scanned = catch_unwind(AssertUnwindSafe(|| scan(&known.fingerprints)));
     let new = match scanned.unwrap_or(Err(ShapeError::Inconclusive)) {
         Ok(new) if new.is_empty() || known.is_full() => return Ok(()),
         new => new,
@@ -110,11 +124,11 @@ fn check<J: Serialize + DeserializeOwned + 'static>(job: &J, text: &RawValue) ->
     // Otherwise `Arc::make_mut` in `record` would clone the fingerprints.
     drop(known);
     // A `Deserialize` that panics here would also panic in the worker on every attempt, so reject the job.
-    catch_unwind(AssertUnwindSafe(|| verify(job, text, new.as_ref().err()))).map_err(|_| {
+    catch_unwind(AssertUnwindSafe(|| verify(new.as_ref().err()))).map_err(|_| {
         Flaw::Unreadable("its type panics when it deserializes its own JSON".to_owned(), None)
     })??;
     if let Ok(new) = new {
-        VerifiedShapes::record::<J>(&new, text.get().len());
+        VerifiedShapes::record(id, &new, text.get().len());
     }
     Ok(())
 }

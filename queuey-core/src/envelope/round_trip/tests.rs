@@ -356,13 +356,13 @@ fn checks_stop_at_the_fingerprint_and_byte_limits() {
         accepted(&Open { counted: Counted, fields: [(name.to_string(), 1)].into() });
     }
     assert!(READS[1].load(SeqCst) <= MAX_FINGERPRINTS);
-    assert_eq!(VerifiedShapes::of::<Open>().fingerprints.len(), MAX_FINGERPRINTS);
+    assert_eq!(VerifiedShapes::of(TypeId::of::<Open>()).fingerprints.len(), MAX_FINGERPRINTS);
     // The byte limit also stops the checks. A NaN is still detected.
     jobs! {
         struct Large { counted: Counted<2>, float: Option<f64> }
     }
     accepted(&Large { counted: Counted, float: None });
-    VerifiedShapes::record::<Large>(&[], MAX_VERIFIED_BYTES);
+    VerifiedShapes::record(TypeId::of::<Large>(), &[], MAX_VERIFIED_BYTES);
     accepted(&Large { counted: Counted, float: Some(1.0) });
     assert_eq!(READS[2].load(SeqCst), 1);
     refused(&Large { counted: Counted, float: Some(f64::NAN) }, &["`float`"]);

@@ -17,7 +17,7 @@ use crate::{
     dead_letter::ErasedHook,
     events::ErasedSource,
     handler::{extract::States, layer::ErasedLayer, required_layers::register_layers},
-    job::JobRegistration,
+    job::{JobRegistration, NamedQueue, name_queues},
     observe::{Observers, Scope},
     propagator::Propagation,
     recurring::ScheduledJob,
@@ -64,20 +64,26 @@ pub(super) struct ErasedQueueSet {
 impl ErasedQueueSet {
     /// Describes the set `Q`. A worker consumes all of its queues if `consumed` is `None`.
     pub(super) fn of<Q: QueueSet>(consumed: Option<&[Q]>) -> Self {
-        let consumed = consumed.unwrap_or(Q::all()).iter();
+        let mut names = Vec::new();
+        for queue in Q::all() {
+            names.push(queue.name());
+        }
         ErasedQueueSet {
             id: TypeId::of::<Q>(),
-            names: Q::all().iter().map(QueueSet::name).collect(),
+            names,
             has_queue: |name| Q::from_name(name).is_some(),
             find_queue: |name| match Q::from_name(name) {
                 Some(queue) => Some(queue.config()),
-                None => {
-                    Q::all().iter().map(QueueSet::config).find(|queue| queue.drains.as_deref() == Some(name))
-                }
+                None => find_draining(name_queues(Q::all()), name),
             },
-            consumed: consumed.map(|queue| (queue.name(), queue.config())).collect(),
+            consumed: name_queues(consumed.unwrap_or(Q::all())),
         }
     }
+}
+
+/// Returns the queue that drains the queue `old`, if any.
+fn find_draining(queues: Vec<NamedQueue>, old: &str) -> Option<QueueConfig> {
+    queues.into_iter().map(|(_, queue)| queue).find(|queue| queue.drains.as_deref() == Some(old))
 }
 
 /// Settings from the calls on a builder.
