@@ -2,9 +2,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use queuey::{MemoryBackend, prelude::*};
+use queuey::{MemoryBackend, Next, prelude::*};
 use queuey_tests::{Running, Starts, queue_set, shared_rate};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::{
     checker::check,
@@ -103,6 +103,65 @@ async fn a_leader_that_is_too_far_away_resigns() {
     let _near = Running::start(builder::<Set>(&broker, 0).handler(starts.handler::<Call>())).await;
     let percent = percent_used(&starts, 10).await;
     assert!(percent >= 50, "{percent}");
+}
+
+/// Returns the percentage of `limit` in use while the handlers of every third second are called 200 ms late.
+async fn percent_with_late_calls<J: Job + Default>(limit: usize, round_trips: &[u64]) -> usize {
+    let (broker, starts, began) = (fill::<J>(limit * 30).await, Starts::default(), Instant::now());
+    let delay = move |ctx: JobContext, next: Next| async move {
+        if began.elapsed().as_secs().is_multiple_of(3) {
+            sleep(SECOND / 5).await;
+        }
+        next.run(ctx).await
+    };
+    let mut workers = Vec::new();
+    for &ms in round_trips {
+        let builder = builder::<J::Queue>(&broker, ms).layer(delay);
+        workers.push(Running::start(builder.handler(starts.handler::<J>())).await);
+    }
+    percent_used(&starts, limit).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn late_handler_calls_keep_the_rate_of_single_permits() {
+    limited!("20/s");
+    let percent = percent_with_late_calls::<Call>(20, &[0, 0]).await;
+    assert!(percent >= 80, "{percent}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn late_handler_calls_keep_the_rate_of_shares() {
+    limited!("20/s");
+    let percent = percent_with_late_calls::<Call>(20, &[100, 300]).await;
+    assert!(percent >= 80, "{percent}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn late_handler_calls_keep_the_rate_of_a_job_type() {
+    queue_set!(Set { Work });
+    #[derive(Default, Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, name = "call", rate = "5/s")]
+    struct Call {}
+    let percent = percent_with_late_calls::<Call>(5, &[0]).await;
+    assert!(percent >= 50, "{percent}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn jobs_that_hang_in_a_layer_free_their_permits() {
+    limited!("2/s");
+    for round_trip_ms in [0, 100] {
+        let (broker, starts, began) = (fill::<Call>(100).await, Starts::default(), Instant::now());
+        let hang = move |ctx: JobContext, next: Next| async move {
+            if (4..7).contains(&began.elapsed().as_secs()) {
+                std::future::pending::<()>().await;
+            }
+            next.run(ctx).await
+        };
+        let builder = builder::<Set>(&broker, round_trip_ms).layer(hang);
+        let _worker = Running::start(builder.handler(starts.handler::<Call>())).await;
+        let percent = percent_used(&starts, 2).await;
+        assert!(percent >= 90, "{round_trip_ms} ms: {percent}");
+    }
 }
 
 #[test]

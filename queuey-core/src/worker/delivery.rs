@@ -15,6 +15,7 @@ use tokio::{
 use crate::{
     BoxFuture, Cancelled, Delivery,
     handler::context::{CancelSignals, CancelSource, OutputAccess, RunOutput},
+    permits::guard::CallGuard,
     signal::Signal,
     worker::{
         answer_times::Question, backlog::redelivery::Admission, cancel::state::Cancellations,
@@ -34,6 +35,8 @@ pub(crate) struct Execution {
     pub(crate) question: Option<Box<Question>>,
     /// The worker's lease on the job's shard. `None` unless the job comes from a shard.
     pub(crate) shard_lease: Option<Arc<Lease>>,
+    /// `None` unless the job has a permit of a shared rate.
+    pub(crate) call_guard: Option<Arc<CallGuard>>,
 }
 
 impl Execution {

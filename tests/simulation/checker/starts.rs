@@ -52,7 +52,8 @@ fn earliest_start(timeline: &Timeline<'_>, job: &JobLine, run: &Run) -> Option<u
 
 fn check_rates(timeline: &Timeline<'_>, report: Report<'_>) {
     let queue = &timeline.scenario.queue;
-    // A pause between the product's decision and the handler moves a start towards the next starts.
+    // A pause before the handler moves a start towards the next starts, under a worker's own rate or after the end
+    // of a permit.
     let second_ms = 1_000u64.saturating_sub(timeline.tolerance.pause_ms);
     let mut check = |what: String, limit: usize, selects: &dyn Fn(&JobLine, &Run) -> bool| {
         let mut starts = Vec::from_iter(

@@ -5,8 +5,8 @@
 //!
 //! 1. A worker takes slots for its next jobs, and requests their permits.
 //! 2. The leader replies at once. Each job starts, returns to the backlog, or is deferred.
-//! 3. The worker reports the starts. A permit is free again one period after this report, so the limit holds
-//!    with any latency. A worker may use a permit for only a second, which covers a missing report.
+//! 3. The worker calls the handlers, and then reports the starts. A permit is free again one period after this
+//!    report, so the limit holds with any latency. A permit lasts only a second, which covers a missing report.
 //!
 //! Those steps idle each permit for a round trip. A busy worker that is far from the leader therefore renews a
 //! *share* instead: a number of permits that it may use once in each period.
@@ -18,6 +18,7 @@ pub(crate) mod message;
 mod transport;
 mod window;
 pub(crate) mod share;
+pub(crate) mod guard;
 mod shares;
 pub(crate) mod ledger;
 mod journal;

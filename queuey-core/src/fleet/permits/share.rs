@@ -17,9 +17,6 @@ use crate::Rate;
 /// Interval of the renewals. They overlap if the round trip to the leader takes up to 800 ms.
 const RENEWAL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Addition to the period, for the step from the worker's decision to the handler.
-const PERIOD_MARGIN: Duration = Duration::from_millis(10);
-
 /// A share is worthwhile if a period has fewer round trips to the leader than this.
 const MAX_ROUND_TRIPS: u32 = 25;
 
@@ -37,7 +34,7 @@ pub(crate) struct Share {
     asked: VecDeque<(Uuid, Instant)>,
     /// Granted renewals: the end of each lease, and its size.
     granted: VecDeque<(Instant, usize)>,
-    /// Starts of the last period.
+    /// Starts of the last period, in ascending order. A postponed start may be in the future.
     starts: VecDeque<Instant>,
     /// Time of the last start, as if the starts were evenly spaced.
     last_slot: Option<Instant>,
@@ -53,10 +50,12 @@ impl Share {
         Share { rate, quota, round_trip, busy_until, renewing, asked, granted, starts, last_slot, late_at }
     }
 
-    /// Returns the time from which the next job may start, or `None` if the worker has no share.
+    /// Returns the earliest time at which the next job may start, or `None` if the worker has no share.
     pub(crate) fn next_start(&self, now: Instant) -> Option<Instant> {
         let size = self.size(now)?;
-        let oldest = self.starts.len().checked_sub(size).map(|index| self.starts[index] + self.period());
+        // The handler of a postponed start may be called at any moment.
+        let free_at = |index: usize| self.starts[index].min(now) + self.quota.period;
+        let oldest = self.starts.len().checked_sub(size).map(free_at);
         Some(self.next_slot(size).max(oldest).unwrap_or(now))
     }
 
@@ -70,9 +69,24 @@ impl Share {
         }
         self.last_slot = Some(self.next_slot(size).map_or(now, |slot| slot.max(earliest)));
         self.forget_starts(now);
-        self.starts.push_back(now);
+        self.insert_start(now);
         let next = self.next_start(now).map_or(now, |next| next.max(now));
         self.renewing = self.renewing.map(|(renew_at, _)| (renew_at, next + LEASE));
+    }
+
+    /// Postpones the start that was recorded at `now`, because its handler has yet to be called. Returns its new
+    /// time, which is one [`LEASE`] ahead, so that a job that hangs in a layer frees its permit.
+    pub(crate) fn postpone_start(&mut self, now: Instant) -> Instant {
+        self.move_start(now, now + LEASE);
+        now + LEASE
+    }
+
+    /// Changes the time of a start. Counts the start again if it was forgotten.
+    pub(crate) fn move_start(&mut self, from: Instant, to: Instant) {
+        if let Ok(index) = self.starts.binary_search(&from) {
+            self.starts.remove(index);
+        }
+        self.insert_start(to);
     }
 
     /// Notes the reply to a single request.
@@ -109,7 +123,7 @@ impl Share {
         } else {
             self.renewing = Some((now + RENEWAL_INTERVAL, end));
             self.asked.push_back((id, now + LEASE));
-            let has_slack = self.late_at.is_some_and(|at| now - at < self.period());
+            let has_slack = self.late_at.is_some_and(|at| now - at < self.quota.period);
             ShareRequest::Renew(if has_slack { starts + starts / 4 + 1 } else { self.quota.count })
         };
         Some(Request { id, rate: Some(self.rate), jobs: Vec::new(), share: Some(share) })
@@ -130,15 +144,15 @@ impl Share {
     }
 
     fn next_slot(&self, size: usize) -> Option<Instant> {
-        self.last_slot.map(|slot| slot + self.period().div_f64(size as f64))
+        self.last_slot.map(|slot| slot + self.quota.period.div_f64(size as f64))
     }
 
-    fn period(&self) -> Duration {
-        self.quota.period + PERIOD_MARGIN
+    fn insert_start(&mut self, at: Instant) {
+        self.starts.insert(self.starts.partition_point(|other| *other <= at), at);
     }
 
     fn forget_starts(&mut self, now: Instant) {
-        let old = self.starts.partition_point(|at| *at + self.period() <= now);
+        let old = self.starts.partition_point(|at| *at + self.quota.period <= now);
         self.starts.drain(..old);
     }
 }

@@ -18,6 +18,7 @@ use crate::{
     BoxFuture, Delivery, JobContext, JobError, JobErrorKind, JobResult, Next, RetryPolicy, clock,
     handler::layer::HandlerCall,
     observe::{Failure, Observation, StallReason, Subject},
+    permits::guard::CallGuard,
     worker::{
         backlog::redelivery::redelivery_count,
         delivery::{InFlight, RunningAttempt},
@@ -52,6 +53,7 @@ pub(super) async fn run_attempt(
     registered: &RegisteredHandler,
     in_flight: &Arc<InFlight>,
     delivery: Box<dyn Delivery>,
+    call_guard: Option<Arc<CallGuard>>,
 ) -> Option<Attempt> {
     let (job, own_policy) = match decode(registered, &*delivery) {
         Ok(decoded) => decoded,
@@ -60,7 +62,8 @@ pub(super) async fn run_attempt(
     if let Some(policy) = &own_policy {
         context.max_attempts = policy.max_attempts.max(1);
     }
-    let run = prepare(context, registered, in_flight, &*delivery, job);
+    let ctx = job_context(context, registered, in_flight, &*delivery);
+    let run = prepare(context, registered, in_flight, (job, ctx), call_guard);
     let observer = AttemptObserver::begin(context, in_flight, delivery);
     // A panic in the handler, a layer, an error's `Display` or a destructor becomes a failed attempt.
     let run = pin!(AssertUnwindSafe(async move { outcome_of(run.await) }).catch_unwind());
@@ -90,34 +93,46 @@ fn decode(registered: &RegisteredHandler, delivery: &dyn Delivery) -> Result<Dec
     decoded.unwrap_or_else(|panic| Err(outcome_of(Err(JobError::panicked(panic)))))
 }
 
-/// Builds the job's context, and the future of its layers and handler.
-fn prepare(
+/// Builds the context that the layers and the handler get.
+fn job_context(
     context: &DeliveryContext<'_>,
     registered: &RegisteredHandler,
     in_flight: &Arc<InFlight>,
     delivery: &dyn Delivery,
-    job: Box<dyn DecodedJob>,
-) -> BoxFuture<'static, JobResult> {
+) -> JobContext {
     let (envelope, queue, signals) = (delivery.envelope(), context.queue.name, in_flight.signals());
     let mut ctx = JobContext::from_envelope(envelope, registered.job, queue, context.max_attempts, signals);
     ctx.redeliveries = redelivery_count(delivery);
     ctx.tracking.clone_from(&context.tracking);
+    ctx.payload = (!context.shared.settings.layers.is_empty()).then(|| envelope.payload.get().into());
+    ctx
+}
+
+/// Builds the future of a job's layers and handler.
+fn prepare(
+    context: &DeliveryContext<'_>,
+    registered: &RegisteredHandler,
+    in_flight: &Arc<InFlight>,
+    (job, ctx): (Box<dyn DecodedJob>, JobContext),
+    call_guard: Option<Arc<CallGuard>>,
+) -> BoxFuture<'static, JobResult> {
     let layers = &context.shared.settings.layers;
-    ctx.payload = (!layers.is_empty()).then(|| envelope.payload.get().into());
     let permit = registered.batch.as_ref().and_then(|_| in_flight.batch_permit().take());
     if registered.batch.is_some() && permit.is_none() {
         context.notify(&Observation::BatchStarted { job: context.job, size: 1 });
     }
     let timeout = registered.timeout;
-    if layers.is_empty() && timeout.is_none() && permit.is_none() {
+    if layers.is_empty() && timeout.is_none() && permit.is_none() && call_guard.is_none() {
         return job.run(ctx);
     }
     let wait = (!layers.is_empty()).then(|| context.state.waits.begin(StallReason::Layer));
     let call: HandlerCall = Box::new(move |ctx| {
         wait.into_iter().for_each(Wait::pass);
-        match permit {
-            Some(permit) => Box::pin(permit.join(job, ctx)),
-            None => run_handler(job, ctx, timeout),
+        match (permit, call_guard) {
+            // A batch handler has no shared rate.
+            (Some(permit), _) => Box::pin(permit.join(job, ctx)),
+            (None, Some(guard)) => guard.keep_for_call(run_handler(job, ctx, timeout)),
+            (None, None) => run_handler(job, ctx, timeout),
         }
     });
     Next::new(layers.clone(), call).run(ctx)

@@ -114,10 +114,11 @@ impl Pipeline {
         }
 
         // 3. Decode the payload, and run the layers and the handler.
-        let Execution { delivery, queue, handler, .. } = job;
+        let Execution { delivery, queue, handler, call_guard, .. } = job;
         let registered = shared.settings.registry.get(handler.expect("a job without a handler is skipped"));
         let context = &mut DeliveryContext::new(shared, queue, Some(registered), registered.job, &*delivery);
-        let Some(attempt) = run_attempt(context, registered, &self.in_flight, delivery).await else {
+        let Some(attempt) = run_attempt(context, registered, &self.in_flight, delivery, call_guard).await
+        else {
             return Disposition::Aborted;
         };
         drop(lock);

@@ -5,12 +5,14 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 use uuid::Uuid;
 
 use crate::{
     Backend, Rate,
     permits::{
+        guard::CallGuard,
         message::{KeyLimit, LEASE, Message, Reply, Request},
         share::Share,
     },
@@ -55,7 +57,7 @@ pub(super) struct QueueClaims {
     /// True if the last request got no reply in time.
     pub(super) has_timed_out: bool,
     /// `None` if any job has a limit of its own, because that needs a request for each job.
-    pub(super) share: Option<Share>,
+    share: Option<Arc<Mutex<Share>>>,
     /// True if some job types of the queue need no permit.
     pub(super) has_free_jobs: bool,
     /// Guard for the time in which limited jobs are deferred for lack of a leader.
@@ -77,7 +79,7 @@ impl Claims {
                 let mut handlers = settings.registry.iter();
                 handlers.any(|handler| handler.queue == consumed.name && handler.rate.is_some() == is_limited)
             };
-            let share = rate.filter(|_| !has_handler(true)).map(Share::new);
+            let share = rate.filter(|_| !has_handler(true)).map(|rate| Arc::new(Share::new(rate).into()));
             let has_free_jobs = rate.is_none() && has_handler(false);
             let (waiting, in_flight, has_timed_out, deferring) = Default::default();
             claims.queues.insert(
@@ -112,9 +114,9 @@ impl Claims {
                 let (id, jobs) = (Uuid::now_v7(), queue.waiting.iter().map(|claim| claim.limit).collect());
                 queue.in_flight = Some((id, now + LEASE));
                 queue.publish(Message::Request(Request { id, rate: queue.rate, jobs, share: None }));
-                queue.share.iter_mut().for_each(|share| share.on_single_request(now));
+                queue.share().into_iter().for_each(|mut share| share.on_single_request(now));
             }
-            if let Some(request) = queue.share.as_mut().and_then(|share| share.next_request(now)) {
+            if let Some(request) = queue.share().and_then(|mut share| share.next_request(now)) {
                 queue.publish(Message::Request(request));
             }
         }
@@ -122,7 +124,7 @@ impl Claims {
 
     /// Returns the time of the next request for a share, if any.
     pub(super) fn deadline(&self) -> Option<Instant> {
-        self.queues.values().filter_map(|queue| queue.share.as_ref()?.deadline()).min()
+        self.queues.values().filter_map(|queue| queue.share()?.deadline()).min()
     }
 
     /// Waits for a reply, and returns it with its queue's index. The reply is `None` after a timeout.
@@ -139,6 +141,23 @@ impl Claims {
 }
 
 impl QueueClaims {
+    /// Locks the share, which the drop of a [`CallGuard`] also does. `None` if the queue can't have a share.
+    pub(super) fn share(&self) -> Option<MutexGuard<'_, Share>> {
+        self.share.as_deref().map(Mutex::lock)
+    }
+
+    /// Returns the guard for the share's start that was recorded at `now`. `None` if the queue can't have a share.
+    pub(super) fn guard_share(&self, now: Instant) -> Option<Arc<CallGuard>> {
+        let share = self.share.clone()?;
+        let postponed_to = share.lock().postpone_start(now);
+        Some(Arc::new(CallGuard::Share { share, postponed_to }))
+    }
+
+    /// Returns the guard that reports the permits of a request as used.
+    pub(super) fn guard_request(&self, id: Uuid) -> Arc<CallGuard> {
+        Arc::new(CallGuard::Request { id, messages: self.messages.clone() })
+    }
+
     /// Publishes a message, or drops it if the buffer is full. The lease covers a lost request or report.
     pub(super) fn publish(&self, message: Message) {
         let _ = self.messages.try_send(message);

@@ -23,7 +23,7 @@ use crate::{
         settle::operations::notify_if_lost,
         shared::WorkerShared,
         start::{
-            claims::{Claim, Claims},
+            claims::{Claim, Claims, QueueClaims},
             decide::Skip,
         },
     },
@@ -37,8 +37,10 @@ const NO_LEADER_DELAY: Duration = Duration::from_secs(2);
 
 /// The way in which a job gets its permit.
 pub(super) enum Permit {
-    /// The job needs none, or the worker's share covers it.
-    Granted,
+    /// The job has no shared rate.
+    Needless,
+    /// The worker's share covers the job.
+    InShare,
     /// The worker's share is used up until this time.
     Later(Instant),
     /// The job needs a reply of the leader.
@@ -72,7 +74,7 @@ impl Rates {
             limiter.record(1, now);
             Some(limiter.next_allowed())
         } else {
-            self.claims.queues.get_mut(&queue).and_then(|claims| claims.share.as_mut()).and_then(|share| {
+            self.claims.queues.get(&queue).and_then(QueueClaims::share).and_then(|mut share| {
                 share.record_start(now);
                 share.next_start(now)
             })
@@ -90,10 +92,10 @@ impl Rates {
         let Some(claims) =
             claims.filter(|queue| queue.rate.is_some() || job.handler.is_some_and(has_own_rate))
         else {
-            return Permit::Granted;
+            return Permit::Needless;
         };
         match self.next_in_share(job.queue, now) {
-            Some(next) if next <= now => Permit::Granted,
+            Some(next) if next <= now => Permit::InShare,
             Some(next) => Permit::Later(next),
             None if claims.deferring.is_some() => Permit::Missing(Skip::OverRate(NO_LEADER_DELAY)),
             None => Permit::Request,
@@ -112,7 +114,7 @@ impl Rates {
         }
     }
 
-    /// Applies a reply, and reports the use of its permits. Returns the jobs that start or are deferred.
+    /// Applies a reply, and arranges the report on its permits. Returns the jobs that start or are deferred.
     pub(super) fn on_reply(
         &mut self,
         queue: usize,
@@ -120,8 +122,8 @@ impl Rates {
         scheduler: &mut Scheduler<Pending>,
     ) -> Vec<(Claim, Option<Skip>)> {
         let now = Instant::now();
-        let claims = self.claims.queues.get_mut(&queue).expect("the queue has made a request");
-        if claims.share.as_mut().is_some_and(|share| share.on_reply(reply)) {
+        let claims = &self.claims.queues[&queue];
+        if claims.share().is_some_and(|mut share| share.on_reply(reply)) {
             if let Some(next) = self.next_in_share(queue, now) {
                 scheduler.backlog.blocks.set(queue, Block::Rate(next));
             }
@@ -131,11 +133,18 @@ impl Rates {
         let Some((_, end)) = claims.in_flight.filter(|(id, end)| *id == reply.id && now < *end) else {
             return Vec::new();
         };
-        claims.share.iter_mut().for_each(|share| share.on_single_reply(reply, LEASE - (end - now), now));
-        let answered = self.apply_reply(queue, reply, scheduler, now);
-        if reply.decisions.contains(&Decision::Start) {
-            let used = answered.iter().any(|(_, skip)| skip.is_none());
-            self.claims.queues[&queue].publish(Message::Report { id: reply.id, used });
+        claims
+            .share()
+            .into_iter()
+            .for_each(|mut share| share.on_single_reply(reply, LEASE - (end - now), now));
+        let mut answered = self.apply_reply(queue, reply, scheduler, now);
+        let (claims, mut guard) = (&self.claims.queues[&queue], None);
+        for (claim, _) in answered.iter_mut().filter(|(_, skip)| skip.is_none()) {
+            let guard = guard.get_or_insert_with(|| claims.guard_request(reply.id));
+            claim.entry.item.0.call_guard = Some(guard.clone());
+        }
+        if guard.is_none() && reply.decisions.contains(&Decision::Start) {
+            claims.publish(Message::Report { id: reply.id, used: false });
         }
         answered
     }
@@ -206,7 +215,7 @@ impl Rates {
 
     /// Returns the time from which the worker's share allows a start, or `None` without a share.
     fn next_in_share(&self, queue: usize, now: Instant) -> Option<Instant> {
-        self.claims.queues[&queue].share.as_ref()?.next_start(now)
+        self.claims.queues[&queue].share()?.next_start(now)
     }
 
     /// Ends the request in flight, and takes the queue's claims.

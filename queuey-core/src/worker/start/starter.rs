@@ -135,7 +135,8 @@ impl Starter {
         if let Some(handler) = handler {
             arrival.set_batching(registry.get(handler), consumed, &*delivery, now);
         }
-        let job = Execution { delivery, queue, handler, admission, question: None, shard_lease };
+        let job =
+            Execution { delivery, queue, handler, admission, question: None, shard_lease, call_guard: None };
         self.scheduler.push(arrival, (job, permit));
     }
 
@@ -218,8 +219,11 @@ impl Starter {
             StartDecision::Wait(block) => self.block(entry, slot, block),
             StartDecision::Skip(skip) => return self.start(entry.item, Some(skip), slot, now),
             StartDecision::Run => match self.rates.permit(&entry.item.0, now) {
-                Permit::Granted => {
+                permit @ (Permit::Needless | Permit::InShare) => {
                     self.record_start(queue, now);
+                    if let Permit::InShare = permit {
+                        entry.item.0.call_guard = self.rates.claims.queues[&queue].guard_share(now);
+                    }
                     return self.start(entry.item, None, slot, now);
                 }
                 Permit::Missing(skip) => return self.start(entry.item, Some(skip), slot, now),

@@ -127,8 +127,7 @@ async fn jobs_continue_after_a_frozen_leader_and_a_deleted_permit_queue() {
     clean_up(&world, &url).await;
 }
 
-/// Prints the share of the limit in use, for each round trip, without and with the cancel log. Needs a
-/// runtime with one thread, because a descheduled handler would seem to start above the limit.
+/// Prints the share of the limit in use, for each round trip, without and with the cancel log.
 async fn check_slow_links<J: Job + Default>(limit: usize) {
     let url = shared_broker();
     for (round_trip_ms, has_control) in [0, 100, 300].into_iter().flat_map(|ms| [(ms, false), (ms, true)]) {
