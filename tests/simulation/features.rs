@@ -5,18 +5,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::scenario::{Behavior, Fault, Scenario, Shape, Step};
 
 /// Pairs of features that `build()` refuses, or that exclude each other.
-const IMPOSSIBLE: [[&str; 2]; 14] = [
+const IMPOSSIBLE: [[&str; 2]; 16] = [
     ["ack timeout", "classic"],
     ["ack timeout", "key rate"],
     ["ack timeout", "production"],
     ["ack timeout", "ttl"],
     ["batch", "key rate"],
+    ["batch", "late calls"],
     ["batch", "shared rate"],
     ["classic", "new shards"],
     ["classic", "quorum"],
     ["classic", "shards"],
     ["key rate", "new shards"],
     ["key rate", "shards"],
+    ["late calls", "own rate"],
     ["new shards", "ttl"],
     ["own rate", "shared rate"],
     ["shards", "ttl"],
@@ -33,6 +35,7 @@ pub(crate) fn features(scenario: &Scenario) -> BTreeSet<&'static str> {
         ("shards", release.shards.is_some()),
         (if queue.shares_rate { "shared rate" } else { "own rate" }, release.rate.is_some()),
         ("key rate", queue.key_rate.is_some()),
+        ("late calls", queue.late_call_ms.is_some()),
         ("batch", queue.batch.is_some()),
         ("schedule", queue.schedule_ms.is_some()),
         ("ttl", queue.ttl_ms.is_some()),

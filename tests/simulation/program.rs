@@ -6,14 +6,14 @@ use std::{
     time::Duration,
 };
 
-use futures_util::future::join_all;
+use futures_util::{FutureExt, future::join_all};
 use queuey::{
     Chain, DeadLetterCause, FnBatchHandler, JobBatch, Question, Rate, RateOver,
     observe::{JobOutcome, Observation, Observer},
     prelude::*,
     recurring::{Schedule, Tick},
 };
-use tokio::time::sleep;
+use tokio::time::{advance, sleep};
 use uuid::Uuid;
 
 use crate::{
@@ -217,6 +217,9 @@ impl Program {
         if let Some(slots) = release.concurrency {
             builder = builder.concurrency(slots);
         }
+        if let Some(ms) = plan.late_call_ms {
+            builder = builder.observer(LateCalls(Duration::from_millis(ms)));
+        }
         let Some(period_ms) = plan.schedule_ms else { return builder };
         let epoch_ms = self.epoch_ms;
         let make = move |tick: Tick| Scheduled((tick.at_ms() - epoch_ms) / period_ms);
@@ -288,6 +291,18 @@ impl Program {
             std::panic::resume_unwind(Box::new("panicked"));
         }
         error.map_or_else(|| if IS_NEW { Ok(()) } else { ctx.set_answer::<Task>(&job) }, Err)
+    }
+}
+
+/// Observer that suspends the host for this time before a quarter of the handler calls.
+struct LateCalls(Duration);
+
+impl Observer for LateCalls {
+    fn observe(&self, observation: &Observation<'_>) {
+        if matches!(observation, Observation::Started { .. }) && fastrand::u8(..4) == 0 {
+            // The first poll moves the clock, and no other task runs meanwhile.
+            advance(self.0).now_or_never();
+        }
     }
 }
 

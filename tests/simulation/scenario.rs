@@ -47,6 +47,8 @@ pub(crate) struct QueuePlan {
     pub(crate) expires_ms: Option<u64>,
     /// True if the production defaults are the base of these settings.
     pub(crate) is_production: bool,
+    /// Time for which the host is suspended between some permits and their handlers. It needs the paused clock.
+    pub(crate) late_call_ms: Option<u64>,
 }
 
 /// Settings that a deploy may change.
@@ -201,7 +203,11 @@ impl Scenario {
         let (expires_ms, is_production) = (maybe(random, 4, &[500, 5_000]), random.u8(..3) == 0);
         // The time limit of the production defaults would end each long job before a short `ack_timeout`.
         let is_production = is_production && queue.ack_timeout_ms.is_none();
-        let queue = QueuePlan { expires_ms, is_production, ..queue };
+        // Only shared rates count from the call of the handler.
+        let has_only_shared_rates = queue.shares_rate || queue.key_rate.is_some() && release.rate.is_none();
+        let late_call_ms =
+            pick(random, &[None, Some(15), Some(40), Some(90)]).filter(|_| has_only_shared_rates);
+        let queue = QueuePlan { expires_ms, is_production, late_call_ms, ..queue };
         Scenario { seed, queue, release, workers, steps, outbox: None }
     }
 
