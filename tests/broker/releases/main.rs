@@ -119,8 +119,9 @@ async fn share_a_rate(fleet: &Fleet) {
     let time = |line: &str| line.strip_suffix(" called")?.split_once(' ')?.1.parse::<u64>().ok();
     let mut micros = Vec::from_iter(ledger.lines().filter_map(time));
     micros.sort_unstable();
-    let limit = program::RATE + program::RATE / 10;
-    assert!(micros.windows(limit + 1).all(|run| run[limit] - run[0] >= 1_000_000));
+    // One worker of the earlier release runs at a time.
+    let limit = program::RATE + program::OLD_SLOTS;
+    assert_eq!(micros.windows(limit + 1).find(|run| run[limit] - run[0] < 1_000_000), None);
     let control = queuey::control::control_name([fleet.queue.as_str()]);
     let others = [format!("{}.rate-permits", fleet.queue), control.clone()];
     for name in queuey::cancel::cancel_stream_names(&control).iter().chain(&others) {

@@ -28,6 +28,10 @@ pub(crate) const LIMITED: &str = "limited";
 /// Starts per second of that queue.
 pub(crate) const RATE: usize = 20;
 
+/// Concurrency of the earlier release on that queue. That release counts a start before it calls the handler, so
+/// on a busy machine each of its slots can carry one call into the next second.
+pub(crate) const OLD_SLOTS: usize = 2;
+
 /// Number of keys. The key of a job is its number modulo this.
 pub(crate) const KEYS: u32 = 24;
 
@@ -117,7 +121,10 @@ async fn run() -> queuey::Result<()> {
     let closed = spawn_blocking(|| io::read_to_string(io::stdin()));
     let is_limited = Shop::Orders.name().ends_with(LIMITED);
     let Ok(first) = env::var(FIRST_JOB) else {
-        let builder = Worker::<Shop>::builder(backend);
+        let mut builder = Worker::<Shop>::builder(backend);
+        if is_limited && variable(PROCESS).starts_with("Old") {
+            builder = builder.concurrency(OLD_SLOTS);
+        }
         let builder = if is_limited {
             builder.control(true).handler(FnHandler::<Call, _>::new(call))
         } else {
