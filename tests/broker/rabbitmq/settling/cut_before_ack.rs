@@ -90,6 +90,8 @@ async fn a_redelivered_job_succeeds_once_though_no_acknowledgement_gets_through_
         proxy.frames().iter().any(|frame| frame.connection > last && frame.name == ACK)
     })
     .await;
+    // That acknowledgement may be of the original, whose copy has yet to run.
+    worker.until_ended(1).await;
     let handle = worker.handle.clone();
     worker.stop().await;
     backend.close().await.unwrap();
