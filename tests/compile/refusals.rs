@@ -1,22 +1,14 @@
 //! Compile errors, with one file per mistake in `ui/<macro>/fail/`. Files named `pair_*` contain two related
 //! mistakes.
 
-use std::{fs, path::Path, process::Command};
+use std::{fs, path::Path};
 
 use crate::cases;
 
-/// Compiler version of the snapshots. Other versions word their errors differently.
-const PINNED: &str = "rustc 1.95.";
-
 #[test]
+#[rustversion::attr(not(stable(1.95)), ignore = "the snapshots have the wording of Rust 1.95")]
 fn compile_errors_match_their_snapshots() {
-    let rustc = Command::new("rustc").arg("--version").output().expect("there is a compiler").stdout;
-    let rustc = String::from_utf8_lossy(&rustc);
-    if rustc.starts_with(PINNED) {
-        trybuild::TestCases::new().compile_fail("ui/*/fail/*.rs");
-    } else {
-        println!("the refusals are not compared: the snapshots are those of {PINNED}, and this is {rustc}");
-    }
+    trybuild::TestCases::new().compile_fail("ui/*/fail/*.rs");
 }
 
 #[test]
