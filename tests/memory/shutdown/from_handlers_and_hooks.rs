@@ -11,7 +11,7 @@ async fn no_job_starts_after_a_shutdown() {
     #[job(queue = Set::Work, name = "shutdowns-2")]
     struct Task;
     let mut late = 0;
-    for _ in 0..3000 {
+    for _ in 0..if is_long() { 3_000 } else { 500 } {
         let backend = MemoryBackend::new();
         let p = Producer::<Set>::new(Arc::new(backend.clone())).await.unwrap();
         for _ in 0..6 {
