@@ -5,4 +5,5 @@
 mod alerts;
 mod links;
 mod otel;
+mod test_runner;
 mod tidy;

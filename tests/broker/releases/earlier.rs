@@ -50,7 +50,8 @@ pub(crate) fn build_against(commit: &str, name: &str, code: &str) -> PathBuf {
     write_if_changed(&sources.join(format!("program/examples/{name}.rs")), code);
     // With these options, an example has the same dependencies and features as the tests of `scripts/test`.
     let mut cargo = Command::new(env!("CARGO"));
-    cargo.args(["build", "--workspace", "--all-features", "--profile", "test", "--example", &name]);
+    cargo.args(["build", "--workspace", "--profile", "test", "--example", &name]);
+    cargo.args(["--config", "profile.dev.package.'*'.debug-assertions=false"]);
     // Cargo sets these variables for a test. Build scripts that watch them would run again.
     let is_of_test = |name: &String| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
     for variable in env::vars_os().filter_map(|(name, _)| name.into_string().ok()).filter(is_of_test) {
