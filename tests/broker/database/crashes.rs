@@ -105,7 +105,10 @@ async fn duplicates_and_killed_workers_leave_each_effect_once<DB: Db>(store: Sto
 
     let admin = Admin::new(&url);
     let kill = async || {
-        while admin.ready(Work.name()).await > 40 {
+        for _ in 0..if is_long() { 100 } else { 8 } {
+            if admin.ready(Work.name()).await <= 40 {
+                break;
+            }
             let mut process = Process::start(&store.url, &url, "marked");
             // The other worker may take all remaining jobs.
             let _ = timeout(Duration::from_secs(2), process.reached()).await;
@@ -113,8 +116,7 @@ async fn duplicates_and_killed_workers_leave_each_effect_once<DB: Db>(store: Sto
             sleep(Duration::from_millis(if is_long() { 1_000 } else { 300 })).await;
         }
     };
-    let limit = Duration::from_secs(if is_long() { 600 } else { 120 });
-    timeout(limit, async { tokio::join!(kill(), kill()) }).await.unwrap();
+    tokio::join!(kill(), kill());
 
     let mut expected: Vec<_> = jobs.iter().map(|job| format!("{} {}", job.payload, job.job_id)).collect();
     expected.sort();

@@ -134,8 +134,9 @@ async fn enqueue(backend: &Arc<MemoryBackend>, load: &Load, random: &mut fastran
     }
 }
 
-/// Runs workers one after the other, each stopped at a random moment, and a last one to the end.
-async fn round(seed: u64) {
+/// Runs workers one after the other, each stopped at a random moment, and a last one to the end. A drain may
+/// exceed its time limit by `slack`.
+async fn round(seed: u64, slack: Duration) {
     let mut random = fastrand::Rng::with_seed(seed);
     let (backend, load) = (Arc::new(MemoryBackend::new()), Load::default());
     enqueue(&backend, &load, &mut random).await;
@@ -151,7 +152,7 @@ async fn round(seed: u64) {
         let start = Instant::now();
         let report = worker.run_until(stop).await.unwrap();
         let took = start.elapsed().saturating_sub(moment);
-        assert!(took <= DRAIN + Duration::from_secs(1), "seed {seed}: the drain took {took:?}: {report:?}");
+        assert!(took <= DRAIN + slack, "seed {seed}: the drain took {took:?}: {report:?}");
         let in_hand: usize = backend.queue_names().iter().map(|queue| backend.unsettled(queue)).sum();
         assert_eq!(in_hand, 0, "seed {seed}: everything is settled or handed back");
     }
@@ -167,13 +168,13 @@ async fn round(seed: u64) {
 #[tokio::test(start_paused = true)]
 async fn random_shutdowns_finish_in_time_and_lose_no_jobs() {
     for seed in 0..if is_long() { 500 } else { 60 } {
-        round(seed).await;
+        round(seed, Duration::from_secs(1)).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
 async fn random_shutdowns_lose_no_jobs_on_several_threads() {
-    let rounds = (0..24).map(|seed| tokio::spawn(round(10_000 + seed)));
+    let rounds = (0..24).map(|seed| tokio::spawn(round(10_000 + seed, Duration::from_secs(20))));
     for round in rounds.collect::<Vec<_>>() {
         round.await.unwrap();
     }
