@@ -61,6 +61,7 @@ impl TinyCrate {
             .env("CARGO_PROFILE_DEV_DEBUG", "0")
             .env("RUSTDOCFLAGS", "-D warnings")
             .env_remove("RUSTFLAGS")
+            .env_remove("CARGO_ENCODED_RUSTFLAGS")
             .output()
             .expect("cargo can be run");
         Ran { what: format!("cargo {} in {}", arguments.join(" "), self.root.display()), output }
