@@ -107,7 +107,8 @@ async fn a_changing_fleet_keeps_to_5000_per_second() {
 async fn jobs_continue_after_a_frozen_leader_and_a_deleted_permit_queue() {
     limited!("20/s", 4);
     let url = shared_broker();
-    let (world, starts) = (fill::<Call>(&url, 1_000).await, Starts::default());
+    // These jobs outlast the time limit of a step.
+    let (world, starts) = (fill::<Call>(&url, 4_000).await, Starts::default());
     let ten_more = async |member: &Member| member.0.until_ended(member.0.ended() + 10).await;
     let leader = Member::start::<Call>(&url, &starts).await;
     ten_more(&leader).await;
