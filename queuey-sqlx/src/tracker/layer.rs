@@ -64,8 +64,11 @@ impl<DB: Database> Layer for Tracker<DB> {
         let failed_save = run.state.lock().failed_save;
         match failed_save.filter(|_| error.kind() == JobErrorKind::Retryable) {
             None => Err(error),
-            // The newer run has a delivery of its own. Two requeued copies could replace each other for ever.
-            Some(FailedSave::Superseded) => Err(JobError::discard_msg("a newer run of the job has started")),
+            // The newer run may have lost its delivery, so this may be the job's only message. A deferral resets the
+            // redeliveries, without which two copies would replace each other for ever.
+            Some(FailedSave::Superseded) => {
+                Err(JobError::deferred_msg(MAX_PAUSE, "a newer run of the job has started"))
+            }
             // The handler has blocked its own save, and would do so again.
             Some(FailedSave::TimedOut) if self.writer.storage.save(run.key, None).await.is_ok() => Err(error),
             Some(_) => {
@@ -85,9 +88,7 @@ impl<DB: Database> Layer for Tracker<DB> {
         let own = settling.tracking.filter(|_| duplicate.is_none());
         let own = own.and_then(|tracking| own_change(settling, tracking, run.as_deref()));
         let mut requests = Vec::from_iter(own.map(|change| Request::new(settling.job, change)));
-        let is_superseded =
-            run.as_ref().is_some_and(|run| run.state.lock().failed_save == Some(FailedSave::Superseded));
-        if !is_superseded && duplicate.is_none_or(|duplicate| duplicate.0 != JobState::Succeeded) {
+        if duplicate.is_none_or(|duplicate| duplicate.0 != JobState::Succeeded) {
             requests.extend(later_changes(settling));
         }
         self.writer.request_all(requests).await?;

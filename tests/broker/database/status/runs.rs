@@ -16,7 +16,7 @@ on_each_database!(shared:
     a_running_job_stores_its_progress_and_renews_its_lease_while_a_copy_waits,
     a_job_without_a_lease_reads_as_interrupted_and_continues_at_its_cursor,
     an_old_run_writes_neither_progress_nor_cursor_nor_failure,
-    a_run_that_finds_itself_superseded_is_discarded_and_leaves_the_chain_open,
+    a_superseded_run_keeps_its_job_because_the_newer_run_may_have_lost_its_delivery,
     the_first_success_is_final_even_if_an_old_run_has_it,
     a_cursor_commits_and_rolls_back_with_its_transaction_and_a_takeover_waits_for_it,
 );
@@ -108,18 +108,28 @@ async fn an_old_run_writes_neither_progress_nor_cursor_nor_failure<DB: Db>(store
     assert_eq!(cursor(&worker.next().await.progress), Some(5));
 }
 
-async fn a_run_that_finds_itself_superseded_is_discarded_and_leaves_the_chain_open<DB: Db>(store: Store<DB>) {
+async fn a_superseded_run_keeps_its_job_because_the_newer_run_may_have_lost_its_delivery<DB: Db>(
+    store: Store<DB>,
+) {
     let site = Site::new(store).await;
     let ids = Chain::of(&Export(0)).then(&Export(1)).enqueue(&site.producer).await.unwrap();
-    let mut stale = site.worker_with_copy(&site.backend.pending(Shop::Work)[0]).await;
-    let old = stale.next().await;
+    let mut owner = site.worker_with_copy(&site.backend.pending(Shop::Work)[0].redelivered()).await;
+    let old = owner.next().await;
     site.expire_leases().await;
-    let mut worker = site.worker().await;
-    let _newest = worker.next().await;
+    let mut stale = site.worker().await;
+    let newest = stale.next().await;
     let error = old.progress.save(&1).await.unwrap_err();
-    stale.end(old, Err(error.into())).await;
-    assert_eq!(stale.running.stats().discarded, 1);
+    owner.end(old, Err(error.into())).await;
+    assert_eq!(owner.running.stats().discarded, 0);
+
+    // The job was a redelivery, but must not replace the newer run in turn.
+    until("the job waits for the newer run", || owner.running.stats().requeued > 0).await;
     assert_eq!([site.state(ids[0]).await, site.state(ids[1]).await], [Some(Running), Some(Waiting)]);
+    assert_eq!(site.status(ids[0]).await.runs, 2);
+    stale.running.cut_off().await;
+    drop(newest);
+    let again = owner.next().await;
+    assert_eq!((again.ctx.attempt, site.status(ids[0]).await.runs), (1, 3));
 }
 
 async fn the_first_success_is_final_even_if_an_old_run_has_it<DB: Db>(store: Store<DB>) {
