@@ -136,7 +136,8 @@ async fn a_second_chain_with_the_same_key_ends_at_its_first_job<DB: Db>(store: S
 }
 
 async fn a_duplicate_waits_while_the_lease_is_renewed<DB: Db>(store: Store<DB>) {
-    let once = Once::new(store.pool.clone()).lease(Duration::from_secs(3));
+    // Each renewal has two thirds of the lease to arrive, which must outlast a stall of the machine.
+    let once = Once::new(store.pool.clone()).lease(Duration::from_secs(9));
     let (backend, running, gate) = gated(once, || Ok(())).await;
     backend.publish_many(&vec![envelope(1); 2]).await;
     gate.reached().await;

@@ -50,7 +50,10 @@ pub(crate) async fn a_deferred_job_comes_back_ahead_of_the_backlog(world: World)
         .await;
     if world.in_place {
         // AMQP doesn't count the jobs that wait in the queue itself.
-        tokio::time::sleep(2 * SECOND).await;
+        tokio::time::sleep(4 * SECOND).await;
+    } else {
+        queuey_tests::eventually("it is back", || async { world.operator.ready(&config.name).await == 3 })
+            .await;
     }
     settle(first, Settlement::Ack).await;
     assert_eq!(drain(&mut stream, 3).await, ["deferred", "second", "third"]);
@@ -96,8 +99,13 @@ pub(crate) async fn a_deferral_of_zero_waits_and_a_delay_of_zero_does_not(world:
     let start = Instant::now();
     world.backend.defer(&job(&config, "deferred"), Duration::ZERO).await.unwrap();
     world.backend.publish(&job(&config, "at once"), Some(Duration::ZERO)).await.unwrap();
-    assert_eq!(drain(&mut stream, 1).await, ["at once"]);
-    assert_eq!(drain(&mut stream, 1).await, ["deferred"]);
+    // On a busy machine, the deferral may be over before the second job is published.
+    let may_be_due = !world.slack.is_zero() && start.elapsed() >= SECOND;
+    let labels = drain(&mut stream, 2).await;
+    assert!(
+        labels == ["at once", "deferred"] || (may_be_due && labels == ["deferred", "at once"]),
+        "{labels:?}"
+    );
     assert_on_time(&world, start, SECOND);
 }
 

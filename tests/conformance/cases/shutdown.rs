@@ -1,7 +1,7 @@
 //! A worker shuts down in time and loses no jobs.
 
 use super::*;
-use tokio::time::Instant;
+use tokio::{sync::Semaphore, time::Instant};
 
 /// Declares a queue, a job and a handler that sleeps for the job's `seconds` and logs its start and end.
 macro_rules! tasks {
@@ -106,17 +106,30 @@ pub(crate) async fn shutdown_finishes_running_jobs_and_requeues_the_rest(world: 
     tasks!();
     let log = Log::default();
     enqueue(&world, &[1; 14]).await;
-    let worker = || builder(&world).concurrency(2).handler(sleeper(&log));
-    let first = Running::start(worker()).await;
+    // The first two jobs wait for the shutdown, because an ack would change the number of ready jobs.
+    let gate = Arc::new(Semaphore::new(0));
+    let gated = FnHandler::<Task, _>::with(
+        (log.clone(), gate.clone()),
+        async |(log, gate): (Log<&'static str>, Arc<Semaphore>), job: Task, _ctx| {
+            note(&log, "begun");
+            drop(gate.acquire().await);
+            tokio::time::sleep(Duration::from_secs(job.seconds)).await;
+            note(&log, "ended");
+            Ok(())
+        },
+    );
+    let first = Running::start(builder(&world).concurrency(2).handler(gated)).await;
     until("two run", || noted(&log).len() == 2).await;
     queuey_tests::eventually("the prefetch is full", || async {
         world.operator.ready(Set::Work.name()).await == 4
     })
     .await;
+    first.handle.shutdown();
+    gate.add_permits(2);
     let report = first.stop().await;
     assert_eq!((report.finished, report.aborted.len()), (2, 0));
     assert!((1..=8).contains(&report.returned), "the rest of the prefetch: {}", report.returned);
-    let second = Running::start(worker()).await;
+    let second = Running::start(builder(&world).concurrency(2).handler(sleeper(&log))).await;
     second.until_ended(12).await;
     assert_eq!(noted(&log).iter().filter(|entry| **entry == "ended").count(), 14, "each once");
     second.stop().await;

@@ -29,16 +29,16 @@ pub(crate) async fn a_returning_deferral_overtakes_all_but_the_prefetched(world:
                 let builder =
                     Worker::<Set>::builder(world.backend.clone()).queues(&[Set::$queue]).concurrency(1);
                 let producer = producer::<Set>(&world).await;
-                for number in 0..30 {
+                for number in 0..45 {
                     producer.enqueue(&Step { number }).await.unwrap();
                 }
                 let worker = Running::start(builder.handler(handler)).await;
                 until("it is due", || noted(&order).len() >= 2).await;
-                worker.until_ended(30).await;
+                worker.until_ended(45).await;
                 let order = noted(&order);
                 let back = order.iter().position(|step| *step == (0, 1)).unwrap();
                 // Ten jobs run during the 2 s deferral (up to 3 s if rounded up), then the prefetched jobs.
-                let expected = if world.slack.is_zero() { 10..=11 + $prefetch } else { 1..=28 };
+                let expected = if world.slack.is_zero() { 10..=11 + $prefetch } else { 1..=43 };
                 assert!(expected.contains(&back), "prefetch {}: {order:?}", $prefetch);
                 let backlog: Vec<usize> =
                     order.iter().map(|step| step.0).filter(|number| *number > 0).collect();

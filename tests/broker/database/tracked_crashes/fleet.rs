@@ -106,7 +106,10 @@ impl<'a, DB: Db> Fleet<'a, DB> {
             (Fault::Database(_), _, Some(server)) => spawn_blocking(move || server.crash()).await.unwrap(),
             (Fault::Database(_), _, None) => {
                 drop((process, self.steady.take()));
+                self.wait_for_consumers(0).await;
                 self.steady = Some(self.role(0).start());
+                // The next fault may cut the connection, which would end a worker that is still starting.
+                self.wait_for_consumers(1).await;
                 return;
             }
             (Fault::Broker(_), None, _) => self.proxies.iter().for_each(Proxy::cut),

@@ -5,7 +5,7 @@ use queuey_broker_tests::{ClosedPort, Proxy};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use crate::fixtures::control_log::*;
+use crate::{command_line::queues_and_workers::repeat_until, fixtures::control_log::*};
 
 /// Declares `Set`, its job `Task`, and `worker`, which starts a worker with one slot.
 macro_rules! tasks {
@@ -58,7 +58,10 @@ async fn job_and_cancel_tell_each_state_apart() {
     until("one job hangs", || running.stats().started == 4).await;
     let invented = Uuid::now_v7().to_string();
 
-    let find = async |id: &str| run(&url, &["job", id, "--queue", queue]).await;
+    let find = async |id: &str| {
+        let search = async || run(&url, &["job", id, "--queue", queue]).await;
+        repeat_until(search, |_, found| found.iter().all(|job| job["gaps"] == json!([]))).await
+    };
     let (code, found, talk) = find(&format!("job_id={dead}")).await;
     assert_eq!((code, &found[0]["state"], &found[0]["gaps"]), (0, &json!("dead"), &json!([])), "{talk}");
     assert_eq!(found[0]["earlier_errors"][0]["message"], " [2J error 1");

@@ -169,17 +169,20 @@ async fn a_second_signal_ends_a_replay_and_says_what_may_still_arrive() {
     let (proxy, yard) =
         (Proxy::start(&url).await, Graveyard::dig(&url, "signals", QueueKind::Classic, 300).await);
     let replay = ["dead", "replay", &yard.queue, "--all", "--rate", "20/s", "--yes"];
-    let replaying =
+    let mut replaying =
         program(proxy.url(), &replay).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     eventually("it has begun", async || yard.admin.ready(&yard.queue).await > 0).await;
     proxy.stall();
-    for _ in 0..2 {
-        let signal = Command::new("kill").args(["-INT", &replaying.id().to_string()]).status().unwrap();
-        assert!(signal.success());
-        // Two signals within a second count as one.
-        tokio::time::sleep(Duration::from_millis(1_500)).await;
-    }
-    let ran = Ran::of(spawn_blocking(move || replaying.wait_with_output().unwrap()).await.unwrap());
+    let id = replaying.id().to_string();
+    let interrupt = || assert!(Command::new("kill").args(["-INT", &id]).status().unwrap().success());
+    let mut lines = BufReader::new(replaying.stderr.take().unwrap()).lines().map(|line| line.unwrap());
+    interrupt();
+    // A signal is ignored for a second after the command has handled the first one.
+    assert!(lines.any(|line| line.contains("interrupted: finishing")));
+    tokio::time::sleep(Duration::from_millis(1_100)).await;
+    interrupt();
+    let mut ran = Ran::of(spawn_blocking(move || replaying.wait_with_output().unwrap()).await.unwrap());
+    ran.talk = Vec::from_iter(lines).join("\n");
     assert!(
         ran.code == 130 && ran.talk.contains("already sent may still arrive"),
         "{} {}",

@@ -40,8 +40,13 @@ async fn an_edited_job_reaches_the_shard_of_its_new_key_and_dies_with_its_former
     Producer::<Set>::new(backend.clone()).await.unwrap().enqueue(&task("acem")).await.unwrap();
     run_until_dead().await;
 
-    let found =
-        async |option, text| run(&url, &["dead", "ls", queue, "--json", option, text]).await.objects();
+    // A quorum queue requeues the dead letter a moment after a command has read it.
+    let dead = format!("{queue}.dead");
+    let until_requeued = async || eventually("it is ready", async || admin.ready(&dead).await == 1).await;
+    let found = async |option, text| {
+        until_requeued().await;
+        run(&url, &["dead", "ls", queue, "--json", option, text]).await.objects()
+    };
     assert!(
         found("--payload-has", "/orders=3").await.is_empty() && found("--search", "ace").await.is_empty()
     );
@@ -49,6 +54,7 @@ async fn an_edited_job_reaches_the_shard_of_its_new_key_and_dies_with_its_former
     let id = found("--search", "acem").await[0]["id"].as_str().unwrap().to_owned();
     let path = std::env::temp_dir().join(format!("{queue}.json"));
     let edit = async |payload: &str, more: &[&str]| {
+        until_requeued().await;
         std::fs::write(&path, payload).unwrap();
         let start = ["dead", "replay", queue, "--yes", "--new-payload", path.to_str().unwrap()];
         run(&url, &[&start, more].concat()).await
@@ -75,6 +81,7 @@ async fn an_edited_job_reaches_the_shard_of_its_new_key_and_dies_with_its_former
     ] {
         assert!(shown.lines().any(|shown| shown == line), "{shown}");
     }
+    until_requeued().await;
     let shown = run(&url, &["dead", "show", queue, &id, "--json"]).await.data;
     assert!(shown.contains("before_edit") && !shown.contains("orders"), "{shown}");
     std::fs::remove_file(&path).unwrap();

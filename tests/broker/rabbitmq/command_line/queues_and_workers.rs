@@ -26,6 +26,21 @@ pub(crate) async fn run(url: &str, arguments: &[&str]) -> (i32, Vec<Value>, Stri
     (output.status.code().unwrap(), objects, String::from_utf8(output.stderr).unwrap())
 }
 
+/// Repeats `command` until its result is complete, because a command omits a worker that replies late.
+/// Returns an incomplete result after a minute.
+pub(crate) async fn repeat_until(
+    command: impl AsyncFn() -> (i32, Vec<Value>, String),
+    is_complete: impl Fn(i32, &[Value]) -> bool,
+) -> (i32, Vec<Value>, String) {
+    let begun = Instant::now();
+    loop {
+        let (code, objects, talk) = command().await;
+        if is_complete(code, &objects) || begun.elapsed() > Duration::from_secs(60) {
+            return (code, objects, talk);
+        }
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_queue_with_prefetched_jobs_is_not_reported_as_empty() {
     let url = shared_broker();
@@ -78,6 +93,8 @@ async fn an_operator_pauses_a_queue_lists_its_workers_and_drains_them() {
     }
     let running = || workers.iter().map(|worker| worker.stats().in_flight).sum::<u64>();
     until("both run", || running() == 2).await;
+    until("all consume", || workers.iter().all(|worker| worker.handle.health().ready)).await;
+    let has_all_workers = |_: i32, rows: &[Value]| rows.first().is_none_or(|row| row["workers"] == 3);
 
     for (arguments, code) in [
         (vec!["queue", "pause", queue], 5),
@@ -97,8 +114,8 @@ async fn an_operator_pauses_a_queue_lists_its_workers_and_drains_them() {
     assert!(workers.iter().all(|worker| worker.handle.paused().is_empty()));
 
     let begun = Instant::now();
-    let (code, told, talk) =
-        run(&url, &["queue", "pause", queue, "--for", "10m", "--why", "a test", "--yes"]).await;
+    let pause = ["queue", "pause", queue, "--for", "10m", "--why", "a test", "--yes"];
+    let (code, told, talk) = repeat_until(async || run(&url, &pause).await, has_all_workers).await;
     eprintln!("told after {:?}", begun.elapsed());
     assert_eq!(code, 0, "{talk}");
     assert_eq!(
@@ -107,7 +124,8 @@ async fn an_operator_pauses_a_queue_lists_its_workers_and_drains_them() {
     );
     assert!(workers.iter().all(|worker| worker.handle.paused()[queue].why == "a test"));
 
-    let (code, listed, talk) = run(&url, &["workers", "--log", &log]).await;
+    let list = async || run(&url, &["workers", "--log", &log]).await;
+    let (code, listed, talk) = repeat_until(list, |_, rows| rows.len() >= 3).await;
     assert_eq!((code, listed.len()), (0, 3), "{talk}");
     assert!(listed.iter().all(|worker| worker["pid"] == std::process::id() && worker["slots"] == 18));
     for worker in &listed {
@@ -116,7 +134,8 @@ async fn an_operator_pauses_a_queue_lists_its_workers_and_drains_them() {
         assert_eq!((&paused["paused"], &paused["paused_why"]), (&true.into(), &"a test".into()));
         assert!(paused["paused_by"].as_str().is_some_and(|by| !by.is_empty()), "{paused}");
     }
-    let (code, stats, talk) = run(&url, &["stats", queue]).await;
+    let (code, stats, talk) =
+        repeat_until(async || run(&url, &["stats", queue]).await, has_all_workers).await;
     assert_eq!((code, &stats[0]["running"], &stats[0]["paused"]), (0, &2.into(), &3.into()), "{talk}");
     assert_eq!((&stats[0]["consumers"], &stats[0]["ready"]), (&0.into(), &0.into()));
     assert!(stats[0]["latency_ms"].is_u64() && stats[0]["in_per_s"].is_null(), "{stats:?}");
@@ -142,8 +161,9 @@ async fn an_operator_pauses_a_queue_lists_its_workers_and_drains_them() {
     assert_eq!((code, &left[0]["empty"]), (3, &false.into()), "{talk}");
 
     for worker in listed {
-        let (code, _, talk) =
-            run(&url, &["worker", "drain", worker["id"].as_str().unwrap(), "--log", &log, "--yes"]).await;
+        let drain = ["worker", "drain", worker["id"].as_str().unwrap(), "--log", &log, "--yes"];
+        // Exit code 1 means that the worker was not found.
+        let (code, _, talk) = repeat_until(async || run(&url, &drain).await, |code, _| code != 1).await;
         assert_eq!(code, 0, "{talk}");
     }
     until("all have shut down", || workers.iter().all(|worker| worker.handle.is_shutdown())).await;

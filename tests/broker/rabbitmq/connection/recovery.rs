@@ -339,7 +339,7 @@ async fn a_reconnect_tries_other_nodes_before_the_unresponsive_node() {
     // With this timeout, trying the unresponsive node first would outlast the test.
     let options = RabbitMqOptions::default()
         .connect_timeout(600 * SECOND)
-        .heartbeat(SECOND)
+        .heartbeat(2 * SECOND)
         .with_addresses([nodes[1].url()]);
     let (backend, events) = crate::fixtures::backend_and_jobs::connect(nodes[0].url(), options).await;
     let recovered = |event: &ConnectionEvent| matches!(event, ConnectionEvent::Recovered { .. });

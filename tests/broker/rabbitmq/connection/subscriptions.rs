@@ -155,16 +155,26 @@ async fn a_mismatched_hold_queue_fails_only_enqueues_with_its_delay() {
     let delivery = next(&mut stream).await;
     let successor = delivery.envelope().next_attempt();
     let settling = tokio::spawn(delivery.settle(Settlement::Retry { next: successor, delay: 3 * SECOND }));
+    let mut retried = None;
     for round in 0..5 {
         let error = scene.backend.publish(&scene.job("x"), Some(3 * SECOND)).await.expect_err("held");
         assert!(matches!(&error, Error::QueueMismatch { queue, .. } if *queue == foreign), "{error}");
         scene.backend.publish(&scene.job("x"), Some(SECOND)).await.unwrap();
         scene.publish(&format!("bystander {round}")).await;
-        next(&mut stream).await.ack().await.unwrap();
+        let delivery = next(&mut stream).await;
+        // On a busy machine the retry is due before the last round.
+        if label(&*delivery) == "needs it" {
+            retried = Some(delivery);
+        } else {
+            delivery.ack().await.unwrap();
+        }
     }
     // A retry falls back to a slightly longer delay, whereas an enqueue fails.
     settling.await.unwrap().unwrap();
     let again = loop {
+        if let Some(delivery) = retried.take() {
+            break delivery;
+        }
         let delivery = next(&mut stream).await;
         if label(&*delivery) == "needs it" {
             break delivery;
@@ -208,7 +218,8 @@ async fn a_delayed_job_with_a_late_confirm_is_neither_lost_nor_early() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_enqueue_during_an_outage_times_out_and_sends_nothing() {
-    let options = RabbitMqOptions::default().publish_timeout(2 * SECOND);
+    // The timeout also limits the requests that must succeed.
+    let options = RabbitMqOptions::default().publish_timeout(5 * SECOND);
     let scene = Scene::set("outage", options).await;
     scene.relay.refuse(true);
     scene.relay.cut();

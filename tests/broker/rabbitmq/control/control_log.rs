@@ -107,9 +107,11 @@ async fn a_control_log_deleted_while_nothing_is_paused_keeps_working() {
     let mut first = tool::<Set>(&place).await;
     for _ in 0..3 {
         change(&mut first, pause(Set::Work)).await.unwrap();
+        // The worker must know a revision before the log is deleted.
+        until("it is paused", || is_paused(&worker)).await;
         change(&mut first, resume(Set::Work)).await.unwrap();
+        until("it goes on", || !is_paused(&worker)).await;
     }
-    until("it goes on", || !is_paused(&worker)).await;
     drop(first);
     admin.delete(&log).await;
     eventually("the worker has told anew what holds", async || {
@@ -181,7 +183,9 @@ async fn redelivered_jobs_survive_any_number_of_pauses() {
     let builder = Worker::<Counting>::builder(backend).concurrency(1).handler(handler);
     let worker = Running::start(builder).await;
     let admin = Admin::new(&url);
-    for left in (15..20).rev() {
+    for left in (15..20_u32).rev() {
+        // The job of the previous round may still be in flight.
+        until("the next one has started", || worker.stats().started == u64::from(20 - left)).await;
         until("one runs", || worker.stats().in_flight == 1).await;
         worker.handle.pause(Counting::Work).unwrap();
         gate.add_permits(1);

@@ -232,11 +232,16 @@ async fn kill_workers_under_load(scene: Scene) {
         worker.signal("-KILL");
         worker.end().await;
     }
-    let (last, admin, given_up) = (scene.start(), Admin::new(&scene.url), AtomicUsize::new(0));
+    let (admin, given_up) = (Admin::new(&scene.url), AtomicUsize::new(0));
+    let consumers = async || admin.queue(&scene.queue).await.unwrap().consumers;
+    eventually("the killed workers are gone", async || consumers().await == 0).await;
+    let last = scene.start();
+    // All jobs may have ended already, and a worker that is still starting has no signal handler.
+    eventually("the last worker consumes", async || consumers().await > 0).await;
     // A job that was in flight during more kills than its redelivery limit is dead-lettered as a poison job.
     eventually("all have ended", async || {
         given_up.fetch_add(scene.take_dead_letters(&admin).await, SeqCst);
-        scene.ledger.open() == 0
+        scene.ledger.open() == 0 && admin.ready(&scene.queue).await == 0
     })
     .await;
     last.signal("-TERM");

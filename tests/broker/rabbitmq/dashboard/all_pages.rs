@@ -167,6 +167,8 @@ async fn drain(browser: &Browser, shop: Shop) {
     browser.click("nav a", "Workers");
     browser.sees("[data-label=Started]", "ago");
     picture(browser, "workers", (1280, 410), "light");
+    // A view lacks a worker whose reply was late.
+    browser.sees("tr[data-key]", "reports");
     let id = browser.evaluate(
         "[...document.querySelectorAll('tr')].find(row => row.innerText.includes('reports')).dataset.key",
     );

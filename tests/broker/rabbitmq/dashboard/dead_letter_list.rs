@@ -35,6 +35,8 @@ async fn ticks_stay_on_their_rows_and_limit_a_replay_and_a_deletion() {
     browser.click("#ticked label", "Tick all");
     confirm(&browser, "#ticked button", "Delete 25 ticked");
     browser.sees("#operations", "Deleted 25 of 25");
+    // The earlier list's "Delete all 27" also contains "Delete all 2".
+    browser.sees(".entry:first-child code", "28");
     browser.sees("button", "Delete all 2");
     browser.sees("#ticked:not(:has(:checked)) button:disabled", "Delete ticked");
 

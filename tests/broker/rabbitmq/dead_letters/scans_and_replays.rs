@@ -198,7 +198,8 @@ async fn a_replay_skips_new_dead_letters_and_can_be_stopped() {
     let url = shared_broker();
     let yard = Arc::new(Graveyard::dig(&url, "slow", QueueKind::Quorum, 200).await);
     let letters = yard.letters().await;
-    let slow = Replay::of(Filter::new()).rate("200/s".parse().unwrap());
+    // The replay must outlast the arrival of the new dead letters.
+    let slow = Replay::of(Filter::new()).rate("30/s".parse().unwrap());
     let replaying = tokio::spawn({
         let letters = letters.clone();
         async move { letters.replay(slow).await }

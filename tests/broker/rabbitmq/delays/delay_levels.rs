@@ -51,7 +51,8 @@ async fn queues_deleted_while_jobs_are_delayed_are_recreated() {
     let (backend, events) = connect(node.url(), RabbitMqOptions::default()).await;
     backend.declare(std::slice::from_ref(&config)).await.unwrap();
     let mut stream = backend.consume(&config).await.unwrap();
-    backend.publish(&job(&config, "waits"), Some(6 * SECOND)).await.unwrap();
+    // This delay must outlast two short delays and the recreation of the queues.
+    backend.publish(&job(&config, "waits"), Some(14 * SECOND)).await.unwrap();
     // Delete an empty level and the work queue.
     backend.publish(&job(&config, "first"), Some(SECOND)).await.unwrap();
     assert_eq!(drain(&mut stream, 1).await, ["first"]);

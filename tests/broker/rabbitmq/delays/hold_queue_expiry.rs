@@ -306,7 +306,7 @@ async fn every_confirmed_delayed_job_arrives_despite_random_stalls() {
     until("every job arrives", || ledger.open() == 0).await;
     let (jobs, duplicates, errors) = (ledger.len(), ledger.assert_balanced(&[]), ledger.errors());
     println!("{jobs} jobs, {stalls} stalls, {duplicates} duplicates, (unconfirmed, refused) {errors:?}");
-    assert!(jobs >= if is_long() { 200 } else { 50 }, "{jobs}");
+    assert!(jobs >= min_jobs(), "{jobs}");
     assert!(duplicates <= stalls * 2 * AT_RANDOM, "{duplicates} duplicates");
     worker.stop().await;
     Admin::new(&url).delete_all(Busy::Work.name(), &[BUSY_DELAY, BUSY_DELAY * 2, BUSY_DELAY * 4]).await;
@@ -314,6 +314,11 @@ async fn every_confirmed_delayed_job_arrives_despite_random_stalls() {
 
 /// Number of concurrent enqueues per backend behind the stalling proxy.
 const AT_RANDOM: usize = 4;
+
+/// Returns the number of jobs that the test with random stalls needs.
+fn min_jobs() -> usize {
+    if is_long() { 200 } else { 50 }
+}
 
 async fn stall_now_and_then(proxy: &Proxy, end: Instant) -> usize {
     let mut stalls = 0;
@@ -345,7 +350,8 @@ async fn enqueue_on_schedule(backend: Arc<RabbitMqBackend>, ledger: &Ledger, end
 
 async fn enqueue_at_random(backend: Arc<RabbitMqBackend>, ledger: &Ledger, end: Instant) {
     let producer = Producer::<Busy, _>::new(backend).await.unwrap();
-    while Instant::now() < end {
+    // Long stalls may leave too little time for enough jobs before `end`.
+    while Instant::now() < end || (ledger.len() < min_jobs() && Instant::now() < end + SLACK) {
         tokio::time::sleep(Duration::from_millis(fastrand::u64(0..300))).await;
         enqueue(&producer, ledger).await;
     }

@@ -53,8 +53,9 @@ mod jitter {
     }
 
     fn policy() -> RetryPolicy {
-        let backoff = Backoff::Exponential { base: SECOND, factor: 2.0, max: longest() };
-        RetryPolicy::new(if is_long() { 6 } else { 4 }, backoff).jitter(0.5)
+        // A shorter hold queue may expire during a slow publish, and the backend then publishes a duplicate.
+        let backoff = Backoff::Exponential { base: 3 * SECOND, factor: 2.0, max: longest() };
+        RetryPolicy::new(if is_long() { 5 } else { 4 }, backoff).jitter(0.5)
     }
 
     queue_set!(Set { Work: |queue| queue.prefetch(50).retry(policy()) });

@@ -336,7 +336,7 @@ async fn a_queue_with_a_ttl_and_a_queue_that_turns_out_classic_use_delay_queues(
 #[tokio::test(flavor = "multi_thread")]
 async fn consuming_continues_after_an_ack_timeout_and_after_the_queue_is_deleted() {
     let url = broker();
-    let mut scene = Scene::new(&url, in_place(), quorum("timeout").ack_timeout(2 * SECOND)).await;
+    let mut scene = Scene::new(&url, in_place(), quorum("timeout").ack_timeout(5 * SECOND)).await;
     let slow = scene.deliver("slow").await;
     assert_eq!(drain(&mut scene.stream, 1).await, ["slow"]);
     tokio::time::timeout(SLACK, slow.lost()).await.unwrap();

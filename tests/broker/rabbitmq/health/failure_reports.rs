@@ -123,7 +123,7 @@ mod huge_reasons {
 mod foreign_headers {
     use super::*;
 
-    const WAIT: std::time::Duration = SECOND;
+    const WAIT: std::time::Duration = SECOND.saturating_mul(2);
 
     queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::fixed(3, WAIT)) });
 
@@ -287,7 +287,7 @@ mod told {
         until("one runs", || worker.stats().in_flight == 1).await;
         gate.add_permits(1);
         worker.until_ended(1).await;
-        assert_eq!(worker.stats().in_flight, 0);
+        until("none runs", || worker.stats().in_flight == 0).await;
 
         node.memory_alarm(true).await;
         let error = producer.enqueue(&job).await.expect_err("enqueued in an alarm");

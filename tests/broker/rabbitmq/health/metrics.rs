@@ -113,6 +113,9 @@ async fn metrics_match_the_statistics_and_the_ledger_despite_connection_cuts() {
             }
         };
         tokio::join!(join_all(enqueues), cut);
+        // The next cut would miss a connection that is still down.
+        let recovered = || events.count(|event| matches!(event, ConnectionEvent::Recovered { .. }));
+        until("both connections are back", || recovered() >= 2 * CUTS.min(part + 1)).await;
     }
     // A job runs again if its ack was lost in a cut.
     // Each thousand jobs have their own deadline, so that the long run asserts no speed.

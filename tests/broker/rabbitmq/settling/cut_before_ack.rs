@@ -37,12 +37,13 @@ async fn copy_and_cut(url: &str, enqueues: usize) {
         }
         let is_consume = |frame: &&Frame| frame.name == "basic.consume";
         let connection = proxy.frames().iter().rfind(is_consume).unwrap().connection;
+        // A cut during an unconfirmed publish may duplicate the job. So only one delivery is settled, and only after
+        // the backend has acknowledged the original of the previous round.
+        until("the original is acknowledged", || cuts == 0 || count_acks(&proxy, connection) > 0).await;
         plan_cut(&proxy, connection);
-        let settling = deliveries.into_iter().map(|delivery| {
-            let next = delivery.envelope().redelivered();
-            delivery.settle(Settlement::Redeliver { next })
-        });
-        join_all(settling).await;
+        let delivery = deliveries.remove(0);
+        let next = delivery.envelope().redelivered();
+        let _ = delivery.settle(Settlement::Redeliver { next }).await;
         eventually("the connection is cut", async || events.lost() > cuts).await;
     }
     let mut copies = drain(&mut stream, enqueues).await.len();
@@ -58,11 +59,13 @@ async fn copy_and_cut(url: &str, enqueues: usize) {
 
 /// Cuts the connection before the next acknowledgement.
 fn plan_cut(proxy: &Proxy, connection: usize) {
-    let direction = Direction::ToBroker;
-    let is_ack =
-        |frame: &&Frame| (frame.connection, frame.direction, frame.name) == (connection, direction, ACK);
-    let ordinal = proxy.frames().iter().filter(is_ack).count() + 1;
-    proxy.plan(Frame { connection, direction, name: ACK, ordinal }, Fault::CutBefore);
+    let ordinal = count_acks(proxy, connection) + 1;
+    proxy.plan(Frame { connection, direction: Direction::ToBroker, name: ACK, ordinal }, Fault::CutBefore);
+}
+
+fn count_acks(proxy: &Proxy, connection: usize) -> usize {
+    let wanted = (connection, Direction::ToBroker, ACK);
+    proxy.frames().iter().filter(|frame| (frame.connection, frame.direction, frame.name) == wanted).count()
 }
 
 queue_set!(Set { Work });

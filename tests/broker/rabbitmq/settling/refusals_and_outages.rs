@@ -302,6 +302,8 @@ async fn a_run_that_ends_around_the_deadline_is_settled_or_not_and_never_half() 
         // The last two jobs may not have been delivered yet.
         assert_eq!(report.finished + report.aborted.len() as u64, 6, "{report:?}");
         assert_eq!(events.lost(), 0);
+        // A late broker requeues the deliveries after the worker has stopped.
+        eventually("no job is lost", async || admin.ready(Own::Work.name()).await >= 8).await;
         let left = admin.take_all(Own::Work.name()).await;
         assert!(
             left.len() == 8 || (!in_time && left.len() > 8),
@@ -396,7 +398,7 @@ async fn publish_in_an_outage() {
     let url = shared_broker();
     let proxy = Proxy::start(&url).await;
     let options = RabbitMqOptions::default().publish_timeout(Duration::from_millis(200));
-    let (backend, _) = connect(proxy.url(), options).await;
+    let (backend, events) = connect(proxy.url(), options).await;
     let work = QueueConfig::new(queuey_broker_tests::unique("settling", "outage"));
     // Declare with a second backend, because 200 ms is too short on a busy machine.
     let (patient, _) = connect(&url, RabbitMqOptions::default()).await;
@@ -406,6 +408,8 @@ async fn publish_in_an_outage() {
         (0..1_000).map(|_| queuey::Envelope::raw("job", &work.name, payload.clone())).collect();
     proxy.refuse_new().await;
     proxy.cut();
+    // A publish that is sent before the loss is noticed fails as unconfirmed.
+    until("the loss is noticed", || events.lost() > 0).await;
     let before = memory("self", "VmRSS").unwrap();
     for _ in 0..if is_long() { 100 } else { 30 } {
         let results = backend.publish_many(&jobs).await;

@@ -60,11 +60,11 @@ async fn deleting_a_paused_queue_does_not_affect_other_queues() {
     let backend = Arc::new(RabbitMqBackend::with_options(&url, options).await.unwrap());
     let builder = Worker::<Own, _>::builder(backend).handler(FnHandler::<First, _>::new(async |_, _| Ok(())));
     let worker = Running::start(builder.handler(FnHandler::<Second, _>::new(async |_, _| Ok(())))).await;
+    let has_consumers = async |count| admin.queue(Own::Gone.name()).await.unwrap().consumers == count;
+    // A queue that is missing at the first subscribe ends the worker.
+    eventually("the worker has subscribed", || has_consumers(1)).await;
     worker.handle.pause(Own::Gone).unwrap();
-    eventually("nobody consumes it", async || {
-        admin.queue(Own::Gone.name()).await.is_some_and(|queue| queue.consumers == 0)
-    })
-    .await;
+    eventually("nobody consumes it", || has_consumers(0)).await;
     admin.delete(Own::Gone.name()).await;
     worker.handle.resume(Own::Gone).unwrap();
     tokio::time::sleep(Duration::from_secs(1)).await;

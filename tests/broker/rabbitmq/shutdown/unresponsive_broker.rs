@@ -74,7 +74,8 @@ async fn finish(url: &str, ledger: &Arc<Ledger>) {
     let worker = Running::start(builder).await;
     until("all that was left is run", || ledger.open() == 0).await;
     worker.stop().await;
-    clear(&backend, &Admin::new(url), &[Set::Work.name()], &[]).await;
+    // An unconfirmed retry may wait in the hold queue, and would become a seventh job of the next round.
+    clear(&backend, &Admin::new(url), &[Set::Work.name()], &[SECOND]).await;
 }
 
 /// A broker failure during shutdown.
@@ -90,7 +91,11 @@ impl Trouble {
         match self {
             Trouble::TakesNoMessages => node.memory_alarm(true).await,
             Trouble::IsFrozen => node.pause().await,
-            Trouble::IsGone => node.kill9().await,
+            Trouble::IsGone => {
+                // The queue was just declared, and must be on disk before the crash.
+                node.flush().await;
+                node.kill9().await;
+            }
         }
     }
 

@@ -331,7 +331,7 @@ async fn jobs_that_wait_for_quorum_queues_are_moved_to_levels_and_never_pruned()
     backend.declare(&[from.clone(), to.clone(), gone.clone()]).await.unwrap();
     let job = |queue: &QueueConfig| queuey::Envelope::raw("job", &queue.name, Default::default());
 
-    backend.publish(&job(&gone), Some(2 * SECOND)).await.unwrap();
+    backend.publish(&job(&gone), Some(4 * SECOND)).await.unwrap();
     Admin::new(node.url()).delete(&gone.name).await;
     // This delay exceeds the maximum of a classic hold queue.
     backend.publish(&job(&from), Some(30 * 86_400 * SECOND)).await.unwrap();

@@ -130,6 +130,11 @@ async fn reject_publish(scene: Scene<'_>) {
     scene.publish("retried").await.unwrap();
     let delivery = next(&mut stream).await;
     drop(stream);
+    // The consumer is cancelled in the background, and would take jobs out of the queue until then.
+    eventually("the consumer is gone", || async {
+        scene.admin.queue(&scene.config.name).await.is_some_and(|queue| queue.consumers == 0)
+    })
+    .await;
     for number in 0..10 {
         scene.publish(&number.to_string()).await.unwrap();
     }
