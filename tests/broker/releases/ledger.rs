@@ -1,4 +1,4 @@
-//! Checks the ledger that the processes of `program.rs` write.
+//! Checks the ledger that the processes of `program.rs` and the workers of events write.
 
 use std::collections::{HashMap, HashSet};
 
@@ -66,6 +66,13 @@ impl<'a> Ledger<'a> {
             ("started", &[job, attempt, deferrals]) => {
                 self.start(process, micros, (job, attempt, deferrals))?;
             }
+            // A job without a key has no order.
+            ("handled", &[job]) => {
+                self.workers.insert((job, 1, 0), process);
+                if self.succeeded.insert(job, index).is_some() {
+                    return Err("a job runs twice");
+                }
+            }
             (_, &[job, attempt, deferrals, delay]) => {
                 if self.running.remove(&(job % KEYS)) != Some(process) {
                     return Err("two jobs of a key have run at once");
@@ -124,6 +131,7 @@ fn the_ledger_finds_each_broken_promise() {
         ("a 0 started 0 1 0; a 0 killed; b 1 started 0 1 0", None),
         ("a 0 started 0 1 0; a 0 stopping; a 1 failed 0 1 0 9000; b 2 started 0 1 0", None),
         ("a 0 started 24 1 0", Some("a job overtakes the previous job of its key")),
+        ("a 0 handled 0; b 1 handled 0", Some("a job runs twice")),
         ("a 0 started 0 2 0", Some("an attempt is skipped")),
         (
             "a 0 started 0 1 0; a 1 failed 0 1 0 9000; b 9001 started 0 1 0",

@@ -7,6 +7,8 @@ mod earlier;
 mod ledger;
 mod sql_program;
 mod sql;
+mod feature_program;
+mod features;
 
 use std::{
     cell::{Cell, RefCell},
@@ -32,15 +34,26 @@ const OLD_COMMIT: &str = "c9ca557";
 static OLD_PROGRAM: LazyLock<PathBuf> =
     LazyLock::new(|| earlier::build_against(OLD_COMMIT, "program", include_str!("program.rs")));
 
+static PROGRAM: Program = Program { commit: OLD_COMMIT, old: &OLD_PROGRAM, test: "child_process" };
+
 const WORKERS: usize = 3;
 
 /// Number of jobs that succeed between two changes of the workers.
 const JOBS_PER_STEP: usize = 60;
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Release {
     Old,
     New,
+}
+
+/// A program in both releases.
+struct Program {
+    commit: &'static str,
+    /// The build against that commit.
+    old: &'static LazyLock<PathBuf>,
+    /// Name of the test that runs the program of this checkout.
+    test: &'static str,
 }
 
 /// Runs the program of this checkout. Does nothing unless [`Fleet::spawn`] started the process.
@@ -164,19 +177,23 @@ async fn deploy_and_roll_back(fleet: &Fleet, kills: bool) {
     });
 }
 
-/// Runs a test on a new queue, and deletes the queue. The ledger and the logs of a failed test are kept.
 async fn with_fleet(name: &str, test: impl AsyncFnOnce(&Fleet)) {
+    with_fleet_of(&PROGRAM, name, test).await;
+}
+
+/// Runs a test on a new queue, and deletes the queue. The ledger and the logs of a failed test are kept.
+async fn with_fleet_of(program: &'static Program, name: &str, test: impl AsyncFnOnce(&Fleet)) {
     let url = shared_broker();
-    earlier::require_commit(OLD_COMMIT);
-    let old_program = OLD_PROGRAM.clone();
+    earlier::require_commit(program.commit);
+    LazyLock::force(program.old);
     let queue = unique("releases", name);
     let folder = env::temp_dir().join(&queue);
     let ledger = folder.join("ledger");
     fs::create_dir(&folder).unwrap();
     File::create(&ledger).unwrap();
     println!("ledger and logs: {}", folder.display());
-    let fleet =
-        Fleet { url: url.clone().into(), queue, folder, ledger, old_program, processes: Cell::new(0) };
+    let (database, processes) = Default::default();
+    let fleet = Fleet { url: url.clone().into(), database, queue, folder, ledger, program, processes };
     let result = AssertUnwindSafe(test(&fleet)).catch_unwind().await;
     let admin = Admin::new(&url);
     for shard in program::config(&fleet.queue).shard_names() {
@@ -184,6 +201,8 @@ async fn with_fleet(name: &str, test: impl AsyncFnOnce(&Fleet)) {
         admin.delete(&shard).await;
     }
     admin.delete(&queuey::backend::shard_counts_name(&fleet.queue)).await;
+    admin.delete(&format!("{}.intake.{name}", fleet.queue)).await;
+    admin.delete(&queuey::topology::schedule_queue_name(&fleet.queue)).await;
     admin.delete_all(&fleet.queue, &[]).await;
     admin.delete_levels(&fleet.queue, 0).await;
     result.unwrap_or_else(|panic| resume_unwind(panic));
@@ -194,10 +213,12 @@ async fn with_fleet(name: &str, test: impl AsyncFnOnce(&Fleet)) {
 struct Fleet {
     /// Address for new processes.
     url: RefCell<String>,
+    /// Address of the database for new processes, or `None` if they need no database.
+    database: RefCell<Option<String>>,
     queue: String,
     folder: PathBuf,
     ledger: PathBuf,
-    old_program: PathBuf,
+    program: &'static Program,
     /// Number of processes so far.
     processes: Cell<usize>,
 }
@@ -221,17 +242,18 @@ impl Fleet {
     fn spawn(&self, release: Release, first_job: Option<usize>) -> Process {
         let name = format!("{release:?}-{}", self.processes.replace(self.processes.get() + 1));
         let mut command = Command::new(match release {
-            Release::Old => self.old_program.clone(),
+            Release::Old => PathBuf::clone(self.program.old),
             Release::New => env::current_exe().unwrap(),
         });
         // The old program ignores its arguments.
-        command.args(["--exact", "child_process", "--ignored", "--nocapture"]);
+        command.args(["--exact", self.program.test, "--ignored", "--nocapture"]);
         command
             .env("AMQP_URL", &*self.url.borrow())
             .env(program::QUEUE, &self.queue)
             .env(program::LEDGER, &self.ledger)
             .env(program::PROCESS, &name);
         command.envs(first_job.map(|job| (program::FIRST_JOB, job.to_string())));
+        command.envs(self.database.borrow().as_ref().map(|url| (feature_program::DATABASE, url)));
         command.stderr(File::create(self.folder.join(format!("{name}.log"))).unwrap());
         Process { name, child: command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap().into() }
     }

@@ -39,7 +39,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(700);
 const DEFERRAL: Duration = Duration::from_millis(1_000);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-enum Shop {
+pub(crate) enum Shop {
     Orders,
 }
 
@@ -73,9 +73,9 @@ pub(crate) fn config(name: &str) -> QueueConfig {
 
 #[derive(Serialize, Deserialize, Job)]
 #[job(queue = Shop::Orders, name = "book", key = key)]
-struct Book {
-    key: u32,
-    number: u32,
+pub(crate) struct Book {
+    pub(crate) key: u32,
+    pub(crate) number: u32,
 }
 
 #[derive(Serialize, Deserialize, Job)]
@@ -84,12 +84,12 @@ struct Call {
     is_cancelled: bool,
 }
 
-fn variable(name: &str) -> String {
+pub(crate) fn variable(name: &str) -> String {
     env::var(name).expect(name)
 }
 
 /// Appends the process, the Unix time in microseconds and an event to the ledger, with one write.
-fn record(event: &str) {
+pub(crate) fn record(event: &str) {
     static FILE: LazyLock<File> =
         LazyLock::new(|| File::options().append(true).open(variable(LEDGER)).expect("the ledger exists"));
     let micros = UNIX_EPOCH.elapsed().expect("the clock is set").as_micros();
@@ -97,7 +97,7 @@ fn record(event: &str) {
     (&*FILE).write_all(line.as_bytes()).expect("the ledger is written");
 }
 
-async fn book(Book { number, .. }: Book, ctx: JobContext) -> JobResult {
+pub(crate) async fn book(Book { number, .. }: Book, ctx: JobContext) -> JobResult {
     let turn = format!("{number} {} {}", ctx.attempt, ctx.deferrals);
     record(&format!("started {turn}"));
     sleep(Duration::from_millis(u64::from(number % 7) * 10)).await;
