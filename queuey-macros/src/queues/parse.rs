@@ -81,6 +81,7 @@ impl<'a> Queue<'a> {
             // 0 is excluded, because it means unlimited in AMQP.
             prefetch: keys.take("prefetch", |value| match value.literal("") {
                 Ok(Lit::Str(_)) => value.text(AUTO_OR_NUMBER, |text| (text == "auto").then_some(None)),
+                _ if value.path("").is_ok() => Err(value.expected_error(AUTO_OR_NUMBER)),
                 _ => value.integer_in(1..=u16::MAX).map(Some),
             }),
             durable: keys.take("durable", |value| value.boolean()),

@@ -48,6 +48,7 @@ fn each_mistake_is_one_error() {
         ("prefetch = 99999999999999999999999", "from 1 to 65535"),
         ("prefetch = \"10\"", "found `\"10\"`"),
         ("prefetch = \"automatic\"", "expected \"auto\", or a number"),
+        ("prefetch = auto", "expected \"auto\", or a number"),
         ("prefetch = 10u16", "found `10u16`"),
         ("prefetch = -1", "found `-1`"),
         ("prefetch = 1.0", "found `1.0`"),
