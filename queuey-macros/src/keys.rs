@@ -389,7 +389,7 @@ fn owning_attribute(word: &str) -> Option<&'static str> {
         "timeout" => "`#[job(…)]` or `#[handler(…)]`",
         "concurrency" | "batch" | "within" => "`#[handler(…)]`",
         "queue" | "alias" | "expires_after" | "overlap" | "every" | "cron" | "zone" | "missed"
-        | "catch_up" | "rate_by" | "on" | "tracked" => "`#[job(…)]`",
+        | "catch_up" | "schedule" | "rate_by" | "on" | "tracked" => "`#[job(…)]`",
         "exchange" => "`#[job(on(…))]` or `#[event(…)]`",
         "declare" => "`#[job(on(…))]`",
         "allow_no_subscriber" => "`#[event(…)]`",

@@ -210,6 +210,7 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 /// | `missed = "skip"` | `"latest"` | missed runs to catch up: `"skip"` (none), `"latest"` or `"all"` |
 /// | `catch_up = "1h"` | no limit | maximum age of a missed run that is caught up |
 /// | `overlap = false` | `true` | skips a run while an earlier run of the job is running in any worker |
+/// | `schedule = "reports.daily"` | the job's name | name under which the last run is stored; keeps a schedule when its job is renamed |
 ///
 /// # Compile errors
 ///

@@ -16,7 +16,10 @@ use crate::{
 };
 
 /// Schedule keys, which may appear once in each `#[job(…)]`.
-pub(super) const KEYS: [&str; 6] = ["every", "cron", "zone", "missed", "catch_up", "overlap"];
+pub(super) const KEYS: [&str; 7] = ["every", "cron", "zone", "missed", "catch_up", "overlap", "schedule"];
+
+/// Maximum length of a schedule's name, as `Schedule::named` has it.
+const MAX_NAME_BYTES: usize = 255;
 
 /// The parsed schedule keys of one attribute.
 pub(super) struct Schedule {
@@ -26,6 +29,7 @@ pub(super) struct Schedule {
     missed: Key<&'static str>,
     catch_up: Key<Millis>,
     overlap: Key<bool>,
+    name: Key<String>,
 }
 
 impl Schedule {
@@ -37,6 +41,7 @@ impl Schedule {
             missed: keys.take("missed", |value| value.one_of(&["skip", "latest", "all"])),
             catch_up: keys.take("catch_up", duration::read),
             overlap: keys.take("overlap", |value| value.boolean()),
+            name: keys.take("schedule", read_name),
         }
     }
 
@@ -53,7 +58,10 @@ impl Schedule {
             }
             (Some(_), None) => errors.push_if(zone, "`zone` is for `cron`: `every` is the same in all zones"),
             (None, None) => errors.push_if(
-                zone.or(self.missed.key_span()).or(catch_up).or(self.overlap.key_span()),
+                zone.or(self.missed.key_span())
+                    .or(catch_up)
+                    .or(self.overlap.key_span())
+                    .or(self.name.key_span()),
                 "there is no schedule here: add `every = \"15m\"` or `cron = \"0 3 * * *\"`",
             ),
             (None, Some(_)) => {}
@@ -83,8 +91,14 @@ impl Schedule {
             self.missed.value().map(|word| rt.variant("Missed", word)).map(|missed| quote!(.missed(#missed)));
         let catch_up = rt.duration_call("catch_up", &self.catch_up);
         let overlap = self.overlap.value().map(|overlap| quote!(.overlap(#overlap)));
-        quote!(#when #zone #missed #catch_up #overlap)
+        let name = self.name.value().map(|name| quote!(.named(#name)));
+        quote!(#when #zone #missed #catch_up #overlap #name)
     }
+}
+
+fn read_name(value: &Value<'_>) -> syn::Result<String> {
+    let expected = format!("a name of 1 to {MAX_NAME_BYTES} bytes, such as \"reports.daily\"");
+    value.text(&expected, |name| (!name.trim().is_empty() && name.len() <= MAX_NAME_BYTES).then_some(name))
 }
 
 fn read_cron(value: &Value<'_>) -> syn::Result<String> {

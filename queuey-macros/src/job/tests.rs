@@ -78,6 +78,8 @@ fn each_mistake_is_one_error() {
         ("#[job(queue = Q::A, every = \"1h\", cron = \"0 0 * * *\")] struct J;", "are two schedules"),
         ("#[job(queue = Q::A, every = \"1h\", every = \"2h\")] struct J;", "duplicate key `every`"),
         ("#[job(queue = Q::A, every = \"0s\")] struct J;", "`every`: expected a duration above zero"),
+        ("#[job(queue = Q::A, schedule = \"0 3 * * *\")] struct J;", "there is no schedule here"),
+        ("#[job(queue = Q::A, every = \"1h\", schedule = \" \")] struct J;", "`schedule`: expected a name"),
         ("#[job(queue = Q::A, missed = \"all\")] struct J;", "there is no schedule here"),
         (
             "#[job(queue = Q::A, every = \"1h\", missed = \"none\")] struct J;",
@@ -238,7 +240,7 @@ fn each_attribute_may_hold_a_schedule() {
 fn a_list_of_queues_adds_an_enum_and_the_method_on() {
     assert_expands(
         r#"#[job(queue = [Q::A, Q::B], name = "n", alias = ["a", "b"], expires_after = "1m", key = 0)]
-        #[job(every = "1h", overlap = false)]
+        #[job(every = "1h", overlap = false, schedule = "former")]
         pub struct J(u8);"#,
         &expect![[r##"
             #[automatically_derived] impl q::__private::Job for J {
@@ -272,7 +274,7 @@ fn a_list_of_queues_adds_an_enum_and_the_method_on() {
                     q::__private::JobRegistration::of::<J>(q::__private::file!(), q::__private::line!())
                 }
                 q::__private::inventory::submit! {
-                    q::__private::ScheduleRegistration::of::<J>(q::__private::file!(), q::__private::line!(), ||q::__private::schedules([q::__private::Schedule::every(q::__private::ms(3600000u64)).overlap(false)]))
+                    q::__private::ScheduleRegistration::of::<J>(q::__private::file!(), q::__private::line!(), ||q::__private::schedules([q::__private::Schedule::every(q::__private::ms(3600000u64)).overlap(false).named("former")]))
                 }
             };
         "##]],
