@@ -6,7 +6,13 @@ use serde::{Deserialize, Serialize};
 
 use super::json::{Json, OneLine, Path, parse_pointer, pointer};
 
-const FORMAT: u32 = 1;
+/// The version of a file, which also selects the generated payloads and the checks.
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Format {
+    /// Fewer payloads and checks. They never change, so that such a file passes until its program changes.
+    First = 1,
+    Current = 2,
+}
 
 /// The queues and jobs of a release, by their names.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -68,16 +74,39 @@ pub(super) struct Shape {
     /// Values by JSON pointer. Each makes one payload by replacing that part of the example.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     variations: BTreeMap<String, BTreeSet<OneLine>>,
+    /// Payloads by the JSON pointer of a field that the type omits. Each has the value that the omission stands for.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    omitted: BTreeMap<String, BTreeSet<OneLine>>,
 }
 
 impl Shape {
-    pub(super) fn new(example: Json, others: impl IntoIterator<Item = Json>) -> Self {
+    pub(super) fn new(
+        example: Json,
+        others: impl IntoIterator<Item = Json>,
+        omitted: impl IntoIterator<Item = (Path, Json)>,
+    ) -> Self {
         let mut variations: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for other in others.into_iter().filter(|other| *other != example) {
             let path = other.difference(&example);
             variations.entry(pointer(&path)).or_default().extend(other.get(&path).cloned().map(OneLine));
         }
-        Shape { example, variations }
+        let mut shape = Shape { example, variations, omitted: BTreeMap::new() };
+        for (path, payload) in omitted {
+            shape.omitted.entry(pointer(&path)).or_default().insert(OneLine(payload));
+        }
+        shape
+    }
+
+    /// Returns the example and all variations.
+    pub(super) fn payloads(&self) -> impl Iterator<Item = Json> {
+        [self.example.clone()].into_iter().chain(self.variations().map(|(_, payload)| payload))
+    }
+
+    /// Returns the path of each omitted field, with a payload that has the field's value.
+    pub(super) fn omitted(&self) -> impl Iterator<Item = (Path, Json)> {
+        self.omitted.iter().flat_map(|(pointer, payloads)| {
+            payloads.iter().map(|OneLine(payload)| (parse_pointer(pointer), payload.clone()))
+        })
     }
 
     /// Returns the payloads besides the example, each with the path of its difference.
@@ -93,8 +122,23 @@ impl Shape {
 }
 
 impl Release {
-    pub(super) fn new(queues: BTreeMap<String, QueueEntry>, jobs: BTreeMap<String, JobEntry>) -> Self {
-        Release { format: FORMAT, queues, jobs }
+    pub(super) fn new(
+        format: Format,
+        queues: BTreeMap<String, QueueEntry>,
+        jobs: BTreeMap<String, JobEntry>,
+    ) -> Self {
+        Release { format: format as u32, queues, jobs }
+    }
+
+    pub(super) fn format(&self) -> Format {
+        if self.format == Format::First as u32 { Format::First } else { Format::Current }
+    }
+
+    /// Returns a copy without the payloads of earlier releases.
+    pub(super) fn without_earlier(&self) -> Self {
+        let mut copy = self.clone();
+        copy.jobs.values_mut().for_each(|job| job.earlier.clear());
+        copy
     }
 
     /// Reads a file, which may have a byte order mark and any line endings. The error describes the cause.
@@ -118,9 +162,9 @@ impl Release {
         }
         let invalid = |error| format!("it is no contract ({error}); restore it from version control");
         match serde_json::from_str(text).map_err(invalid)? {
-            Header { format: FORMAT } => serde_json::from_str(text).map_err(invalid),
+            Header { format: 1 | 2 } => serde_json::from_str(text).map_err(invalid),
             Header { format } => {
-                Err(format!("it has format {format}, and this version of queuey reads only {FORMAT}"))
+                Err(format!("it has format {format}, and this version of queuey reads only 1 and 2"))
             }
         }
     }

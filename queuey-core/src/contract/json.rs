@@ -38,18 +38,39 @@ impl Json {
         })
     }
 
-    /// Returns a copy with `value` at `path`, or an unchanged copy if there is no such path.
-    pub(super) fn with(&self, path: &[String], value: Json) -> Json {
-        let mut copy = self.clone();
-        let place = path.iter().try_fold(&mut copy, |parent, step| match parent {
+    pub(super) fn get_mut(&mut self, path: &[String]) -> Option<&mut Json> {
+        path.iter().try_fold(self, |parent, step| match parent {
             Json::Object(fields) => fields.get_mut(step),
             Json::List(items) => items.get_mut(step.parse::<usize>().ok()?),
             _ => None,
-        });
-        if let Some(place) = place {
+        })
+    }
+
+    /// Returns a copy with `value` at `path`, or an unchanged copy if there is no such path.
+    pub(super) fn with(&self, path: &[String], value: Json) -> Json {
+        let mut copy = self.clone();
+        if let Some(place) = copy.get_mut(path) {
             *place = value;
         }
         copy
+    }
+
+    /// Returns a copy without the field at `path`, or an unchanged copy if there is no such field.
+    pub(super) fn without(&self, path: &[String]) -> Json {
+        let mut copy = self.clone();
+        if let Some((name, parent)) = path.split_last()
+            && let Some(Json::Object(fields)) = copy.get_mut(parent)
+        {
+            fields.remove(name);
+        }
+        copy
+    }
+
+    /// Returns `true` if `path` leads to a field of an object.
+    pub(super) fn has_field(&self, path: &[String]) -> bool {
+        path.split_last().is_some_and(
+            |(name, parent)| matches!(self.get(parent), Some(Json::Object(fields)) if fields.contains_key(name)),
+        )
     }
 
     /// Returns this value and all values in it, each with its path.
@@ -62,7 +83,7 @@ impl Json {
         nodes
     }
 
-    fn children(&self) -> Vec<(String, &Json)> {
+    pub(super) fn children(&self) -> Vec<(String, &Json)> {
         match self {
             Json::Object(fields) => fields.iter().map(|(key, value)| (key.clone(), value)).collect(),
             Json::List(items) => items.iter().enumerate().map(|(at, item)| (at.to_string(), item)).collect(),
@@ -70,11 +91,18 @@ impl Json {
         }
     }
 
+    /// Returns `true` for values of the same kind with the same keys or indexes.
+    pub(super) fn is_alike(&self, other: &Json) -> bool {
+        match (self, other) {
+            (Json::Object(own), Json::Object(other)) => own.keys().eq(other.keys()),
+            (Json::List(own), Json::List(other)) => own.len() == other.len(),
+            _ => std::mem::discriminant(self) == std::mem::discriminant(other),
+        }
+    }
+
     /// Returns the path of the smallest value that contains all differences from `other`.
     pub(super) fn difference(&self, other: &Json) -> Path {
-        let (own, others) = (self.children(), other.children());
-        let is_alike = std::mem::discriminant(self) == std::mem::discriminant(other)
-            && own.iter().map(|(step, _)| step).eq(others.iter().map(|(step, _)| step));
+        let (own, others, is_alike) = (self.children(), other.children(), self.is_alike(other));
         let differing: Vec<_> = own.into_iter().zip(others).filter(|(own, other)| own.1 != other.1).collect();
         match &differing[..] {
             [((step, own), (_, other))] if is_alike => [vec![step.clone()], own.difference(other)].concat(),
@@ -89,6 +117,23 @@ impl Json {
                 own.trim_end_matches(".0") == other.trim_end_matches(".0")
             }
             _ => self == other,
+        }
+    }
+
+    /// Returns this list with its last element twice. `None` for an empty list and for other values.
+    pub(super) fn repeated(&self) -> Option<Json> {
+        let Json::List(items) = self else { return None };
+        Some(Json::List(items.iter().chain([items.last()?]).cloned().collect()))
+    }
+
+    /// Returns this value with another name of a variant, or `None` if it can't be a variant.
+    pub(super) fn renamed(&self, name: &str) -> Option<Json> {
+        match self {
+            Json::Text(_) => Some(Json::Text(name.to_owned())),
+            Json::Object(fields) if fields.len() == 1 => Some(Json::Object(
+                fields.values().map(|content| (name.to_owned(), content.clone())).collect(),
+            )),
+            _ => None,
         }
     }
 

@@ -3,8 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    file::{JobEntry, QueueEntry, Release, Subscription},
-    reading::{find_flaws, outdated_part},
+    earlier::{outdated_part, unharmed_part},
+    file::{Format, JobEntry, QueueEntry, Release, Subscription},
+    json::{Json, Path, pointer},
+    reader::Reader,
+    reading::Reading,
     shape::find_key,
 };
 use crate::job::payload_type::PayloadType;
@@ -43,19 +46,70 @@ pub(super) fn judge(old: &Release, new: &mut Release, readers: &Readers) -> Vec<
             .iter()
             .flat_map(|old| judge_subscription(old, new))
             .for_each(|detail| add("job", name, detail));
-        let Some((current, reader)) = readers.get(name.as_str()) else { continue };
-        let mut flaws = BTreeSet::from_iter(judge_key(job, *reader));
-        let earlier = &mut new.jobs.get_mut(*current).expect("each reader has an entry").earlier;
-        for shape in job.earlier.iter().chain([&job.payload]) {
-            let found = find_flaws(*reader, shape);
-            let outdated =
-                outdated_part(*reader, shape).filter(|part| found.is_empty() && !earlier.contains(part));
-            earlier.extend(outdated);
-            flaws.extend(found);
-        }
+        let Some(&(current, payload)) = readers.get(name.as_str()) else { continue };
+        let reader = Reader { payload, format: new.format() };
+        let mut flaws = BTreeSet::from_iter(judge_key(job, reader));
+        flaws.extend(judge_moves(job, &new.jobs[current], new));
+        let entry = new.jobs.get_mut(current).expect("each reader has an entry");
+        flaws.extend(judge_payloads(job, old.format(), entry, reader));
         flaws.into_iter().for_each(|detail| add("job", name, detail));
     }
     breaks
+}
+
+/// Names the queues and jobs that differ, each job with the first field that differs.
+pub(super) fn name_changes(old: &Release, new: &Release) -> Vec<String> {
+    let queues = BTreeSet::from_iter(old.queues.keys().chain(new.queues.keys()));
+    let queues = queues.into_iter().filter(|name| old.queues.get(*name) != new.queues.get(*name));
+    let jobs = BTreeSet::from_iter(old.jobs.keys().chain(new.jobs.keys()));
+    let jobs = jobs.into_iter().filter(|name| old.jobs.get(*name) != new.jobs.get(*name)).map(|name| {
+        let (old, new) = (values_of(old.jobs.get(name)), values_of(new.jobs.get(name)));
+        let field = old.symmetric_difference(&new).find(|(path, _)| !path.is_empty());
+        match field.filter(|_| !old.is_empty() && !new.is_empty()) {
+            Some((path, _)) => format!("job `{name}` at `{}`", pointer(path)),
+            None => format!("job `{name}`"),
+        }
+    });
+    queues.map(|name| format!("queue `{name}`")).chain(jobs).collect()
+}
+
+/// Returns the innermost values of all payloads of a job.
+fn values_of(job: Option<&JobEntry>) -> BTreeSet<(Path, Json)> {
+    let mut values = BTreeSet::new();
+    for payload in job.into_iter().flat_map(|job| job.payload.payloads()) {
+        let leaves = payload.nodes().into_iter().filter(|(_, node)| node.children().is_empty());
+        values.extend(leaves.map(|(path, value)| (path, value.clone())));
+    }
+    values
+}
+
+/// Describes the flaws in the payloads of `old`, and adds those payloads that only earlier releases write to `new`.
+fn judge_payloads(old: &JobEntry, format: Format, new: &mut JobEntry, reader: Reader) -> Vec<String> {
+    let (reading, mut flaws) = (Reading::new(reader, &new.payload), Vec::new());
+    for shape in old.earlier.iter().chain([&old.payload]) {
+        let found = reading.find_flaws(shape, format);
+        let kept = if found.is_empty() { Some(shape.clone()) } else { unharmed_part(&reading, shape) };
+        let outdated =
+            kept.filter(|kept| *kept != new.payload).and_then(|kept| outdated_part(&reading, &kept));
+        let outdated = outdated.filter(|part| !new.earlier.contains(part));
+        new.earlier.extend(outdated);
+        flaws.extend(found);
+    }
+    flaws
+}
+
+/// Describes each queue that a job with a key leaves. A queue that one of the job's queues drains is not left.
+fn judge_moves(old: &JobEntry, new: &JobEntry, release: &Release) -> Vec<String> {
+    let drained = new.queues.iter().filter_map(|queue| release.queues.get(queue)?.drains.as_ref());
+    let kept = BTreeSet::from_iter(new.queues.iter().chain(drained));
+    let left =
+        old.queues.iter().filter(|queue| old.key.is_some() && new.key.is_some() && !kept.contains(queue));
+    let describe = |queue| {
+        format!(
+            "it has a `key` and leaves the queue `{queue}`, so new jobs could overtake waiting jobs; keep its `queue`, or add a new job type"
+        )
+    };
+    left.map(describe).collect()
 }
 
 /// Describes the bindings that would stay on the broker, because workers never unbind.
@@ -110,7 +164,7 @@ fn judge_queue(name: &str, old: &QueueEntry, release: &Release) -> Option<String
 }
 
 /// Describes a change of the key. A job type may gain or lose its key, because then only one release keeps an order.
-fn judge_key(old: &JobEntry, reader: PayloadType) -> Option<String> {
+fn judge_key(old: &JobEntry, reader: Reader) -> Option<String> {
     let (old_key, new_key) = (old.key.as_ref()?, find_key(reader, &old.payload.example)?);
     (*old_key != new_key).then(|| {
         format!(

@@ -22,14 +22,17 @@ use crate::{
 
 mod json;
 mod file;
+mod reader;
 mod reading;
+mod earlier;
 mod coverage;
 mod shape;
 mod judge;
 
-use file::{JobEntry, QueueEntry, Release, Subscription};
+use file::{Format, JobEntry, QueueEntry, Release, Subscription};
 use json::Json;
-use judge::{Break, Readers, judge};
+use judge::{Break, Readers, judge, name_changes};
+use reader::Reader;
 use shape::{find_key, find_shape};
 
 const VARIABLE: &str = "QUEUEY_CONTRACT";
@@ -46,9 +49,12 @@ const VARIABLE: &str = "QUEUEY_CONTRACT";
 ///
 /// A relative `path` starts at the folder of the package. For a payload that needs a sample, use [`Contract`].
 ///
-/// The test generates payloads with each variant and the extremes of each number, and knows UUIDs, dates,
-/// decimals and URLs. Adding or removing a job's order key is harmless. The file may have CRLF line ends or a
-/// byte order mark.
+/// The test generates payloads with each variant, the extremes of each number, texts of up to 300 bytes and lists
+/// with a duplicate. It knows UUIDs, dates, decimals and URLs. It finds the default of an omitted field if that is
+/// an empty value, a `bool`, a unit variant or a whole number from 0 to 100.
+///
+/// Adding or removing a job's order key is harmless. The file may have CRLF line ends or a byte order mark. A file
+/// of format 1 has fewer payloads and checks, and passes until the program changes; `update` converts it.
 ///
 /// # Panics
 ///
@@ -83,8 +89,8 @@ impl<Q: QueueSet> Contract<Q> {
         Contract { path: path.as_ref().to_owned(), jobs: derived_jobs(TypeId::of::<Q>()), set: PhantomData }
     }
 
-    /// Adds an example of a job, with fixed values. Give one for each variant, with all optional fields set. A sample
-    /// also adds a type that implements [`Job`] by hand.
+    /// Adds an example of a job, with fixed values; only UUIDs and the order of a set may be random. Give one for
+    /// each variant, with all optional fields set. A sample also adds a type that implements [`Job`] by hand.
     ///
     /// # Panics
     ///
@@ -121,7 +127,7 @@ impl<Q: QueueSet> Contract<Q> {
     ///
     /// The message with which [`check`](Self::check) would panic.
     pub fn check_with(&self, request: &str) -> Result<(), String> {
-        check(&self.path, name_queues(Q::all()), &self.jobs, request)
+        check(&self.path, &name_queues(Q::all()), &self.jobs, request)
             .map_err(|why| format!("{}: {why}", self.path.display()))
     }
 }
@@ -142,29 +148,34 @@ impl<Q> fmt::Debug for Contract<Q> {
 
 fn check(
     path: &Path,
-    queues: Vec<NamedQueue>,
+    queues: &[NamedQueue],
     jobs: &BTreeMap<&'static str, KnownJob>,
     request: &str,
 ) -> Result<(), String> {
     let accepted = parse_request(request)?;
-    let mut new = describe(queues, jobs)?;
     let bytes = match std::fs::read(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => None,
         read => Some(read.map_err(|error| format!("cannot read the file: {error}"))?),
     };
     let old = bytes.as_deref().map(Release::parse).transpose()?;
+    let first = old.as_ref().filter(|old| old.format() == Format::First && accepted.is_none());
+    let unchanged = first.and_then(|old| {
+        describe(queues, jobs, Format::First).ok().filter(|new| *new == old.without_earlier())
+    });
+    let mut new = unchanged.map_or_else(|| describe(queues, jobs, Format::Current), Ok)?;
     let mut breaks = old.as_ref().map(|old| judge(old, &mut new, &readers(jobs))).unwrap_or_default();
     breaks.retain(|found| !accepted.iter().flatten().any(|name| *name == found.name));
     if !breaks.is_empty() {
         return Err(describe_breaks(&breaks));
     }
     match (old, accepted) {
-        (Some(old), _) if old == new => Ok(()),
+        (Some(old), _) if old == new || new.format() == Format::First => Ok(()),
         (None, None) => {
             Err(format!("the file is missing; run this test with `{VARIABLE}=update`, and commit it"))
         }
-        (Some(_), None) => Err(format!(
-            "queues or jobs have changed, without harm to waiting jobs; run this test with `{VARIABLE}=update`, and commit the file"
+        (Some(old), None) => Err(format!(
+            "these have changed, without harm to waiting jobs: {}; run this test with `{VARIABLE}=update`, and commit the file; if a sample has a random value or the time, give it a fixed value first",
+            name_changes(&old, &new).join(", ")
         )),
         (_, Some(_)) => {
             let ending = if bytes.is_some_and(|bytes| bytes.contains(&b'\r')) { "\r\n" } else { "\n" };
@@ -185,23 +196,28 @@ fn parse_request(request: &str) -> Result<Option<Vec<&str>>, String> {
 }
 
 /// Describes this release. The error lists the jobs that need a sample.
-fn describe(queues: Vec<NamedQueue>, jobs: &BTreeMap<&'static str, KnownJob>) -> Result<Release, String> {
+fn describe(
+    queues: &[NamedQueue],
+    jobs: &BTreeMap<&'static str, KnownJob>,
+    format: Format,
+) -> Result<Release, String> {
     if jobs.is_empty() {
         return Err("the queue set has no job in this test; refer to the crate of its jobs, as in `use my_jobs as _;`".to_owned());
     }
-    let queues = queues.into_iter().map(|(name, config)| {
-        let arguments = fixed_arguments(&config).into_iter().filter(|(_, value)| value != "none");
+    let queues = queues.iter().map(|(name, config)| {
+        let arguments = fixed_arguments(config).into_iter().filter(|(_, value)| value != "none");
         let arguments = arguments.map(|(argument, value)| (argument.to_owned(), value)).collect();
-        (name.to_owned(), QueueEntry { arguments, shards: config.shards, drains: config.drains })
+        ((*name).to_owned(), QueueEntry { arguments, shards: config.shards, drains: config.drains.clone() })
     });
     let (mut entries, mut gaps) = (BTreeMap::new(), String::new());
     for (name, job) in jobs {
-        match find_shape(job.payload, &job.samples) {
+        let reader = Reader { payload: job.payload, format };
+        match find_shape(reader, &job.samples) {
             Ok(payload) => {
                 let entry = JobEntry {
                     queues: (job.queues)().into_iter().map(|(queue, _)| queue.to_owned()).collect(),
                     aliases: job.aliases.iter().map(ToString::to_string).collect(),
-                    key: find_key(job.payload, &payload.example),
+                    key: find_key(reader, &payload.example),
                     subscription: describe_subscription(name, job),
                     payload,
                     earlier: Vec::new(),
@@ -216,7 +232,7 @@ fn describe(queues: Vec<NamedQueue>, jobs: &BTreeMap<&'static str, KnownJob>) ->
             "these jobs need a sample for each variant, with all optional fields set:{gaps}\nWrite `Contract::<…>::new(path).sample(&job).check()`."
         ));
     }
-    Ok(Release::new(queues.collect(), entries))
+    Ok(Release::new(format, queues.collect(), entries))
 }
 
 fn describe_subscription(name: &str, job: &KnownJob) -> Option<Subscription> {

@@ -3,48 +3,160 @@
 //! A renamed field with an alias has another name when it is written again, so comparing both texts says little.
 //! Instead, a value is lost if changing it leaves the decoded job the same.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    file::Shape,
+    file::{Format, Shape},
     json::{Json, Path, pointer},
+    reader::Reader,
 };
-use crate::job::payload_type::PayloadType;
 
-/// Returns the payload that a type writes for the job that it has read from `payload`.
-pub(super) fn reread(of: PayloadType, payload: &Json) -> Result<Json, String> {
-    Json::parse(&of.read(&payload.to_string())?.json).map_err(|error| error.to_string())
+/// A job type as the reader of earlier payloads.
+pub(super) struct Reading<'a> {
+    pub(super) of: Reader,
+    /// The payloads that the type writes.
+    pub(super) current: &'a Shape,
+    /// The paths of the objects in `current` that have a declared field.
+    structs: BTreeSet<Path>,
+    /// The keys of the flattened maps in `current`.
+    keys: BTreeSet<String>,
 }
 
-/// Describes each field of `shape` that the type refuses or misreads, with the safe way.
-pub(super) fn find_flaws(of: PayloadType, shape: &Shape) -> Vec<String> {
-    let mut flaws = BTreeMap::new();
-    for (path, payload) in [(Path::new(), shape.example.clone())].into_iter().chain(shape.variations()) {
-        match reread(of, &payload) {
-            // All variations would repeat this flaw.
-            Err(why) if payload == shape.example => return vec![describe_refusal(of, &payload, &path, &why)],
-            Err(why) => {
-                _ = flaws.entry(path.clone()).or_insert_with(|| describe_refusal(of, &payload, &path, &why));
-            }
-            Ok(read) => {
-                for (path, value) in payload.nodes().into_iter().filter(|(own, _)| own.starts_with(&path)) {
-                    if let Some(flaw) = find_loss(of, &payload, &read, &path, value) {
-                        flaws.entry(path).or_insert(flaw);
-                    }
+impl<'a> Reading<'a> {
+    pub(super) fn new(of: Reader, current: &'a Shape) -> Self {
+        let (mut structs, mut keys) = (BTreeSet::new(), BTreeSet::new());
+        for (varied, payload) in
+            [(Path::new(), current.example.clone())].into_iter().chain(current.variations())
+        {
+            let paths = payload.nodes().into_iter().map(|(path, _)| path);
+            for path in paths.filter(|path| path.starts_with(&varied) && payload.has_field(path)) {
+                let Some((name, parent)) = path.split_last() else { continue };
+                if of.declares(&payload, &path) {
+                    structs.insert(parent.to_vec());
+                } else {
+                    keys.insert((parent.to_vec(), name.clone()));
                 }
             }
         }
+        let keys =
+            keys.into_iter().filter(|(parent, _)| structs.contains(parent)).map(|(_, name)| name).collect();
+        Reading { of, current, structs, keys }
     }
-    flaws.into_values().collect()
+
+    /// Describes each field of `shape` that the type refuses or misreads, with the safe way. `format` is that of
+    /// the file that has `shape`.
+    pub(super) fn find_flaws(&self, shape: &Shape, format: Format) -> Vec<String> {
+        let mut flaws = self.find_payload_flaws(&shape.example, &[]);
+        // All variations would repeat a refusal of the example.
+        if self.of.reread(&shape.example).is_ok() {
+            flaws.extend(
+                shape.variations().flat_map(|(path, payload)| self.find_payload_flaws(&payload, &path)),
+            );
+            flaws.extend(find_changed_defaults(self.of, shape));
+            if format == Format::First && self.of.format != Format::First {
+                flaws.extend(find_unrecorded_defaults(self.of, shape));
+            }
+        }
+        // The first flaw of a path stays.
+        BTreeMap::from_iter(flaws.into_iter().rev()).into_values().collect()
+    }
+
+    /// Returns the flaws of `payload` within the path `varied`, each with its path.
+    pub(super) fn find_payload_flaws(&self, payload: &Json, varied: &[String]) -> Vec<(Path, String)> {
+        let read = match self.of.reread(payload) {
+            Ok(read) => read,
+            Err(why) => return vec![describe_refusal(self.of, payload, varied, &why)],
+        };
+        let find = |(path, value): (Path, &Json)| {
+            let flaw = find_loss(self.of, payload, &read, &path, value)
+                .or_else(|| find_lost_duplicate(self.of, payload, &read, &path))
+                .or_else(|| self.find_captured_field(payload, &read, &path))?;
+            Some((path, flaw))
+        };
+        payload.nodes().into_iter().filter(|(path, _)| path.starts_with(varied)).filter_map(find).collect()
+    }
+
+    /// Returns `true` for a field that the type ignores, or that only a flattened map keeps.
+    pub(super) fn is_undeclared(&self, payload: &Json, path: &[String]) -> bool {
+        payload.has_field(path)
+            && !self.of.declares(payload, path)
+            && (self.is_ignored(payload, path) || self.is_unknown_key(payload, path))
+    }
+
+    fn is_ignored(&self, payload: &Json, path: &[String]) -> bool {
+        self.of.reads_alike(payload, &payload.without(path))
+    }
+
+    /// Returns `true` if the field is in a struct, and no flattened map in `current` has its name as a key.
+    fn is_unknown_key(&self, payload: &Json, path: &[String]) -> bool {
+        let Some((name, parent)) = path.split_last() else { return false };
+        let mut siblings = payload.get(parent).map(Json::children).into_iter().flatten();
+        let is_declared = |(name, _)| self.of.declares(payload, &[parent, &[name]].concat());
+        !self.keys.contains(name) && (self.structs.contains(parent) || siblings.any(is_declared))
+    }
+
+    /// Describes a field that only a flattened map keeps. The job has its value, but in another place.
+    fn find_captured_field(&self, payload: &Json, read: &Json, path: &[String]) -> Option<String> {
+        let name = path.last().filter(|_| self.of.format != Format::First)?;
+        let is_captured = self.is_undeclared(payload, path)
+            && !self.is_ignored(payload, path)
+            && read.nodes().iter().any(|(written, _)| written.last() == Some(name));
+        is_captured.then(|| {
+            format!(
+                "the test can't tell whether {} of a waiting job belongs in the flattened map that now gets it; if the field was renamed, add `#[serde(alias = {name:?})]`, and otherwise give a sample whose map has that key",
+                describe_place(path)
+            )
+        })
+    }
+}
+
+/// Describes each omitted field that the type reads as another value than the recorded one.
+fn find_changed_defaults(of: Reader, shape: &Shape) -> impl Iterator<Item = (Path, String)> {
+    shape.omitted().filter_map(move |(path, payload)| {
+        let (short, value) = (payload.without(&path), payload.get(&path)?);
+        let is_changed = of.reread(&short).is_ok() && !of.reads_alike(&payload, &short);
+        is_changed.then(|| describe_default(path, &format!("no longer be {value}")))
+    })
+}
+
+/// Describes each omitted field that the type reads as the value of the example. The earlier type wrote that value,
+/// so its omission stood for another one.
+fn find_unrecorded_defaults(of: Reader, shape: &Shape) -> impl Iterator<Item = (Path, String)> {
+    let (example, payloads) = (&shape.example, BTreeSet::from_iter(shape.payloads()));
+    example.nodes().into_iter().filter_map(move |(path, value)| {
+        let short = example.without(&path);
+        let is_changed = payloads.contains(&short)
+            && example.has_field(&path)
+            && of.declares(example, &path)
+            && of.reads_alike(example, &short);
+        is_changed.then(|| describe_default(path, &format!("become {value}")))
+    })
+}
+
+fn describe_default(path: Path, change: &str) -> (Path, String) {
+    let place = describe_place(&path);
+    (path, format!("{place} of a waiting job that omits it would {change}; keep the former default"))
+}
+
+/// Describes a list whose last element the type drops as a duplicate.
+fn find_lost_duplicate(of: Reader, payload: &Json, read: &Json, path: &[String]) -> Option<String> {
+    let Json::List(items) = payload.get(path).filter(|list| read.get(path) != Some(list))? else {
+        return None;
+    };
+    let (last, others) = items.split_last().filter(|_| of.format != Format::First)?;
+    let is_same = |items: &[Json]| of.reads_alike(payload, &payload.with(path, Json::List(items.to_vec())));
+    (others.contains(last) && is_same(others) && !is_same(&[])).then(|| {
+        format!("{} of a waiting job would lose its duplicates; keep the former type", describe_place(path))
+    })
 }
 
 /// Describes the loss of `value`, if the job that was `read` from `payload` lacks it.
-fn find_loss(of: PayloadType, payload: &Json, read: &Json, path: &[String], value: &Json) -> Option<String> {
+fn find_loss(of: Reader, payload: &Json, read: &Json, path: &[String], value: &Json) -> Option<String> {
     let found = read.get(path);
     if found.is_some_and(|found| found.means(value)) {
         return None;
     }
-    let is_ignored = |other: Json| reread(of, &payload.with(path, other)).is_ok_and(|same| same == *read);
+    let is_ignored = |other: Json| of.reads_alike(payload, &payload.with(path, other));
     let is_rounded = || {
         neighbours(value).into_iter().any(is_ignored)
             && !read.nodes().iter().any(|(_, kept)| kept.means(value))
@@ -80,7 +192,7 @@ fn neighbours(value: &Json) -> Vec<Json> {
     vec![Json::Number(nearest)]
 }
 
-fn describe_refusal(of: PayloadType, payload: &Json, varied: &[String], why: &str) -> String {
+fn describe_refusal(of: Reader, payload: &Json, varied: &[String], why: &str) -> (Path, String) {
     let advice = if why.starts_with("missing field") {
         "give a new field `#[serde(default)]`, and a renamed field `#[serde(alias)]`"
     } else if why.starts_with("unknown variant") || why.starts_with("unknown field") {
@@ -92,26 +204,18 @@ fn describe_refusal(of: PayloadType, payload: &Json, varied: &[String], why: &st
     let alters = |(path, value): &(Path, &Json)| {
         let other =
             if matches!(value, Json::Bool(_)) { Json::Number("1".to_owned()) } else { Json::Bool(true) };
-        path.starts_with(varied) && reread(of, &payload.with(path, other)).err().as_deref() != Some(why)
+        path.starts_with(varied) && of.reread(&payload.with(path, other)).err().as_deref() != Some(why)
     };
     let is_about_name = why.starts_with("missing field") || why.starts_with("unknown field");
     let nodes = payload.nodes().into_iter().filter(|_| !is_about_name);
-    let culprit = nodes.filter(alters).map(|(path, _)| path).next_back();
-    let place = describe_place(culprit.as_deref().unwrap_or(varied));
-    format!("a waiting job would become a dead letter, because {place} doesn't fit ({why}); {advice}")
+    let culprit = nodes.filter(alters).map(|(path, _)| path).next_back().unwrap_or_else(|| varied.to_vec());
+    let place = describe_place(&culprit);
+    (
+        culprit,
+        format!("a waiting job would become a dead letter, because {place} doesn't fit ({why}); {advice}"),
+    )
 }
 
 fn describe_place(path: &[String]) -> String {
     if path.is_empty() { "the payload".to_owned() } else { format!("`{}`", pointer(path)) }
-}
-
-/// Returns the part of `shape` that the type reads but no longer writes, or `None` if it writes all of it.
-pub(super) fn outdated_part(of: PayloadType, shape: &Shape) -> Option<Shape> {
-    let is_outdated = |path: &[String], payload: &Json| {
-        reread(of, payload).is_ok_and(|read| read.get(path) != payload.get(path))
-    };
-    let outdated = shape.variations().filter(|(path, payload)| is_outdated(path, payload));
-    let others: Vec<Json> = outdated.map(|(_, payload)| payload).collect();
-    (!others.is_empty() || is_outdated(&[], &shape.example))
-        .then(|| Shape::new(shape.example.clone(), others))
 }

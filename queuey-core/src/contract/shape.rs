@@ -2,13 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use uuid::{Uuid, fmt::Hyphenated};
+
 use super::{
     coverage::complete,
-    file::{KeyEntry, Shape},
-    json::{Json, pointer},
-    reading::reread,
+    file::{Format, KeyEntry, Shape},
+    json::{Json, Path, pointer},
+    reader::Reader,
 };
-use crate::job::{generate::generate, payload_type::PayloadType};
+use crate::job::generate::{TEXTS, Values, generate};
 
 /// Series of numbers. Of each series, the first that a field keeps unchanged becomes a variation.
 const INTEGERS: [&[&str]; 2] = [
@@ -35,34 +37,81 @@ const INTEGERS: [&[&str]; 2] = [
 ];
 const FLOATS: [&[&str]; 2] = [&["0.1234567890123456", "0.123456"], &["-0.5"]];
 
+/// Lengths of a text in bytes. The first that a field keeps unchanged becomes a variation.
+const LENGTHS: [usize; 10] = [300, 256, 255, 200, 128, 100, 64, 50, 32, 16];
+
+/// One value of each kind, for a field that takes any JSON.
+const KINDS: [&str; 6] = ["true", "-1", "0.5", r#""text""#, "[1]", r#"{"text":1}"#];
+
+/// The highest number that is tried as the value of an omitted field.
+const MAX_OMITTED_NUMBER: u8 = 100;
+
 /// Returns the shape of a type's payloads. The error describes a part for which `samples` lacks an example.
-pub(super) fn find_shape(of: PayloadType, samples: &[Json]) -> Result<Shape, String> {
-    let generated = generate(of.generate);
-    let mut seeds: Vec<Json> = generated.payloads.iter().filter_map(|text| Json::parse(text).ok()).collect();
-    seeds.extend_from_slice(samples);
+pub(super) fn find_shape(of: Reader, samples: &[Json]) -> Result<Shape, String> {
+    let seeds = find_seeds(of, samples)?;
+    let (example, mut payloads, mut omitted) = (seeds[0].clone(), BTreeSet::new(), Vec::new());
+    for seed in seeds {
+        let own = seed.difference(&example);
+        for (path, value) in seed.nodes().into_iter().filter(|(path, _)| path.starts_with(&own)) {
+            payloads.extend(vary(of, &seed, &path, value));
+            if of.format != Format::First {
+                payloads.extend(widen(of, &seed, &path, value));
+                if let Some(short) = omit(of, &seed, &path) {
+                    omitted.extend(find_omitted(of, &seed, path, &short));
+                    payloads.insert(short);
+                }
+            }
+        }
+        payloads.insert(seed);
+    }
+    Ok(Shape::new(example, payloads, omitted))
+}
+
+/// Returns at least one payload, and one for each variant.
+fn find_seeds(of: Reader, samples: &[Json]) -> Result<Vec<Json>, String> {
+    let parse = |texts: &[String]| Vec::from_iter(texts.iter().filter_map(|text| Json::parse(text).ok()));
+    let generated = generate(of.payload.generate, Values::Usual);
+    let mut seeds = parse(&generated.payloads);
+    if of.format == Format::First {
+        seeds.extend_from_slice(samples);
+    } else {
+        let others = parse(&generate(of.payload.generate, Values::Other).payloads).into_iter().zip(&seeds);
+        let larger = others
+            .filter(|(other, seed)| other.nodes().len() > seed.nodes().len() && of.reread(other).is_ok());
+        let larger: Vec<Json> = larger.map(|(other, _)| other).collect();
+        seeds.extend(larger.into_iter().chain(samples.iter().map(|sample| stabilize(of, sample))));
+    }
     for seed in &seeds {
-        reread(of, seed).map_err(|why| format!("its type can't read its own payload {seed}: {why}"))?;
+        of.reread(seed).map_err(|why| format!("its type can't read its own payload {seed}: {why}"))?;
     }
     match generated.gap {
         Some(gap) if samples.is_empty() => return Err(gap),
         Some(_) => complete(of, &mut seeds)?,
         None => {}
     }
-    let (example, mut payloads) = (seeds[0].clone(), BTreeSet::new());
-    for seed in seeds {
-        let own = seed.difference(&example);
-        for (path, value) in seed.nodes().into_iter().filter(|(path, _)| path.starts_with(&own)) {
-            payloads.extend(vary(of, &seed, &path, value));
+    Ok(seeds)
+}
+
+/// Returns a sample with sorted sets and fixed UUIDs, so that each run of the test has the same sample.
+fn stabilize(of: Reader, sample: &Json) -> Json {
+    let sample = of.sort_sets(sample);
+    let is_uuid = |text: &str| text.len() == Hyphenated::LENGTH && Uuid::try_parse(text).is_ok();
+    let mut fixed = sample.clone();
+    let ids =
+        sample.nodes().into_iter().filter(|(_, node)| matches!(node, Json::Text(text) if is_uuid(text)));
+    for ((path, _), number) in ids.zip(1_u32..) {
+        let other = fixed.with(&path, Json::Text(format!("0190b2c0-0000-7000-8000-{number:012}")));
+        if of.reread(&other).is_ok() {
+            fixed = other;
         }
-        payloads.insert(seed);
     }
-    Ok(Shape::new(example, payloads))
+    of.sort_sets(&fixed)
 }
 
 /// Returns the payloads that the type writes with an extreme or empty value at `path`.
-fn vary(of: PayloadType, payload: &Json, path: &[String], value: &Json) -> Vec<Json> {
+fn vary(of: Reader, payload: &Json, path: &[String], value: &Json) -> Vec<Json> {
     let written =
-        |value: Json| reread(of, &payload.with(path, value)).ok().filter(|own| reread(of, own).is_ok());
+        |value: Json| of.reread(&payload.with(path, value)).ok().filter(|own| of.reread(own).is_ok());
     let first_kept = |series: &[&str], place: &dyn Fn(&str) -> Json| {
         let kept = |digits: &&str| written(place(digits)).filter(|own| own.get(path) == Some(&place(digits)));
         series.iter().find_map(kept)
@@ -93,9 +142,40 @@ fn vary(of: PayloadType, payload: &Json, path: &[String], value: &Json) -> Vec<J
     payloads.into_iter().flatten().collect()
 }
 
+/// Returns the payloads that the type writes with a long text, a duplicate, or another kind of value at `path`.
+fn widen(of: Reader, payload: &Json, path: &[String], value: &Json) -> Vec<Json> {
+    let kept = |value: Json| {
+        let own = of.reread(&payload.with(path, value.clone())).ok()?;
+        (own.get(path) == Some(&value) && of.reread(&own).is_ok()).then_some(own)
+    };
+    let mut texts =
+        LENGTHS.iter().filter(|_| matches!(value, Json::Text(_))).map(|bytes| Json::Text("x".repeat(*bytes)));
+    let kinds = KINDS.iter().filter_map(|text| Json::parse(text).ok());
+    let others = kinds.filter(|kind| std::mem::discriminant(kind) != std::mem::discriminant(value));
+    others.chain(value.repeated()).filter_map(kept).chain(texts.find_map(kept)).collect()
+}
+
+/// Returns the payload without the field at `path`, or `None` if the type always writes that field.
+fn omit(of: Reader, payload: &Json, path: &[String]) -> Option<Json> {
+    let short = payload.without(path);
+    (payload.has_field(path) && of.reread(&short).as_ref() == Ok(&short)).then_some(short)
+}
+
+/// Returns `path` and a payload with the value for which the type writes `short`. `None` if no candidate is that value.
+fn find_omitted(of: Reader, payload: &Json, path: Path, short: &Json) -> Option<(Path, Json)> {
+    let simple =
+        ["null", "false", "true", r#""""#, "[]", "{}"].into_iter().filter_map(|text| Json::parse(text).ok());
+    let numbers = (0..=MAX_OMITTED_NUMBER).map(|number| Json::Number(number.to_string()));
+    let texts =
+        of.variants(payload, &path).into_iter().flatten().chain(TEXTS.map(str::to_owned)).map(Json::Text);
+    let mut candidates = simple.chain(numbers).chain(texts).map(|value| payload.with(&path, value));
+    let found = candidates.find(|candidate| of.reread(candidate).as_ref() == Ok(short))?;
+    Some((path, found))
+}
+
 /// Returns the key that a type takes from `example`, or `None` if it takes none.
-pub(super) fn find_key(of: PayloadType, example: &Json) -> Option<KeyEntry> {
-    let key_of = |payload: &Json| of.read(&payload.to_string()).ok()?.key;
+pub(super) fn find_key(of: Reader, example: &Json) -> Option<KeyEntry> {
+    let key_of = |payload: &Json| of.payload.read(&payload.to_string()).ok()?.key;
     let key = key_of(example)?;
     let matters = |path: &[String], value: &Json| Some(key_of(&example.with(path, value.changed()?))? != key);
     let fields = example.nodes().into_iter().filter(|(path, value)| matters(path, value) == Some(true));

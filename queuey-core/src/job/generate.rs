@@ -44,6 +44,16 @@ pub(crate) const TEXTS: [&str; 20] = [
 
 const NUMBERS: [u8; 3] = [1, 100, 0];
 
+/// The values with which a search starts. A type may omit a field that has one of them as its default.
+#[derive(Clone, Copy, Default, PartialEq)]
+pub(crate) enum Values {
+    /// `true` and 1.
+    #[default]
+    Usual,
+    /// `false` and 100.
+    Other,
+}
+
 /// The reason why a run has failed.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Failure {
@@ -79,6 +89,7 @@ pub(crate) struct Generated {
 /// Choices and findings of the runs. A path names a place in the type, such as `/card/expiry`.
 #[derive(Default)]
 struct Search {
+    values: Values,
     /// The variants that this payload must have.
     variants: BTreeMap<String, usize>,
     /// The candidates that the type has accepted so far.
@@ -94,8 +105,9 @@ struct Search {
 }
 
 /// Finds the payloads of the type that `build` deserializes and serializes.
-pub(crate) fn generate(build: fn(Generator<'_>) -> Result<String, Failure>) -> Generated {
-    let (search, mut generated) = (RefCell::new(Search::default()), Generated::default());
+pub(crate) fn generate(build: fn(Generator<'_>) -> Result<String, Failure>, values: Values) -> Generated {
+    let (search, mut generated) =
+        (RefCell::new(Search { values, ..Search::default() }), Generated::default());
     let (mut open, mut seen) = (VecDeque::from([BTreeMap::new()]), BTreeSet::new());
     while let Some(variants) = open.pop_front() {
         if generated.payloads.len() == MAX_PAYLOADS {
@@ -199,7 +211,8 @@ impl<'a> Generator<'a> {
 macro_rules! generate_integers {
     ($($method:ident)+) => {
         $(fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Failure> {
-            visitor.visit_u64(NUMBERS[self.candidate(NUMBERS.len())].into())
+            let first = usize::from(self.search.borrow().values == Values::Other);
+            visitor.visit_u64(NUMBERS[(first + self.candidate(NUMBERS.len())) % NUMBERS.len()].into())
         })+
     };
 }
@@ -218,7 +231,6 @@ impl<'de> Deserializer<'de> for Generator<'_> {
     generate_integers!(deserialize_u8 deserialize_u16 deserialize_u32 deserialize_u64 deserialize_u128);
     generate_integers!(deserialize_i8 deserialize_i16 deserialize_i32 deserialize_i64 deserialize_i128);
     generate_constants! {
-        deserialize_bool => visit_bool(true),
         deserialize_f32 => visit_f64(0.5),
         deserialize_f64 => visit_f64(0.5),
         deserialize_char => visit_char('c'),
@@ -226,6 +238,11 @@ impl<'de> Deserializer<'de> for Generator<'_> {
         deserialize_byte_buf => visit_bytes(&[1]),
         deserialize_unit => visit_unit(),
         deserialize_ignored_any => visit_unit(),
+    }
+
+    fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Failure> {
+        let values = self.search.borrow().values;
+        visitor.visit_bool(values == Values::Usual)
     }
 
     fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Failure> {

@@ -18,6 +18,8 @@ pub(crate) mod payload;
 pub(crate) mod generate;
 #[cfg(feature = "contract")]
 pub(crate) mod payload_type;
+#[cfg(feature = "contract")]
+pub(crate) mod variants;
 pub(crate) mod on_queue;
 pub(crate) mod unraw;
 

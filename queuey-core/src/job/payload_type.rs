@@ -6,6 +6,7 @@ use super::{
     Job,
     generate::{Failure, Generator},
     payload::read_payload,
+    variants::{Variants, find_variants},
 };
 
 /// Functions on the payloads of one job type.
@@ -14,6 +15,7 @@ pub(crate) struct PayloadType {
     /// Builds a job from generated values, and returns its JSON.
     pub(crate) generate: fn(Generator<'_>) -> Result<String, Failure>,
     read: fn(&str) -> serde_json::Result<Reading>,
+    variants: fn(serde_json::Value) -> Vec<Variants>,
 }
 
 /// The job that a type has made of a payload.
@@ -33,7 +35,14 @@ impl PayloadType {
                 let job: J = read_payload(text)?;
                 Ok(Reading { json: serde_json::to_string(&job)?, key: J::order_key(&job) })
             },
+            variants: find_variants::<J>,
         }
+    }
+
+    /// Returns the variants of each enum that refuses the name `?` in the payload.
+    pub(crate) fn variants(self, text: &str) -> Vec<Variants> {
+        let payload = serde_json::from_str(text).unwrap_or_default();
+        catch_unwind(AssertUnwindSafe(|| (self.variants)(payload))).unwrap_or_default()
     }
 
     /// Reads a payload as a worker does. The error is serde's message, without its position.

@@ -2,18 +2,12 @@
 
 #![allow(unreachable_pub, reason = "the types of all releases are written alike")]
 
-use super::File;
+use super::{File, assert_fails};
 
 release!(first { [] pub struct Work { amount: Option<u32> } });
 release!(aliased { job(name = "refund", alias = "work") [] pub struct Work { #[serde(alias = "amount")] cents: Option<u32> } });
 release!(without_field_alias { job(name = "refund", alias = "work") [] pub struct Work { cents: Option<u32> } });
 release!(without_job_alias { job(name = "refund") [] pub struct Work { #[serde(alias = "amount")] cents: Option<u32> } });
-
-#[track_caller]
-fn assert_fails(result: Result<(), String>, words: &str) {
-    let error = result.unwrap_err();
-    assert!(error.contains(words), "{error}");
-}
 
 #[test]
 fn only_a_request_writes_the_file() {
@@ -23,7 +17,7 @@ fn only_a_request_writes_the_file() {
     assert!(!file.0.exists());
     file.check(&first::jobs(), "update").unwrap();
     let expected = r#"{
-  "format": 1,
+  "format": 2,
   "queues": {
     "main": {
       "arguments": {
@@ -94,7 +88,7 @@ fn a_damaged_file_is_described_and_never_overwritten() {
         (merged, "merge conflict marks in the lines 2, 4, 6"),
         (&utf16, "not UTF-8"),
         (b"", "restore it"),
-        (br#"{"format":2}"#, "it has format 2"),
+        (br#"{"format":3}"#, "it has format 3"),
     ];
     for (bytes, words) in damaged {
         let file = File::new();
@@ -150,4 +144,89 @@ fn a_binding_that_would_stay_on_the_broker_fails() {
     super::verdict(&one::jobs(), &two::jobs(), false).unwrap();
     assert_fails(super::verdict(&two::jobs(), &one::jobs(), false), "the key `b` of exchange `events`");
     assert_fails(super::verdict(&one::jobs(), &renamed::jobs(), false), "`main.intake.work`");
+}
+
+#[test]
+fn a_variant_inside_an_untagged_enum_must_stay() {
+    release!(both { [Work { to: [(1, Some(To::Team(Team::Sales)))].into() }]
+        pub struct Work { to: std::collections::BTreeMap<u8, Option<To>> }
+        #[serde(untagged)] enum To { Team(Team), Id(u8) } enum Team { Sales, Support } });
+    release!(one { [Work { to: [(1, Some(To::Team(Team::Sales)))].into() }]
+        pub struct Work { to: std::collections::BTreeMap<u8, Option<To>> }
+        #[serde(untagged)] enum To { Team(Team), Id(u8) } enum Team { Sales } });
+    super::verdict(&one::jobs(), &both::jobs(), true).unwrap();
+    assert_fails(super::verdict(&both::jobs(), &one::jobs(), true), "`/to/1`");
+}
+
+#[test]
+fn accepting_a_change_forgets_only_that_change() {
+    release!(one { [] pub struct Work { id: String, note: Note } struct Note { text: String, page: u8 } });
+    release!(two { [] pub struct Work { id: uuid::Uuid, #[serde(default)] count: u8 } });
+    release!(three { [] pub struct Work { id: uuid::Uuid, count: u8 } });
+    let file = File::new();
+    file.check(&one::jobs(), "update").unwrap();
+    file.check(&two::jobs(), "accept:work").unwrap();
+    file.check(&two::jobs(), "").unwrap();
+    assert_fails(file.check(&three::jobs(), "update"), "missing field `count`");
+    file.check(&three::jobs(), "accept:work").unwrap();
+    file.check(&three::jobs(), "").unwrap();
+}
+
+#[test]
+fn the_default_of_an_omitted_field_is_kept_over_releases() {
+    release!(one { [] pub struct Work { #[serde(default, skip_serializing_if = "std::ops::Not::not")] is_due: bool } });
+    release!(two { [] pub struct Work { #[serde(default)] is_due: bool } });
+    release!(three { [] pub struct Work { #[serde(default = "crate::contracts::yes")] is_due: bool } });
+    let file = File::new();
+    file.check(&one::jobs(), "update").unwrap();
+    file.check(&two::jobs(), "update").unwrap();
+    assert_fails(file.check(&three::jobs(), "update"), "`/is_due`");
+    file.check(&three::jobs(), "accept:work").unwrap();
+    file.check(&three::jobs(), "").unwrap();
+}
+
+#[test]
+fn a_sample_may_have_a_hash_set_and_a_random_uuid() {
+    release!(random { [Work { id: uuid::Uuid::now_v7(), sizes: (0..12).collect() }]
+        pub struct Work { id: uuid::Uuid, sizes: std::collections::HashSet<u8> } });
+    let file = File::new();
+    file.check(&random::jobs(), "update").unwrap();
+    file.check(&random::jobs(), "").unwrap();
+}
+
+#[test]
+fn another_random_value_of_a_sample_is_named() {
+    release!(random { [Work { id: 1, token: format!("t-{}", uuid::Uuid::now_v7()) }] pub struct Work { id: u8, token: String } });
+    let file = File::new();
+    file.check(&random::jobs(), "update").unwrap();
+    assert_fails(file.check(&random::jobs(), ""), "job `work` at `/token`");
+}
+
+#[test]
+fn a_job_with_a_key_must_stay_on_its_queues() {
+    macro_rules! keyed {
+        ($name:ident, $($queues:tt)+) => {
+            release!($name {
+                set { Main, #[queue(kind = "quorum", shards = 2)] A, #[queue(kind = "quorum", shards = 2)] B }
+                [] pub struct Work;
+                #[derive(Job)] #[job(queue = $($queues)+, name = "book", key = 0)] struct Book(u8);
+            });
+        };
+    }
+    keyed!(on_a, Set::A);
+    keyed!(on_b, Set::B);
+    keyed!(on_both, [Set::A, Set::B]);
+    assert_fails(
+        super::verdict(&on_a::jobs(), &on_b::jobs(), false),
+        "job `book`: it has a `key` and leaves the queue `a`",
+    );
+    assert_fails(super::verdict(&on_both::jobs(), &on_a::jobs(), false), "leaves the queue `b`");
+    super::verdict(&on_a::jobs(), &on_both::jobs(), false).unwrap();
+}
+
+#[test]
+fn a_job_with_a_key_may_follow_a_drained_queue() {
+    release!(old { job(name = "work", key = 0) [] pub struct Work(u8); });
+    release!(new { set { #[queue(name = "new", drains = "main")] Main } job(name = "work", key = 0) [] pub struct Work(u8); });
+    super::verdict(&old::jobs(), &new::jobs(), false).unwrap();
 }

@@ -61,8 +61,9 @@ macro_rules! changes {
 }
 
 mod files;
-mod renames;
+mod first_format;
 mod payload_changes;
+mod renames;
 
 /// A path for a contract. Dropping it removes the file.
 struct File(PathBuf);
@@ -86,6 +87,34 @@ impl Drop for File {
     fn drop(&mut self) {
         let _ = std::fs::remove_file(&self.0);
     }
+}
+
+#[track_caller]
+fn assert_fails(result: Result<(), String>, words: &str) {
+    let error = result.unwrap_err();
+    assert!(error.contains(words), "{error}");
+}
+
+fn yes() -> bool {
+    true
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
+fn number<const VALUE: u8>() -> u8 {
+    VALUE
+}
+
+fn is_number<const VALUE: u8>(number: &u8) -> bool {
+    *number == VALUE
+}
+
+/// Reads a text of at most 16 bytes.
+fn short_text<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    let text = String::deserialize(deserializer)?;
+    if text.len() <= 16 { Ok(text) } else { Err(serde::de::Error::custom("too long")) }
 }
 
 /// Returns the contract's verdict on a change. It knows the values of the jobs only if it `has_samples`.

@@ -167,3 +167,81 @@ changes! {
         { [Work { price: Price { tax: 7 } }] pub struct Work { #[serde(flatten)] price: Price } struct Price { tax: u8 } }
         => { [] pub struct Work { price: Price } struct Price { tax: u8 } }
 }
+
+// Fields beside a random default or a flattened map
+changes! {
+    a_field_with_a_random_default_is_added: passes
+        { [Work { amount: Some(500) }] pub struct Work { amount: Option<u32> } }
+        => { [] pub struct Work { #[serde(rename = "cents", alias = "amount")] amount: Option<u32>,
+          #[serde(default = "uuid::Uuid::now_v7")] id: uuid::Uuid } }
+
+    a_field_is_renamed_beside_a_random_default: fails "`/amount`" "serde(alias"
+        { [Work { amount: Some(500) }] pub struct Work { amount: Option<u32> } }
+        => { [] pub struct Work { #[serde(rename = "cents")] amount: Option<u32>,
+          #[serde(default = "uuid::Uuid::now_v7")] id: uuid::Uuid,
+          #[serde(default = "std::time::SystemTime::now")] at: std::time::SystemTime } }
+
+    a_field_is_renamed_beside_a_flattened_map: fails "`/amount`" "serde(alias" "sample" with samples
+        { [Work { amount: Some(500) }] pub struct Work { amount: Option<u32> } }
+        => { [Work { extra: [].into(), amount: Some(1) }]
+          pub struct Work { #[serde(flatten)] extra: std::collections::BTreeMap<String, serde_json::Value>,
+            #[serde(rename = "cents", skip_serializing_if = "Option::is_none")] amount: Option<u64> } }
+
+    a_renamed_field_is_also_the_key_of_another_map: fails "`/text`" with samples
+        { [Work { text: Some(5) }] pub struct Work { text: Option<u8> } }
+        => { [Work { extra: [("a".into(), 1.into())].into(), text: Some(1) }]
+          pub struct Work { #[serde(flatten)] extra: std::collections::BTreeMap<String, serde_json::Value>,
+            #[serde(rename = "body")] text: Option<u8> } }
+
+    a_field_of_a_flattened_option_has_an_alias: passes with samples
+        { [Work { id: 1, price: Some(Price { tax: 7 }) }]
+          pub struct Work { id: u8, #[serde(flatten)] price: Option<Price> } struct Price { tax: u8 } }
+        => { [Work { id: 1, price: Some(Price { tax: 7 }) }] pub struct Work { id: u8, #[serde(flatten)] price: Option<Price> }
+          struct Price { #[serde(rename = "vat", alias = "tax")] tax: u8 } }
+
+    a_field_has_an_alias_beside_a_flattened_map: passes with samples
+        { [Work { amount: Some(500), extra: [("a".into(), 1)].into() }]
+          pub struct Work { amount: Option<u32>, #[serde(flatten)] extra: std::collections::BTreeMap<String, u8> } }
+        => { [Work { amount: Some(500), extra: [("a".into(), 1)].into() }]
+          pub struct Work { #[serde(rename = "cents", alias = "amount")] amount: Option<u32>,
+            #[serde(flatten)] extra: std::collections::BTreeMap<String, u8> } }
+}
+
+// Omitted fields
+changes! {
+    an_omitted_flag_gets_another_default: fails "`/is_due`" "default"
+        { [Work { is_due: false }] pub struct Work { #[serde(default, skip_serializing_if = "std::ops::Not::not")] is_due: bool } }
+        => { [] pub struct Work { #[serde(default = "crate::contracts::yes")] is_due: bool } }
+
+    an_omitted_number_gets_another_default: fails "`/count`" "default"
+        { [Work { count: 1 }] pub struct Work {
+          #[serde(default = "crate::contracts::number::<1>", skip_serializing_if = "crate::contracts::is_number::<1>")] count: u8 } }
+        => { [] pub struct Work {
+          #[serde(default = "crate::contracts::number::<3>", skip_serializing_if = "crate::contracts::is_number::<3>")] count: u8 } }
+
+    an_omitted_variant_gets_another_default: fails "`/pay`" "default"
+        { [Work { pay: Pay::Cash }] pub struct Work { #[serde(default, skip_serializing_if = "crate::contracts::is_default")] pay: Pay }
+          #[derive(Default, PartialEq)] enum Pay { #[default] Cash, Card } }
+        => { [] pub struct Work { #[serde(default)] pay: Pay } #[derive(Default)] enum Pay { Cash, #[default] Card } }
+
+    an_omitted_field_is_now_written: passes
+        { [Work { is_due: false }] pub struct Work { #[serde(default, skip_serializing_if = "std::ops::Not::not")] is_due: bool } }
+        => { [] pub struct Work { #[serde(default)] is_due: bool } }
+}
+
+// Texts, lists and any JSON
+changes! {
+    any_json_becomes_a_text: fails "`/data`"
+        { [Work { data: 1.into() }] pub struct Work { data: serde_json::Value } } => { [] pub struct Work { data: Option<String> } }
+
+    a_list_becomes_a_set: fails "`/ids`"
+        { [Work { ids: vec![7, 7] }] pub struct Work { ids: Vec<u8> } }
+        => { [] pub struct Work { ids: std::collections::BTreeSet<u8> } }
+
+    a_set_becomes_a_list: passes
+        { [Work { ids: [7].into() }] pub struct Work { ids: std::collections::HashSet<u8> } } => { [] pub struct Work { ids: Vec<u8> } }
+
+    a_text_gets_a_limit: fails "`/name`" "too long"
+        { [Work { name: "a".repeat(17) }] pub struct Work { name: String } }
+        => { [] pub struct Work { #[serde(deserialize_with = "crate::contracts::short_text")] name: String } }
+}
