@@ -28,6 +28,11 @@ pub fn now_ms() -> u64 {
     ms
 }
 
+/// Returns [`now_ms`] if tokio's paused clock has skipped time, as it does only in tests. Otherwise returns `None`.
+pub fn paused_now_ms() -> Option<u64> {
+    (!skipped_time().is_zero()).then(now_ms)
+}
+
 /// Returns the time of [`now_ms`], but rounded down, so that a comparison with a due time is never early.
 pub(crate) fn now_ms_floor() -> u64 {
     millis(now().duration_since(UNIX_EPOCH).unwrap_or_default())
@@ -67,8 +72,12 @@ pub(crate) fn deadline_after(duration: Duration) -> tokio::time::Instant {
 /// Returns a polling interval: the larger of `interval` and 1/1000 of the time that tokio's paused clock has
 /// skipped. This keeps the number of polls small in tests that skip weeks.
 pub(crate) fn scale_for_paused_clock(interval: Duration) -> Duration {
-    let ahead = tokio::time::Instant::now().into_std().saturating_duration_since(Instant::now());
-    interval.max(ahead / 1_000)
+    interval.max(skipped_time() / 1_000)
+}
+
+/// Returns the time by which tokio's clock is ahead. That clock is read first, so the result is zero unless it was paused.
+fn skipped_time() -> Duration {
+    tokio::time::Instant::now().into_std().saturating_duration_since(Instant::now())
 }
 
 #[cfg(test)]

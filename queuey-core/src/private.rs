@@ -21,7 +21,7 @@ pub use serde::Serialize;
 
 pub use crate::{
     __path as path,
-    clock::now_ms,
+    clock::{now_ms, paused_now_ms},
     envelope::{
         attempt_errors::{push_error, raw_attempt_errors, set_raw_attempt_errors},
         tracked::mark_tracked,

@@ -47,6 +47,8 @@ pub trait Dialect: sqlx::Database {
     const LABEL: &str;
     /// Expression for the milliseconds since the Unix epoch. It is constant within a statement.
     const NOW_MS: &str;
+    /// True if the database runs inside this process. Like the memory backend, it then follows tokio's paused clock.
+    const IS_EMBEDDED: bool = false;
     /// Script that begins a transaction of the relay.
     const BEGIN: &str;
     /// Script that begins a [`Step`]. `None` if each statement commits by itself.

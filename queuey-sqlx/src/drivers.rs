@@ -1,5 +1,6 @@
 //! The three databases.
 
+use queuey_core::__private::paused_now_ms;
 use sqlx::{AssertSqlSafe, Encode, Executor, Row, Type, query::Query};
 
 use crate::{
@@ -73,6 +74,7 @@ impl Dialect for sqlx::Sqlite {
             max(instr(substr(envelope, instr(envelope, '"queue":"') + 9, 600), '"') - 1, 0)) end)"#;
     const BEGIN_MIGRATION: Option<&str> = Some("begin immediate");
     const NOW_MS: &str = "cast(round((julianday('now') - 2440587.5) * 86400000) as integer)";
+    const IS_EMBEDDED: bool = true;
     const BEGIN: &str = "begin";
     const LOCKS_ROWS: bool = false;
     const DELETE_EXPIRED: Option<&str> = Some(
@@ -186,7 +188,8 @@ where
 
 /// Rewrites `NOW_MS` and `?` for a database. `sql` consists only of this crate's constants and of integers.
 fn translate<DB: Dialect>(sql: &str) -> AssertSqlSafe<String> {
-    let mut sql = sql.replace("NOW_MS", DB::NOW_MS);
+    let paused = DB::IS_EMBEDDED.then(paused_now_ms).flatten().map(|ms| ms.to_string());
+    let mut sql = sql.replace("NOW_MS", paused.as_deref().unwrap_or(DB::NOW_MS));
     if DB::NUMBERS_PARAMETERS {
         let numbered =
             |(number, part)| if number == 0 { String::from(part) } else { format!("${number}{part}") };

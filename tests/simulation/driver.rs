@@ -16,7 +16,7 @@ use tokio::{
 
 use crate::{
     history::{Counts, Event, History, JobId, JobPlan, Recorder},
-    program::{Program, SETTINGS, TAG, Task, Work, control_log, job_id},
+    program::{Program, Queue, SETTINGS, TAG, Task, Work, control_log, job_id},
     scenario::{Burst, Fault, Release, Scenario, Shape, Step},
     world::{Network, World},
 };
@@ -38,7 +38,7 @@ struct Driver<W: World> {
     recorder: Recorder,
     epoch_ms: u64,
     world: Rc<W>,
-    producer: Producer<Work>,
+    producer: Producer<Queue>,
     /// Release of the producer and of new workers.
     release: RefCell<Release>,
     /// All workers, by number.
@@ -77,7 +77,7 @@ impl<W: World> Driver<W> {
             scenario: scenario.clone(),
             recorder: Recorder::new(scenario.seed, now - Duration::from_millis(elapsed_ms)),
             epoch_ms: unix_ms - elapsed_ms,
-            producer: Producer::<Work>::new(world.backend()).await.unwrap(),
+            producer: Producer::<Queue>::new(world.backend()).await.unwrap(),
             world,
             release: scenario.release.into(),
             members: RefCell::default(),
@@ -94,7 +94,8 @@ impl<W: World> Driver<W> {
         spawn_local(self.clone().record_health());
         let searches =
             self.scenario.queue.has_control.then(|| spawn_local(self.clone().search_running_jobs()));
-        let mut steps = JoinSet::new();
+        let (features, mut steps) =
+            (spawn_local(self.world.clone().play(self.recorder.clone())), JoinSet::new());
         for &(ms, step) in &self.scenario.steps {
             wait(ms).await;
             steps.spawn_local(self.clone().apply(step));
@@ -105,6 +106,7 @@ impl<W: World> Driver<W> {
             self.join(2).await;
         }
         self.recorder.record(Event::Calm);
+        features.await.unwrap();
         let (base_ms, per_job_ms) = W::MAX_RECOVERY_MS;
         let deadline = self.recorder.now() + base_ms + per_job_ms * self.jobs_left().await as u64;
         self.wait_for_jobs(deadline).await;
@@ -269,13 +271,18 @@ impl<W: World> Driver<W> {
     async fn join(&self, round_trip: u64) {
         let _guard = self.joining.lock().await;
         let (worker, release) = (self.members.borrow().len(), *self.release.borrow());
-        let (link, backend) = self.world.connect(worker, Duration::from_millis(round_trip)).await;
+        let (link, backend) = self.world.connect(worker, release, Duration::from_millis(round_trip)).await;
         let (recorder, epoch_ms) = (self.recorder.clone(), self.epoch_ms);
         let is_frozen = link.is_frozen();
         let program = Program { worker, is_frozen, recorder, counts: Arc::default(), epoch_ms };
         SETTINGS.set((self.scenario.queue, release));
-        let built = link.equip(program.builder(backend), &program).build().await.unwrap();
+        let mut builder = self.world.equip(program.builder(backend), &program, release);
+        if let Some(process) = link.process() {
+            builder = process.equip(builder, &program);
+        }
+        let built = builder.build().await.unwrap();
         link.start();
+        link.process().inspect(|process| process.start());
         let handle = built.handle();
         let task = tokio::spawn(run_worker(built, link.clone(), program));
         self.recorder.record(Event::Joined { worker, release, round_trip });
@@ -296,7 +303,7 @@ impl<W: World> Driver<W> {
         if !std::mem::replace(&mut member.is_leaving, true) {
             self.recorder.record(Event::Stopping { worker });
             member.handle.shutdown();
-            member.link.stop();
+            member.link.process().inspect(|process| process.stop());
         }
     }
 
@@ -370,7 +377,7 @@ impl<W: World> Driver<W> {
 }
 
 async fn run_worker(
-    built: Worker<Work>,
+    built: Worker<Queue>,
     link: impl Network,
     Program { worker, recorder, counts, .. }: Program,
 ) {
@@ -378,7 +385,9 @@ async fn run_worker(
     if let Err(error) = built.run().await {
         recorder.record(Event::Failed { worker, error: error.to_string() });
     }
-    link.stopped().await;
+    if let Some(process) = link.process() {
+        process.stopped().await;
+    }
     // The process exits.
     link.suffer(Fault::Kill).await;
     let (stats, observed) = (handle.stats(), *counts.lock().unwrap());

@@ -115,6 +115,11 @@ pub(crate) enum Event {
         period: u64,
         worker: WorkerId,
     },
+    /// A job of a side queue has reached the layers.
+    #[allow(dead_code, reason = "only a scenario in memory has side queues")]
+    Beside {
+        worker: WorkerId,
+    },
     /// A worker has discarded a question or a scheduled job.
     Dropped,
     /// An observer has seen a settlement with this outcome. A dead letter for lack of a handler has `no-handler`.
@@ -173,7 +178,6 @@ pub(crate) enum Event {
         worker: WorkerId,
         details: Vec<String>,
     },
-    #[allow(dead_code, reason = "only a scenario with an outbox has it")]
     Sql(SqlEvent),
     Status(StatusEvent),
     /// All steps and their faults are over.
@@ -186,7 +190,6 @@ pub(crate) enum Event {
 
 /// An event of a scenario with an outbox. [`Event::Enqueued`] then stands for the commit.
 #[derive(Debug, Clone, Copy, PartialEq)]
-#[allow(dead_code, reason = "only a scenario with an outbox has them")]
 pub(crate) enum SqlEvent {
     /// A job is about to be written. A transaction has the number of its first job.
     Writing {
@@ -364,7 +367,10 @@ impl Event {
                 | StatusEvent::Stored { job, .. }
                 | StatusEvent::StoredGroup { group: job, .. },
             ) => selects(*job),
-            Event::Scheduled { .. } | Event::Dropped | Event::Sql(SqlEvent::Entered { .. }) => false,
+            Event::Scheduled { .. }
+            | Event::Beside { .. }
+            | Event::Dropped
+            | Event::Sql(SqlEvent::Entered { .. }) => false,
             _ => true,
         }
     }

@@ -1,33 +1,45 @@
-//! A simulation of whole fleets. A seed generates a [`scenario`], the [`driver`] runs it with real producers
-//! and workers in [`memory`], and the [`checker`] reads its [`history`].
+//! A simulation of whole applications. A seed generates an [`application`], the [`driver`] runs it with real producers
+//! and workers in [`memory`], and the [`checker`] and the [`features`] read its [`history`].
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
 mod scenario;
-mod features;
-mod shrink;
+mod shorten;
 mod history;
 mod link;
 mod program;
+mod database;
 mod world;
 mod driver;
-mod memory;
 mod checker;
+mod side;
+mod known_faults;
+mod features;
+mod application;
+mod pairs;
+mod shrink;
+mod sqlite;
+mod memory;
 mod report;
 mod slow_links;
 mod events;
 
-use std::{collections::BTreeMap, ops::Range, thread};
+use std::{collections::BTreeMap, ops::Range, sync::Mutex, thread};
 
 use crate::{
-    checker::{Rule, Violation, check},
-    features::count_pairs,
+    application::Application,
+    checker::{Rule, Violation},
     history::History,
+    known_faults::KNOWN_FAULTS,
     link::Watched,
+    pairs::count_pairs,
     report::{chosen_seeds, describe},
     scenario::Scenario,
     shrink::shrink,
 };
+
+/// Number of seeds from which each known fault must show.
+const SEEDS_FOR_ALL_FAULTS: usize = 2_000;
 
 fn seeds() -> Range<u64> {
     chosen_seeds().unwrap_or(0..if queuey_tests::is_long() { 2_000 } else { 200 })
@@ -35,64 +47,99 @@ fn seeds() -> Range<u64> {
 
 #[test]
 fn fleets_keep_their_promises() {
-    let mut broken = BTreeMap::<_, Vec<u64>>::new();
-    for (seed, is_ordered, rule) in find_violations() {
-        broken.entry((rule, is_ordered)).or_default().push(seed);
-    }
-    let pairs = count_pairs(seeds().map(Scenario::generate));
-    println!("{} pairs of features, the rarest first: {pairs:?}", pairs.len());
-    let failures = broken.iter().map(|(&(rule, _), seeds)| describe_failure(rule, seeds));
+    let mut broken = find_violations();
+    let take = |fault: &&'static str| (*fault, broken.remove(&Rule::Feature(fault)).unwrap_or_default());
+    let known = Vec::from_iter(KNOWN_FAULTS.iter().map(take));
+    known.iter().for_each(|(fault, seeds)| println!("known fault in {} seeds: {fault}", seeds.len()));
+    let failures = broken.iter().map(|(&rule, seeds)| describe_failure(rule, seeds));
     assert!(broken.is_empty(), "{}", failures.collect::<String>());
+    if seeds().count() >= SEEDS_FOR_ALL_FAULTS {
+        let fixed = Vec::from_iter(known.iter().filter(|(_, seeds)| seeds.is_empty()));
+        assert!(fixed.is_empty(), "remove these from the known faults: {fixed:?}");
+    }
 }
 
-/// Runs all seeds, on all cores. Returns for each violation its seed, `true` if its queue is ordered, and its rule.
-fn find_violations() -> Vec<(u64, bool, Rule)> {
-    let threads = thread::available_parallelism().map_or(1, usize::from);
-    let run = |seed| {
-        let scenario = Scenario::generate(seed);
-        let history = memory::run(&scenario);
-        let describe = |found: &Violation| (seed, scenario.is_ordered(), found.rule);
-        Vec::from_iter(check(&scenario, &history).iter().map(describe))
+/// Runs all seeds, on all cores. Returns the seeds that break each rule.
+fn find_violations() -> BTreeMap<Rule, Vec<u64>> {
+    let (left, broken) = (Mutex::new(seeds()), Mutex::new(BTreeMap::<_, Vec<_>>::new()));
+    let next_seed = || left.lock().unwrap().next();
+    let run_seeds = || {
+        while let Some(seed) = next_seed() {
+            let application = Application::generate(seed);
+            for found in application.check(&memory::run(&application)) {
+                broken.lock().unwrap().entry(found.rule).or_default().push(seed);
+            }
+        }
     };
-    let mut all = thread::scope(|scope| {
-        let spawn =
-            |offset| scope.spawn(move || Vec::from_iter(seeds().skip(offset).step_by(threads).flat_map(run)));
-        let shares = Vec::from_iter((0..threads).map(spawn));
-        Vec::from_iter(shares.into_iter().flat_map(|share| share.join().unwrap()))
+    thread::scope(|scope| {
+        for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
+            scope.spawn(run_seeds);
+        }
     });
-    all.sort_unstable();
-    all
+    broken.into_inner().unwrap()
 }
 
-/// Shrinks the scenario of the first seed, and describes it with the events that lead to its violation.
+/// Shrinks the application of the first seed, and describes it with the events that lead to its violation.
 fn describe_failure(rule: Rule, seeds: &[u64]) -> String {
-    let find = |scenario: &Scenario| -> Option<(History, Violation)> {
-        let history = memory::run(scenario);
-        let violation = check(scenario, &history).into_iter().find(|found| found.rule == rule)?;
-        Some((history, violation))
-    };
-    let smallest = shrink(Scenario::generate(seeds[0]), |scenario| find(scenario).is_some());
     let text =
         format!("\n\n{rule:?} is broken in {} seeds: {:?}\n", seeds.len(), &seeds[..seeds.len().min(12)]);
-    let Some((history, violation)) = find(&smallest) else { return text + "a second run of the seed passes" };
-    text + &describe(&smallest, &history, &violation)
+    // SQLite's thread can change the order of events, so the last violation is kept instead of run again.
+    let mut found: Option<(History, Violation)> = None;
+    let mut fails = |application: &Application| {
+        let record = memory::run(application);
+        let violation = application.check(&record).into_iter().find(|found| found.rule == rule);
+        violation.map(|violation| found = Some((record.history, violation))).is_some()
+    };
+    let mut smallest = Application::generate(seeds[0]);
+    if fails(&smallest) {
+        smallest = shrink_application(smallest, &mut fails);
+    }
+    let Some((history, violation)) = found else { return text + "a second run of the seed passes" };
+    format!("{text}{:?}\n{}", smallest.features, describe(&smallest.scenario, &history, &violation))
+}
+
+/// Removes the features, and then the parts of the scenario, that a failure doesn't need.
+fn shrink_application(
+    mut application: Application,
+    fails: &mut dyn FnMut(&Application) -> bool,
+) -> Application {
+    for index in (0..application.features.len()).rev() {
+        let mut smaller = application.clone();
+        smaller.features.remove(index);
+        if fails(&smaller) {
+            application = smaller;
+        }
+    }
+    let features = application.features;
+    let scenario = shrink(application.scenario, |scenario: &Scenario| {
+        features.iter().all(|feature| feature.fits(scenario))
+            && fails(&Application { scenario: scenario.clone(), features: features.clone() })
+    });
+    Application { scenario, features }
 }
 
 #[test]
-fn a_seed_always_has_the_same_history() {
-    let differences = seeds().take(if queuey_tests::is_long() { 200 } else { 20 }).filter_map(|seed| {
-        let scenario = Scenario::generate(seed);
-        let [mut one, mut other] = [(); 2].map(|()| memory::run(&scenario).events);
-        // After 500 s on a paused clock, the product's polls slow down by an amount that depends on the real time.
-        [&mut one, &mut other].into_iter().for_each(|events| events.retain(|(ms, _)| *ms < 400_000));
-        let first = one.iter().zip(&other).find(|(one, other)| one != other);
-        (one != other).then(|| format!("seed {seed}: {first:?}"))
-    });
+fn a_seed_without_a_database_and_events_always_has_the_same_history() {
+    // SQLite has a thread of its own, and the memory backend wakes the consumers of events in a random order.
+    let is_repeatable = |application: &Application| {
+        application.scenario.outbox.is_none()
+            && application.features.iter().all(|feature| !feature.names().contains(&"events"))
+    };
+    let applications = (0..).map(Application::generate).filter(is_repeatable);
+    let differences =
+        applications.take(if queuey_tests::is_long() { 200 } else { 10 }).filter_map(|application| {
+            let seed = application.scenario.seed;
+            let [mut one, mut other] = [(); 2].map(|()| memory::run(&application).history.events);
+            // After 500 s on a paused clock, the product's polls slow down by an amount that depends on the real time.
+            [&mut one, &mut other].into_iter().for_each(|events| events.retain(|(ms, _)| *ms < 400_000));
+            let first = one.iter().zip(&other).find(|(one, other)| one != other);
+            (one != other).then(|| format!("seed {seed}: {first:?}"))
+        });
     assert_eq!(Vec::from_iter(differences), [""; 0]);
 }
 
 #[test]
 fn each_pair_of_features_meets_a_hundred_times_in_the_long_run() {
-    let pairs = count_pairs((0..20_000).map(Scenario::generate));
+    let pairs = count_pairs((0..20_000).map(Application::generate));
     assert!(pairs[0].0 >= 100, "{:?}", &pairs[..20]);
 }

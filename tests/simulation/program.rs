@@ -8,7 +8,7 @@ use std::{
 
 use futures_util::{FutureExt, future::join_all};
 use queuey::{
-    Chain, DeadLetterCause, FnBatchHandler, JobBatch, Question, Rate, RateOver,
+    Chain, DeadLetterCause, FnBatchHandler, JobBatch, OnRetry, Question, Rate, RateOver,
     observe::{JobOutcome, Observation, Observer},
     prelude::*,
     recurring::{Schedule, Tick},
@@ -19,7 +19,7 @@ use uuid::Uuid;
 use crate::{
     Watched,
     history::{Counts, Ending, Event, JobId, JobPlan, Recorder, Turn, WorkerId},
-    scenario::{Behavior, QueuePlan, Release, Shape},
+    scenario::{Behavior, QueuePlan, Release, Shape, Sides},
 };
 
 /// Time after which a job without a handler becomes a dead letter.
@@ -33,26 +33,60 @@ thread_local! {
 
     /// Name of the queue. Scenarios that share a broker have different prefixes.
     pub(crate) static NAME: Cell<&'static str> = const { Cell::new("simulation.work") };
+
+    /// Names of the side queues, with the prefix of [`NAME`].
+    pub(crate) static SIDE_NAMES: Cell<[&'static str; 2]> = const { Cell::new([""; 2]) };
 }
 
 pub(crate) fn control_log() -> String {
     NAME.get().replace(".work", ".control")
 }
 
-/// The queue, with the [`SETTINGS`] of this thread.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub(crate) struct Work;
+pub(crate) use Queue::Work;
 
-impl QueueSet for Work {
+/// The queues, with the [`SETTINGS`] of this thread. The jobs of a scenario's steps run on [`Work`], and the side jobs
+/// of its features on the others.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub(crate) enum Queue {
+    Work,
+    Left,
+    Right,
+}
+
+impl QueueSet for Queue {
     fn all() -> &'static [Self] {
-        &[Work]
+        if SETTINGS.get().0.sides.is_some() { &[Work, Queue::Left, Queue::Right] } else { &[Work] }
     }
 
     fn name(&self) -> &'static str {
-        NAME.get()
+        match self {
+            Work => NAME.get(),
+            Queue::Left => SIDE_NAMES.get()[0],
+            Queue::Right => SIDE_NAMES.get()[1],
+        }
     }
 
     fn config(&self) -> QueueConfig {
+        match (self, SETTINGS.get().0.sides) {
+            (Work, _) | (_, None) => self.work_config(),
+            (_, Some(sides)) => side_config(self.name(), sides, *self == Queue::Right),
+        }
+    }
+
+    fn from_name(name: &str) -> Option<Self> {
+        Queue::all().iter().copied().find(|queue| queue.name() == name)
+    }
+}
+
+/// Returns the configuration of a side queue. Its jobs are never isolated.
+pub(crate) fn side_config(name: &str, sides: Sides, is_right: bool) -> QueueConfig {
+    let queue = if sides.is_production { QueueConfig::production(name) } else { QueueConfig::new(name) };
+    let queue = queue.retry(RetryPolicy::fixed(3, Duration::from_secs(1))).redelivery_limit(1_000);
+    if is_right && sides.is_right_ordered { queue.kind(QueueKind::Quorum).shards(2) } else { queue }
+}
+
+impl Queue {
+    fn work_config(self) -> QueueConfig {
         let (plan, release) = SETTINGS.get();
         let defaults = if plan.is_production { QueueConfig::production } else { QueueConfig::new };
         let mut queue = defaults(self.name())
@@ -70,11 +104,7 @@ impl QueueSet for Work {
         queue.auto_prefetch = release.is_auto;
         queue.ack_timeout = plan.ack_timeout_ms.map(Duration::from_millis);
         (queue.shards, queue.drains_shards) = (release.shards, release.drains_shards);
-        queue
-    }
-
-    fn from_name(name: &str) -> Option<Self> {
-        (name == Work.name()).then_some(Work)
+        if plan.overtakes && release.shards.is_some() { queue.on_retry(OnRetry::Overtake) } else { queue }
     }
 }
 
@@ -97,7 +127,7 @@ impl Task {
     }
 
     /// Returns a chain of this job, which must be the latest, and of a new job that succeeds.
-    pub(crate) fn chain<const IS_TRACKED: bool>(self, recorder: &Recorder) -> Chain<Work> {
+    pub(crate) fn chain<const IS_TRACKED: bool>(self, recorder: &Recorder) -> Chain<Queue> {
         let plan = JobPlan {
             behavior: Behavior::Succeed,
             after: Some(self.job),
@@ -129,9 +159,9 @@ impl Task {
 }
 
 impl<const IS_NEW: bool, const IS_TRACKED: bool> Job for Task<IS_NEW, IS_TRACKED> {
-    type Queue = Work;
+    type Queue = Queue;
     const NAME: &'static str = if IS_NEW { "simulation.new" } else { "simulation.task" };
-    const QUEUE: Work = Work;
+    const QUEUE: Queue = Work;
     const IS_TRACKED: bool = IS_TRACKED;
 
     fn expires_after() -> Option<Duration> {
@@ -160,9 +190,9 @@ impl Question for Task {
 struct Scheduled(u64);
 
 impl Job for Scheduled {
-    type Queue = Work;
+    type Queue = Queue;
     const NAME: &'static str = "simulation.scheduled";
-    const QUEUE: Work = Work;
+    const QUEUE: Queue = Work;
 
     /// Without a key, the shard would follow from the job's id, and so from the real time.
     fn order_key(_: &Self) -> Option<String> {
@@ -203,9 +233,9 @@ impl Drop for Run<'_> {
 
 impl Program {
     /// Returns the builder of a worker with the [`SETTINGS`] of this thread.
-    pub(crate) fn builder(&self, backend: Arc<dyn Backend>) -> WorkerBuilder<Work> {
+    pub(crate) fn builder(&self, backend: Arc<dyn Backend>) -> WorkerBuilder<Queue> {
         let (plan, release) = SETTINGS.get();
-        let builder = Worker::<Work>::builder(backend).observer(self.clone());
+        let builder = Worker::<Queue>::builder(backend).observer(self.clone());
         let mut builder = builder.control(plan.has_control).wait_for_handler(HANDLER_WAIT);
         builder = match plan.batch {
             Some(size) => builder.batch_handler(FnBatchHandler::with(size, self.clone(), Self::run_batch)),
@@ -250,7 +280,7 @@ impl Program {
         may_panic: bool,
     ) -> JobResult {
         let (job, worker, redeliveries) = (task.job, self.worker, ctx.redeliveries);
-        let turn = Turn { replays: ctx.replays, attempt: ctx.attempt, deferrals: ctx.deferrals };
+        let turn = Turn::of(ctx);
         self.recorder.record(Event::Started { job, worker, turn, redeliveries });
         if ctx.attempt > 1 {
             let last_error = ctx.attempt_errors().last().map(|error| error.attempt);
@@ -266,31 +296,39 @@ impl Program {
         };
         sleep(Duration::from_millis(run_ms)).await;
         self.is_frozen.wait_for(|is_frozen| !is_frozen).await;
-        let (failed, time) = (JobError::retryable_msg("failed"), Duration::from_millis);
-        let (ending, error) = match (task.behavior, turn) {
-            (Behavior::FailAlways, _) if ctx.attempt >= ctx.max_attempts => (Ending::GaveUp, Some(failed)),
-            (Behavior::FailAlways, _)
-            | (Behavior::FailOnce | Behavior::PanicOnce, Turn { attempt: 1, .. }) => {
-                (Ending::Failed, Some(failed))
-            }
-            (Behavior::Fatal, Turn { replays: 0, .. }) => {
-                (Ending::GaveUp, Some(JobError::fatal_msg("fatal")))
-            }
-            (Behavior::Discard, _) => (Ending::Discarded, Some(JobError::discard_msg("discarded"))),
-            (Behavior::Defer { ms }, Turn { deferrals: 0, .. }) => {
-                (Ending::Deferred { ms }, Some(JobError::deferred(time(ms))))
-            }
-            (Behavior::RateLimited { ms }, Turn { deferrals: 0, .. }) => {
-                (Ending::Deferred { ms }, Some(JobError::rate_limited(time(ms), "limited")))
-            }
-            _ => (Ending::Succeeded, None),
-        };
+        let (ending, error) = result_of(task.behavior, ctx);
         run.4 = ending;
         if may_panic && (task.behavior, ending) == (Behavior::PanicOnce, Ending::Failed) {
             // Unlike `panic!`, this prints nothing.
             std::panic::resume_unwind(Box::new("panicked"));
         }
         error.map_or_else(|| if IS_NEW { Ok(()) } else { ctx.set_answer::<Task>(&job) }, Err)
+    }
+}
+
+impl Turn {
+    fn of(ctx: &JobContext) -> Self {
+        Turn { replays: ctx.replays, attempt: ctx.attempt, deferrals: ctx.deferrals }
+    }
+}
+
+/// Returns the result of a run, and the handler's error unless the run succeeds.
+pub(crate) fn result_of(behavior: Behavior, ctx: &JobContext) -> (Ending, Option<JobError>) {
+    let (failed, time) = (JobError::retryable_msg("failed"), Duration::from_millis);
+    match (behavior, Turn::of(ctx)) {
+        (Behavior::FailAlways, _) if ctx.attempt >= ctx.max_attempts => (Ending::GaveUp, Some(failed)),
+        (Behavior::FailAlways, _) | (Behavior::FailOnce | Behavior::PanicOnce, Turn { attempt: 1, .. }) => {
+            (Ending::Failed, Some(failed))
+        }
+        (Behavior::Fatal, Turn { replays: 0, .. }) => (Ending::GaveUp, Some(JobError::fatal_msg("fatal"))),
+        (Behavior::Discard, _) => (Ending::Discarded, Some(JobError::discard_msg("discarded"))),
+        (Behavior::Defer { ms }, Turn { deferrals: 0, .. }) => {
+            (Ending::Deferred { ms }, Some(JobError::deferred(time(ms))))
+        }
+        (Behavior::RateLimited { ms }, Turn { deferrals: 0, .. }) => {
+            (Ending::Deferred { ms }, Some(JobError::rate_limited(time(ms), "limited")))
+        }
+        _ => (Ending::Succeeded, None),
     }
 }
 
@@ -323,7 +361,7 @@ impl Observer for Program {
                 // Scheduled jobs, follow-ups and questions have ids of their own.
                 if let Ok(job) = JobId::try_from(job.job_id.as_u128()) {
                     self.recorder.record(Event::Settled { job, worker: self.worker, outcome });
-                } else if outcome == "discarded" {
+                } else if outcome == "discarded" && job.queue == Work.name() {
                     self.recorder.record(Event::Dropped);
                 }
             }

@@ -3,10 +3,12 @@
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
 mod scenario;
+mod shorten;
 mod history;
 #[path = "link/watched.rs"]
 mod watched;
 mod program;
+mod database;
 mod world;
 mod driver;
 mod broker;
@@ -19,11 +21,12 @@ use queuey_broker_tests::{Cluster, Node, captured_at, is_long, shared_broker};
 use tokio::runtime::Runtime;
 
 use crate::{
-    broker::{Broker, add_outbox, shorten},
+    broker::{Broker, choose_database},
     checker::check,
     history::{Event, StatusEvent},
     report::{chosen_seeds, describe},
     scenario::{Scenario, Step},
+    shorten::shorten,
     watched::Watched,
 };
 
@@ -83,7 +86,7 @@ fn run_all(broker: &Broker, seeds: impl Iterator<Item = u64> + Send, at_once: us
 /// Runs a seed, and prints its violations. Returns `true` if it has none.
 fn passes(broker: &Broker, seed: u64) -> bool {
     let (scenario, (log, _guard)) =
-        (add_outbox(shorten(Scenario::generate(seed))), captured_at("warn,lapin=off"));
+        (choose_database(shorten(Scenario::generate(seed))), captured_at("warn,lapin=off"));
     let history = broker.run(&scenario);
     let (ms, jobs) = (history.events.last().unwrap().0, history.jobs.len());
     let database = scenario.outbox.map_or("no outbox", |outbox| outbox.database);

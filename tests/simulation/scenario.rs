@@ -12,7 +12,7 @@ pub(crate) struct Scenario {
     pub(crate) workers: Vec<u64>,
     /// Steps, each with the time since the previous step.
     pub(crate) steps: Vec<(u64, Step)>,
-    /// `None` if the producer publishes its jobs itself, as it always does in memory.
+    /// `None` if the producer publishes its jobs itself.
     pub(crate) outbox: Option<OutboxPlan>,
 }
 
@@ -24,6 +24,7 @@ pub(crate) struct OutboxPlan {
     /// Number of workers whose process also runs a relay.
     pub(crate) relays: usize,
     pub(crate) batch_size: usize,
+    pub(crate) poll_ms: u64,
     /// True if a cut or a freeze also affects the connections to the database. A kill always does.
     pub(crate) shares_faults: bool,
 }
@@ -49,11 +50,24 @@ pub(crate) struct QueuePlan {
     pub(crate) is_production: bool,
     /// Time for which the host is suspended between some permits and their handlers. It needs the paused clock.
     pub(crate) late_call_ms: Option<u64>,
+    /// True for `on_retry = "overtake"`, which needs shards.
+    pub(crate) overtakes: bool,
+    /// `None` if the workers have only this queue.
+    pub(crate) sides: Option<Sides>,
+}
+
+/// Settings of the two further queues of a scenario with features.
+#[derive(Debug, Clone, Copy, PartialEq, Default)]
+pub(crate) struct Sides {
+    pub(crate) is_production: bool,
+    pub(crate) is_right_ordered: bool,
 }
 
 /// Settings that a deploy may change.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub(crate) struct Release {
+    /// Number of the deploys that have led to this release.
+    pub(crate) generation: u8,
     pub(crate) prefetch: u16,
     /// True for `prefetch = "auto"`. `prefetch` then only sets the default concurrency.
     pub(crate) is_auto: bool,
@@ -135,7 +149,6 @@ pub(crate) struct Burst {
 
 /// The stored state of the jobs of a burst.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[allow(dead_code, reason = "only a scenario with an outbox has tracked jobs")]
 pub(crate) enum Tracking {
     Off,
     Jobs,
@@ -183,7 +196,6 @@ pub(crate) enum Shape {
     /// A job type that some releases don't handle.
     NewType,
     /// A job that is unique until it starts, with the quiet time and the upper bound of its debounce, if any.
-    #[allow(dead_code, reason = "only a scenario with an outbox has it")]
     Unique {
         debounce_ms: Option<(u64, u64)>,
     },
@@ -207,7 +219,8 @@ impl Scenario {
         let has_only_shared_rates = queue.shares_rate || queue.key_rate.is_some() && release.rate.is_none();
         let late_call_ms =
             pick(random, &[None, Some(15), Some(40), Some(90)]).filter(|_| has_only_shared_rates);
-        let queue = QueuePlan { expires_ms, is_production, late_call_ms, ..queue };
+        let overtakes = release.shards.is_some() && random.u8(..3) == 0;
+        let queue = QueuePlan { expires_ms, is_production, late_call_ms, overtakes, ..queue };
         Scenario { seed, queue, release, workers, steps, outbox: None }
     }
 
@@ -254,6 +267,7 @@ fn generate_settings(random: &mut Rng) -> (QueuePlan, Release) {
     (
         queue,
         Release {
+            generation: 0,
             prefetch,
             is_auto: random.u8(..3) == 0,
             concurrency,
@@ -271,7 +285,7 @@ fn generate_step(random: &mut Rng, queue: &QueuePlan, latest: &mut Release) -> S
         0 | 1 => Step::Join { round_trip: round_trip(random) },
         2 => Step::Stop { worker },
         3 | 4 => {
-            *latest = change_release(random, *latest);
+            *latest = Release { generation: latest.generation + 1, ..change_release(random, *latest) };
             Step::Deploy { release: *latest, ms: pick(random, &[100, 2_000, 10_000]) }
         }
         5..=7 => {
@@ -290,9 +304,9 @@ fn generate_step(random: &mut Rng, queue: &QueuePlan, latest: &mut Release) -> S
 }
 
 fn change_release(random: &mut Rng, old: Release) -> Release {
-    match random.u8(..5) {
+    match random.u8(..6) {
         0 | 1 => Release { prefetch: pick(random, &[1, 4, 16, 64]), is_auto: random.u8(..3) == 0, ..old },
-        2 if old.shards.is_some() => {
+        2 | 5 if old.shards.is_some() => {
             let more = old.shards.map(|shards| shards + 1);
             let shards = pick(random, &[more, more, more, None, old.drains_shards.or(more)]);
             // Some users forget `drains_shards`.
@@ -341,6 +355,6 @@ pub(crate) fn pick<T: Copy>(random: &mut Rng, values: &[T]) -> T {
 }
 
 /// Returns one of the values in one of `odds` cases, and otherwise `None`.
-fn maybe<T: Copy>(random: &mut Rng, odds: u8, values: &[T]) -> Option<T> {
+pub(crate) fn maybe<T: Copy>(random: &mut Rng, odds: u8, values: &[T]) -> Option<T> {
     (random.u8(..odds) == 0).then(|| pick(random, values))
 }

@@ -3,7 +3,7 @@
 use crate::scenario::{Behavior, Burst, Release, Scenario, Shape, Step};
 
 /// Applies simplifications for as long as one of them keeps the scenario failing.
-pub(crate) fn shrink(mut scenario: Scenario, fails: impl Fn(&Scenario) -> bool) -> Scenario {
+pub(crate) fn shrink(mut scenario: Scenario, mut fails: impl FnMut(&Scenario) -> bool) -> Scenario {
     while let Some(smaller) =
         simplifications(&scenario).into_iter().find(|other| *other != scenario && fails(other))
     {
@@ -37,6 +37,7 @@ fn simplifications(scenario: &Scenario) -> Vec<Scenario> {
     add(&|it| it.queue.ack_timeout_ms = None);
     add(&|it| it.queue.expires_ms = None);
     add(&|it| it.queue.is_production = false);
+    add(&|it| it.queue.overtakes = false);
     add(&|it| it.queue.redelivery_limit = 20);
     add(&|it| change_releases(it, |release| release.rate = None));
     add(&|it| change_releases(it, |release| release.concurrency = None));

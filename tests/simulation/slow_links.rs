@@ -197,7 +197,7 @@ fn an_isolated_job_takes_its_permit_after_it_has_waited_for_the_broker() {
         ],
         outbox: None,
     };
-    let violations = check(&scenario, &memory::run(&scenario));
+    let violations = check(&scenario, &memory::run(&scenario.clone().into()).history);
     assert_eq!(Vec::from_iter(violations.iter().map(|found| found.rule)), []);
 }
 
@@ -223,8 +223,9 @@ fn an_automatic_prefetch_grows_for_a_backlog_of_expired_jobs() {
         outbox: None,
     };
     let is_expiry = |event: &Event| matches!(event, Event::Settled { outcome: "expired", .. });
-    let expiries =
-        Vec::from_iter(memory::run(&scenario).events.into_iter().filter(|(_, event)| is_expiry(event)));
+    let expiries = Vec::from_iter(
+        memory::run(&scenario.into()).history.events.into_iter().filter(|(_, event)| is_expiry(event)),
+    );
     // One job in each round trip would take a minute.
     assert!(expiries.len() == 200 && expiries[199].0 < 15_000, "{:?}", expiries.last());
 }

@@ -1,14 +1,15 @@
 //! The part of a simulation that depends on the backend.
 
-use std::{sync::Arc, time::Duration};
+use std::{rc::Rc, sync::Arc, time::Duration};
 
 use queuey::{Backend, Envelope, WorkerBuilder};
 
 use crate::{
     Watched,
+    database::Process,
     history::{Recorder, WorkerId},
-    program::{Program, Work},
-    scenario::{Burst, Fault},
+    program::{Program, Queue},
+    scenario::{Burst, Fault, Release},
 };
 
 /// A broker for one scenario.
@@ -26,12 +27,23 @@ pub(crate) trait World: 'static {
     fn backend(&self) -> Arc<dyn Backend>;
 
     /// Returns the network and the backend of a new worker.
-    async fn connect(&self, worker: WorkerId, round_trip: Duration) -> (Self::Link, Arc<dyn Backend>);
+    async fn connect(
+        &self,
+        worker: WorkerId,
+        release: Release,
+        round_trip: Duration,
+    ) -> (Self::Link, Arc<dyn Backend>);
 
     /// Enqueues a burst through the outbox. `set_release` must be called before each job is serialized.
-    async fn commit(&self, _: Burst, _: &Recorder, _set_release: &dyn Fn()) {
-        unreachable!("this world has no database");
+    async fn commit(&self, burst: Burst, recorder: &Recorder, set_release: &dyn Fn());
+
+    /// Adds the handlers of the scenario's features to a worker of this release.
+    fn equip(&self, builder: WorkerBuilder<Queue>, _: &Program, _: Release) -> WorkerBuilder<Queue> {
+        builder
     }
+
+    /// Plays the scenario's features beside its steps, and returns when their jobs have ended.
+    async fn play(self: Rc<Self>, _: Recorder) {}
 
     /// Blocks publishers, and returns when the alarm is over. Alarms may overlap.
     async fn alarm(&self, ms: u64);
@@ -48,21 +60,11 @@ pub(crate) trait Network: Clone + Send + 'static {
     /// Returns a flag that is set during a freeze.
     fn is_frozen(&self) -> Watched<bool>;
 
-    /// Adds the layers that need this network.
-    fn equip(&self, builder: WorkerBuilder<Work>, _: &Program) -> WorkerBuilder<Work> {
-        builder
-    }
+    /// Returns the part of the worker's process that uses the database, or `None` if the scenario has no outbox.
+    fn process(&self) -> Option<Arc<Process>>;
 
     /// Tells the network that its worker is built.
     fn start(&self) {}
-
-    /// Tells the network that its worker shuts down.
-    fn stop(&self) {}
-
-    /// Waits until the process has stopped all that runs beside its worker.
-    fn stopped(&self) -> impl Future<Output = ()> + Send {
-        async {}
-    }
 
     /// Applies a fault, and returns when it is over. The network stays down after a kill.
     fn suffer(&self, fault: Fault) -> impl Future<Output = ()> + Send;

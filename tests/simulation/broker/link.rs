@@ -2,17 +2,10 @@
 
 use std::{sync::Arc, time::Duration};
 
-use queuey::WorkerBuilder;
 use queuey_broker_tests::{Direction, Proxy};
+use tokio::sync::Notify;
 
-use super::database::Process;
-use crate::{
-    Watched,
-    driver::wait,
-    program::{Program, Work},
-    scenario::Fault,
-    world::Network,
-};
+use crate::{Watched, database::Process, driver::wait, scenario::Fault, world::Network};
 
 /// Length of a freeze at which the proxy closes the broker's side, as the broker would after its heartbeat
 /// timeout. A real heartbeat this short would close healthy connections on a busy machine.
@@ -23,6 +16,8 @@ pub(super) struct Link {
     pub(super) proxy: Arc<Proxy>,
     /// `None` in a scenario without an outbox.
     pub(super) process: Option<Arc<Process>>,
+    /// Closes the connections of the process to its database.
+    pub(super) cut_database: Arc<Notify>,
     round_trip: Duration,
     is_frozen: Watched<bool>,
 }
@@ -32,6 +27,7 @@ impl Link {
         Link {
             proxy: Arc::new(Proxy::start(url).await),
             process: None,
+            cut_database: Arc::default(),
             round_trip,
             is_frozen: Watched::new(false),
         }
@@ -56,9 +52,8 @@ impl Network for Link {
         self.is_frozen.clone()
     }
 
-    fn equip(&self, builder: WorkerBuilder<Work>, program: &Program) -> WorkerBuilder<Work> {
-        let Some(process) = &self.process else { return builder };
-        process.equip(builder, program)
+    fn process(&self) -> Option<Arc<Process>> {
+        self.process.clone()
     }
 
     /// Adds the latency only now, because it would make the declares of the build take many seconds.
@@ -66,24 +61,13 @@ impl Network for Link {
         for direction in [Direction::ToBroker, Direction::ToClient] {
             self.proxy.set_latency(direction, self.round_trip / 2);
         }
-        self.process.iter().for_each(|process| process.start());
-    }
-
-    fn stop(&self) {
-        self.process.iter().for_each(|process| process.stop());
-    }
-
-    async fn stopped(&self) {
-        if let Some(process) = &self.process {
-            process.stopped().await;
-        }
     }
 
     async fn suffer(&self, fault: Fault) {
         match fault {
             Fault::Kill => self.disconnect(),
             Fault::Cut => {
-                self.process.iter().for_each(|process| process.cut());
+                self.cut_database.notify_one();
                 self.proxy.cut();
             }
             Fault::HalfOpen { ms } => self.stay_half_open(ms).await,

@@ -1,6 +1,6 @@
 //! The world of RabbitMQ and the real clock.
 
-mod shorten;
+mod socket;
 mod database;
 mod link;
 mod open_jobs;
@@ -28,18 +28,13 @@ use queuey_broker_tests::{Node, unique};
 use tokio::{sync::Mutex, time::timeout};
 use uuid::Uuid;
 
-pub(crate) use self::{database::add_outbox, shorten::shorten};
-use self::{
-    database::{Store, dead_follow_up},
-    link::Link,
-    open_jobs::open_jobs,
-    queues::Queues,
-};
+pub(crate) use self::database::choose_database;
+use self::{database::Database, link::Link, open_jobs::open_jobs, queues::Queues};
 use crate::{
     driver::{self, number_of, wait},
-    history::{Event, History, Recorder, SqlEvent, Tolerance, WorkerId},
+    history::{Event, History, Recorder, Tolerance, WorkerId},
     program::{NAME, Work},
-    scenario::{Burst, Scenario},
+    scenario::{Burst, Release, Scenario},
     world::{Network, World},
 };
 
@@ -85,13 +80,8 @@ impl Broker {
                     *left = jobs_on_broker;
                 }
             }
-            if let Some(store) = &world.store {
-                let end = history.events.last().unwrap().0;
-                let effects = store.effects().await.into_iter();
-                history.events.extend(effects.map(|job| (end, Event::Sql(SqlEvent::Effect { job }))));
-                let mut statuses = store.statuses(&history).await;
-                statuses.extend(world.dead.borrow().iter().filter_map(dead_follow_up));
-                history.events.extend(statuses.into_iter().map(|event| (end, Event::Status(event))));
+            if let Some(database) = &world.database {
+                database.store().complete(&mut history, &world.dead.take()).await;
             }
             let (pause_ms, republishes) = (longest_pause_ms.get(), world.republishes.0.load(Relaxed));
             history.tolerance = Tolerance {
@@ -135,7 +125,7 @@ struct Rabbit {
     republishes: Arc<Republishes>,
     queues: Queues,
     /// `None` in a scenario without an outbox.
-    store: Option<Box<dyn Store>>,
+    database: Option<Box<dyn Database>>,
     links: RefCell<Vec<Link>>,
     /// Number of current alarms.
     alarms: Mutex<usize>,
@@ -154,7 +144,7 @@ impl Rabbit {
             .retry_in_place(scenario.seed.is_multiple_of(3))
             .replicated_permits(scenario.seed % 4 < 2);
         Rabbit {
-            store: database::create(scenario).await,
+            database: database::create(scenario).await,
             backend: Arc::new(RabbitMqBackend::with_options(&urls[0], options.clone()).await.unwrap()),
             options,
             republishes,
@@ -186,15 +176,13 @@ impl Rabbit {
     }
 
     async fn outbox_rows(&self) -> usize {
-        let Some(store) = &self.store else { return 0 };
-        store.rows().await
+        let Some(database) = &self.database else { return 0 };
+        database.store().rows().await
     }
 
-    /// Returns the number of follow-ups that have yet to end. The history lacks them until they start.
     async fn open_follow_ups(&self) -> usize {
-        let Some(store) = &self.store else { return 0 };
-        let open = store.open_follow_ups().await;
-        open.iter().filter(|id| self.dead.borrow().iter().all(|dead| dead.job_id != **id)).count()
+        let (Some(database), dead) = (&self.database, self.dead.borrow().clone()) else { return 0 };
+        database.store().open_follow_ups(&dead).await
     }
 }
 
@@ -208,11 +196,13 @@ impl World for Rabbit {
         self.backend.clone()
     }
 
-    async fn connect(&self, worker: WorkerId, round_trip: Duration) -> (Link, Arc<dyn Backend>) {
+    async fn connect(&self, worker: WorkerId, _: Release, round_trip: Duration) -> (Link, Arc<dyn Backend>) {
         let mut link = Link::new(&self.urls[(worker + 1) % self.urls.len()], round_trip).await;
         let backend = RabbitMqBackend::with_options(link.proxy.url(), self.options.clone()).await.unwrap();
         let backend: Arc<dyn Backend> = Arc::new(backend);
-        link.process = self.store.as_ref().map(|store| store.connect(backend.clone(), link.is_frozen()));
+        let (is_frozen, cut) = (link.is_frozen(), link.cut_database.clone());
+        link.process =
+            self.database.as_ref().map(|database| database.connect(backend.clone(), is_frozen, cut));
         let alarms = *self.alarms.lock().await;
         link.proxy.set_alarm(alarms > 0 && self.own_node.is_none());
         self.links.borrow_mut().push(link.clone());
@@ -220,7 +210,7 @@ impl World for Rabbit {
     }
 
     async fn commit(&self, burst: Burst, recorder: &Recorder, set_release: &dyn Fn()) {
-        self.store.as_ref().unwrap().commit(burst, recorder, set_release).await;
+        self.database.as_ref().unwrap().store().commit(burst, recorder, set_release).await;
     }
 
     async fn alarm(&self, ms: u64) {

@@ -15,7 +15,7 @@ use queuey::{
 use queuey_broker_tests::Admin;
 
 use crate::{
-    program::{Work, control_log},
+    program::{Queue, control_log},
     scenario::Scenario,
 };
 
@@ -37,7 +37,7 @@ impl Queues {
         let (mut with_jobs, mut others) = (Vec::new(), vec![control_log()]);
         others.extend(cancel_stream_names(&control_log()));
         let counts = BTreeSet::from_iter(scenario.releases().filter_map(|release| release.shards));
-        for name in Work::all().iter().map(QueueSet::name) {
+        for name in Queue::all().iter().map(QueueSet::name) {
             let shards = counts.iter().flat_map(|count| QueueConfig::new(name).shards(*count).shard_names());
             let shards = Vec::from_iter(shards);
             others.extend(shards.iter().map(|shard| format!("{shard}.state")));

@@ -13,6 +13,8 @@ mod totals;
 mod database;
 mod answers;
 mod statuses;
+#[cfg(test)]
+mod tests;
 
 /// A promise of the product.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -59,6 +61,11 @@ pub(crate) enum Rule {
     OnFailure,
     /// `finally` starts only after each member has ended.
     Finally,
+    /// A job that has never started is dropped after its `expires_after`.
+    Expiry,
+    /// A rule of a feature, or a known fault that breaks one.
+    #[allow(dead_code, reason = "only a scenario in memory has features")]
+    Feature(&'static str),
 }
 
 #[derive(Debug, Clone)]

@@ -104,6 +104,10 @@ fn could_start(timeline: &Timeline<'_>, job: &JobLine, now: u64) -> bool {
         (lacks_handler(job) && (is_open(job) || job.is_replayed))
             || job.runs.iter().any(|run| (run.start.ms..until(run)).contains(&now))
     };
+    let keeps_key = |job: &JobLine| match timeline.scenario.queue.overtakes && !lacks_handler(job) {
+        true => job.runs.iter().any(|run| (run.start.ms..run.end.ms).contains(&now)),
+        false => is_busy(job),
+    };
     let shares_key = |other: &&JobLine| timeline.scenario.is_ordered() && other.plan.key == job.plan.key;
     // Only the settlement of its predecessor publishes a later job of a chain.
     let is_published = job.plan.after.is_none_or(|before| {
@@ -116,7 +120,7 @@ fn could_start(timeline: &Timeline<'_>, job: &JobLine, now: u64) -> bool {
         && is_published
         && !job.is_question()
         && !is_busy(job)
-        && !timeline.jobs.iter().filter(shares_key).any(is_busy)
+        && !timeline.jobs.iter().filter(shares_key).any(keeps_key)
 }
 
 /// Returns `true` if a fault lasts, if no worker has room for a job, or if a worker's health has a reason.

@@ -1,10 +1,16 @@
-//! No job starts early, after its cancellation, above its rate or out of its key's order.
+//! No job starts early, after its expiry or its cancellation, above its rate or out of its key's order.
 
 use super::{
     Report, Rule,
-    timeline::{JOIN_MS, JobLine, NEVER, Run, Timeline},
+    timeline::{JOIN_MS, JobLine, Moment, NEVER, Run, Timeline, WorkerLine},
 };
-use crate::scenario::Shape;
+use crate::{history::Ending, scenario::Shape};
+
+/// Step to which a broker rounds delays up.
+const DELAY_STEP_MS: u64 = 1_000;
+
+/// Time from a worker's last decision to the call of the handler, if the host is suspended in between.
+const START_MS: u64 = 500;
 
 pub(super) fn check(timeline: &Timeline<'_>, report: Report<'_>) {
     for (job, run) in timeline.runs() {
@@ -18,6 +24,7 @@ pub(super) fn check(timeline: &Timeline<'_>, report: Report<'_>) {
             report(Rule::Cancelled, at, &[id], format!("job {id} starts after its cancellation"));
         }
     }
+    timeline.jobs.iter().for_each(|job| check_expiry(timeline, job, report));
     check_rates(timeline, report);
     if timeline.scenario.is_ordered() {
         let keyed = Vec::from_iter(timeline.jobs.iter().filter(|job| timeline.has_key(job)));
@@ -48,6 +55,25 @@ fn earliest_start(timeline: &Timeline<'_>, job: &JobLine, run: &Run) -> Option<u
         .iter()
         .filter(|other| other.turn.replays == run.turn.replays && steps(other) + 1 == steps(run));
     previous.filter_map(|other| Some(other.end.ms + other.delay(timeline.scenario)?)).min()
+}
+
+fn check_expiry(timeline: &Timeline<'_>, job: &JobLine, report: Report<'_>) {
+    let (Some(limit), Some(run)) = (timeline.scenario.queue.expires_ms, job.runs.first()) else { return };
+    let delay = match job.plan.shape {
+        // A relay makes such a job due when it publishes the job.
+        Shape::Delayed { .. } | Shape::Unique { .. } if job.written.is_some() => return,
+        Shape::Delayed { ms } => ms + DELAY_STEP_MS,
+        _ => 0,
+    };
+    let at = run.start.ms;
+    // A job that was in a worker during a fault, or that an alarm has kept from being copied, may have started.
+    let faults = timeline.workers.iter().flat_map(|worker| &worker.faults).map(|(time, _)| time);
+    let may_have_started = faults.chain(&timeline.alarms).any(|time| time.start <= at)
+        || timeline.runs().any(|(job, other)| other.start.ms < at && timeline.has_timed_out(job, other))
+        || job.is_replayed;
+    if !may_have_started && at > job.enqueued.ms + delay + limit + START_MS + timeline.tolerance.lag_ms {
+        report(Rule::Expiry, at, &[job.id], format!("job {} starts after its expiry", job.id));
+    }
 }
 
 fn check_rates(timeline: &Timeline<'_>, report: Report<'_>) {
@@ -106,20 +132,36 @@ fn find_disorder(timeline: &Timeline<'_>, first: &JobLine, second: &JobLine) -> 
     if !counts.is_sorted() || is_moved(first) || is_moved(second) {
         return None;
     }
+    // The relays of two releases are producers with both numbers of shards, between which keys have no order.
+    let is_outdated = |worker: &&WorkerLine| worker.release.shards != counts.last().copied();
+    let mut outdated = timeline.workers.iter().filter(is_outdated);
+    if timeline.scenario.outbox.is_some() && outdated.any(|worker| first.enqueued.ms <= worker.left) {
+        return None;
+    }
     // A question may end unseen, and a replayed job joins its key again.
     if !precedes(first, second) || first.is_question() || first.is_replayed || second.is_replayed {
         return None;
     }
     let (earliest, latest) = (second.runs.first()?.start, second.runs.last()?.start);
-    if earliest < first.finished() {
+    let overtakes = timeline.scenario.queue.overtakes;
+    if earliest < first.finished().min(if overtakes { first_wait(first) } else { NEVER }) {
         return Some((earliest.ms, "overtakes"));
     }
     let may_not_repeat = timeline.scenario.outbox.is_some()
+        || overtakes
         || second.cancelling != NEVER
         || second.is_question()
         || !second.dead_reasons.is_empty();
     let last = first.runs.last().filter(|last| last.start > latest && !may_not_repeat)?;
     Some((last.start.ms, "has its last run before the last run of"))
+}
+
+/// Returns the first moment from which a job may have waited for another run, or [`NEVER`].
+fn first_wait(job: &JobLine) -> Moment {
+    let waits = |run: &&Run| matches!(run.ending, Ending::Failed | Ending::Deferred { .. });
+    let is_wait = |outcome: &str| ["deferred", "requeued", "lost", "aborted"].contains(&outcome);
+    let settled = job.settlements.iter().filter(|(.., outcome)| is_wait(outcome)).map(|(at, ..)| *at);
+    job.runs.iter().filter(waits).map(|run| run.end).chain(settled).fold(NEVER, Moment::min)
 }
 
 /// Returns `true` if `first` has certainly joined its key before `second`. Later jobs of chains have no order.

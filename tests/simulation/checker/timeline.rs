@@ -180,6 +180,7 @@ impl<'a> Timeline<'a> {
             }
             Event::Finished { .. } => self.end = now.ms,
             Event::Scheduled { .. }
+            | Event::Beside { .. }
             | Event::Dropped
             | Event::Retrying { .. }
             | Event::Searched { .. }

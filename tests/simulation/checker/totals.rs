@@ -15,7 +15,7 @@ pub(super) fn check(timeline: &Timeline<'_>, report: Report<'_>) {
             observed_successes,
         } = counts;
         let is_start = |(_, event): &&(u64, Event)| match *event {
-            Event::Started { worker, .. } | Event::Scheduled { worker, .. } => {
+            Event::Started { worker, .. } | Event::Scheduled { worker, .. } | Event::Beside { worker } => {
                 worker == id && timeline.scenario.outbox.is_none()
             }
             // `Once` keeps some jobs from their handlers.

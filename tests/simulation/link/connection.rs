@@ -10,7 +10,7 @@ use futures_util::{
     Stream, StreamExt,
     stream::{self, BoxStream},
 };
-use queuey::backend::{Delivery, Error, Result};
+use queuey::backend::{Delivery, Error, Lock, Result};
 use tokio::{
     sync::{mpsc, oneshot},
     time::{Instant, sleep_until},
@@ -31,6 +31,8 @@ pub(super) struct Connection {
     pub(super) closed: CancellationToken,
     /// The broker's deliveries. Dropping one requeues it.
     pub(super) unacked: Mutex<BTreeMap<Tag, Box<dyn Delivery>>>,
+    /// The broker's locks, by number.
+    locks: Mutex<BTreeMap<usize, Lock>>,
     last_number: Mutex<usize>,
     one_way: Duration,
     up: mpsc::UnboundedSender<(Instant, Action)>,
@@ -40,18 +42,29 @@ pub(super) struct Connection {
 /// Guard whose drop ends a subscription, as soon as that reaches the broker.
 struct OnUnsubscribe(Arc<Connection>, CancellationToken);
 
+/// Guard whose drop releases the lock with this number, as soon as that reaches the broker.
+struct OnUnlock(Arc<Connection>, usize);
+
 impl Connection {
     pub(super) fn open(one_way: Duration, is_frozen: &Watched<bool>) -> Arc<Self> {
         let (closed_by_broker, closed) = (CancellationToken::new(), CancellationToken::new());
         let (up, down) = (spawn_pipe(is_frozen, &closed_by_broker), spawn_pipe(is_frozen, &closed));
-        let (unacked, last_number) = Default::default();
-        Arc::new(Connection { closed_by_broker, closed, unacked, last_number, one_way, up, down })
+        let (unacked, locks, last_number) = Default::default();
+        Arc::new(Connection { closed_by_broker, closed, unacked, locks, last_number, one_way, up, down })
     }
 
-    /// Ends the broker's subscriptions, and requeues their deliveries.
+    /// Ends the broker's subscriptions and locks, and requeues the deliveries.
     pub(super) fn close_at_broker(&self) {
         self.closed_by_broker.cancel();
         self.unacked.lock().unwrap().clear();
+        self.locks.lock().unwrap().clear();
+    }
+
+    /// Keeps a lock at the broker for as long as the connection, and returns the worker's side.
+    pub(super) fn keep_lock(self: &Arc<Self>, lock: Lock) -> Lock {
+        let number = self.next_number();
+        self.locks.lock().unwrap().insert(number, lock);
+        Lock::new(OnUnlock(self.clone(), number)).lost_at(self.closed.clone().cancelled_owned())
     }
 
     pub(super) fn next_number(&self) -> usize {
@@ -129,6 +142,13 @@ impl Drop for OnUnsubscribe {
     fn drop(&mut self) {
         let ended = self.1.clone();
         self.0.send_up(move || ended.cancel());
+    }
+}
+
+impl Drop for OnUnlock {
+    fn drop(&mut self) {
+        let (connection, number) = (self.0.clone(), self.1);
+        self.0.send_up(move || drop(connection.locks.lock().unwrap().remove(&number)));
     }
 }
 

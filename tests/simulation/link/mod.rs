@@ -36,6 +36,9 @@ const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(6);
 
 const RECONNECT_TIME: Duration = Duration::from_millis(200);
 
+/// Step to which the delay of a publish is rounded up, as on RabbitMQ.
+pub(crate) const DELAY_STEP: Duration = Duration::from_secs(1);
+
 #[derive(Clone)]
 pub(crate) struct Link(Arc<State>);
 
@@ -156,6 +159,7 @@ impl Backend for Link {
         self.broker.declare(queues)
     }
     fn publish<'a>(&'a self, envelope: &'a Envelope, delay: Option<Duration>) -> BoxFuture<'a, Result<()>> {
+        let delay = delay.map(|delay| DELAY_STEP * delay.div_duration_f64(DELAY_STEP).ceil() as u32);
         Box::pin(self.confirmed(async move { self.broker.publish(envelope, delay).await }))
     }
     fn publish_many<'a>(&'a self, envelopes: &'a [Envelope]) -> BoxFuture<'a, Vec<Result<()>>> {
@@ -199,7 +203,14 @@ impl Backend for Link {
         queue: &'a str,
         name: &'a str,
     ) -> BoxFuture<'a, Result<Option<queuey::backend::Lock>>> {
-        Box::pin(self.call(self.broker.try_lock(queue, name)))
+        Box::pin(async move {
+            let connection = self.connected().await;
+            let locking = self.broker.try_lock(queue, name);
+            connection.call(async { Ok(locking.await?.map(|lock| connection.keep_lock(lock))) }).await
+        })
+    }
+    fn declared_queues(&self) -> Vec<QueueConfig> {
+        self.broker.declared_queues()
     }
     fn intake_transport(&self) -> Option<Arc<dyn queuey::backend::IntakeTransport>> {
         Some(Arc::new(self.clone()))

@@ -90,7 +90,13 @@ impl Forged {
 
     /// Drains the scenario, and returns the broken rules.
     fn broken(self) -> Vec<Rule> {
-        let outbox = Some(OutboxPlan { database: "sqlite", relays: 1, batch_size: 1, shares_faults: false });
+        let outbox = Some(OutboxPlan {
+            database: "sqlite",
+            relays: 1,
+            batch_size: 1,
+            poll_ms: 1,
+            shares_faults: false,
+        });
         let scenario = Scenario { outbox, ..Scenario::generate(0) };
         let (history, mut rules) = (self.with([Event::Finished { left: 0 }]).0, Vec::new());
         super::check(&Timeline::new(&scenario, &history), &mut |rule, _, _, _| rules.push(rule));

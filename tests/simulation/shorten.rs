@@ -1,4 +1,4 @@
-//! Shortens a scenario, so that it takes seconds of real time.
+//! Shortens a scenario, so that it takes seconds of real time, or few statements of a database.
 
 use crate::scenario::{Behavior, Burst, Fault, Scenario, Shape, Step};
 

@@ -7,11 +7,11 @@ use queuey_sqlx::{Error, Group, Outbox, Result, Tracker, Unique, UniqueJob};
 use sqlx::{Pool, Transaction};
 use uuid::Uuid;
 
-use super::{Db, statuses::FollowUpJob};
+use super::{Db, IDLE_TRANSACTIONS, statuses::FollowUpJob};
 use crate::{
     driver::wait,
     history::{Event, FollowUp, JobId, JobPlan, Recorder, SqlEvent, StatusEvent},
-    program::{Task, Work},
+    program::{Queue, Task},
     scenario::{Burst, Shape, Tracking, pick},
 };
 
@@ -72,7 +72,9 @@ impl<DB: Db> Writer<'_, DB> {
                 (Some((id, all.iter().map(|member| member.job).collect())), all)
             }
         };
+        IDLE_TRANSACTIONS.set(IDLE_TRANSACTIONS.get() + 1);
         wait(open_ms).await;
+        IDLE_TRANSACTIONS.set(IDLE_TRANSACTIONS.get() - 1);
         let committing_at = self.recorder.now();
         if commits { tx.commit().await } else { tx.rollback().await }.unwrap();
         for Written { job, called_at, holder } in all {
@@ -111,7 +113,7 @@ impl<DB: Db> Writer<'_, DB> {
         numbers: Range<usize>,
         deadline_ms: Option<u64>,
     ) -> (Uuid, Vec<Written>) {
-        let (mut jobs, mut all) = (Group::<Work>::new(), Vec::new());
+        let (mut jobs, mut all) = (Group::<Queue>::new(), Vec::new());
         (self.set_release)();
         for number in numbers {
             let (task, written) = self.add_task(number, &all);
@@ -156,7 +158,7 @@ impl<DB: Db> Writer<'_, DB> {
         tx: &mut Transaction<'_, DB>,
         task: Task,
     ) -> Result<Option<JobId>> {
-        let (outbox, options) = (Outbox::<Work>::new(), task.options(self.burst.shape));
+        let (outbox, options) = (Outbox::<Queue>::new(), task.options(self.burst.shape));
         let (job, of_new_type) = (task.cast::<false, IS_TRACKED>(), task.cast::<true, IS_TRACKED>());
         (self.set_release)();
         match self.burst.shape {

@@ -1,37 +1,30 @@
-//! The part of a worker's process that uses the database: its pool, its layers and its relay.
+//! The part of a worker's process that uses the database: its layers and its relay.
 
 use std::{sync::Arc, time::Duration};
 
 use queuey::{Backend, FnHandler, WorkerBuilder};
 use queuey_sqlx::{Once, Relay, Tracker};
-use tokio::sync::{Notify, Semaphore};
+use sqlx::Pool;
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
-use uuid::Uuid;
 
 use super::{
     Db, Tables,
     layers::{AfterOnce, BeforeOnce},
-    open,
-    socket::Socket,
     statuses::follow_up,
 };
 use crate::{
-    Watched,
     history::{Event, SqlEvent},
-    program::{Program, Work},
+    program::{Program, Queue},
 };
 
 /// Lease of `Once` and of the tracker. It is shorter than the longest freeze.
 const LEASE: Duration = Duration::from_millis(1_500);
 
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-
-type Equip = dyn Fn(WorkerBuilder<Work>, &Program) -> WorkerBuilder<Work> + Send + Sync;
+type Equip = dyn Fn(WorkerBuilder<Queue>, &Program) -> WorkerBuilder<Queue> + Send + Sync;
 
 pub(crate) struct Process {
     equip: Box<Equip>,
-    /// `None` if a cut leaves the database alone.
-    cut: Option<Arc<Notify>>,
     life: Life,
 }
 
@@ -46,39 +39,30 @@ struct Life {
 }
 
 impl Process {
-    pub(super) fn new<DB: Db>(
+    /// Creates a process with its own `pool` and `once`. [`kill`](Self::kill) fires `killed`.
+    pub(crate) fn new<DB: Db>(
         tables: &Tables<DB>,
+        (pool, once): (Pool<DB>, Once<DB>),
         backend: Arc<dyn Backend>,
-        is_frozen: Watched<bool>,
+        killed: CancellationToken,
     ) -> Self {
-        let (plan, life, cut) = (tables.plan, Life::default(), Arc::<Notify>::default());
-        let is_frozen = if plan.shares_faults { is_frozen } else { Watched::new(false) };
-        let socket = Socket { cut: cut.clone(), killed: life.killed.clone(), is_frozen };
-        let pool = open::<DB>(&match plan.database {
-            "sqlite" => tables.url.clone(),
-            _ => socket.listen(&tables.url, &tables.folder.join(&Uuid::now_v7().simple().to_string()[20..])),
-        });
-        let (closing, killed) = (pool.clone(), life.killed.clone());
-        tokio::spawn(async move {
-            killed.cancelled().await;
-            closing.close().await;
-        });
-        let relay =
-            Relay::new(pool.clone(), backend).batch_size(plan.batch_size).poll_interval(POLL_INTERVAL);
+        let (plan, life) = (tables.plan, Life { killed, ..Life::default() });
+        let relay = Relay::new(pool.clone(), backend).batch_size(plan.batch_size);
+        let relay = relay.poll_interval(Duration::from_millis(plan.poll_ms));
         let (permits, own_life) = (tables.relays.clone(), life.clone());
-        let equip = move |builder: WorkerBuilder<Work>, program: &Program| {
+        let equip = move |builder: WorkerBuilder<Queue>, program: &Program| {
             tokio::spawn(run_relay(relay.clone(), permits.clone(), own_life.clone(), program.clone()));
-            let once = Once::new(pool.clone()).lease(LEASE);
+            let once = once.clone().lease(LEASE);
             let after = AfterOnce { program: program.clone(), once: once.clone(), pool: pool.clone() };
             let tracker = Tracker::new(pool.clone()).lease(LEASE);
             let builder = builder.handler(FnHandler::with(program.clone(), follow_up));
             builder.layer(BeforeOnce(program.clone())).layer(once).layer(tracker).layer(after)
         };
-        Process { equip: Box::new(equip), cut: plan.shares_faults.then_some(cut), life }
+        Process { equip: Box::new(equip), life }
     }
 
     /// Adds the layers and the handler of follow-ups, and prepares the relay.
-    pub(crate) fn equip(&self, builder: WorkerBuilder<Work>, program: &Program) -> WorkerBuilder<Work> {
+    pub(crate) fn equip(&self, builder: WorkerBuilder<Queue>, program: &Program) -> WorkerBuilder<Queue> {
         (self.equip)(builder, program)
     }
 
@@ -95,10 +79,6 @@ impl Process {
         self.life.stopped.cancelled().await;
     }
 
-    pub(crate) fn cut(&self) {
-        self.cut.iter().for_each(|cut| cut.notify_one());
-    }
-
     pub(crate) fn kill(&self) {
         self.stop();
         self.life.killed.cancel();
@@ -113,6 +93,6 @@ async fn run_relay<DB: Db>(relay: Relay<DB>, permits: Arc<Semaphore>, life: Life
     program.recorder.record(Event::Sql(SqlEvent::Relaying { worker: program.worker }));
     let running = relay.spawn();
     life.stopping.cancelled().await;
-    // After a kill, the relay reaches neither the broker nor the database.
-    life.killed.run_until_cancelled(running.stop()).await;
+    // After a kill, the relay waits for the broker for ever.
+    life.killed.run_until_cancelled(tokio::spawn(running.stop())).await;
 }

@@ -6,7 +6,7 @@ use queuey_sqlx::Tracker;
 use super::Db;
 use crate::{
     history::{Event, FollowUp, GroupId, History, StatusEvent, StoredGroup, StoredJob},
-    program::{Program, SETTINGS, Work, job_id},
+    program::{Program, Queue, SETTINGS, Work, job_id},
 };
 
 /// A follow-up. It is tracked, so that the driver can wait for it.
@@ -17,9 +17,9 @@ pub(super) struct FollowUpJob {
 }
 
 impl Job for FollowUpJob {
-    type Queue = Work;
+    type Queue = Queue;
     const NAME: &'static str = "simulation.follow-up";
-    const QUEUE: Work = Work;
+    const QUEUE: Queue = Work;
     const IS_TRACKED: bool = true;
 
     fn order_key(job: &Self) -> Option<String> {
@@ -34,7 +34,7 @@ pub(super) async fn follow_up(program: Program, job: FollowUpJob, ctx: JobContex
 }
 
 /// Returns the event of a dead letter, or `None` if it is no follow-up.
-pub(crate) fn dead_follow_up(job: &Envelope) -> Option<StatusEvent> {
+pub(super) fn dead_follow_up(job: &Envelope) -> Option<StatusEvent> {
     let FollowUpJob { group, kind } = serde_json::from_str(job.payload.get()).ok()?;
     Some(StatusEvent::FollowUpDead { group, kind })
 }

@@ -1,22 +1,15 @@
 //! Gives some scenarios an outbox, unique jobs, tracked jobs and groups.
 
 use fastrand::Rng;
-use queuey_broker_tests::DatabaseServer;
 
 use crate::scenario::{Behavior, Burst, Fault, OutboxPlan, QueuePlan, Scenario, Shape, Step, Tracking, pick};
-
-const DATABASES: [&str; 5] = ["postgres", "postgres", "sqlite", "mysql", "postgres"];
 
 /// Time from the last step to an added replay.
 const REPLAY_AFTER_MS: u64 = 2_000;
 
-/// Adds an outbox to a shortened scenario if its seed is odd and its database is installed.
-pub(crate) fn add_outbox(mut scenario: Scenario) -> Scenario {
-    let database = DATABASES[(scenario.seed / 2) as usize % DATABASES.len()];
+/// Adds an outbox to a shortened scenario. Its relays poll every `poll_ms`.
+pub(crate) fn add_outbox(mut scenario: Scenario, database: &'static str, poll_ms: u64) -> Scenario {
     let has_server = database != "sqlite";
-    if scenario.seed.is_multiple_of(2) || (has_server && !DatabaseServer::is_installed(database)) {
-        return scenario;
-    }
     let random = &mut Rng::with_seed(!scenario.seed);
     let relays = if has_server { pick(random, &[1, 2, 3, 3]) } else { 1 };
     // A near relay may overtake a far one.
@@ -25,6 +18,7 @@ pub(crate) fn add_outbox(mut scenario: Scenario) -> Scenario {
         database,
         relays,
         batch_size: pick(random, &[1, 3, 500]),
+        poll_ms,
         shares_faults: has_server && random.bool(),
     });
     if relays > 1 {

@@ -2,10 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::scenario::{Behavior, Fault, Scenario, Shape, Step};
+use crate::{
+    application::Application,
+    scenario::{Behavior, Fault, Shape, Step, Tracking},
+};
 
 /// Pairs of features that `build()` refuses, or that exclude each other.
-const IMPOSSIBLE: [[&str; 2]; 16] = [
+const IMPOSSIBLE: &[[&str; 2]] = &[
+    ["classic", "overtake"],
+    ["key rate", "overtake"],
+    ["overtake", "ttl"],
     ["ack timeout", "classic"],
     ["ack timeout", "key rate"],
     ["ack timeout", "production"],
@@ -24,7 +30,12 @@ const IMPOSSIBLE: [[&str; 2]; 16] = [
     ["shards", "ttl"],
 ];
 
-pub(crate) fn features(scenario: &Scenario) -> BTreeSet<&'static str> {
+/// Features that only a scenario with a database has, and those that it lacks.
+const WITH_DATABASE: &[&str] =
+    &["cursors", "groups", "imports", "outbox", "tracked", "unique", "unique keys"];
+const WITHOUT_DATABASE: &[&str] = &["late calls", "question"];
+
+fn features(Application { scenario, features }: &Application) -> BTreeSet<&'static str> {
     let (queue, release) = (&scenario.queue, &scenario.release);
     let joins = scenario
         .steps
@@ -36,6 +47,8 @@ pub(crate) fn features(scenario: &Scenario) -> BTreeSet<&'static str> {
         (if queue.shares_rate { "shared rate" } else { "own rate" }, release.rate.is_some()),
         ("key rate", queue.key_rate.is_some()),
         ("late calls", queue.late_call_ms.is_some()),
+        ("overtake", queue.overtakes),
+        ("outbox", scenario.outbox.is_some()),
         ("batch", queue.batch.is_some()),
         ("schedule", queue.schedule_ms.is_some()),
         ("ttl", queue.ttl_ms.is_some()),
@@ -49,12 +62,15 @@ pub(crate) fn features(scenario: &Scenario) -> BTreeSet<&'static str> {
         ("new shards", scenario.releases().any(|other| other.shards != release.shards)),
     ];
     let steps = scenario.steps.iter().flat_map(|(_, step)| of_step(step)).flatten();
-    settings.into_iter().filter_map(|(name, is_used)| is_used.then_some(name)).chain(steps).collect()
+    let settings = settings.into_iter().filter_map(|(name, is_used)| is_used.then_some(name));
+    settings.chain(steps).chain(features.iter().flat_map(|feature| feature.names())).collect()
 }
 
-fn of_step(step: &Step) -> [Option<&'static str>; 2] {
+fn of_step(step: &Step) -> [Option<&'static str>; 3] {
     let name = match step {
-        Step::Enqueue(burst) => return [of_behavior(burst.behavior), of_shape(burst.shape)],
+        Step::Enqueue(burst) => {
+            return [of_behavior(burst.behavior), of_shape(burst.shape), of_tracking(burst.tracking)];
+        }
         Step::Join { .. } => "join",
         Step::Stop { .. } => "stop",
         Step::Deploy { .. } => "deploy",
@@ -67,7 +83,15 @@ fn of_step(step: &Step) -> [Option<&'static str>; 2] {
         Step::Cancel { .. } | Step::CancelTag => "cancel",
         Step::Replay => "replay",
     };
-    [Some(name), None]
+    [Some(name), None, None]
+}
+
+fn of_tracking(tracking: Tracking) -> Option<&'static str> {
+    match tracking {
+        Tracking::Off => None,
+        Tracking::Jobs => Some("tracked"),
+        Tracking::Groups { .. } => Some("groups"),
+    }
 }
 
 fn of_behavior(behavior: Behavior) -> Option<&'static str> {
@@ -95,13 +119,17 @@ fn of_shape(shape: Shape) -> Option<&'static str> {
 }
 
 /// Returns the number of scenarios for each possible pair of their features, the rarest pair first.
-pub(crate) fn count_pairs(scenarios: impl Iterator<Item = Scenario>) -> Vec<(usize, [&'static str; 2])> {
+pub(crate) fn count_pairs(
+    applications: impl Iterator<Item = Application>,
+) -> Vec<(usize, [&'static str; 2])> {
     let (mut counts, mut all) = (BTreeMap::<_, usize>::new(), BTreeSet::new());
-    for used in scenarios.map(|scenario| features(&scenario)) {
+    for used in applications.map(|application| features(&application)) {
         pairs(&used).for_each(|pair| *counts.entry(pair).or_default() += 1);
         all.extend(used);
     }
+    let has = |list: &[&str], pair: &[&str; 2]| pair.iter().any(|name| list.contains(name));
     let possible = pairs(&all).filter(|pair| !IMPOSSIBLE.contains(pair));
+    let possible = possible.filter(|pair| !(has(WITH_DATABASE, pair) && has(WITHOUT_DATABASE, pair)));
     let mut counted = Vec::from_iter(possible.map(|pair| (counts.get(&pair).copied().unwrap_or(0), pair)));
     counted.sort_unstable();
     counted

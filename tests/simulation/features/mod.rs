@@ -1,0 +1,99 @@
+//! Features that run beside the steps of a scenario. Each file has a feature's generator, its program and its rules.
+
+use std::{fmt::Debug, rc::Rc};
+
+use fastrand::Rng;
+use futures_util::future::LocalBoxFuture;
+use queuey::WorkerBuilder;
+use queuey_sqlx::Once;
+use sqlx::Sqlite;
+
+use crate::{
+    program::Queue,
+    scenario::{Release, Scenario},
+    side::{Host, OtherQueue, Stage, View},
+};
+
+mod cursors;
+mod expiry;
+mod hooks;
+mod imports;
+mod neighbours;
+mod overlap;
+mod priorities;
+mod queue_lists;
+mod releases;
+mod subscriptions;
+mod unique_keys;
+
+/// Function that chooses the plan of a feature.
+pub(crate) type Generator = fn(&mut Rng, &Scenario) -> Rc<dyn Feature>;
+
+pub(crate) const GENERATORS: [Generator; 11] = [
+    cursors::generate,
+    expiry::generate,
+    hooks::generate,
+    imports::generate,
+    neighbours::generate,
+    overlap::generate,
+    priorities::generate,
+    queue_lists::generate,
+    releases::generate,
+    subscriptions::generate,
+    unique_keys::generate,
+];
+
+/// Name of each plan that needs the worker of the second application.
+pub(crate) const TWO_APPLICATIONS: &str = "two applications";
+
+/// The plan of a feature in one scenario.
+pub(crate) trait Feature: Debug {
+    /// Returns the plan's names in the table of pairs.
+    fn names(&self) -> Vec<&'static str>;
+
+    /// Returns `true` if a scenario has all that the plan needs.
+    fn fits(&self, _: &Scenario) -> bool {
+        true
+    }
+
+    /// Adds the handlers and schedules of the host's release to a worker. It precedes [`play`](Self::play).
+    fn equip(&self, builder: WorkerBuilder<Queue>, host: &Host) -> WorkerBuilder<Queue>;
+
+    /// Adds handlers to the worker of the second application.
+    fn equip_other(&self, builder: WorkerBuilder<OtherQueue>, _: &Host) -> WorkerBuilder<OtherQueue> {
+        builder
+    }
+
+    /// Adds the key functions of a release to the layer of a worker.
+    fn add_keys(&self, once: Once<Sqlite>, _: Release) -> Once<Sqlite> {
+        once
+    }
+
+    /// Enqueues the feature's jobs, and returns when they have ended.
+    fn play<'a>(&'a self, stage: &'a Stage) -> LocalBoxFuture<'a, ()>;
+
+    /// Reports each broken rule to the view.
+    fn check(&self, view: &View<'_>);
+}
+
+/// Returns a time at which a feature begins. Most steps of a scenario fall into the same range.
+pub(crate) fn start_time(random: &mut Rng) -> u64 {
+    random.u64(..6_000)
+}
+
+/// The imports of each feature.
+mod prelude {
+    pub(super) use std::{rc::Rc, time::Duration};
+
+    pub(super) use fastrand::Rng;
+    pub(super) use futures_util::future::LocalBoxFuture;
+    pub(super) use queuey::prelude::*;
+
+    pub(super) use super::{Feature, start_time};
+    pub(super) use crate::{
+        driver::wait,
+        program::Queue,
+        scenario::{Behavior, Scenario, pick},
+        side::{Host, Payload, SideJob, Stage, View, forged, side_job},
+    };
+}

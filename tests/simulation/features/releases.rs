@@ -1,0 +1,200 @@
+//! A job type that the second release renames, moves to another queue, or both, while its jobs wait.
+
+use std::cell::Cell;
+
+use queuey::Rate;
+use queuey_sqlx::{Once, Outbox, Unique, UniqueJob};
+use sqlx::Sqlite;
+
+use super::prelude::*;
+use crate::{
+    known_faults::{KEY_OF_RENAMED, MARK_OF_RENAMED, RATE_OF_MOVED, RATE_OF_RENAMED},
+    scenario::Release,
+    side::SideRun,
+};
+
+const RATE: &str = "a job type keeps its rate on each queue through a release";
+const MARK: &str = "the key of `Once` keeps its mark through a release";
+const UNIQUE: &str = "a unique job keeps its key through a release";
+
+const WAITING: &str = "job across a release";
+const REPEATED: &str = "job with a finished key";
+const HOLDER: &str = "unique job across a release";
+const TWIN: &str = "second unique job across a release";
+
+const PER_SECOND: usize = 2;
+
+/// Delay of the unique job, which outlasts most deploys.
+const HOLDER_DELAY_MS: u64 = 8_000;
+
+thread_local! {
+    static HAS_RATE: Cell<bool> = const { Cell::new(false) };
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Releases {
+    renames: bool,
+    moves: bool,
+    has_rate: bool,
+    jobs: usize,
+}
+
+side_job!(Changing<const IS_RENAMED: bool, const IS_MOVED: bool> in Queue {
+    const NAME: &'static str = if IS_RENAMED { "new name" } else { "old name" };
+    const ALIASES: &'static [&'static str] = if IS_RENAMED { &["old name"] } else { &[] };
+    const QUEUE: Queue = if IS_MOVED { Queue::Right } else { Queue::Left };
+
+    fn job_rate() -> Option<Rate> {
+        HAS_RATE.get().then(|| format!("{PER_SECOND}/s").parse().unwrap())
+    }
+});
+
+/// Evaluates an expression in which `$type` is the job type of the first release, or of a later one.
+macro_rules! with_type {
+    ($plan:expr, $is_new:expr, $type:ident => $body:expr) => {
+        match ($is_new && $plan.renames, $is_new && $plan.moves) {
+            (false, false) => {
+                type $type = Changing<false, false>;
+                $body
+            }
+            (false, true) => {
+                type $type = Changing<false, true>;
+                $body
+            }
+            (true, false) => {
+                type $type = Changing<true, false>;
+                $body
+            }
+            (true, true) => {
+                type $type = Changing<true, true>;
+                $body
+            }
+        }
+    };
+}
+
+pub(super) fn generate(random: &mut Rng, scenario: &Scenario) -> Rc<dyn Feature> {
+    // A job with a rate can't be on a queue with shards.
+    let moves = random.u8(..3) > 0 && scenario.queue.sides.is_some_and(|sides| !sides.is_right_ordered);
+    let jobs = if scenario.outbox.is_some() { 6 } else { 14 };
+    Rc::new(Releases { renames: !moves || random.bool(), moves, has_rate: random.u8(..4) > 0, jobs })
+}
+
+impl Feature for Releases {
+    fn names(&self) -> Vec<&'static str> {
+        [(self.renames, "rename"), (self.moves, "move")]
+            .into_iter()
+            .filter_map(|(is_used, name)| is_used.then_some(name))
+            .collect()
+    }
+
+    fn equip(&self, builder: WorkerBuilder<Queue>, host: &Host) -> WorkerBuilder<Queue> {
+        HAS_RATE.set(self.has_rate);
+        with_type!(self, host.release.generation > 0, Type => builder.handler(host.handler::<Type>()))
+    }
+
+    fn add_keys(&self, once: Once<Sqlite>, release: Release) -> Once<Sqlite> {
+        with_type!(self, release.generation > 0, Type => once.key(|job: &Type| job.0.key))
+    }
+
+    /// Enqueues the new type only after the rollout, as the manual asks.
+    fn play<'a>(&'a self, stage: &'a Stage) -> LocalBoxFuture<'a, ()> {
+        Box::pin(async move {
+            let has_database = stage.scenario.outbox.is_some();
+            stage.wait_for_deploy(1_500).await;
+            let first = self.enqueue(stage, false, WAITING, 0).await;
+            for key in 1..self.jobs {
+                self.enqueue(stage, false, WAITING, key).await;
+            }
+            if has_database {
+                self.enqueue_unique(stage, false, HOLDER).await;
+            }
+            let is_new = stage.wait_for_rollout().await;
+            for key in self.jobs..self.jobs * 3 / 2 {
+                self.enqueue(stage, is_new, WAITING, key).await;
+            }
+            if has_database {
+                self.enqueue_unique(stage, is_new, TWIN).await;
+                if stage.jobs.all()[first.side].first_outcome(&["succeeded"]) < stage.now() {
+                    self.enqueue(stage, is_new, REPEATED, first.key).await;
+                }
+            }
+            stage.wait_for_jobs(&[WAITING, REPEATED, HOLDER, TWIN]).await;
+        })
+    }
+
+    fn check(&self, view: &View<'_>) {
+        [WAITING, HOLDER, TWIN].into_iter().for_each(|role| view.check_promises(role));
+        for job in view.jobs(REPEATED).into_iter().filter(|job| !job.runs.is_empty()) {
+            view.report(if self.renames { MARK_OF_RENAMED } else { MARK }, &[job]);
+        }
+        if let ([holder], [twin]) = (&*view.jobs(HOLDER), &*view.jobs(TWIN))
+            && twin.is_promised
+            && twin.due < holder.due
+        {
+            view.report(if self.renames { KEY_OF_RENAMED } else { UNIQUE }, &[holder, twin]);
+        }
+        if self.has_rate {
+            [Queue::Left, Queue::Right].into_iter().for_each(|queue| self.check_rate(view, queue));
+        }
+    }
+}
+
+impl Releases {
+    fn queue(&self, is_new: bool) -> Queue {
+        if is_new && self.moves { Queue::Right } else { Queue::Left }
+    }
+
+    async fn enqueue(&self, stage: &Stage, is_new: bool, role: &'static str, key: usize) -> Payload {
+        let job = Payload { run_ms: 20, ..stage.add(role, self.queue(is_new), key) };
+        with_type!(self, is_new, Type => stage.enqueue::<Type>(Changing(job), EnqueueOptions::now()).await);
+        job
+    }
+
+    /// Enqueues the holder with its delay, or its twin without one.
+    async fn enqueue_unique(&self, stage: &Stage, is_new: bool, role: &'static str) {
+        let mut tx = stage.pool().begin().await.unwrap();
+        let (key, delay_ms) = if role == HOLDER { (100, HOLDER_DELAY_MS) } else { (101, 0) };
+        let job = stage.jobs.add(SideJob::new(role, self.queue(is_new), key, stage.now() + delay_ms));
+        let (outbox, unique) = (Outbox::<Queue>::new(), Unique::key("account"));
+        let options = job.with_id(EnqueueOptions::after(Duration::from_millis(delay_ms)));
+        let result = with_type!(self, is_new, Type => {
+            outbox.enqueue_unique_with::<Type, _>(&mut tx, &Changing(job), unique, options).await
+        });
+        if let UniqueJob::Exists(_) = result.unwrap() {
+            stage.jobs.excuse(job);
+        }
+        tx.commit().await.unwrap();
+    }
+
+    fn check_rate(&self, view: &View<'_>, queue: Queue) {
+        let jobs = [WAITING, REPEATED, HOLDER, TWIN].into_iter().flat_map(|role| view.jobs(role));
+        let runs = jobs.flat_map(|job| job.runs.iter().map(move |run| (run, job)));
+        let mut starts = Vec::from_iter(runs.filter(|(run, _)| run.queue == queue));
+        starts.sort_by_key(|(run, _)| run.start);
+        let is_new = |(run, _): &(&SideRun, &SideJob)| view.release(run.worker).generation > 0;
+        for window in
+            starts.windows(PER_SECOND + 1).filter(|runs| runs[PER_SECOND].0.start - runs[0].0.start < 1_000)
+        {
+            let rule = match window.iter().filter(|start| is_new(start)).count() {
+                _ if window.iter().any(|start| self.queue(is_new(start)) != queue) => RATE_OF_MOVED,
+                1..=PER_SECOND if self.renames => RATE_OF_RENAMED,
+                _ => RATE,
+            };
+            view.report(rule, &Vec::from_iter(window.iter().map(|(_, job)| *job)));
+        }
+    }
+}
+
+#[test]
+fn each_rule_can_fail() {
+    let plan = Releases { renames: false, moves: true, has_rate: true, jobs: 3 };
+    let (job, broken) = (|role| forged::job(role, 0), |jobs: &[SideJob]| forged::broken(&plan, jobs));
+    assert_eq!(broken(&[10_000, 10_500, 11_000].map(|start| job(WAITING).ran(start))), [""; 0]);
+    assert_eq!(broken(&[10_000, 10_500, 10_999].map(|start| job(WAITING).ran(start))), [RATE]);
+    assert_eq!(broken(&[job(REPEATED).ran(10_000)]), [MARK]);
+    assert_eq!(
+        broken(&[SideJob { due: 11_000, ..job(HOLDER) }.ran(11_000), job(TWIN).ran(10_000)]),
+        [UNIQUE]
+    );
+}

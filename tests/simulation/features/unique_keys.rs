@@ -1,0 +1,161 @@
+//! A unique job that may end without a run, and a second enqueue with its key.
+
+use queuey_sqlx::{Outbox, Unique, UniqueJob};
+
+use super::{TWO_APPLICATIONS, prelude::*};
+use crate::{
+    known_faults::{CANCELLED_HOLDER, EXPIRED_HOLDER},
+    side::{OPEN, OtherQueue},
+};
+
+const PROMISE: &str = "the holder of a key runs if a unique enqueue has returned it";
+const APART: &str = "two applications don't share a unique key";
+
+const HOLDER: &str = "holder";
+const SECOND: &str = "second enqueue";
+const FOREIGN: &str = "enqueue of the second application";
+
+/// Note with the time at which an enqueue has returned another job.
+const EXISTS: &str = "exists";
+
+const TAG: &str = "poll";
+
+#[derive(Debug, Clone, Copy)]
+struct UniqueKeys {
+    at_ms: u64,
+    is_until_started: bool,
+    end: End,
+    /// True if the second application uses the same name and key.
+    is_shared: bool,
+}
+
+/// The fate of the holder before the second enqueue.
+#[derive(Debug, Clone, Copy, PartialEq)]
+enum End {
+    Waits,
+    CancelledById,
+    CancelledByTag,
+    Expires,
+}
+
+side_job!(Poll in Queue {
+    const NAME: &'static str = "poll";
+    const QUEUE: Queue = Queue::Left;
+});
+
+side_job!(OtherPoll in OtherQueue {
+    const NAME: &'static str = "poll";
+    const QUEUE: OtherQueue = OtherQueue;
+});
+
+pub(super) fn generate(random: &mut Rng, scenario: &Scenario) -> Rc<dyn Feature> {
+    let ends = [End::Waits, End::Expires, End::CancelledById, End::CancelledByTag];
+    let end = pick(random, &ends[..if scenario.queue.has_control { 4 } else { 2 }]);
+    Rc::new(UniqueKeys {
+        at_ms: start_time(random),
+        is_until_started: random.bool(),
+        end,
+        is_shared: random.bool(),
+    })
+}
+
+impl Feature for UniqueKeys {
+    fn names(&self) -> Vec<&'static str> {
+        ["unique keys"].into_iter().chain(self.is_shared.then_some(TWO_APPLICATIONS)).collect()
+    }
+
+    fn fits(&self, scenario: &Scenario) -> bool {
+        scenario.outbox.is_some() && (scenario.queue.has_control || !self.is_cancelled())
+    }
+
+    fn equip(&self, builder: WorkerBuilder<Queue>, host: &Host) -> WorkerBuilder<Queue> {
+        builder.handler(host.handler::<Poll>())
+    }
+
+    fn equip_other(&self, builder: WorkerBuilder<OtherQueue>, host: &Host) -> WorkerBuilder<OtherQueue> {
+        builder.handler(host.handler::<OtherPoll>())
+    }
+
+    fn play<'a>(&'a self, stage: &'a Stage) -> LocalBoxFuture<'a, ()> {
+        Box::pin(async move {
+            wait(self.at_ms).await;
+            let options = match self.end {
+                End::Expires => EnqueueOptions::now().expires_after(Duration::from_millis(100)),
+                _ => EnqueueOptions::after(Duration::from_secs(4)).tag(TAG),
+            };
+            let holder = self.enqueue(stage, HOLDER, Poll, options).await;
+            if self.is_shared {
+                self.enqueue(stage, FOREIGN, OtherPoll, EnqueueOptions::now()).await;
+            }
+            match self.end {
+                End::Waits | End::Expires => wait(200).await,
+                End::CancelledById => stage.producer.cancel(holder.id()).await.unwrap(),
+                End::CancelledByTag => stage.producer.cancel_tag(TAG).await.unwrap(),
+            }
+            if self.end != End::Waits {
+                stage.jobs.excuse(holder);
+            }
+            self.enqueue(stage, SECOND, Poll, EnqueueOptions::now()).await;
+            stage
+                .wait_for_each(&[HOLDER, SECOND, FOREIGN], |job| {
+                    job.finished() != OPEN || job.note(EXISTS).is_some()
+                })
+                .await;
+        })
+    }
+
+    fn check(&self, view: &View<'_>) {
+        [HOLDER, SECOND, FOREIGN].into_iter().for_each(|role| view.check_promises(role));
+        for job in view.jobs(FOREIGN).into_iter().filter(|job| job.note(EXISTS).is_some()) {
+            view.report(APART, &[job]);
+        }
+        let ([holder], [second]) = (&*view.jobs(HOLDER), &*view.jobs(SECOND)) else { return };
+        let from = second.note(EXISTS).map(|at| if self.is_until_started { at } else { 0 });
+        if from.is_some_and(|from| holder.runs.iter().all(|run| run.start < from)) {
+            let rule = match self.end {
+                End::Expires if holder.first_outcome(&["expired"]) != OPEN => EXPIRED_HOLDER,
+                _ if self.is_cancelled() && holder.runs.is_empty() => CANCELLED_HOLDER,
+                _ => PROMISE,
+            };
+            view.report(rule, &[holder, second]);
+        }
+    }
+}
+
+impl UniqueKeys {
+    fn is_cancelled(&self) -> bool {
+        matches!(self.end, End::CancelledById | End::CancelledByTag)
+    }
+
+    async fn enqueue<J: Job>(
+        &self,
+        stage: &Stage,
+        role: &'static str,
+        wrap: fn(Payload) -> J,
+        options: EnqueueOptions,
+    ) -> Payload {
+        let mut tx = stage.pool().begin().await.unwrap();
+        let (job, key) = (stage.add(role, Queue::Left, 0), Unique::key("poll"));
+        let (outbox, unique) =
+            (Outbox::<J::Queue>::new(), if self.is_until_started { key.until_started() } else { key });
+        let result = outbox.enqueue_unique_with(&mut tx, &wrap(job), unique, job.with_id(options)).await;
+        if let UniqueJob::Exists(_) = result.unwrap() {
+            stage.jobs.note(job, EXISTS, stage.now());
+            stage.jobs.excuse(job);
+        }
+        tx.commit().await.unwrap();
+        job
+    }
+}
+
+#[test]
+fn each_rule_can_fail() {
+    let plan = UniqueKeys { at_ms: 0, is_until_started: true, end: End::Waits, is_shared: true };
+    let (holder, refused) =
+        (|| forged::job(HOLDER, 0), |role| forged::job(role, 0).excused().noted(EXISTS, 10_500));
+    assert_eq!(forged::broken(&plan, &[holder().ran(11_000), refused(SECOND)]), [""; 0]);
+    assert_eq!(
+        forged::broken(&plan, &[holder().ran(10_000), refused(SECOND), refused(FOREIGN)]),
+        [APART, PROMISE]
+    );
+}

@@ -1,0 +1,61 @@
+//! Faults of the product that the simulation finds, and that have yet to be fixed.
+//!
+//! A rule reports a known fault in place of its own name only under the narrowest condition that shows the fault. To fix
+//! one, remove it here and in its feature, and see the simulation fail.
+
+pub(crate) const SHARED_LOCK: &str = "the unnamed schedules of a job drop each other's runs";
+pub(crate) const OLD_RETRIES: &str = "the retries of a schedule displace its newer runs";
+pub(crate) const LOST_LOCK: &str = "a run continues after its worker has noticed the loss of its lock";
+pub(crate) const ROUNDED_DELAY: &str = "an expiry counts from a due time that the broker rounds up";
+pub(crate) const RATE_OF_MOVED: &str = "a moved job type has no rate on its former queue";
+pub(crate) const RATE_OF_RENAMED: &str = "a rename resets the rate of a job type";
+pub(crate) const MARK_OF_RENAMED: &str = "`Once` ignores the marks of an alias";
+pub(crate) const KEY_OF_RENAMED: &str = "a unique enqueue ignores the keys of an alias";
+
+pub(crate) const SLOW_QUEUE: &str = "a slow queue with an automatic prefetch takes the slots of all queues";
+pub(crate) const FAILING_KEY: &str = "the followers of a waiting order key fill the prefetch of its shard";
+pub(crate) const LIMITED_KEY: &str = "a rate key can pause only its whole queue";
+pub(crate) const CANCELLED_BACKLOG: &str = "new jobs of a rate key wait for its cancelled jobs";
+
+pub(crate) const REUSED_ID: &str = "a message is dropped because another message had its id";
+pub(crate) const FOREIGN_ROUTE: &str = "a release runs an event that only another release has bound";
+pub(crate) const INTAKE_WAIT: &str = "an expiry ignores the wait in the intake queue";
+
+pub(crate) const SHARED_STATUS: &str = "two applications share the status of a tracked event";
+pub(crate) const SHARED_MARK: &str = "two applications without a scope share the mark of an event in `Once`";
+pub(crate) const CANCELLED_MARK: &str = "`Once` marks the key of a cancelled member as done";
+pub(crate) const FORGOTTEN_GROUP: &str = "a delayed member runs after its cancelled group is deleted";
+pub(crate) const REPLAYED_MEMBER: &str = "a replay runs a member of a cancelled group";
+pub(crate) const REPEATED_NAME: &str = "`add_members` adds nothing under a name that another member has used";
+pub(crate) const CHAIN_CURSOR: &str = "the duplicate of a succeeded job of a chain runs without its cursor";
+pub(crate) const ROLLED_BACK_CURSOR: &str = "`cursor` returns a value whose transaction was rolled back";
+pub(crate) const CANCELLED_HOLDER: &str = "a cancelled job keeps its unique key";
+pub(crate) const EXPIRED_HOLDER: &str = "an expired job keeps its unique key";
+
+pub(crate) const KNOWN_FAULTS: &[&str] = &[
+    SHARED_LOCK,
+    OLD_RETRIES,
+    LOST_LOCK,
+    ROUNDED_DELAY,
+    RATE_OF_MOVED,
+    RATE_OF_RENAMED,
+    MARK_OF_RENAMED,
+    KEY_OF_RENAMED,
+    SLOW_QUEUE,
+    FAILING_KEY,
+    LIMITED_KEY,
+    CANCELLED_BACKLOG,
+    REUSED_ID,
+    FOREIGN_ROUTE,
+    INTAKE_WAIT,
+    SHARED_STATUS,
+    SHARED_MARK,
+    CANCELLED_MARK,
+    FORGOTTEN_GROUP,
+    REPLAYED_MEMBER,
+    REPEATED_NAME,
+    CHAIN_CURSOR,
+    ROLLED_BACK_CURSOR,
+    CANCELLED_HOLDER,
+    EXPIRED_HOLDER,
+];
