@@ -90,6 +90,19 @@ async fn a_stop_keeps_the_expiry_of_unstarted_jobs_and_ends_that_of_running_jobs
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_job_that_may_have_started_never_expires_after_a_wait_for_its_handler() {
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work)]
+    struct Other;
+    let (backend, other) = (Arc::new(MemoryBackend::new()), FnHandler::<Other, _>::new(async |_, _| Ok(())));
+    let without_handler = Running::start(Worker::<Set>::builder(backend.clone()).handler(other)).await;
+    backend.publish(&queuey::Envelope::new(&POLL).unwrap().redelivered(), None).await.unwrap();
+    tokio::time::sleep(5 * MINUTE).await;
+    without_handler.stop().await;
+    assert_eq!(drain(&backend, worker(&backend).build().await.unwrap()).await.unwrap().succeeded, 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_replayed_job_never_expires() {
     let backend = Arc::new(MemoryBackend::new());
     let worker = worker(&backend).build().await.unwrap();

@@ -259,6 +259,7 @@ impl<'a, 'b> AttemptObserver<'a, 'b> {
         delivery: Box<dyn Delivery>,
     ) -> Self {
         info!("job started");
+        context.has_run = true;
         let started_at =
             (!context.observers.is_empty() || context.shared.control.is_some()).then(Instant::now);
         let waited = started_at.and_then(|_| start_latency(&*delivery));

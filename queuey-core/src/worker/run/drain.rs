@@ -7,7 +7,6 @@ use tracing::Instrument;
 use uuid::Uuid;
 
 use crate::{
-    Settlement,
     observe::JobOutcome,
     worker::{
         delivery::{Execution, RunningAttempt},
@@ -106,16 +105,10 @@ impl Executor {
     }
 }
 
-async fn requeue_aborted(shared: Arc<WorkerShared>, queue: usize, mut attempt: RunningAttempt) {
+async fn requeue_aborted(shared: Arc<WorkerShared>, queue: usize, attempt: RunningAttempt) {
     let job_type = attempt.delivery.envelope().job_type.clone();
-    // The orderly handover of a shard hides the redelivery, so the shard's state must show the run.
-    if shared.settings.queues[queue].config.shards.is_some() && shared.may_lapse(attempt.delivery.envelope())
-    {
-        let mut next = attempt.delivery.envelope().clone();
-        next.mark_started();
-        attempt.delivery.settle_locally(Settlement::Redeliver { next });
-    }
     let mut context = DeliveryContext::for_job_type(&shared, queue, &job_type, &*attempt.delivery);
+    context.has_run = true;
     context.ran = attempt.started_at.map(|started_at| started_at.elapsed());
     requeue(&context, attempt.delivery, JobOutcome::Aborted).await;
 }

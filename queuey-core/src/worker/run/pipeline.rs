@@ -6,7 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use crate::{
-    JobErrorKind, Settlement, clock,
+    JobErrorKind, clock,
     observe::JobOutcome,
     worker::{
         backlog::redelivery::{Admission, redelivery_count},
@@ -21,10 +21,11 @@ use crate::{
             context::DeliveryContext,
             judge::{Case, Outcome, judge},
             operations::{acknowledge, acknowledge_linked, republish_unstarted, requeue},
+            started::may_have_started,
         },
         shared::WorkerShared,
         start::{
-            decide::{Facts, Skip, StartDecision, decide, may_have_started},
+            decide::{Facts, Skip, StartDecision, decide},
             run_lock::take_run_lock,
             skip::{Skipped, settle_skipped},
         },
@@ -234,7 +235,7 @@ async fn settle_failure(context: &mut DeliveryContext<'_>, registered: &Register
             () = tokio::time::sleep(pause) => {}
         }
     }
-    let mut verdict = judge(outcome, || Case {
+    let verdict = judge(outcome, || Case {
         envelope: delivery.envelope(),
         redeliveries: redelivery_count(&*delivery),
         policy: own_policy.as_deref().unwrap_or(&registered.policy),
@@ -245,11 +246,5 @@ async fn settle_failure(context: &mut DeliveryContext<'_>, registered: &Register
         now_ms: clock::now_ms(),
         random: fastrand::f64(),
     });
-    // Only a job that has yet to start may expire, or be skipped for its lock.
-    if let Settlement::Redeliver { next } | Settlement::Rejoin { next } = &mut verdict.settlement
-        && next.may_lapse(registered.expires_after)
-    {
-        next.mark_started();
-    }
     apply_unless_cancelled(context, delivery, verdict).await;
 }

@@ -10,21 +10,16 @@ use crate::{
     DeliveryStream,
     worker::{
         delivery::{Execution, Pending},
-        settle::operations::{republish_received, republish_unstarted, requeue_unstarted, return_surplus},
+        settle::{
+            operations::{republish_received, republish_unstarted, requeue_unstarted, return_surplus},
+            started::needs_copy,
+        },
         shared::WorkerShared,
-        start::decide::may_have_started,
     },
 };
 
 /// Maximum time to wait for the remaining deliveries of a cancelled consumer.
 const CONSUMER_CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Returns `true` for a job that would lose its expiry by a requeue, because a redelivered job may have started.
-pub(crate) fn needs_copy(shared: &WorkerShared, job: &Execution) -> bool {
-    job.shard_lease.is_none()
-        && shared.may_lapse(job.delivery.envelope())
-        && !may_have_started(&*job.delivery)
-}
 
 /// Running tasks that each requeue or republish a group of deliveries.
 pub(crate) struct RequeueTasks {

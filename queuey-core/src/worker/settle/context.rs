@@ -34,6 +34,8 @@ pub(crate) struct DeliveryContext<'a> {
     /// Attempt limit of the job's retry policy, for the dead-letter hook.
     pub(crate) max_attempts: u32,
     pub(crate) observers: &'a Observers,
+    /// True once this delivery's attempt has begun.
+    pub(crate) has_run: bool,
     /// Duration of the attempt. `None` if the job has not run or was untimed.
     pub(crate) ran: Option<Duration>,
     /// Kind of failure, if the attempt failed.
@@ -87,6 +89,7 @@ impl<'a> DeliveryContext<'a> {
             max_attempts: registered
                 .map_or(queue.config.retry.max_attempts, |job| job.policy.max_attempts.max(1)),
             observers: own.map_or(&queue.observers, |registered| &registered.observers),
+            has_run: false,
             ran: None,
             failure: None,
             discard_outcome: JobOutcome::Discarded,

@@ -3,6 +3,7 @@
 pub(crate) mod judge;
 pub(crate) mod context;
 mod chain;
+pub(crate) mod started;
 pub(crate) mod reply;
 pub(crate) mod hooks;
 pub(crate) mod operations;

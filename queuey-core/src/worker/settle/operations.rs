@@ -19,6 +19,7 @@ use crate::{
             hooks::{call_hooks, report_malformed},
             judge::{Verdict, keep_priority},
             reply::{failure_reply, outlasts_question, reply_to, success_reply},
+            started::mark_started,
         },
         shared::WorkerShared,
     },
@@ -212,7 +213,7 @@ pub(crate) async fn republish_received(
 /// Requeues a delivery unchanged, and reports `outcome`. If the requeue fails, reports the delivery as lost.
 pub(crate) async fn requeue(context: &DeliveryContext<'_>, delivery: Box<dyn Delivery>, outcome: JobOutcome) {
     let settling = context.begin_settling(&*delivery, outcome, None);
-    let requeued = delivery.settle(Settlement::Requeue).await;
+    let requeued = settle(context, delivery, Settlement::Requeue).await;
     settling.finish(&requeued);
     // If the backend returns the delivery with an error, dropping the delivery requeues it.
     if let Some((error, delivery)) = into_retriable(context, requeued) {
@@ -253,7 +254,7 @@ async fn try_settle(
     settling.on_backend_call(&verdict.settlement);
     let reply = failure_reply(delivery.envelope(), &verdict.settlement, &verdict.reason);
     let continues_chain = matches!(verdict.settlement, Settlement::Continue(_));
-    let settled = delivery.settle(verdict.settlement).await;
+    let settled = settle(context, delivery, verdict.settlement).await;
     if continues_chain && settled.is_ok() {
         context.observers.tell(&Observation::ChainContinued { job: context.job });
     }
@@ -263,6 +264,16 @@ async fn try_settle(
         Box::pin(reply_to(context, &reply.0, &reply.1)).await;
     }
     into_retriable(context, settled)
+}
+
+/// Passes a settlement to the backend, with the mark of a job that may have started.
+async fn settle(
+    context: &DeliveryContext<'_>,
+    mut delivery: Box<dyn Delivery>,
+    mut settlement: Settlement,
+) -> Result<(), SettleError> {
+    mark_started(context, &mut *delivery, &mut settlement);
+    delivery.settle(settlement).await
 }
 
 /// Returns `true` if the delivery can still be settled. Otherwise logs and reports it as lost.

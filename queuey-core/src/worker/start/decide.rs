@@ -4,14 +4,12 @@
 use std::time::Duration;
 
 use crate::{
-    Delivery, clock,
+    clock,
     observe::StallReason,
     worker::{
-        backlog::{
-            blocks::Block,
-            redelivery::{Admission, redelivery_count},
-        },
+        backlog::{blocks::Block, redelivery::Admission},
         delivery::Execution,
+        settle::started::may_have_started,
         shared::WorkerShared,
     },
 };
@@ -100,11 +98,6 @@ fn is_expired(job: &Execution, shared: &WorkerShared) -> bool {
     let (delivery, envelope) = (&*job.delivery, job.delivery.envelope());
     let of_type = job.handler.and_then(|handler| shared.settings.registry.get(handler).expires_after);
     envelope.expires_after(of_type).is_some_and(|limit| !may_have_started(delivery) && envelope.age() > limit)
-}
-
-/// Returns `true` if a job has had an attempt, or was in a worker that may have started one.
-pub(crate) fn may_have_started(delivery: &dyn Delivery) -> bool {
-    delivery.envelope().has_started() || delivery.redelivered() || redelivery_count(delivery) > 0
 }
 
 /// Decides by the first rule that applies.
