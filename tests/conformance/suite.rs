@@ -101,6 +101,7 @@ macro_rules! suite {
             }
             cases::expiry {
                 only_a_job_that_never_started_expires,
+                a_stop_keeps_the_expiry_of_each_unstarted_job,
                 a_lock_has_one_holder_until_it_is_dropped,
                 a_run_is_skipped_while_an_earlier_run_is_running,
             }

@@ -33,14 +33,11 @@ const CLOSE_TIMEOUT: Duration = Duration::from_millis(300);
 pub(crate) async fn drain(
     backend: &dyn Backend,
     shared: &WorkerShared,
-    mut consumers: Consumers,
+    consumers: Consumers,
     mut executor: Executor,
 ) -> RunReport {
     let deadline = clock::deadline_after(shared.settings.shutdown_timeout);
-    executor.republish_batches(&mut consumers);
-    // Cancel the consumers first; otherwise they would receive the requeued deliveries again.
-    drop(consumers);
-    executor.requeue_pending();
+    executor.return_unstarted(consumers);
     info!("worker shuts down");
     let in_time = tokio::select! {
         biased;

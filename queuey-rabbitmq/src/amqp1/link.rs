@@ -128,13 +128,14 @@ impl Link {
     ) -> (LinkSender, LinkReceiver) {
         let (sender, mut commands) = mpsc::unbounded_channel();
         let (deliveries, messages) = mpsc::unbounded_channel();
-        let (stop, ended) = (signals.dropped.child_token(), CancellationToken::new());
+        let (stop, ended) = (CancellationToken::new(), CancellationToken::new());
         let receiver = LinkReceiver { messages, stop: stop.clone(), ended: ended.clone() };
         let mut link = Link::new(session, credit, deliveries);
         let (queue_deleted, max_frame_bytes) = (link.queue_deleted.clone(), link.session.max_frame_bytes());
         tokio::spawn(async move {
             let (signals, _ended) = (signals, ended.drop_guard());
-            let result = signals.lost.run_until_cancelled(link.run(&mut commands, &stop)).await;
+            let stopped = stop.run_until_cancelled(signals.stopping.clone()).map(drop);
+            let result = signals.lost.run_until_cancelled(link.run(&mut commands, stopped)).await;
             if let Some(Err(reason)) = &result {
                 fallback.begin(&signals.live, reason.clone());
             }
@@ -169,9 +170,9 @@ impl Link {
     async fn run(
         &mut self,
         commands: &mut mpsc::UnboundedReceiver<Command>,
-        stop: &CancellationToken,
+        stopped: impl Future<Output = ()>,
     ) -> Result<(), String> {
-        let mut stopped = pin!(stop.cancelled().fuse());
+        let mut stopped = pin!(stopped.fuse());
         while !self.queue_deleted.is_cancelled() {
             self.write();
             tokio::select! {

@@ -14,7 +14,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::protocol::Consumer;
 use crate::{
-    amqp::{acks::ChannelSignals, connection::LiveConnection},
+    amqp::{
+        acks::{ChannelSignals, Stopping},
+        connection::LiveConnection,
+    },
     delivery::{AckHandle, ConsumeTarget, DeliverySource, SettleServices},
     message::{Received, truncate},
     topology::DeclareError,
@@ -45,14 +48,14 @@ impl ConsumerChannel {
         services: &Arc<SettleServices>,
         target: &ConsumeTarget,
         live: Arc<LiveConnection>,
-        dropped: &CancellationToken,
+        stopping: &Stopping,
     ) -> Result<Self, DeclareError> {
         let tag = unique_tag(&services.context.options.connection_name, target.queue());
         let lost = live.lost.child_token();
         let consumer_stopped = CancellationToken::new();
         let signals = ChannelSignals {
             lost: lost.clone(),
-            dropped: dropped.clone(),
+            stopping: stopping.clone(),
             consumer_stopped: consumer_stopped.clone(),
             live: live.clone(),
         };
@@ -69,15 +72,12 @@ impl ConsumerChannel {
         })
     }
 
-    /// Cancels the consumer and requeues its buffered messages. Forwarded deliveries can still be settled.
-    pub(super) async fn cancel(self) {
-        self.cancel_before(tokio::time::sleep(CANCEL_TIMEOUT)).await;
-    }
-
-    /// Cancels the consumer and requeues its buffered messages. Abandons the channel, with all its
-    /// deliveries, if the cancel fails or `deadline` resolves first.
-    pub(super) async fn cancel_before(mut self, deadline: impl Future<Output = ()>) {
-        let Some(rest) = self.stop_before(deadline).await else { return self.abandon() };
+    /// Cancels the consumer and requeues its buffered messages. Forwarded deliveries can still be settled, unless the
+    /// cancel fails.
+    pub(super) async fn cancel(mut self) {
+        let Some(rest) = self.stop_before(tokio::time::sleep(CANCEL_TIMEOUT)).await else {
+            return self.abandon();
+        };
         for received in rest {
             AckHandle::new(self.source.clone(), received.tag, None).requeue_now();
         }

@@ -32,6 +32,42 @@ pub(crate) async fn only_a_job_that_never_started_expires(world: World) {
     worker.stop().await;
 }
 
+/// The stop finds jobs in transit, in the backlog, and with a slot.
+pub(crate) async fn a_stop_keeps_the_expiry_of_each_unstarted_job(world: World) {
+    const JOBS: u64 = 150;
+    queue_set!(Set { Work: |queue| queue.prefetch(100) });
+    #[derive(Serialize, Deserialize)]
+    struct Code<const IS_URGENT: bool>;
+    impl<const IS_URGENT: bool> Job for Code<IS_URGENT> {
+        type Queue = Set;
+        const NAME: &'static str = "code";
+        const QUEUE: Set = Set::Work;
+
+        fn expires_after() -> Option<Duration> {
+            Some(if IS_URGENT { Duration::from_millis(1) } else { HOUR })
+        }
+    }
+    let jobs = Vec::from_iter((0..JOBS).map(|_| Code::<false>));
+    producer::<Set>(&world).await.enqueue_many(&jobs).await;
+    let handles: Log<queuey::WorkerHandle> = Log::default();
+    let stopping = FnHandler::<Code<false>, _>::with(handles.clone(), async |handles, _, _| {
+        noted(&handles)[0].shutdown();
+        Ok(())
+    });
+    let builder = || Worker::<Set>::builder(world.backend.clone()).concurrency(4);
+    let first = builder().handler(stopping).build().await.unwrap();
+    note(&handles, first.handle());
+    first.run().await.unwrap();
+
+    tokio::time::sleep(SECOND / 10).await;
+    let second =
+        Running::start(builder().handler(FnHandler::<Code<true>, _>::new(async |_, _| Ok(())))).await;
+    let left = JOBS - noted(&handles)[0].stats().succeeded;
+    second.until_ended(left).await;
+    assert_eq!((second.stats().succeeded, second.stats().expired), (0, left));
+    second.stop().await;
+}
+
 pub(crate) async fn a_lock_has_one_holder_until_it_is_dropped(world: World) {
     queue_set!(Set { Work });
     producer::<Set>(&world).await;

@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use crate::{
-    Backend, Delivery, DeliveryStream, Error, QueueConfig, Result,
+    Backend, BoxFuture, Delivery, DeliveryStream, Error, QueueConfig, Result,
     error::format_error_chain,
     worker::{
         order::{forward::forward_to_shards, sequencer::consume_shards},
@@ -131,12 +131,23 @@ impl Consumers {
         (received.into_iter().flatten().collect(), rest)
     }
 
+    /// Cancels all consumers. Returns the queue of each, with the stream of the messages that it has yet to yield.
+    pub(crate) fn close_all(self) -> impl Iterator<Item = (usize, DeliveryStream)> {
+        self.streams.into_iter().map(|consumer| {
+            let Consumer { queue, stream, overflow, ended, stop, .. } = consumer.into_inner();
+            stop.cancel();
+            let overflow = stream::iter(overflow.map(|message| message.map_err(|error| *error)));
+            (queue, if ended { overflow.boxed() } else { overflow.chain(stream).boxed() })
+        })
+    }
+
     /// Subscribes to a resumed queue. Declares the queue first, because it may have been deleted during the
     /// pause.
     pub(crate) fn reopen(&mut self, backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>, queue: usize) {
         self.open_old_queue(backend, shared, queue);
         self.open_shards(backend, shared, queue);
         let (backend, shared, stop) = (backend.clone(), shared.clone(), CancellationToken::new());
+        let closed = closed_by_shutdown(&shared, &stop);
         let (consumer_stop, prefetch) = (stop.clone(), self.prefetches[queue].clone());
         let subscribing = async move {
             if let Err(error) =
@@ -150,7 +161,7 @@ impl Consumers {
             }
             subscribe(backend, shared, (queue, &prefetch), &consumer_stop, SubscribeReason::Resume).await
         };
-        self.push(queue, Box::pin(subscribing.try_flatten_stream()), stop);
+        self.push(queue, once_subscribed(subscribing, closed), stop);
     }
 
     /// Replaces the subscription to a queue with one that has the prefetch `window`. The former subscription is
@@ -163,6 +174,7 @@ impl Consumers {
         window: u16,
     ) {
         let (backend, shared, stop) = (backend.clone(), shared.clone(), CancellationToken::new());
+        let closed = closed_by_shutdown(&shared, &stop);
         let (former, own, prefetch) =
             (self.stops[queue].0.clone(), stop.clone(), self.prefetches[queue].clone());
         prefetch.window.store(window, SeqCst);
@@ -170,7 +182,7 @@ impl Consumers {
             let _cancels_former = former.drop_guard();
             subscribe(backend, shared, (queue, &prefetch), &own, SubscribeReason::Resume).await
         };
-        self.push(queue, Box::pin(subscribing.try_flatten_stream()), stop);
+        self.push(queue, once_subscribed(subscribing, closed), stop);
     }
 
     /// Returns `true` while a [`resize`](Self::resize) has yet to subscribe.
@@ -247,6 +259,27 @@ async fn subscribe(
     }
 }
 
+/// Resolves when a shutdown has cancelled the subscription of `stop`.
+fn closed_by_shutdown(shared: &WorkerShared, stop: &CancellationToken) -> BoxFuture<'static, ()> {
+    let stopped = stop.clone().cancelled_owned();
+    Box::pin(shared.shutdown.cancelled().then(|()| stopped))
+}
+
+/// Returns the deliveries of a subscribe that is under way. The stream is empty if `closed` resolves first.
+fn once_subscribed(
+    subscribing: impl Future<Output = Result<DeliveryStream>> + Send + 'static,
+    closed: BoxFuture<'static, ()>,
+) -> DeliveryStream {
+    let subscribed = async {
+        tokio::select! {
+            biased;
+            () = closed => Ok(stream::empty().boxed()),
+            subscribed = subscribing => subscribed,
+        }
+    };
+    Box::pin(subscribed.try_flatten_stream())
+}
+
 /// Stream of one subscription, which attaches a prefetch permit to each message.
 struct Consumer {
     queue: usize,
@@ -268,13 +301,14 @@ impl Consumer {
         prefetch: Arc<Prefetch>,
     ) -> Result<Self> {
         let stop = CancellationToken::new();
-        let (consumer_stop, bound) = (stop.clone(), prefetch.clone());
+        let (consumer_stop, bound, closed) =
+            (stop.clone(), prefetch.clone(), closed_by_shutdown(&shared, &stop));
         let mut subscribing = Box::pin(async move {
             subscribe(backend, shared, (queue, &bound), &consumer_stop, SubscribeReason::Startup).await
         });
         let stream = match tokio::time::timeout(FIRST_SUBSCRIBE_TIMEOUT, &mut subscribing).await {
             Ok(subscribed) => subscribed?,
-            Err(_) => Box::pin(subscribing.try_flatten_stream()),
+            Err(_) => once_subscribed(subscribing, closed),
         };
         Ok(Consumer::new(queue, stream, prefetch, stop))
     }

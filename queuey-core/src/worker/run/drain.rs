@@ -19,18 +19,21 @@ use crate::{
 };
 
 impl Executor {
-    /// Stops consuming the queues with batch handlers, and republishes their backlog. After a requeue, the
-    /// next worker would have to run these jobs one by one.
-    pub(crate) fn republish_batches(&mut self, consumers: &mut Consumers) {
+    /// Cancels the consumers, and returns all unstarted deliveries to the broker in background tasks.
+    pub(crate) fn return_unstarted(&mut self, mut consumers: Consumers) {
+        // After a requeue, the next worker would have to run the jobs of a batch handler one by one.
         for queue in self.shared.settings.batch_queues.clone() {
             // The worker is stopping, so the failure of a consumer doesn't matter.
-            let _ = cancel_consumers(queue, consumers, self);
+            let _ = cancel_consumers(queue, &mut consumers, self);
             self.requeue_tasks.republish_all(self.starter.scheduler.backlog.take(queue));
         }
-    }
-
-    /// Requeues the whole backlog in background tasks.
-    pub(crate) fn requeue_pending(&mut self) {
+        // The cancels precede the requeues, which the consumers would otherwise receive again. The handover of a
+        // shard returns its deliveries.
+        let queues = &self.shared.settings.queues;
+        for (queue, rest) in consumers.close_all().filter(|(queue, _)| queues[*queue].config.shards.is_none())
+        {
+            self.requeue_tasks.requeue_remaining(queue, rest);
+        }
         for group in self.starter.clear() {
             self.requeue_tasks.requeue_all(group);
         }

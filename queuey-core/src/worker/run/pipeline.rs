@@ -15,12 +15,13 @@ use crate::{
         run::{
             attempt::{Attempt, run_attempt},
             mailbox::Mailbox,
+            requeue::hand_back,
         },
         settle::{
             cancel::apply_unless_cancelled,
             context::DeliveryContext,
             judge::{Case, Outcome, judge},
-            operations::{acknowledge, acknowledge_linked, republish_unstarted, requeue},
+            operations::{acknowledge, acknowledge_linked, republish_unstarted},
             started::may_have_started,
         },
         shared::WorkerShared,
@@ -162,12 +163,10 @@ impl Pipeline {
     /// Settles a job that must not run, and returns its disposition as the error. Returns the job if it
     /// needs another decision.
     async fn hold_back(&self, job: Execution, obstacle: Obstacle) -> Result<Execution, Disposition> {
-        let job_type = job.delivery.envelope().job_type.clone();
-        let context = &mut DeliveryContext::for_job_type(&self.shared, job.queue, &job_type, &*job.delivery);
         match obstacle {
-            Obstacle::Skip(skip) => return self.skip(context, job, skip).await,
+            Obstacle::Skip(skip) => return self.skip(job, skip).await,
             Obstacle::Wait => return self.wait(job).await.ok_or(Disposition::Returned),
-            Obstacle::Shutdown => requeue(context, job.delivery, JobOutcome::Requeued).await,
+            Obstacle::Shutdown => hand_back(&self.shared, job).await,
         }
         Err(Disposition::Returned)
     }
@@ -199,12 +198,9 @@ impl Pipeline {
     }
 
     /// Settles a skipped job. Returns the job if it has to run after all.
-    async fn skip(
-        &self,
-        context: &mut DeliveryContext<'_>,
-        job: Execution,
-        skip: Skip,
-    ) -> Result<Execution, Disposition> {
+    async fn skip(&self, job: Execution, skip: Skip) -> Result<Execution, Disposition> {
+        let job_type = job.delivery.envelope().job_type.clone();
+        let context = &mut DeliveryContext::for_job_type(&self.shared, job.queue, &job_type, &*job.delivery);
         // A redelivery keeps its slot, in case its copy is refused.
         if skip != Skip::CountRedelivery {
             self.report(Progress::Settling);

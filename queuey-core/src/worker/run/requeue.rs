@@ -7,12 +7,12 @@ use futures_util::{StreamExt, future::join_all};
 use tokio::{task::JoinSet, time::timeout};
 
 use crate::{
-    DeliveryStream,
+    Delivery, DeliveryStream, Result,
     worker::{
         delivery::{Execution, Pending},
         settle::{
             operations::{republish_received, republish_unstarted, requeue_unstarted, return_surplus},
-            started::needs_copy,
+            started::{can_lapse, needs_copy},
         },
         shared::WorkerShared,
     },
@@ -20,6 +20,15 @@ use crate::{
 
 /// Maximum time to wait for the remaining deliveries of a cancelled consumer.
 const CONSUMER_CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Requeues an unstarted job, or republishes it if a requeue would end its expiry.
+pub(super) async fn hand_back(shared: &WorkerShared, job: Execution) {
+    if needs_copy(shared, &job) {
+        republish_unstarted(shared, job.queue, job.delivery, job.admission).await;
+    } else {
+        requeue_unstarted(shared, job.queue, job.delivery).await;
+    }
+}
 
 /// Running tasks that each requeue or republish a group of deliveries.
 pub(crate) struct RequeueTasks {
@@ -39,11 +48,7 @@ impl RequeueTasks {
     /// Requeues deliveries of one queue, in order.
     pub(crate) fn requeue_all(&mut self, group: Vec<Pending>) {
         self.spawn(group, |shared, job| async move {
-            if needs_copy(&shared, &job) {
-                republish_unstarted(&shared, job.queue, job.delivery, job.admission).await;
-            } else {
-                requeue_unstarted(&shared, job.queue, job.delivery).await;
-            }
+            hand_back(&shared, job).await;
         });
     }
 
@@ -63,9 +68,31 @@ impl RequeueTasks {
 
     /// Republishes the deliveries that the cancelled consumer of a paused queue still receives.
     pub(crate) fn republish_remaining(&mut self, queue: usize, rest: DeliveryStream) {
+        self.settle_remaining(queue, rest, |_, _| true);
+    }
+
+    /// Requeues the deliveries that a consumer still receives after a shutdown has cancelled it.
+    pub(crate) fn requeue_remaining(&mut self, queue: usize, rest: DeliveryStream) {
+        self.settle_remaining(queue, rest, can_lapse);
+    }
+
+    /// Spawns a task that republishes the deliveries that `copies` selects, and requeues the others.
+    fn settle_remaining(
+        &mut self,
+        queue: usize,
+        rest: DeliveryStream,
+        copies: fn(&WorkerShared, &dyn Delivery) -> bool,
+    ) {
         let shared = self.shared.clone();
         self.tasks.spawn(async move {
-            let settle = |received| republish_received(&shared, queue, received);
+            let shared = &*shared;
+            let settle = |received: Result<Box<dyn Delivery>>| async move {
+                match received {
+                    // After a failure, the broker requeues the message with its channel.
+                    Ok(delivery) if !copies(shared, &*delivery) => _ = delivery.requeue().await,
+                    received => republish_received(shared, queue, received).await,
+                }
+            };
             // After a timeout, the broker requeues the rest and counts them as redelivered.
             let _ = timeout(CONSUMER_CANCEL_TIMEOUT, rest.for_each_concurrent(None, settle)).await;
             0

@@ -3,7 +3,10 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use futures_util::future::join_all;
+use futures_util::{
+    FutureExt,
+    future::{BoxFuture, Shared, join_all},
+};
 use lapin::options::{BasicAckOptions, BasicNackOptions, BasicQosOptions, BasicRejectOptions};
 use tokio::{
     sync::{Mutex, OwnedMutexGuard, mpsc, oneshot},
@@ -116,13 +119,15 @@ struct Flush {
     _flush_guard: OwnedMutexGuard<()>,
 }
 
+/// Future that resolves when the delivery stream is dropped, or its owner stops the subscription.
+pub(crate) type Stopping = Shared<BoxFuture<'static, ()>>;
+
 /// Lifecycle signals of a consumer channel.
 #[derive(Clone)]
 pub(crate) struct ChannelSignals {
     /// Fires when the channel is lost.
     pub(crate) lost: CancellationToken,
-    /// Fires when the delivery stream is dropped.
-    pub(crate) dropped: CancellationToken,
+    pub(crate) stopping: Stopping,
     /// Fires when the consumer has ended and receives no more deliveries.
     pub(crate) consumer_stopped: CancellationToken,
     /// Keeps a replaced connection open until all settlements are written.
@@ -250,7 +255,7 @@ impl AckWriter {
     /// Writes the frames. Returns false if the channel is lost.
     async fn write(&self, frames: &[Frame]) -> bool {
         let requeues = frames.iter().any(|frame| frame.method.requeues());
-        if requeues && self.signals.dropped.is_cancelled() {
+        if requeues && self.signals.stopping.clone().now_or_never().is_some() {
             // Until the consumer has stopped, the broker would redeliver to it and count one more delivery.
             tokio::select! {
                 () = self.signals.consumer_stopped.cancelled() => {}

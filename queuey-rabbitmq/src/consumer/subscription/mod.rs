@@ -25,7 +25,10 @@ use super::{
     end_reason::{EndReason, end_reason, end_reason_after_failed_ack},
 };
 use crate::{
-    amqp::{acks::sleep_until, connection::ConnectionHandle},
+    amqp::{
+        acks::{Stopping, sleep_until},
+        connection::ConnectionHandle,
+    },
     delivery::{
         AckHandle, ConsumeTarget, DeliverySource, MessageKey, RabbitMqDelivery, SettleServices,
         dead_letter_malformed,
@@ -61,6 +64,7 @@ pub(crate) struct Subscription {
     sources: Mutex<Vec<(Weak<DeliverySource>, CancellationToken)>>,
     /// Fires when the stream is dropped.
     dropped: CancellationToken,
+    stopping: Stopping,
     /// Fires when the subscription's task has exited.
     ended: CancellationToken,
 }
@@ -77,6 +81,8 @@ impl Subscription {
         target: ConsumeTarget,
         stop: BoxFuture<'static, ()>,
     ) -> Result<SubscriptionStream> {
+        let dropped = CancellationToken::new();
+        let stopping = dropped.clone().run_until_cancelled_owned(stop).map(drop).boxed().shared();
         let subscription = Arc::new(Subscription {
             target,
             services: services.clone(),
@@ -84,12 +90,13 @@ impl Subscription {
             active: AtomicBool::new(false),
             suspended: Mutex::default(),
             sources: Mutex::default(),
-            dropped: CancellationToken::new(),
+            dropped,
+            stopping,
             ended: CancellationToken::new(),
         });
         let opening = async {
             let live = connection.live().await?;
-            ConsumerChannel::open(services, &subscription.target, live, &subscription.dropped)
+            ConsumerChannel::open(services, &subscription.target, live, &subscription.stopping)
                 .await
                 .map_err(|error| subscription.map_declare_error(error))
         };
@@ -107,7 +114,7 @@ impl Subscription {
         }
         // Set before the task starts, so that `health` lists the queue as soon as this call returns.
         subscription.active.store(true, SeqCst);
-        tokio::spawn(subscription.clone().run(first, items, stop));
+        tokio::spawn(subscription.clone().run(first, items));
         Ok(SubscriptionStream { subscription, received })
     }
 
@@ -129,19 +136,15 @@ impl Subscription {
     }
 
     /// Forwards the consumer's messages to `items` until an [`EndReason`] occurs.
-    async fn forward_until_end(
-        &self,
-        active: &mut ConsumerChannel,
-        items: &mpsc::Sender<Item>,
-        stop: &mut BoxFuture<'static, ()>,
-    ) -> EndReason {
+    async fn forward_until_end(&self, active: &mut ConsumerChannel, items: &mpsc::Sender<Item>) -> EndReason {
+        let mut stop = self.stopping.clone();
         let mut publisher_closed = pin!(self.services.connection.closed());
         let mut fallback_over = pin!(sleep_until(active.fallback_until));
         loop {
             let received = tokio::select! {
                 biased;
                 () = self.dropped.cancelled() => return EndReason::StreamDropped,
-                () = &mut *stop => return EndReason::Stopped,
+                () = &mut stop => return EndReason::Stopped,
                 () = self.services.context.closed.cancelled() => return EndReason::BackendClosed,
                 () = publisher_closed.as_mut() => return EndReason::PublisherClosed,
                 () = active.live.lost.cancelled() => return EndReason::ConnectionLost,
@@ -166,9 +169,10 @@ impl Subscription {
     /// Cancels the consumer and forwards its buffered messages. Abandons the channel if the cancel fails.
     async fn stop_and_forward_rest(&self, mut active: ConsumerChannel, items: &mpsc::Sender<Item>) {
         // On a slow link, the reply arrives behind many deliveries. Giving up would repeat the running jobs.
+        let patience = self.services.context.options.publish_timeout.max(CANCEL_TIMEOUT);
         let deadline = async {
             tokio::select! {
-                () = tokio::time::sleep(self.patience_for_cancel()) => {}
+                () = tokio::time::sleep(patience) => {}
                 _ = async { tokio::join!(self.stopped(), tokio::time::sleep(CANCEL_TIMEOUT)) } => {}
             }
         };
@@ -180,11 +184,6 @@ impl Subscription {
             }
             None => active.abandon(),
         }
-    }
-
-    /// Returns the time limit for cancelling a consumer while its stream is in use.
-    fn patience_for_cancel(&self) -> Duration {
-        self.services.context.options.publish_timeout.max(CANCEL_TIMEOUT)
     }
 
     /// Resolves when slow settlements occupy at least half of the prefetch of `source`, and the subscription

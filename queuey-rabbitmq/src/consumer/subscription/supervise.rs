@@ -6,7 +6,7 @@ use std::{
 };
 
 use futures_util::FutureExt;
-use queuey_core::{BoxFuture, observe::Observation};
+use queuey_core::observe::Observation;
 use tokio::sync::mpsc;
 use tracing::{debug, error};
 
@@ -14,7 +14,7 @@ use super::{Item, Subscription};
 use crate::{
     amqp::connection::{ConnectionHandle, LiveConnection, MIN_HEALTHY_UPTIME},
     consumer::{
-        channel::{CANCEL_TIMEOUT, ConsumerChannel},
+        channel::ConsumerChannel,
         end_reason::{EndReason, ResubscribeError},
     },
     error::{RefusalDuration, describe, format_error_chain},
@@ -31,18 +31,13 @@ const REFUSAL_GRACE: Duration = Duration::from_millis(500);
 
 impl Subscription {
     /// Forwards deliveries until the subscription ends, and resubscribes whenever its consumer is lost.
-    pub(super) async fn run(
-        self: Arc<Self>,
-        first: ConsumerChannel,
-        items: mpsc::Sender<Item>,
-        mut stop: BoxFuture<'static, ()>,
-    ) {
+    pub(super) async fn run(self: Arc<Self>, first: ConsumerChannel, items: mpsc::Sender<Item>) {
         let _ended = self.ended.clone().drop_guard();
         let (mut active, mut failures) = (first, 0);
         loop {
             self.track_channel(&active);
             let since = Instant::now();
-            let end_reason = self.forward_until_end(&mut active, &items, &mut stop).await;
+            let end_reason = self.forward_until_end(&mut active, &items).await;
             self.active.store(false, SeqCst);
             if since.elapsed() >= MIN_HEALTHY_UPTIME {
                 failures = 0;
@@ -78,16 +73,8 @@ impl Subscription {
                 EndReason::SlowSettlements | EndReason::FallbackOver => {
                     let is_slow = matches!(end_reason, EndReason::SlowSettlements);
                     debug!(queue = self.target.queue(), is_slow, "subscribing on an additional channel");
-                    // The broker may just be unresponsive, so wait long. Successors already sent may still
-                    // arrive, and abandoning their originals would duplicate the jobs.
-                    let timeout = self.patience_for_cancel();
-                    let deadline = async {
-                        tokio::select! {
-                            () = tokio::time::sleep(timeout) => {}
-                            () = self.stopped() => tokio::time::sleep(CANCEL_TIMEOUT).await,
-                        }
-                    };
-                    active.cancel_before(deadline).await;
+                    // A requeue of the buffered messages would make them count as redelivered.
+                    self.stop_and_forward_rest(active, &items).await;
                     match self.open_extra_channel().await {
                         Ok(next) => {
                             active = next;
@@ -102,7 +89,7 @@ impl Subscription {
                 // An old queue may have been deleted for good. The caller decides whether to resubscribe.
                 return;
             }
-            match self.resubscribe(reason, &mut failures, &mut stop).await {
+            match self.resubscribe(reason, &mut failures).await {
                 Ok(next) => active = next,
                 Err(given_up) => {
                     if let Some(given_up) = given_up {
@@ -122,7 +109,6 @@ impl Subscription {
         &self,
         reason: Option<String>,
         failures: &mut u32,
-        stop: &mut BoxFuture<'static, ()>,
     ) -> Result<ConsumerChannel, Option<GivenUp>> {
         let queue = &self.target.config.name;
         if let Some(reason) = &reason {
@@ -131,7 +117,7 @@ impl Subscription {
         let active = tokio::select! {
             active = self.resubscribe_with_retry(reason.clone(), failures) => active?,
             () = self.stopped() => return Err(None),
-            () = stop => return Err(None),
+            () = self.stopping.clone() => return Err(None),
         };
         *self.suspended.lock() = None;
         self.services.context.topology.resume(queue);
@@ -267,7 +253,7 @@ impl Subscription {
     async fn open_extra_channel(&self) -> Result<ConsumerChannel, String> {
         let attaching = async {
             let live = self.connection.live().await.map_err(|error| format_error_chain(&error))?;
-            let active = ConsumerChannel::open(&self.services, &self.target, live, &self.dropped).await;
+            let active = ConsumerChannel::open(&self.services, &self.target, live, &self.stopping).await;
             active.map_err(|refused| refused.why())
         };
         let in_time = tokio::time::timeout(self.services.context.options.publish_timeout, attaching).await;
@@ -283,7 +269,7 @@ impl Subscription {
             .topology
             .redeclare_queue(&mut None, &live.channels, &self.target.config)
             .await?;
-        ConsumerChannel::open(&self.services, &self.target, live, &self.dropped).await
+        ConsumerChannel::open(&self.services, &self.target, live, &self.stopping).await
     }
 
     /// Converts a refused declare or subscribe, and records the refusal if its reason is new.
