@@ -5,7 +5,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 #[cfg(doc)]
 use queuey_core::Error;
-use queuey_core::{Result, backend::LocalLocks};
+use queuey_core::Result;
 use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
@@ -113,7 +113,7 @@ impl RabbitMqBackend {
             consume_connect_failure: Mutex::default(),
             consumers,
             shard_counts: Default::default(),
-            locks: LocalLocks::default(),
+            locks: Arc::default(),
             server: server::Server::default(),
             watched_queues: Arc::default(),
             _close_guard: close_guard,

@@ -1,13 +1,18 @@
 //! Locks as exclusive queues. They are on the consume connection, so a worker loses a lock together with its job.
 
-use std::sync::Arc;
+use std::{collections::HashMap, sync::Arc};
 
 use lapin::{
     options::{QueueDeclareOptions, QueueDeleteOptions},
     types::{FieldTable, ShortString},
 };
-use queuey_core::{Result, backend::Lock};
+use parking_lot::Mutex;
+use queuey_core::{
+    Result,
+    backend::{LocalLocks, Lock},
+};
 use tokio::runtime::Handle;
+use tokio_util::sync::CancellationToken;
 use tracing::warn;
 use uuid::Uuid;
 
@@ -17,10 +22,47 @@ use crate::{
     error::{RESOURCE_LOCKED, Refusal, describe, failure, has_code},
 };
 
+/// The locks of one backend. The broker would grant each of them again to the same connection.
+#[derive(Default)]
+pub(super) struct OwnLocks {
+    held: LocalLocks,
+    /// The queues whose deletion is under way, each with a token that fires at its end.
+    releasing: Mutex<HashMap<String, CancellationToken>>,
+}
+
+impl OwnLocks {
+    /// Takes the lock with this queue name. Waits for a release that is under way, because its run has ended.
+    async fn try_lock(&self, name: &str) -> Option<Lock> {
+        loop {
+            let released = match self.releasing.lock().get(name) {
+                Some(released) => released.clone(),
+                None => return self.held.try_lock(name, ""),
+            };
+            released.cancelled().await;
+        }
+    }
+}
+
+/// Guard of a release that is under way. Its drop frees the lock within this process.
+struct Release {
+    name: ShortString,
+    locks: Arc<OwnLocks>,
+    local: Option<Lock>,
+}
+
+impl Drop for Release {
+    fn drop(&mut self) {
+        let mut releasing = self.locks.releasing.lock();
+        self.local = None;
+        releasing.remove(self.name.as_str()).inspect(CancellationToken::cancel);
+    }
+}
+
 /// Guard that deletes an exclusive queue.
 struct ExclusiveQueue {
     name: ShortString,
     live: Arc<LiveConnection>,
+    locks: Arc<OwnLocks>,
     /// The lock within this process, which must outlast the queue. `None` if the broker has refused the queue.
     local: Option<Lock>,
     runtime: Handle,
@@ -29,7 +71,7 @@ struct ExclusiveQueue {
 impl Shared {
     pub(super) async fn try_lock(&self, queue: &str, lock: &str) -> Result<Option<Lock>> {
         let name = short_name(&lock_queue_name(queue, lock))?;
-        let Some(local) = self.locks.try_lock(queue, lock) else { return Ok(None) };
+        let Some(local) = self.locks.try_lock(name.as_str()).await else { return Ok(None) };
         let live = self.consume_connection().await?.live().await?;
         let failed = |error: &lapin::Error| match Refusal::of(error) {
             Some(refusal) => refusal.declare_error(name.as_str()),
@@ -37,8 +79,13 @@ impl Shared {
         };
         let channel = live.reuse_channel(live.channels.take_spare()).await.map_err(|error| failed(&error))?;
         // The guard precedes the declare, because the caller may give up before the reply.
-        let mut guard =
-            ExclusiveQueue { name: name.clone(), live, local: Some(local), runtime: Handle::current() };
+        let mut guard = ExclusiveQueue {
+            name: name.clone(),
+            live,
+            locks: self.locks.clone(),
+            local: Some(local),
+            runtime: Handle::current(),
+        };
         let options = QueueDeclareOptions { exclusive: true, ..QueueDeclareOptions::default() };
         match channel.queue_declare(name.clone(), options, FieldTable::default()).await {
             Ok(_) => {
@@ -58,6 +105,8 @@ impl Drop for ExclusiveQueue {
     fn drop(&mut self) {
         let Some(local) = self.local.take() else { return };
         let (name, live) = (self.name.clone(), self.live.clone());
+        self.locks.releasing.lock().insert(name.to_string(), CancellationToken::new());
+        let release = Release { name: name.clone(), locks: self.locks.clone(), local: Some(local) };
         self.runtime.spawn(async move {
             let deleting = async {
                 let channel = live.reuse_channel(live.channels.take_spare()).await?;
@@ -75,7 +124,7 @@ impl Drop for ExclusiveQueue {
                     error, "cannot release a lock; other workers skip its runs until this worker has had one"
                 );
             }
-            drop(local);
+            drop(release);
         });
     }
 }

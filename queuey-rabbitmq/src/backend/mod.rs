@@ -10,7 +10,7 @@ use std::{
 use parking_lot::Mutex;
 use queuey_core::{
     Backend, BoxFuture, DeliveryStream, Envelope, Error, Health, QueueConfig, Reconnecting, Result,
-    backend::{Inbox, IntakeTransport, LocalLocks, Lock, ShardTransport},
+    backend::{Inbox, IntakeTransport, Lock, ShardTransport},
     cancel::CancelStreams,
     control::Joining,
     operate::Operate,
@@ -93,8 +93,7 @@ struct Shared {
     other_node: SideConnection,
     intakes: SideConnection,
     shard_counts: shard_counts::ShardCounts,
-    /// The locks of this backend. The broker would grant each of them again to the same connection.
-    locks: LocalLocks,
+    locks: Arc<locks::OwnLocks>,
     server: server::Server,
     watched_queues: partitions::WatchedQueues,
     /// Stops all background tasks when the last clone is dropped.

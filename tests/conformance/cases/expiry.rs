@@ -1,7 +1,6 @@
 //! Jobs that expire before they start, and runs that never overlap.
 
 use queuey::recurring::Schedule;
-use queuey_tests::eventually;
 use tokio::sync::Semaphore;
 
 use super::*;
@@ -75,7 +74,9 @@ pub(crate) async fn a_lock_has_one_holder_until_it_is_dropped(world: World) {
     let (first, other) = (lock("report").await, lock("backup").await);
     assert!(first.is_some() && other.is_some() && lock("report").await.is_none());
     drop(first);
-    eventually("the lock is free", || async { lock("report").await.is_some() }).await;
+    for _ in 0..3 {
+        assert!(lock("report").await.is_some(), "a release that is under way must not count as a holder");
+    }
 }
 
 pub(crate) async fn a_run_is_skipped_while_an_earlier_run_is_running(world: World) {
