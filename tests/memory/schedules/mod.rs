@@ -1,4 +1,5 @@
 //! Recurring jobs.
 
 mod expiry;
+mod overlap;
 mod restarts_and_missed_runs;

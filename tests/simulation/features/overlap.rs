@@ -7,7 +7,7 @@ use queuey::recurring::{Schedule, Tick};
 use super::prelude::*;
 use crate::{
     history::Ending,
-    known_faults::{LOST_LOCK, OLD_RETRIES, SHARED_LOCK},
+    known_faults::{LOST_LOCK, OLD_RETRIES},
     side::{OPEN, SideRun},
 };
 
@@ -88,8 +88,7 @@ impl Feature for Overlap {
             self.check_retries(view, job);
             let (at, is_skipped) = (job.first_outcome(&["discarded"]), job.runs.is_empty());
             if is_skipped && at < HORIZON_MS && !may_be_locked(view, &own, at) {
-                let is_known = !self.is_named && may_be_locked(view, &jobs, at);
-                view.report(if is_known { SHARED_LOCK } else { SKIPPED }, &own);
+                view.report(SKIPPED, &own);
             }
         }
     }

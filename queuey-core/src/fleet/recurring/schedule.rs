@@ -122,8 +122,8 @@ impl Schedule {
     }
 
     /// Sets whether a run may start while an earlier run is running in any worker. With `false`, such a run is
-    /// skipped, and a retry waits. The unnamed schedules of a job count as one. Default: `true`. `false` is invalid
-    /// with [`Missed::All`].
+    /// skipped, and a retry waits. Each schedule has its own lock, but the unnamed schedules in a job's attributes
+    /// share one, because their runs are equal. Default: `true`. `false` is invalid with [`Missed::All`].
     ///
     /// A worker that loses its connection loses its claim, so a long handler must stop at
     /// [`cancelled`](crate::JobContext::cancelled).
@@ -135,9 +135,12 @@ impl Schedule {
         Schedule { conflict, ..self }
     }
 
-    /// Returns the name of the lock that each run of `job` holds, or `None` if runs may overlap.
-    pub(crate) fn run_lock<'a>(&'a self, job: &'a str) -> Option<&'a str> {
-        (!self.overlap).then(|| self.name.as_deref().unwrap_or(job))
+    pub(crate) fn may_overlap(&self) -> bool {
+        self.overlap
+    }
+
+    pub(crate) fn is_named(&self) -> bool {
+        self.name.is_some()
     }
 
     /// Validates the schedule and returns its rule. The default name comes from `job` and from `index`, the

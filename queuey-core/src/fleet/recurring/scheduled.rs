@@ -59,6 +59,8 @@ pub(crate) struct ScheduledJob {
     pub(crate) queue: &'static str,
     pub(crate) schedule: Schedule,
     pub(crate) place: Place,
+    /// True for an unnamed schedule in an attribute. All such schedules of a job enqueue the same payload.
+    has_lock_of_job: bool,
     make: EnvelopeFactory,
 }
 
@@ -68,7 +70,12 @@ impl ScheduledJob {
         // The record of a run is published together with its job, so a schedule belongs to one queue.
         let sample = (!J::OTHER_QUEUES.is_empty()).then(|| call(&make, clock::now_ms())).and_then(Result::ok);
         let queue = sample.and_then(|job| J::Queue::from_name(&job.queue)).unwrap_or(J::QUEUE);
-        ScheduledJob { job: J::NAME, queue: queue.name(), schedule, place, make }
+        ScheduledJob { job: J::NAME, queue: queue.name(), schedule, place, has_lock_of_job: false, make }
+    }
+
+    /// Returns the lock that each run holds, or `None` if runs may overlap. `name` is the schedule's resolved name.
+    pub(crate) fn run_lock<'a>(&self, name: &'a str) -> Option<&'a str> {
+        (!self.schedule.may_overlap()).then_some(if self.has_lock_of_job { self.job } else { name })
     }
 
     /// Creates the job for a firing. The job id is derived from the queue, schedule name and due time.
@@ -85,7 +92,7 @@ impl ScheduledJob {
         }
         envelope.job_id = firing.job_id(self.queue);
         envelope.due_at_ms = Some(firing.tick);
-        if let Some(lock) = self.schedule.run_lock(self.job) {
+        if let Some(lock) = self.run_lock(&firing.schedule) {
             envelope.set_run_lock(lock);
         }
         envelope.check()?;
@@ -134,8 +141,11 @@ impl ScheduleRegistration {
 
     /// Returns the registered schedules, each with `J::default()` as its job.
     fn scheduled<J: Job + Default>(&self) -> Vec<ScheduledJob> {
-        let schedules = (self.schedules)().into_iter();
-        schedules.map(|schedule| ScheduledJob::new(schedule.job(|_| J::default()), self.place)).collect()
+        let scheduled = |schedule: Schedule| ScheduledJob {
+            has_lock_of_job: !schedule.is_named(),
+            ..ScheduledJob::new(schedule.job(|_| J::default()), self.place)
+        };
+        (self.schedules)().into_iter().map(scheduled).collect()
     }
 
     /// Returns all derived schedules of a queue set in this program. Each job's schedules keep their order.

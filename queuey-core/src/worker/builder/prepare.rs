@@ -41,7 +41,7 @@ pub(super) async fn prepare_broker(
         backend.prepare_schedules(&scheduled).await?;
     }
     for one in schedules {
-        if one.scheduled.iter().any(|entry| entry.schedule.run_lock(entry.job).is_some()) {
+        if one.scheduled.iter().any(|entry| !entry.schedule.may_overlap()) {
             // Checks the permission, with a name that no run has.
             backend.try_lock(queues[one.queue].name, "").await?;
         }
