@@ -3,7 +3,6 @@
 //! A rule reports a known fault in place of its own name only under the narrowest condition that shows the fault. To fix
 //! one, remove it here and in its feature, and see the simulation fail.
 
-pub(crate) const OLD_RETRIES: &str = "the retries of a schedule displace its newer runs";
 pub(crate) const LOST_LOCK: &str = "a run continues after its worker has noticed the loss of its lock";
 pub(crate) const ROUNDED_DELAY: &str = "an expiry counts from a due time that the broker rounds up";
 pub(crate) const RATE_OF_MOVED: &str = "a moved job type has no rate on its former queue";
@@ -32,7 +31,6 @@ pub(crate) const CANCELLED_HOLDER: &str = "a cancelled job keeps its unique key"
 pub(crate) const EXPIRED_HOLDER: &str = "an expired job keeps its unique key";
 
 pub(crate) const KNOWN_FAULTS: &[&str] = &[
-    OLD_RETRIES,
     LOST_LOCK,
     ROUNDED_DELAY,
     RATE_OF_MOVED,

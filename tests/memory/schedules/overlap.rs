@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use queuey::recurring::Schedule;
-use queuey_tests::{Running, queue_set};
+use queuey::recurring::{Missed, Schedule};
+use queuey_tests::{Running, captured, queue_set};
 use tokio::time::sleep;
 
 use crate::fixtures::*;
@@ -45,4 +45,43 @@ async fn the_attributes_of_one_job_share_their_lock_because_their_runs_are_equal
     sleep(10 * MINUTE).await;
     assert_eq!(worker.stats().started, 1);
     worker.cut_off().await;
+}
+
+queue_set!(Failing { Work: |queue| queue.retry(RetryPolicy::fixed(40, MINUTE * 3 / 2)) });
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Failing::Work)]
+struct Import;
+
+/// Runs a schedule whose attempts take ten seconds and fail, for three periods. Returns the number of each attempt.
+async fn attempts(schedule: Schedule, period: Duration) -> Vec<u32> {
+    let attempts = Arc::new(Mutex::new(Vec::new()));
+    let handler = FnHandler::<Import, _>::with(attempts.clone(), async |attempts, _, ctx: JobContext| {
+        attempts.lock().unwrap().push(ctx.attempt);
+        sleep(MINUTE / 6).await;
+        Err(JobError::retryable_msg("down"))
+    });
+    let builder = Worker::<Failing>::builder(Arc::new(MemoryBackend::new())).handler(handler);
+    let worker = Running::start(builder.schedule(schedule.job(|_| Import))).await;
+    while attempts.lock().unwrap().is_empty() {
+        sleep(MINUTE / 60).await;
+    }
+    sleep(3 * period - MINUTE / 10).await;
+    worker.stop().await;
+    attempts.lock().unwrap().clone()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_newer_run_replaces_the_retry_of_an_earlier_run() {
+    let ((log, _guard), period) = (captured(), 4 * MINUTE);
+    for missed in [Missed::Latest, Missed::Skip] {
+        let schedule = Schedule::every(period).overlap(false).missed(missed);
+        assert_eq!(attempts(schedule, period).await, [1, 2, 3].repeat(3), "{missed:?}");
+    }
+    assert_eq!(log.lines_with(&["WARN", "a newer run of its schedule"]), 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_schedule_that_may_overlap_keeps_its_retries() {
+    assert!(attempts(Schedule::every(4 * MINUTE), 4 * MINUTE).await.contains(&5));
 }

@@ -7,7 +7,7 @@ use queuey::recurring::{Schedule, Tick};
 use super::prelude::*;
 use crate::{
     history::Ending,
-    known_faults::{LOST_LOCK, OLD_RETRIES},
+    known_faults::LOST_LOCK,
     side::{OPEN, SideRun},
 };
 
@@ -113,7 +113,7 @@ impl Overlap {
         for retry in &job.runs {
             let failed = failures().filter(|run| run.attempt + 1 == retry.attempt).map(|run| run.end).max();
             if failed.is_some_and(|failed| next_due(failed + LAYERS_MS) + LAYERS_MS < retry.start) {
-                view.report(OLD_RETRIES, &[job]);
+                view.report(REPLACED, &[job]);
             }
         }
         // The duplicate of a run may be skipped for the run itself.
@@ -158,5 +158,5 @@ fn each_rule_can_fail() {
     assert_eq!(broken(&[job(1).ran(10_000), skipped()]), [SKIPPED]);
     let failed = || job(0).ran_as(10_000, |run| run.ending = Ending::Failed);
     assert_eq!(broken(&[failed().settled(10_500, "discarded")]), [REPLACED]);
-    assert_eq!(broken(&[failed().ran_as(13_000, |run| run.attempt = 2)]), [OLD_RETRIES]);
+    assert_eq!(broken(&[failed().ran_as(13_000, |run| run.attempt = 2)]), [REPLACED]);
 }

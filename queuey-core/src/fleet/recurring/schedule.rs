@@ -122,8 +122,11 @@ impl Schedule {
     }
 
     /// Sets whether a run may start while an earlier run is running in any worker. With `false`, such a run is
-    /// skipped, and a retry waits. Each schedule has its own lock, but the unnamed schedules in a job's attributes
-    /// share one, because their runs are equal. Default: `true`. `false` is invalid with [`Missed::All`].
+    /// skipped. A retry waits, and is discarded if a newer run has become due since its failure. Default: `true`.
+    /// `false` is invalid with [`Missed::All`].
+    ///
+    /// Each schedule has its own lock. The unnamed schedules in a job's attributes share one, because their runs are
+    /// equal.
     ///
     /// A worker that loses its connection loses its claim, so a long handler must stop at
     /// [`cancelled`](crate::JobContext::cancelled).

@@ -22,7 +22,6 @@ use crate::{
             context::DeliveryContext,
             judge::{Case, Outcome, judge},
             operations::{acknowledge, acknowledge_linked, republish_unstarted},
-            started::may_have_started,
         },
         shared::WorkerShared,
         start::{
@@ -105,8 +104,7 @@ impl Pipeline {
                     Err(disposition) => return disposition,
                 }
             } else if let Some(name) = job.delivery.envelope().run_lock().filter(|_| lock.is_none()) {
-                match Box::pin(take_run_lock(shared, job.queue, name, may_have_started(&*job.delivery))).await
-                {
+                match take_run_lock(shared, &job, name).await {
                     Ok(taken) => lock = Some(taken),
                     Err(reason) => skip = Some(reason),
                 }

@@ -5,7 +5,7 @@ use std::{any::TypeId, collections::HashMap, sync::Arc};
 use tracing::warn;
 
 use crate::{
-    BuildError, Envelope,
+    BuildError, Envelope, clock,
     error::format_error_chain,
     recurring::{Firing, ScheduleRegistration, ScheduleRule, ScheduledJob},
     signal::Signal,
@@ -23,6 +23,16 @@ pub(crate) struct Schedules {
 impl Schedules {
     pub(crate) fn new(by_queue: Vec<QueueSchedules>, settings: Arc<Settings>, shutdown: Arc<Signal>) -> Self {
         Schedules { by_queue, settings, shutdown }
+    }
+
+    /// Returns `true` if a schedule of the queue with this index and lock has had a run due since `since_ms`.
+    pub(crate) fn has_newer_run(&self, queue: usize, lock: &str, since_ms: u64) -> bool {
+        let of_queue = self.by_queue.iter().filter(|entry| entry.queue == queue);
+        let is_due = |rule: &ScheduleRule| {
+            rule.recurrence.next_after(since_ms).is_some_and(|due| due <= clock::now_ms())
+        };
+        let mut all = of_queue.flat_map(|entry| entry.rules.iter().zip(&entry.scheduled));
+        all.any(|(rule, job)| job.run_lock(&rule.name) == Some(lock) && is_due(rule))
     }
 
     /// Creates the job that a schedule enqueues. Returns `None` if this worker doesn't have the schedule or

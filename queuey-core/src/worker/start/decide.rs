@@ -47,6 +47,8 @@ pub(crate) enum Skip {
     OverRate(Duration),
     /// An earlier run of the job's schedule is running.
     Overlap,
+    /// The job is the retry of a scheduled run, and a newer run has become due since its failure.
+    Replaced,
     /// The job must wait for the lock of its schedule, because it may have started or the broker didn't answer.
     Locked,
 }

@@ -3,19 +3,36 @@
 use tracing::warn;
 
 use crate::{
-    Error,
+    BoxFuture, Envelope, Error,
     backend::Lock,
     error::format_error_chain,
-    worker::{shared::WorkerShared, start::decide::Skip},
+    worker::{
+        delivery::Execution, settle::started::may_have_started, shared::WorkerShared, start::decide::Skip,
+    },
 };
 
-/// Takes the lock `name` of a queue, or returns the reason to skip its job. A job that `has_begun` is never dropped.
-pub(crate) async fn take_run_lock(
-    shared: &WorkerShared,
-    queue: usize,
+/// Takes the lock `name` for a job, or returns the reason to skip the job.
+pub(crate) fn take_run_lock<'a>(
+    shared: &'a WorkerShared,
+    job: &Execution,
     name: String,
-    has_begun: bool,
-) -> Result<Lock, Skip> {
+) -> BoxFuture<'a, Result<Lock, Skip>> {
+    if failed_at(job.delivery.envelope())
+        .is_some_and(|at| shared.schedules.has_newer_run(job.queue, &name, at))
+    {
+        return Box::pin(async { Err(Skip::Replaced) });
+    }
+    Box::pin(try_lock(shared, job.queue, name, may_have_started(&*job.delivery)))
+}
+
+/// Returns the end of a retry's previous attempt. `None` for a first attempt, and for a job that an operator has
+/// replayed.
+fn failed_at(job: &Envelope) -> Option<u64> {
+    job.attempt_errors().pop().filter(|_| job.attempt > 1 && job.replays == 0).map(|error| error.at_ms)
+}
+
+/// Tries to take a lock once. A job that `has_begun` waits for a lock that is taken.
+async fn try_lock(shared: &WorkerShared, queue: usize, name: String, has_begun: bool) -> Result<Lock, Skip> {
     let queue = shared.settings.queues[queue].name;
     let locking = async { shared.backend().ok_or(Error::ShutDown)?.try_lock(queue, &name).await };
     let locked = tokio::select! {

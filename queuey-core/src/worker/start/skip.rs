@@ -75,6 +75,10 @@ pub(crate) async fn settle_skipped(
             log!(warn, context.job, "run skipped, because an earlier run of its schedule is still running");
             Verdict::discard("an earlier run of its schedule is still running")
         }
+        Skip::Replaced => {
+            log!(warn, context.job, "retry dropped, because a newer run of its schedule is due");
+            Verdict::discard("a newer run of its schedule has replaced it")
+        }
         Skip::Locked => postpone(&*delivery, LOCKED_DELAY, "it waits for the lock of its schedule"),
     };
     apply_verdict(context, delivery, verdict).await;
