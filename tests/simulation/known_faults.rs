@@ -4,7 +4,6 @@
 //! one, remove it here and in its feature, and see the simulation fail.
 
 pub(crate) const LOST_LOCK: &str = "a run continues after its worker has noticed the loss of its lock";
-pub(crate) const ROUNDED_DELAY: &str = "an expiry counts from a due time that the broker rounds up";
 pub(crate) const RATE_OF_MOVED: &str = "a moved job type has no rate on its former queue";
 pub(crate) const RATE_OF_RENAMED: &str = "a rename resets the rate of a job type";
 pub(crate) const MARK_OF_RENAMED: &str = "`Once` ignores the marks of an alias";
@@ -32,7 +31,6 @@ pub(crate) const EXPIRED_HOLDER: &str = "an expired job keeps its unique key";
 
 pub(crate) const KNOWN_FAULTS: &[&str] = &[
     LOST_LOCK,
-    ROUNDED_DELAY,
     RATE_OF_MOVED,
     RATE_OF_RENAMED,
     MARK_OF_RENAMED,

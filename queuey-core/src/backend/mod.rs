@@ -111,6 +111,13 @@ pub trait Backend: Send + Sync + 'static {
     /// As [`publish`](Self::publish) with a delay.
     fn defer<'a>(&'a self, envelope: &'a Envelope, delay: Duration) -> BoxFuture<'a, Result<()>>;
 
+    /// Returns the most by which this backend rounds a delay on this queue up. The expiry of a delayed job allows for
+    /// it. The default is zero.
+    fn delay_step(&self, queue: &QueueConfig) -> Duration {
+        let _ = queue;
+        Duration::ZERO
+    }
+
     /// Subscribes to a queue. Dropping the stream cancels the consumer and requeues its buffered deliveries.
     ///
     /// # Errors

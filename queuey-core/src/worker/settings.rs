@@ -78,13 +78,21 @@ pub(crate) struct ConsumedQueue {
     pub(crate) config: QueueConfig,
     /// `None` unless the worker changes the prefetch while it runs. `config` then has the first prefetch.
     pub(crate) auto: Option<Bounds>,
+    /// Most by which the backend rounds a delay up.
+    pub(crate) delay_step: Duration,
     /// Observers of this queue, and of its jobs that have no handler.
     pub(crate) observers: Observers,
 }
 
 impl ConsumedQueue {
     pub(crate) fn new(name: &'static str, config: QueueConfig, observers: &Observers) -> Self {
-        ConsumedQueue { name, config, auto: None, observers: observers.within(Scope::Queue(name)) }
+        ConsumedQueue {
+            name,
+            config,
+            auto: None,
+            delay_step: Duration::ZERO,
+            observers: observers.within(Scope::Queue(name)),
+        }
     }
 
     /// Reports an event to the queue's observers. Events of a job go through `DeliveryContext`.

@@ -357,6 +357,10 @@ impl Backend for RabbitMqBackend {
         self.0.context.topology.declared_queues()
     }
 
+    fn delay_step(&self, queue: &QueueConfig) -> Duration {
+        self.0.services.delay_queues.step(queue)
+    }
+
     fn virtual_host(&self) -> Option<String> {
         self.0.dialler.addresses.first().map(|address| address.vhost.clone())
     }

@@ -11,6 +11,7 @@ use std::{
     pin::pin,
     sync::Arc,
     task::{Poll, ready},
+    time::Duration,
 };
 
 use queuey_core::{Error, QueueConfig, Result};
@@ -57,6 +58,14 @@ impl DelayQueues {
         let levels = DelayLevels::new(publisher, declarer.clone(), options.topology);
         let (forbidden_levels, forbidden_shard_routes) = Default::default();
         DelayQueues { options, hold_queues, levels, forbidden_levels, forbidden_shard_routes, declarer }
+    }
+
+    /// Returns the most by which a delay on this queue is rounded up.
+    pub(crate) fn step(&self, queue: &QueueConfig) -> Duration {
+        if has_levels(queue, &self.options) && !self.forbidden_levels.contains(&queue.name) {
+            return Duration::from_secs(1);
+        }
+        self.options.retry_granularity.max(self.options.deferred_granularity)
     }
 
     /// Publishes a message with a delay, or fails when `cancel` resolves. `Ok` means that the broker has

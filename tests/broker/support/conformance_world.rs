@@ -211,6 +211,10 @@ impl Backend for Recorded {
         self.backend.declared_queues()
     }
 
+    fn delay_step(&self, queue: &QueueConfig) -> Duration {
+        self.backend.delay_step(queue)
+    }
+
     fn virtual_host(&self) -> Option<String> {
         self.backend.virtual_host()
     }

@@ -2,7 +2,6 @@
 
 use super::prelude::*;
 use crate::{
-    known_faults::ROUNDED_DELAY,
     link::{DELAY_STEP, Link, Watched},
     side::{EARLY, LOST, OPEN},
 };
@@ -62,8 +61,7 @@ impl Feature for Expiry {
             match job.first_outcome(&["expired"]) {
                 _ if job.has_succeeded() => {}
                 OPEN => view.report(LOST, &[job]),
-                at if at + 1 < job.due + self.limit_ms => view.report(WAITED, &[job]),
-                at if at + 1 < job.due + rounding_ms + self.limit_ms => view.report(ROUNDED_DELAY, &[job]),
+                at if at + 1 < job.due + rounding_ms + self.limit_ms => view.report(WAITED, &[job]),
                 _ => {}
             }
         }
@@ -74,6 +72,6 @@ impl Feature for Expiry {
 fn each_rule_can_fail() {
     let (plan, job) = (Expiry { at_ms: 0, delay_ms: 300, limit_ms: 500 }, || forged::job(ROLE, 0));
     assert_eq!(forged::broken(&plan, &[job().ran(10_700), job().settled(11_200, "expired")]), [""; 0]);
-    assert_eq!(forged::broken(&plan, &[job().settled(10_100, "expired")]), [WAITED]);
+    assert_eq!(forged::broken(&plan, &[job().settled(11_100, "expired")]), [WAITED]);
     assert_eq!(forged::broken(&plan, &[job().ran(9_000), job()]), [EARLY, LOST]);
 }

@@ -209,6 +209,9 @@ impl Backend for Link {
             connection.call(async { Ok(locking.await?.map(|lock| connection.keep_lock(lock))) }).await
         })
     }
+    fn delay_step(&self, _: &QueueConfig) -> Duration {
+        DELAY_STEP
+    }
     fn declared_queues(&self) -> Vec<QueueConfig> {
         self.broker.declared_queues()
     }

@@ -198,6 +198,7 @@ impl WorkerOptions {
             resolve_auto(&mut queues, &registry, concurrency);
             let sources = collect_sources(self.sources, &queues, &registry, &set.names)?;
             prepare_broker(&*backend, &queues, &registry, &schedules).await?;
+            queues.iter_mut().for_each(|queue| queue.delay_step = backend.delay_step(&queue.config));
             prepare_sources(&*backend, &sources, &queues, &registry).await?;
             let control = match log {
                 _ if self.pause_by_markers => Some(ControlLog::new(None)),

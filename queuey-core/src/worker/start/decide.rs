@@ -99,7 +99,10 @@ impl Facts {
 fn is_expired(job: &Execution, shared: &WorkerShared) -> bool {
     let (delivery, envelope) = (&*job.delivery, job.delivery.envelope());
     let of_type = job.handler.and_then(|handler| shared.settings.registry.get(handler).expires_after);
-    envelope.expires_after(of_type).is_some_and(|limit| !may_have_started(delivery) && envelope.age() > limit)
+    let Some(limit) = envelope.expires_after(of_type) else { return false };
+    let is_delayed = envelope.due_at_ms > Some(envelope.enqueued_at_ms);
+    let rounding = if is_delayed { shared.settings.queues[job.queue].delay_step } else { Duration::ZERO };
+    !may_have_started(delivery) && envelope.age() > limit.saturating_add(rounding)
 }
 
 /// Decides by the first rule that applies.

@@ -1,5 +1,6 @@
 //! Recurring jobs.
 
+mod lapsing_runs;
 mod leader_failover;
 mod operations_and_deploys;
 mod worker_processes;
