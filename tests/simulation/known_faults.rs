@@ -3,7 +3,6 @@
 //! A rule reports a known fault in place of its own name only under the narrowest condition that shows the fault. To fix
 //! one, remove it here and in its feature, and see the simulation fail.
 
-pub(crate) const LOST_LOCK: &str = "a run continues after its worker has noticed the loss of its lock";
 pub(crate) const RATE_OF_MOVED: &str = "a moved job type has no rate on its former queue";
 pub(crate) const RATE_OF_RENAMED: &str = "a rename resets the rate of a job type";
 pub(crate) const MARK_OF_RENAMED: &str = "`Once` ignores the marks of an alias";
@@ -30,7 +29,6 @@ pub(crate) const CANCELLED_HOLDER: &str = "a cancelled job keeps its unique key"
 pub(crate) const EXPIRED_HOLDER: &str = "an expired job keeps its unique key";
 
 pub(crate) const KNOWN_FAULTS: &[&str] = &[
-    LOST_LOCK,
     RATE_OF_MOVED,
     RATE_OF_RENAMED,
     MARK_OF_RENAMED,

@@ -7,7 +7,6 @@ use queuey::recurring::{Schedule, Tick};
 use super::prelude::*;
 use crate::{
     history::Ending,
-    known_faults::LOST_LOCK,
     side::{OPEN, SideRun},
 };
 
@@ -21,6 +20,9 @@ const HORIZON_MS: u64 = 12_000;
 
 /// Time that the layers may take before and after a handler, while a transaction has the database.
 const LAYERS_MS: u64 = 600;
+
+/// Time for which a handler may continue after its worker has noticed the loss of its lock.
+const GRACE_MS: u64 = 1_000;
 
 #[derive(Debug, Clone, Copy)]
 struct Overlap {
@@ -129,10 +131,10 @@ fn check_apart(view: &View<'_>, job: &SideJob, own: &[&SideJob]) {
     for run in &job.runs {
         let faults =
             || view.faults.iter().filter(|(worker, time, _)| *worker == run.worker && time.start <= run.end);
-        let noticed = faults().map(|(_, time, _)| time.end).max().unwrap_or(0);
+        let noticed = faults().map(|(_, time, _)| time.end + GRACE_MS).max().unwrap_or(0);
         let overlaps = |other: &SideRun| run.start < other.start && other.start.max(noticed) + 1 < run.end;
         for other in own.iter().filter(|other| other.runs.iter().any(overlaps)) {
-            view.report(if noticed >= run.start { LOST_LOCK } else { APART }, &[job, other]);
+            view.report(APART, &[job, other]);
         }
     }
 }

@@ -128,8 +128,8 @@ impl Schedule {
     /// Each schedule has its own lock. The unnamed schedules in a job's attributes share one, because their runs are
     /// equal.
     ///
-    /// A worker that loses its connection loses its claim, so a long handler must stop at
-    /// [`cancelled`](crate::JobContext::cancelled).
+    /// A worker that loses its connection loses the lock. Its handler then sees
+    /// [`cancelled`](crate::JobContext::cancelled), and is dropped a second later unless it is a batch handler.
     pub fn overlap(self, overlap: bool) -> Self {
         Schedule { overlap, ..self }
     }

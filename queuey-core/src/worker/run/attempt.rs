@@ -2,7 +2,7 @@
 //! outcome.
 
 use std::{
-    future::poll_fn,
+    future::{pending, poll_fn},
     panic::AssertUnwindSafe,
     pin::{Pin, pin},
     sync::Arc,
@@ -15,7 +15,9 @@ use tokio::time::Instant;
 use tracing::info;
 
 use crate::{
-    BoxFuture, Delivery, JobContext, JobError, JobErrorKind, JobResult, Next, RetryPolicy, clock,
+    BoxFuture, Delivery, JobContext, JobError, JobErrorKind, JobResult, Next, RetryPolicy,
+    backend::Lock,
+    clock,
     handler::layer::HandlerCall,
     observe::{Failure, Observation, StallReason, Subject},
     permits::guard::CallGuard,
@@ -27,6 +29,7 @@ use crate::{
         panic::{catch_panic, panic_message},
         settle::{context::DeliveryContext, judge::Outcome},
         shared::WorkerShared,
+        start::run_lock::LockedJob,
         waits::Wait,
     },
 };
@@ -53,14 +56,18 @@ pub(super) async fn run_attempt(
     registered: &RegisteredHandler,
     in_flight: &Arc<InFlight>,
     delivery: Box<dyn Delivery>,
-    call_guard: Option<Arc<CallGuard>>,
+    (call_guard, lock): (Option<Arc<CallGuard>>, Option<&mut Lock>),
 ) -> Option<Attempt> {
-    let (job, own_policy) = match decode(registered, &*delivery) {
+    let (mut job, own_policy) = match decode(registered, &*delivery) {
         Ok(decoded) => decoded,
         Err(outcome) => return Some(Attempt { delivery, outcome, own_policy: None }),
     };
     if let Some(policy) = &own_policy {
         context.max_attempts = policy.max_attempts.max(1);
+    }
+    // The call of a batch handler belongs to several jobs.
+    if let Some(lock) = lock.filter(|_| registered.batch.is_none()) {
+        job = Box::new(LockedJob { job, lost: std::mem::replace(&mut lock.lost, Box::pin(pending())) });
     }
     let ctx = job_context(context, registered, in_flight, &*delivery);
     let run = prepare(context, registered, in_flight, (job, ctx), call_guard);

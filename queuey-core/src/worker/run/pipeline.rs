@@ -117,7 +117,8 @@ impl Pipeline {
         let Execution { delivery, queue, handler, call_guard, .. } = job;
         let registered = shared.settings.registry.get(handler.expect("a job without a handler is skipped"));
         let context = &mut DeliveryContext::new(shared, queue, Some(registered), registered.job, &*delivery);
-        let Some(attempt) = run_attempt(context, registered, &self.in_flight, delivery, call_guard).await
+        let Some(attempt) =
+            run_attempt(context, registered, &self.in_flight, delivery, (call_guard, lock.as_mut())).await
         else {
             return Disposition::Aborted;
         };

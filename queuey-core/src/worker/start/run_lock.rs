@@ -1,15 +1,23 @@
-//! Takes the lock that keeps the runs of a schedule apart.
+//! The lock that keeps the runs of a schedule apart.
 
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use tokio::time::sleep;
 use tracing::warn;
 
 use crate::{
-    BoxFuture, Envelope, Error,
+    BoxFuture, Envelope, Error, JobContext, JobError, JobResult, RetryPolicy,
     backend::Lock,
     error::format_error_chain,
     worker::{
-        delivery::Execution, settle::started::may_have_started, shared::WorkerShared, start::decide::Skip,
+        delivery::Execution, handlers::registry::DecodedJob, log::log, settle::started::may_have_started,
+        shared::WorkerShared, start::decide::Skip,
     },
 };
+
+/// Time in which a handler may stop by itself after the loss of its lock.
+const LOST_LOCK_GRACE: Duration = Duration::from_secs(1);
 
 /// Takes the lock `name` for a job, or returns the reason to skip the job.
 pub(crate) fn take_run_lock<'a>(
@@ -49,5 +57,32 @@ async fn try_lock(shared: &WorkerShared, queue: usize, name: String, has_begun: 
             warn!(queue, schedule = name, error, "cannot take the lock of a schedule; its run waits");
             Err(Skip::Locked)
         }
+    }
+}
+
+/// A job whose handler ends soon after its lock is lost, because another worker may then start a run.
+pub(crate) struct LockedJob {
+    pub(crate) job: Box<dyn DecodedJob>,
+    pub(crate) lost: BoxFuture<'static, ()>,
+}
+
+impl DecodedJob for LockedJob {
+    fn retry_policy(&self) -> Option<RetryPolicy> {
+        self.job.retry_policy()
+    }
+
+    fn run(self: Box<Self>, ctx: JobContext) -> BoxFuture<'static, JobResult> {
+        let (LockedJob { job, mut lost }, subject) = (*self, ctx.subject());
+        Box::pin(async move {
+            if (&mut lost).now_or_never().is_none() {
+                tokio::select! {
+                    biased;
+                    () = lost.then(|()| sleep(LOST_LOCK_GRACE)) => {}
+                    result = job.run(ctx) => return result,
+                }
+            }
+            log!(warn, subject, "run ended, because the lock of its schedule is lost");
+            Err(JobError::requeue())
+        })
     }
 }

@@ -1,11 +1,11 @@
 //! Runs that a worker drops or ends: for their expiry, and for a lost lock.
 
-use std::time::Duration;
+use std::{future::pending, time::Duration};
 
-use queuey::{Envelope, RabbitMqOptions, prelude::*};
-use queuey_broker_tests::{Admin, Running, queue_set, shared_broker};
+use queuey::{Envelope, RabbitMqOptions, prelude::*, recurring::Schedule};
+use queuey_broker_tests::{Admin, Proxy, Running, queue_set, shared_broker, until};
 
-use crate::fixtures::backend_and_jobs::connect;
+use crate::fixtures::backend_and_jobs::{SECOND, connect};
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -38,4 +38,34 @@ async fn the_rounding_of_a_delay_does_not_count_towards_the_expiry() {
     for queue in Set::all() {
         Admin::new(&url).delete_all(queue.name(), &[]).await;
     }
+}
+
+#[tokio::test]
+async fn a_run_ends_when_its_worker_loses_the_lock() {
+    queue_set!(Set { Work });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work)]
+    struct Report;
+    let url = shared_broker();
+    let (proxy, runs) = (Proxy::start(&url).await, Arc::new(()));
+    let (backend, _) = connect(proxy.url(), RabbitMqOptions::default()).await;
+    let shared = Arc::downgrade(&runs);
+    let handler = FnHandler::<Report, _>::new(move |_, _| {
+        let run = shared.upgrade();
+        async move {
+            let _run = run;
+            pending().await
+        }
+    });
+    let schedule = Schedule::every(SECOND).overlap(false).job(|_| Report);
+    let worker = Running::start(Worker::<Set>::builder(backend).handler(handler).schedule(schedule)).await;
+    until("a run starts", || Arc::strong_count(&runs) == 2).await;
+
+    proxy.refuse_new().await;
+    proxy.cut();
+    until("the run ends", || Arc::strong_count(&runs) == 1).await;
+    worker.cut_off().await;
+    let admin = Admin::new(&url);
+    admin.delete(&format!("{}.cron", Set::Work.name())).await;
+    admin.delete_all(Set::Work.name(), &[]).await;
 }
