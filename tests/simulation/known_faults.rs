@@ -4,7 +4,6 @@
 //! one, remove it here and in its feature, and see the simulation fail.
 
 pub(crate) const RATE_OF_MOVED: &str = "a moved job type has no rate on its former queue";
-pub(crate) const RATE_OF_RENAMED: &str = "a rename resets the rate of a job type";
 pub(crate) const MARK_OF_RENAMED: &str = "`Once` ignores the marks of an alias";
 pub(crate) const KEY_OF_RENAMED: &str = "a unique enqueue ignores the keys of an alias";
 
@@ -30,7 +29,6 @@ pub(crate) const EXPIRED_HOLDER: &str = "an expired job keeps its unique key";
 
 pub(crate) const KNOWN_FAULTS: &[&str] = &[
     RATE_OF_MOVED,
-    RATE_OF_RENAMED,
     MARK_OF_RENAMED,
     KEY_OF_RENAMED,
     SLOW_QUEUE,

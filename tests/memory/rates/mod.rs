@@ -1,5 +1,6 @@
 //! Shared rate limits.
 
 mod question_overload;
+mod releases;
 mod shared_rates;
 mod skipped_jobs;

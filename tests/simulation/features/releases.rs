@@ -8,7 +8,7 @@ use sqlx::Sqlite;
 
 use super::prelude::*;
 use crate::{
-    known_faults::{KEY_OF_RENAMED, MARK_OF_RENAMED, RATE_OF_MOVED, RATE_OF_RENAMED},
+    known_faults::{KEY_OF_RENAMED, MARK_OF_RENAMED, RATE_OF_MOVED},
     scenario::Release,
     side::SideRun,
 };
@@ -176,11 +176,8 @@ impl Releases {
         for window in
             starts.windows(PER_SECOND + 1).filter(|runs| runs[PER_SECOND].0.start - runs[0].0.start < 1_000)
         {
-            let rule = match window.iter().filter(|start| is_new(start)).count() {
-                _ if window.iter().any(|start| self.queue(is_new(start)) != queue) => RATE_OF_MOVED,
-                1..=PER_SECOND if self.renames => RATE_OF_RENAMED,
-                _ => RATE,
-            };
+            let is_moved = window.iter().any(|start| self.queue(is_new(start)) != queue);
+            let rule = if is_moved { RATE_OF_MOVED } else { RATE };
             view.report(rule, &Vec::from_iter(window.iter().map(|(_, job)| *job)));
         }
     }

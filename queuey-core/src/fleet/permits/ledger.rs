@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
+    iter,
     time::Duration,
 };
 
@@ -75,7 +76,7 @@ impl Ledger {
         self.expire(now.at);
         let mut lease = Lease { id: request.id, ends_at: now.at + LEASE, permits: BTreeMap::new() };
         let decisions =
-            request.jobs.iter().map(|job| self.decide_job(request.rate, *job, &mut lease, now.at));
+            request.jobs.iter().map(|job| self.decide_job(request.rate, job.as_ref(), &mut lease, now.at));
         let decisions = decisions.collect();
         let grants = lease.permits.iter().map(|(&(key, period), &count)| Grant {
             key,
@@ -174,17 +175,25 @@ impl Ledger {
     fn decide_job(
         &mut self,
         rate: Option<Rate>,
-        job: Option<KeyLimit>,
+        job: Option<&KeyLimit>,
         lease: &mut Lease,
         now: Instant,
     ) -> Decision {
-        let own = job.map(|job| (job.key, Quota::whole(job.rate)));
-        if let Some((key, quota)) = own
-            && let Some(window) = self.windows.get_mut(&key)
-            && window.full_until(quota, now).is_some()
-        {
-            let priority = job.map_or(0, |job| job.priority);
-            return Decision::Defer(window.defer(quota, priority, now, (now - self.created_at).as_secs()));
+        let own = job.into_iter().flat_map(|job| {
+            iter::once(&job.key).chain(&job.aliases).map(|key| (*key, Quota::whole(job.rate)))
+        });
+        for (key, quota) in own.clone() {
+            if let Some(window) = self.windows.get_mut(&key)
+                && window.full_until(quota, now).is_some()
+            {
+                let priority = job.map_or(0, |job| job.priority);
+                return Decision::Defer(window.defer(
+                    quota,
+                    priority,
+                    now,
+                    (now - self.created_at).as_secs(),
+                ));
+            }
         }
         if !self.queue_wait(rate, now).is_zero() {
             if rate
@@ -198,7 +207,7 @@ impl Ledger {
             let earliest = now.checked_sub(MAX_CATCH_UP).unwrap_or(now);
             self.next_start = self.next_start.max(earliest) + rate.duration_of(1);
         }
-        for (key, quota) in own.into_iter().chain(rate.map(|rate| (QUEUE_KEY, Quota::smallest(rate)))) {
+        for (key, quota) in own.chain(rate.map(|rate| (QUEUE_KEY, Quota::smallest(rate)))) {
             self.window(key).lease();
             *lease.permits.entry((key, quota.period)).or_default() += 1;
         }

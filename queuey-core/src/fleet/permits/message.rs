@@ -54,13 +54,16 @@ pub(crate) enum ShareRequest {
 }
 
 /// The limit of a job type, or of one key of a job type.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct KeyLimit {
     pub(crate) key: u64,
     pub(crate) rate: Rate,
     /// Priority of the job. Its delay ignores the deferred jobs of lower priorities.
     #[serde(default)]
     pub(crate) priority: u8,
+    /// The same key under the job's former names. A start counts for each, so the rate holds between releases.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) aliases: Vec<u64>,
 }
 
 /// Permits of one key that count until `until_ms`, in milliseconds since the Unix epoch.
@@ -100,7 +103,7 @@ impl KeyLimit {
     pub(crate) fn new(job: &str, key: &str, rate: Rate) -> Self {
         let bytes = job.bytes().chain([0]).chain(key.bytes());
         let step = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
-        KeyLimit { key: bytes.fold(0xcbf2_9ce4_8422_2325, step), rate, priority: 0 }
+        KeyLimit { key: bytes.fold(0xcbf2_9ce4_8422_2325, step), rate, priority: 0, aliases: Vec::new() }
     }
 }
 

@@ -111,7 +111,8 @@ impl Claims {
     pub(super) fn request(&mut self, now: Instant) {
         for queue in self.queues.values_mut() {
             if queue.in_flight.is_none() && (queue.has_timed_out || !queue.waiting.is_empty()) {
-                let (id, jobs) = (Uuid::now_v7(), queue.waiting.iter().map(|claim| claim.limit).collect());
+                let (id, jobs) =
+                    (Uuid::now_v7(), queue.waiting.iter().map(|claim| claim.limit.clone()).collect());
                 queue.in_flight = Some((id, now + LEASE));
                 queue.publish(Message::Request(Request { id, rate: queue.rate, jobs, share: None }));
                 queue.share().into_iter().for_each(|mut share| share.on_single_request(now));

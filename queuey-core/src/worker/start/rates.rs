@@ -237,6 +237,7 @@ impl Rates {
 fn key_limit(handler: &RegisteredHandler, job: &Execution) -> Option<KeyLimit> {
     let (rate, read_key) = handler.rate?;
     let key = catch_panic(|| read_key(&job.delivery.envelope().payload)).unwrap_or(Ok(None)).ok()?;
-    let priority = job.delivery.envelope().priority;
-    Some(KeyLimit { priority, ..KeyLimit::new(handler.job, &key.unwrap_or_default(), rate) })
+    let (priority, key) = (job.delivery.envelope().priority, key.unwrap_or_default());
+    let aliases = handler.aliases.iter().map(|alias| KeyLimit::new(alias, &key, rate).key).collect();
+    Some(KeyLimit { priority, aliases, ..KeyLimit::new(handler.job, &key, rate) })
 }
