@@ -3,7 +3,6 @@
 //! A rule reports a known fault in place of its own name only under the narrowest condition that shows the fault. To fix
 //! one, remove it here and in its feature, and see the simulation fail.
 
-pub(crate) const RATE_OF_MOVED: &str = "a moved job type has no rate on its former queue";
 pub(crate) const MARK_OF_RENAMED: &str = "`Once` ignores the marks of an alias";
 pub(crate) const KEY_OF_RENAMED: &str = "a unique enqueue ignores the keys of an alias";
 
@@ -28,7 +27,6 @@ pub(crate) const CANCELLED_HOLDER: &str = "a cancelled job keeps its unique key"
 pub(crate) const EXPIRED_HOLDER: &str = "an expired job keeps its unique key";
 
 pub(crate) const KNOWN_FAULTS: &[&str] = &[
-    RATE_OF_MOVED,
     MARK_OF_RENAMED,
     KEY_OF_RENAMED,
     SLOW_QUEUE,

@@ -158,7 +158,7 @@ pub enum Settlement {
     /// Have the broker requeue the message unchanged, which it may count as a redelivery.
     Requeue,
     /// Publish the next job of a chain to its own queue, wait for the confirm, and acknowledge the job as
-    /// succeeded.
+    /// succeeded. A worker also sends a job to its type's new queue this way.
     Continue(Box<Continuation>),
 }
 
@@ -187,6 +187,13 @@ pub struct Continuation {
     pub is_deferred: bool,
     /// The job's queue, which may be undeclared on this backend. `None` if the worker's queue set lacks it.
     pub queue: Option<QueueConfig>,
+}
+
+impl Continuation {
+    /// Returns `true` if `next` is the settled job itself, on its way to another queue.
+    pub(crate) fn is_move(&self) -> bool {
+        self.next.is_moved()
+    }
 }
 
 /// Two continuations are equal if their jobs and delays are equal.

@@ -13,6 +13,7 @@ const OWN_PRIORITY: &str = "own_priority";
 const EXPIRES_AFTER_MS: &str = "expires_after_ms";
 const RUN_LOCK: &str = "run_lock";
 const STARTED: &str = "started";
+const MOVED: &str = "moved";
 
 impl Envelope {
     /// Returns the priority with which the job was enqueued, also after a deferral has changed `priority`.
@@ -63,6 +64,15 @@ impl Envelope {
 
     pub(crate) fn set_run_lock(&mut self, name: &str) {
         self.set_field(RUN_LOCK, name);
+    }
+
+    /// Records that a worker has sent the job on, because a release has moved its type to another queue.
+    pub(crate) fn mark_moved(&mut self) {
+        self.set_field(MOVED, true);
+    }
+
+    pub(crate) fn is_moved(&self) -> bool {
+        self.field(MOVED) == Some(true)
     }
 
     /// Returns the value of a field, or `None` if it is missing or invalid.

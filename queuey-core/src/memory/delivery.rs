@@ -207,7 +207,8 @@ impl MemoryDelivery {
             Settlement::Rejoin { next } => queue.publish(next, Duration::ZERO).map(|()| None)?,
             Settlement::Ack => Some(AckKind::Succeeded),
             Settlement::Continue(next) => {
-                self.consumer.continue_chain(*next).map(|()| Some(AckKind::Succeeded))?
+                let kind = (!next.is_move()).then_some(AckKind::Succeeded);
+                self.consumer.continue_chain(*next).map(|()| kind)?
             }
             Settlement::Discard => Some(AckKind::Discarded),
             Settlement::Retry { next, delay } => {

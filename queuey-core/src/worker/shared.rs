@@ -52,7 +52,8 @@ pub(crate) struct WorkerShared {
     /// `None` if the worker ignores control messages.
     pub(crate) control: Option<Arc<Control>>,
     pub(crate) health: Arc<HealthMonitor>,
-    pub(crate) unhandled_warnings: Warned,
+    /// Job types that were logged for lacking a handler, or for having left an ordered queue.
+    pub(crate) warned_job_types: Warned,
     /// Signal that begins the graceful shutdown.
     pub(crate) shutdown: Arc<Signal>,
     /// Signal that ends the shutdown without waiting for running jobs.
@@ -117,7 +118,7 @@ impl WorkerShared {
             schedules,
             control,
             health,
-            unhandled_warnings: Warned::default(),
+            warned_job_types: Warned::default(),
             shutdown,
             stop_now: Signal::default(),
             report: OnceLock::new(),

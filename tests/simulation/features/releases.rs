@@ -8,9 +8,8 @@ use sqlx::Sqlite;
 
 use super::prelude::*;
 use crate::{
-    known_faults::{KEY_OF_RENAMED, MARK_OF_RENAMED, RATE_OF_MOVED},
+    known_faults::{KEY_OF_RENAMED, MARK_OF_RENAMED},
     scenario::Release,
-    side::SideRun,
 };
 
 const RATE: &str = "a job type keeps its rate on each queue through a release";
@@ -172,13 +171,10 @@ impl Releases {
         let runs = jobs.flat_map(|job| job.runs.iter().map(move |run| (run, job)));
         let mut starts = Vec::from_iter(runs.filter(|(run, _)| run.queue == queue));
         starts.sort_by_key(|(run, _)| run.start);
-        let is_new = |(run, _): &(&SideRun, &SideJob)| view.release(run.worker).generation > 0;
         for window in
             starts.windows(PER_SECOND + 1).filter(|runs| runs[PER_SECOND].0.start - runs[0].0.start < 1_000)
         {
-            let is_moved = window.iter().any(|start| self.queue(is_new(start)) != queue);
-            let rule = if is_moved { RATE_OF_MOVED } else { RATE };
-            view.report(rule, &Vec::from_iter(window.iter().map(|(_, job)| *job)));
+            view.report(RATE, &Vec::from_iter(window.iter().map(|(_, job)| *job)));
         }
     }
 }

@@ -253,7 +253,7 @@ async fn try_settle(
     }
     settling.on_backend_call(&verdict.settlement);
     let reply = failure_reply(delivery.envelope(), &verdict.settlement, &verdict.reason);
-    let continues_chain = matches!(verdict.settlement, Settlement::Continue(_));
+    let continues_chain = matches!(&verdict.settlement, Settlement::Continue(next) if !next.is_move());
     let settled = settle(context, delivery, verdict.settlement).await;
     if continues_chain && settled.is_ok() {
         context.observers.tell(&Observation::ChainContinued { job: context.job });
@@ -305,6 +305,7 @@ fn warn_of_lost(context: &DeliveryContext<'_>, error: &str) {
 /// Returns the outcome to report for a settlement, and the kind of publish that it makes, if any.
 fn outcome_and_operation(settlement: &Settlement) -> (JobOutcome, Option<Operation>) {
     match settlement {
+        Settlement::Continue(next) if next.is_move() => (JobOutcome::Requeued, Some(Operation::Requeue)),
         Settlement::Ack | Settlement::Continue(_) => (JobOutcome::Succeeded, None),
         Settlement::Discard => (JobOutcome::Discarded, None),
         Settlement::Retry { .. } => (JobOutcome::Retried, Some(Operation::Retry)),
@@ -322,6 +323,7 @@ fn log_verdict(subject: Subject<'_>, Verdict { settlement, reason }: &Verdict) {
     let reason = Some(&*reason).filter(|reason| !reason.is_empty());
     match settlement {
         Settlement::Ack => info!("job succeeded"),
+        Settlement::Continue(next) if next.is_move() => info!(reason, "job requeued"),
         Settlement::Continue(chain) => info!(next_job_id = %chain.next.job_id, "job succeeded"),
         Settlement::Discard => info!(reason, "job discarded"),
         Settlement::Retry { delay, .. } => {

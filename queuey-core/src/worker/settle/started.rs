@@ -37,6 +37,7 @@ pub(super) fn mark_started(
     let matters = || shared.may_lapse(job) || shared.settings.registry.find(&job.job_type).is_none();
     let next = match settlement {
         Settlement::Redeliver { next } | Settlement::Rejoin { next } | Settlement::Defer { next, .. } => next,
+        Settlement::Continue(moved) if moved.is_move() => &mut moved.next,
         // The orderly handover of a shard hides the redelivery, so the shard's state must show the run.
         Settlement::Requeue if has_run && queue.config.shards.is_some() && matters() => {
             let mut next = job.clone();

@@ -11,6 +11,7 @@ use crate::{
         delivery::Execution,
         settle::started::may_have_started,
         shared::WorkerShared,
+        start::moved::must_move,
     },
 };
 
@@ -43,6 +44,8 @@ pub(crate) enum Skip {
     GiveUp {
         count: u32,
     },
+    /// The job's type has moved to another queue, whose rate or order must apply.
+    Moved,
     /// The leader has deferred the job by this time, because its key is at its rate.
     OverRate(Duration),
     /// An earlier run of the job's schedule is running.
@@ -71,6 +74,7 @@ pub(crate) struct Facts {
     is_expired: bool,
     has_handler: bool,
     admission: Admission,
+    must_move: bool,
 }
 
 impl Facts {
@@ -90,6 +94,7 @@ impl Facts {
             is_expired: is_expired(job, shared),
             has_handler: job.handler.is_some(),
             admission: job.admission,
+            must_move: must_move(job, shared),
         }
     }
 }
@@ -117,6 +122,7 @@ pub(crate) fn decide(facts: Facts) -> StartDecision {
         Facts { has_handler: false, .. } => Skip::Unhandled,
         Facts { admission: Admission::Republish, .. } => Skip::CountRedelivery,
         Facts { admission: Admission::GiveUp { count }, .. } => Skip::GiveUp { count },
+        Facts { must_move: true, .. } => Skip::Moved,
         Facts { admission: Admission::Run, .. } => return StartDecision::Run,
     })
 }
@@ -135,9 +141,11 @@ mod tests {
             is_expired: false,
             has_handler: true,
             admission: Admission::Run,
+            must_move: false,
         };
         assert_eq!(decide(facts), StartDecision::Run);
-        let rules: [(fn(&mut Facts), _); 7] = [
+        let rules: [(fn(&mut Facts), _); 8] = [
+            (|facts| facts.must_move = true, Skip::Moved),
             (|facts| facts.admission = Admission::Republish, Skip::CountRedelivery),
             (|facts| facts.admission = Admission::GiveUp { count: 9 }, Skip::GiveUp { count: 9 }),
             (|facts| facts.has_handler = false, Skip::Unhandled),

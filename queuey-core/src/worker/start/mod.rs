@@ -1,6 +1,7 @@
 //! Decides whether a job starts, is skipped or waits. The [`starter`] applies the rule of [`decide`] to the
 //! jobs that the backlog chooses, and takes them through their [`rates`] and [`batches`].
 
+mod moved;
 pub(crate) mod decide;
 mod unhandled;
 pub(crate) mod skip;

@@ -17,7 +17,7 @@ use crate::{
             operations::{apply_verdict, requeue},
             reply::report_question,
         },
-        start::{decide::Skip, unhandled::judge_unhandled},
+        start::{decide::Skip, moved::move_job, unhandled::judge_unhandled},
     },
 };
 
@@ -70,6 +70,10 @@ pub(crate) async fn settle_skipped(
             DeadLetterCause::Redelivered,
             format!("delivered {count} times without being settled"),
         ),
+        Skip::Moved => {
+            let handler = context.shared.settings.registry.find(context.job.job_type);
+            move_job(handler.expect("a moved job has a handler"), &*delivery)
+        }
         Skip::OverRate(delay) => postpone(&*delivery, delay, "its rate is used up"),
         Skip::Overlap => {
             log!(warn, context.job, "run skipped, because an earlier run of its schedule is still running");

@@ -39,7 +39,7 @@ pub(super) fn judge_unhandled(context: &DeliveryContext<'_>, delivery: &dyn Deli
     let delay = unhandled_delay(waited, shared.settings.handler_wait).filter(|_| may_wait);
     match delay {
         Some(delay) => {
-            if shared.unhandled_warnings.should_warn(job_type) {
+            if shared.warned_job_types.should_warn(job_type) {
                 log!(
                     warn,
                     context.job,

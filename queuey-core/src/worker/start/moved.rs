@@ -1,0 +1,51 @@
+//! Jobs that wait on a queue which their type has left. Rates and order apply only on the type's own queues.
+
+use std::time::Duration;
+
+use crate::{
+    Delivery, Settlement,
+    backend::Continuation,
+    observe::Subject,
+    outbox::row::readdress,
+    worker::{
+        backlog::redelivery::redelivery_count, delivery::Execution, handlers::registry::RegisteredHandler,
+        log::log, settle::judge::Verdict, shared::WorkerShared,
+    },
+};
+
+/// Delay of each further move of a job. During a deploy, two releases may pass it back and forth.
+const REPEAT_DELAY: Duration = Duration::from_secs(2);
+
+/// Returns `true` if a job would escape a rate or its order on this queue. Warns once for a type whose jobs stay in
+/// their shards.
+#[inline]
+pub(super) fn must_move(job: &Execution, shared: &WorkerShared) -> bool {
+    let (queue, envelope) = (shared.settings.queues[job.queue].name, job.delivery.envelope());
+    let handler = job.handler.map(|handler| shared.settings.registry.get(handler));
+    let Some(handler) = handler.filter(|handler| handler.queue != queue) else { return false };
+    // A move would put the job behind the newer jobs of its key.
+    if handler.has_order_key && job.shard_lease.is_some() {
+        if shared.warned_job_types.should_warn(handler.job) {
+            log!(
+                warn,
+                Subject::new(envelope, handler.job, queue),
+                "the job's type has moved to queue `{}`, whose jobs may overtake those that wait here",
+                handler.queues[0].0
+            );
+        }
+        return false;
+    }
+    handler.has_order_key || handler.rate.is_some() || handler.queues[0].1.rate.is_some()
+}
+
+/// Returns the verdict that sends a job to the default queue of its type, with unchanged counters.
+pub(super) fn move_job(handler: &RegisteredHandler, delivery: &dyn Delivery) -> Verdict {
+    let ((name, config), mut next) = (&handler.queues[0], delivery.envelope().clone());
+    let delay = if next.is_moved() { REPEAT_DELAY } else { Duration::ZERO };
+    readdress(&mut next, name, config.shards);
+    (next.redeliveries, next.unhandled_since_ms) = (redelivery_count(delivery), None);
+    next.mark_moved();
+    let continuation = Continuation { next, delay, is_deferred: false, queue: Some(config.clone()) };
+    let reason = format!("its type has moved to queue `{name}`");
+    Verdict { settlement: Settlement::Continue(Box::new(continuation)), reason }
+}
