@@ -71,6 +71,11 @@ pub fn tracking(ctx: &crate::JobContext) -> Option<&Tracking> {
     ctx.tracking.as_deref()
 }
 
+/// Returns the former names of a running job's type.
+pub fn aliases(ctx: &crate::JobContext) -> &'static [&'static str] {
+    ctx.aliases
+}
+
 /// Returns `true` if the queue set of `J` requires a `name` on each job.
 pub const fn requires_name<J: Job>() -> bool {
     <J::Queue as QueueSet>::REQUIRES_JOB_NAMES

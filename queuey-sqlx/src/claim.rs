@@ -20,9 +20,10 @@ pub(crate) struct Claim {
 }
 
 impl Claim {
-    pub(crate) fn keep<DB: Database>(pool: Pool<DB>, key: Key, job_type: &'static str) -> Self {
+    /// Keeps a job's claim, which has one key for each name of its type.
+    pub(crate) fn keep<DB: Database>(pool: Pool<DB>, keys: Vec<Key>, job_type: &'static str) -> Self {
         let stop = CancellationToken::new();
-        let task = tokio::spawn(renew_and_release(pool, key, job_type, stop.clone()).in_current_span());
+        let task = tokio::spawn(renew_and_release(pool, keys, job_type, stop.clone()).in_current_span());
         Claim { stop: stop.drop_guard(), task }
     }
 
@@ -35,14 +36,17 @@ impl Claim {
 
 async fn renew_and_release<DB: Database>(
     pool: Pool<DB>,
-    key: Key,
+    keys: Vec<Key>,
     job_type: &'static str,
     stop: CancellationToken,
 ) {
-    while timeout(key.lifetime / 3, stop.cancelled()).await.is_err() {
+    while timeout(keys[0].lifetime / 3, stop.cancelled()).await.is_err() {
         let renew = async {
             let mut step = Step::begin(&pool).await?;
-            let is_held = key.renew::<DB>(step.connection()).await?;
+            let mut is_held = true;
+            for key in &keys {
+                is_held &= key.renew::<DB>(step.connection()).await?;
+            }
             step.commit().await?;
             Ok(is_held)
         };
@@ -58,7 +62,9 @@ async fn renew_and_release<DB: Database>(
     }
     let release = async {
         let mut step = Step::begin(&pool).await?;
-        key.release::<DB>(step.connection()).await?;
+        for key in &keys {
+            key.release::<DB>(step.connection()).await?;
+        }
         Ok(step.commit().await?)
     };
     if let Err(error) = within(STORE_TIMEOUT, release).await {

@@ -24,6 +24,13 @@ pub(crate) enum Purpose {
     Unstarted,
 }
 
+/// Returns the name and the aliases of a job type, in the order in which all releases lock their rows.
+pub(crate) fn sorted_names<'a>(name: &'a str, aliases: &[&'a str]) -> Vec<&'a str> {
+    let mut names = [&[name], aliases].concat();
+    names.sort_unstable();
+    names
+}
+
 /// A key as the application sees it.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Subject<'a> {

@@ -3,7 +3,7 @@
 use std::{collections::HashMap, fmt, sync::Arc, time::Duration};
 
 use queuey_core::{
-    __private::{read_payload, requeue_after, tracking},
+    __private::{aliases, read_payload, requeue_after, tracking},
     DeadLetter, Envelope, Job, JobContext, JobError, JobErrorKind, JobResult, Layer, Next,
 };
 use sqlx::{Pool, Transaction};
@@ -18,7 +18,7 @@ use crate::{
     error::{Error, Result},
     keys::{Key, STORE_TIMEOUT},
     migration::Version,
-    names::{Owner, Purpose, Subject},
+    names::{Owner, Purpose, Subject, sorted_names},
     owned::OwnedKey,
     release::Releaser,
     unique::{RUNNING_JOB, UNIQUE_METADATA, UNTIL_STARTED_METADATA},
@@ -83,8 +83,8 @@ struct Identity {
 
 /// The state of a job after a worker has tried to claim it.
 enum Admission {
-    /// The job may run, and gets this mark when it is done.
-    Claimed(Box<Key>),
+    /// The job may run, and gets these marks when it is done.
+    Claimed(Vec<Key>),
     Busy,
     /// The job with this id has finished.
     Done(Uuid),
@@ -146,12 +146,15 @@ impl<DB: Database> Once<DB> {
     /// [`Error::UnreadableKey`].
     pub async fn begin(&self, tx: &mut Transaction<'_, DB>, ctx: &JobContext) -> Result<Begun> {
         let identity = self.identify(ctx, || ctx.job_id.to_string())?;
-        let is_done = match self.owned(Purpose::Effect, &identity, ctx) {
-            Some(mark) => mark.acquire::<DB>(tx).await?.1.is_some(),
-            None => {
-                self.row(Purpose::Effect, &identity, ctx, self.retention).acquire::<DB>(tx).await?.is_some()
-            }
-        };
+        let mut is_done = false;
+        for subject in self.subjects(&identity, ctx) {
+            is_done |= match identity.owner {
+                Some(owner) => {
+                    self.owned(Purpose::Effect, subject, owner, ctx).acquire::<DB>(tx).await?.1.is_some()
+                }
+                None => row(Purpose::Effect, subject, ctx, self.retention).acquire::<DB>(tx).await?.is_some(),
+            };
+        }
         Ok(if is_done { Begun::AlreadyDone } else { Begun::First })
     }
 
@@ -166,64 +169,60 @@ impl<DB: Database> Once<DB> {
         Ok(Identity { key, owner: Some(Owner::on(ctx.queue, own.map(|(owner, _)| *owner))) })
     }
 
-    fn subject<'a>(&'a self, identity: &'a Identity, ctx: &JobContext) -> Subject<'a> {
-        Subject { scope: &self.scope, job_type: ctx.job_type, key: &identity.key }
+    /// Returns the job's key under each name of its type, so that two releases see each other's claims and marks.
+    fn subjects<'a>(&'a self, identity: &'a Identity, ctx: &JobContext) -> Vec<Subject<'a>> {
+        let subject = |job_type| Subject { scope: &self.scope, job_type, key: &identity.key };
+        sorted_names(ctx.job_type, aliases(ctx)).into_iter().map(subject).collect()
     }
 
-    /// Returns a row that all queue sets share.
-    fn row(&self, purpose: Purpose, identity: &Identity, ctx: &JobContext, lifetime: Duration) -> Key {
-        Key::new(self.subject(identity, ctx).name(purpose), ctx.job_id, lifetime)
-    }
-
-    /// Returns a mark of the job's queue set, or `None` if the job is identified by its id.
+    /// Returns a mark of the queue set `owner`.
     fn owned<'a>(
-        &'a self,
+        &self,
         purpose: Purpose,
-        identity: &'a Identity,
+        subject: Subject<'a>,
+        owner: Owner,
         ctx: &JobContext,
-    ) -> Option<OwnedKey<'a>> {
-        let (subject, owner, job_id) = (self.subject(identity, ctx), identity.owner?, ctx.job_id);
-        Some(OwnedKey {
-            purpose,
-            subject,
-            owner,
-            job_id,
-            lifetime: self.retention,
-            mode: None,
-            debounce: None,
-        })
+    ) -> OwnedKey<'a> {
+        let (job_id, lifetime) = (ctx.job_id, self.retention);
+        OwnedKey { purpose, subject, owner, job_id, lifetime, mode: None, debounce: None }
     }
 
-    async fn admit(&self, claim: &Key, identity: &Identity, ctx: &JobContext) -> Result<Admission> {
+    async fn admit(&self, claims: &[Key], identity: &Identity, ctx: &JobContext) -> Result<Admission> {
         let mut step = Step::begin(&self.pool).await?;
-        let connection = step.connection();
-        // The mark is read after the claim, because the previous holder writes the mark before its release.
-        let other = claim.acquire::<DB>(connection).await?;
-        let (done, finished) = if let Some(done) = self.owned(Purpose::Done, identity, ctx) {
-            let is_migrated = self.version.is_migrated::<DB>(connection).await?;
-            done.find::<DB>(connection, is_migrated).await?
-        } else {
-            let done = self.row(Purpose::Done, identity, ctx, self.retention);
-            let finished = done.holder::<DB>(connection).await?;
-            (done, finished.map(|holder| holder.job_id))
-        };
+        let (connection, mut is_busy) = (step.connection(), false);
+        for claim in claims {
+            is_busy = is_busy || claim.acquire::<DB>(connection).await?.is_some();
+        }
+        // The marks are read after the claims, because the previous holder writes the marks before its release.
+        let (mut marks, mut finishers) = (Vec::new(), Vec::new());
+        for subject in self.subjects(identity, ctx) {
+            let (done, finished) = if let Some(owner) = identity.owner {
+                let is_migrated = self.version.is_migrated::<DB>(connection).await?;
+                self.owned(Purpose::Done, subject, owner, ctx).find::<DB>(connection, is_migrated).await?
+            } else {
+                let done = row(Purpose::Done, subject, ctx, self.retention);
+                let finished = done.holder::<DB>(connection).await?;
+                (done, finished.map(|holder| holder.job_id))
+            };
+            marks.push(done);
+            finishers.extend(finished);
+        }
         step.commit().await?;
         // A crash may have come between the mark and the record of the outcome, so only the tracker can skip the job.
-        let finished = finished.filter(|job_id| *job_id != ctx.job_id || tracking(ctx).is_none());
-        Ok(match (finished, other) {
-            (Some(job_id), _) => Admission::Done(job_id),
-            (None, None) => Admission::Claimed(Box::new(done)),
-            (None, Some(_)) => Admission::Busy,
+        Ok(match finishers.into_iter().find(|job_id| *job_id != ctx.job_id || tracking(ctx).is_none()) {
+            Some(job_id) => Admission::Done(job_id),
+            None if is_busy => Admission::Busy,
+            None => Admission::Claimed(marks),
         })
     }
 
-    /// Writes the mark `done` if there is one, releases the job's unique key, and returns `result`. Retries
+    /// Writes the `marks`, releases the job's unique key, and returns `result`. Retries
     /// until the job is cancelled. A unique job is then requeued, because an ack would leave its key taken.
-    async fn finish(&self, ctx: &JobContext, done: Option<&Key>, result: JobResult) -> JobResult {
+    async fn finish(&self, ctx: &JobContext, marks: &[Key], result: JobResult) -> JobResult {
         let unique = ctx.metadata.get(UNIQUE_METADATA).filter(|_| key_until_start(ctx).is_none());
         let is_cancelled = async || timeout(self.pause(), ctx.cancelled()).await.is_ok();
-        while let Some(done) = done
-            && let Err(error) = within(STORE_TIMEOUT, self.mark(done)).await
+        while !marks.is_empty()
+            && let Err(error) = within(STORE_TIMEOUT, self.mark(marks)).await
         {
             count_once(ctx.job_type, "error");
             warn!(%error, "cannot record that the job is done; retrying");
@@ -241,9 +240,11 @@ impl<DB: Database> Once<DB> {
         result
     }
 
-    async fn mark(&self, done: &Key) -> Result<()> {
+    async fn mark(&self, marks: &[Key]) -> Result<()> {
         let mut step = Step::begin(&self.pool).await?;
-        done.insert::<DB>(step.connection()).await?;
+        for done in marks {
+            done.insert::<DB>(step.connection()).await?;
+        }
         Ok(step.commit().await?)
     }
 
@@ -279,20 +280,23 @@ impl<DB: Database> Layer for Once<DB> {
         {
             return Err(requeue_after(self.pause()));
         }
-        let default_lease = || if ctx.order_key().is_some() { ORDERED_LEASE } else { DEFAULT_LEASE };
+        let lease = self
+            .lease
+            .unwrap_or_else(|| if ctx.order_key().is_some() { ORDERED_LEASE } else { DEFAULT_LEASE });
         // Equal keys of two queue sets share their claim, which only makes their jobs take turns.
-        let claim = self.row(Purpose::Claim, &identity, &ctx, self.lease.unwrap_or_else(default_lease));
-        let admission = within(STORE_TIMEOUT, self.admit(&claim, &identity, &ctx)).await;
-        let keep = || Claim::keep(self.pool.clone(), claim, ctx.job_type);
+        let claim = |subject| row(Purpose::Claim, subject, &ctx, lease);
+        let claims = Vec::from_iter(self.subjects(&identity, &ctx).into_iter().map(claim));
+        let admission = within(STORE_TIMEOUT, self.admit(&claims, &identity, &ctx)).await;
+        let keep = || Claim::keep(self.pool.clone(), claims, ctx.job_type);
         match admission {
-            Ok(Admission::Claimed(done)) => {
+            Ok(Admission::Claimed(marks)) => {
                 count_once(ctx.job_type, "claimed");
                 let claim = keep();
                 let mut result = RUNNING_JOB.scope(ctx.job_id, async { next.run(ctx.clone()).await }).await;
                 if is_done(&result) {
                     // The duplicate of a marked job continues its chain unchanged, so only that outcome is marked.
                     let may_skip = !ctx.has_next_job() || (result.is_ok() && !ctx.has_changed_next_job());
-                    result = self.finish(&ctx, may_skip.then_some(&*done), result).await;
+                    result = self.finish(&ctx, if may_skip { &marks } else { &[] }, result).await;
                 }
                 claim.release().await;
                 return result;
@@ -306,9 +310,15 @@ impl<DB: Database> Layer for Once<DB> {
                 if ctx.has_next_job() && !continues {
                     warn!(%finished, "another job with the same key has finished, so the rest of this chain is discarded");
                 }
-                return self.finish(&ctx, None, if continues { Ok(()) } else { Err(discard) }).await;
+                return self.finish(&ctx, &[], if continues { Ok(()) } else { Err(discard) }).await;
             }
-            Ok(Admission::Busy) => count_once(ctx.job_type, "busy"),
+            Ok(Admission::Busy) => {
+                count_once(ctx.job_type, "busy");
+                // The claim under another name may have succeeded.
+                if !aliases(&ctx).is_empty() {
+                    keep().release().await;
+                }
+            }
             Err(error) => {
                 count_once(ctx.job_type, "error");
                 warn!(%error, "cannot claim the job in the database; requeuing the job without running it");
@@ -334,6 +344,11 @@ impl<DB: Database> Layer for Once<DB> {
     fn layer_name(&self) -> Option<&'static str> {
         Some(LAYER_NAME)
     }
+}
+
+/// Returns a row that all queue sets share.
+fn row(purpose: Purpose, subject: Subject<'_>, ctx: &JobContext, lifetime: Duration) -> Key {
+    Key::new(subject.name(purpose), ctx.job_id, lifetime)
 }
 
 /// Returns the name of the job's unique key if the job's start releases it.

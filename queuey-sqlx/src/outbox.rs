@@ -214,8 +214,8 @@ impl<Q: QueueSet> Outbox<Q> {
         }
         // An invalid job must fail before it has a key.
         OutboxRow::from_envelope(&envelope, delay, self.max_job_size)?;
-        let (name, holder) =
-            unique.request::<J>(self.scope_name(), envelope.job_id, delay).acquire::<DB>(tx).await?;
+        let request = unique.request::<J>(self.scope_name(), envelope.job_id, delay);
+        let (name, holder) = request.acquire_after::<DB>(J::ALIASES, tx).await?;
         if let Some(job_id) = holder {
             if let Some(debounce) = unique.debounce {
                 keys::postpone::<DB>(tx, &name, debounce.quiet).await?;
@@ -244,8 +244,13 @@ impl<Q: QueueSet> Outbox<Q> {
         // On MySQL, deleting a missing row would lock its neighbours. So the key is taken first, for no time.
         let request = unique.request::<J>(self.scope_name(), Uuid::nil(), Duration::ZERO);
         let request = OwnedKey { lifetime: Duration::ZERO, debounce: None, ..request };
-        let (name, Some(job_id)) = request.acquire::<DB>(tx).await? else { return Ok(false) };
-        keys::release_for_job::<DB>(tx, &name, job_id).await.map(|()| true)
+        let mut was_held = false;
+        // Each name of the job type may have a holder.
+        while let (name, Some(job_id)) = request.acquire_after::<DB>(J::ALIASES, tx).await? {
+            keys::release_for_job::<DB>(tx, &name, job_id).await?;
+            was_held = true;
+        }
+        Ok(was_held)
     }
 
     fn prepare<J: Job>(&self, job: &J, options: EnqueueOptions) -> Result<(Envelope, Duration)> {

@@ -13,7 +13,7 @@ use crate::{
     error::{Error, Result},
     keys::{Debounce, Details, Key},
     migration::is_migrated,
-    names::{Owner, Purpose, Subject},
+    names::{Owner, Purpose, Subject, sorted_names},
 };
 
 /// Length to which the text of a key is cut in its row.
@@ -65,6 +65,25 @@ impl OwnedKey<'_> {
         };
         let holder = spare.acquire::<DB>(connection).await?;
         Ok((spare.name, holder.map(|holder| holder.job_id)))
+    }
+
+    /// Takes the key like [`acquire`](Self::acquire), unless a job holds it under a former name of its type.
+    pub(crate) async fn acquire_after<DB: Database>(
+        self,
+        aliases: &[&str],
+        connection: &mut DB::Connection,
+    ) -> Result<(String, Option<Uuid>)> {
+        // The own name is locked in its turn too, because another release may have it as an alias.
+        for job_type in
+            sorted_names(self.subject.job_type, aliases).into_iter().filter(|_| !aliases.is_empty())
+        {
+            let subject = Subject { job_type, ..self.subject };
+            let probe = OwnedKey { subject, lifetime: Duration::ZERO, debounce: None, ..self };
+            if let held @ (_, Some(_)) = probe.acquire::<DB>(connection).await? {
+                return Ok(held);
+            }
+        }
+        self.acquire::<DB>(connection).await
     }
 
     /// Returns the row that the job would take, and the id of the job that holds the key, if any.

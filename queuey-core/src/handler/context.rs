@@ -68,6 +68,8 @@ pub struct JobContext {
     pub correlation_id: Option<Arc<str>>,
     /// Key-value pairs that were sent with the payload.
     pub metadata: Arc<BTreeMap<String, String>>,
+    /// Former names of the job type.
+    pub(crate) aliases: &'static [&'static str],
     pub(crate) payload: Option<Arc<str>>,
     /// `None` unless a worker runs a tracked job.
     pub(crate) tracking: Option<Arc<Tracking>>,
@@ -183,6 +185,7 @@ impl JobContext {
             age: Duration::ZERO,
             correlation_id: None,
             metadata: Arc::default(),
+            aliases: J::ALIASES,
             payload: None,
             tracking: None,
             signals: CancelSignals::new(Arc::new(TestRun::default()), 0),
@@ -213,6 +216,7 @@ impl JobContext {
             age: envelope.age(),
             correlation_id: envelope.correlation_id.as_deref().map(Arc::from),
             metadata,
+            aliases: &[],
             payload: None,
             tracking: None,
             signals,

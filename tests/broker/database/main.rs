@@ -69,6 +69,7 @@ mod tracked_application;
 
 mod outbox;
 mod once;
+mod renames;
 mod unique;
 mod scopes;
 mod relays;

@@ -7,10 +7,7 @@ use queuey_sqlx::{Once, Outbox, Unique, UniqueJob};
 use sqlx::Sqlite;
 
 use super::prelude::*;
-use crate::{
-    known_faults::{KEY_OF_RENAMED, MARK_OF_RENAMED},
-    scenario::Release,
-};
+use crate::scenario::Release;
 
 const RATE: &str = "a job type keeps its rate on each queue through a release";
 const MARK: &str = "the key of `Once` keeps its mark through a release";
@@ -125,13 +122,13 @@ impl Feature for Releases {
     fn check(&self, view: &View<'_>) {
         [WAITING, HOLDER, TWIN].into_iter().for_each(|role| view.check_promises(role));
         for job in view.jobs(REPEATED).into_iter().filter(|job| !job.runs.is_empty()) {
-            view.report(if self.renames { MARK_OF_RENAMED } else { MARK }, &[job]);
+            view.report(MARK, &[job]);
         }
         if let ([holder], [twin]) = (&*view.jobs(HOLDER), &*view.jobs(TWIN))
             && twin.is_promised
             && twin.due < holder.due
         {
-            view.report(if self.renames { KEY_OF_RENAMED } else { UNIQUE }, &[holder, twin]);
+            view.report(UNIQUE, &[holder, twin]);
         }
         if self.has_rate {
             [Queue::Left, Queue::Right].into_iter().for_each(|queue| self.check_rate(view, queue));

@@ -109,7 +109,7 @@ fn job_context(
 ) -> JobContext {
     let (envelope, queue, signals) = (delivery.envelope(), context.queue.name, in_flight.signals());
     let mut ctx = JobContext::from_envelope(envelope, registered.job, queue, context.max_attempts, signals);
-    ctx.redeliveries = redelivery_count(delivery);
+    (ctx.aliases, ctx.redeliveries) = (registered.aliases, redelivery_count(delivery));
     ctx.tracking.clone_from(&context.tracking);
     ctx.payload = (!context.shared.settings.layers.is_empty()).then(|| envelope.payload.get().into());
     ctx
