@@ -2,7 +2,10 @@
 
 use std::{
     any::Any,
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::{Duration, SystemTime},
 };
 
@@ -22,12 +25,18 @@ pub(crate) type Answer = Result<Box<RawValue>, String>;
 pub struct Tracking {
     run: OnceLock<Arc<dyn Any + Send + Sync>>,
     pub(crate) answer: Mutex<Option<Answer>>,
+    pub(crate) is_superseded: AtomicBool,
     health: Arc<TrackerHealth>,
 }
 
 impl Tracking {
     pub(crate) fn new(health: &Arc<TrackerHealth>) -> Arc<Self> {
-        Arc::new(Tracking { run: OnceLock::new(), answer: Mutex::default(), health: health.clone() })
+        Arc::new(Tracking {
+            run: OnceLock::new(),
+            answer: Mutex::default(),
+            is_superseded: AtomicBool::new(false),
+            health: health.clone(),
+        })
     }
 
     /// Keeps the tracker's record of this run until the delivery is settled, lost or aborted.
@@ -43,6 +52,12 @@ impl Tracking {
     /// Returns the answer that the handler has set, if any.
     pub fn answer(&self) -> Option<Answer> {
         self.answer.lock().clone()
+    }
+
+    /// Refuses the final outcome of this run, because a newer run has started. That run may have lost its delivery,
+    /// so the worker defers the job instead.
+    pub fn mark_superseded(&self) {
+        self.is_superseded.store(true, Relaxed);
     }
 
     /// Shows a problem in the worker's health.

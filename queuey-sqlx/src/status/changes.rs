@@ -33,7 +33,7 @@ impl Request {
     }
 }
 
-/// The result of each request: the reply to a start, and `None` for any other.
+/// The result of each request: see [`JobRow::apply`].
 pub(crate) type Replies = Vec<Option<Admission>>;
 
 /// Applies up to [`MAX_ROWS`](jobs::MAX_ROWS) requests in their order. Repeats the transaction after a deadlock.

@@ -87,11 +87,15 @@ impl<DB: Database> Layer for Tracker<DB> {
         let duplicate = settling.tracking.and_then(Tracking::run::<Duplicate>);
         let own = settling.tracking.filter(|_| duplicate.is_none());
         let own = own.and_then(|tracking| own_change(settling, tracking, run.as_deref()));
-        let mut requests = Vec::from_iter(own.map(|change| Request::new(settling.job, change)));
-        if duplicate.is_none_or(|duplicate| duplicate.0 != JobState::Succeeded) {
-            requests.extend(later_changes(settling));
+        let reply = match own {
+            Some(change) => self.writer.request(Request::new(settling.job, change)).await?,
+            None => None,
+        };
+        if reply == Some(Admission::Busy) {
+            settling.tracking.inspect(|tracking| tracking.mark_superseded());
+        } else if duplicate.is_none_or(|duplicate| duplicate.0 != JobState::Succeeded) {
+            self.writer.request_all(later_changes(settling)).await?;
         }
-        self.writer.request_all(requests).await?;
         run.inspect(|run| run.has_ended.store(true, Relaxed));
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Calls the hooks of the layers and of the application before a settlement.
 
-use std::{panic::AssertUnwindSafe, time::Duration};
+use std::{panic::AssertUnwindSafe, sync::atomic::Ordering::Relaxed, time::Duration};
 
 use futures_util::FutureExt;
 use tracing::error;
@@ -18,15 +18,22 @@ const HOOK_TIMEOUT: Duration = Duration::from_secs(30);
 /// Pause before another call of a failed `before_settle`.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
-/// Calls all hooks for an outcome. Returns `false` if `lost` resolved while a layer refused the settlement.
+/// Reason why the layers prevent a settlement.
+#[derive(Clone, Copy)]
+pub(super) enum Refusal {
+    /// The delivery was lost while a layer failed.
+    Lost,
+    /// The tracker has refused a final outcome, because a newer run has started.
+    Superseded,
+}
+
+/// Calls all hooks for an outcome.
 pub(super) async fn call_hooks(
     context: &DeliveryContext<'_>,
     settling: &Settling<'_>,
     lost: BoxFuture<'static, ()>,
-) -> bool {
-    if !call_before_settle(context, settling, lost).await {
-        return false;
-    }
+) -> Result<(), Refusal> {
+    call_before_settle(context, settling, lost).await?;
     if let Settlement::DeadLetter { cause, reason } = settling.settlement {
         let (envelope, max_attempts) = (settling.job.clone(), context.max_attempts);
         let dead = DeadLetter { envelope, cause: *cause, reason: reason.clone(), max_attempts };
@@ -34,15 +41,15 @@ pub(super) async fn call_hooks(
     } else if matches!(settling.outcome, JobOutcome::Cancelled | JobOutcome::Expired) {
         Box::pin(call_cancel_hooks(context, settling.job)).await;
     }
-    true
+    Ok(())
 }
 
-/// Calls each layer until it succeeds. Returns `false` if `lost` resolved first.
+/// Calls each layer until it succeeds.
 async fn call_before_settle(
     context: &DeliveryContext<'_>,
     settling: &Settling<'_>,
     mut lost: BoxFuture<'static, ()>,
-) -> bool {
+) -> Result<(), Refusal> {
     let (shared, health) = (context.shared, &context.shared.settings.tracker_health);
     let mut has_failed = false;
     for layer in shared.settings.layers.iter() {
@@ -58,16 +65,19 @@ async fn call_before_settle(
             }
             tokio::select! {
                 biased;
-                () = &mut lost => return false,
+                () = &mut lost => return Err(Refusal::Lost),
                 () = shared.shutdown.cancelled(), if !settling.outcome.is_final() => break,
                 () = tokio::time::sleep(RETRY_PAUSE) => {}
             }
+        }
+        if settling.tracking.is_some_and(|tracking| tracking.is_superseded.swap(false, Relaxed)) {
+            return Err(Refusal::Superseded);
         }
     }
     if has_failed || (settling.tracking.is_some() && settling.outcome.is_final()) {
         health.clear();
     }
-    true
+    Ok(())
 }
 
 async fn call_cancel_hooks(context: &DeliveryContext<'_>, job: &Envelope) {

@@ -5,7 +5,8 @@ use std::time::Duration;
 use tracing::info;
 
 use crate::{
-    DeadLetterCause, Delivery, Envelope, Error, Malformed, SettleError, Settlement, Settling, clock,
+    BoxFuture, DeadLetterCause, Delivery, Envelope, Error, Malformed, SettleError, Settlement, Settling,
+    clock,
     error::{format_error_chain, truncate_for_log},
     handler::context::RunOutput,
     observe::{JobOutcome, Observation, Operation, Subject},
@@ -16,7 +17,7 @@ use crate::{
         settle::{
             chain::continue_chain,
             context::DeliveryContext,
-            hooks::{call_hooks, report_malformed},
+            hooks::{Refusal, call_hooks, report_malformed},
             judge::{Verdict, keep_priority},
             reply::{failure_reply, outlasts_question, reply_to, success_reply},
             started::mark_started,
@@ -27,6 +28,9 @@ use crate::{
 
 /// Delay before requeuing a job whose dead letter can't be published. It prevents a tight redelivery loop.
 const UNDELIVERABLE_REQUEUE_DELAY: Duration = Duration::from_secs(5);
+
+/// Delay of a job whose run has ended after a newer run had started.
+const SUPERSEDED_DELAY: Duration = Duration::from_secs(1);
 
 /// Number of deferrals of one job between two warnings.
 const DEFERRALS_PER_WARNING: u32 = 100;
@@ -244,11 +248,9 @@ async fn try_settle(
     if !context.shared.settings.layers.is_empty() || matches!(outcome, JobOutcome::Dead(_)) {
         let (Verdict { settlement, reason }, tracking) = (&verdict, context.tracking.as_deref());
         let request = Settling { job: delivery.envelope(), outcome, settlement, reason, tracking };
-        if !Box::pin(call_hooks(context, &request, delivery.lost())).await {
+        if let Err(refusal) = Box::pin(call_hooks(context, &request, delivery.lost())).await {
             settling.dismiss();
-            warn_of_lost(context, "a layer could not record its outcome in time");
-            context.notify_dropped(&*delivery, JobOutcome::Lost);
-            return None;
+            return on_refusal(context, delivery, refusal).await;
         }
     }
     settling.on_backend_call(&verdict.settlement);
@@ -264,6 +266,24 @@ async fn try_settle(
         Box::pin(reply_to(context, &reply.0, &reply.1)).await;
     }
     into_retriable(context, settled)
+}
+
+/// Drops or defers a delivery whose settlement the layers have refused.
+fn on_refusal<'a>(
+    context: &'a DeliveryContext<'_>,
+    delivery: Box<dyn Delivery>,
+    refusal: Refusal,
+) -> BoxFuture<'a, Retriable> {
+    if let Refusal::Lost = refusal {
+        warn_of_lost(context, "a layer could not record its outcome in time");
+        context.notify_dropped(&*delivery, JobOutcome::Lost);
+        return Box::pin(async { None });
+    }
+    // A deferral resets the redeliveries, without which two copies would supersede each other for ever.
+    let next = delivery.envelope().deferred(delivery.envelope().priority);
+    let settlement = Settlement::Defer { next, delay: SUPERSEDED_DELAY };
+    let reason = "a newer run of the job has started".to_owned();
+    Box::pin(try_settle(context, delivery, Verdict { settlement, reason }))
 }
 
 /// Passes a settlement to the backend, with the mark of a job that may have started.

@@ -90,7 +90,8 @@ impl JobRow {
         row
     }
 
-    /// Applies a change, unless it is outdated. Returns the reply to a start.
+    /// Applies a change, unless it is outdated. Returns the reply to a start, and `Busy` for the end of a run that
+    /// a newer run has superseded.
     pub(crate) fn apply(&mut self, change: &Change, now: i64, retention: i64) -> Option<Admission> {
         let (before, mut admission) = (self.clone(), None);
         match change {
@@ -118,6 +119,7 @@ impl JobRow {
                 self.state = *state;
                 self.add_error(*attempt, text, now);
             }
+            Change::End { by: Some(_), .. } if !self.state.is_final() => admission = Some(Admission::Busy),
             Change::Lapse { state, reason } if self.run == 0 && !self.state.is_final() => {
                 (self.state, self.replays) = (*state, PROVISIONAL);
                 self.add_error(0, reason, now);

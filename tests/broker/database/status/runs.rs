@@ -17,6 +17,7 @@ on_each_database!(shared:
     a_job_without_a_lease_reads_as_interrupted_and_continues_at_its_cursor,
     an_old_run_writes_neither_progress_nor_cursor_nor_failure,
     a_superseded_run_keeps_its_job_because_the_newer_run_may_have_lost_its_delivery,
+    a_superseded_run_that_gives_up_unaware_keeps_its_job_too,
     the_first_success_is_final_even_if_an_old_run_has_it,
     a_cursor_commits_and_rolls_back_with_its_transaction_and_a_takeover_waits_for_it,
 );
@@ -130,6 +131,29 @@ async fn a_superseded_run_keeps_its_job_because_the_newer_run_may_have_lost_its_
     drop(newest);
     let again = owner.next().await;
     assert_eq!((again.ctx.attempt, site.status(ids[0]).await.runs), (1, 3));
+}
+
+async fn a_superseded_run_that_gives_up_unaware_keeps_its_job_too<DB: Db>(store: Store<DB>) {
+    let site = Site::new(store).await;
+    for (result, state) in
+        [(fatal as fn() -> JobResult, Dead), (|| Err(JobError::discard_msg("old")), Discarded)]
+    {
+        let job = site.export(0).await;
+        let mut owner = site.worker().await;
+        let old = owner.next().await;
+        site.expire_leases().await;
+        let mut stale = site.worker_with_copy(&job).await;
+        let newest = stale.next().await;
+        owner.end(old, result()).await;
+        assert_eq!((owner.running.ended(), site.state(job.job_id).await), (0, Some(Running)));
+
+        stale.running.cut_off().await;
+        drop(newest);
+        let again = owner.next().await;
+        owner.end(again, result()).await;
+        assert_eq!((owner.running.ended(), site.state(job.job_id).await), (1, Some(state)));
+        owner.running.stop().await;
+    }
 }
 
 async fn the_first_success_is_final_even_if_an_old_run_has_it<DB: Db>(store: Store<DB>) {
