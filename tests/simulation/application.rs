@@ -46,7 +46,8 @@ impl Application {
         }
         scenario.queue.sides = Some(Sides { is_production: random.bool(), is_right_ordered: random.bool() });
         let mut generate = |generator: Generator| {
-            Some(generator(random, &scenario)).filter(|feature| random.u8(..5) < 2 && feature.fits(&scenario))
+            Some(generator(random, &scenario))
+                .filter(|feature| random.u8(..3) == 0 && feature.fits(&scenario))
         };
         let features = GENERATORS.into_iter().filter_map(&mut generate).collect();
         Application { scenario, features }

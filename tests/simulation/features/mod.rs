@@ -16,30 +16,38 @@ use crate::{
 
 mod cursors;
 mod expiry;
+mod full_queue;
 mod hooks;
 mod imports;
+mod interruptions;
 mod neighbours;
 mod overlap;
 mod priorities;
 mod queue_lists;
 mod releases;
+mod replayed_holders;
 mod subscriptions;
+mod timed_chains;
 mod unique_keys;
 
 /// Function that chooses the plan of a feature.
 pub(crate) type Generator = fn(&mut Rng, &Scenario) -> Rc<dyn Feature>;
 
-pub(crate) const GENERATORS: [Generator; 11] = [
+pub(crate) const GENERATORS: [Generator; 15] = [
     cursors::generate,
     expiry::generate,
+    full_queue::generate,
     hooks::generate,
     imports::generate,
+    interruptions::generate,
     neighbours::generate,
     overlap::generate,
     priorities::generate,
     queue_lists::generate,
     releases::generate,
+    replayed_holders::generate,
     subscriptions::generate,
+    timed_chains::generate,
     unique_keys::generate,
 ];
 

@@ -21,8 +21,8 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-pub(crate) use self::watched::Watched;
-use self::{connection::Connection, delivery::RemoteDelivery, protocols::Remote};
+use self::{connection::Connection, delivery::RemoteDelivery, protocols::Remote, refusals::accept};
+pub(crate) use self::{refusals::REFUSED_TYPE, watched::Watched};
 use crate::scenario::Fault;
 
 mod watched;
@@ -30,6 +30,7 @@ mod connection;
 mod delivery;
 mod protocols;
 mod intakes;
+mod refusals;
 
 /// Silence after which the broker closes a connection.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(6);
@@ -163,7 +164,16 @@ impl Backend for Link {
         Box::pin(self.confirmed(async move { self.broker.publish(envelope, delay).await }))
     }
     fn publish_many<'a>(&'a self, envelopes: &'a [Envelope]) -> BoxFuture<'a, Vec<Result<()>>> {
-        let publishing = self.confirmed(async move { Ok(self.broker.publish_many(envelopes).await) });
+        let publishing = self.confirmed(async move {
+            let mut results = Vec::new();
+            for job in envelopes {
+                results.push(match accept(job) {
+                    Ok(()) => self.broker.publish(job, None).await,
+                    refused => refused,
+                });
+            }
+            Ok(results)
+        });
         let all_failed = |_| envelopes.iter().map(|_| Err(queuey::Error::NotConnected)).collect();
         Box::pin(publishing.map(move |results| results.unwrap_or_else(all_failed)))
     }

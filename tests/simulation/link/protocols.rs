@@ -14,7 +14,7 @@ use queuey::backend::{
     recurring::{Firing, Notice, Told},
 };
 
-use super::{Link, connection::Connection, delivery::RemoteShards};
+use super::{Link, connection::Connection, delivery::RemoteShards, refusals::accept};
 
 /// The worker's side of a subscription whose handle is at the broker.
 pub(super) struct Remote<H: ?Sized> {
@@ -79,7 +79,10 @@ impl Seat for Remote<dyn Seat> {
         "a simulated worker"
     }
     fn fire<'a>(&'a self, job: &'a Envelope, firing: &'a Firing) -> BoxFuture<'a, Told> {
-        self.tell_with(move |seat| seat.fire(job, firing).now_or_never())
+        self.tell_with(move |seat| match accept(job) {
+            Ok(()) => seat.fire(job, firing).now_or_never(),
+            Err(error) => Some(Told::Refused(error)),
+        })
     }
     fn tell<'a>(&'a self, notice: &'a Notice) -> BoxFuture<'a, Told> {
         self.tell_with(move |seat| seat.tell(notice).now_or_never())
