@@ -32,12 +32,14 @@ async fn the_schedules_of_one_job_keep_each_others_runs() {
 }
 
 #[tokio::test(start_paused = true)]
+#[allow(clippy::duplicated_attributes, reason = "each schedule has its own `overlap`")]
 async fn the_attributes_of_one_job_share_their_lock_because_their_runs_are_equal() {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Default, Job)]
     #[job(queue = Set::Work)]
     #[job(every = "1m", overlap = false)]
     #[job(every = "2m", overlap = false)]
+    #[job(every = "3m", overlap = false, schedule = "former name")]
     struct Report;
     let handler = FnHandler::<Report, _>::new(async |_, _| std::future::pending().await);
     let worker =

@@ -125,8 +125,7 @@ impl Schedule {
     /// skipped. A retry waits, and is discarded if a newer run has become due since its failure. Default: `true`.
     /// `false` is invalid with [`Missed::All`].
     ///
-    /// Each schedule has its own lock. The unnamed schedules in a job's attributes share one, because their runs are
-    /// equal.
+    /// Each schedule has its own lock. The schedules in a job's attributes share one, because their runs are equal.
     ///
     /// A worker that loses its connection loses the lock. Its handler then sees
     /// [`cancelled`](crate::JobContext::cancelled), and is dropped a second later unless it is a batch handler.
@@ -142,8 +141,8 @@ impl Schedule {
         self.overlap
     }
 
-    pub(crate) fn is_named(&self) -> bool {
-        self.name.is_some()
+    pub(super) fn name(&self) -> Option<&str> {
+        self.name.as_deref()
     }
 
     /// Validates the schedule and returns its rule. The default name comes from `job` and from `index`, the

@@ -59,8 +59,9 @@ pub(crate) struct ScheduledJob {
     pub(crate) queue: &'static str,
     pub(crate) schedule: Schedule,
     pub(crate) place: Place,
-    /// True for an unnamed schedule in an attribute. All such schedules of a job enqueue the same payload.
-    has_lock_of_job: bool,
+    /// Name of the first schedule in the job's attributes, which all enqueue the same payload. `None` for a schedule
+    /// in code.
+    shared_lock: Option<String>,
     make: EnvelopeFactory,
 }
 
@@ -70,12 +71,12 @@ impl ScheduledJob {
         // The record of a run is published together with its job, so a schedule belongs to one queue.
         let sample = (!J::OTHER_QUEUES.is_empty()).then(|| call(&make, clock::now_ms())).and_then(Result::ok);
         let queue = sample.and_then(|job| J::Queue::from_name(&job.queue)).unwrap_or(J::QUEUE);
-        ScheduledJob { job: J::NAME, queue: queue.name(), schedule, place, has_lock_of_job: false, make }
+        ScheduledJob { job: J::NAME, queue: queue.name(), schedule, place, shared_lock: None, make }
     }
 
     /// Returns the lock that each run holds, or `None` if runs may overlap. `name` is the schedule's resolved name.
-    pub(crate) fn run_lock<'a>(&self, name: &'a str) -> Option<&'a str> {
-        (!self.schedule.may_overlap()).then_some(if self.has_lock_of_job { self.job } else { name })
+    pub(crate) fn run_lock<'a>(&'a self, name: &'a str) -> Option<&'a str> {
+        (!self.schedule.may_overlap()).then_some(self.shared_lock.as_deref().unwrap_or(name))
     }
 
     /// Creates the job for a firing. The job id is derived from the queue, schedule name and due time.
@@ -141,11 +142,13 @@ impl ScheduleRegistration {
 
     /// Returns the registered schedules, each with `J::default()` as its job.
     fn scheduled<J: Job + Default>(&self) -> Vec<ScheduledJob> {
+        let schedules = (self.schedules)();
+        let first = schedules.first().and_then(Schedule::name).unwrap_or(J::NAME).to_owned();
         let scheduled = |schedule: Schedule| ScheduledJob {
-            has_lock_of_job: !schedule.is_named(),
+            shared_lock: Some(first.clone()),
             ..ScheduledJob::new(schedule.job(|_| J::default()), self.place)
         };
-        (self.schedules)().into_iter().map(scheduled).collect()
+        schedules.into_iter().map(scheduled).collect()
     }
 
     /// Returns all derived schedules of a queue set in this program. Each job's schedules keep their order.
