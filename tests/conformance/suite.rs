@@ -152,6 +152,7 @@ macro_rules! suite {
                 a_cancelled_retry_frees_its_order_key,
             }
             cases::deploys {
+                a_job_that_cannot_move_to_its_new_queue_holds_up_no_other_job,
                 a_job_this_worker_does_not_know_is_kept,
                 a_payload_of_another_release_runs_or_is_kept_undamaged,
                 renaming_a_queue_loses_no_jobs,

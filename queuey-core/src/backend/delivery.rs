@@ -190,8 +190,9 @@ pub struct Continuation {
 }
 
 impl Continuation {
-    /// Returns `true` if `next` is the settled job itself, on its way to another queue.
-    pub(crate) fn is_move(&self) -> bool {
+    /// Returns `true` if `next` is the settled job itself, on its way to another queue. Its publish should fail fast,
+    /// because the worker can defer the job instead.
+    pub fn is_move(&self) -> bool {
         self.next.is_moved()
     }
 }

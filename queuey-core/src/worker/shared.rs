@@ -52,7 +52,7 @@ pub(crate) struct WorkerShared {
     /// `None` if the worker ignores control messages.
     pub(crate) control: Option<Arc<Control>>,
     pub(crate) health: Arc<HealthMonitor>,
-    /// Job types that were logged for lacking a handler, or for having left an ordered queue.
+    /// Job types that were logged for lacking a handler, or for waiting on a former queue.
     pub(crate) warned_job_types: Warned,
     /// Signal that begins the graceful shutdown.
     pub(crate) shutdown: Arc<Signal>,

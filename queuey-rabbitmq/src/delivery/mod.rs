@@ -110,8 +110,12 @@ impl RabbitMqDelivery {
                 self.publish_dead_letter(cause.as_str(), &reason).await
             }
             Settlement::Continue(continuation) => {
-                let next = chain::next_in_chain(*continuation, options);
-                self.ack_handle.publish_then_ack(next.map_err(SettleFailure::Permanent)?).await
+                let is_move = continuation.is_move();
+                let next = chain::next_in_chain(*continuation, options).map_err(SettleFailure::Permanent)?;
+                match is_move {
+                    true => self.ack_handle.try_publish_then_ack(next).await,
+                    false => self.ack_handle.publish_then_ack(next).await,
+                }
             }
             other => Err(SettleFailure::Permanent(failure(format!(
                 "this version of the backend does not support the settlement: {other:?}"

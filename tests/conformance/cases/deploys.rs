@@ -197,3 +197,34 @@ pub(crate) async fn an_old_queue_declared_later_is_drained(world: World) {
     worker.until_ended(2).await;
     worker.stop().await;
 }
+
+pub(crate) async fn a_job_that_cannot_move_to_its_new_queue_holds_up_no_other_job(world: World) {
+    queue_set!(Set { Former: |queue| queue.prefetch(2), Present });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Present, rate = "100/s")]
+    struct Moved;
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Former)]
+    struct Neighbour;
+    world.backend.declare(&[Set::Former.config()]).await.unwrap();
+    for _ in 0..20 {
+        let mut job = queuey::Envelope::new(&Moved).unwrap();
+        Set::Former.name().clone_into(&mut job.queue);
+        world.backend.publish(&job, None).await.unwrap();
+    }
+    world.backend.publish(&queuey::Envelope::new(&Neighbour).unwrap(), None).await.unwrap();
+    let builder = |queue| {
+        let builder = Worker::<Set>::builder(world.backend.clone()).queues(&[queue]);
+        let builder = builder.handler(FnHandler::<Neighbour, _>::new(async |_, _| Ok(())));
+        builder.handler(FnHandler::<Moved, _>::new(async |_, _| Ok(())))
+    };
+    let former = Running::start(builder(Set::Former)).await;
+    former.until_ended(1).await;
+    assert_eq!((former.stats().succeeded, former.stats().deferred > 0), (1, true));
+
+    let present = Running::start(builder(Set::Present)).await;
+    present.until_ended(20).await;
+    assert_eq!(present.stats().succeeded, 20);
+    former.stop().await;
+    present.stop().await;
+}

@@ -228,10 +228,10 @@ pub(crate) async fn requeue(context: &DeliveryContext<'_>, delivery: Box<dyn Del
 
 /// The error and the delivery, if another settlement can be tried. `None` if the delivery was settled or
 /// lost.
-type Retriable = Option<(String, Box<dyn Delivery>)>;
+pub(crate) type Retriable = Option<(String, Box<dyn Delivery>)>;
 
 /// Logs the verdict, calls the hooks, and tries the settlement once.
-async fn try_settle(
+pub(crate) async fn try_settle(
     context: &DeliveryContext<'_>,
     delivery: Box<dyn Delivery>,
     verdict: Verdict,

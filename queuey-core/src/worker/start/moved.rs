@@ -8,8 +8,12 @@ use crate::{
     observe::Subject,
     outbox::row::readdress,
     worker::{
-        backlog::redelivery::redelivery_count, delivery::Execution, handlers::registry::RegisteredHandler,
-        log::log, settle::judge::Verdict, shared::WorkerShared,
+        backlog::redelivery::redelivery_count,
+        delivery::Execution,
+        handlers::registry::RegisteredHandler,
+        log::log,
+        settle::{context::DeliveryContext, judge::Verdict, operations::try_settle},
+        shared::WorkerShared,
     },
 };
 
@@ -38,8 +42,37 @@ pub(super) fn must_move(job: &Execution, shared: &WorkerShared) -> bool {
     handler.has_order_key || handler.rate.is_some() || handler.queues[0].1.rate.is_some()
 }
 
-/// Returns the verdict that sends a job to the default queue of its type, with unchanged counters.
-pub(super) fn move_job(handler: &RegisteredHandler, delivery: &dyn Delivery) -> Verdict {
+/// Sends a job to the default queue of its type. Returns the delivery if that queue is full or missing.
+pub(super) async fn move_job(
+    context: &DeliveryContext<'_>,
+    delivery: Box<dyn Delivery>,
+) -> Option<Box<dyn Delivery>> {
+    let shared = context.shared;
+    let handler = shared.settings.registry.find(context.job.job_type).expect("a moved job has a handler");
+    let verdict = judge_move(handler, &*delivery);
+    let (error, delivery) = try_settle(context, delivery, verdict).await?;
+    if shared.warned_job_types.should_warn(handler.job) {
+        let (name, config) = &handler.queues[0];
+        log!(
+            warn,
+            context.job,
+            error,
+            "cannot forward the job to queue `{name}`; such jobs are deferred meanwhile"
+        );
+        // The queue is missing if this worker doesn't consume it, and is the first process of its release.
+        if let Some(backend) = shared.backend() {
+            tokio::select! {
+                biased;
+                () = shared.shutdown.cancelled() => {}
+                _ = backend.declare(std::slice::from_ref(config)) => {}
+            }
+        }
+    }
+    Some(delivery)
+}
+
+/// Returns the verdict that publishes a job to its new queue, with unchanged counters.
+fn judge_move(handler: &RegisteredHandler, delivery: &dyn Delivery) -> Verdict {
     let ((name, config), mut next) = (&handler.queues[0], delivery.envelope().clone());
     let delay = if next.is_moved() { REPEAT_DELAY } else { Duration::ZERO };
     readdress(&mut next, name, config.shards);

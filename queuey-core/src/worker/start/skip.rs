@@ -27,6 +27,9 @@ const LOCKED_DELAY: Duration = Duration::from_secs(2);
 /// Delay before a tracked job is offered to the workers again.
 const NO_TRACKER_DELAY: Duration = Duration::from_secs(5);
 
+/// Delay before another try to send a job to its new queue.
+const UNMOVED_DELAY: Duration = Duration::from_secs(5);
+
 /// Result of [`settle_skipped`].
 pub(crate) enum Skipped {
     /// The delivery was settled with an outcome of its job, or lost.
@@ -42,7 +45,7 @@ pub(crate) enum Skipped {
 /// Settles a delivery as its reason requires.
 pub(crate) async fn settle_skipped(
     context: &mut DeliveryContext<'_>,
-    delivery: Box<dyn Delivery>,
+    mut delivery: Box<dyn Delivery>,
     skip: Skip,
 ) -> Skipped {
     let verdict = match skip {
@@ -71,8 +74,9 @@ pub(crate) async fn settle_skipped(
             format!("delivered {count} times without being settled"),
         ),
         Skip::Moved => {
-            let handler = context.shared.settings.registry.find(context.job.job_type);
-            move_job(handler.expect("a moved job has a handler"), &*delivery)
+            let Some(refused) = move_job(context, delivery).await else { return Skipped::Settled };
+            delivery = refused;
+            postpone(&*delivery, UNMOVED_DELAY, "its new queue refuses it")
         }
         Skip::OverRate(delay) => postpone(&*delivery, delay, "its rate is used up"),
         Skip::Overlap => {

@@ -42,7 +42,7 @@ impl AckHandle {
         self.spawn_settlement(|abandoned| self.clone().run_with_retry(successor, abandoned)).await
     }
 
-    /// Publishes `successor` once, then acks the original. Fails fast, because the caller can run the
+    /// Publishes `successor` once, then acks the original. Fails fast, because the caller can run or defer the
     /// original instead.
     pub(crate) async fn try_publish_then_ack(&self, successor: Successor) -> Result<(), SettleFailure> {
         self.spawn_settlement(|abandoned| self.clone().run_once(successor, abandoned)).await
