@@ -1,5 +1,6 @@
 //! A queue refuses jobs for a while, and a worker or a relay must publish them again.
 
+use futures_util::future::join;
 use queuey::{
     events::{Binding, Message},
     recurring::{Missed, Schedule, Tick},
@@ -7,7 +8,7 @@ use queuey::{
 use queuey_sqlx::Outbox;
 
 use super::prelude::*;
-use crate::link::REFUSED_TYPE;
+use crate::link::{REFUSED_TYPES, refuse_for};
 
 const IN_ORDER: &str = "the jobs of a key leave the outbox in order, although the broker refuses some";
 const ROLE: &str = "refused job";
@@ -69,10 +70,7 @@ impl Feature for FullQueue {
     fn play<'a>(&'a self, stage: &'a Stage) -> LocalBoxFuture<'a, ()> {
         Box::pin(async move {
             wait(self.at_ms).await;
-            REFUSED_TYPE.set(Some(Refused::NAME));
-            self.add_jobs(stage).await;
-            wait(FULL_MS).await;
-            REFUSED_TYPE.set(None);
+            join(refuse_for(Refused::NAME, FULL_MS), self.add_jobs(stage)).await;
             stage.wait_for_jobs(&[ROLE]).await;
         })
     }
@@ -116,7 +114,8 @@ fn add_run(host: &Host, tick: Tick) -> Payload {
     // The wall clock differs from the clock of the history by less than a millisecond.
     let due = (tick.at_ms() - host.program.epoch_ms).saturating_sub(1);
     let known = host.jobs.all().iter().position(|job| (job.role, job.due) == (ROLE, due));
-    let add = || REFUSED_TYPE.get().map(|_| host.jobs.add(SideJob::new(ROLE, Queue::Right, 0, due)).side);
+    let is_full = REFUSED_TYPES.with_borrow(|types| types.contains(Refused::NAME));
+    let add = || is_full.then(|| host.jobs.add(SideJob::new(ROLE, Queue::Right, 0, due)).side);
     Payload { side: known.or_else(add).unwrap_or(usize::MAX), key: 0, run_ms: 0, behavior: Behavior::Succeed }
 }
 

@@ -2,12 +2,13 @@
 
 use std::cell::Cell;
 
+use futures_util::future::join;
 use queuey::Rate;
 use queuey_sqlx::{Once, Outbox, Unique, UniqueJob};
 use sqlx::Sqlite;
 
 use super::prelude::*;
-use crate::scenario::Release;
+use crate::{link::refuse_for, scenario::Release};
 
 const RATE: &str = "a job type keeps its rate on each queue through a release";
 const MARK: &str = "the key of `Once` keeps its mark through a release";
@@ -33,6 +34,8 @@ struct Releases {
     moves: bool,
     has_rate: bool,
     jobs: usize,
+    /// Time for which the broker refuses some jobs.
+    full_ms: u64,
 }
 
 side_job!(Changing<const IS_RENAMED: bool, const IS_MOVED: bool> in Queue {
@@ -73,7 +76,8 @@ pub(super) fn generate(random: &mut Rng, scenario: &Scenario) -> Rc<dyn Feature>
     // A job with a rate can't be on a queue with shards.
     let moves = random.u8(..3) > 0 && scenario.queue.sides.is_some_and(|sides| !sides.is_right_ordered);
     let jobs = if scenario.outbox.is_some() { 6 } else { 14 };
-    Rc::new(Releases { renames: !moves || random.bool(), moves, has_rate: random.u8(..4) > 0, jobs })
+    let full_ms = pick(random, &[0, 3_000]);
+    Rc::new(Releases { renames: !moves || random.bool(), moves, has_rate: random.u8(..4) > 0, jobs, full_ms })
 }
 
 impl Feature for Releases {
@@ -105,7 +109,8 @@ impl Feature for Releases {
             if has_database {
                 self.enqueue_unique(stage, false, HOLDER).await;
             }
-            let is_new = stage.wait_for_rollout().await;
+            // The new queue is full when the first jobs are forwarded to it.
+            let (is_new, ()) = join(stage.wait_for_rollout(), refuse_for("old name", self.full_ms)).await;
             for key in self.jobs..self.jobs * 3 / 2 {
                 self.enqueue(stage, is_new, WAITING, key).await;
             }
@@ -178,7 +183,7 @@ impl Releases {
 
 #[test]
 fn each_rule_can_fail() {
-    let plan = Releases { renames: false, moves: true, has_rate: true, jobs: 3 };
+    let plan = Releases { renames: false, moves: true, has_rate: true, jobs: 3, full_ms: 0 };
     let (job, broken) = (|role| forged::job(role, 0), |jobs: &[SideJob]| forged::broken(&plan, jobs));
     assert_eq!(broken(&[10_000, 10_500, 11_000].map(|start| job(WAITING).ran(start))), [""; 0]);
     assert_eq!(broken(&[10_000, 10_500, 10_999].map(|start| job(WAITING).ran(start))), [RATE]);

@@ -84,6 +84,12 @@ impl Delivery for RemoteDelivery {
     fn settle(mut self: Box<Self>, settlement: Settlement) -> BoxFuture<'static, Result<(), SettleError>> {
         Box::pin(async move {
             let (connection, tag) = (self.connection.clone(), self.tag.unwrap());
+            if let Settlement::Continue(continuation) = &settlement
+                && continuation.is_move()
+                && let Err(error) = super::accept(&continuation.next)
+            {
+                return Err(SettleError { error, delivery: Some(self as Box<dyn Delivery>) });
+            }
             let settled = match settlement {
                 _ if self.lost.is_cancelled() => Err(Error::NotConnected),
                 Settlement::Ack | Settlement::Discard | Settlement::Requeue => {

@@ -22,7 +22,10 @@ use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use self::{connection::Connection, delivery::RemoteDelivery, protocols::Remote, refusals::accept};
-pub(crate) use self::{refusals::REFUSED_TYPE, watched::Watched};
+pub(crate) use self::{
+    refusals::{REFUSED_TYPES, refuse_for},
+    watched::Watched,
+};
 use crate::scenario::Fault;
 
 mod watched;
