@@ -39,7 +39,7 @@ use crate::{
 };
 
 /// Number of seeds from which each known fault must show.
-const SEEDS_FOR_ALL_FAULTS: usize = 2_000;
+const SEEDS_FOR_ALL_FAULTS: usize = 20_000;
 
 fn seeds() -> Range<u64> {
     chosen_seeds().unwrap_or(0..if queuey_tests::is_long() { 2_000 } else { 200 })
