@@ -1,7 +1,9 @@
 //! Enqueues of jobs with an order key, and keys on a queue without shards.
 
+use std::time::Duration;
+
 use queuey::Error;
-use queuey_tests::queue_set;
+use queuey_tests::{Running, queue_set};
 
 use crate::fixtures::*;
 
@@ -54,8 +56,41 @@ async fn a_drain_of_an_ordered_job_that_defers_itself_for_ever_fails() {
     struct Book(u8);
     let backend = Arc::new(MemoryBackend::new());
     Producer::<Set>::new(backend.clone()).await.unwrap().enqueue(&Book(1)).await.unwrap();
-    let delay = std::time::Duration::from_millis(1);
+    let delay = Duration::from_millis(1);
     let handler = FnHandler::<Book, _>::new(move |_, _| async move { Err(JobError::deferred(delay)) });
     let worker = Worker::<Set>::builder(backend.clone()).handler(handler).build().await.unwrap();
     let _ = tokio::time::timeout(delay * 30_000, queuey::testing::drain(&backend, worker)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn two_copies_of_a_job_keep_their_delay_through_handovers() {
+    queue_set!(Set {
+        Wait: |queue| queue.kind(QueueKind::Quorum).shards(1),
+        Overtake: |queue| queue.kind(QueueKind::Quorum).shards(1).on_retry(queuey::OnRetry::Overtake)
+    });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Wait, key = 0)]
+    struct Waits(u8);
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Overtake, key = 0)]
+    struct Overtakes(u8);
+    assert_eq!(runs_of_two_copies(Waits(1)).await, 1);
+    assert_eq!(runs_of_two_copies(Overtakes(1)).await, 2);
+}
+
+/// Returns the number of runs in three workers, one after the other, of a job that defers itself for an hour.
+async fn runs_of_two_copies<J: Job>(job: J) -> usize {
+    let (backend, runs) = (Arc::new(MemoryBackend::new()), Log::default());
+    Producer::<J::Queue>::new(backend.clone()).await.unwrap().enqueue(&job).await.unwrap();
+    backend.publish(&backend.pending(J::QUEUE)[0], None).await.unwrap();
+    for _ in 0..3 {
+        let handler = FnHandler::<J, _>::with(runs.clone(), async |runs, _, _| {
+            note(&runs, ());
+            Err(JobError::deferred(Duration::from_secs(3_600)))
+        });
+        let worker = Running::start(Worker::<J::Queue>::builder(backend.clone()).handler(handler)).await;
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        worker.stop().await;
+    }
+    noted(&runs).len()
 }

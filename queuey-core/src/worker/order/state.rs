@@ -182,7 +182,9 @@ impl ShardState {
             jobs.loaded.clear();
             return (None, false);
         }
-        let Some(job) = jobs.loaded.remove(&message_id(delivery.envelope())) else {
+        // The copies of a message share one state.
+        let id = message_id(delivery.envelope());
+        let Some(job) = jobs.loaded.remove(&id).or_else(|| jobs.received.get(&id).cloned()) else {
             return (None, !jobs.was_orderly);
         };
         jobs.received.insert(job.id, job.clone());
@@ -191,10 +193,13 @@ impl ShardState {
         (Some(job), counts)
     }
 
+    /// Changes the state of a job, unless a copy of its message has had more runs.
     pub(super) fn set(&self, job: JobState) {
-        let mut jobs = self.jobs.lock();
-        jobs.received.insert(job.id, job);
-        jobs.is_dirty = true;
+        let (mut jobs, runs) = (self.jobs.lock(), |job: &JobState| (job.attempt, job.deferrals));
+        if jobs.received.get(&job.id).is_none_or(|copy| runs(copy) <= runs(&job)) {
+            jobs.received.insert(job.id, job);
+            jobs.is_dirty = true;
+        }
     }
 
     /// Forgets a finished job. This needs no save, because the broker won't deliver the job again.
@@ -222,7 +227,7 @@ impl ShardState {
             warn!(
                 queue = self.name,
                 error = format_error_chain(error),
-                "cannot save the state of the shard; if this worker ends first, retries may repeat or run early"
+                "cannot save the state of the shard; if this worker ends first, retries may repeat, run early or expire"
             );
         }
         saved.is_ok()
