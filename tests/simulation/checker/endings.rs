@@ -76,7 +76,7 @@ fn may_expire(timeline: &Timeline<'_>, job: &JobLine) -> bool {
         || timeline.tolerance.republishes > 0
         || job.written.is_some();
     at.ms + timeline.tolerance.clock_ms >= due + limit
-        && (job.runs.is_empty() || job.is_replayed || may_have_copy)
+        && (job.runs.is_empty() || job.is_replayed || may_have_copy || timeline.may_have_lost_state(at.ms))
 }
 
 /// Returns `true` if a worker with the handler should have got the job before it became a dead letter. On a

@@ -101,7 +101,9 @@ fn could_start(timeline: &Timeline<'_>, job: &JobLine, now: u64) -> bool {
             job.settlements.iter().find(|(at, ..)| *at > run.end).map_or(run.end.ms, |(at, ..)| at.ms)
         };
         let until = |run: &Run| run.delay(timeline.scenario).map_or(run.end.ms, |delay| settled(run) + delay);
-        (lacks_handler(job) && (is_open(job) || job.is_replayed))
+        // Only the layers of a handler learn that the database has cancelled a job.
+        let is_unsettled = job.settlements.iter().any(|(at, ..)| now < at.ms);
+        (lacks_handler(job) && (is_open(job) || is_unsettled || job.is_replayed))
             || job.runs.iter().any(|run| (run.start.ms..until(run)).contains(&now))
     };
     let keeps_key = |job: &JobLine| match timeline.scenario.queue.overtakes && !lacks_handler(job) {

@@ -136,7 +136,8 @@ impl Feature for Imports {
         }
         for (job, earlier) in view.jobs(RESUBMITTED).into_iter().zip(&members) {
             // A key is done if the first group has run it.
-            if !job.has_succeeded() && !(self.has_keys && earlier.has_succeeded()) {
+            let is_done = self.has_keys && earlier.has_succeeded();
+            if !job.has_succeeded() && !is_done {
                 view.report(if self.has_keys { CANCELLED_MARK } else { LOST }, &[job, earlier]);
             }
         }

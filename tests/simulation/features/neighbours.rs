@@ -131,7 +131,7 @@ impl Feature for Neighbours {
         let is_auto = view.scenario.queue.sides.is_some_and(|sides| sides.is_production);
         let rule = match self.trouble {
             Trouble::SlowQueue(jobs) if is_auto && jobs > PREFETCH => SLOW_QUEUE,
-            Trouble::FailingKey(followers) if followers >= PREFETCH => FAILING_KEY,
+            Trouble::FailingKey(_) if view.count_jobs(Queue::Right, 0) > PREFETCH => FAILING_KEY,
             Trouble::LimitedKey => LIMITED_KEY,
             Trouble::CancelledBacklog(jobs) if jobs > PREFETCH => CANCELLED_BACKLOG,
             _ => PROMPT,

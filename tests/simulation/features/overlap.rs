@@ -126,13 +126,18 @@ impl Overlap {
     }
 }
 
-/// Checks that no run of `own` starts during a run of `job`, unless that run's worker can't know of its lost lock.
+/// Checks that no run of `own` starts during a run of `job`, unless one of the workers can't know of its lost lock.
 fn check_apart(view: &View<'_>, job: &SideJob, own: &[&SideJob]) {
-    for run in &job.runs {
+    let noticed = |run: &SideRun| {
         let faults =
-            || view.faults.iter().filter(|(worker, time, _)| *worker == run.worker && time.start <= run.end);
-        let noticed = faults().map(|(_, time, _)| time.end + GRACE_MS).max().unwrap_or(0);
-        let overlaps = |other: &SideRun| run.start < other.start && other.start.max(noticed) + 1 < run.end;
+            view.faults.iter().filter(|(worker, time, _)| *worker == run.worker && time.start <= run.end);
+        faults.map(|(_, time, _)| time.end + GRACE_MS).max().unwrap_or(0)
+    };
+    for run in &job.runs {
+        let overlaps = |other: &SideRun| {
+            let from = other.start.max(noticed(run)).max(noticed(other));
+            run.start < other.start && from + 1 < run.end
+        };
         for other in own.iter().filter(|other| other.runs.iter().any(overlaps)) {
             view.report(APART, &[job, other]);
         }

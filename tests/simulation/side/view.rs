@@ -6,6 +6,7 @@ use super::{OPEN, OTHER_WORKER, SideJob};
 use crate::{
     checker::{Rule, Violation},
     history::{Event, History, WorkerId},
+    program::Queue,
     scenario::{Fault, Release, Scenario},
 };
 
@@ -84,6 +85,11 @@ impl<'a> View<'a> {
     /// Returns the jobs with a role, in the order in which they were added.
     pub(crate) fn jobs(&self, role: &str) -> Vec<&'a SideJob> {
         self.jobs.iter().filter(|job| job.role == role).collect()
+    }
+
+    /// Returns the number of jobs of all features that have this queue and key.
+    pub(crate) fn count_jobs(&self, queue: Queue, key: usize) -> usize {
+        self.jobs.iter().filter(|job| (job.queue, job.key) == (queue, key)).count()
     }
 
     /// Returns the release of a worker. The second application has only the first release.
