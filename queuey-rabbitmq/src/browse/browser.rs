@@ -113,10 +113,10 @@ impl QueueBrowser {
         let until = Instant::now() + LOCK_TIMEOUT;
         let mut has_waited = false;
         let browser = loop {
-            match Self::open_on(live.clone(), queue.clone(), has_waited).await {
+            match unless_lost(&live, Self::open_on(live.clone(), queue.clone(), has_waited)).await {
                 Err(Error::InUse { .. }) if Instant::now() < until => {
                     // This fails if another scan already waits, which has the same effect.
-                    let _ = lock_queue(&live, &queue, WAITING_SUFFIX).await;
+                    live.while_connected(lock_queue(&live, &queue, WAITING_SUFFIX)).await;
                     tokio::time::sleep(POLL_INTERVAL).await;
                     has_waited = true;
                 }
@@ -175,7 +175,7 @@ impl QueueBrowser {
     /// Returns the broker's delivery count of the first message, or 0 if the queue is empty. Call this at
     /// most once, before `read`.
     pub(crate) async fn first_delivery_count(&mut self) -> Result<u32> {
-        let (first, count) = self.receive().await?.unzip();
+        let (first, count) = unless_lost(&self.live.clone(), self.receive()).await?.unzip();
         self.first = first;
         Ok(count.unwrap_or(0))
     }
@@ -184,7 +184,7 @@ impl QueueBrowser {
     pub(crate) async fn read(&mut self) -> Result<Option<Read>> {
         match self.first.take() {
             Some(first) => Ok(Some(first)),
-            None => Ok(self.receive().await?.map(|(read, _)| read)),
+            None => Ok(unless_lost(&self.live.clone(), self.receive()).await?.map(|(read, _)| read)),
         }
     }
 
@@ -235,6 +235,10 @@ impl QueueBrowser {
 
     /// Acks the messages with these delivery tags, and waits until the broker has processed the acks.
     pub(crate) async fn remove(&mut self, numbers: &[u64]) -> Result<()> {
+        unless_lost(&self.live.clone(), self.ack(numbers)).await
+    }
+
+    async fn ack(&mut self, numbers: &[u64]) -> Result<()> {
         for number in numbers {
             let removed = self.channel.basic_ack(*number, BasicAckOptions::default()).await;
             removed.map_err(|error| operator_error(&error, &self.queue))?;
@@ -262,6 +266,11 @@ impl QueueBrowser {
 
     /// Requeues the remaining messages, waits for the broker, and closes the connection.
     pub(crate) async fn end(self) {
+        self.live.while_connected(self.requeue_rest()).await;
+        self.live.close().await;
+    }
+
+    async fn requeue_rest(&self) {
         let tag = self.window.consumer.tag();
         if self.nack_is_uncounted
             && self.channel.basic_cancel(tag, BasicCancelOptions::default()).await.is_ok()
@@ -272,8 +281,12 @@ impl QueueBrowser {
         }
         // The broker confirms the close after it has processed all earlier frames.
         self.channel.close().await;
-        self.live.close().await;
     }
+}
+
+/// Runs a step of a scan. A scan has no time limit, so the step must end with the connection.
+async fn unless_lost<T>(live: &LiveConnection, step: impl Future<Output = Result<T>>) -> Result<T> {
+    live.while_connected(step).await.unwrap_or_else(|| Err(failure("the scan has lost its connection")))
 }
 
 /// Declares the exclusive queue `{queue}{suffix}`. Also returns `Ok` if the user may not declare it.
@@ -344,8 +357,11 @@ impl Reading for QueueBrowser {
 
     fn is_awaited(&mut self) -> BoxFuture<'_, bool> {
         Box::pin(async {
-            let refusal = if self.may_probe { self.probe_waiting().await.err() } else { None };
-            let Some(error) = refusal else { return false };
+            if !self.may_probe {
+                return false;
+            }
+            let live = self.live.clone();
+            let Some(Err(error)) = live.while_connected(self.probe_waiting()).await else { return false };
             self.may_probe = has_code(&error, RESOURCE_LOCKED);
             self.may_probe
         })

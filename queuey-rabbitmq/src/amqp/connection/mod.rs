@@ -40,6 +40,9 @@ use crate::{
 };
 use dial::Socket;
 
+/// Interval at which [`LiveConnection::while_connected`] checks the connection.
+const END_POLL_INTERVAL: Duration = Duration::from_millis(500);
+
 /// Time limit for closing a connection.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -156,6 +159,23 @@ impl LiveConnection {
         let channel = self.channel().await?;
         channel.confirm_select(ConfirmSelectOptions::default()).await?;
         Ok(channel)
+    }
+
+    /// Runs requests on a connection without a supervisor. Returns `None` once the connection has ended, because
+    /// lapin may leave a request unanswered that it accepts while the connection fails.
+    pub(crate) async fn while_connected<T>(&self, requests: impl Future<Output = T>) -> Option<T> {
+        let ended = async {
+            // The first pause lets lapin's own error arrive, which has the cause.
+            let mut was_connected = true;
+            while std::mem::replace(&mut was_connected, self.is_connected()) {
+                tokio::time::sleep(END_POLL_INTERVAL).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            result = requests => Some(result),
+            () = ended => None,
+        }
     }
 
     /// Waits until the connection is lost or replaced.

@@ -29,6 +29,9 @@ const AT_ONCE: usize = 24;
 /// Maximum number of runs for a point whose frame does not occur.
 const TRIES: u32 = 3;
 
+/// A point that long runs repeat, and the number of its runs. In a few of them, lapin leaves a request unanswered.
+const RACE: (&str, usize) = ("replay 3>channel.close-ok#1 CutBefore", 500);
+
 #[tokio::test(flavor = "multi_thread")]
 async fn every_job_finishes_despite_a_fault_at_any_frame() {
     let (calm, alarmed) = (Node::start().await, Node::start().await);
@@ -72,7 +75,10 @@ async fn sweep(brokers: Brokers<'_>) {
     let record =
         async |scenario: &'static Scenario| (scenario, scenario.run(brokers.of(scenario), None).await.frames);
     let recorded: Vec<_> = stream::iter(scenarios).map(record).buffered(AT_ONCE / 4).collect().await;
-    let all = points(&recorded, sample());
+    let mut all = points(&recorded, sample());
+    if is_long() && RACE.0.starts_with(&only) {
+        all.extend((0..RACE.1).map(|_| RACE.0.parse::<Point>().unwrap()));
+    }
     let all = only.parse().map_or(all, |point| vec![point]);
     let left: Vec<_> = all.iter().filter(|point| !done.has(point)).collect();
     let run = |point| AssertUnwindSafe(meet(brokers, point)).catch_unwind();
