@@ -387,7 +387,8 @@ fn owning_attribute(word: &str) -> Option<&'static str> {
             "`retry(…)`"
         }
         "timeout" => "`#[job(…)]` or `#[handler(…)]`",
-        "concurrency" | "batch" | "within" => "`#[handler(…)]`",
+        "concurrency" => "`#[handler(…)]` or `#[queue(…)]`",
+        "batch" | "within" => "`#[handler(…)]`",
         "queue" | "alias" | "expires_after" | "overlap" | "every" | "cron" | "zone" | "missed"
         | "catch_up" | "schedule" | "rate_by" | "on" | "tracked" => "`#[job(…)]`",
         "exchange" => "`#[job(on(…))]` or `#[event(…)]`",

@@ -58,6 +58,7 @@ use syn::DeriveInput;
 /// |---|---|---|
 /// | `name = "img"` | the variant in snake_case (`IPv4` is `i_pv4`) | queue name after the prefix |
 /// | `prefetch = 10` | 16 | unacknowledged deliveries per consumer, 1 to 65535, or `"auto"` |
+/// | `concurrency = 4` | the prefetch, 16 for `"auto"` | the most slots that the queue takes in a worker |
 /// | `durable = false` | `true` | the queue and its messages survive a broker restart |
 /// | `message_ttl = "30s"` | none | time until the broker drops a waiting job, at most 4294967295 ms |
 /// | `max_priority = 5` | 10 | the highest priority, 0 to 255; 0 is a queue without priorities |

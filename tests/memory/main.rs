@@ -19,6 +19,7 @@ mod events;
 mod handlers;
 mod health;
 mod macros;
+mod neighbours;
 mod observing;
 mod order;
 mod rates;

@@ -3,7 +3,6 @@
 //! A rule reports a known fault in place of its own name only under the narrowest condition that shows the fault. To fix
 //! one, remove it here and in its feature, and see the simulation fail.
 
-pub(crate) const SLOW_QUEUE: &str = "a slow queue with an automatic prefetch takes the slots of all queues";
 pub(crate) const FAILING_KEY: &str = "the followers of a waiting order key fill the prefetch of its shard";
 pub(crate) const LIMITED_KEY: &str = "a rate key can pause only its whole queue";
 pub(crate) const CANCELLED_BACKLOG: &str = "new jobs of a rate key wait for its cancelled jobs";
@@ -24,7 +23,6 @@ pub(crate) const CANCELLED_HOLDER: &str = "a cancelled job keeps its unique key"
 pub(crate) const EXPIRED_HOLDER: &str = "an expired job keeps its unique key";
 
 pub(crate) const KNOWN_FAULTS: &[&str] = &[
-    SLOW_QUEUE,
     FAILING_KEY,
     LIMITED_KEY,
     CANCELLED_BACKLOG,

@@ -12,6 +12,7 @@ config_keys! {
         name: Option<String>,
         defaults: Option<Defaults>,
         prefetch: Option<Prefetch>,
+        concurrency: Option<usize>,
         durable: Option<bool>,
         message_ttl: Option<ConfigDuration>,
         max_priority: Option<u8>,
@@ -57,6 +58,7 @@ impl<'de> Deserialize<'de> for QueueConfig {
         let config = keys.kind.into_iter().fold(config, QueueConfig::kind);
         let config = keys.prefetch.into_iter().fold(config, QueueConfig::with_prefetch);
         Ok(QueueConfig {
+            concurrency: keys.concurrency,
             durable: keys.durable.unwrap_or(config.durable),
             message_ttl: keys.message_ttl.map(|key| key.0),
             max_priority: keys.max_priority.map_or(config.max_priority, |max| (max > 0).then_some(max)),
@@ -87,6 +89,7 @@ impl Serialize for QueueConfig {
             name: Some(config.name),
             defaults: config.production.then_some(Defaults::Production),
             prefetch: Some(if config.auto_prefetch { Prefetch::Auto } else { config.prefetch.into() }),
+            concurrency: config.concurrency,
             durable: Some(config.durable),
             message_ttl: config.message_ttl.map(ConfigDuration),
             max_priority: Some(config.max_priority.unwrap_or(0)),

@@ -104,6 +104,8 @@ pub struct QueueConfig {
     /// If true, each worker [chooses the prefetch](Self::auto_prefetch()), and `prefetch` only counts towards the
     /// default concurrency. Default: false.
     pub auto_prefetch: bool,
+    /// Maximum number of [slots](Self::concurrency()) that the queue takes in a worker. Default: `None`.
+    pub concurrency: Option<usize>,
     /// If true, the queue and its messages survive a broker restart. Default: true.
     pub durable: bool,
     /// Time that a job may wait on the queue before the broker drops it, at most 2^32 - 1 ms. Default:
@@ -157,6 +159,7 @@ impl QueueConfig {
             name: name.into(),
             prefetch: 16,
             auto_prefetch: false,
+            concurrency: None,
             durable: true,
             message_ttl: None,
             max_priority: Some(DEFAULT_MAX_PRIORITY),
@@ -191,6 +194,14 @@ impl QueueConfig {
     #[must_use]
     pub fn auto_prefetch(self) -> Self {
         Self { auto_prefetch: true, ..self }
+    }
+
+    /// Sets the maximum number of slots that the queue takes in a worker, at least 1. A worker without a
+    /// [`concurrency`](crate::WorkerBuilder::concurrency) of its own has that many slots for the queue. Default: the
+    /// prefetch, or 16 for an automatic one.
+    #[must_use]
+    pub fn concurrency(self, slots: usize) -> Self {
+        Self { concurrency: Some(slots), ..self }
     }
 
     pub(crate) fn with_prefetch(self, prefetch: Prefetch) -> Self {

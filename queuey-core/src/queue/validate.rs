@@ -42,6 +42,9 @@ impl QueueConfig {
         if self.rate_over == RateOver::AllWorkers && self.rate.is_none() {
             return Err("`rate_over` needs a `rate`".to_owned());
         }
+        if self.concurrency == Some(0) {
+            return Err("a `concurrency` of 0 would let nothing run".to_owned());
+        }
         if self.prefetch == 0 {
             return Err("a prefetch of 0 would mean no limit; use 1 to 65535".to_owned());
         }

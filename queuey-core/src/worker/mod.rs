@@ -40,6 +40,7 @@ mod inquiry;
 mod lease;
 mod queue_state;
 mod subscription;
+mod slots;
 mod window;
 mod handlers;
 mod settings;
@@ -304,7 +305,10 @@ async fn main_loop(
             }
             () = executor.wait_for_progress() => {}
             () = reconciler.wait_for_change() => {}
-            () = consumers.next_batch(&mut batch) => executor.accept_all(&mut batch)?,
+            () = consumers.next_batch(&mut batch) => {
+                tuner.iter_mut().for_each(|tuner| tuner.on_arrivals(&batch, consumers, executor));
+                executor.accept_all(&mut batch)?;
+            }
             // Wake an idle loop, so that it records a heartbeat for the liveness check.
             () = &mut heartbeat => heartbeat.set(next_heartbeat()),
         }

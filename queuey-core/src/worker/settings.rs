@@ -14,7 +14,7 @@ use crate::{
     handler::{layer::Layers, tracking::TrackerHealth},
     observe::{Observation, Observers, Operation, Scope},
     propagator::Propagation,
-    worker::{handlers::registry::Registry, window::Bounds},
+    worker::{handlers::registry::Registry, slots::QueueSlots, window::Bounds},
 };
 
 /// RabbitMQ's default limit on how long a delivery may stay unacknowledged.
@@ -78,6 +78,7 @@ pub(crate) struct ConsumedQueue {
     pub(crate) config: QueueConfig,
     /// `None` unless the worker changes the prefetch while it runs. `config` then has the first prefetch.
     pub(crate) auto: Option<Bounds>,
+    pub(crate) slots: QueueSlots,
     /// Most by which the backend rounds a delay up.
     pub(crate) delay_step: Duration,
     /// Observers of this queue, and of its jobs that have no handler.
@@ -90,6 +91,7 @@ impl ConsumedQueue {
             name,
             config,
             auto: None,
+            slots: QueueSlots::ALL,
             delay_step: Duration::ZERO,
             observers: observers.within(Scope::Queue(name)),
         }

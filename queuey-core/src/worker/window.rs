@@ -11,6 +11,9 @@ use std::time::Duration;
 pub(crate) const MAX_RESERVE_JOBS: usize = 2_048;
 const MAX_RESERVE_BYTES: usize = 16 * 1024 * 1024;
 
+/// Bytes of arrivals after which their mean size is updated, unless [`MAX_RESERVE_JOBS`] jobs arrive first.
+const SIZE_SAMPLE_BYTES: usize = MAX_RESERVE_BYTES / 4;
+
 /// Time that the reserve covers beyond two round trips. The broker is faster with large batches of acks.
 const RESERVE_TIME: Duration = Duration::from_millis(20);
 
@@ -36,8 +39,10 @@ pub(crate) struct Controller {
     window: usize,
     /// Number of recent starts, and their time span in seconds.
     starts: (f64, f64),
-    /// Mean size of the jobs that have waited last.
+    /// Mean size of the latest jobs.
     job_bytes: usize,
+    /// Number and total size of the arrivals that `job_bytes` has yet to include.
+    arrivals: (usize, usize),
     /// Time for which most of the reserve has been unused.
     unused_for: Duration,
     was_late: bool,
@@ -61,7 +66,7 @@ pub(crate) struct Sample {
     pub(crate) elapsed: Duration,
     pub(crate) started: u64,
     pub(crate) running: usize,
-    /// Number of the worker's slots that no queue uses.
+    /// Number of further slots that the queue may take.
     pub(crate) free_slots: usize,
     /// Number, total size and longest wait of the jobs that the worker could return.
     pub(crate) waiting: usize,
@@ -92,10 +97,30 @@ impl Controller {
             window: window.into(),
             starts,
             job_bytes: 1,
+            arrivals: (0, 0),
             unused_for,
             was_late: false,
             offers,
         }
+    }
+
+    /// Notes the size of a received job. Returns `true` if jobs have become too large for the window, which must
+    /// then [`shrink`](Self::shrink) before the next step.
+    #[inline]
+    pub(crate) fn on_arrival(&mut self, bytes: usize) -> bool {
+        let (jobs, bytes) = (self.arrivals.0 + 1, self.arrivals.1 + bytes);
+        if jobs < MAX_RESERVE_JOBS && bytes < SIZE_SAMPLE_BYTES {
+            self.arrivals = (jobs, bytes);
+            return false;
+        }
+        (self.job_bytes, self.arrivals) = ((bytes / jobs).max(1), (0, 0));
+        self.window > self.bounds.slots + 2 * MAX_RESERVE_BYTES / self.job_bytes
+    }
+
+    /// Limits the window to the reserve's bytes, and returns it.
+    pub(crate) fn shrink(&mut self) -> u16 {
+        self.window = self.window.min(self.bounds.slots + MAX_RESERVE_BYTES / self.job_bytes);
+        self.window as u16
     }
 
     /// Updates the estimates. Returns `None` if the worker has nothing to do.
@@ -122,7 +147,7 @@ impl Controller {
         if std::mem::replace(&mut self.window, window) != window {
             return Some(Action::Resize(window as u16));
         }
-        if is_late && sample.waiting > 2 * window {
+        if is_late && sample.waiting > window {
             return Some(Action::ReturnSurplus { keep: window });
         }
         // The jobs of a batch wait on purpose.
@@ -143,7 +168,6 @@ impl Controller {
             if latest.0 >= enough { latest } else { (self.starts.0 + latest.0, self.starts.1 + latest.1) };
         let kept = (enough / jobs).min(RATE_SECONDS / seconds).min(1.0);
         self.starts = (jobs * kept, seconds * kept);
-        self.job_bytes = sample.waiting_bytes.checked_div(sample.waiting).unwrap_or(self.job_bytes).max(1);
         // A first wave of starts is no rate yet.
         let rate =
             (jobs - self.bounds.slots as f64 * f64::from(jobs < enough && seconds < RATE_SECONDS)) / seconds;
@@ -160,7 +184,12 @@ impl Controller {
         let lacks_jobs = is_full && sample.waiting == 0 && share > window;
         let has_surplus = slots + 2 * reserve < window || 2 * target <= window;
         let is_at_limit = reserve == MAX_RESERVE_JOBS && 8 * target >= 9 * window;
-        if lacks_jobs || is_at_limit || 4 * target >= 5 * window || (is_late && has_surplus) {
+        // While the jobs of a former subscription fill the slots, each new job would stand before later urgent jobs.
+        if is_late && has_surplus && sample.running >= target {
+            1
+        } else if sample.running > window && sample.waiting > 0 && sample.started == 0 {
+            window
+        } else if lacks_jobs || is_at_limit || 4 * target >= 5 * window || (is_late && has_surplus) {
             target
         } else if self.unused_for >= UNUSED_RESERVE_TTL {
             slots + reserve
@@ -202,6 +231,7 @@ mod tests {
                 round_trip: Duration::from_millis(round_trip_ms),
                 is_busy: false,
             };
+            (0..sample.started).for_each(|_| _ = controller.on_arrival(bytes));
             fraction = fraction.fract();
             resizes += usize::from(matches!(controller.step(sample), Some(Action::Resize(_))));
         }
@@ -231,7 +261,7 @@ mod tests {
     fn the_reserve_ends_when_jobs_become_slow_and_is_bounded_in_bytes() {
         let mut controller = controller();
         assert!(run(&mut controller, 25, 20, 0.1, 200).0 > 1_800);
-        assert_eq!(run(&mut controller, 1, 20, 5_000.0, 200), (16, 1));
+        assert_eq!(run(&mut controller, 1, 20, 5_000.0, 200), (1, 1));
         assert!(run(&mut controller, 100, 0, 0.4, 200).0 > 600);
         assert_eq!(run(&mut controller, 100, 0, 0.4, 1024 * 1024).0, 16 + 16);
     }

@@ -1,6 +1,6 @@
 //! Generates the `QueueSet` impl.
 
-use proc_macro2::TokenStream;
+use proc_macro2::{Literal, TokenStream};
 use quote::quote;
 
 use crate::paths::{RuntimePath, generated_ident};
@@ -57,6 +57,8 @@ impl Queue<'_> {
         let prefetch = self.prefetch.value().map(|prefetch| {
             prefetch.map_or_else(|| quote!(.auto_prefetch()), |jobs| quote!(.prefetch(#jobs)))
         });
+        let concurrency = self.concurrency.value().map(|slots| Literal::u32_unsuffixed(*slots));
+        let concurrency = concurrency.map(|slots| quote!(.concurrency(#slots)));
         let durable = self.durable.value().map(|durable| quote!(.durable(#durable)));
         let message_ttl = rt.duration_call("message_ttl", &self.message_ttl);
         let max_priority = self.max_priority.value().map(|highest| quote!(.max_priority(#highest)));
@@ -87,7 +89,7 @@ impl Queue<'_> {
             .map(|rule| quote!(.on_retry(#rule)));
         quote! {
             #defaults
-                #kind #prefetch #durable #message_ttl #max_priority #redelivery_limit #dead_letter_expired
+                #kind #prefetch #concurrency #durable #message_ttl #max_priority #redelivery_limit #dead_letter_expired
                 #ack_timeout #max_deferrals #rate #rate_over #retry #keeps_priority
                 #shards #drains_shards #on_retry #dead_queue #dead_exchange #dead_key
         }

@@ -30,6 +30,7 @@ pub(super) struct Queue<'a> {
     pub(super) name: Key<String>,
     /// `None` stands for `"auto"`.
     pub(super) prefetch: Key<Option<u16>>,
+    pub(super) concurrency: Key<u32>,
     pub(super) durable: Key<bool>,
     pub(super) message_ttl: Key<Millis>,
     pub(super) max_priority: Key<u8>,
@@ -84,6 +85,7 @@ impl<'a> Queue<'a> {
                 _ if value.path("").is_ok() => Err(value.expected_error(AUTO_OR_NUMBER)),
                 _ => value.integer_in(1..=u16::MAX).map(Some),
             }),
+            concurrency: keys.take("concurrency", |value| value.integer_in(1..=u32::MAX)),
             durable: keys.take("durable", |value| value.boolean()),
             message_ttl: keys.take("message_ttl", duration::read),
             max_priority: keys.take("max_priority", |value| value.integer_in(0..=u8::MAX)),

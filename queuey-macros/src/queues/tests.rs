@@ -37,7 +37,7 @@ fn each_mistake_is_one_error() {
         ("dead_letter_queue = \"dlq\", dead_letter_key = \"k\"", "add `dead_letter_exchange = \"…\"`"),
         ("timeout = 30", "unknown key `timeout`: it belongs in `#[job(…)]` or `#[handler(…)]`"),
         ("max_attempts = 3", "unknown key `max_attempts`: it belongs in `retry(…)`"),
-        ("colour = 1", "unknown key `colour`: expected one of name, prefetch, durable,"),
+        ("colour = 1", "unknown key `colour`: expected one of name, prefetch, concurrency,"),
         ("prefetch = 1, prefetch = 2", "duplicate key `prefetch`"),
         (
             "prefetch = 0",
@@ -102,6 +102,7 @@ fn each_mistake_is_one_error() {
         ("rate = \"1/25h\"", "a period of at most a day"),
         ("defaults = \"production\"", "unknown key `defaults`: it belongs in `#[queues(…)]`"),
         ("expires_after = \"1m\"", "unknown key `expires_after`: it belongs in `#[job(…)]`"),
+        ("concurrency = 0", "`concurrency`: expected a whole number from 1"),
         ("retry_keeps_priority = 1", "`retry_keeps_priority`: expected `true` or `false`"),
         ("retry(retry_keeps_priority = true)", "it belongs in `#[queue(…)]`"),
         ("retry", "expected `retry(key = value, …)`"),

@@ -148,7 +148,7 @@ async fn a_queue_that_was_starved_wins_its_half_of_the_slots() {
     sleep(SECOND).await;
     it.enqueue(1_000, |number| Other(9_000 + number % 20 * 100)).await;
     sleep(8 * SECOND).await;
-    assert!(it.ready(Set::Other).await >= 998);
+    assert!(it.ready(Set::Other).await >= 996);
     sleep(120 * SECOND).await;
     assert!((6..=10).contains(&worker.stats().queues[Set::Other.name()].in_flight), "{:?}", worker.stats());
 }

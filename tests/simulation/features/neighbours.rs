@@ -6,7 +6,7 @@ use queuey::{
 };
 
 use super::prelude::*;
-use crate::known_faults::{CANCELLED_BACKLOG, FAILING_KEY, LIMITED_KEY, SLOW_QUEUE};
+use crate::known_faults::{CANCELLED_BACKLOG, FAILING_KEY, LIMITED_KEY};
 
 const PROMPT: &str = "another queue, key or subscription doesn't hold up a healthy job";
 const TROUBLED: &str = "troubled job";
@@ -128,9 +128,7 @@ impl Feature for Neighbours {
 
     fn check(&self, view: &View<'_>) {
         [TROUBLED, HEALTHY].into_iter().for_each(|role| view.check_promises(role));
-        let is_auto = view.scenario.queue.sides.is_some_and(|sides| sides.is_production);
         let rule = match self.trouble {
-            Trouble::SlowQueue(jobs) if is_auto && jobs > PREFETCH => SLOW_QUEUE,
             Trouble::FailingKey(_) if view.count_jobs(Queue::Right, 0) > PREFETCH => FAILING_KEY,
             Trouble::LimitedKey => LIMITED_KEY,
             Trouble::CancelledBacklog(jobs) if jobs > PREFETCH => CANCELLED_BACKLOG,

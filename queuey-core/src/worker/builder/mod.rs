@@ -126,7 +126,10 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     }
 
     /// Sets the maximum number of jobs that this worker runs at once, shared fairly between its queues. It
-    /// must be above zero. Default: the sum of the prefetches of the consumed queues.
+    /// must be above zero. Default: the sum over the consumed queues of their
+    /// [`concurrency`](crate::QueueConfig::concurrency()), or otherwise of their prefetch.
+    ///
+    /// A queue with an automatic prefetch leaves a free slot for each idle queue, up to half of all slots.
     pub fn concurrency(mut self, jobs: usize) -> Self {
         self.options.concurrency = Some(jobs);
         self

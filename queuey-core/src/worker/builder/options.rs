@@ -26,7 +26,7 @@ use crate::{
         builder::{
             batches::{check_batches, raise_prefetches},
             bounds::{check_nonzero_limits, check_retry_delays},
-            prefetches::{apply_overrides, resolve_auto},
+            prefetches::{apply_overrides, resolve_auto, resolve_slots},
             prepare::prepare_broker,
             sources::{collect_sources, prepare_sources},
             warnings::warn_of_risky_settings,
@@ -193,8 +193,7 @@ impl WorkerOptions {
             unhandled.iter().for_each(|missing| {
                 warn!("{missing}; without one its jobs wait for another worker, and become dead letters");
             });
-            let prefetched = || queues.iter().map(|queue| usize::from(queue.config.total_prefetch())).sum();
-            let concurrency = self.concurrency.unwrap_or_else(prefetched).max(1);
+            let concurrency = resolve_slots(&mut queues, self.concurrency);
             resolve_auto(&mut queues, &registry, concurrency);
             let sources = collect_sources(self.sources, &queues, &registry, &set.names)?;
             prepare_broker(&*backend, &queues, &registry, &schedules).await?;

@@ -1,8 +1,13 @@
-//! Resolves the prefetch of each queue in `build()`.
+//! Resolves the slots and the prefetch of each queue in `build()`.
 
 use crate::{
     Prefetch,
-    worker::{handlers::registry::Registry, settings::ConsumedQueue, window::Bounds},
+    worker::{
+        handlers::registry::Registry,
+        settings::ConsumedQueue,
+        slots::{QueueSlots, kept_free},
+        window::Bounds,
+    },
 };
 
 use super::batches::needed_prefetch;
@@ -17,18 +22,36 @@ pub(super) fn apply_overrides(queues: &mut [ConsumedQueue], overrides: &[(Option
     }
 }
 
+/// Sets the slots of each queue, and returns the worker's concurrency. Without an `explicit` one, each queue brings
+/// its own slots.
+pub(super) fn resolve_slots(queues: &mut [ConsumedQueue], explicit: Option<usize>) -> usize {
+    let own =
+        |queue: &ConsumedQueue| queue.config.concurrency.unwrap_or(queue.config.total_prefetch().into());
+    let total = explicit.unwrap_or_else(|| queues.iter().map(own).fold(0, usize::saturating_add)).max(1);
+    let most = total - kept_free(total, queues.len().saturating_sub(1));
+    for queue in queues {
+        let leaves_room = queue.config.auto_prefetch;
+        let max = match explicit {
+            _ if !leaves_room => queue.config.concurrency.unwrap_or(usize::MAX),
+            Some(_) => queue.config.concurrency.unwrap_or(most).min(most),
+            None => own(queue),
+        };
+        queue.slots = QueueSlots { max, leaves_room };
+    }
+    total
+}
+
 /// Sets the bounds and the first window of each queue with an automatic prefetch.
 ///
-/// An ordered queue gets a fixed prefetch that covers the slots instead, because returning a job would change
-/// its position.
+/// An ordered queue gets a prefetch that covers its slots instead, because returning a job would change its position.
 pub(super) fn resolve_auto(queues: &mut [ConsumedQueue], registry: &Registry, concurrency: usize) {
     let even_share = concurrency / queues.len().max(1);
     for queue in queues.iter_mut().filter(|queue| queue.config.auto_prefetch) {
         let declared = usize::from(queue.config.prefetch);
         let first = match queue.config.shards {
-            Some(shards) => concurrency.div_ceil(shards.max(1).into()).max(declared),
+            Some(shards) => queue.slots.max.div_ceil(shards.max(1).into()).max(declared),
             None => {
-                let bounds = bounds_of(queue.name, registry, concurrency);
+                let bounds = bounds_of(queue.name, registry, queue.slots.max);
                 queue.auto = Some(bounds);
                 even_share.max(declared).min(bounds.slots).max(bounds.min)
             }

@@ -17,6 +17,7 @@ use crate::{
         pause::state::Pauses,
         queue_state::{QueueState, busy_slots, read_counters},
         settings::Settings,
+        slots::Slots,
         stats::Stats,
         subscription::{Outages, Topic},
     },
@@ -79,8 +80,9 @@ impl HealthMonitor {
         let (stats, now) = (read_counters(&self.states), Instant::now());
         let baseline = snapshots.baseline(&stats, now);
         let (phase, total) = (self.phase(now), self.settings.concurrency);
-        let full_for =
-            (busy_slots(&self.states, stats.in_flight) >= total as u64).then(|| lasted(Problem::SlotsFull));
+        let is_full = busy_slots(&self.states, stats.in_flight) >= total as u64;
+        let queue = if is_full { None } else { self.full_queue() };
+        let full_for = (is_full || queue.is_some()).then(|| lasted(Problem::SlotsFull));
         let queues = self.states.iter().zip(self.pauses.current()).map(|(state, pause)| {
             let (name, is_working) = (state.name, matches!(phase, Phase::Working { .. }));
             let needs_consumer = is_working && pause.is_none() && !state.is_suspended.load(Relaxed);
@@ -116,9 +118,17 @@ impl HealthMonitor {
             phase,
             panicked,
             outage,
-            slots: SlotUsage { total, full_for },
+            slots: SlotUsage { total, full_for, queue },
             queues: queues.collect(),
         }
+    }
+
+    /// Returns the first queue that may take no further slot.
+    fn full_queue(&self) -> Option<&'static str> {
+        let taken = |state| busy_slots(std::slice::from_ref(state), state.counters.read().in_flight) as usize;
+        let limits = self.settings.queues.iter().map(|queue| queue.slots);
+        let slots = Slots::new(self.settings.concurrency, limits.zip(self.states.iter().map(taken)));
+        (0..self.states.len()).find(|queue| slots.free(*queue) == 0).map(|queue| self.states[queue].name)
     }
 
     fn phase(&self, now: Instant) -> Phase {

@@ -185,6 +185,12 @@ impl Consumers {
         self.push(queue, once_subscribed(subscribing, closed), stop);
     }
 
+    /// Cancels the subscription to a queue ahead of its [`resize`](Self::resize), whose reply would wait behind the
+    /// deliveries in transit.
+    pub(crate) fn unsubscribe(&self, queue: usize) {
+        self.stops[queue].0.cancel();
+    }
+
     /// Returns `true` while a [`resize`](Self::resize) has yet to subscribe.
     pub(crate) fn is_resizing(&self, queue: usize) -> bool {
         self.stops[queue].1.as_ref().is_some_and(|former| !former.is_cancelled())

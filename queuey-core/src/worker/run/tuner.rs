@@ -16,7 +16,7 @@ use crate::{
             redelivery::{Admission, PoisonRisk},
         },
         delivery::Pending,
-        receive::Consumers,
+        receive::{Consumers, Received},
         run::executor::Executor,
         shared::WorkerShared,
         window::{Action, Controller, Sample},
@@ -109,6 +109,26 @@ impl Tuner {
         }
     }
 
+    /// Shrinks the prefetch of each queue whose jobs have become too large for it. Large jobs that start at once
+    /// would otherwise pile up in the buffers of the connection.
+    pub(crate) fn on_arrivals(&mut self, batch: &[Received], consumers: &mut Consumers, executor: &Executor) {
+        for Received { queue, message, .. } in batch {
+            if let (Some(tuned), Some(Ok(delivery))) = (self.queues.get_mut(queue), message)
+                && tuned.controller.on_arrival(delivery.envelope().estimated_size())
+                && !consumers.is_resizing(*queue)
+                && !is_held_back(&self.shared, executor, *queue)
+            {
+                let prefetch = tuned.controller.shrink();
+                debug!(
+                    queue = self.shared.settings.queues[*queue].name,
+                    prefetch, "lowering the prefetch for large jobs"
+                );
+                consumers.unsubscribe(*queue);
+                consumers.resize(&self.backend, &self.shared, *queue, prefetch);
+            }
+        }
+    }
+
     fn step(&mut self, consumers: &mut Consumers, executor: &Executor) {
         let now = Instant::now();
         self.timer.as_mut().reset(now + STEP_INTERVAL);
@@ -154,7 +174,6 @@ impl Tuner {
         round_trips.sort_unstable();
         let common = Sample {
             elapsed: now - std::mem::replace(&mut self.stepped_at, now),
-            free_slots: scheduler.free_slots(),
             round_trip: round_trips.get(round_trips.len().saturating_sub(1) / 2).copied().unwrap_or_default(),
             ..Sample::default()
         };
@@ -167,7 +186,8 @@ impl Tuner {
             // A dropped job needs its round trip too.
             let taken = counts.started + counts.expired + counts.cancelled;
             let started = taken - std::mem::replace(&mut tuned.started, taken);
-            samples.insert(queue, Sample { started, running: counts.in_flight as usize, is_busy, ..common });
+            let (running, free_slots) = (counts.in_flight as usize, scheduler.slots.free(queue));
+            samples.insert(queue, Sample { started, running, free_slots, is_busy, ..common });
         }
         for (entry, waited) in returnable(executor, now) {
             let Some(sample) = samples.get_mut(&entry.arrival.queue) else { continue };

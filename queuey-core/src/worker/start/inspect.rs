@@ -37,8 +37,11 @@ impl Starter {
             None if !scheduler.has_handler_slot(job) => {
                 ("concurrency", "its handler is at its concurrency limit")
             }
-            None if job.batching.is_some() && scheduler.free_slots() > 0 => {
+            None if job.batching.is_some() && scheduler.slots.free(job.queue) > 0 => {
                 ("batch", "its batch is still filling")
+            }
+            None if scheduler.slots.taken < scheduler.slots.total => {
+                ("slot", "all slots of its queue are busy")
             }
             None => ("slot", "all slots of the worker are busy"),
         }

@@ -84,6 +84,7 @@ impl Starter {
         let Settings { queues, registry, concurrency, .. } = &*shared.settings;
         let properties = queues.iter().map(|queue| QueueProperties {
             prefetch: queue.config.total_prefetch().into(),
+            slots: queue.slots,
             copies_come_first: queue.config.max_priority.is_some() || queue.config.shards.is_some(),
         });
         Starter {

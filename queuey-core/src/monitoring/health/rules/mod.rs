@@ -91,8 +91,10 @@ pub(crate) enum ExitReason {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SlotUsage {
     pub(crate) total: usize,
-    /// Time for which all slots have been busy. `None` if a slot is free.
+    /// Time for which the worker or one of its queues has had no free slot. `None` if each queue has one.
     pub(crate) full_for: Option<Duration>,
+    /// A queue without a free slot. `None` if there is none, or if all slots of the worker are busy.
+    pub(crate) queue: Option<&'static str>,
 }
 
 /// State of a consumed queue, as input for its check.
@@ -224,8 +226,9 @@ fn check_alarm(alarm: Option<&(Duration, String)>) -> Finding {
     alarm.map_or(OK, |(since, why)| problem(Degraded, *since, format!("the broker blocks publishers: {why}")))
 }
 
-fn check_slots(SlotUsage { total, full_for }: SlotUsage) -> Finding {
-    full_for.map_or(OK, |since| problem(Degraded, since, format!("all {total} are taken")))
+fn check_slots(SlotUsage { total, full_for, queue }: SlotUsage) -> Finding {
+    let slots = queue.map_or(total.to_string(), |queue| format!("slots of queue `{queue}`"));
+    full_for.map_or(OK, |since| problem(Degraded, since, format!("all {slots} are taken")))
 }
 
 fn check_queue(facts: &QueueFacts) -> Finding {

@@ -28,7 +28,7 @@ fn well() -> HealthFacts {
             phase: Phase::Working { heartbeat_age: seconds(5), is_stopping: false },
             panicked: None,
             outage: None,
-            slots: SlotUsage { total: 4, full_for: None },
+            slots: SlotUsage { total: 4, full_for: None, queue: None },
             queues: vec![queue("mails"), queue("orders")],
         }),
         connection: ConnectionStatus::Up,

@@ -9,7 +9,7 @@
 //! A *suspect* is a suspected poison job, and a *copy* is a redelivery that was republished with a higher
 //! count: see [`redelivery`](super::redelivery). Paused and blocked queues are always skipped.
 //!
-//! Ordinary jobs start in the order of [`queues`](super::queues), within the limits of the worker and of
+//! Ordinary jobs start in the order of [`queues`](super::queues), within the limits of the worker, their queues and
 //! their handlers. For a suspect, the scheduler stops starting jobs, waits until the worker is idle, and runs
 //! the suspect in isolation: see [`Phase`]. Ordinary jobs run between two suspects, because one crash loop
 //! can turn a whole prefetch into suspects.
@@ -31,10 +31,13 @@ use std::{
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::worker::backlog::{
-    batching::{BatchRole, slots_needed},
-    queues::{Arrival, Backlog, Entry},
-    redelivery::PoisonRisk,
+use crate::worker::{
+    backlog::{
+        batching::{BatchRole, slots_needed},
+        queues::{Arrival, Backlog, Entry},
+        redelivery::PoisonRisk,
+    },
+    slots::{QueueSlots, Slots},
 };
 
 /// Maximum time that a suspected poison job waits for the running jobs to finish.
@@ -61,8 +64,7 @@ const MAX_EXPECTED_COPIES: usize = 1024;
 pub(crate) struct Scheduler<T> {
     pub(crate) backlog: Backlog<T>,
     queues: Vec<QueueProperties>,
-    concurrency: usize,
-    running: usize,
+    pub(crate) slots: Slots,
     /// Free slots of each handler that has a concurrency limit.
     handler_slots: Vec<usize>,
     phase: Phase,
@@ -81,6 +83,7 @@ pub(crate) struct Scheduler<T> {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct QueueProperties {
     pub(crate) prefetch: usize,
+    pub(crate) slots: QueueSlots,
     /// True if a copy goes to the front of the queue. Only queues with priorities support this.
     pub(crate) copies_come_first: bool,
 }
@@ -95,6 +98,7 @@ pub(crate) struct Slot {
     pub(crate) is_gated: bool,
     /// `None` for a suspect, and for a job without a batch handler.
     pub(crate) batch_role: Option<BatchRole>,
+    queue: usize,
     limit_index: Option<usize>,
 }
 
@@ -134,9 +138,8 @@ impl<T> Scheduler<T> {
     pub(crate) fn new(concurrency: usize, limits: &[usize], queues: Vec<QueueProperties>) -> Self {
         Scheduler {
             backlog: Backlog::new(queues.len()),
+            slots: Slots::new(concurrency, queues.iter().map(|queue| (queue.slots, 0))),
             queues,
-            concurrency,
-            running: 0,
             handler_slots: limits.to_vec(),
             phase: Phase::Open { starts: 0 },
             ordinary_until: None,
@@ -146,13 +149,9 @@ impl<T> Scheduler<T> {
         }
     }
 
-    pub(crate) fn free_slots(&self) -> usize {
-        self.concurrency.saturating_sub(self.running)
-    }
-
     /// Returns `false` if the job's handler is at its concurrency limit.
     pub(crate) fn has_handler_slot(&self, job: &Arrival) -> bool {
-        can_start(job, &self.handler_slots, &BTreeSet::new())
+        has_handler_slot(job, &self.handler_slots)
     }
 
     /// Adds a received delivery.
@@ -179,7 +178,7 @@ impl<T> Scheduler<T> {
     #[expect(clippy::needless_pass_by_value, reason = "a released slot must not be used again")]
     pub(crate) fn on_released(&mut self, slot: Slot) {
         self.on_not_republished(slot.job_id);
-        self.running -= 1;
+        self.slots.release(slot.queue);
         if let Some(index) = slot.limit_index {
             self.handler_slots[index] += slots_needed(slot.batch_role);
         }
@@ -236,7 +235,7 @@ impl<T> Scheduler<T> {
     pub(crate) fn next(&mut self, now: Instant, is_lost: impl Fn(&T) -> bool) -> Option<(Entry<T>, Slot)> {
         self.backlog.blocks.expire(now);
         self.backlog.expire_batch_waits(now);
-        while self.running < self.concurrency {
+        while self.slots.taken < self.slots.total {
             let (entry, mode) = self.choose(now)?;
             if !is_lost(&entry.item) {
                 let slot = self.acquire(&entry.arrival, mode);
@@ -287,7 +286,7 @@ impl<T> Scheduler<T> {
     /// out if suspects fill its prefetch, because the copy could never arrive.
     fn queues_awaiting_copy(&self) -> BTreeSet<usize> {
         let waits = |queue: &usize| {
-            let QueueProperties { prefetch, copies_come_first } = self.queues[*queue];
+            let QueueProperties { prefetch, copies_come_first, .. } = self.queues[*queue];
             !copies_come_first && self.backlog.suspect_count(*queue) < prefetch
         };
         self.expected.values().filter(|copy| copy.is_suspect).map(|copy| copy.queue).filter(waits).collect()
@@ -296,10 +295,10 @@ impl<T> Scheduler<T> {
     /// Removes an ordinary job that goes before the next suspect: one job per slot, and more until
     /// `ordinary_until`. A further prefetch of redelivered jobs follows, because a crash would raise their count.
     fn pop_overtaking(&mut self, starts: usize, now: Instant) -> Option<(Entry<T>, StartMode)> {
-        if starts < self.concurrency || self.ordinary_until.is_some_and(|until| now < until) {
+        if starts < self.slots.total || self.ordinary_until.is_some_and(|until| now < until) {
             return self.pop_ordinary(|_| true);
         }
-        let has_quota = starts - self.concurrency < self.queues.iter().map(|queue| queue.prefetch).sum();
+        let has_quota = starts - self.slots.total < self.queues.iter().map(|queue| queue.prefetch).sum();
         self.pop_ordinary(|job| has_quota && job.poison_risk == PoisonRisk::Redelivered)
     }
 
@@ -315,7 +314,8 @@ impl<T> Scheduler<T> {
         }
         let mode = self.suspect_start_mode(since, now)?;
         let may_start = |job: &Arrival| {
-            can_start(job, &self.handler_slots, &self.republishing) && !blocked.contains(&job.queue)
+            can_start(job, &self.slots, &self.handler_slots, &self.republishing)
+                && !blocked.contains(&job.queue)
         };
         let Some(suspect) = self.backlog.pop_suspect(may_start) else { return self.reopen() };
         let Arrival { job_id, needs_republish: awaits_copy, .. } = suspect.arrival;
@@ -328,7 +328,7 @@ impl<T> Scheduler<T> {
 
     /// Decides how a suspect starts that has waited from `since` on. Returns `None` if it keeps waiting.
     fn suspect_start_mode(&mut self, since: Instant, now: Instant) -> Option<StartMode> {
-        if self.running == 0 {
+        if self.slots.taken == 0 {
             self.cooldown_until = None;
             self.is_idle().then_some(StartMode::Isolated)
         } else if self.cooldown_until.is_some_and(|until| now < until) {
@@ -343,7 +343,7 @@ impl<T> Scheduler<T> {
 
     /// Returns `true` if all slots are free and all expected copies are at the back of their queues.
     fn is_idle(&self) -> bool {
-        self.running == 0 && !self.expected.values().any(|copy| self.queues[copy.queue].copies_come_first)
+        self.slots.taken == 0 && !self.expected.values().any(|copy| self.queues[copy.queue].copies_come_first)
     }
 
     /// Lets ordinary jobs go first for as long as they were blocked.
@@ -360,9 +360,9 @@ impl<T> Scheduler<T> {
 
     /// Removes the next ordinary job that can start and that `accepts` accepts, if any.
     fn pop_ordinary(&mut self, accepts: impl Fn(&Arrival) -> bool) -> Option<(Entry<T>, StartMode)> {
-        let entry = self
-            .backlog
-            .pop(|job| can_start(job, &self.handler_slots, &self.republishing) && accepts(job))?;
+        let entry = self.backlog.pop(|job| {
+            can_start(job, &self.slots, &self.handler_slots, &self.republishing) && accepts(job)
+        })?;
         if let Phase::Open { starts } = &mut self.phase {
             *starts = starts.saturating_add(1);
         }
@@ -371,7 +371,7 @@ impl<T> Scheduler<T> {
 
     /// Takes a slot for a job. Expects its copy from now on, because a copy may arrive before its confirm.
     fn acquire(&mut self, job: &Arrival, mode: StartMode) -> Slot {
-        self.running += 1;
+        self.slots.take(job.queue);
         if let Some(index) = job.limit_index {
             self.handler_slots[index] -= slots_needed(job.batch_role());
         }
@@ -389,15 +389,19 @@ impl<T> Scheduler<T> {
             mode,
             is_gated,
             batch_role: job.batch_role(),
+            queue: job.queue,
             limit_index: job.limit_index,
         }
     }
 }
 
-/// Returns `false` if the job's handler is at its limit, or if the job is a copy whose original is unsettled.
-fn can_start(job: &Arrival, handler_slots: &[usize], republishing: &BTreeSet<Uuid>) -> bool {
+/// Returns `false` if the job's queue or handler is at its limit, or if the job is a copy whose original is unsettled.
+fn can_start(job: &Arrival, slots: &Slots, handler_slots: &[usize], republishing: &BTreeSet<Uuid>) -> bool {
+    slots.free(job.queue) > 0 && has_handler_slot(job, handler_slots) && !republishing.contains(&job.job_id)
+}
+
+fn has_handler_slot(job: &Arrival, handler_slots: &[usize]) -> bool {
     job.limit_index.is_none_or(|index| handler_slots[index] >= slots_needed(job.batch_role()))
-        && !republishing.contains(&job.job_id)
 }
 
 #[cfg(test)]

@@ -82,7 +82,8 @@ struct Model {
 
 impl Model {
     fn new(concurrency: usize, prefetch: usize) -> Self {
-        let properties = |copies_come_first| QueueProperties { prefetch, copies_come_first };
+        let properties =
+            |copies_come_first| QueueProperties { slots: QueueSlots::ALL, prefetch, copies_come_first };
         let now = Instant::now();
         Model {
             scheduler: Scheduler::new(
@@ -479,8 +480,11 @@ fn ordinary_jobs_start_again_when_a_waiting_suspect_is_lost() {
 #[test]
 fn a_suspect_gets_its_turn_on_a_throttled_queue() {
     let (start, pause) = (Instant::now(), Duration::from_millis(100));
-    let mut scheduler =
-        Scheduler::new(4, &[], vec![QueueProperties { prefetch: 100, copies_come_first: false }]);
+    let mut scheduler = Scheduler::new(
+        4,
+        &[],
+        vec![QueueProperties { slots: QueueSlots::ALL, prefetch: 100, copies_come_first: false }],
+    );
     for poison_risk in std::iter::once(PoisonRisk::Suspect).chain([PoisonRisk::None; 50]) {
         let (job_id, overdue_at) = (Uuid::now_v7(), start + Duration::from_secs(900));
         let arrival = Arrival {

@@ -1,0 +1,62 @@
+//! The division of a worker's slots among its queues. Pure.
+
+/// Limits of one queue in a worker.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct QueueSlots {
+    /// Maximum number of slots that the queue takes.
+    pub(crate) max: usize,
+    /// True if the queue leaves a free slot for each idle queue.
+    pub(crate) leaves_room: bool,
+}
+
+impl QueueSlots {
+    /// The limits of a queue that may take all slots.
+    pub(crate) const ALL: Self = QueueSlots { max: usize::MAX, leaves_room: false };
+}
+
+/// The slots of a worker, and their use.
+#[derive(Debug)]
+pub(crate) struct Slots {
+    pub(crate) total: usize,
+    pub(crate) taken: usize,
+    /// Limits and taken slots, by queue index.
+    queues: Vec<(QueueSlots, usize)>,
+    /// Number of queues that have no slot.
+    idle: usize,
+}
+
+impl Slots {
+    /// Creates the state from the limits and the taken slots of each queue.
+    pub(crate) fn new(total: usize, queues: impl IntoIterator<Item = (QueueSlots, usize)>) -> Self {
+        let queues = Vec::from_iter(queues);
+        let (taken, idle) =
+            (queues.iter().map(|it| it.1).sum(), queues.iter().filter(|it| it.1 == 0).count());
+        Slots { total, taken, queues, idle }
+    }
+
+    /// Returns the number of further slots that a queue may take now.
+    #[inline]
+    pub(crate) fn free(&self, queue: usize) -> usize {
+        let ((limits, own), free) = (self.queues[queue], self.total.saturating_sub(self.taken));
+        let first = usize::from(own == 0);
+        let kept = if limits.leaves_room { kept_free(self.total, self.idle - first) } else { 0 };
+        free.saturating_sub(kept).max(first.min(free)).min(limits.max.saturating_sub(own))
+    }
+
+    pub(crate) fn take(&mut self, queue: usize) {
+        self.idle -= usize::from(self.queues[queue].1 == 0);
+        self.queues[queue].1 += 1;
+        self.taken += 1;
+    }
+
+    pub(crate) fn release(&mut self, queue: usize) {
+        self.taken -= 1;
+        self.queues[queue].1 -= 1;
+        self.idle += usize::from(self.queues[queue].1 == 0);
+    }
+}
+
+/// Returns the number of slots that stay free for `idle` queues. Many queues share half of the slots.
+pub(crate) fn kept_free(total: usize, idle: usize) -> usize {
+    idle.min(total / 2)
+}
