@@ -5,7 +5,6 @@
 
 pub(crate) const FAILING_KEY: &str = "the followers of a waiting order key fill the prefetch of its shard";
 pub(crate) const LIMITED_KEY: &str = "a rate key can pause only its whole queue";
-pub(crate) const CANCELLED_BACKLOG: &str = "new jobs of a rate key wait for its cancelled jobs";
 
 pub(crate) const REUSED_ID: &str = "a message is dropped because another message had its id";
 pub(crate) const FOREIGN_ROUTE: &str = "a release runs an event that only another release has bound";
@@ -25,7 +24,6 @@ pub(crate) const EXPIRED_HOLDER: &str = "an expired job keeps its unique key";
 pub(crate) const KNOWN_FAULTS: &[&str] = &[
     FAILING_KEY,
     LIMITED_KEY,
-    CANCELLED_BACKLOG,
     REUSED_ID,
     FOREIGN_ROUTE,
     INTAKE_WAIT,

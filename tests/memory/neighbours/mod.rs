@@ -1,6 +1,7 @@
 //! One queue or key is in trouble, and the others continue. All queues have the production defaults.
 
 mod queues;
+mod rate_backlogs;
 
 use std::time::Duration;
 

@@ -6,7 +6,7 @@ use queuey::{
 };
 
 use super::prelude::*;
-use crate::known_faults::{CANCELLED_BACKLOG, FAILING_KEY, LIMITED_KEY};
+use crate::known_faults::{FAILING_KEY, LIMITED_KEY};
 
 const PROMPT: &str = "another queue, key or subscription doesn't hold up a healthy job";
 const TROUBLED: &str = "troubled job";
@@ -131,7 +131,6 @@ impl Feature for Neighbours {
         let rule = match self.trouble {
             Trouble::FailingKey(_) if view.count_jobs(Queue::Right, 0) > PREFETCH => FAILING_KEY,
             Trouble::LimitedKey => LIMITED_KEY,
-            Trouble::CancelledBacklog(jobs) if jobs > PREFETCH => CANCELLED_BACKLOG,
             _ => PROMPT,
         };
         let allowed =

@@ -183,16 +183,10 @@ impl Ledger {
             iter::once(&job.key).chain(&job.aliases).map(|key| (*key, Quota::whole(job.rate)))
         });
         for (key, quota) in own.clone() {
-            if let Some(window) = self.windows.get_mut(&key)
+            if let Some((window, job)) = self.windows.get_mut(&key).zip(job)
                 && window.full_until(quota, now).is_some()
             {
-                let priority = job.map_or(0, |job| job.priority);
-                return Decision::Defer(window.defer(
-                    quota,
-                    priority,
-                    now,
-                    (now - self.created_at).as_secs(),
-                ));
+                return Decision::Defer(window.defer(job, now, (now - self.created_at).as_secs()));
             }
         }
         if !self.queue_wait(rate, now).is_zero() {

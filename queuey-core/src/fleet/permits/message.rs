@@ -64,6 +64,9 @@ pub(crate) struct KeyLimit {
     /// The same key under the job's former names. A start counts for each, so the rate holds between releases.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) aliases: Vec<u64>,
+    /// Time of the job's enqueue, in milliseconds since the Unix epoch. Zero if the worker doesn't report it.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub(crate) since_ms: u64,
 }
 
 /// Permits of one key that count until `until_ms`, in milliseconds since the Unix epoch.
@@ -103,8 +106,19 @@ impl KeyLimit {
     pub(crate) fn new(job: &str, key: &str, rate: Rate) -> Self {
         let bytes = job.bytes().chain([0]).chain(key.bytes());
         let step = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
-        KeyLimit { key: bytes.fold(0xcbf2_9ce4_8422_2325, step), rate, priority: 0, aliases: Vec::new() }
+        KeyLimit {
+            key: bytes.fold(0xcbf2_9ce4_8422_2325, step),
+            rate,
+            priority: 0,
+            aliases: Vec::new(),
+            since_ms: 0,
+        }
     }
+}
+
+#[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn is_zero(number: &u64) -> bool {
+    *number == 0
 }
 
 pub(crate) fn encode(message: &impl Serialize) -> Vec<u8> {

@@ -16,6 +16,7 @@
 
 pub(crate) mod message;
 mod transport;
+mod deferred;
 mod window;
 pub(crate) mod share;
 pub(crate) mod guard;

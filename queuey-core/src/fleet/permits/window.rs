@@ -1,23 +1,14 @@
 //! The sliding window of one limit, and the delays of the jobs that exceed the limit.
 
-use std::{
-    collections::{BTreeMap, VecDeque},
-    time::Duration,
-};
+use std::{collections::VecDeque, time::Duration};
 
 use tokio::time::Instant;
 
-use super::message::LEASE;
+use super::{
+    deferred::Deferred,
+    message::{KeyLimit, LEASE},
+};
 use crate::Rate;
-
-/// Longest deferral, as a power of two in seconds. Delays are powers of two, because each needs a delay queue.
-const MAX_DELAY_EXPONENT: u32 = 12;
-
-/// Longest deferral in seconds, unless a key has very many jobs. A higher rate applies to them within this time.
-const USUAL_MAX_DELAY: u64 = 256;
-
-/// Number of a key's jobs per second that may return only to be deferred again, before the delays grow further.
-const MAX_RETURNS_PER_SECOND: u64 = 10;
 
 /// Maximum time for which a queue's unused rate accumulates. It makes up for late requests.
 pub(super) const MAX_CATCH_UP: Duration = Duration::from_millis(100);
@@ -54,9 +45,8 @@ pub(super) struct Window {
     pub(super) shared: usize,
     /// Times at which the used permits are free again, in ascending order.
     used: VecDeque<Instant>,
-    /// Number of deferred jobs, by the second of their return and their priority.
-    returning: BTreeMap<(u64, u8), usize>,
-    /// Time of the last review of `returning`, and the number of permits granted since.
+    deferred: Deferred,
+    /// Time of the last review of `deferred`, and the number of permits granted since.
     review: Option<(Instant, usize)>,
 }
 
@@ -95,34 +85,21 @@ impl Window {
     }
 
     /// Chooses the delay in seconds for a job that finds the window full. `second` is `now` in whole seconds.
-    ///
-    /// A job gets a delay if, with twice that delay, a permit would be free before a job returns for it. The
-    /// number of a job's deferrals therefore grows only with the logarithm of its wait, up to [`USUAL_MAX_DELAY`].
-    pub(super) fn defer(&mut self, quota: Quota, priority: u8, now: Instant, second: u64) -> u64 {
+    pub(super) fn defer(&mut self, job: &KeyLimit, now: Instant, second: u64) -> u64 {
+        let quota = Quota::whole(job.rate);
         self.review(quota, now);
-        let is_needed = |delay: &u64| {
-            let returning = self.returning.range((second + 1, 0)..=(second + delay, u8::MAX));
-            let jobs: usize =
-                returning.filter(|((_, other), _)| *other >= priority).map(|(_, jobs)| jobs).sum();
-            let (horizon, period) = (2 * delay - 1, quota.period.as_secs());
-            let rest = Duration::from_secs(horizon % period) + Duration::from_millis(999);
-            let permits = quota
-                .count
-                .saturating_mul((horizon / period) as usize)
-                .saturating_add(self.freed_by(now + rest));
-            jobs < permits || *delay >= USUAL_MAX_DELAY && (jobs as u64) < delay * MAX_RETURNS_PER_SECOND
-        };
-        let delay = (0..MAX_DELAY_EXPONENT).map(|exponent| 1 << exponent).find(is_needed);
-        let delay = delay.unwrap_or(1 << MAX_DELAY_EXPONENT);
-        *self.returning.entry((second + delay, priority)).or_default() += 1;
-        delay
+        let (used, period) = (&self.used, quota.period.as_secs());
+        self.deferred.add((job.priority, job.since_ms), second, |seconds| {
+            let rest = now + Duration::from_secs(seconds % period) + Duration::from_millis(999);
+            let whole = quota.count.saturating_mul((seconds / period) as usize);
+            whole.saturating_add(used.partition_point(|at| *at <= rest))
+        })
     }
 
     /// Forgets the past, and returns the number of remaining entries.
     pub(super) fn sweep(&mut self, now: Instant, second: u64) -> usize {
         self.used.drain(..self.freed_by(now));
-        self.returning.retain(|(at, _), _| *at > second);
-        self.single() + self.shared + self.returning.len()
+        self.single() + self.shared + self.deferred.sweep(second)
     }
 
     /// Forgets the deferred jobs if at most half of the permits were used. Such jobs were purged or cancelled.
@@ -131,7 +108,7 @@ impl Window {
         if now - since >= MIN_REVIEW_TIME.max(2 * quota.period) {
             let periods = (now - since).div_duration_f64(quota.period) as usize;
             if granted <= quota.count.saturating_mul(periods) / 2 {
-                self.returning.clear();
+                self.deferred = Deferred::default();
             }
             self.review = Some((now, 0));
         }
@@ -144,14 +121,60 @@ impl Window {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use super::*;
+
+    /// Lets a backlog arrive within 20 s, in `waves` waves. Returns the delays, and the returns in each of the `seconds`.
+    fn run_backlog(rate: &str, jobs: u64, waves: u64, seconds: u64) -> (Vec<u64>, Vec<usize>) {
+        let (mut window, began) = (Window::default(), Instant::now());
+        let limit = KeyLimit::new("job", "key", rate.parse().unwrap());
+        let (mut due, mut delays, mut returns) = (BTreeMap::<u64, Vec<u64>>::new(), Vec::new(), Vec::new());
+        for second in 0..seconds {
+            let (now, quota) = (began + Duration::from_secs(second), Quota::whole(limit.rate));
+            let returned = due.remove(&second).unwrap_or_default();
+            returns.push(returned.len());
+            window.sweep(now, second);
+            let new = (0..if second < 20 { jobs / 20 } else { 0 })
+                .map(|job| (second * jobs / 20 + job) * waves / jobs * 1_000);
+            for since_ms in returned.into_iter().chain(new) {
+                if window.full_until(quota, now).is_none() {
+                    window.lease();
+                    window.leased -= 1;
+                    window.add_used(1, now + quota.period);
+                } else {
+                    delays.push(window.defer(&KeyLimit { since_ms, ..limit.clone() }, now, second));
+                    due.entry(second + delays[delays.len() - 1]).or_default().push(since_ms);
+                }
+            }
+        }
+        (delays, returns)
+    }
 
     #[test]
     fn only_a_very_long_backlog_is_deferred_for_more_than_five_minutes() {
-        let (mut window, now) = (Window::default(), Instant::now());
-        let quota = Quota::whole("10/m".parse().unwrap());
-        let delays: Vec<u64> = (0..50_000).map(|_| window.defer(quota, 0, now, 0)).collect();
-        assert_eq!(delays[..1_000].iter().max(), Some(&256));
-        assert_eq!(delays.last(), Some(&4_096));
+        assert_eq!(run_backlog("10/m", 1_000, 1, 3 * 3_600).0.iter().max(), Some(&256));
+    }
+
+    fn peak_per_minute(returns: &[usize]) -> usize {
+        returns.windows(60).map(|minute| minute.iter().sum()).max().unwrap()
+    }
+
+    #[test]
+    fn many_small_waves_do_not_return_together() {
+        let peak = peak_per_minute(&run_backlog("2/s", 8_000, 80, 300).1);
+        assert!(peak <= 4_000, "{peak}");
+    }
+
+    #[test]
+    #[ignore = "long: scripts/test --all"]
+    fn at_most_a_tenth_of_a_very_long_backlog_returns_in_a_minute() {
+        for (rate, waves) in [("10/m", 1), ("2/s", 20), ("2/s", 400), ("10/s", 1), ("10/s", 20)] {
+            let (delays, returns) = run_backlog(rate, 100_000, waves, 3 * 3_600);
+            let peak = peak_per_minute(&returns);
+            println!("{rate} in {waves} waves: {peak}");
+            assert!(peak <= 10_000, "{rate} in {waves} waves: {peak}");
+            assert!(delays.iter().all(|delay| *delay <= 4_096));
+        }
     }
 }

@@ -239,5 +239,6 @@ fn key_limit(handler: &RegisteredHandler, job: &Execution) -> Option<KeyLimit> {
     let key = catch_panic(|| read_key(&job.delivery.envelope().payload)).unwrap_or(Ok(None)).ok()?;
     let (priority, key) = (job.delivery.envelope().priority, key.unwrap_or_default());
     let aliases = handler.aliases.iter().map(|alias| KeyLimit::new(alias, &key, rate).key).collect();
-    Some(KeyLimit { priority, aliases, ..KeyLimit::new(handler.job, &key, rate) })
+    let since_ms = job.delivery.envelope().enqueued_at_ms;
+    Some(KeyLimit { priority, aliases, since_ms, ..KeyLimit::new(handler.job, &key, rate) })
 }
