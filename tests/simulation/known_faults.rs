@@ -4,7 +4,6 @@
 //! one, remove it here and in its feature, and see the simulation fail.
 
 pub(crate) const FAILING_KEY: &str = "the followers of a waiting order key fill the prefetch of its shard";
-pub(crate) const LIMITED_KEY: &str = "a rate key can pause only its whole queue";
 
 pub(crate) const REUSED_ID: &str = "a message is dropped because another message had its id";
 pub(crate) const FOREIGN_ROUTE: &str = "a release runs an event that only another release has bound";
@@ -23,7 +22,6 @@ pub(crate) const EXPIRED_HOLDER: &str = "an expired job keeps its unique key";
 
 pub(crate) const KNOWN_FAULTS: &[&str] = &[
     FAILING_KEY,
-    LIMITED_KEY,
     REUSED_ID,
     FOREIGN_ROUTE,
     INTAKE_WAIT,

@@ -101,7 +101,7 @@ fn of_behavior(behavior: Behavior) -> Option<&'static str> {
         Behavior::FailOnce | Behavior::PanicOnce => "retry",
         Behavior::FailAlways | Behavior::Fatal => "dead letter",
         Behavior::Defer { .. } => "deferral",
-        Behavior::RateLimited { .. } => "rate limited",
+        Behavior::RateLimited { .. } | Behavior::KeyLimited { .. } => "rate limited",
     })
 }
 

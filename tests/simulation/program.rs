@@ -325,6 +325,9 @@ pub(crate) fn result_of(behavior: Behavior, ctx: &JobContext) -> (Ending, Option
         (Behavior::Defer { ms }, Turn { deferrals: 0, .. }) => {
             (Ending::Deferred { ms }, Some(JobError::deferred(time(ms))))
         }
+        (Behavior::KeyLimited { ms }, Turn { deferrals: 0, .. }) => {
+            (Ending::Deferred { ms }, Some(JobError::key_limited(Duration::from_millis(ms), "limited")))
+        }
         (Behavior::RateLimited { ms }, Turn { deferrals: 0, .. }) => {
             (Ending::Deferred { ms }, Some(JobError::rate_limited(time(ms), "limited")))
         }

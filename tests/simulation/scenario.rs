@@ -178,6 +178,9 @@ pub(crate) enum Behavior {
     RateLimited {
         ms: u64,
     },
+    KeyLimited {
+        ms: u64,
+    },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -59,6 +59,8 @@ pub enum JobErrorKind {
     Discard,
     /// Requeue the job immediately, without using up an attempt.
     Requeue,
+    /// Defer the job by this delay and pause its rate key. See [`JobError::key_limited`].
+    KeyLimited(Duration),
 }
 
 impl JobError {
@@ -105,7 +107,7 @@ impl JobError {
     /// The job is [`deferred`](Self::deferred) by `delay`. This process pauses the queue for `delay`, capped
     /// at 15 min. Up to 10 % is added to the pause, so that workers resume at different times. The backlog
     /// stays on the queue. With [`WorkerBuilder::control`](crate::WorkerBuilder::control), all workers pause
-    /// the queue.
+    /// the queue. If the limit applies to one host or customer, use [`key_limited`](Self::key_limited).
     ///
     /// ```
     /// # extern crate queuey_core as queuey;
@@ -122,6 +124,24 @@ impl JobError {
     /// ```
     pub fn rate_limited(delay: Duration, why: impl Into<String>) -> Self {
         Self::with_source(JobErrorKind::RateLimited(delay), why.into())
+    }
+
+    /// Defers the job and pauses its rate key. Use it when one host or customer reports a rate limit.
+    ///
+    /// The job is [`deferred`](Self::deferred) by `delay`. For that time, capped at a day, no worker gets a permit
+    /// for a job of this type with the same `rate_by` value. Those jobs wait on the broker, and use up no
+    /// `max_deferrals`. Without `rate_by`, the whole job type pauses. Without a `rate`, it pauses only in this worker.
+    ///
+    /// ```
+    /// # extern crate queuey_core as queuey;
+    /// use std::time::Duration;
+    /// use queuey::{JobError, JobErrorKind};
+    ///
+    /// let error = JobError::key_limited(Duration::from_secs(30), "HTTP 429");
+    /// assert_eq!(error.kind(), JobErrorKind::KeyLimited(Duration::from_secs(30)));
+    /// ```
+    pub fn key_limited(delay: Duration, reason: impl Into<String>) -> Self {
+        Self::with_source(JobErrorKind::KeyLimited(delay), reason.into())
     }
 
     /// Discards the job. The worker acknowledges, logs and counts it, and creates no dead letter.
@@ -224,6 +244,7 @@ impl JobError {
             JobErrorKind::Fatal => f.write_str("fatal")?,
             JobErrorKind::Deferred(delay) => write!(f, "deferred for {}", format_short(delay))?,
             JobErrorKind::RateLimited(delay) => write!(f, "rate limited for {}", format_short(delay))?,
+            JobErrorKind::KeyLimited(delay) => write!(f, "key limited for {}", format_short(delay))?,
             JobErrorKind::Discard => f.write_str("discarded")?,
             JobErrorKind::Requeue => f.write_str("requeued")?,
         }

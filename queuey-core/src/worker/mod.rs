@@ -38,6 +38,7 @@ mod waits;
 mod recent;
 mod inquiry;
 mod lease;
+mod key_pauses;
 mod queue_state;
 mod subscription;
 mod slots;

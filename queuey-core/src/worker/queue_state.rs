@@ -11,6 +11,7 @@ use tokio::{sync::watch, time::Instant};
 use crate::{
     observe::StallReason,
     worker::{
+        key_pauses::KeyPauses,
         recent::RecentJobs,
         stats::{Counters, Stats, snapshot},
         waits::Waits,
@@ -25,6 +26,7 @@ pub(crate) struct QueueState {
     /// `None` if the worker ignores control messages.
     pub(crate) recent: Option<Mutex<RecentJobs>>,
     pub(crate) waits: Arc<Waits>,
+    pub(crate) key_pauses: Arc<KeyPauses>,
     /// Start and reason of the queue's stall. `None` unless the health task has reported one.
     pub(crate) stall: watch::Sender<Option<(Instant, StallReason)>>,
     /// Number of jobs in the backlog. Zero unless the queue has a batch handler.

@@ -6,9 +6,10 @@ use queuey::{
 };
 
 use super::prelude::*;
-use crate::known_faults::{FAILING_KEY, LIMITED_KEY};
+use crate::{history::Ending, known_faults::FAILING_KEY};
 
 const PROMPT: &str = "another queue, key or subscription doesn't hold up a healthy job";
+const PAUSED: &str = "a limited key gets no call beyond those that were permitted";
 const TROUBLED: &str = "troubled job";
 const HEALTHY: &str = "healthy job";
 
@@ -20,6 +21,9 @@ const MAX_WAIT_MS: u64 = 4_000;
 
 /// Time that ten jobs of one rate key need, if their delays double.
 const RATE_WAIT_MS: u64 = 10_000;
+
+/// Time for which a permit lasts, with the layers before its handler.
+const PERMIT_MS: u64 = 1_600;
 
 /// The smallest prefetch of a side queue or of a shard.
 const PREFETCH: usize = 16;
@@ -130,7 +134,6 @@ impl Feature for Neighbours {
         [TROUBLED, HEALTHY].into_iter().for_each(|role| view.check_promises(role));
         let rule = match self.trouble {
             Trouble::FailingKey(_) if view.count_jobs(Queue::Right, 0) > PREFETCH => FAILING_KEY,
-            Trouble::LimitedKey => LIMITED_KEY,
             _ => PROMPT,
         };
         let allowed =
@@ -138,6 +141,22 @@ impl Feature for Neighbours {
         let waited = |job: &SideJob| view.calm_ms(job, job.due..job.started(), &[TROUBLED, HEALTHY]);
         for job in view.jobs(HEALTHY).into_iter().filter(|job| waited(job) > allowed) {
             view.report(rule, &[job]);
+        }
+        if self.trouble == Trouble::LimitedKey {
+            check_pause(view);
+        }
+    }
+}
+
+/// Checks that the troubled jobs don't run during their pause. A worker with a fault may fail to announce the pause.
+fn check_pause(view: &View<'_>) {
+    let (jobs, round_trip) = (view.jobs(TROUBLED), view.longest_round_trip());
+    let Some(limited) = jobs.first().and_then(|job| job.runs.first()) else { return };
+    let announced = limited.end + PERMIT_MS + 2 * round_trip;
+    if matches!(limited.ending, Ending::Deferred { .. }) && !view.is_disturbed(limited.end..announced) {
+        let pause = announced..limited.end + TROUBLE_MS - 1;
+        for job in jobs.iter().filter(|job| job.runs.iter().any(|run| pause.contains(&run.start))) {
+            view.report(PAUSED, &[jobs[0], job]);
         }
     }
 }
@@ -159,8 +178,12 @@ impl Neighbours {
                 }
             }
             Trouble::LimitedKey => {
-                let behavior = Behavior::RateLimited { ms: TROUBLE_MS };
+                let behavior = Behavior::KeyLimited { ms: TROUBLE_MS };
                 stage.enqueue(Call(Payload { behavior, ..add(Queue::Left) }), now()).await;
+                for _ in 0..3 {
+                    wait(700).await;
+                    stage.enqueue(Call(add(Queue::Left)), now()).await;
+                }
             }
             Trouble::CancelledBacklog(jobs) => {
                 for job in (0..jobs).map(|_| add(Queue::Left)) {
@@ -205,6 +228,10 @@ fn each_rule_can_fail() {
     let plan = Neighbours { at_ms: 0, trouble: Trouble::BadSubscription };
     let late = || forged::job(HEALTHY, 0).ran(20_000);
     assert_eq!(forged::broken(&plan, &[late(), forged::job(TROUBLED, 0).ran(20_000)]), [PROMPT]);
+    let limited =
+        forged::job(TROUBLED, 0).ran_as(10_000, |run| run.ending = Ending::Deferred { ms: TROUBLE_MS });
+    let jobs = [limited.ran(25_000), forged::job(TROUBLED, 0).ran(15_000)];
+    assert_eq!(forged::broken(&Neighbours { trouble: Trouble::LimitedKey, ..plan }, &jobs), [PAUSED]);
     assert_eq!(
         forged::broken(
             &plan,

@@ -101,6 +101,13 @@ impl<'a> View<'a> {
         self.workers.iter().map(|worker| worker.round_trip).max().unwrap_or(0)
     }
 
+    /// Returns `true` if a fault, an alarm or a change of the workers falls into `time`.
+    pub(crate) fn is_disturbed(&self, time: Range<u64>) -> bool {
+        let stops = self.workers.iter().map(|worker| worker.serving.end).filter(|end| *end != OPEN);
+        let mut all = self.disturbances.iter().cloned().chain(stops.map(|end| end..end + RECOVERY_MS));
+        all.any(|other| other.start < time.end && time.start < other.end)
+    }
+
     /// Returns the part of `time` in which only the jobs with these `roles` could hold a job up. The rest has a fault, a
     /// change of the workers, few slots, or a long run of another feature on the job's queue.
     pub(crate) fn calm_ms(&self, job: &SideJob, time: Range<u64>, roles: &[&str]) -> u64 {

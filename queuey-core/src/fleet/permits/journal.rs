@@ -66,7 +66,12 @@ mod tests {
         {
             let mut journal = Journal::default();
             for tag in 0..records {
-                journal.push(tag, None, vec![Grant { key: tag, count: 1, until_ms: 900_000 }], began);
+                journal.push(
+                    tag,
+                    None,
+                    vec![Grant { key: tag, count: 1, until_ms: 900_000, is_pause: false }],
+                    began,
+                );
             }
             let (grants, tags) = journal.compact(Now { at: began + Duration::from_millis(ms), ms });
             assert_eq!((grants.len(), tags.len()), (republished, acked));

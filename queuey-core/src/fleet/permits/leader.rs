@@ -206,6 +206,13 @@ impl Leader {
     }
 }
 
+/// Returns the publishes with which any worker pauses keys. Each leader keeps them like a former leader's records.
+pub(crate) fn pause_records(pauses: &[Grant]) -> Vec<Outgoing> {
+    let record =
+        |grants: &[Grant]| Message::Record { term: Uuid::nil(), grants: grants.to_vec(), request: None };
+    pauses.chunks(MAX_RECORD_GRANTS).map(|grants| Outgoing::Record(encode(&record(grants)))).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::{super::message::KeyLimit, *};

@@ -82,6 +82,7 @@ impl Ledger {
             key,
             count,
             until_ms: now.ms + clock::millis(LEASE + period),
+            is_pause: false,
         });
         let grants: Vec<_> = grants.collect();
         self.leases.extend((!grants.is_empty()).then_some(lease));
@@ -112,7 +113,8 @@ impl Ledger {
         let is_hungry = self.refused_at.is_some_and(|at| now.at - at < HUNGER_TIME);
         let others_wish = if is_hungry { single + single / 2 + 1 } else { single };
         let count = self.shares.renew((worker, wish), quota, (free, others_wish), now.at);
-        let grant = Grant { key: QUEUE_KEY, count, until_ms: now.ms + clock::millis(LEASE + quota.period) };
+        let until_ms = now.ms + clock::millis(LEASE + quota.period);
+        let grant = Grant { key: QUEUE_KEY, count, until_ms, is_pause: false };
         (count, Vec::from_iter((count > 0).then_some(grant)))
     }
 
@@ -152,10 +154,13 @@ impl Ledger {
         }
     }
 
-    /// Counts the grants of another leader.
+    /// Counts the grants of another leader, and the pauses of any worker.
     pub(super) fn load(&mut self, grants: &[Grant], now: Now) {
         for (grant, free_at) in with_ends(grants, now) {
-            self.window(grant.key).add_used(grant.count.min(MAX_ENTRIES), free_at);
+            match grant.is_pause {
+                true => self.window(grant.key).pause(free_at),
+                false => self.window(grant.key).add_used(grant.count.min(MAX_ENTRIES), free_at),
+            }
         }
     }
 

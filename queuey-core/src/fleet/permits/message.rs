@@ -20,7 +20,8 @@ pub(crate) enum Message {
         id: Uuid,
         used: bool,
     },
-    /// Permits that the next leader must count. `term` identifies the leader that has published the record.
+    /// Permits that the next leader must count. `term` identifies the leader that has published the record. Any
+    /// worker pauses keys with a record of the nil term.
     Record {
         term: Uuid,
         grants: Vec<Grant>,
@@ -75,6 +76,9 @@ pub(crate) struct Grant {
     pub(crate) key: u64,
     pub(crate) count: usize,
     pub(crate) until_ms: u64,
+    /// True if the key has no permits at all until then. An earlier version counts `count` for one period instead.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) is_pause: bool,
 }
 
 /// The leader's reply to a request.

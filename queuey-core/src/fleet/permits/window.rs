@@ -45,6 +45,8 @@ pub(super) struct Window {
     pub(super) shared: usize,
     /// Times at which the used permits are free again, in ascending order.
     used: VecDeque<Instant>,
+    /// End of the time without any permit. `None` if the key is not paused.
+    paused_until: Option<Instant>,
     deferred: Deferred,
     /// Time of the last review of `deferred`, and the number of permits granted since.
     review: Option<(Instant, usize)>,
@@ -53,6 +55,9 @@ pub(super) struct Window {
 impl Window {
     /// Returns `None` if a permit is free, otherwise the earliest time at which a permit may be free.
     pub(super) fn full_until(&mut self, quota: Quota, now: Instant) -> Option<Instant> {
+        if let Some(until) = self.paused_until.filter(|until| *until > now) {
+            return Some(until);
+        }
         // Later times come from a former leader's wrong clock, or from a former rate.
         let latest = now + LEASE + quota.period;
         self.used.iter_mut().rev().take_while(|at| **at > latest).for_each(|at| *at = latest);
@@ -64,6 +69,13 @@ impl Window {
     /// Returns the number of permits in use outside the shares.
     pub(super) fn single(&self) -> usize {
         self.leased + self.used.len()
+    }
+
+    /// Refuses all permits up to `until`, or up to the end of a longer pause.
+    pub(super) fn pause(&mut self, until: Instant) {
+        self.paused_until = self.paused_until.max(Some(until));
+        // The permits of a pause stay unused although the deferred jobs exist.
+        self.review = self.paused_until.map(|until| (until, 0));
     }
 
     /// Counts a new permit as leased.
@@ -89,17 +101,23 @@ impl Window {
         let quota = Quota::whole(job.rate);
         self.review(quota, now);
         let (used, period) = (&self.used, quota.period.as_secs());
+        let pause = self.paused_until.map_or(Duration::ZERO, |until| until - now);
         self.deferred.add((job.priority, job.since_ms), second, |seconds| {
             let rest = now + Duration::from_secs(seconds % period) + Duration::from_millis(999);
-            let whole = quota.count.saturating_mul((seconds / period) as usize);
-            whole.saturating_add(used.partition_point(|at| *at <= rest))
+            let (periods, freed) = match seconds.checked_sub(pause.as_secs()) {
+                _ if pause.is_zero() => (seconds / period, used.partition_point(|at| *at <= rest)),
+                Some(after_pause) => (after_pause / period + 1, 0),
+                None => (0, 0),
+            };
+            quota.count.saturating_mul(periods as usize).saturating_add(freed)
         })
     }
 
     /// Forgets the past, and returns the number of remaining entries.
     pub(super) fn sweep(&mut self, now: Instant, second: u64) -> usize {
         self.used.drain(..self.freed_by(now));
-        self.single() + self.shared + self.deferred.sweep(second)
+        self.paused_until.take_if(|until| *until <= now);
+        self.single() + self.shared + self.deferred.sweep(second) + usize::from(self.paused_until.is_some())
     }
 
     /// Forgets the deferred jobs if at most half of the permits were used. Such jobs were purged or cancelled.

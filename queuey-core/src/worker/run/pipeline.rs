@@ -26,6 +26,7 @@ use crate::{
         shared::WorkerShared,
         start::{
             decide::{Facts, Skip, StartDecision, decide},
+            rates::pause_key,
             run_lock::take_run_lock,
             skip::{Skipped, settle_skipped},
         },
@@ -115,7 +116,8 @@ impl Pipeline {
 
         // 3. Decode the payload, and run the layers and the handler.
         let Execution { delivery, queue, handler, call_guard, .. } = job;
-        let registered = shared.settings.registry.get(handler.expect("a job without a handler is skipped"));
+        let handler = handler.expect("a job without a handler is skipped");
+        let registered = shared.settings.registry.get(handler);
         let context = &mut DeliveryContext::new(shared, queue, Some(registered), registered.job, &*delivery);
         let Some(attempt) =
             run_attempt(context, registered, &self.in_flight, delivery, (call_guard, lock.as_mut())).await
@@ -123,8 +125,14 @@ impl Pipeline {
             return Disposition::Aborted;
         };
         drop(lock);
-        if let Outcome::Failed { kind: JobErrorKind::RateLimited(delay), reason, .. } = &attempt.outcome {
-            shared.pauses.pause_for_rate_limit(queue, *delay, reason);
+        match &attempt.outcome {
+            Outcome::Failed { kind: JobErrorKind::RateLimited(delay), reason, .. } => {
+                shared.pauses.pause_for_rate_limit(queue, *delay, reason);
+            }
+            Outcome::Failed { kind: JobErrorKind::KeyLimited(delay), .. } => {
+                pause_key(shared, (queue, handler), attempt.delivery.envelope(), *delay);
+            }
+            _ => {}
         }
 
         // 4. Release the slot, so that the next job runs while this job waits for the broker.

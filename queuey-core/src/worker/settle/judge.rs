@@ -92,9 +92,9 @@ pub(crate) fn judge<'a>(outcome: Outcome, case: impl FnOnce() -> Case<'a>) -> Ve
         JobErrorKind::Retryable => retry_or_give_up(case, None, reason),
         JobErrorKind::RetryAfter(delay) => retry_or_give_up(case, Some(delay), reason),
         JobErrorKind::Fatal => Verdict::dead(DeadLetterCause::Fatal, reason),
-        JobErrorKind::Deferred(delay) | JobErrorKind::RateLimited(delay) => {
-            defer_or_give_up(case, delay, reason)
-        }
+        JobErrorKind::Deferred(delay)
+        | JobErrorKind::RateLimited(delay)
+        | JobErrorKind::KeyLimited(delay) => defer_or_give_up(case, delay, reason),
         JobErrorKind::Discard => Verdict { settlement: Settlement::Discard, reason },
         JobErrorKind::Requeue => republish(case, pause.map_or(0, |_| case.envelope.priority), reason),
     }

@@ -95,7 +95,8 @@ impl Claims {
                     messages,
                 },
             );
-            let task = PermitTask { queue, messages: outbox, replies: replies.clone() };
+            let pauses = shared.states[queue].key_pauses.clone();
+            let task = PermitTask { queue, messages: outbox, pauses, replies: replies.clone() };
             let tries = Resubscribe::new(&shared.outages, Topic::Permits, consumed.name);
             claims.tasks.spawn(async move {
                 if let Some(transport) = backend.permit_transport() {

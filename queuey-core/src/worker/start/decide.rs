@@ -46,7 +46,7 @@ pub(crate) enum Skip {
     },
     /// The job's type has moved to another queue, whose rate or order must apply.
     Moved,
-    /// The leader has deferred the job by this time, because its key is at its rate.
+    /// The job is deferred by this time, because its key is at its rate or is paused.
     OverRate(Duration),
     /// An earlier run of the job's schedule is running.
     Overlap,
@@ -75,6 +75,8 @@ pub(crate) struct Facts {
     has_handler: bool,
     admission: Admission,
     must_move: bool,
+    /// Delay of a job whose type is paused in this worker.
+    type_delay: Option<Duration>,
 }
 
 impl Facts {
@@ -95,6 +97,9 @@ impl Facts {
             has_handler: job.handler.is_some(),
             admission: job.admission,
             must_move: must_move(job, shared),
+            type_delay: job
+                .handler
+                .and_then(|handler| shared.states[job.queue].key_pauses.delay_of_type(handler)),
         }
     }
 }
@@ -123,6 +128,7 @@ pub(crate) fn decide(facts: Facts) -> StartDecision {
         Facts { admission: Admission::Republish, .. } => Skip::CountRedelivery,
         Facts { admission: Admission::GiveUp { count }, .. } => Skip::GiveUp { count },
         Facts { must_move: true, .. } => Skip::Moved,
+        Facts { type_delay: Some(delay), .. } => Skip::OverRate(delay),
         Facts { admission: Admission::Run, .. } => return StartDecision::Run,
     })
 }
@@ -142,6 +148,7 @@ mod tests {
             has_handler: true,
             admission: Admission::Run,
             must_move: false,
+            type_delay: None,
         };
         assert_eq!(decide(facts), StartDecision::Run);
         let rules: [(fn(&mut Facts), _); 8] = [

@@ -9,7 +9,7 @@ pub(crate) mod run_lock;
 mod timer;
 mod permit_task;
 mod claims;
-mod rates;
+pub(crate) mod rates;
 pub(crate) mod batches;
 pub(crate) mod starter;
 mod inspect;

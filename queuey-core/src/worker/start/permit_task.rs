@@ -1,6 +1,6 @@
 //! The task that connects a worker to a permit queue, and that leads while it is the active consumer.
 
-use std::{pin::pin, time::Duration};
+use std::{pin::pin, sync::Arc, time::Duration};
 
 use futures_util::StreamExt;
 use tokio::{
@@ -14,11 +14,11 @@ use crate::{
     QueueConfig, clock,
     permits::{
         Incoming, PermitTransport, Subscription,
-        leader::Leader,
+        leader::{Leader, pause_records},
         ledger::Now,
         message::{Message, Reply},
     },
-    worker::subscription::Resubscribe,
+    worker::{key_pauses::KeyPauses, subscription::Resubscribe},
 };
 
 /// Interval at which the leader forgets expired permits.
@@ -29,6 +29,7 @@ pub(super) struct PermitTask {
     /// Index of the queue in the worker, which accompanies each reply.
     pub(super) queue: usize,
     pub(super) messages: mpsc::Receiver<Message>,
+    pub(super) pauses: Arc<KeyPauses>,
     pub(super) replies: mpsc::Sender<(usize, Reply)>,
 }
 
@@ -60,6 +61,7 @@ impl PermitTask {
         let now = || Now { at: Instant::now(), ms: clock::now_ms() };
         let mut leader = Leader::new(Uuid::now_v7(), fastrand::Rng::new(), has_rejoined, Instant::now());
         let mut sweep = pin!(sleep(SWEEP_INTERVAL));
+        self.pauses.repeat();
         while !leader.should_resign() {
             let operations = tokio::select! {
                 biased;
@@ -68,6 +70,8 @@ impl PermitTask {
                     sweep.set(sleep(clock::scale_for_paused_clock(SWEEP_INTERVAL)));
                     leader.sweep(now())
                 }
+                // A pause precedes the requests of the jobs that follow its job.
+                pauses = self.pauses.unpublished() => pause_records(&pauses),
                 Some(message) = self.messages.recv() => vec![leader.on_own_message(&message)],
                 received = incoming.next() => match received {
                     Some(Incoming::Delivery { tag, reply_to, body }) => {

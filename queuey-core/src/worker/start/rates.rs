@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use tokio::time::Instant;
 
 use crate::{
-    Backend,
+    Backend, Envelope,
     clock::deadline_after,
     observe::{Observation, StallReason},
     permits::message::{Decision, KeyLimit, LEASE, Message, Reply},
@@ -105,7 +105,9 @@ impl Rates {
     /// Adds a job to its queue's next request. Blocks the queue once its claims amount to one burst.
     pub(super) fn claim(&mut self, entry: Entry<Pending>, slot: Slot, blocks: &mut Blocks) {
         let (settings, job, queue) = (&self.shared.settings, &entry.item.0, entry.arrival.queue);
-        let limit = job.handler.and_then(|handler| key_limit(settings.registry.get(handler), job));
+        let limit = job
+            .handler
+            .and_then(|handler| key_limit(settings.registry.get(handler), job.delivery.envelope()));
         let claims = self.claims.queues.get_mut(&queue).expect("the job needs a permit");
         claims.waiting.push(Claim { entry, slot, limit });
         let burst = settings.queues[queue].config.rate.map_or(MAX_CLAIMS, |rate| rate.batch(MAX_CLAIMS));
@@ -232,13 +234,26 @@ impl Rates {
     }
 }
 
+/// Pauses the rate key of a job. A job type without a rate has no leader, so it pauses in this worker.
+pub(crate) fn pause_key(
+    shared: &WorkerShared,
+    (queue, handler): (usize, usize),
+    job: &Envelope,
+    delay: Duration,
+) {
+    let pauses = &shared.states[queue].key_pauses;
+    match key_limit(shared.settings.registry.get(handler), job) {
+        Some(limit) => pauses.pause_key(&limit, delay),
+        None => pauses.pause_type(handler, delay),
+    }
+}
+
 /// Returns a job's own limit. `None` if its type has no rate, or if the payload is undecodable, so that the
 /// handler is skipped. A job whose key panics counts as a job without a key.
-fn key_limit(handler: &RegisteredHandler, job: &Execution) -> Option<KeyLimit> {
+fn key_limit(handler: &RegisteredHandler, job: &Envelope) -> Option<KeyLimit> {
     let (rate, read_key) = handler.rate?;
-    let key = catch_panic(|| read_key(&job.delivery.envelope().payload)).unwrap_or(Ok(None)).ok()?;
-    let (priority, key) = (job.delivery.envelope().priority, key.unwrap_or_default());
+    let key = catch_panic(|| read_key(&job.payload)).unwrap_or(Ok(None)).ok()?.unwrap_or_default();
     let aliases = handler.aliases.iter().map(|alias| KeyLimit::new(alias, &key, rate).key).collect();
-    let since_ms = job.delivery.envelope().enqueued_at_ms;
+    let (priority, since_ms) = (job.priority, job.enqueued_at_ms);
     Some(KeyLimit { priority, aliases, since_ms, ..KeyLimit::new(handler.job, &key, rate) })
 }
