@@ -41,6 +41,7 @@ mod lease;
 mod key_pauses;
 mod queue_state;
 mod subscription;
+mod watchdog;
 mod slots;
 mod window;
 mod handlers;

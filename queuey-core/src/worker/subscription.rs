@@ -10,6 +10,9 @@ use crate::{Error, Result, backend::RetryPause, error::format_error_chain};
 
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
 
+/// Maximum number of outages in one health check.
+const MAX_DESCRIBED: usize = 3;
+
 /// Kind of queue or stream that a worker subscribes to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Topic {
@@ -21,6 +24,8 @@ pub(crate) enum Topic {
     Permits,
     ControlLog,
     CancelLog,
+    /// A part of a queue that is subscribed to, and stands still.
+    Stall,
 }
 
 impl Topic {
@@ -41,6 +46,7 @@ impl Topic {
             Topic::Permits => ("permit queue", 1),
             Topic::ControlLog => ("control log", 10),
             Topic::CancelLog => ("cancel log", 2),
+            Topic::Stall => ("stalled queue", 5),
         };
         (name, Duration::from_secs(seconds))
     }
@@ -49,16 +55,41 @@ impl Topic {
 /// A topic, the name of its queue or log, and a name that tells the sources of one queue apart.
 type Key = (Topic, String, String);
 
-/// The subscriptions of a worker that fail.
+/// The subscriptions of a worker that fail or stall.
 #[derive(Default)]
 pub(crate) struct Outages(Mutex<BTreeMap<Key, (Instant, String)>>);
 
+/// Guard that health reports until it is dropped.
+pub(crate) struct Outage(Arc<Outages>, Key);
+
 impl Outages {
-    /// Returns the duration and a description of the first outage that `selects` accepts, if any.
+    /// Returns the longest duration and the descriptions of the outages that `selects` accepts, if there are any.
     pub(crate) fn find(&self, selects: impl Fn(Topic, &str) -> bool) -> Option<(Duration, String)> {
         let all = self.0.lock();
-        let ((topic, ..), (since, error)) = all.iter().find(|((topic, name, _), _)| selects(*topic, name))?;
-        Some((since.elapsed(), format!("{}: {error}", topic.failure())))
+        let selected = all.iter().filter(|((topic, name, _), _)| selects(*topic, name)).take(MAX_DESCRIBED);
+        let (times, texts): (Vec<_>, Vec<_>) =
+            selected.map(|(_, (since, text))| (since.elapsed(), &**text)).unzip();
+        Some((times.into_iter().max()?, texts.join("; ")))
+    }
+
+    /// Begins the outage of one `part` of the queue or log `name`.
+    pub(crate) fn begin(self: &Arc<Self>, topic: Topic, (name, part): (&str, &str), text: String) -> Outage {
+        let outage = Outage(self.clone(), (topic, name.to_owned(), part.to_owned()));
+        outage.describe(text);
+        outage
+    }
+}
+
+impl Outage {
+    /// Replaces the description.
+    pub(crate) fn describe(&self, text: String) {
+        self.0.0.lock().entry(self.1.clone()).or_insert_with(|| (Instant::now(), String::new())).1 = text;
+    }
+}
+
+impl Drop for Outage {
+    fn drop(&mut self) {
+        self.0.0.lock().remove(&self.1);
     }
 }
 
@@ -125,6 +156,7 @@ impl Resubscribe {
         if self.failed_at.is_none() && !matches!(error, Error::ShutDown) {
             warn!(queue = self.key.1, error = text, "{}; retrying", self.key.0.failure());
         }
+        let text = format!("{}: {text}", self.key.0.failure());
         let outage = (*self.failed_at.get_or_insert_with(Instant::now), text);
         self.outages.0.lock().insert(self.key.clone(), outage);
     }

@@ -131,6 +131,11 @@ impl Leader {
         }
     }
 
+    /// Returns the time of the oldest own record that has yet to arrive, if any.
+    pub(crate) fn awaits_record_since(&self) -> Option<Instant> {
+        self.published.front().map(|(_, at, _)| *at)
+    }
+
     /// Returns `true` if this worker is too slow to lead, and another worker could take over.
     pub(crate) fn should_resign(&self) -> bool {
         let is_recent = |(last, rival_at): (&Instant, Instant)| *last - rival_at < MAX_DELAYS.1;

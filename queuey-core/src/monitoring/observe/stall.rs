@@ -51,7 +51,10 @@ impl StallReason {
         match self {
             Self::CancelLog => ("cancel_log", "the cancel log can't be read"),
             Self::Permits => ("permits", "the worker can't request permits"),
-            Self::NoLeader => ("no_leader", "no leader grants permits; check the broker for alarms"),
+            Self::NoLeader => (
+                "no_leader",
+                "no leader grants permits; check the broker for alarms, and the replicas of the permit queue",
+            ),
             Self::Layer => ("layer", "a layer keeps the jobs from their handler"),
             Self::Shard => {
                 ("shard", "busy or waiting keys fill the prefetch of a shard and block its other keys")

@@ -1,4 +1,5 @@
 //! Recurring jobs: the schedules of a worker, and the tasks that fire them.
 
 pub(crate) mod table;
+mod publishes;
 pub(crate) mod task;

@@ -3,21 +3,26 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures_util::{StreamExt, stream::FuturesUnordered};
+use futures_util::StreamExt;
 use jiff::Timestamp;
+use queuey_syntax::queue::SCHEDULE_QUEUE_SUFFIX;
 use tokio::{task::JoinSet, time::Instant};
 use tracing::{debug, error, info, warn};
 
 use crate::{
-    Backend, BoxFuture, Envelope, clock,
+    Backend, Envelope, clock,
     error::format_error_chain,
     observe::{Observation, Operation},
-    recurring::{Firing, Leader, LeaderAction, LeaderPoll, Notice, Notices, Seat, Told, UnconfirmedJob},
+    recurring::{Firing, Leader, LeaderAction, LeaderPoll, Notice, Notices, Seat, Told},
     signal::Signal,
     worker::{
-        schedules::table::{QueueSchedules, Schedules},
+        schedules::{
+            publishes::{Publish, Publishes},
+            table::{QueueSchedules, Schedules},
+        },
         settings::{ConsumedQueue, DEFAULT_ACK_TIMEOUT},
         subscription::{Outages, Resubscribe, Topic},
+        watchdog::Watchdog,
     },
 };
 
@@ -81,14 +86,17 @@ async fn run_for_queue(
     let queue = &schedules.settings.queues[of_queue.queue];
     let (mut carryover, mut tries) =
         (Carryover::default(), Resubscribe::new(&outages, Topic::Schedules, queue.name));
+    let watched = format!("{}{SCHEDULE_QUEUE_SUFFIX}", queue.name);
+    let mut watchdog = Watchdog::new(&outages, queue.name, watched, "its schedules stand still");
     loop {
         let (subscription, notices) = tokio::select! {
             biased;
             () = schedules.shutdown.cancelled() => return,
             subscribed = tries.next(|| backend.take_seat(&queue.config)) => subscribed,
         };
-        let task = ScheduleTask::new(&schedules.shutdown, of_queue, queue, &*subscription, carryover);
-        carryover = task.run(notices).await;
+        let task =
+            ScheduleTask::new(of_queue, queue, &*subscription, Publishes::new(&mut watchdog), carryover);
+        carryover = task.run(&*backend, &schedules.shutdown, notices).await;
     }
 }
 
@@ -101,15 +109,6 @@ struct Carryover {
     ended_at_ms: u64,
     /// Fired jobs that the broker has not confirmed.
     unconfirmed: Vec<(Firing, Box<Envelope>)>,
-}
-
-/// A publish that waits for its confirm.
-enum Publish {
-    /// A scheduled job with its firing, and the start time of the publish.
-    Fired(Firing, Instant),
-    Notice(Notice),
-    /// An unconfirmed job that is published again.
-    Repeated(UnconfirmedJob),
 }
 
 /// Guard that reports to the observers that this worker leads a queue's schedules, until it is dropped.
@@ -130,12 +129,11 @@ impl Drop for LeadershipGuard<'_> {
 
 /// State of one subscription to a schedule queue, whether or not this worker is the leader.
 struct ScheduleTask<'a> {
-    shutdown: &'a Signal,
     schedules: &'a QueueSchedules,
     queue: &'a ConsumedQueue,
     subscription: &'a dyn Seat,
     leader: Leader,
-    publishes: FuturesUnordered<BoxFuture<'a, (Publish, Told)>>,
+    publishes: Publishes<'a>,
     /// Fired jobs that the broker has not confirmed, including those of earlier subscriptions.
     unconfirmed: Vec<(Firing, Box<Envelope>)>,
     leadership: Option<LeadershipGuard<'a>>,
@@ -145,10 +143,10 @@ struct ScheduleTask<'a> {
 
 impl<'a> ScheduleTask<'a> {
     fn new(
-        shutdown: &'a Signal,
         schedules: &'a QueueSchedules,
         queue: &'a ConsumedQueue,
         subscription: &'a dyn Seat,
+        publishes: Publishes<'a>,
         carryover: Carryover,
     ) -> Self {
         // Renew unacked notices six times per ack timeout. A queue's timeout above the default does not apply
@@ -156,10 +154,8 @@ impl<'a> ScheduleTask<'a> {
         let renewal = clock::millis(queue.max_pending_time().min(DEFAULT_ACK_TIMEOUT / 2) / 3);
         let leader =
             Leader::new(schedules.rules.clone(), subscription.name(), renewal, clock::now_ms_floor());
-        let (publishes, unconfirmed) = (FuturesUnordered::new(), carryover.unconfirmed);
-        let last_active = Instant::now();
-        let task = ScheduleTask {
-            shutdown,
+        let (unconfirmed, last_active) = (carryover.unconfirmed, Instant::now());
+        let mut task = ScheduleTask {
             schedules,
             queue,
             subscription,
@@ -172,22 +168,25 @@ impl<'a> ScheduleTask<'a> {
         if carryover.ended_at_ms + MAX_CARRYOVER_AGE_MS > clock::now_ms_floor() {
             carryover.firings.into_iter().for_each(|firing| task.publish_notice(Notice::Fired(firing)));
         }
-        for (firing, job) in &task.unconfirmed {
-            task.publish_notice(Notice::Doubt { firing: firing.clone(), job: job.clone() });
+        for (firing, job) in task.unconfirmed.clone() {
+            task.publish_notice(Notice::Doubt { firing, job });
         }
         task
     }
 
     /// Drives the leader until the subscription ends or must be replaced, or the worker shuts down. Returns
     /// the state for the next subscription.
-    async fn run(mut self, mut notices: Notices) -> Carryover {
-        let stop = self.shutdown.cancelled();
+    async fn run(mut self, backend: &dyn Backend, shutdown: &Signal, mut notices: Notices) -> Carryover {
+        let stop = shutdown.cancelled();
         tokio::pin!(stop);
         while let Some(until) = self.run_due_actions().await {
-            let longest = if self.publishes.is_empty() {
-                clock::scale_for_paused_clock(CLOCK_POLL_INTERVAL)
-            } else {
+            if self.publishes.is_stalled(backend).await {
+                break;
+            }
+            let longest = if self.publishes.needs_checks() {
                 FREEZE_POLL_INTERVAL
+            } else {
+                clock::scale_for_paused_clock(CLOCK_POLL_INTERVAL)
             };
             let wait = Duration::from_millis(until.saturating_sub(clock::now_ms_floor())).min(longest);
             tokio::select! {
@@ -231,10 +230,10 @@ impl<'a> ScheduleTask<'a> {
                 LeaderPoll::Action(LeaderAction::PublishNotice(notice)) => self.publish_notice(notice),
                 LeaderPoll::Action(LeaderAction::Republish(unconfirmed)) => {
                     let subscription = self.subscription;
-                    self.publishes.push(Box::pin(async move {
+                    self.publishes.push(async move {
                         let result = subscription.repeat(&unconfirmed.job).await;
                         (Publish::Repeated(unconfirmed), result)
-                    }));
+                    });
                 }
                 LeaderPoll::Action(LeaderAction::ReplyWithListing(reply_to, listing)) => {
                     self.subscription.answer(&reply_to, &listing).await;
@@ -291,18 +290,18 @@ impl<'a> ScheduleTask<'a> {
         };
         self.unconfirmed.push((firing.clone(), job.clone()));
         let (subscription, since) = (self.subscription, Instant::now());
-        self.publishes.push(Box::pin(async move {
+        self.publishes.push(async move {
             let result = subscription.fire(&job, &firing).await;
             (Publish::Fired(firing, since), result)
-        }));
+        });
     }
 
-    fn publish_notice(&self, notice: Notice) {
+    fn publish_notice(&mut self, notice: Notice) {
         let subscription = self.subscription;
-        self.publishes.push(Box::pin(async move {
+        self.publishes.push(async move {
             let result = subscription.tell(&notice).await;
             (Publish::Notice(notice), result)
-        }));
+        });
     }
 
     /// Applies the result of a publish to the leader and to `unconfirmed`, and reports confirmed or rejected

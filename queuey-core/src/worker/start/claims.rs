@@ -12,6 +12,7 @@ use uuid::Uuid;
 use crate::{
     Backend, Rate,
     permits::{
+        PERMIT_QUEUE_SUFFIX,
         guard::CallGuard,
         message::{KeyLimit, LEASE, Message, Reply, Request},
         share::Share,
@@ -23,6 +24,7 @@ use crate::{
         start::{permit_task::PermitTask, timer::Timer},
         subscription::{Resubscribe, Topic},
         waits::Wait,
+        watchdog::Watchdog,
     },
 };
 
@@ -96,13 +98,12 @@ impl Claims {
                 },
             );
             let pauses = shared.states[queue].key_pauses.clone();
-            let task = PermitTask { queue, messages: outbox, pauses, replies: replies.clone() };
+            let watched = format!("{}{PERMIT_QUEUE_SUFFIX}", consumed.name);
+            let watchdog =
+                Watchdog::new(&shared.outages, consumed.name, watched, "its shared rates stand still");
+            let task = PermitTask { queue, messages: outbox, pauses, replies: replies.clone(), watchdog };
             let tries = Resubscribe::new(&shared.outages, Topic::Permits, consumed.name);
-            claims.tasks.spawn(async move {
-                if let Some(transport) = backend.permit_transport() {
-                    task.run(transport, &config, tries).await;
-                }
-            });
+            claims.tasks.spawn(async move { task.run(&*backend, &config, tries).await });
         }
         claims.replies = (!claims.queues.is_empty()).then_some(receiver);
         claims

@@ -11,18 +11,21 @@ use tracing::{debug, warn};
 use uuid::Uuid;
 
 use crate::{
-    QueueConfig, clock,
+    Backend, QueueConfig, clock,
     permits::{
-        Incoming, PermitTransport, Subscription,
+        Incoming, Outgoing, Subscription,
         leader::{Leader, pause_records},
         ledger::Now,
-        message::{Message, Reply},
+        message::{Message, Reply, Request},
     },
-    worker::{key_pauses::KeyPauses, subscription::Resubscribe},
+    worker::{key_pauses::KeyPauses, subscription::Resubscribe, watchdog::Watchdog},
 };
 
 /// Interval at which the leader forgets expired permits.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Time without a request after which a worker checks that a leader replies. An idle worker may be the stalled leader.
+const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The task's ends of its channels to the starter.
 pub(super) struct PermitTask {
@@ -31,68 +34,119 @@ pub(super) struct PermitTask {
     pub(super) messages: mpsc::Receiver<Message>,
     pub(super) pauses: Arc<KeyPauses>,
     pub(super) replies: mpsc::Sender<(usize, Reply)>,
+    pub(super) watchdog: Watchdog,
+}
+
+/// Reason why a worker subscribes again.
+enum End {
+    Lost,
+    Resigned,
+    Stalled,
+}
+
+/// The leader of one subscription, and the times of this worker's requests.
+struct Term {
+    leader: Leader,
+    /// Time of the last request. `None` before the first.
+    asked_at: Option<Instant>,
+    /// Time of the first request since the last reply, if any.
+    unanswered_since: Option<Instant>,
 }
 
 impl PermitTask {
     /// Keeps a subscription until the task is aborted.
-    pub(super) async fn run(
-        mut self,
-        transport: &dyn PermitTransport,
-        config: &QueueConfig,
-        mut tries: Resubscribe,
-    ) {
-        let mut has_rejoined = false;
+    pub(super) async fn run(mut self, backend: &dyn Backend, config: &QueueConfig, mut tries: Resubscribe) {
+        let (Some(transport), mut has_rejoined) = (backend.permit_transport(), false) else { return };
         loop {
             let subscription = tries.next(|| transport.join_permits(config)).await;
-            if self.serve(subscription, std::mem::replace(&mut has_rejoined, true)).await {
-                warn!(
+            match self.serve(backend, subscription, std::mem::replace(&mut has_rejoined, true)).await {
+                End::Resigned => warn!(
                     queue = config.name,
                     "another worker takes over as the leader of the shared rate; this worker's link is slow, or a handler blocks its runtime"
-                );
-            } else {
-                debug!(queue = config.name, "lost the subscription to the permit queue");
+                ),
+                End::Lost => debug!(queue = config.name, "lost the subscription to the permit queue"),
+                End::Stalled => debug!(queue = config.name, "replacing the subscription to the permit queue"),
             }
         }
     }
 
-    /// Forwards requests and replies, and handles deliveries, until the subscription ends. Returns `true` if
-    /// the worker has resigned.
-    async fn serve(&mut self, (link, mut incoming): Subscription, has_rejoined: bool) -> bool {
+    /// Forwards requests and replies, and handles deliveries, until the subscription ends.
+    async fn serve(
+        &mut self,
+        backend: &dyn Backend,
+        (link, mut incoming): Subscription,
+        has_rejoined: bool,
+    ) -> End {
         let now = || Now { at: Instant::now(), ms: clock::now_ms() };
-        let mut leader = Leader::new(Uuid::now_v7(), fastrand::Rng::new(), has_rejoined, Instant::now());
+        let leader = Leader::new(Uuid::now_v7(), fastrand::Rng::new(), has_rejoined, Instant::now());
+        let mut term = Term { leader, asked_at: None, unanswered_since: None };
         let mut sweep = pin!(sleep(SWEEP_INTERVAL));
         self.pauses.repeat();
-        while !leader.should_resign() {
+        while !term.leader.should_resign() {
             let operations = tokio::select! {
                 biased;
                 () = &mut sweep => {
-                    leader.on_delay(sweep.deadline().elapsed(), Instant::now());
+                    term.leader.on_delay(sweep.deadline().elapsed(), Instant::now());
                     sweep.set(sleep(clock::scale_for_paused_clock(SWEEP_INTERVAL)));
-                    leader.sweep(now())
+                    if self.is_stalled(backend, &term).await {
+                        return End::Stalled;
+                    }
+                    term.leader.sweep(now()).into_iter().chain(term.probe()).collect()
                 }
                 // A pause precedes the requests of the jobs that follow its job.
                 pauses = self.pauses.unpublished() => pause_records(&pauses),
-                Some(message) = self.messages.recv() => vec![leader.on_own_message(&message)],
+                Some(message) = self.messages.recv() => vec![term.publish(&message)],
                 received = incoming.next() => match received {
                     Some(Incoming::Delivery { tag, reply_to, body }) => {
-                        leader.on_delivery(tag, reply_to, &body, now())
+                        term.leader.on_delivery(tag, reply_to, &body, now())
                     }
                     Some(Incoming::Reply(body)) => {
-                        if let Ok(reply) = serde_json::from_slice(&body) {
-                            // If the reply is dropped, its request times out.
-                            let _ = self.replies.try_send((self.queue, reply));
-                        }
+                        self.on_reply(&mut term, &body);
                         continue;
                     }
-                    None => return false,
+                    None => return End::Lost,
                 },
             };
             for operation in operations {
                 if link.write(operation).await.is_err() {
-                    return false;
+                    return End::Lost;
                 }
             }
         }
-        true
+        End::Resigned
+    }
+
+    fn on_reply(&mut self, term: &mut Term, body: &[u8]) {
+        term.unanswered_since = None;
+        self.watchdog.on_progress();
+        if let Ok(reply) = serde_json::from_slice(body) {
+            // If the reply is dropped, its request times out.
+            let _ = self.replies.try_send((self.queue, reply));
+        }
+    }
+
+    /// Returns `true` if requests have long had no reply, or if this leader's records get lost.
+    async fn is_stalled(&mut self, backend: &dyn Backend, term: &Term) -> bool {
+        let since = term.unanswered_since.into_iter().chain(term.leader.awaits_record_since()).min();
+        if since.is_some() && backend.health().await.blocked.is_some() {
+            self.watchdog.excuse(Instant::now());
+        }
+        self.watchdog.check(since, Instant::now())
+    }
+}
+
+impl Term {
+    fn publish(&mut self, message: &Message) -> Outgoing {
+        if let Message::Request(_) = message {
+            self.unanswered_since.get_or_insert(*self.asked_at.insert(Instant::now()));
+        }
+        self.leader.on_own_message(message)
+    }
+
+    /// Returns a request without jobs, if one is due.
+    fn probe(&mut self) -> Option<Outgoing> {
+        let request =
+            || Message::Request(Request { id: Uuid::now_v7(), rate: None, jobs: Vec::new(), share: None });
+        self.asked_at.is_none_or(|at| at.elapsed() >= PROBE_INTERVAL).then(|| self.publish(&request()))
     }
 }

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! The broker doesn't announce the active consumer, so a worker learns of its turn from its first notice.
-//! Followers publish a barrier every minute, so that even an empty queue delivers a notice. The previous
+//! Followers publish a barrier every ten seconds, so that even an empty queue delivers a notice. The previous
 //! leader's notices are redelivered in any order. A candidate therefore only collects notices until its new
 //! barrier arrives behind them.
 //!
@@ -39,7 +39,7 @@ const TAKEOVER_GRACE_MS: u64 = 2_000;
 
 /// Interval at which a worker that isn't the leader publishes a marker, a [`Notice::Barrier`]. The marker's
 /// delivery shows its receiver that it is the active consumer.
-const BARRIER_INTERVAL_MS: u64 = 60_000;
+const BARRIER_INTERVAL_MS: u64 = 10_000;
 
 /// Delay after a failed republish of an unconfirmed job.
 const REPUBLISH_BACKOFF_MS: u64 = 1_000;

@@ -109,7 +109,7 @@ pub(crate) struct QueueFacts {
     pub(crate) settle_blocked: Option<(Duration, String)>,
     /// Duration and reason, if the queue has jobs and starts none.
     pub(crate) stall: Option<(Duration, StallReason)>,
-    /// Duration and reason, if the worker can't subscribe to a companion, such as the schedule queue.
+    /// Duration and reason, if a companion such as the schedule queue refuses the worker or stands still.
     pub(crate) outage: Option<(Duration, String)>,
     /// Reason for which a shard of the queue stands still, if any.
     pub(crate) partial_wait: Option<StallReason>,
@@ -233,6 +233,7 @@ fn check_slots(SlotUsage { total, full_for, queue }: SlotUsage) -> Finding {
 
 fn check_queue(facts: &QueueFacts) -> Finding {
     let RunCounts { succeeded, failed } = facts.recent;
+    let cause = facts.outage.as_ref().map_or(String::new(), |(_, why)| format!("; {why}"));
     if let Some(paused) = &facts.paused {
         facts.partial_wait.map_or_else(
             || Finding(Severity::Ok, None, paused.clone()),
@@ -247,12 +248,12 @@ fn check_queue(facts: &QueueFacts) -> Finding {
     } else if let Some((since, why)) = &facts.settle_blocked {
         problem(Degraded, *since, format!("its deliveries can't be settled: {why}"))
     } else if let Some((since, reason)) = facts.stall {
-        let cause = facts.outage.as_ref().map_or(String::new(), |(_, why)| format!("; {why}"));
         problem(Degraded, since, format!("no job starts: {}{cause}", reason.label_and_detail().1))
+    } else if let Some(reason) = facts.partial_wait {
+        let since = facts.outage.as_ref().map(|(since, _)| *since);
+        Finding(Degraded, since, format!("{}{cause}", reason.label_and_detail().1))
     } else if let Some((since, why)) = &facts.outage {
         problem(Degraded, *since, why)
-    } else if let Some(reason) = facts.partial_wait {
-        Finding(Degraded, None, reason.label_and_detail().1.into())
     } else if failed >= MIN_REPORTED_FAILURES.max(succeeded) {
         Finding(Degraded, None, format!("{failed} of the last {} runs failed", succeeded + failed))
     } else {
