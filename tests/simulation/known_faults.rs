@@ -3,8 +3,6 @@
 //! A rule reports a known fault in place of its own name only under the narrowest condition that shows the fault. To fix
 //! one, remove it here and in its feature, and see the simulation fail.
 
-pub(crate) const FAILING_KEY: &str = "the followers of a waiting order key fill the prefetch of its shard";
-
 pub(crate) const REUSED_ID: &str = "a message is dropped because another message had its id";
 pub(crate) const FOREIGN_ROUTE: &str = "a release runs an event that only another release has bound";
 pub(crate) const INTAKE_WAIT: &str = "an expiry ignores the wait in the intake queue";
@@ -21,7 +19,6 @@ pub(crate) const CANCELLED_HOLDER: &str = "a cancelled job keeps its unique key"
 pub(crate) const EXPIRED_HOLDER: &str = "an expired job keeps its unique key";
 
 pub(crate) const KNOWN_FAULTS: &[&str] = &[
-    FAILING_KEY,
     REUSED_ID,
     FOREIGN_ROUTE,
     INTAKE_WAIT,

@@ -56,6 +56,28 @@ pub trait ShardTransport: Send + Sync {
         let _ = queue;
         Box::pin(async { Ok(0) })
     }
+
+    /// Records that a shard of `queue` is about to get the prefetch `grown`, unless that is 0. Returns the
+    /// [largest declared prefetch](Self::largest_prefetch), and the largest of all. The default records nothing, so
+    /// no prefetch grows.
+    ///
+    /// # Errors
+    ///
+    /// A connection error.
+    fn record_prefetch<'a>(&'a self, queue: &'a str, grown: u16) -> BoxFuture<'a, Result<(u16, u16)>> {
+        let _ = grown;
+        Box::pin(async move { self.largest_prefetch(queue).await.map(|largest| (largest, largest)) })
+    }
+
+    /// Returns the same as [`shard_level`](Self::shard_level), which the default calls. Workers call this every few
+    /// seconds, so it should be cheap. Zero consumers may also mean that the shard doesn't respond.
+    ///
+    /// # Errors
+    ///
+    /// As `shard_level`.
+    fn probe_shard<'a>(&'a self, shard: &'a str) -> BoxFuture<'a, Result<(u64, u64)>> {
+        self.shard_level(shard)
+    }
 }
 
 /// The index of a shard, with a delivery or an [`Error::Malformed`](crate::Error::Malformed).

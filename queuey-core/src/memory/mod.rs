@@ -97,7 +97,7 @@ struct Shared {
     shards: RwLock<BTreeMap<String, Arc<shard::Shard>>>,
     shard_routes: shard_routes::ShardRoutes,
     /// The numbers of shards and the largest prefetch of each ordered queue.
-    shard_counts: RwLock<BTreeMap<String, (Vec<u16>, u16)>>,
+    shard_counts: RwLock<BTreeMap<String, shard_transport::ShardRecord>>,
     history: Arc<AckHistory>,
     control: control::ControlLogs,
     cancel_streams: cancel::StreamMap,

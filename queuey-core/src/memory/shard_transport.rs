@@ -8,6 +8,9 @@ use crate::{
     backend::{ShardConsumer, ShardTransport, shard_owner},
 };
 
+/// The numbers of shards of a queue, and its largest declared and largest grown prefetch.
+pub(super) type ShardRecord = (Vec<u16>, (u16, u16));
+
 impl Shared {
     pub(super) fn declare_shards(&self, config: &QueueConfig) {
         let mut shards = self.shards.write();
@@ -19,7 +22,7 @@ impl Shared {
     pub(super) fn record_shard_counts(&self, config: &QueueConfig) {
         let Some(shards) = config.shards else { return };
         let mut all = self.shard_counts.write();
-        let (counts, prefetch) = all.entry(config.name.clone()).or_default();
+        let (counts, (prefetch, _)) = all.entry(config.name.clone()).or_default();
         *prefetch = config.prefetch.max(*prefetch);
         counts.extend(config.drains_shards.filter(|former| !counts.contains(former)));
         let position = |count| counts.iter().position(|other| Some(*other) == count);
@@ -29,7 +32,7 @@ impl Shared {
         }
     }
 
-    fn shard_record(&self, queue: &str) -> Result<(Vec<u16>, u16)> {
+    fn shard_record(&self, queue: &str) -> Result<ShardRecord> {
         self.ensure_open().map(|()| self.shard_counts.read().get(queue).cloned().unwrap_or_default())
     }
 
@@ -85,6 +88,15 @@ impl ShardTransport for MemoryBackend {
     }
 
     fn largest_prefetch<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u16>> {
-        Box::pin(async move { Ok(self.0.shard_record(queue)?.1) })
+        Box::pin(async move { Ok(self.0.shard_record(queue)?.1.0) })
+    }
+
+    fn record_prefetch<'a>(&'a self, queue: &'a str, prefetch: u16) -> BoxFuture<'a, Result<(u16, u16)>> {
+        Box::pin(async move {
+            if let Some((_, (_, grown))) = self.0.shard_counts.write().get_mut(queue) {
+                *grown = prefetch.max(*grown);
+            }
+            self.0.shard_record(queue).map(|(_, (declared, grown))| (declared, declared.max(grown)))
+        })
     }
 }

@@ -1,4 +1,4 @@
-//! The requests of a worker with an automatic prefetch. They are frequent, so they reuse a channel.
+//! The frequent requests of a worker, which reuse a channel.
 
 use lapin::options::BasicQosOptions;
 use queuey_core::Result;
@@ -17,10 +17,16 @@ impl Shared {
 
     /// Returns `true` if `queue` has no ready messages, and a consumer besides the one that asks.
     pub(super) async fn may_have_idle_consumer(&self, queue: &str) -> Result<bool> {
+        let (ready, consumers) = self.count(queue).await?;
+        let own = 1 + self.consumers.stopped().iter().filter(|stopped| *stopped == queue).count();
+        Ok(ready == 0 && consumers > own as u64)
+    }
+
+    /// Returns the numbers of ready messages and of consumers. Both are zero if a quorum queue's leader is late.
+    pub(super) async fn count(&self, queue: &str) -> Result<(u64, u64)> {
         let name = short_name(queue)?;
         let found = self.probe(|channel| async move { channel.declare_passive(name).await }).await?;
-        let own = 1 + self.consumers.stopped().iter().filter(|stopped| *stopped == queue).count();
-        Ok(found.message_count() == 0 && found.consumer_count() as usize > own)
+        Ok((found.message_count().into(), found.consumer_count().into()))
     }
 
     async fn probe<T, F: Future<Output = lapin::Result<T>>>(

@@ -72,8 +72,11 @@ pub(super) struct Counts {
     shards: BTreeMap<u16, u64>,
     /// The latest `drains_shards`: the time of its declaration, the former count and the current count.
     change: Option<(u64, u16, u16)>,
-    /// Largest prefetch so far.
-    pub(super) prefetch: u16,
+    /// Largest prefetch so far. Earlier versions take it for a declared one, and thus keep the order of a wide shard.
+    prefetch: u16,
+    /// Largest declared prefetch. `None` if no shard's prefetch has grown beyond it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    declared: Option<u16>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -145,6 +148,17 @@ impl RabbitMqBackend {
             );
         }
         Ok(declared.counts.clone())
+    }
+
+    /// Adds the grown prefetch of a shard to the record of `queue`, and returns the record.
+    pub(super) async fn record_grown_prefetch(&self, queue: &str, prefetch: u16) -> Result<Counts> {
+        let known = self.read_shard_counts(queue).await?;
+        if prefetch <= known.prefetch {
+            return Ok(known);
+        }
+        let grown = Counts { prefetch, declared: Some(known.prefetches().0), ..known };
+        self.0.shard_counts.0.lock().await.1.entry(queue.to_owned()).or_default().counts.merge(&grown);
+        self.read_shard_counts(queue).await
     }
 
     /// Merges `declared` and the record of `queue` into each other. A refusal of the broker is no error.
@@ -338,6 +352,7 @@ impl Counts {
     fn add(&mut self, config: &QueueConfig, now: u64) {
         let Some(shards) = config.shards else { return };
         self.prefetch = self.prefetch.max(config.prefetch);
+        self.declared = self.declared.map(|declared| declared.max(config.prefetch));
         let next = self.shards.values().map(|at| at.saturating_add(2)).fold(now, u64::max);
         let at = *self.shards.entry(shards).or_insert(next);
         if let Some(former) = config.drains_shards {
@@ -351,9 +366,15 @@ impl Counts {
 
     fn merge(&mut self, other: &Counts) {
         (self.prefetch, self.change) = (self.prefetch.max(other.prefetch), self.change.max(other.change));
+        self.declared = self.declared.max(other.declared);
         for (count, at) in &other.shards {
             self.shards.entry(*count).and_modify(|own| *own = *at.min(own)).or_insert(*at);
         }
+    }
+
+    /// Returns the largest declared prefetch, and the largest of all.
+    pub(super) fn prefetches(&self) -> (u16, u16) {
+        (self.declared.unwrap_or(self.prefetch), self.prefetch)
     }
 
     pub(super) fn in_order(&self) -> Vec<u16> {

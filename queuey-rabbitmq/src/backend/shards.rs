@@ -80,6 +80,14 @@ impl ShardTransport for RabbitMqBackend {
     }
 
     fn largest_prefetch<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u16>> {
-        Box::pin(async move { Ok(self.read_shard_counts(queue).await?.prefetch) })
+        Box::pin(async move { Ok(self.read_shard_counts(queue).await?.prefetches().0) })
+    }
+
+    fn record_prefetch<'a>(&'a self, queue: &'a str, grown: u16) -> BoxFuture<'a, Result<(u16, u16)>> {
+        Box::pin(async move { Ok(self.record_grown_prefetch(queue, grown).await?.prefetches()) })
+    }
+
+    fn probe_shard<'a>(&'a self, shard: &'a str) -> BoxFuture<'a, Result<(u64, u64)>> {
+        Box::pin(self.with_timeout(self.0.count(shard)))
     }
 }

@@ -1,6 +1,7 @@
 //! One queue or key is in trouble, and the others continue. All queues have the production defaults.
 
 mod limited_keys;
+mod order_keys;
 mod queues;
 mod rate_backlogs;
 

@@ -6,10 +6,11 @@ use queuey::{
 };
 
 use super::prelude::*;
-use crate::{history::Ending, known_faults::FAILING_KEY};
+use crate::history::Ending;
 
 const PROMPT: &str = "another queue, key or subscription doesn't hold up a healthy job";
 const PAUSED: &str = "a limited key gets no call beyond those that were permitted";
+const ORDERED: &str = "the followers of a waiting key keep their order";
 const TROUBLED: &str = "troubled job";
 const HEALTHY: &str = "healthy job";
 
@@ -24,9 +25,6 @@ const RATE_WAIT_MS: u64 = 10_000;
 
 /// Time for which a permit lasts, with the layers before its handler.
 const PERMIT_MS: u64 = 1_600;
-
-/// The smallest prefetch of a side queue or of a shard.
-const PREFETCH: usize = 16;
 
 const TAG: &str = "backlog";
 
@@ -80,7 +78,7 @@ pub(super) fn generate(random: &mut Rng, scenario: &Scenario) -> Rc<dyn Feature>
     let jobs = if scenario.outbox.is_some() { 6 } else { pick(random, &[6, 130, 130]) };
     let troubles = [
         Trouble::SlowQueue(jobs),
-        Trouble::FailingKey(jobs.min(60)),
+        Trouble::FailingKey(jobs),
         Trouble::LimitedKey,
         Trouble::CancelledBacklog(jobs),
         Trouble::BadSubscription,
@@ -100,7 +98,10 @@ impl Feature for Neighbours {
 
     fn fits(&self, scenario: &Scenario) -> bool {
         match self.trouble {
-            Trouble::FailingKey(_) => scenario.queue.sides.is_some_and(|sides| sides.is_right_ordered),
+            // A fixed prefetch bounds the followers that a shard can pass.
+            Trouble::FailingKey(_) => {
+                scenario.queue.sides.is_some_and(|sides| sides.is_right_ordered && sides.is_production)
+            }
             Trouble::CancelledBacklog(_) => scenario.queue.has_control,
             _ => true,
         }
@@ -132,18 +133,26 @@ impl Feature for Neighbours {
 
     fn check(&self, view: &View<'_>) {
         [TROUBLED, HEALTHY].into_iter().for_each(|role| view.check_promises(role));
-        let rule = match self.trouble {
-            Trouble::FailingKey(_) if view.count_jobs(Queue::Right, 0) > PREFETCH => FAILING_KEY,
-            _ => PROMPT,
-        };
         let allowed =
             MAX_WAIT_MS + if let Trouble::CancelledBacklog(_) = self.trouble { RATE_WAIT_MS } else { 0 };
         let waited = |job: &SideJob| view.calm_ms(job, job.due..job.started(), &[TROUBLED, HEALTHY]);
         for job in view.jobs(HEALTHY).into_iter().filter(|job| waited(job) > allowed) {
-            view.report(rule, &[job]);
+            view.report(PROMPT, &[job]);
         }
-        if self.trouble == Trouble::LimitedKey {
-            check_pause(view);
+        match self.trouble {
+            Trouble::LimitedKey => check_pause(view),
+            Trouble::FailingKey(_) => check_order(view),
+            _ => {}
+        }
+    }
+}
+
+/// Checks that no troubled job starts before its predecessor has succeeded.
+fn check_order(view: &View<'_>) {
+    for pair in view.jobs(TROUBLED).windows(2) {
+        let successes = pair[0].runs.iter().filter(|run| run.ending == Ending::Succeeded);
+        if successes.map(|run| run.end).min().is_some_and(|end| pair[1].started() < end) {
+            view.report(ORDERED, pair);
         }
     }
 }
@@ -228,6 +237,8 @@ fn each_rule_can_fail() {
     let plan = Neighbours { at_ms: 0, trouble: Trouble::BadSubscription };
     let late = || forged::job(HEALTHY, 0).ran(20_000);
     assert_eq!(forged::broken(&plan, &[late(), forged::job(TROUBLED, 0).ran(20_000)]), [PROMPT]);
+    let swapped = [forged::job(TROUBLED, 0).ran(20_000), forged::job(TROUBLED, 0).ran(15_000)];
+    assert_eq!(forged::broken(&Neighbours { trouble: Trouble::FailingKey(1), ..plan }, &swapped), [ORDERED]);
     let limited =
         forged::job(TROUBLED, 0).ran_as(10_000, |run| run.ending = Ending::Deferred { ms: TROUBLE_MS });
     let jobs = [limited.ran(25_000), forged::job(TROUBLED, 0).ran(15_000)];

@@ -6,12 +6,14 @@ use super::{OPEN, OTHER_WORKER, SideJob};
 use crate::{
     checker::{Rule, Violation},
     history::{Event, History, WorkerId},
-    program::Queue,
     scenario::{Fault, Release, Scenario},
 };
 
 pub(crate) const LOST: &str = "a promised side job succeeds";
 pub(crate) const EARLY: &str = "a side job starts only when it is due";
+
+/// Note of a job whose feature may hold up all side jobs, from the job's due time until the noted time.
+pub(crate) const DISTURBS_UNTIL: &str = "disturbs until";
 
 /// Time after a fault or a change of the workers within which they reconnect, elect leaders and hand shards over.
 const RECOVERY_MS: u64 = 3_000;
@@ -46,6 +48,7 @@ impl<'a> View<'a> {
         let (workers, faults, disturbances, violations) = Default::default();
         let mut view = View { scenario, jobs, workers, faults, disturbances, violations };
         history.events.iter().for_each(|(at, event)| view.add(*at, event));
+        view.disturbances.extend(jobs.iter().filter_map(|job| Some(job.due..job.note(DISTURBS_UNTIL)?)));
         for job in jobs.iter().filter(|job| job.started() + history.tolerance.clock_ms < job.due) {
             view.report(EARLY, &[job]);
         }
@@ -87,11 +90,6 @@ impl<'a> View<'a> {
         self.jobs.iter().filter(|job| job.role == role).collect()
     }
 
-    /// Returns the number of jobs of all features that have this queue and key.
-    pub(crate) fn count_jobs(&self, queue: Queue, key: usize) -> usize {
-        self.jobs.iter().filter(|job| (job.queue, job.key) == (queue, key)).count()
-    }
-
     /// Returns the release of a worker. The second application has only the first release.
     pub(crate) fn release(&self, worker: WorkerId) -> Release {
         if worker == OTHER_WORKER { self.scenario.release } else { self.workers[worker].release }
@@ -99,6 +97,10 @@ impl<'a> View<'a> {
 
     pub(crate) fn longest_round_trip(&self) -> u64 {
         self.workers.iter().map(|worker| worker.round_trip).max().unwrap_or(0)
+    }
+
+    pub(crate) fn has_stuck_channels(&self) -> bool {
+        self.jobs.iter().any(|job| job.note(DISTURBS_UNTIL).is_some())
     }
 
     /// Returns `true` if a fault, an alarm or a change of the workers falls into `time`.

@@ -66,6 +66,13 @@ impl ShardJob {
         self.update_state(if self.is_redelivered { 0 } else { count });
     }
 
+    /// Returns `true` if the marker of an orderly handover says all about the job.
+    pub(super) fn is_plain(&self) -> bool {
+        !self.is_redelivered
+            && !self.shard.has_state(message_id(self.delivery.envelope()))
+            && !self.delivery.envelope().is_marked_started()
+    }
+
     fn is_lost(&self) -> bool {
         self.shard.closed.is_cancelled() || self.delivery.is_lost()
     }

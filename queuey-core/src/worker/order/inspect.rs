@@ -60,9 +60,13 @@ pub(super) fn answer<'a>(
         });
         waiting.blocked = waiting.blocked.into_iter().chain(blocked).max_by_key(|it| (it.waiting, it.job));
     }
-    for Keyed { job, .. } in shards.flat_map(|shard| &shard.held) {
-        let position = Position::waiting(job.received_at, StallReason::Handover.label_and_detail());
-        inquiry.show(job.delivery.envelope(), queue.name, position);
+    for (shard, Keyed { job, .. }) in shards.flat_map(|shard| shard.held.iter().map(move |job| (shard, job)))
+    {
+        let reason = match shard.handover {
+            Some(_) => StallReason::Handover.label_and_detail(),
+            None => ("slot", "other keys of its shard run first"),
+        };
+        inquiry.show(job.delivery.envelope(), queue.name, Position::waiting(job.received_at, reason));
     }
     inquiry.findings.queues.insert(queue.name, waiting);
     inquiry.reply();

@@ -9,15 +9,18 @@
 //! the count of all prefetched jobs.
 //!
 //! Each [`shard`] is taken over and handed over by itself. Its jobs start only under the lease of their
-//! [`session`], and only while no worker consumes the shards of other [`counts`].
+//! [`session`], and only while no worker consumes the shards of other [`counts`]. Its [`width`] grows while the
+//! followers of a few keys fill it.
 
 mod lanes;
+mod width;
 mod state;
 mod delivery;
 mod counts;
 mod shard;
 mod session;
 mod balance;
+mod sizing;
 mod report;
 mod inspect;
 pub(crate) mod sequencer;

@@ -1,14 +1,24 @@
 //! Reports shards that have jobs and stand still to health, the log and the observers.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::shard::Shard;
+use super::{
+    delivery::ShardJob,
+    lanes::Lanes,
+    shard::{Reason, Shard},
+};
 use crate::{
+    control::JobReport,
     observe::{Observation, StallReason},
-    worker::{queue_state::QueueState, settings::ConsumedQueue, waits::Wait},
+    worker::{
+        queue_state::QueueState,
+        settings::ConsumedQueue,
+        subscription::{Outage, Outages, Topic},
+        waits::Wait,
+    },
 };
 
 /// Time from which health reports a wait of single shards.
@@ -30,9 +40,11 @@ pub(super) enum Obstacle {
 impl Obstacle {
     /// Returns the obstacle of a shard, if any. `has_backlog` is true if jobs wait for a slot or a rate anyway.
     pub(super) fn of(shard: &Shard, has_backlog: bool, now: Instant) -> Option<Self> {
+        let is_resizing =
+            shard.handover.is_some_and(|handover| matches!(handover.reason, Reason::Resize(..)));
         match shard.active.len() {
             active if shard.unsettled == active => None,
-            _ if shard.is_changing() => Some(Obstacle::Handover),
+            _ if shard.is_changing() && !is_resizing => Some(Obstacle::Handover),
             _ if !shard.is_full() => None,
             0 => Some(Obstacle::WaitingKeys),
             _ if has_backlog => None,
@@ -59,11 +71,33 @@ pub(super) struct Report<'a> {
     current: Option<(Obstacle, Instant, Wait)>,
     /// Guard that health reports in any case.
     lasting: Option<Wait>,
+    /// Guard that names the key whose jobs fill a shard.
+    key: Option<Outage>,
 }
 
 impl<'a> Report<'a> {
     pub(super) fn new(queue: &'a ConsumedQueue, state: &'a QueueState) -> Self {
-        Report { queue, state, current: None, lasting: None }
+        Report { queue, state, current: None, lasting: None, key: None }
+    }
+
+    /// Names the key with the most followers in the `full` shards, as long as health reports a blocked shard.
+    pub(super) fn name_key(&mut self, outages: &Arc<Outages>, lanes: &Lanes<ShardJob>, full: &[&Shard]) {
+        let is_blocked = self.lasting.as_ref().is_some_and(|wait| wait.reason == StallReason::Shard);
+        let lines =
+            is_blocked.then(|| lanes.followers()).into_iter().flatten().filter_map(|(key, followers)| {
+                let shard = &followers.front()?.job.shard;
+                full.iter().any(|it| Arc::ptr_eq(&it.state, shard)).then_some((
+                    followers.len(),
+                    key,
+                    &shard.name,
+                ))
+            });
+        let Some((jobs, key, shard)) = lines.max() else { return self.key = None };
+        let text = format!("key {:?} has {jobs} waiting jobs in `{shard}`", JobReport::shorten(key));
+        match &self.key {
+            Some(outage) => outage.describe(text),
+            None => self.key = Some(outages.begin(Topic::Stall, (self.queue.name, ""), text)),
+        }
     }
 
     pub(super) fn update(&mut self, obstacle: Option<Obstacle>) {
@@ -79,6 +113,7 @@ impl<'a> Report<'a> {
         if before == lasting {
             return;
         }
+        self.key = None;
         self.lasting = lasting.map(|reason| self.state.partial_waits.begin(reason));
         if [before, lasting].contains(&Some(StallReason::Shard)) {
             let is_blocked = lasting == Some(StallReason::Shard);

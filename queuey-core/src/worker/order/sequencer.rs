@@ -24,6 +24,7 @@ use super::{
     report::{Obstacle, Report},
     session::{Flow, Session, next_event},
     shard::{Reason, Shard},
+    sizing::{Sizing, resize},
 };
 use crate::{
     Backend, BoxFuture, DeliveryStream, Error, QueueConfig, QueueKind, Result,
@@ -79,6 +80,7 @@ pub(crate) fn consume_shards(
             completions: mpsc::unbounded_channel(),
             report: Report::new(queue, state),
             balance: Balance::new(Instant::now()),
+            sizing: Sizing::default(),
             survey: Survey::default(),
             next_survey: None,
             holds_up: false,
@@ -105,6 +107,7 @@ struct Sequencer<'a> {
     completions: (mpsc::UnboundedSender<Completion>, mpsc::UnboundedReceiver<Completion>),
     report: Report<'a>,
     balance: Balance,
+    sizing: Sizing,
     surveyor: Arc<Surveyor>,
     /// The latest survey.
     survey: Survey,
@@ -142,6 +145,8 @@ impl Sequencer<'_> {
 
     /// Waits until the worker may consume shards, and subscribes to them.
     async fn subscribe(&mut self, tries: &mut Resubscribe) {
+        // An unfinished survey may hold a lock of the transport that the next survey needs.
+        self.next_survey = None;
         loop {
             let (surveyor, transport) = (&*self.surveyor, &self.transport);
             let prefetch = self.next_prefetch.max(self.queue.config.prefetch);
@@ -150,7 +155,7 @@ impl Sequencer<'_> {
                 tries.next(|| try_subscribe(surveyor, transport, &self.state.waits, config.clone())).await;
             self.survey = survey;
             if let Some(session) = session {
-                (self.next_prefetch, self.next_survey) = (0, None);
+                self.next_prefetch = 0;
                 self.holds_up = self.survey.step(session.count(), false) != Step::Stay;
                 self.report.update(self.holds_up.then_some(Obstacle::OtherShards));
                 self.balance = Balance::new(Instant::now());
@@ -196,7 +201,9 @@ impl Sequencer<'_> {
         while let Some(keyed) = self.flow.lanes.pop(now) {
             let shard = self.sessions.iter_mut().find_map(|session| session.shard(&keyed.job.shard));
             let shard = shard.expect("a shard that closes takes its jobs from the lanes");
-            match self.flow.output.as_ref().filter(|_| shard.handover.is_none()) {
+            // The further keys of a wide shard would stand before those of all other shards.
+            let has_room = shard.active.len() < self.queue.config.prefetch.into();
+            match self.flow.output.as_ref().filter(|_| shard.handover.is_none() && has_room) {
                 Some(output) => {
                     shard.active.push_back(now);
                     let _ = output.send(Ok(Box::new(OrderedDelivery::new(
@@ -205,7 +212,7 @@ impl Sequencer<'_> {
                         self.completions.0.clone(),
                     ))));
                 }
-                None => shard.held.push(keyed),
+                None => shard.held.push_back(keyed),
             }
         }
     }
@@ -228,6 +235,11 @@ impl Sequencer<'_> {
                     self.on_survey(survey).await;
                 }
             }
+            Some((state, prefetch)) = self.sizing.next() => {
+                if let Some(session) = self.sessions.last_mut() && session.shard(&state).is_some() {
+                    resize(session, state.index, prefetch);
+                }
+            }
             Some(Some(inquiry)) = OptionFuture::from(inquiries.map(mpsc::Receiver::recv)) => {
                 inspect::answer(inquiry, self.queue, &self.flow.lanes, self.shards());
             }
@@ -246,11 +258,11 @@ impl Sequencer<'_> {
             lanes.release(&key);
             return Ok(());
         };
-        shard.on_completion(passed_at);
+        shard.on_completion(passed_at, lanes);
         match outcome {
             Outcome::Repeat(job) => lanes.repeat(job),
             Outcome::Finished => {
-                shard.unsettled -= 1;
+                (shard.unsettled, shard.finished) = (shard.unsettled - 1, shard.finished + 1);
                 lanes.release(&key);
             }
             Outcome::Lost => {
@@ -305,7 +317,13 @@ impl Sequencer<'_> {
         self.sessions.iter_mut().for_each(Session::save_again);
         self.hand_over_old_jobs(now);
         // An offer comes after the report, or a blocked shard could pass between workers unreported.
-        self.report_obstacle(now);
+        let active: u64 = self.shards().map(|shard| shard.active.len() as u64).sum();
+        let has_backlog = active > self.state.counters.read().in_flight;
+        self.report_obstacle(has_backlog, now);
+        // A handover of the former shards would let later jobs of their keys overtake.
+        if let Some(session) = self.sessions.last_mut() {
+            self.sizing.check(session, &self.flow.lanes, has_backlog);
+        }
         self.offer_shards().await;
         if self.shards().any(|shard| shard.state.is_recalled() && !shard.active.is_empty()) {
             shared.pauses.recall();
@@ -328,20 +346,22 @@ impl Sequencer<'_> {
         self.sessions.iter().flat_map(|session| &session.shards)
     }
 
-    fn report_obstacle(&mut self, now: Instant) {
-        let active: u64 = self.shards().map(|shard| shard.active.len() as u64).sum();
-        let has_backlog = active > self.state.counters.read().in_flight;
+    fn report_obstacle(&mut self, has_backlog: bool, now: Instant) {
         let obstacles = self.shards().filter_map(|shard| Obstacle::of(shard, has_backlog, now));
         let gravest = obstacles.chain(self.holds_up.then_some(Obstacle::OtherShards)).max();
         self.report.update(gravest);
+        let full =
+            Vec::from_iter(self.sessions.iter().flat_map(|it| &it.shards).filter(|shard| shard.is_full()));
+        self.report.name_key(&self.shared.outages, &self.flow.lanes, &full);
     }
 
     /// Hands over the shards with a job that has exceeded the ack timeout, or that has waited for a quarter of it.
     /// Up to version 4.0, RabbitMQ applies the timeout too, and counts from the delivery.
     fn hand_over_old_jobs(&mut self, now: Instant) {
         let (timed_out, quarter) = (self.timed_out(), self.queue.max_pending_time() / 2);
-        let old = self.flow.lanes.waiting().filter(|job| now - job.received_at >= quarter);
-        let old = BTreeSet::from_iter(old.map(|job| job.shard.name.as_str()));
+        let held = self.shards().flat_map(|shard| &shard.held).map(|keyed| &keyed.job);
+        let old = self.flow.lanes.waiting().chain(held).filter(|job| now - job.received_at >= quarter);
+        let old = BTreeSet::from_iter(old.map(|job| Arc::as_ptr(&job.shard)));
         let is_extended = self.sessions.len() > 1;
         for (position, session) in self.sessions.iter_mut().enumerate() {
             for index in 0..session.shards.len() {
@@ -351,7 +371,7 @@ impl Sequencer<'_> {
                 let reason = match oldest {
                     _ if !shard.is_kept() => continue,
                     Some(_) if oldest <= timed_out => Reason::Timeout,
-                    _ if old.contains(shard.state.name.as_str()) && until > now => Reason::Renew(until),
+                    _ if old.contains(&Arc::as_ptr(&shard.state)) && until > now => Reason::Renew(until),
                     _ => continue,
                 };
                 // Later jobs of the keys would overtake the jobs of a former shard.

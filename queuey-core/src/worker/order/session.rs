@@ -23,6 +23,7 @@ use super::{
     lanes::Lanes,
     shard::{Phase, Reason, Save, Shard},
     state::ShardState,
+    width::widened,
 };
 use crate::{
     BoxFuture, Delivery, Error, QueueConfig, Result,
@@ -58,7 +59,7 @@ pub(super) struct Session {
     pub(super) next_prefetch: u16,
     /// False if no shard is being taken over or handed over.
     pub(super) is_changing: bool,
-    transport: Arc<dyn ShardTransport>,
+    pub(super) transport: Arc<dyn ShardTransport>,
     lease: Arc<Lease>,
     /// The round trip that renews the lease, with its beginning as the result.
     renewal: Option<BoxFuture<'static, Result<Instant>>>,
@@ -70,8 +71,8 @@ pub(super) enum Event {
     Lost(Error),
     /// The save before a handover has ended, with `true` if it succeeded.
     Saved(Arc<ShardState>, bool),
-    /// The largest prefetch was read after the takeover of these shards.
-    LargestPrefetch(Vec<Arc<ShardState>>, u16),
+    /// The largest declared prefetch and the largest of all were read after the takeover of these shards.
+    LargestPrefetch(Vec<Arc<ShardState>>, (u16, u16)),
     /// A failed save was repeated.
     SavedAgain,
 }
@@ -172,11 +173,10 @@ impl Session {
         }
     }
 
-    /// Repeats the saves that have failed.
+    /// Repeats the saves that have failed, and saves the changes that no job waits for.
     pub(super) fn save_again(&mut self) {
         let is_due = self.requests.is_empty();
-        for shard in
-            self.shards.iter().filter(|shard| is_due && shard.is_kept() && shard.state.has_failed_save())
+        for shard in self.shards.iter().filter(|shard| is_due && shard.is_kept() && shard.state.needs_save())
         {
             let state = shard.state.clone();
             self.requests.push(Box::pin(async move { state.save(false).map(|_| Event::SavedAgain).await }));
@@ -242,7 +242,7 @@ impl Session {
                 continue;
             }
             handover.save = Save::Done;
-            if let Some(has_marker) = shard.prepare_handover(lanes) {
+            if let Some(has_marker) = shard.prepare_handover(lanes, self.config.prefetch) {
                 handover.save = Save::Running;
                 let (state, must_pause) = (shard.state.clone(), shard.state.has_failed_save());
                 self.requests.push(Box::pin(async move {
@@ -259,8 +259,9 @@ impl Session {
     pub(super) async fn release_saved(&mut self, lanes: &mut Lanes<ShardJob>) -> Result<bool> {
         let next_prefetch = |shard: &Shard| match shard.handover.filter(|it| it.save == Save::Done)?.reason {
             Reason::Leave => Some((shard.state.index, None)),
-            Reason::Widen(prefetch) => Some((shard.state.index, Some(prefetch))),
-            _ => Some((shard.state.index, Some(self.config.prefetch))),
+            // With a wide subscription, this worker would get the shard back.
+            Reason::Offer(_) => Some((shard.state.index, Some(self.config.prefetch))),
+            _ => Some((shard.state.index, Some(shard.next_prefetch(self.config.prefetch)))),
         };
         let saved = Vec::from_iter(self.shards.iter().filter_map(next_prefetch));
         let open = self.shards.iter().filter(|shard| shard.phase != Phase::Closed).count();
@@ -270,12 +271,15 @@ impl Session {
         }
         let is_subscribed = saved.is_empty() || self.consumer.hand_over(&saved).await?;
         for &(index, prefetch) in &saved {
+            let must_widen =
+                self.shards[index].handover.is_some_and(|it| matches!(it.reason, Reason::Widen(_)));
             self.shards[index].close(lanes);
             match prefetch {
                 Some(prefetch) if is_subscribed => {
                     self.shards[index] = Shard::new(self.shards[index].state.successor(), prefetch);
                 }
-                _ => self.next_prefetch = self.next_prefetch.max(prefetch.unwrap_or(0)),
+                Some(prefetch) if must_widen => self.next_prefetch = self.next_prefetch.max(prefetch),
+                _ => {}
             }
         }
         if !is_subscribed {
@@ -312,11 +316,11 @@ pub(super) async fn next_event(sessions: &mut [Session]) -> (usize, Event) {
     }
 }
 
-/// Reads the largest prefetch so far. Returns 0 if that fails for a minute, so that the shards continue.
-async fn largest_prefetch(transport: Arc<dyn ShardTransport>, queue: String) -> u16 {
+/// Reads the largest prefetches so far. Returns zeros if that fails for a minute, so that the shards continue.
+async fn largest_prefetch(transport: Arc<dyn ShardTransport>, queue: String) -> (u16, u16) {
     let began = Instant::now();
     loop {
-        match transport.largest_prefetch(&queue).await {
+        match transport.record_prefetch(&queue, 0).await {
             Ok(largest) => return largest,
             Err(_) if began.elapsed() < RETRY_TIMEOUT => sleep(RETRY_PAUSE).await,
             Err(error) => {
@@ -326,7 +330,7 @@ async fn largest_prefetch(transport: Arc<dyn ShardTransport>, queue: String) -> 
                     error,
                     "cannot read the record of shards; workers with different prefetches can reorder a key"
                 );
-                return 0;
+                return (0, 0);
             }
         }
     }
@@ -346,10 +350,10 @@ fn on_saved(shard: &mut Shard, is_saved: bool, is_final: bool, flow: &mut Flow) 
 }
 
 /// Continues the takeover of a shard whose prefetch is full of returned messages.
-fn on_largest_prefetch(shard: &mut Shard, largest: u16) {
-    match (&mut shard.phase, shard.handover) {
-        (Phase::Loaded { has_all, .. }, None) if largest <= shard.prefetch => *has_all = true,
-        (Phase::Loaded { .. }, None) => shard.begin_handover(Reason::Widen(largest), Instant::now()),
-        _ => {}
+fn on_largest_prefetch(shard: &mut Shard, largest: (u16, u16)) {
+    let (Phase::Loaded { has_all, .. }, None) = (&mut shard.phase, shard.handover) else { return };
+    match widened(shard.prefetch, shard.state.width(), largest) {
+        Some(prefetch) => shard.begin_handover(Reason::Widen(prefetch), Instant::now()),
+        None => *has_all = true,
     }
 }

@@ -12,8 +12,13 @@ use super::{
     delivery::ShardJob,
     lanes::{Keyed, Lanes},
     state::ShardState,
+    width::enough_for,
 };
 use crate::Delivery;
+
+/// Number of waiting jobs without own values that a handover records. Without a marker, the redelivery of the others
+/// counts.
+const MAX_PLAIN_STATES: usize = 1_024;
 
 pub(super) struct Shard {
     pub(super) state: Arc<ShardState>,
@@ -25,8 +30,15 @@ pub(super) struct Shard {
     pub(super) unsettled: usize,
     /// Time at which each active job was passed to the worker, the oldest first.
     pub(super) active: VecDeque<Instant>,
-    /// Owners of keys that would run, if the shard weren't being handed over.
-    pub(super) held: Vec<Keyed<ShardJob>>,
+    /// Owners of keys that wait for a handover, or because the shard has its declared prefetch of active jobs.
+    pub(super) held: VecDeque<Keyed<ShardJob>>,
+    /// Number of jobs that have finished since the last check, and mean size of the latest jobs.
+    pub(super) finished: u64,
+    pub(super) recent_bytes: usize,
+    /// Last time at which the shard has needed its prefetch.
+    pub(super) needed_at: Instant,
+    /// Number of changes of the prefetch that running jobs have held up, and the time of the next try.
+    pub(super) resizes: (u32, Instant),
     /// Deliveries that have arrived during the takeover.
     gathered: Vec<Box<dyn Delivery>>,
     /// True once a message has arrived for the first time. The returned messages precede it.
@@ -65,6 +77,8 @@ pub(super) enum Reason {
     Renew(Instant),
     /// The subscription needs this prefetch to receive all returned messages.
     Widen(u16),
+    /// The shard should get this prefetch. The worker keeps the shard as it is if jobs still run at this time.
+    Resize(u16, Instant),
     /// A job has exceeded the ack timeout. The handover waits only for the other jobs.
     Timeout,
     /// The whole subscription ends.
@@ -82,15 +96,33 @@ pub(super) enum Save {
 impl Reason {
     /// Returns the time at which the worker stops waiting for running jobs, and keeps the shard.
     pub(super) fn deadline(self) -> Option<Instant> {
-        if let Reason::Offer(until) | Reason::Renew(until) = self { Some(until) } else { None }
+        if let Reason::Offer(until) | Reason::Renew(until) | Reason::Resize(_, until) = self {
+            Some(until)
+        } else {
+            None
+        }
     }
 }
 
 impl Shard {
     pub(super) fn new(state: ShardState, prefetch: u16) -> Self {
         let (handover, unsettled, active, held, gathered, has_new_message) = Default::default();
-        let (state, phase) = (Arc::new(state), Phase::Standby);
-        Shard { state, phase, handover, prefetch, unsettled, active, held, gathered, has_new_message }
+        let (state, phase, now) = (Arc::new(state), Phase::Standby, Instant::now());
+        Shard {
+            state,
+            phase,
+            handover,
+            prefetch,
+            unsettled,
+            active,
+            held,
+            finished: 0,
+            recent_bytes: 0,
+            needed_at: now,
+            resizes: (0, now),
+            gathered,
+            has_new_message,
+        }
     }
 
     /// Counts a delivery, and adds it to `lanes` unless the shard is being taken over.
@@ -101,6 +133,7 @@ impl Shard {
             (self.phase, self.has_new_message) = (Phase::Unloaded, false);
         }
         self.unsettled += 1;
+        self.recent_bytes = (7 * self.recent_bytes + delivery.envelope().estimated_size()) / 8;
         self.has_new_message |= !delivery.redelivered();
         match self.phase {
             Phase::Serving => lanes.push(ShardJob::receive(delivery, self.state.clone())),
@@ -117,13 +150,17 @@ impl Shard {
 
     /// Ends the takeover, and adds the gathered jobs to `lanes` in their original order.
     pub(super) fn serve(&mut self, lanes: &mut Lanes<ShardJob>) {
-        self.phase = Phase::Serving;
+        (self.phase, self.needed_at) = (Phase::Serving, Instant::now());
         self.gathered.sort_by_key(|job| Reverse((job.redelivered(), job.delivery_count())));
         self.gathered.drain(..).for_each(|job| lanes.push(ShardJob::receive(job, self.state.clone())));
     }
 
-    pub(super) fn on_completion(&mut self, passed_at: Instant) {
+    /// Ends an active job, and lets the first held job take its place.
+    pub(super) fn on_completion(&mut self, passed_at: Instant, lanes: &mut Lanes<ShardJob>) {
         self.active.remove(self.active.partition_point(|other| *other < passed_at));
+        if let Some(next) = self.handover.is_none().then(|| self.held.pop_front()).flatten() {
+            lanes.repeat(next);
+        }
     }
 
     pub(super) fn is_full(&self) -> bool {
@@ -140,6 +177,16 @@ impl Shard {
         self.handover.is_some() || matches!(self.phase, Phase::Unloaded | Phase::Loaded { .. })
     }
 
+    /// Returns the prefetch that the shard's next consumer should have. It is at least `base`.
+    pub(super) fn next_prefetch(&self, base: u16) -> u16 {
+        let needed = enough_for(self.unsettled).min(self.prefetch.into()) as u16;
+        base.max(match self.handover.map(|handover| handover.reason) {
+            Some(Reason::Widen(prefetch)) => prefetch,
+            Some(Reason::Resize(prefetch, _)) => prefetch.max(needed),
+            _ => self.prefetch,
+        })
+    }
+
     /// Returns the time at which the takeover or the handover needs a decision, if there is one.
     pub(super) fn deadline(&self) -> Option<Instant> {
         match (self.handover, self.phase) {
@@ -153,7 +200,7 @@ impl Shard {
     pub(super) fn begin_handover(&mut self, reason: Reason, now: Instant) {
         self.handover.get_or_insert(Handover { reason, since: now, save: Save::Pending }).reason = reason;
         // A recall would restart the wait for a batch, again and again.
-        self.state.set_recalled(!matches!(reason, Reason::Renew(_)));
+        self.state.set_recalled(!matches!(reason, Reason::Renew(_) | Reason::Resize(..)));
     }
 
     pub(super) fn cancel_handover(&mut self, lanes: &mut Lanes<ShardJob>) {
@@ -164,12 +211,17 @@ impl Shard {
 
     /// Records the waiting jobs for the handover. Returns `None` if the saved state can stay as it is, and
     /// otherwise `true` if the new state needs the marker.
-    pub(super) fn prepare_handover(&self, lanes: &Lanes<ShardJob>) -> Option<bool> {
+    pub(super) fn prepare_handover(&self, lanes: &Lanes<ShardJob>, base: u16) -> Option<bool> {
         if self.phase != Phase::Serving {
             return (self.phase != Phase::Unloaded && self.state.was_orderly()).then_some(true);
         }
         let own = lanes.waiting().filter(|job| Arc::ptr_eq(&job.shard, &self.state));
-        own.chain(self.held.iter().map(|keyed| &keyed.job)).for_each(ShardJob::prepare_handover);
+        let jobs = self.held.iter().map(|keyed| &keyed.job).chain(own).enumerate();
+        let recorded = jobs.filter(|(position, job)| *position < MAX_PLAIN_STATES || !job.is_plain());
+        recorded.for_each(|(_, job)| job.prepare_handover());
+        if self.next_prefetch(base).max(self.prefetch) > base || self.state.width().is_some() {
+            self.state.plan_width(self.prefetch, self.next_prefetch(base));
+        }
         Some(self.active.is_empty())
     }
 

@@ -23,6 +23,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 use uuid::Uuid;
 
+use super::width::Width;
 use crate::{
     AttemptError, Delivery, Envelope,
     backend::{LoadedState, ShardTransport},
@@ -41,7 +42,7 @@ pub(super) fn message_id(envelope: &Envelope) -> MessageId {
 }
 
 /// Values that override the envelope of one job. Later versions may add fields.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct JobState {
     id: MessageId,
     attempt: u32,
@@ -61,6 +62,9 @@ pub(super) struct JobState {
     /// The first and the latest error. Each change saves the state of all jobs, so it must stay small.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     errors: Vec<AttemptError>,
+    /// `None` except in one entry, which belongs to no job. Older versions drop the field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    width: Option<Width>,
 }
 
 impl JobState {
@@ -81,6 +85,7 @@ impl JobState {
             is_marker: false,
             started: envelope.is_marked_started(),
             errors,
+            width: None,
         }
     }
 
@@ -120,6 +125,8 @@ struct Jobs {
     received: HashMap<MessageId, JobState>,
     /// True if the previous consumer has handed the shard over in order.
     was_orderly: bool,
+    /// `None` if the shard has always had a declared prefetch, as far as its state shows.
+    width: Option<Width>,
     is_dirty: bool,
     /// True if the last save has failed.
     has_failed: bool,
@@ -156,7 +163,9 @@ impl ShardState {
         let saved: Vec<JobState> = serde_json::from_slice(saved).unwrap_or_default();
         let mut jobs = self.jobs.lock();
         jobs.was_orderly = is_new || (*is_unread && saved.iter().any(|job| job.is_marker));
-        jobs.loaded = saved.into_iter().filter(|job| !job.is_marker).map(|job| (job.id, job)).collect();
+        jobs.width = saved.iter().find_map(|job| job.width);
+        let of_jobs = saved.into_iter().filter(|job| !job.is_marker && job.width.is_none());
+        jobs.loaded = of_jobs.map(|job| (job.id, job)).collect();
     }
 
     /// Saves the first state of a shard. After a failure, the next save repeats that.
@@ -174,6 +183,34 @@ impl ShardState {
         self.jobs.lock().has_failed
     }
 
+    /// Returns `true` if the broker lacks a change.
+    pub(super) fn needs_save(&self) -> bool {
+        let jobs = self.jobs.lock();
+        jobs.has_failed || jobs.is_dirty
+    }
+
+    pub(super) fn width(&self) -> Option<Width> {
+        self.jobs.lock().width
+    }
+
+    /// Records the prefetch of the next consumer for the save of a handover.
+    pub(super) fn plan_width(&self, own: u16, next: u16) {
+        let mut jobs = self.jobs.lock();
+        (jobs.width, jobs.is_dirty) = (Some(Width::for_handover(jobs.width, own, next)), true);
+    }
+
+    /// Brings a recorded width in line with the prefetch of this consumer.
+    pub(super) fn while_serving(&self, prefetch: u16, now_ms: u64) {
+        let mut jobs = self.jobs.lock();
+        let width = jobs.width.map(|width| width.while_serving(prefetch, now_ms));
+        jobs.is_dirty |= std::mem::replace(&mut jobs.width, width) != width;
+    }
+
+    /// Returns `true` if a job has values that its message lacks.
+    pub(super) fn has_state(&self, id: MessageId) -> bool {
+        self.jobs.lock().received.contains_key(&id)
+    }
+
     /// Returns the loaded state of a job that has arrived, if any, and `true` if its redelivery counts.
     pub(super) fn receive(&self, delivery: &dyn Delivery) -> (Option<JobState>, bool) {
         let mut jobs = self.jobs.lock();
@@ -187,7 +224,10 @@ impl ShardState {
         let Some(job) = jobs.loaded.remove(&id).or_else(|| jobs.received.get(&id).cloned()) else {
             return (None, !jobs.was_orderly);
         };
-        jobs.received.insert(job.id, job.clone());
+        // The entry of a mere follower has served its purpose, and would enlarge each save.
+        if job != JobState::of(delivery.envelope(), None, job.handover_count) {
+            jobs.received.insert(job.id, job.clone());
+        }
         let was_delivered_since = delivery.delivery_count().is_none_or(|count| count > job.handover_count);
         let counts = if jobs.was_orderly { job.handover_count == 0 } else { was_delivered_since };
         (Some(job), counts)
@@ -238,7 +278,8 @@ impl ShardState {
         let mut jobs = self.jobs.lock();
         (std::mem::take(&mut jobs.is_dirty) || jobs.has_failed || is_handover).then_some(())?;
         let marker = is_handover.then(|| JobState { is_marker: true, ..JobState::default() });
-        let all = jobs.loaded.values().chain(jobs.received.values()).chain(&marker);
+        let width = jobs.width.map(|width| JobState { width: Some(width), ..JobState::default() });
+        let all = jobs.loaded.values().chain(jobs.received.values()).chain(&width).chain(&marker);
         serde_json::to_vec(&Vec::from_iter(all)).ok()
     }
 }
