@@ -20,6 +20,7 @@ mod full_queue;
 mod hooks;
 mod imports;
 mod interruptions;
+mod missed_leaders;
 mod neighbours;
 mod overlap;
 mod priorities;
@@ -33,13 +34,14 @@ mod unique_keys;
 /// Function that chooses the plan of a feature.
 pub(crate) type Generator = fn(&mut Rng, &Scenario) -> Rc<dyn Feature>;
 
-pub(crate) const GENERATORS: [Generator; 15] = [
+pub(crate) const GENERATORS: [Generator; 16] = [
     cursors::generate,
     expiry::generate,
     full_queue::generate,
     hooks::generate,
     imports::generate,
     interruptions::generate,
+    missed_leaders::generate,
     neighbours::generate,
     overlap::generate,
     priorities::generate,

@@ -8,7 +8,7 @@ use queuey_sqlx::{Once, Outbox, Unique, UniqueJob};
 use sqlx::Sqlite;
 
 use super::prelude::*;
-use crate::{link::refuse_for, scenario::Release};
+use crate::{link::refuse_for, scenario::Release, side::LOST};
 
 const RATE: &str = "a job type keeps its rate on each queue through a release";
 const MARK: &str = "the key of `Once` keeps its mark through a release";
@@ -125,7 +125,17 @@ impl Feature for Releases {
     }
 
     fn check(&self, view: &View<'_>) {
-        [WAITING, HOLDER, TWIN].into_iter().for_each(|role| view.check_promises(role));
+        // If a deploy never ends, two releases may pass a moved job back and forth until the end of the scenario.
+        let is_passed_on = |job: &SideJob| match job.outcomes[..] {
+            [.., (_, one, "requeued"), (_, other, "requeued")] if job.outcomes.len() > 100 => {
+                view.release(one).generation != view.release(other).generation
+            }
+            _ => false,
+        };
+        let jobs = [WAITING, HOLDER, TWIN].into_iter().flat_map(|role| view.jobs(role));
+        for job in jobs.filter(|job| job.is_promised && !job.has_succeeded() && !is_passed_on(job)) {
+            view.report(LOST, &[job]);
+        }
         for job in view.jobs(REPEATED).into_iter().filter(|job| !job.runs.is_empty()) {
             view.report(MARK, &[job]);
         }
@@ -135,7 +145,8 @@ impl Feature for Releases {
         {
             view.report(UNIQUE, &[holder, twin]);
         }
-        if self.has_rate {
+        // A leader with a stuck channel loses its records, so the next leader may allow its starts again.
+        if self.has_rate && !view.has_stuck_channels() {
             [Queue::Left, Queue::Right].into_iter().for_each(|queue| self.check_rate(view, queue));
         }
     }

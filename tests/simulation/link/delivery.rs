@@ -19,6 +19,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     Link,
     connection::{Connection, Tag},
+    missed_leaders::is_changing,
 };
 
 pub(super) struct RemoteDelivery {
@@ -92,6 +93,7 @@ impl Delivery for RemoteDelivery {
             }
             let settled = match settlement {
                 _ if self.lost.is_cancelled() => Err(Error::NotConnected),
+                Settlement::Ack if self.is_from_shard && is_changing(&self.envelope.queue) => Ok(()),
                 Settlement::Ack | Settlement::Discard | Settlement::Requeue => {
                     self.connection.send_up(move || _ = settle_at_broker(&connection, tag, settlement));
                     Ok(())

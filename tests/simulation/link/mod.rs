@@ -23,6 +23,7 @@ use uuid::Uuid;
 
 use self::{connection::Connection, delivery::RemoteDelivery, protocols::Remote, refusals::accept};
 pub(crate) use self::{
+    missed_leaders::change_leaders,
     refusals::{REFUSED_TYPES, refuse_for},
     watched::Watched,
 };
@@ -34,6 +35,7 @@ mod delivery;
 mod protocols;
 mod intakes;
 mod refusals;
+mod missed_leaders;
 
 /// Silence after which the broker closes a connection.
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(6);
@@ -134,13 +136,17 @@ impl Link {
     /// Opens a subscription that ends with its connection.
     async fn subscribe<H: ?Sized + Send + Sync + 'static, S: Stream<Item: Send> + Send + 'static>(
         &self,
+        queue: &str,
         at_broker: impl Future<Output = Result<(Box<H>, S)>>,
     ) -> Result<(Remote<H>, BoxStream<'static, S::Item>)> {
         let connection = self.connected().await;
         let subscribing =
             at_broker.map(|opened| opened.map(|(handle, items)| connection.relay_with(handle, items)));
         let (handle, items) = connection.call(subscribing).await?;
-        Ok((Remote { link: self.clone(), connection, handle }, items))
+        Ok((
+            Remote { link: self.clone(), connection, handle, channel: missed_leaders::Channel::new(queue) },
+            items,
+        ))
     }
 
     /// Consumes a queue on the current connection, until that is lost or `stop` has reached the broker.
@@ -236,7 +242,7 @@ impl Backend for Link {
     }
     fn take_seat<'a>(&'a self, queue: &'a QueueConfig) -> TakingSeat<'a> {
         Box::pin(async move {
-            let (remote, notices) = self.subscribe(self.broker.take_seat(queue)).await?;
+            let (remote, notices) = self.subscribe(&queue.name, self.broker.take_seat(queue)).await?;
             Ok((Box::new(remote) as Box<dyn Seat>, notices as _))
         })
     }
@@ -245,7 +251,7 @@ impl Backend for Link {
     }
     fn join_control<'a>(&'a self, log: &'a str) -> Joining<'a> {
         Box::pin(async move {
-            let (remote, entries) = self.subscribe(self.broker.join_control(log)).await?;
+            let (remote, entries) = self.subscribe(log, self.broker.join_control(log)).await?;
             Ok((Box::new(remote) as Box<dyn Line>, entries as _))
         })
     }

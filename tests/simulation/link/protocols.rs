@@ -14,13 +14,16 @@ use queuey::backend::{
     recurring::{Firing, Notice, Told},
 };
 
-use super::{Link, connection::Connection, delivery::RemoteShards, refusals::accept};
+use super::{
+    Link, connection::Connection, delivery::RemoteShards, missed_leaders::Channel, refusals::accept,
+};
 
 /// The worker's side of a subscription whose handle is at the broker.
 pub(super) struct Remote<H: ?Sized> {
     pub(super) link: Link,
     pub(super) connection: Arc<Connection>,
     pub(super) handle: Weak<H>,
+    pub(super) channel: Channel,
 }
 
 impl<H: ?Sized + Send + Sync> Remote<H> {
@@ -40,8 +43,9 @@ impl PermitTransport for Link {
     }
     fn join_permits<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<Subscription>> {
         Box::pin(async move {
-            let (remote, incoming) =
-                self.subscribe(self.broker.permit_transport().unwrap().join_permits(queue)).await?;
+            let (remote, incoming) = self
+                .subscribe(&queue.name, self.broker.permit_transport().unwrap().join_permits(queue))
+                .await?;
             Ok((Box::new(remote) as Box<dyn PermitLink>, incoming))
         })
     }
@@ -51,7 +55,10 @@ impl PermitLink for Remote<dyn PermitLink> {
     fn write(&self, operation: Outgoing) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             self.link.wait_for_alarm().await;
-            self.send(|link| _ = link.write(operation).now_or_never());
+            // Replies bypass the queue.
+            if matches!(operation, Outgoing::Reply(..)) || !self.channel.loses_write() {
+                self.send(|link| _ = link.write(operation).now_or_never());
+            }
             if self.connection.closed.is_cancelled() { Err(Error::NotConnected) } else { Ok(()) }
         })
     }
@@ -108,6 +115,9 @@ impl Remote<dyn Seat> {
         &'a self,
         publish: impl FnOnce(&dyn Seat) -> Option<Told> + Send + 'a,
     ) -> BoxFuture<'a, Told> {
+        if self.channel.loses_write() {
+            return Box::pin(self.connection.closed.cancelled().map(|()| Told::InDoubt));
+        }
         let run =
             async move { self.handle.upgrade().and_then(|seat| publish(&*seat)).ok_or(Error::NotConnected) };
         Box::pin(self.link.publish_on(&self.connection, run).map(|told| told.unwrap_or(Told::InDoubt)))

@@ -19,7 +19,7 @@ pub(crate) mod forged;
 pub(crate) use self::{
     host::Host,
     stage::Stage,
-    view::{EARLY, LOST, View},
+    view::{DISTURBS_UNTIL, EARLY, LOST, View},
 };
 
 /// Number of the second application's only worker.

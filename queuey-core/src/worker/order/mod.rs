@@ -21,6 +21,7 @@ mod shard;
 mod session;
 mod balance;
 mod sizing;
+mod silence;
 mod report;
 mod inspect;
 pub(crate) mod sequencer;

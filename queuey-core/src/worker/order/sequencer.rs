@@ -24,6 +24,7 @@ use super::{
     report::{Obstacle, Report},
     session::{Flow, Session, next_event},
     shard::{Reason, Shard},
+    silence::Silence,
     sizing::{Sizing, resize},
 };
 use crate::{
@@ -81,6 +82,7 @@ pub(crate) fn consume_shards(
             report: Report::new(queue, state),
             balance: Balance::new(Instant::now()),
             sizing: Sizing::default(),
+            silence: Silence::new(&shared.outages, queue.name),
             survey: Survey::default(),
             next_survey: None,
             holds_up: false,
@@ -108,6 +110,7 @@ struct Sequencer<'a> {
     report: Report<'a>,
     balance: Balance,
     sizing: Sizing,
+    silence: Silence,
     surveyor: Arc<Surveyor>,
     /// The latest survey.
     survey: Survey,
@@ -147,6 +150,7 @@ impl Sequencer<'_> {
     async fn subscribe(&mut self, tries: &mut Resubscribe) {
         // An unfinished survey may hold a lock of the transport that the next survey needs.
         self.next_survey = None;
+        self.silence.clear();
         loop {
             let (surveyor, transport) = (&*self.surveyor, &self.transport);
             let prefetch = self.next_prefetch.max(self.queue.config.prefetch);
@@ -323,6 +327,11 @@ impl Sequencer<'_> {
         // A handover of the former shards would let later jobs of their keys overtake.
         if let Some(session) = self.sessions.last_mut() {
             self.sizing.check(session, &self.flow.lanes, has_backlog);
+            // Former shards may be deleted, and a survey reports their jobs.
+            match self.survey.is_former(session.count()) {
+                true => self.silence.clear(),
+                false => self.silence.check(session, now),
+            }
         }
         self.offer_shards().await;
         if self.shards().any(|shard| shard.state.is_recalled() && !shard.active.is_empty()) {

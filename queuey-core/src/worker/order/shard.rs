@@ -35,6 +35,8 @@ pub(super) struct Shard {
     /// Number of jobs that have finished since the last check, and mean size of the latest jobs.
     pub(super) finished: u64,
     pub(super) recent_bytes: usize,
+    /// Time of the last delivery. `None` before the first.
+    pub(super) received_at: Option<Instant>,
     /// Last time at which the shard has needed its prefetch.
     pub(super) needed_at: Instant,
     /// Number of changes of the prefetch that running jobs have held up, and the time of the next try.
@@ -81,6 +83,8 @@ pub(super) enum Reason {
     Resize(u16, Instant),
     /// A job has exceeded the ack timeout. The handover waits only for the other jobs.
     Timeout,
+    /// The channel delivers nothing. Another worker may have the shard by now, so the handover saves no state.
+    Stalled,
     /// The whole subscription ends.
     Leave,
 }
@@ -118,6 +122,7 @@ impl Shard {
             held,
             finished: 0,
             recent_bytes: 0,
+            received_at: None,
             needed_at: now,
             resizes: (0, now),
             gathered,
@@ -132,7 +137,7 @@ impl Shard {
         if self.phase == Phase::Standby || (is_reactivated && self.handover.is_none()) {
             (self.phase, self.has_new_message) = (Phase::Unloaded, false);
         }
-        self.unsettled += 1;
+        (self.unsettled, self.received_at) = (self.unsettled + 1, Some(Instant::now()));
         self.recent_bytes = (7 * self.recent_bytes + delivery.envelope().estimated_size()) / 8;
         self.has_new_message |= !delivery.redelivered();
         match self.phase {
@@ -212,7 +217,9 @@ impl Shard {
     /// Records the waiting jobs for the handover. Returns `None` if the saved state can stay as it is, and
     /// otherwise `true` if the new state needs the marker.
     pub(super) fn prepare_handover(&self, lanes: &Lanes<ShardJob>, base: u16) -> Option<bool> {
-        if self.phase != Phase::Serving {
+        if self.handover.is_some_and(|handover| handover.reason == Reason::Stalled) {
+            return None;
+        } else if self.phase != Phase::Serving {
             return (self.phase != Phase::Unloaded && self.state.was_orderly()).then_some(true);
         }
         let own = lanes.waiting().filter(|job| Arc::ptr_eq(&job.shard, &self.state));
