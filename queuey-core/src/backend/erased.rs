@@ -73,6 +73,7 @@ impl<B: Backend + ?Sized> Backend for Erased<B> {
         fn take_seat<'a>(&'a self, queue: &'a QueueConfig) -> TakingSeat<'a>;
         fn schedules<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Listing>>;
         fn try_lock<'a>(&'a self, queue: &'a str, name: &'a str) -> BoxFuture<'a, Result<Option<Lock>>>;
+        fn is_lock_held<'a>(&'a self, queue: &'a str, name: &'a str) -> BoxFuture<'a, bool>;
         fn prepare_control<'a>(&'a self, log: &'a str) -> BoxFuture<'a, Result<()>>;
         fn join_control<'a>(&'a self, log: &'a str) -> Joining<'a>;
         fn cancel_streams(&self) -> Option<Arc<dyn CancelStreams>>;

@@ -65,8 +65,21 @@ impl Inbox {
         *self.waiting.lock() = None;
     }
 
-    pub(crate) fn address(&self) -> &str {
+    /// Returns the address at which replies arrive.
+    pub fn address(&self) -> &str {
         &self.address
+    }
+
+    /// Runs `publish`, and waits for the reply with this id. Returns `None` if the publish fails, if the inbox is
+    /// closed, or if the id is in use.
+    pub async fn round_trip(
+        &self,
+        id: Uuid,
+        publish: impl Future<Output = crate::Result<()>>,
+    ) -> Option<Vec<u8>> {
+        let mut expected = self.expect_reply(id).ok()?;
+        publish.await.ok()?;
+        (&mut expected.body).await.ok()
     }
 
     /// Registers a question.

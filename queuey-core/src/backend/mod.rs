@@ -248,6 +248,13 @@ pub trait Backend: Send + Sync + 'static {
         Box::pin(async { Err(Error::backend("this backend does not support `overlap = false`")) })
     }
 
+    /// Asks the holder of a lock that [`try_lock`](Self::try_lock) found taken. Returns `false` if no holder replies
+    /// within about a second, because a lock can outlast its holder for a while. The default returns `true`.
+    fn is_lock_held<'a>(&'a self, queue: &'a str, name: &'a str) -> BoxFuture<'a, bool> {
+        let _ = (queue, name);
+        Box::pin(async { true })
+    }
+
     /// Declares the [control log](crate::control) named `log`. Idempotent.
     ///
     /// [`WorkerBuilder::build`](crate::WorkerBuilder::build) calls this if

@@ -1,9 +1,21 @@
 //! Locks as exclusive queues. They are on the consume connection, so a worker loses a lock together with its job.
+//!
+//! The broker keeps such a queue for a while after its node or its holder has failed. The holder therefore consumes
+//! its queue, and replies to each message.
 
-use std::{collections::HashMap, sync::Arc};
+use std::{
+    collections::HashMap,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
 
+use futures_util::StreamExt;
 use lapin::{
-    options::{QueueDeclareOptions, QueueDeleteOptions},
+    Consumer,
+    options::{BasicConsumeOptions, QueueDeclareOptions, QueueDeleteOptions},
     types::{FieldTable, ShortString},
 };
 use parking_lot::Mutex;
@@ -11,21 +23,31 @@ use queuey_core::{
     Result,
     backend::{LocalLocks, Lock},
 };
-use tokio::runtime::Handle;
+use tokio::{runtime::Handle, time::timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 use uuid::Uuid;
 
 use super::Shared;
 use crate::{
-    amqp::{connection::LiveConnection, message::short_name},
+    amqp::{
+        channels::{Channel, DIRECT_REPLY_TO},
+        connection::LiveConnection,
+        message::{Message, job_id, short_name},
+        publisher::Publisher,
+    },
     error::{RESOURCE_LOCKED, Refusal, describe, failure, has_code},
 };
+
+/// Time limit for the reply of a lock's holder.
+const REPLY_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// The locks of one backend. The broker would grant each of them again to the same connection.
 #[derive(Default)]
 pub(super) struct OwnLocks {
     held: LocalLocks,
+    /// True if the broker has refused to let this backend consume the queue of a lock.
+    is_unreadable: AtomicBool,
     /// The queues whose deletion is under way, each with a token that fires at its end.
     releasing: Mutex<HashMap<String, CancellationToken>>,
 }
@@ -65,6 +87,8 @@ struct ExclusiveQueue {
     locks: Arc<OwnLocks>,
     /// The lock within this process, which must outlast the queue. `None` if the broker has refused the queue.
     local: Option<Lock>,
+    /// The channel that consumes the queue. `None` until the queue is declared.
+    channel: Option<Channel>,
     runtime: Handle,
 }
 
@@ -84,12 +108,14 @@ impl Shared {
             live,
             locks: self.locks.clone(),
             local: Some(local),
+            channel: None,
             runtime: Handle::current(),
         };
         let options = QueueDeclareOptions { exclusive: true, ..QueueDeclareOptions::default() };
         match channel.queue_declare(name.clone(), options, FieldTable::default()).await {
             Ok(_) => {
-                guard.live.channels.keep_spare(Some(channel));
+                self.reply_as_holder(&channel, name, &guard.live).await;
+                guard.channel = Some(channel);
                 let lost = guard.live.lost.clone().cancelled_owned();
                 Ok(Some(Lock::new(guard).lost_at(lost)))
             }
@@ -99,17 +125,65 @@ impl Shared {
             }
         }
     }
+
+    /// Consumes the queue of a lock that was just taken, unless the broker has refused that before.
+    async fn reply_as_holder(&self, channel: &Channel, name: ShortString, live: &LiveConnection) {
+        if self.locks.is_unreadable.load(Relaxed) {
+            return;
+        }
+        let options = BasicConsumeOptions { no_ack: true, ..BasicConsumeOptions::default() };
+        match channel.basic_consume(name.clone(), "".into(), options, FieldTable::default()).await {
+            Ok(asks) => {
+                let replying = reply(asks, self.services.publisher.clone());
+                tokio::spawn(live.lost.clone().run_until_cancelled_owned(replying));
+            }
+            Err(error) if Refusal::of(&error).is_some_and(|refusal| refusal.is_forbidden()) => {
+                self.locks.is_unreadable.store(true, Relaxed);
+                warn!(
+                    queue = name.as_str(),
+                    "the broker's user may not read its locks; other workers defer overlapping runs for three minutes before they skip them"
+                );
+            }
+            Err(_) => {}
+        }
+    }
+
+    pub(super) async fn is_lock_held(&self, queue: &str, lock: &str) -> bool {
+        let name = lock_queue_name(queue, lock);
+        if self.locks.held.try_lock(&name, "").is_none() {
+            return true;
+        }
+        let asking = async {
+            let inbox = self.replies.inbox().await.ok()?;
+            let id = Uuid::now_v7();
+            let ask = Message::with_id(&name, id, inbox.address().into()).ok()?;
+            inbox.round_trip(id, self.services.publisher.publish(ask)).await
+        };
+        matches!(timeout(REPLY_TIMEOUT, asking).await, Ok(Some(_)))
+    }
+}
+
+/// Replies to each message of a lock's queue, until the queue is deleted.
+async fn reply(mut asks: Consumer, publisher: Publisher) {
+    while let Some(Ok(ask)) = asks.next().await {
+        let address = String::from_utf8_lossy(&ask.data);
+        if let Ok(message) = Message::with_id(&address, job_id(&ask.properties), Vec::new())
+            && address.starts_with(DIRECT_REPLY_TO)
+        {
+            let _ = publisher.publish(message).await;
+        }
+    }
 }
 
 impl Drop for ExclusiveQueue {
     fn drop(&mut self) {
         let Some(local) = self.local.take() else { return };
-        let (name, live) = (self.name.clone(), self.live.clone());
+        let (name, live, own) = (self.name.clone(), self.live.clone(), self.channel.take());
         self.locks.releasing.lock().insert(name.to_string(), CancellationToken::new());
         let release = Release { name: name.clone(), locks: self.locks.clone(), local: Some(local) };
         self.runtime.spawn(async move {
             let deleting = async {
-                let channel = live.reuse_channel(live.channels.take_spare()).await?;
+                let channel = live.reuse_channel(own.or_else(|| live.channels.take_spare())).await?;
                 channel.queue_delete(name.clone(), QueueDeleteOptions::default()).await?;
                 live.channels.keep_spare(Some(channel));
                 Ok(())
@@ -121,7 +195,8 @@ impl Drop for ExclusiveQueue {
                 let error = describe(&error);
                 warn!(
                     queue = name.as_str(),
-                    error, "cannot release a lock; other workers skip its runs until this worker has had one"
+                    error,
+                    "cannot release a lock; other workers defer its runs until this worker has had one"
                 );
             }
             drop(release);

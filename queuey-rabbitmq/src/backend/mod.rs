@@ -302,6 +302,10 @@ impl Backend for RabbitMqBackend {
         Box::pin(self.with_timeout(self.0.try_lock(queue, name)))
     }
 
+    fn is_lock_held<'a>(&'a self, queue: &'a str, name: &'a str) -> BoxFuture<'a, bool> {
+        Box::pin(self.0.is_lock_held(queue, name))
+    }
+
     fn prepare_control<'a>(&'a self, log: &'a str) -> BoxFuture<'a, Result<()>> {
         Box::pin(self.with_timeout(async move {
             prepare_control(&*self.0.services.connection.ready().await?, &self.0.context, log).await

@@ -54,7 +54,7 @@ async fn both_releases_read_the_right_status_of_each_tracked_job_after_a_deploy_
 }
 
 #[tokio::test]
-async fn a_run_of_one_release_makes_the_other_skip_a_schedule_without_overlap() {
+async fn a_run_of_one_release_holds_back_the_other_in_a_schedule_without_overlap() {
     with_fleet_of(&PROGRAM, SCHEDULED, async |fleet| share_a_schedule(fleet).await).await;
 }
 
@@ -182,7 +182,9 @@ async fn share_a_schedule(fleet: &Fleet) {
     for release in [New, Old] {
         let next = fleet.spawn(release, None);
         let log = fleet.folder.join(format!("{}.log", next.name));
-        until("the other release skips a run", || fs::read_to_string(&log).unwrap().contains("run skipped"))
+        // A holder of the earlier release never replies, so its lock looks like that of a failed worker.
+        let text = if matches!(release, New) { "wait for its lock" } else { "run skipped" };
+        until("the other release finds the lock taken", || fs::read_to_string(&log).unwrap().contains(text))
             .await;
         assert!(!has_begun(&next), "{} runs beside {}", next.name, holder.name);
         fleet.stop(std::mem::replace(&mut holder, next)).await;

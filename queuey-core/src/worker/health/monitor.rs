@@ -16,6 +16,7 @@ use crate::{
         health::liveness::{Liveness, RunStage},
         pause::state::Pauses,
         queue_state::{QueueState, busy_slots, read_counters},
+        schedules::silent_locks::SilentLocks,
         settings::Settings,
         slots::Slots,
         stats::Stats,
@@ -31,6 +32,7 @@ pub(crate) struct HealthMonitor {
     pub(crate) liveness: Liveness,
     pub(crate) probe: BackendProbe,
     pub(crate) outages: Arc<Outages>,
+    pub(crate) silent_locks: SilentLocks,
     pub(super) settings: Arc<Settings>,
     pub(super) states: Arc<[QueueState]>,
     pub(super) pauses: Arc<Pauses>,
@@ -58,6 +60,7 @@ impl HealthMonitor {
             liveness: Liveness::new(),
             probe,
             outages: Arc::default(),
+            silent_locks: SilentLocks::default(),
             settings,
             states,
             pauses,
@@ -78,6 +81,7 @@ impl HealthMonitor {
         // Lock before reading the counters, so that the snapshots are never newer than `stats`.
         let mut snapshots = self.snapshots.lock();
         let (stats, now) = (read_counters(&self.states), Instant::now());
+        self.silent_locks.sweep(now);
         let baseline = snapshots.baseline(&stats, now);
         let (phase, total) = (self.phase(now), self.settings.concurrency);
         let is_full = busy_slots(&self.states, stats.in_flight) >= total as u64;

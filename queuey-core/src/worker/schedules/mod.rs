@@ -2,4 +2,5 @@
 
 pub(crate) mod table;
 mod publishes;
+pub(crate) mod silent_locks;
 pub(crate) mod task;

@@ -52,7 +52,8 @@ pub(crate) enum Skip {
     Overlap,
     /// The job is the retry of a scheduled run, and a newer run has become due since its failure.
     Replaced,
-    /// The job must wait for the lock of its schedule, because it may have started or the broker didn't answer.
+    /// The job must wait for the lock of its schedule, because it may have started, or because the broker or the
+    /// holder didn't answer.
     Locked,
 }
 

@@ -39,19 +39,28 @@ fn failed_at(job: &Envelope) -> Option<u64> {
     job.attempt_errors().pop().filter(|_| job.attempt > 1 && job.replays == 0).map(|error| error.at_ms)
 }
 
-/// Tries to take a lock once. A job that `has_begun` waits for a lock that is taken.
+/// Tries to take a lock once. A job waits for a lock that is taken if it `has_begun`, or if the holder may have failed.
 async fn try_lock(shared: &WorkerShared, queue: usize, name: String, has_begun: bool) -> Result<Lock, Skip> {
-    let queue = shared.settings.queues[queue].name;
-    let locking = async { shared.backend().ok_or(Error::ShutDown)?.try_lock(queue, &name).await };
+    let (queue, silent) = (shared.settings.queues[queue].name, &shared.health.silent_locks);
+    let locking = async {
+        let backend = shared.backend().ok_or(Error::ShutDown)?;
+        let lock = backend.try_lock(queue, &name).await?;
+        let is_silent = lock.is_none() && !has_begun && !backend.is_lock_held(queue, &name).await;
+        Ok::<_, Error>((lock, is_silent))
+    };
     let locked = tokio::select! {
         biased;
         () = shared.shutdown.cancelled() => return Err(Skip::Locked),
         locked = locking => locked,
     };
     match locked {
-        Ok(Some(lock)) => Ok(lock),
-        Ok(None) if has_begun => Err(Skip::Locked),
-        Ok(None) => Err(Skip::Overlap),
+        Ok((None, _)) if has_begun => Err(Skip::Locked),
+        Ok((None, true)) if silent.on_silence(&shared.outages, queue, &name) => Err(Skip::Locked),
+        Ok((None, true)) => Err(Skip::Overlap),
+        Ok((lock, _)) => {
+            silent.on_reply(queue, &name);
+            lock.ok_or(Skip::Overlap)
+        }
         Err(error) => {
             let error = format_error_chain(&error);
             warn!(queue, schedule = name, error, "cannot take the lock of a schedule; its run waits");
