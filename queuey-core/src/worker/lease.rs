@@ -1,7 +1,7 @@
 //! A lease: the time after a round trip for which a worker trusts what the broker has told it.
 
 use std::{
-    sync::atomic::{AtomicU64, AtomicUsize, Ordering::SeqCst},
+    sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::SeqCst},
     time::Duration,
 };
 
@@ -29,14 +29,26 @@ pub(crate) struct Lease {
     /// Wakes the task that renews the lease. Only starting jobs do that, so an idle worker is silent.
     renewal_wanted: Notify,
     renewed: Notify,
+    /// True while jobs start although the lease has ended.
+    is_suspended: AtomicBool,
 }
 
 impl Lease {
     /// Creates a lease that has ended.
     pub(crate) fn new(duration: Duration, reason: StallReason) -> Self {
-        let (end_ms, late_renewals, renewal_wanted, renewed) = Default::default();
+        let (end_ms, late_renewals, renewal_wanted, renewed, is_suspended) = Default::default();
         let (created_at, ahead_ms) = (Instant::now(), clock::millis(duration / 2).into());
-        Lease { reason, duration, created_at, end_ms, ahead_ms, late_renewals, renewal_wanted, renewed }
+        Lease {
+            reason,
+            duration,
+            created_at,
+            end_ms,
+            ahead_ms,
+            late_renewals,
+            renewal_wanted,
+            renewed,
+            is_suspended,
+        }
     }
 
     /// Returns `false` if the lease has ended. Requests a renewal at half of the lease.
@@ -45,7 +57,20 @@ impl Lease {
         if left_ms < self.ahead_ms.load(SeqCst) {
             self.renewal_wanted.notify_one();
         }
-        left_ms > 0
+        left_ms > 0 || self.is_suspended.load(SeqCst)
+    }
+
+    /// Lets jobs start without the lease, and returns once a renewal has succeeded.
+    pub(crate) async fn suspend(&self) {
+        self.is_suspended.store(true, SeqCst);
+        self.renewed.notify_waiters();
+        loop {
+            let renewed = self.renewed.notified();
+            if !self.is_suspended.load(SeqCst) {
+                return;
+            }
+            renewed.await;
+        }
     }
 
     /// Waits until the lease is held.
@@ -79,6 +104,7 @@ impl Lease {
             end = now + SLOW_LINK_LEASE;
         }
         self.end_ms.store(clock::millis(end - self.created_at), SeqCst);
+        self.is_suspended.fetch_and(end <= now, SeqCst);
         self.renewed.notify_waiters();
     }
 

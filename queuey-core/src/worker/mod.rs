@@ -14,7 +14,7 @@ use crate::{
     Backend, BoxFuture, Error, Job, QueueSet, Result, RetryPolicy, SameSet,
     observe::{Observation, StallReason},
     worker::{
-        cancel::follower::spawn_follower,
+        cancel::follower::{limit_waits, spawn_follower},
         control::listener::spawn_listener,
         health::{
             heartbeat::{RunGuard, next_heartbeat},
@@ -277,7 +277,13 @@ async fn run_jobs(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) -> (Re
 async fn follow_cancel_log(backend: &Arc<dyn Backend>, shared: &WorkerShared) -> Option<JoinSet<()>> {
     let WorkerShared { settings, states, cancellations, outages, shutdown, .. } = shared;
     let _waits = Vec::from_iter(states.iter().map(|state| state.waits.begin(StallReason::CancelLog)));
-    Some(spawn_follower(backend, cancellations.as_ref()?, &settings.observers, outages, shutdown).await)
+    let known = cancellations.as_ref()?;
+    let mut tasks = spawn_follower(backend, known, &settings.observers, outages, shutdown).await;
+    // Before its first read, the worker knows no cancellation at all.
+    if let Some(limit) = settings.cancel_log_wait {
+        tasks.spawn(limit_waits(known.clone(), outages.clone(), limit));
+    }
+    Some(tasks)
 }
 
 /// Runs jobs until the shutdown begins or a consumer ends.

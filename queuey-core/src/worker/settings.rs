@@ -45,6 +45,8 @@ pub(crate) struct Settings {
     pub(crate) concurrency: usize,
     /// Time after which a job without a handler becomes a dead letter.
     pub(crate) handler_wait: Duration,
+    /// Time after which jobs start although the cancel log can't be read. `None` if they keep waiting.
+    pub(crate) cancel_log_wait: Option<Duration>,
     /// File that is touched while the worker is live.
     pub(crate) heartbeat_file: Option<PathBuf>,
     pub(crate) shutdown_timeout: Duration,

@@ -15,7 +15,7 @@ use crate::{
     address::Address,
     amqp::connection::{
         ConnectionHandle, Dialler, EventReporter, FailedAddresses, LastAddress, OpenConnections,
-        SideConnection,
+        SideConnection, Unresponsive,
     },
     context::BackendContext,
     delivery::SettleServices,
@@ -83,6 +83,7 @@ impl RabbitMqBackend {
             heartbeat: options.heartbeat_seconds(),
             last: LastAddress::default(),
             failed: FailedAddresses::default(),
+            unresponsive: Unresponsive::default(),
             open: OpenConnections::default(),
         };
         let options = Arc::new(options);

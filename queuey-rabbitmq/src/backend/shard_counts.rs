@@ -203,6 +203,7 @@ impl RabbitMqBackend {
     async fn connect_for_counts(&self) -> Result<Link> {
         self.0.ensure_open()?;
         let live = self.0.dialler.named("shard counts").dial_with_renewal("shard counts").await?;
+        self.0.dialler.abort_if_unresponsive(&live);
         let (weak, lost, closed) = (Arc::downgrade(&live), live.lost.clone(), self.0.context.closed.clone());
         tokio::spawn(async move {
             lost.run_until_cancelled(closed.cancelled()).await;

@@ -43,6 +43,7 @@ impl ShardTransport for RabbitMqBackend {
         Box::pin(async move {
             self.0.ensure_open()?;
             let live = self.0.dialler.named("shards").dial_with_renewal("shards").await?;
+            self.0.dialler.abort_if_unresponsive(&live);
             let opening = ShardSubscription::open(live, self.0.services.clone(), queue);
             match tokio::time::timeout(self.0.context.options.publish_timeout, opening).await {
                 Ok(Ok(subscription)) => Ok(Box::new(subscription) as Box<dyn ShardConsumer>),

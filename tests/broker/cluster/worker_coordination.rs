@@ -1,9 +1,14 @@
 //! Cancelling, shared rates, order and schedules on a cluster.
 
-use std::time::Instant;
+use std::{
+    panic::{AssertUnwindSafe, resume_unwind},
+    sync::Mutex,
+    time::Instant,
+};
 
+use futures_util::FutureExt;
 use queuey::{Envelope, QueueKind::Quorum, cancel::cancel_stream_names, control::control_name, prelude::*};
-use queuey_broker_tests::{Cluster, Node, Running, eventually, queue_set, until};
+use queuey_broker_tests::{Admin, Cluster, Node, Running, eventually, is_long, queue_set, until};
 use queuey_tests::{Ledger, Starts, shared_rate};
 
 use crate::SECOND;
@@ -116,14 +121,128 @@ async fn kill_each_node(cluster: &Cluster) {
             timed("8 ordered jobs", book_each_key()),
         );
     };
-    go_on().await;
-    for node in cluster.members() {
+    let go_on = async |running: &Node| {
+        if let Err(panic) = AssertUnwindSafe(go_on()).catch_unwind().await {
+            println!("{:#?}", worker.handle.health());
+            diagnose(running).await;
+            resume_unwind(panic);
+        }
+    };
+    go_on(&cluster.members()[0]).await;
+    for (node, running) in cluster.members().iter().zip(cluster.members().iter().cycle().skip(1)) {
         println!("killing a node");
         node.kill9().await;
-        go_on().await;
+        go_on(running).await;
         node.restart().await;
     }
     println!("longest gaps: limited {:.1?}, scheduled {:.1?}", calls.longest_gap(), sweeps.longest_gap());
+    worker.stop().await;
+}
+
+/// Prints for each companion whether it confirms a publish from a new connection, and the state of its replicas. With a
+/// confirm, a channel has missed a change of leader. Without one, the queue has no majority.
+async fn diagnose(node: &Node) {
+    let companions =
+        [format!("{}.rate-permits", Set::Work.name()), format!("{}.cron", Set::Scheduled.name())];
+    for queue in companions.into_iter().chain(Set::Ordered.config().shard_names()) {
+        let admin = Admin::new(node.url());
+        let publish = AssertUnwindSafe(admin.publish(&queue, b"probe", Default::default())).catch_unwind();
+        let is_confirmed = matches!(tokio::time::timeout(10 * SECOND, publish).await, Ok(Ok(())));
+        let status = format!(r#"rabbit_quorum_queue:status(<<"/">>, <<"{queue}">>)."#);
+        println!("{queue}: confirmed: {is_confirmed}; replicas: {}", node.ctl(&["eval", &status]).await);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn with_a_limit_on_the_wait_for_the_cancel_log_jobs_continue_beside_a_frozen_node() {
+    queue_set!(Set {
+        Plain: |queue| QueueConfig::production(queue.name),
+        Ordered: |queue| QueueConfig::production(queue.name).shards(2),
+        Limited: |queue| shared_rate(QueueConfig::production(queue.name), "50/s")
+    });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = [Set::Plain, Set::Ordered, Set::Limited])]
+    struct Tick;
+    let cluster = Cluster::start().await;
+    cluster.set_failover_policy().await;
+    // The node of the first declares leads all queues and streams.
+    let (frozen, starts) = (&cluster.members()[0], Arc::<Mutex<Vec<(&str, Instant)>>>::default());
+    let handler = || {
+        FnHandler::<Tick, _>::with(
+            starts.clone(),
+            async |starts: Arc<Mutex<Vec<(&'static str, Instant)>>>, _, ctx: JobContext| {
+                starts.lock().unwrap().push((ctx.queue, Instant::now()));
+                Ok(())
+            },
+        )
+    };
+    Running::start(
+        Worker::<Set>::builder(queuey::connect(frozen.url()).await.unwrap())
+            .control(true)
+            .handler(handler())
+            .close_backend_on_shutdown(true),
+    )
+    .await
+    .stop()
+    .await;
+    let producer = Producer::<Set, _>::new(connect_at(&cluster, &cluster.members()[1]).await).await.unwrap();
+    let builder = Worker::<Set, _>::builder(connect_at(&cluster, frozen).await).control(true);
+    let worker = Running::start(builder.wait_for_cancel_log(5 * SECOND).handler(handler())).await;
+    let enqueue = async {
+        loop {
+            for queue in [TickQueue::Plain, TickQueue::Ordered, TickQueue::Limited] {
+                let producer = producer.clone();
+                tokio::spawn(async move { producer.enqueue(&Tick.on(queue)).await });
+            }
+            tokio::time::sleep(SECOND / 5).await;
+        }
+    };
+    let until_all_run = async || {
+        let began = Instant::now();
+        let runs = |queue: &Set| {
+            starts
+                .lock()
+                .unwrap()
+                .iter()
+                .filter(|it| it.0 == queue.name() && it.1 > began + 2 * SECOND)
+                .count()
+                >= 20
+        };
+        until("all queues run", || Set::all().iter().all(runs)).await;
+    };
+    let print_gaps = || {
+        let starts = std::mem::take(&mut *starts.lock().unwrap());
+        for queue in Set::all() {
+            let times = Vec::from_iter(starts.iter().filter(|it| it.0 == queue.name()).map(|it| it.1));
+            let gap = times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap();
+            println!("{queue:?}: longest gap {gap:.1?}");
+            // The broker keeps a single active consumer until it has given up on the consumer's node.
+            assert!(
+                *queue != Set::Plain || gap < 40 * SECOND,
+                "jobs waited as long as for the broker's timeout"
+            );
+        }
+    };
+    let freeze = async {
+        until_all_run().await;
+        for connection in
+            [None, Some("(consume)"), Some("(shards)")].into_iter().take(if is_long() { 3 } else { 2 })
+        {
+            let frozen = match connection {
+                Some(name) => cluster.connected_to(name).await,
+                None => frozen,
+            };
+            let places = ["(consume)", "(shards)", "(rates)"]
+                .map(async |name| (name, cluster.connected_to(name).await.url() == frozen.url()));
+            println!("connections on the frozen node: {:?}", futures_util::future::join_all(places).await);
+            frozen.pause().await;
+            until_all_run().await;
+            frozen.resume().await;
+            until_all_run().await;
+            print_gaps();
+        }
+    };
+    tokio::select! { () = freeze => {}, _ = enqueue => {} }
     worker.stop().await;
 }
 

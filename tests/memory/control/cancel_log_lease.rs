@@ -155,3 +155,29 @@ async fn jobs_start_without_a_broken_log_but_not_after_an_outage_of_the_worker()
     sleep(SECOND * 30).await;
     assert_eq!(starts.count(), count);
 }
+
+#[tokio::test(start_paused = true)]
+async fn with_a_limit_jobs_start_without_the_log_but_for_the_known_cancellations() {
+    calls!(|queue| queue);
+    let (backend, starts) = (Unreliable::default(), Starts::default());
+    let builder =
+        Worker::<Set>::builder(Arc::new(backend.clone())).control(true).wait_for_cancel_log(5 * SECOND);
+    let worker = Running::start(builder.handler(starts.handler::<Call>())).await;
+    let is_reported =
+        || worker.handle.health().checks.iter().any(|check| check.detail.contains("jobs start although"));
+    let producer = Producer::<Set>::new(Arc::new(backend.clone())).await.unwrap();
+    for round in 1..=2 {
+        let cancelled = producer.enqueue_with(&Call {}, EnqueueOptions::after(3 * SECOND)).await.unwrap();
+        producer.cancel(cancelled).await.unwrap();
+        backend.set(SILENT);
+        sleep(SECOND).await;
+        producer.enqueue(&Call {}).await.unwrap();
+        sleep(3 * SECOND).await;
+        assert_eq!((starts.count(), is_reported()), (round - 1, false));
+        sleep(3 * SECOND).await;
+        assert_eq!((starts.count(), worker.stats().cancelled, is_reported()), (round, round as u64, true));
+        backend.set(Link::default());
+        sleep(2 * SECOND).await;
+        assert!(!is_reported());
+    }
+}

@@ -246,6 +246,16 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
         self
     }
 
+    /// Sets how long jobs wait while a worker with [`control`](Self::control) can't read the cancel log, for example
+    /// because a node is frozen. The limit is at least a second. Default: jobs wait until the log can be read.
+    ///
+    /// After `limit`, jobs start unless the worker already knows their cancellation, and health reports that. A job
+    /// may then start although its `cancel` has returned. A worker that has never read the log keeps waiting.
+    pub fn wait_for_cancel_log(mut self, limit: Duration) -> Self {
+        self.options.cancel_log_wait = Some(limit.max(Duration::from_secs(1)));
+        self
+    }
+
     /// Lets operators pause this worker's queues on a broker without streams. It replaces
     /// [`control`](Self::control), so the worker declares no stream, sends no reports and sees no cancellations.
     ///

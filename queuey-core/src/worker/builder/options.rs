@@ -110,6 +110,7 @@ pub(super) struct WorkerOptions {
     pub(super) heartbeat_file: Option<PathBuf>,
     pub(super) handler_wait: Duration,
     pub(super) control: bool,
+    pub(super) cancel_log_wait: Option<Duration>,
     pub(super) pause_by_markers: bool,
     /// `None` if the defaults of each queue decide.
     pub(super) require_all_handlers: Option<bool>,
@@ -138,6 +139,7 @@ impl Default for WorkerOptions {
             heartbeat_file: None,
             handler_wait: DEFAULT_HANDLER_WAIT,
             control: false,
+            cancel_log_wait: None,
             pause_by_markers: false,
             require_all_handlers: None,
         }
@@ -223,6 +225,7 @@ impl WorkerOptions {
                 propagation: self.propagation,
                 concurrency,
                 handler_wait: self.handler_wait,
+                cancel_log_wait: self.cancel_log_wait,
                 heartbeat_file: self.heartbeat_file,
                 shutdown_timeout: self.shutdown_timeout,
                 close_backend: self.close_backend,

@@ -10,17 +10,21 @@ use std::{
 
 use tokio::{
     task::JoinSet,
-    time::{Instant, timeout},
+    time::{Instant, sleep, timeout},
 };
-use tracing::warn;
+use tracing::{info, warn};
 
-use super::{state::Cancellations, subscription::Subscription};
+use super::{
+    state::Cancellations,
+    subscription::{IDLE_READ_INTERVAL, Subscription},
+};
 use crate::{
     Backend, Error, Result,
     cancel::{
         CancelStreams, cancel_stream_names,
         log::{record::CancelMessage, transport::slow_link_name},
     },
+    clock::scale_for_paused_clock,
     error::format_error_chain,
     handler::layer::Layers,
     observe::{Observation, Observers},
@@ -119,6 +123,21 @@ pub(crate) async fn spawn_follower(
         _ = task.join_next() => {}
     }
     task
+}
+
+/// Lets jobs start with the known cancellations whenever the log has been unreadable for `limit`. Never returns.
+pub(crate) async fn limit_waits(known: Arc<Cancellations>, outages: Arc<Outages>, limit: Duration) {
+    let text = "the cancel log can't be read, so jobs start although they may have been cancelled meanwhile";
+    loop {
+        // The time counts without jobs too, because the same failure may keep them from arriving.
+        while timeout(limit, known.lease.wait()).await.is_ok() {
+            sleep(scale_for_paused_clock(IDLE_READ_INTERVAL)).await;
+        }
+        warn!(control_log = known.control_log, "{text}");
+        let _outage = outages.begin(Topic::CancelLog, (&known.control_log, "suspended"), text.to_owned());
+        known.lease.suspend().await;
+        info!(control_log = known.control_log, "the worker reads the cancel log again");
+    }
 }
 
 /// A time without a subscription.

@@ -32,7 +32,7 @@ const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(1);
 const MARKER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Interval of the reads of an idle worker. They reveal a frozen node.
-const IDLE_READ_INTERVAL: Duration = Duration::from_secs(1);
+pub(super) const IDLE_READ_INTERVAL: Duration = Duration::from_secs(1);
 
 const BLOCKED_POLL_INTERVAL: Duration = Duration::from_millis(100);
 

@@ -39,6 +39,7 @@ pub(crate) struct Dialler {
     pub(crate) heartbeat: u16,
     pub(crate) last: LastAddress,
     pub(crate) failed: FailedAddresses,
+    pub(crate) unresponsive: Unresponsive,
     pub(crate) open: OpenConnections,
 }
 
@@ -69,6 +70,25 @@ impl FailedAddresses {
     }
 }
 
+/// The address whose node was last found unresponsive, with the time. All connections of a backend try it last.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Unresponsive(Arc<Mutex<Option<(Address, Instant)>>>);
+
+impl Unresponsive {
+    /// Time after which the node gets new connections again.
+    const AVOID_FOR: Duration = Duration::from_secs(120);
+
+    pub(super) fn record(&self, address: &Address) {
+        *self.0.lock() = Some((address.clone(), Instant::now()));
+    }
+
+    fn is_recent(&self, address: &Address) -> bool {
+        self.0.lock().as_ref().is_some_and(|(own, at)| {
+            own.host_and_port() == address.host_and_port() && at.elapsed() < Self::AVOID_FOR
+        })
+    }
+}
+
 /// Index of the address that connected last. `None` before the first connection.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct LastAddress(Arc<Mutex<Option<usize>>>);
@@ -86,7 +106,9 @@ impl Dialler {
         let last = || self.last.0.lock();
         let all = self.addresses.len();
         let first = last().map_or_else(|| fastrand::usize(..all.max(1)), |last| last + 1);
-        for index in (first..first + all).map(|index| index % all) {
+        let mut order = Vec::from_iter((first..first + all).map(|index| index % all));
+        order.sort_by_key(|index| self.unresponsive.is_recent(&self.addresses[*index]));
+        for index in order {
             match self.dial_one(&self.addresses[index].with_credentials(credentials.as_ref())).await {
                 Ok(dialled) => {
                     *last() = Some(index);
@@ -315,6 +337,7 @@ mod tests {
             heartbeat: 1,
             last: LastAddress::default(),
             failed: FailedAddresses::default(),
+            unresponsive: Unresponsive::default(),
             open: OpenConnections::default(),
         };
         let error = dialler.dial_all(&address, all, Instant::now() + timeout).await.err().expect("no answer");

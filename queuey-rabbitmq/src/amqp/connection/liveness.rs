@@ -3,13 +3,14 @@
 
 use std::{
     pin::pin,
+    sync::{Arc, Weak},
     time::{Duration, SystemTime},
 };
 
 use lapin::options::BasicQosOptions;
 use tracing::{info, warn};
 
-use super::{ConnectionHandle, LiveConnection};
+use super::{ConnectionHandle, Dialler, LiveConnection};
 use crate::amqp::channels::Channel;
 
 /// Pause between two checks whether the broker answers.
@@ -52,6 +53,7 @@ impl ConnectionHandle {
                         return reason;
                     }
                     if self.dialler.addresses.len() > 1 {
+                        self.dialler.unresponsive.record(&live.peer.address);
                         return reason;
                     }
                     warn!(
@@ -64,6 +66,34 @@ impl ConnectionHandle {
             if self.state.borrow().unresponsive.is_some() {
                 info!(who = self.label, "the broker answers again");
                 self.state.send_modify(|state| state.unresponsive = None);
+            }
+        }
+    }
+}
+
+impl Dialler {
+    /// Aborts a connection without a supervisor once its node is unresponsive, if another node can be tried.
+    pub(crate) fn abort_if_unresponsive(&self, live: &Arc<LiveConnection>) {
+        if (live.node_address.is_some() || self.addresses.len() > 1) && !live.channels.has_low_limit() {
+            tokio::spawn(
+                live.lost.clone().run_until_cancelled_owned(self.clone().watch(Arc::downgrade(live))),
+            );
+        }
+    }
+
+    async fn watch(self, live: Weak<LiveConnection>) {
+        let mut channel = None;
+        loop {
+            tokio::time::sleep(PROBE_INTERVAL / 2).await;
+            let Some(live) = live.upgrade().filter(|live| live.is_connected()) else { return };
+            let (mut answer, mut steps) = (pin!(probe(&live, &mut channel)), 0);
+            while tokio::time::timeout(PROBE_TIMEOUT_STEP, &mut answer).await.is_err() {
+                steps = if live.is_busy() { 0 } else { steps + 1 };
+                if steps == MAX_PROBE_STEPS {
+                    live.node_address.into_iter().for_each(|node| self.failed.record(node, true));
+                    self.unresponsive.record(&live.peer.address);
+                    return live.abort();
+                }
             }
         }
     }

@@ -25,7 +25,7 @@ mod liveness;
 mod majority;
 mod supervise;
 
-pub(crate) use dial::{Dialler, FailedAddresses, LastAddress};
+pub(crate) use dial::{Dialler, FailedAddresses, LastAddress, Unresponsive};
 pub(crate) use majority::{MajorityProbes, OpenConnections};
 pub(crate) use report::EventReporter;
 pub(crate) use side::{Side, SideConnection};
