@@ -118,6 +118,12 @@ pub trait Backend: Send + Sync + 'static {
         Duration::ZERO
     }
 
+    /// Returns the time for which the broker lets a delivery of this queue stay unacknowledged, or `None` if it has no
+    /// limit. A worker warns of jobs that may take longer. The default is the queue's `ack_timeout`, or 30 minutes.
+    fn ack_timeout<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Option<Duration>> {
+        Box::pin(async { Some(queue.ack_timeout.unwrap_or(Duration::from_secs(30 * 60))) })
+    }
+
     /// Subscribes to a queue. Dropping the stream cancels the consumer and requeues its buffered deliveries.
     ///
     /// # Errors

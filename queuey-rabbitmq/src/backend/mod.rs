@@ -365,6 +365,10 @@ impl Backend for RabbitMqBackend {
         self.0.services.delay_queues.step(queue)
     }
 
+    fn ack_timeout<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Option<Duration>> {
+        Box::pin(self.0.ack_timeout(queue))
+    }
+
     fn virtual_host(&self) -> Option<String> {
         self.0.dialler.addresses.first().map(|address| address.vhost.clone())
     }

@@ -27,36 +27,61 @@ const MAX_GREETING_BYTES: u32 = 8_192;
 /// First version of RabbitMQ whose quorum queues deliver strictly by priority.
 const STRICT_PRIORITIES: (u32, u32) = (4, 3);
 
+/// First version that applies a queue's `ack_timeout`.
+const OWN_ACK_TIMEOUTS: (u32, u32) = (3, 12);
+
+/// First version whose classic queues have no ack timeout, and on whose quorum queues each consumer sets its own.
+const CONSUMER_ACK_TIMEOUTS: (u32, u32) = (4, 3);
+
 #[derive(Default)]
 pub(super) struct Server {
-    identified: OnceCell<()>,
+    /// Major and minor version. `None` for another product, and if the greeting was unreadable.
+    version: OnceCell<Option<(u32, u32)>>,
     /// True from the greeting of an older broker until the warning.
     must_warn_of_priorities: AtomicBool,
 }
 
 impl Shared {
-    /// Logs the broker's product and version once, if one of `queues` has the production defaults.
+    /// Logs the broker's product and version once, if one of `queues` depends on them.
     pub(super) async fn identify_server(&self, queues: &[QueueConfig]) {
-        let Some(live) = self.services.connection.state().live else { return };
-        if !queues.iter().any(|queue| queue.production) {
-            return;
+        let is_needed = queues.iter().any(|queue| queue.production || queue.ack_timeout.is_some());
+        if is_needed
+            && !self.server.version.initialized()
+            && self.version().await.is_some_and(|it| it < OWN_ACK_TIMEOUTS)
+        {
+            for queue in queues.iter().filter(|queue| queue.ack_timeout.is_some()) {
+                info!(
+                    queue = queue.name,
+                    "`ack_timeout` needs RabbitMQ 3.12 or later: 3.10 and 3.11 use the node's `consumer_timeout`"
+                );
+            }
         }
+    }
+
+    /// Returns the ack timeout of a queue on this broker, if its node has the default settings.
+    pub(super) async fn ack_timeout(&self, queue: &QueueConfig) -> Option<Duration> {
+        ack_timeout(self.version().await.unwrap_or(OWN_ACK_TIMEOUTS), queue)
+    }
+
+    async fn version(&self) -> Option<(u32, u32)> {
+        let live = self.services.connection.state().live?;
         let identify = async || {
-            let Ok(Some(greeting)) = timeout(GREETING_TIMEOUT, read_greeting(&live)).await else { return };
+            let greeting = timeout(GREETING_TIMEOUT, read_greeting(&live)).await.ok()??;
             let [product, version] =
                 ["product", "version"].map(|name| text_property(&greeting, name).unwrap_or(""));
-            if product.contains("RabbitMQ") {
-                info!(version, "the broker is RabbitMQ");
-                self.server.must_warn_of_priorities.store(!has_strict_priorities(version), Relaxed);
-            } else {
+            if !product.contains("RabbitMQ") {
                 warn!(
                     ?product,
                     ?version,
                     "the broker is not RabbitMQ; queuey is untested with it, and may lose jobs"
                 );
+                return None;
             }
+            info!(version, "the broker is RabbitMQ");
+            self.server.must_warn_of_priorities.store(parse_version(version) < STRICT_PRIORITIES, Relaxed);
+            Some(parse_version(version))
         };
-        self.server.identified.get_or_init(identify).await;
+        *self.server.version.get_or_init(identify).await
     }
 
     /// Warns of the first job whose priority the broker doesn't follow.
@@ -98,14 +123,28 @@ fn text_property<'a>(table: &'a [u8], name: &str) -> Option<&'a str> {
     str::from_utf8(rest.get(..u32::from_be_bytes(*size) as usize)?).ok()
 }
 
-fn has_strict_priorities(version: &str) -> bool {
+fn parse_version(version: &str) -> (u32, u32) {
     let mut numbers = version.split('.').map(|number| number.parse().unwrap_or(0));
-    (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0)) >= STRICT_PRIORITIES
+    (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0))
+}
+
+fn ack_timeout(version: (u32, u32), queue: &QueueConfig) -> Option<Duration> {
+    let minutes = |minutes: u64| Some(Duration::from_secs(minutes * 60));
+    match queue.kind {
+        _ if version < OWN_ACK_TIMEOUTS => minutes(30),
+        _ if version < CONSUMER_ACK_TIMEOUTS => queue.ack_timeout.or(minutes(30)),
+        QueueKind::Quorum => queue.ack_timeout.or(minutes(24 * 60)),
+        _ => None,
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn has_strict_priorities(version: &str) -> bool {
+        parse_version(version) >= STRICT_PRIORITIES
+    }
 
     #[test]
     fn a_property_is_read_from_a_greeting_unless_it_is_cut_off() {

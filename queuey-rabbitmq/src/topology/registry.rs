@@ -8,7 +8,7 @@ use std::{
 use lapin::types::ShortString;
 use parking_lot::Mutex;
 use queuey_core::{Error, QueueConfig, QueueKind, Result, backend::validate_queues};
-use tracing::{error, info, warn};
+use tracing::{error, warn};
 
 use super::{
     dead_route::DeadRoute,
@@ -181,19 +181,11 @@ fn log_caveats(config: &QueueConfig, options: &RabbitMqOptions) {
             "dead letters are rejected: without a dead-letter policy for this queue the broker drops them"
         );
     }
-    if config.kind == QueueKind::Quorum {
-        if config.ack_timeout.is_some() {
-            info!(
-                queue,
-                "`ack_timeout` needs RabbitMQ 3.12 or later: 3.10 and 3.11 use the node's `consumer_timeout`"
-            );
-        }
-        if options.topology != TopologyMode::Declare {
-            let dead = dead.key;
-            warn!(
-                queue,
-                "cannot check the delivery limit of a quorum queue that this backend does not declare; it should be twice `redelivery_limit`, with a dead-letter route to `{dead}`"
-            );
-        }
+    if config.kind == QueueKind::Quorum && options.topology != TopologyMode::Declare {
+        let dead = dead.key;
+        warn!(
+            queue,
+            "cannot check the delivery limit of a quorum queue that this backend does not declare; it should be twice `redelivery_limit`, with a dead-letter route to `{dead}`"
+        );
     }
 }

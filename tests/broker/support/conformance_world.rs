@@ -211,6 +211,14 @@ impl Backend for Recorded {
         self.backend.declared_queues()
     }
 
+    fn ack_timeout<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Option<Duration>> {
+        self.backend.ack_timeout(queue)
+    }
+
+    fn is_lock_held<'a>(&'a self, queue: &'a str, name: &'a str) -> BoxFuture<'a, bool> {
+        self.backend.is_lock_held(queue, name)
+    }
+
     fn delay_step(&self, queue: &QueueConfig) -> Duration {
         self.backend.delay_step(queue)
     }

@@ -166,14 +166,17 @@ async fn risky_settings_log_warnings() {
         .handler(ok::<Handled>())
         .handler(ok::<Brief>())
         .concurrency(2)
-        .job_timeout(Duration::from_secs(10 * 60))
+        .job_timeout(Duration::from_secs(20 * 60))
         .build()
         .await;
     drop(worker.unwrap());
     let log = log.text();
     assert!(log.contains("WARN") && log.contains("Forgotten"), "{log}");
     assert!(log.contains("jobs that wait longer than 1m 30s are destroyed by the broker"), "{log}");
-    assert!(log.contains("a delivery may wait for 8 runs of up to 10m, longer than"), "{log}");
+    assert!(
+        log.contains("may run for 20m after a wait of 15m, but the broker redelivers it after 30m"),
+        "{log}"
+    );
 }
 
 #[tokio::test]

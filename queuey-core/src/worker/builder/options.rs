@@ -29,7 +29,7 @@ use crate::{
             prefetches::{apply_overrides, resolve_auto, resolve_slots},
             prepare::prepare_broker,
             sources::{collect_sources, prepare_sources},
-            warnings::warn_of_risky_settings,
+            warnings::{warn_of_risky_settings, warn_of_timeouts},
         },
         cancel::follower::prepare_cancellations,
         control::control_log::ControlLog,
@@ -231,6 +231,7 @@ impl WorkerOptions {
                 close_backend: self.close_backend,
             };
             warn_of_risky_settings(&settings, &self.queue_overrides);
+            warn_of_timeouts(&settings, &*backend).await;
             // The default time limit is no sign of long jobs, so the warnings ignore it.
             apply_default_timeouts(&mut settings);
             // The default concurrency and the warnings count slots, so they use the declared prefetch.

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use tracing::warn;
 
 use crate::{
-    QueueKind, RetryPolicy,
+    Backend, QueueKind, RetryPolicy,
     duration::format_short,
     worker::{
         handlers::registry::RegisteredHandler,
@@ -17,7 +17,6 @@ use crate::{
 pub(crate) fn warn_of_risky_settings(settings: &Settings, overrides: &HashMap<&'static str, RetryPolicy>) {
     warn_of_unused_settings(settings, overrides);
     warn_of_expiry(settings);
-    warn_of_timeouts(settings);
     warn_of_idle_slots(settings);
     warn_of_missing_retries(settings);
     for queue in &settings.queues {
@@ -57,21 +56,32 @@ fn warn_of_expiry(settings: &Settings) {
     }
 }
 
-/// Warns if a delivery could exceed the ack timeout, counting its wait behind other prefetched jobs.
-fn warn_of_timeouts(settings: &Settings) {
-    let longest = settings.registry.iter().filter_map(|handler| handler.timeout).max();
-    let Some(longest) = longest else { return };
+/// Warns of the longest job of each queue if it could exceed the ack timeout, counting its wait in the worker.
+pub(crate) async fn warn_of_timeouts(settings: &Settings, backend: &dyn Backend) {
     for queue in &settings.queues {
-        let limit = queue.config.ack_timeout.unwrap_or(DEFAULT_ACK_TIMEOUT);
+        let limits = handlers(settings, queue).filter_map(|handler| Some((handler.timeout?, handler.job)));
+        let Some((timeout, job)) = limits.max() else { continue };
         // After a change of an automatic prefetch, its jobs wait for those of the former subscription.
-        let fixed_rounds = usize::from(queue.config.prefetch).div_ceil(settings.concurrency);
-        let rounds = if queue.auto.is_some() { 2 } else { fixed_rounds };
-        let total_time = longest.saturating_mul(u32::try_from(rounds).unwrap_or(u32::MAX));
-        if total_time > limit {
+        let fixed_rounds =
+            usize::from(queue.config.prefetch).div_ceil(settings.concurrency.min(queue.slots.max).max(1));
+        let rounds = if queue.auto.is_some() { 2 } else { u32::try_from(fixed_rounds).unwrap_or(u32::MAX) };
+        let wait = timeout.saturating_mul(rounds.saturating_sub(1)).min(queue.max_pending_time());
+        let total = timeout.saturating_add(wait);
+        let may_exceed =
+            total > queue.config.ack_timeout.unwrap_or(DEFAULT_ACK_TIMEOUT).min(DEFAULT_ACK_TIMEOUT);
+        if may_exceed
+            && let Some(limit) = backend.ack_timeout(&queue.config).await.filter(|limit| total > *limit)
+        {
+            let after_wait = if timeout > limit {
+                String::new()
+            } else {
+                format!(" after a wait of {}", format_short(wait))
+            };
             warn!(
                 queue = queue.name,
-                "a delivery may wait for {rounds} runs of up to {}, longer than the broker waits for its acknowledgement ({}): lower the prefetch or the timeout, or raise the broker's limit",
-                format_short(longest),
+                job,
+                "job `{job}` may run for {}{after_wait}, but the broker redelivers it after {}: lower its timeout, or raise the acknowledgement timeout",
+                format_short(timeout),
                 format_short(limit)
             );
         }
