@@ -17,6 +17,7 @@ mod delays;
 mod enqueueing;
 mod events;
 mod health;
+mod neighbours;
 mod order;
 mod schedules;
 mod security;
