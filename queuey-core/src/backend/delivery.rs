@@ -42,6 +42,12 @@ pub trait Delivery: Any + Send {
         drop(settlement);
     }
 
+    /// Returns the payload, so that a worker can keep it in a file while the job waits in a shard. The worker may drop
+    /// the delivery without putting the payload back. The default, `None`, leaves the payload in memory.
+    fn payload_mut(&mut self) -> Option<&mut Box<serde_json::value::RawValue>> {
+        None
+    }
+
     /// Resolves when the delivery is lost: it can no longer be settled, and the broker will redeliver the
     /// message. The default never resolves.
     fn lost(&self) -> BoxFuture<'static, ()> {

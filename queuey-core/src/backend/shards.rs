@@ -129,6 +129,21 @@ pub trait ShardConsumer: Send {
         })
     }
 
+    /// Does the same as [`take_over`](Self::take_over), which the default calls. Meanwhile, it may pass arriving
+    /// messages to `receive`, so that they don't pile up in memory.
+    ///
+    /// # Errors
+    ///
+    /// As `take_over`.
+    fn take_over_receiving<'a>(
+        &'a mut self,
+        shards: &'a [usize],
+        receive: &'a mut (dyn FnMut(ShardMessage) + Send),
+    ) -> BoxFuture<'a, Result<Vec<LoadedState>>> {
+        let _ = receive;
+        self.take_over(shards)
+    }
+
     /// Hands shards over like [`resubscribe`](Self::resubscribe), each with the prefetch of its next subscription.
     /// With `None`, the shard stays unsubscribed. `Ok(false)` means that all of them stay unsubscribed, so the
     /// caller needs a new consumer. The default ignores the prefetch.

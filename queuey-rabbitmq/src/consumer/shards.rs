@@ -7,6 +7,7 @@
 //! keeps the dead consumer. The shard stalls when that consumer becomes active again.
 
 use std::{
+    future::poll_fn,
     sync::Arc,
     task::{Context, Poll, ready},
     time::Duration,
@@ -153,6 +154,17 @@ impl ShardSubscription {
         Err(failure(format!("could not {action} a shard of queue `{queue}`: {why}")))
     }
 
+    fn load_states(&self, shards: &[usize]) -> BoxFuture<'static, Result<Vec<LoadedState>>> {
+        let loads = shards.iter().map(|shard| self.shards[*shard].clone()).map(|shard| async move {
+            let state = read_latest_state(&shard.channel, &shard_state_name(shard.name.as_str())).await?;
+            // The reply follows the deliveries that reached the channel while it waited for the state.
+            shard.channel.basic_qos(shard.source.config.prefetch, BasicQosOptions::default()).await?;
+            Ok(state)
+        });
+        let (loads, services, target) = (try_join_all(loads), self.services.clone(), self.target.clone());
+        Box::pin(async move { Self::limited(&services, target.queue(), "read the state of", loads).await })
+    }
+
     async fn count_consumers(&mut self) -> lapin::Result<usize> {
         let channel = self.live.reuse_channel(self.query_channel.take()).await?;
         let queue = channel.declare_passive(self.target.queue().into()).await?;
@@ -189,13 +201,26 @@ impl ShardConsumer for ShardSubscription {
     }
 
     fn take_over<'a>(&'a mut self, shards: &'a [usize]) -> BoxFuture<'a, Result<Vec<LoadedState>>> {
-        let loads = shards.iter().map(|shard| self.shards[*shard].clone()).map(|shard| async move {
-            let state = read_latest_state(&shard.channel, &shard_state_name(shard.name.as_str())).await?;
-            // The reply follows the deliveries that reached the channel while it waited for the state.
-            shard.channel.basic_qos(shard.source.config.prefetch, BasicQosOptions::default()).await?;
-            Ok(state)
-        });
-        Box::pin(Self::limited(&self.services, self.target.queue(), "read the state of", try_join_all(loads)))
+        self.load_states(shards)
+    }
+
+    fn take_over_receiving<'a>(
+        &'a mut self,
+        shards: &'a [usize],
+        receive: &'a mut (dyn FnMut(ShardMessage) + Send),
+    ) -> BoxFuture<'a, Result<Vec<LoadedState>>> {
+        let mut states = self.load_states(shards);
+        Box::pin(async move {
+            loop {
+                tokio::select! {
+                    biased;
+                    states = &mut states => return states,
+                    message = poll_fn(|cx| self.poll_message(cx)) => {
+                        receive(message.ok_or_else(|| failure("the consumer of a shard has ended"))?);
+                    }
+                }
+            }
+        })
     }
 
     fn count_workers(&mut self) -> BoxFuture<'_, Option<usize>> {

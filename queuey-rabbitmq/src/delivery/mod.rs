@@ -213,6 +213,10 @@ impl Delivery for RabbitMqDelivery {
         }
     }
 
+    fn payload_mut(&mut self) -> Option<&mut Box<serde_json::value::RawValue>> {
+        Some(&mut self.envelope.payload)
+    }
+
     fn lost(&self) -> BoxFuture<'static, ()> {
         self.ack_handle.lost()
     }

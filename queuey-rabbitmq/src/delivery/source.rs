@@ -24,6 +24,7 @@ use crate::{
 };
 
 /// The queue of a subscription.
+#[derive(Clone)]
 pub(crate) struct ConsumeTarget {
     /// Configuration of the queue that the jobs belong to.
     pub(crate) config: Arc<QueueConfig>,

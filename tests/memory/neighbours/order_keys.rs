@@ -109,7 +109,6 @@ async fn a_wide_shard_stops_receiving_once_its_followers_become_large() {
 #[tokio::test(start_paused = true)]
 async fn other_keys_pass_a_busy_key_and_the_prefetch_shrinks_afterwards() {
     let (it, inbox) = (Fixture::<Set>::new().await, Arc::<Inbox>::default());
-    let slow = |actor, count, run_ms| jobs(actor, count, 0).map(move |job| Activity { run_ms, ..job });
     it.enqueue(slow(2, 500, 700).chain(jobs(3, 1, 0))).await;
     let _worker = inbox.start(&it).await;
     sleep(20 * SECOND).await;
@@ -119,4 +118,40 @@ async fn other_keys_pass_a_busy_key_and_the_prefetch_shrinks_afterwards() {
     it.enqueue((10..110).flat_map(|actor| slow(actor, 1, 60_000))).await;
     sleep(10 * SECOND).await;
     assert_eq!(ready(&it).await, 100 - 16);
+}
+
+fn slow(actor: u32, count: usize, run_ms: u64) -> impl Iterator<Item = Activity> {
+    jobs(actor, count, 0).map(move |job| Activity { run_ms, ..job })
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_busy_key_keeps_its_speed_beside_a_long_job() {
+    let (it, inbox) = (Fixture::<Set>::new().await, Arc::<Inbox>::default());
+    it.enqueue(slow(2, 1, 120_000).chain(slow(3, 2_000, 100)).chain(jobs(4, 1, 0))).await;
+    let _worker = inbox.start(&it).await;
+    sleep(119 * SECOND).await;
+    assert!(inbox.numbers(3).len() >= 1_150, "{}", inbox.numbers(3).len());
+    sleep(10 * SECOND).await;
+    assert_eq!(inbox.numbers(4), [0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_step_of_the_growth_waits_only_for_one_job_of_a_slow_key() {
+    for run_ms in (4_000..=12_000).step_by(500) {
+        let (it, inbox) = (Fixture::<Set>::new().await, Arc::<Inbox>::default());
+        it.enqueue(slow(2, 500, run_ms).chain(jobs(3, 1, 0))).await;
+        let _worker = inbox.start(&it).await;
+        sleep(Duration::from_millis(2 * run_ms) + SECOND).await;
+        assert_eq!(inbox.numbers(3), [0], "behind jobs of {run_ms} ms");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn other_keys_pass_slow_keys_whose_jobs_never_end_together() {
+    let (it, inbox) = (Fixture::<Set>::new().await, Arc::<Inbox>::default());
+    let turns = (0..100).flat_map(|_| slow(2, 1, 20_000).chain(slow(3, 1, 27_000)).chain(slow(4, 1, 33_000)));
+    it.enqueue(turns.chain(jobs(5, 1, 0))).await;
+    let _worker = inbox.start(&it).await;
+    sleep(100 * SECOND).await;
+    assert_eq!(inbox.numbers(5), [0]);
 }

@@ -6,6 +6,7 @@ use tokio::{sync::mpsc::UnboundedSender, time::Instant};
 
 use super::{
     lanes::Keyed,
+    spill::Place,
     state::{JobState, ShardState, message_id},
 };
 use crate::{
@@ -32,9 +33,19 @@ pub(crate) fn accept_from_shard(delivery: &dyn Delivery) -> Option<Arc<Lease>> {
     Some(ordered.shard.lease.clone())
 }
 
+/// A delivery as it has arrived. The place of its payload is `None` unless the shard has grown.
+pub(super) type Arrival = (Box<dyn Delivery>, Option<Place>);
+
+/// Returns the size of a job, wherever its payload is.
+pub(super) fn size_of_job(delivery: &dyn Delivery, place: Option<&Place>) -> usize {
+    delivery.envelope().estimated_size() + place.map_or(0, Place::moved_bytes)
+}
+
 /// An unacknowledged delivery from a shard.
 pub(super) struct ShardJob {
     pub(super) delivery: Box<dyn Delivery>,
+    /// The place of the payload while the job waits in a grown shard.
+    pub(super) place: Option<Place>,
     pub(super) shard: Arc<ShardState>,
     pub(super) received_at: Instant,
     pub(super) not_before_ms: Option<u64>,
@@ -44,7 +55,7 @@ pub(super) struct ShardJob {
 
 impl ShardJob {
     /// Applies the shard's loaded state to a delivery.
-    pub(super) fn receive(mut delivery: Box<dyn Delivery>, shard: Arc<ShardState>) -> Keyed<Self> {
+    pub(super) fn receive((mut delivery, place): Arrival, shard: Arc<ShardState>) -> Keyed<Self> {
         let (saved, is_redelivered) = shard.receive(&*delivery);
         if let Some(saved) = &saved {
             let next = saved.applied_to(delivery.envelope().clone());
@@ -55,7 +66,14 @@ impl ShardJob {
         Keyed {
             key: delivery.envelope().order_key_or_id().into(),
             due: remaining_ms.map(|ms| clock::deadline_after(Duration::from_millis(ms))),
-            job: ShardJob { delivery, shard, received_at: Instant::now(), not_before_ms, is_redelivered },
+            job: ShardJob {
+                delivery,
+                place,
+                shard,
+                received_at: Instant::now(),
+                not_before_ms,
+                is_redelivered,
+            },
         }
     }
 

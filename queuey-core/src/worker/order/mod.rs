@@ -10,16 +10,18 @@
 //!
 //! Each [`shard`] is taken over and handed over by itself. Its jobs start only under the lease of their
 //! [`session`], and only while no worker consumes the shards of other [`counts`]. Its [`width`] grows while the
-//! followers of a few keys fill it.
+//! followers of a few keys fill it, and a [`spill`] bounds their memory.
 
 mod lanes;
 mod width;
+mod spill;
 mod state;
 mod delivery;
 mod counts;
 mod shard;
 mod session;
 mod balance;
+mod ack_timeout;
 mod sizing;
 mod silence;
 mod report;

@@ -80,20 +80,24 @@ impl<'a> Report<'a> {
         Report { queue, state, current: None, lasting: None, key: None }
     }
 
-    /// Names the key with the most followers in the `full` shards, as long as health reports a blocked shard.
-    pub(super) fn name_key(&mut self, outages: &Arc<Outages>, lanes: &Lanes<ShardJob>, full: &[&Shard]) {
+    /// Names the key with the most followers, while they block their shard or are in `excess` of the memory budget.
+    pub(super) fn name_key(
+        &mut self,
+        outages: &Arc<Outages>,
+        lanes: &Lanes<ShardJob>,
+        full: &[&Shard],
+        excess: Option<String>,
+    ) {
         let is_blocked = self.lasting.as_ref().is_some_and(|wait| wait.reason == StallReason::Shard);
-        let lines =
-            is_blocked.then(|| lanes.followers()).into_iter().flatten().filter_map(|(key, followers)| {
-                let shard = &followers.front()?.job.shard;
-                full.iter().any(|it| Arc::ptr_eq(&it.state, shard)).then_some((
-                    followers.len(),
-                    key,
-                    &shard.name,
-                ))
-            });
+        let keys = (is_blocked || excess.is_some()).then(|| lanes.followers());
+        let lines = keys.into_iter().flatten().filter_map(|(key, followers)| {
+            let shard = &followers.front()?.job.shard;
+            let counts = excess.is_some() || full.iter().any(|it| Arc::ptr_eq(&it.state, shard));
+            counts.then_some((followers.len(), key, &shard.name))
+        });
         let Some((jobs, key, shard)) = lines.max() else { return self.key = None };
         let text = format!("key {:?} has {jobs} waiting jobs in `{shard}`", JobReport::shorten(key));
+        let text = excess.into_iter().fold(text, |text, excess| format!("{text}; {excess}"));
         match &self.key {
             Some(outage) => outage.describe(text),
             None => self.key = Some(outages.begin(Topic::Stall, (self.queue.name, ""), text)),

@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use super::{
+    ack_timeout::{hand_over_old_jobs, timed_out},
     balance::Balance,
     counts::{Step, Survey, Surveyor},
     delivery::{Completion, OrderedDelivery, Outcome, ShardJob},
@@ -26,6 +27,7 @@ use super::{
     shard::{Reason, Shard},
     silence::Silence,
     sizing::{Sizing, resize},
+    spill::Spill,
 };
 use crate::{
     Backend, BoxFuture, DeliveryStream, Error, QueueConfig, QueueKind, Result,
@@ -52,9 +54,6 @@ const LATE_JOBS_INTERVAL: Duration = Duration::from_secs(5);
 /// Interval of the surveys otherwise.
 const NEW_COUNT_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Ack timeout of a queue that sets none, as for other quorum queues on RabbitMQ 4.3.
-const DEFAULT_ACK_TIMEOUT: Duration = Duration::from_secs(24 * 60 * 60);
-
 /// Returns the jobs of the shards that a queue has or had, or `None` if there are certainly none. The handover
 /// begins when `stop` fires or the stream is dropped.
 pub(crate) fn consume_shards(
@@ -77,7 +76,11 @@ pub(crate) fn consume_shards(
             surveyor: Arc::new(Surveyor::new(transport.clone(), &queue.config)),
             transport,
             stop,
-            flow: Flow { lanes: Lanes::new(queue.config.on_retry), output: Some(output) },
+            flow: Flow {
+                lanes: Lanes::new(queue.config.on_retry),
+                spill: Spill::default(),
+                output: Some(output),
+            },
             completions: mpsc::unbounded_channel(),
             report: Report::new(queue, state),
             balance: Balance::new(Instant::now()),
@@ -183,7 +186,7 @@ impl Sequencer<'_> {
         let mut next_check = Instant::now() + CHECK_INTERVAL;
         let mut inquiries = self.shared.control.as_ref().map(|_| self.shared.inquiries.subscribe());
         while !self.sessions.is_empty() {
-            self.pass_ready();
+            self.pass_ready()?;
             // The own shards wait for the changes of the former shards.
             let changing = self.sessions.iter().find(|session| session.is_changing);
             let deadlines =
@@ -199,10 +202,10 @@ impl Sequencer<'_> {
         Ok(())
     }
 
-    /// Passes on all jobs that may run.
-    fn pass_ready(&mut self) {
+    /// Passes on all jobs that may run. Fails if a payload can't be read from its file.
+    fn pass_ready(&mut self) -> Result<()> {
         let now = Instant::now();
-        while let Some(keyed) = self.flow.lanes.pop(now) {
+        while let Some(mut keyed) = self.flow.lanes.pop(now) {
             let shard = self.sessions.iter_mut().find_map(|session| session.shard(&keyed.job.shard));
             let shard = shard.expect("a shard that closes takes its jobs from the lanes");
             // The further keys of a wide shard would stand before those of all other shards.
@@ -210,15 +213,18 @@ impl Sequencer<'_> {
             match self.flow.output.as_ref().filter(|_| shard.handover.is_none() && has_room) {
                 Some(output) => {
                     shard.active.push_back(now);
-                    let _ = output.send(Ok(Box::new(OrderedDelivery::new(
-                        keyed,
-                        now,
-                        self.completions.0.clone(),
-                    ))));
+                    let ShardJob { delivery, place, .. } = &mut keyed.job;
+                    if let Some(Err(error)) = place.take().map(|place| place.restore(&mut **delivery)) {
+                        self.flow.lanes.release(&keyed.key);
+                        return Err(Error::backend(error));
+                    }
+                    let delivery = OrderedDelivery::new(keyed, now, self.completions.0.clone());
+                    let _ = output.send(Ok(Box::new(delivery)));
                 }
                 None => shard.held.push_back(keyed),
             }
         }
+        Ok(())
     }
 
     /// Handles one event, or returns at `deadline`.
@@ -264,7 +270,12 @@ impl Sequencer<'_> {
         };
         shard.on_completion(passed_at, lanes);
         match outcome {
-            Outcome::Repeat(job) => lanes.repeat(job),
+            Outcome::Repeat(mut keyed) => {
+                if keyed.due.is_some() && shard.prefetch > self.queue.config.prefetch {
+                    keyed.job.place = self.flow.spill.add(&shard.state.name, &mut *keyed.job.delivery);
+                }
+                lanes.repeat(keyed);
+            }
             Outcome::Finished => {
                 (shard.unsettled, shard.finished) = (shard.unsettled - 1, shard.finished + 1);
                 lanes.release(&key);
@@ -283,7 +294,7 @@ impl Sequencer<'_> {
         while index < self.sessions.len() {
             // The remaining jobs of former shards must be in the lanes before any job of the own shards.
             let is_first = index == 0 || !self.sessions[0].is_changing;
-            let (timed_out, session) = (self.timed_out(), &mut self.sessions[index]);
+            let (timed_out, session) = (timed_out(self.queue), &mut self.sessions[index]);
             if session.is_changing {
                 session.take_over(&mut self.flow).await?;
                 if is_first {
@@ -301,11 +312,6 @@ impl Sequencer<'_> {
         Ok(())
     }
 
-    /// Returns the time before which a job must have been passed on to exceed the ack timeout by now.
-    fn timed_out(&self) -> Option<Instant> {
-        Instant::now().checked_sub(self.queue.config.ack_timeout.unwrap_or(DEFAULT_ACK_TIMEOUT))
-    }
-
     fn leave(&mut self) {
         self.sessions.iter_mut().for_each(Session::leave);
         self.shared.pauses.recall();
@@ -319,7 +325,9 @@ impl Sequencer<'_> {
         };
         self.flow.lanes.end_delays(now, is_due);
         self.sessions.iter_mut().for_each(Session::save_again);
-        self.hand_over_old_jobs(now);
+        if !hand_over_old_jobs(&mut self.sessions, &self.flow.lanes, self.queue, now) {
+            self.leave();
+        }
         // An offer comes after the report, or a blocked shard could pass between workers unreported.
         let active: u64 = self.shards().map(|shard| shard.active.len() as u64).sum();
         let has_backlog = active > self.state.counters.read().in_flight;
@@ -361,35 +369,7 @@ impl Sequencer<'_> {
         self.report.update(gravest);
         let full =
             Vec::from_iter(self.sessions.iter().flat_map(|it| &it.shards).filter(|shard| shard.is_full()));
-        self.report.name_key(&self.shared.outages, &self.flow.lanes, &full);
-    }
-
-    /// Hands over the shards with a job that has exceeded the ack timeout, or that has waited for a quarter of it.
-    /// Up to version 4.0, RabbitMQ applies the timeout too, and counts from the delivery.
-    fn hand_over_old_jobs(&mut self, now: Instant) {
-        let (timed_out, quarter) = (self.timed_out(), self.queue.max_pending_time() / 2);
-        let held = self.shards().flat_map(|shard| &shard.held).map(|keyed| &keyed.job);
-        let old = self.flow.lanes.waiting().chain(held).filter(|job| now - job.received_at >= quarter);
-        let old = BTreeSet::from_iter(old.map(|job| Arc::as_ptr(&job.shard)));
-        let is_extended = self.sessions.len() > 1;
-        for (position, session) in self.sessions.iter_mut().enumerate() {
-            for index in 0..session.shards.len() {
-                let shard = &session.shards[index];
-                let oldest = shard.active.front().copied();
-                let until = oldest.unwrap_or(now) + quarter;
-                let reason = match oldest {
-                    _ if !shard.is_kept() => continue,
-                    Some(_) if oldest <= timed_out => Reason::Timeout,
-                    _ if old.contains(&Arc::as_ptr(&shard.state)) && until > now => Reason::Renew(until),
-                    _ => continue,
-                };
-                // Later jobs of the keys would overtake the jobs of a former shard.
-                if is_extended && position == 0 {
-                    return self.leave();
-                }
-                session.hand_over(index, reason);
-            }
-        }
+        self.report.name_key(&self.shared.outages, &self.flow.lanes, &full, self.flow.spill.excess());
     }
 
     /// Offers the shards above an even share, and those with a job that this worker has no handler for.

@@ -22,6 +22,7 @@ use super::{
     delivery::ShardJob,
     lanes::Lanes,
     shard::{Phase, Reason, Save, Shard},
+    spill::Spill,
     state::ShardState,
     width::widened,
 };
@@ -44,8 +45,24 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// The way from the shards to the rest of the worker.
 pub(super) struct Flow {
     pub(super) lanes: Lanes<ShardJob>,
+    pub(super) spill: Spill,
     /// `None` after the stop. The prefetches of the shards bound its length.
     pub(super) output: Option<UnboundedSender<Result<Box<dyn Delivery>>>>,
+}
+
+impl Flow {
+    /// Passes a message to its shard. `base` is the declared prefetch.
+    fn receive(&mut self, shards: &mut [Shard], base: u16, message: ShardMessage) {
+        match message {
+            (index, Ok(mut delivery)) => {
+                let shard = &mut shards[index];
+                let place =
+                    (shard.prefetch > base).then(|| self.spill.add(&shard.state.name, &mut *delivery));
+                shard.receive((delivery, place.flatten()), &mut self.lanes);
+            }
+            (_, malformed) => _ = self.output.as_ref().map(|output| output.send(malformed)),
+        }
+    }
 }
 
 pub(super) struct Session {
@@ -138,11 +155,10 @@ impl Session {
     /// Applies an event. Fails if the subscription is lost. `is_final` is true if the worker shuts down.
     pub(super) fn apply(&mut self, event: Event, flow: &mut Flow, is_final: bool) -> Result<()> {
         match event {
-            Event::Message((index, Ok(delivery))) => {
-                self.shards[index].receive(delivery, &mut flow.lanes);
+            Event::Message((index, message)) => {
+                flow.receive(&mut self.shards, self.config.prefetch, (index, message));
                 self.is_changing |= self.shards[index].is_changing();
             }
-            Event::Message((_, malformed)) => _ = flow.output.as_ref().map(|output| output.send(malformed)),
             Event::Lost(error) => return Err(error),
             Event::Saved(state, is_saved) => {
                 self.shard(&state).into_iter().for_each(|shard| on_saved(shard, is_saved, is_final, flow));
@@ -191,7 +207,8 @@ impl Session {
         }
         self.receive_ready(flow)?;
         let indexes = Vec::from_iter(self.shards.iter().filter(is_unloaded).map(|shard| shard.state.index));
-        let states = self.consumer.take_over(&indexes).await?;
+        let mut receive = |message| flow.receive(&mut self.shards, self.config.prefetch, message);
+        let states = self.consumer.take_over_receiving(&indexes, &mut receive).await?;
         let new = indexes.iter().zip(&states).filter(|(_, (saved, _))| saved.is_empty());
         let creations = Vec::from_iter(new.map(|(index, _)| self.shards[*index].state.create()));
         join_all(creations).await;
@@ -236,7 +253,7 @@ impl Session {
                 continue;
             };
             if shard.active.back().is_some_and(|passed_at| Some(*passed_at) > timed_out) {
-                if handover.reason.deadline().is_some_and(|until| until <= Instant::now()) {
+                if shard.deadline().is_some_and(|until| until <= Instant::now()) {
                     shard.cancel_handover(lanes);
                 }
                 continue;

@@ -9,12 +9,11 @@ use std::{cmp::Reverse, collections::VecDeque, sync::Arc, time::Duration};
 use tokio::time::Instant;
 
 use super::{
-    delivery::ShardJob,
+    delivery::{Arrival, ShardJob, size_of_job},
     lanes::{Keyed, Lanes},
     state::ShardState,
     width::enough_for,
 };
-use crate::Delivery;
 
 /// Number of waiting jobs without own values that a handover records. Without a marker, the redelivery of the others
 /// counts.
@@ -39,10 +38,13 @@ pub(super) struct Shard {
     pub(super) received_at: Option<Instant>,
     /// Last time at which the shard has needed its prefetch.
     pub(super) needed_at: Instant,
-    /// Number of changes of the prefetch that running jobs have held up, and the time of the next try.
-    pub(super) resizes: (u32, Instant),
+    /// Time since which the prefetch should change, without a try that could hold up jobs, and the number of
+    /// runs that have ended since.
+    pub(super) misfit: Option<(Instant, usize)>,
+    /// Size of the jobs that have arrived during the takeover.
+    pub(super) first_bytes: usize,
     /// Deliveries that have arrived during the takeover.
-    gathered: Vec<Box<dyn Delivery>>,
+    gathered: Vec<Arrival>,
     /// True once a message has arrived for the first time. The returned messages precede it.
     has_new_message: bool,
 }
@@ -79,7 +81,7 @@ pub(super) enum Reason {
     Renew(Instant),
     /// The subscription needs this prefetch to receive all returned messages.
     Widen(u16),
-    /// The shard should get this prefetch. The worker keeps the shard as it is if jobs still run at this time.
+    /// The shard should get this prefetch. From this time on, the worker gives up once that holds up a job.
     Resize(u16, Instant),
     /// A job has exceeded the ack timeout. The handover waits only for the other jobs.
     Timeout,
@@ -124,31 +126,33 @@ impl Shard {
             recent_bytes: 0,
             received_at: None,
             needed_at: now,
-            resizes: (0, now),
+            misfit: None,
+            first_bytes: 0,
             gathered,
             has_new_message,
         }
     }
 
     /// Counts a delivery, and adds it to `lanes` unless the shard is being taken over.
-    pub(super) fn receive(&mut self, delivery: Box<dyn Delivery>, lanes: &mut Lanes<ShardJob>) {
+    pub(super) fn receive(&mut self, (delivery, place): Arrival, lanes: &mut Lanes<ShardJob>) {
         // The broker doesn't announce a takeover. After a partition, it may even reactivate this consumer.
         let is_reactivated = self.unsettled == 0 && self.has_new_message && delivery.redelivered();
         if self.phase == Phase::Standby || (is_reactivated && self.handover.is_none()) {
             (self.phase, self.has_new_message) = (Phase::Unloaded, false);
         }
         (self.unsettled, self.received_at) = (self.unsettled + 1, Some(Instant::now()));
-        self.recent_bytes = (7 * self.recent_bytes + delivery.envelope().estimated_size()) / 8;
+        self.recent_bytes = (7 * self.recent_bytes + size_of_job(&*delivery, place.as_ref())) / 8;
         self.has_new_message |= !delivery.redelivered();
         match self.phase {
-            Phase::Serving => lanes.push(ShardJob::receive(delivery, self.state.clone())),
-            _ => self.gathered.push(delivery),
+            Phase::Serving => lanes.push(ShardJob::receive((delivery, place), self.state.clone())),
+            _ => self.gathered.push((delivery, place)),
         }
     }
 
     /// Continues the takeover after the state is loaded. After a crash, the jobs wait for the previous `lease`.
     pub(super) fn on_loaded(&mut self, now: Instant, lease: Duration) {
-        let may_have_owner = !self.state.was_orderly() && self.gathered.iter().any(|job| job.redelivered());
+        let may_have_owner =
+            !self.state.was_orderly() && self.gathered.iter().any(|(job, _)| job.redelivered());
         let at = if may_have_owner { now + lease } else { now };
         self.phase = Phase::Loaded { at, has_all: self.has_new_message || !self.is_full() };
     }
@@ -156,12 +160,14 @@ impl Shard {
     /// Ends the takeover, and adds the gathered jobs to `lanes` in their original order.
     pub(super) fn serve(&mut self, lanes: &mut Lanes<ShardJob>) {
         (self.phase, self.needed_at) = (Phase::Serving, Instant::now());
-        self.gathered.sort_by_key(|job| Reverse((job.redelivered(), job.delivery_count())));
+        self.first_bytes = self.gathered.iter().map(|(job, place)| size_of_job(&**job, place.as_ref())).sum();
+        self.gathered.sort_by_key(|(job, _)| Reverse((job.redelivered(), job.delivery_count())));
         self.gathered.drain(..).for_each(|job| lanes.push(ShardJob::receive(job, self.state.clone())));
     }
 
     /// Ends an active job, and lets the first held job take its place.
     pub(super) fn on_completion(&mut self, passed_at: Instant, lanes: &mut Lanes<ShardJob>) {
+        self.misfit.iter_mut().for_each(|(_, ended)| *ended += 1);
         self.active.remove(self.active.partition_point(|other| *other < passed_at));
         if let Some(next) = self.handover.is_none().then(|| self.held.pop_front()).flatten() {
             lanes.repeat(next);
@@ -195,6 +201,7 @@ impl Shard {
     /// Returns the time at which the takeover or the handover needs a decision, if there is one.
     pub(super) fn deadline(&self) -> Option<Instant> {
         match (self.handover, self.phase) {
+            (Some(Handover { reason: Reason::Resize(..), .. }), _) if self.held.is_empty() => None,
             (Some(Handover { reason, save: Save::Pending, .. }), _) => reason.deadline(),
             (None, Phase::Loaded { at, has_all: true }) => Some(at),
             _ => None,

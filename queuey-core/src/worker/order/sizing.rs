@@ -6,20 +6,14 @@ use tokio::{task::JoinSet, time::Instant};
 use tracing::debug;
 
 use super::{
-    delivery::ShardJob,
+    delivery::{ShardJob, size_of_job},
     lanes::Lanes,
     session::Session,
     shard::{Phase, Reason, Shard},
     state::ShardState,
-    width::{JOB_OVERHEAD, Load, MAX_WIDE_STANDBY, SHRINK_AFTER},
+    width::{JOB_OVERHEAD, Load, MAX_WIDE_STANDBY, SHRINK_AFTER, patience},
 };
 use crate::{backend::ShardTransport, clock};
-
-/// Time for which a change of the prefetch first waits for running jobs. It doubles while several jobs hold it up.
-const PATIENCE: Duration = Duration::from_secs(4);
-
-/// Maximum number of such doublings.
-const MAX_DOUBLINGS: u32 = 6;
 
 /// The requests that precede the growth of shards. They are tasks, because they take a lock of the transport.
 #[derive(Default)]
@@ -45,13 +39,14 @@ impl Sizing {
                 Phase::Serving => unused_for >= SHRINK_AFTER || load.is_over_budget(),
                 _ => false,
             };
+            let grows = session.config.auto_prefetch && load.may_grow(has_backlog);
+            // The successors of the latest jobs may be on their way.
+            let refilled = Load { unsettled: load.unsettled + load.finished as usize, ..load };
+            let is_misfit = shrinks || refilled.may_grow(has_backlog) || shard.handover.is_some();
+            shard.misfit = is_misfit.then(|| shard.misfit.unwrap_or((now, 0)));
             if shrinks {
                 resize(session, index, base);
-            } else if is_idle
-                && session.config.auto_prefetch
-                && may_resize(shard, now)
-                && load.may_grow(has_backlog)
-            {
+            } else if grows && is_idle && may_resize(shard, now) {
                 let state = shard.state.clone();
                 self.0.spawn(prepare_growth(
                     session.transport.clone(),
@@ -77,17 +72,24 @@ impl Sizing {
 pub(super) fn resize(session: &mut Session, index: usize, prefetch: u16) {
     let (shard, now) = (&mut session.shards[index], Instant::now());
     if shard.phase == Phase::Standby || may_resize(shard, now) {
-        let (tries, _) = shard.resizes;
-        let patience = PATIENCE * (1 << if shard.active.len() > 1 { tries.min(MAX_DOUBLINGS) } else { 0 });
-        shard.resizes = (tries + u32::from(shard.active.len() > 1), now + 2 * patience);
+        let patience = patience_of(shard, now);
+        if !patience.is_zero() {
+            shard.misfit = Some((now + patience, 0));
+        }
         debug!(shard = shard.state.name, prefetch, "changing the prefetch of a shard");
         session.hand_over(index, Reason::Resize(prefetch, now + patience));
     }
 }
 
-/// Returns `false` for a while after a failed change, if the next one would hold up other keys again.
+/// Returns `true` if a change has a chance. Without patience, it succeeds if the only running job ends first.
 fn may_resize(shard: &Shard, now: Instant) -> bool {
-    shard.is_kept() && !shard.state.has_failed_save() && (shard.active.len() <= 1 || shard.resizes.1 <= now)
+    let has_chance = shard.active.len() <= 1 || !patience_of(shard, now).is_zero();
+    shard.is_kept() && !shard.state.has_failed_save() && has_chance
+}
+
+fn patience_of(shard: &Shard, now: Instant) -> Duration {
+    let ((since, ended), oldest) = (shard.misfit.unwrap_or((now, 0)), shard.active.front().unwrap_or(&now));
+    patience(now - since, now - *oldest, (shard.active.len(), ended))
 }
 
 fn loads(session: &Session, lanes: &Lanes<ShardJob>) -> Vec<Load> {
@@ -97,6 +99,7 @@ fn loads(session: &Session, lanes: &Lanes<ShardJob>) -> Vec<Load> {
         runnable: shard.active.len() + shard.held.len(),
         finished: shard.finished,
         recent_bytes: shard.recent_bytes,
+        first_bytes: shard.first_bytes,
         ..Load::default()
     }));
     let is_own = |job: &&ShardJob| {
@@ -104,7 +107,7 @@ fn loads(session: &Session, lanes: &Lanes<ShardJob>) -> Vec<Load> {
     };
     let held = session.shards.iter().flat_map(|shard| &shard.held).map(|keyed| &keyed.job);
     for job in lanes.waiting().filter(is_own).chain(held) {
-        loads[job.shard.index].bytes += job.delivery.envelope().estimated_size() + JOB_OVERHEAD;
+        loads[job.shard.index].bytes += size_of_job(&*job.delivery, job.place.as_ref()) + JOB_OVERHEAD;
     }
     lanes.delayed().filter(is_own).for_each(|job| loads[job.shard.index].delayed += 1);
     let total: usize = loads.iter().map(|load| load.bytes).sum();

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::clock;
 
 /// Bytes that the shards of a queue may hold in a worker. Each shard may grow into half of what the others leave.
-const QUEUE_BUDGET: usize = 128 << 20;
+pub(super) const QUEUE_BUDGET: usize = 128 << 20;
 
 /// Memory of a waiting job besides its envelope's texts.
 pub(super) const JOB_OVERHEAD: usize = 1_024;
@@ -20,7 +20,7 @@ pub(super) const JOB_OVERHEAD: usize = 1_024;
 const MAX_PREFETCH: usize = 32_768;
 
 /// Largest growth in one step. The size of the next jobs is unknown.
-const MAX_FACTOR: usize = 8;
+const MAX_FACTOR: usize = 64;
 
 /// Number of a shard's delayed jobs above which it stops growing, because each retry saves the state of them all.
 const MAX_DELAYED: usize = 256;
@@ -37,6 +37,9 @@ pub(super) const MAX_WIDE_STANDBY: Duration = Duration::from_secs(120);
 /// Time after which no subscription has a former, larger prefetch.
 const BOUND_TTL: Duration = MAX_WIDE_STANDBY.saturating_add(Duration::from_secs(60));
 
+/// Time for which a change of the prefetch may hold up jobs at the first try.
+const MIN_PATIENCE: Duration = Duration::from_secs(2);
+
 /// The jobs that a worker holds of one shard.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Load {
@@ -50,6 +53,8 @@ pub(super) struct Load {
     /// Size of the waiting jobs, and mean size of the latest jobs.
     pub(super) bytes: usize,
     pub(super) recent_bytes: usize,
+    /// Size of the jobs that have arrived during the takeover.
+    pub(super) first_bytes: usize,
     /// Size of the waiting jobs of the queue's other shards.
     pub(super) other_bytes: usize,
 }
@@ -70,19 +75,33 @@ impl Load {
         (ready > MAX_BACKLOG_SECONDS * self.finished).then_some(prefetch as u16)
     }
 
-    /// Returns `true` if jobs have become so large that the shard must receive no more of them.
+    /// Returns `true` if jobs have become so large that the shard must receive no more of them. The change
+    /// fetches all jobs again, so it repeats only if their size doubles.
     pub(super) fn is_over_budget(&self) -> bool {
-        self.bytes > self.budget() && self.prefetch > enough_for(self.unsettled)
+        self.bytes > self.budget().max(2 * self.first_bytes) && self.prefetch > enough_for(self.unsettled)
     }
 
     fn affordable(&self) -> usize {
-        let size = self.recent_bytes.max(self.bytes / self.unsettled.max(1)).max(JOB_OVERHEAD);
+        let waiting = self.unsettled.saturating_sub(self.runnable).max(1);
+        let size = self.recent_bytes.max(self.bytes / waiting).max(JOB_OVERHEAD);
         (self.unsettled + self.budget().saturating_sub(self.bytes) / size).min(MAX_PREFETCH)
     }
 
     fn budget(&self) -> usize {
         QUEUE_BUDGET.saturating_sub(self.other_bytes) / 2
     }
+}
+
+/// Returns the time for which a change of the prefetch may hold up jobs, while it waits for the running jobs.
+///
+/// The time grows while the change is `overdue`. It is zero if the oldest job has `run_for` so long that it will
+/// probably outlast that time. If few jobs have `ended` meanwhile, the `running` ones are all slow, and waiting for them
+/// costs each key only a part of one job.
+pub(super) fn patience(overdue: Duration, run_for: Duration, (running, ended): (usize, usize)) -> Duration {
+    if run_for < overdue && ended <= 4 * running {
+        return MIN_PATIENCE + 2 * overdue;
+    }
+    Some(MIN_PATIENCE + overdue / 4).filter(|patience| 2 * run_for <= *patience).unwrap_or_default()
 }
 
 /// Returns a prefetch that covers the unsettled jobs, and those that arrive during their handover.
@@ -154,7 +173,7 @@ mod tests {
     #[test]
     fn a_shard_grows_only_for_followers_and_within_its_budget() {
         let blocked = Load { prefetch: 16, unsettled: 16, delayed: 1, bytes: 16 << 10, ..Load::default() };
-        assert_eq!([0, 4, 9_000].map(|ready| blocked.grown(ready)), [None, Some(40), Some(128)]);
+        assert_eq!([0, 4, 9_000].map(|ready| blocked.grown(ready)), [None, Some(40), Some(1_024)]);
         assert_eq!(Load { finished: 900, ..blocked }.grown(9_000), None);
         assert_eq!(Load { bytes: 16 << 20, other_bytes: 64 << 20, ..blocked }.grown(9_000), Some(32));
         assert!(blocked.may_grow(true) && Load { runnable: 8, ..blocked }.may_grow(false));

@@ -40,7 +40,7 @@ struct Activity {
     text: String,
 }
 
-/// The successes, as actors and numbers. The jobs of actor 1 fail until `is_repaired` is set.
+/// The successes, as actors and numbers. The jobs of actor 1, and of the actors from 100 on, fail until `is_repaired` is set.
 #[derive(Default)]
 struct Inbox {
     done: Mutex<Vec<(u32, usize)>>,
@@ -51,9 +51,10 @@ impl Inbox {
     async fn start(self: &Arc<Self>, url: &str) -> Running {
         let handler =
             FnHandler::<Activity, _>::with(self.clone(), async |inbox: Arc<Inbox>, job: Activity, _| {
-                if job.actor == 1 && !inbox.is_repaired.load(SeqCst) {
+                if (job.actor == 1 || job.actor >= 100) && !inbox.is_repaired.load(SeqCst) {
                     return Err(JobError::retry_after(5 * SECOND, "the actor's host is down"));
                 }
+                assert!(job.text.bytes().all(|byte| byte == letter(job.number)));
                 inbox.done.lock().unwrap().push((job.actor, job.number));
                 Ok(())
             });
@@ -68,7 +69,15 @@ impl Inbox {
 }
 
 fn activities(actor: u32, count: usize, bytes: usize) -> impl Iterator<Item = Activity> {
-    (0..count).map(move |number| Activity { actor, number, text: "x".repeat(bytes) })
+    (0..count).map(move |number| Activity {
+        actor,
+        number,
+        text: char::from(letter(number)).to_string().repeat(bytes),
+    })
+}
+
+fn letter(number: usize) -> u8 {
+    b'a' + (number % 26) as u8
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -105,6 +114,45 @@ async fn large_followers_stay_on_the_broker_and_health_names_their_key() {
     timed("health names the key", || health_says(&worker, "key \"1\" has 6")).await;
     let ready = Admin::new(node.url()).ready(&Inboxes::Inbox.config().shard_names()[0]).await;
     assert!(ready >= 80 - 64, "{ready}");
+    worker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn large_followers_behind_small_ones_wait_in_a_file() {
+    let (node, inbox) = (Node::start().await, Arc::<Inbox>::default());
+    let jobs = activities(1, 200, 10).chain(activities(1, 350, 1 << 20).skip(200));
+    enqueue(&producer::<Inboxes>(node.url()).await, jobs.chain(activities(2, 1, 10))).await;
+    for is_last in [false, true] {
+        let worker = inbox.start(node.url()).await;
+        let text = "key \"1\" has 349 waiting jobs";
+        timed("health names the file", || {
+            health_says(&worker, text) && health_says(&worker, "are in a temporary file")
+        })
+        .await;
+        if is_last {
+            inbox.is_repaired.store(true, SeqCst);
+            timed("the followers run", || inbox.done.lock().unwrap().len() >= 351).await;
+            until("the file is gone", || !health_says(&worker, "temporary file")).await;
+        }
+        worker.stop().await;
+    }
+    assert_eq!((inbox.numbers(1), inbox.numbers(2)), (Vec::from_iter(0..350), vec![0]));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn large_jobs_wait_for_their_retry_in_a_file() {
+    let (node, inbox) = (Node::start().await, Arc::<Inbox>::default());
+    let producer = producer::<Inboxes>(node.url()).await;
+    enqueue(&producer, activities(1, 200, 10).chain(activities(2, 1, 10))).await;
+    let worker = inbox.start(node.url()).await;
+    until("the shard has grown", || inbox.numbers(2).len() == 1).await;
+    enqueue(&producer, (100..135).flat_map(|actor| activities(actor, 1, 4 << 20))).await;
+    until("all have failed, and some are in a file", || {
+        worker.stats().retried > 70 && health_says(&worker, "temporary file")
+    })
+    .await;
+    inbox.is_repaired.store(true, SeqCst);
+    until("all jobs run", || inbox.done.lock().unwrap().len() == 236).await;
     worker.stop().await;
 }
 
