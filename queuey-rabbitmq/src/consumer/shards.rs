@@ -79,6 +79,7 @@ impl ShardSubscription {
         services: Arc<SettleServices>,
         config: &QueueConfig,
     ) -> Result<Self, DeclareError> {
+        live.pace.enable();
         let (lost, closed) = (live.lost.clone(), services.context.closed.clone());
         let target = ConsumeTarget { config: Arc::new(config.clone()), old_queue: None };
         let confirm_channel = live.channel().await.inspect_err(|_| live.abort());
@@ -119,14 +120,17 @@ impl ShardSubscription {
 
     /// Adds the deliveries of a new consumer to the events. A retired shard has no consumer.
     fn add(&mut self, index: usize, name: ShortString, (channel, mut consumer): Consuming) -> ShardChannel {
-        let lost = self.live.lost.child_token();
+        let (lost, pace) = (self.live.lost.child_token(), self.live.pace.clone());
         let acks = Acks::Shard(channel.clone(), self.live.clone());
         let source = DeliverySource::new(self.services.clone(), &self.target, acks, &self.live, lost.clone());
         // This stream outlives the channel, because lapin cancels a consumer that is dropped.
         let events = stream::poll_fn(move |cx| {
             let Some(consumer) = &mut consumer else { return Poll::Ready(None) };
             Poll::Ready(Some(match ready!(consumer.poll_next_unpin(cx)) {
-                Some(Ok(delivery)) => Event::Received(index, Box::new(delivery.into())),
+                Some(Ok(delivery)) => {
+                    pace.on_taken(delivery.data.len());
+                    Event::Received(index, Box::new(delivery.into()))
+                }
                 _ => Event::Lost,
             }))
         });

@@ -18,11 +18,16 @@ use socket2::{SockRef, Socket as RawSocket};
 use tokio::net::lookup_host;
 use tokio_util::sync::CancellationToken;
 
-use super::{LiveConnection, OpenConnections, peer::Peer};
+use super::{
+    LiveConnection, OpenConnections,
+    inbound::{self, Inbound},
+    pace::Pace,
+    peer::Peer,
+};
 use crate::{
     address::Address,
     credentials::{Credentials, CredentialsSource},
-    error::{combine_dial_errors, describe, dial_error, failure, format_error_chain, tls_dial_error},
+    error::{combine_dial_errors, dial_error, failure, format_error_chain, tls_dial_error},
 };
 
 /// Opens connections to one of the configured broker addresses.
@@ -214,21 +219,20 @@ impl Dialler {
         socket_address: SocketAddr,
         timeout: Duration,
     ) -> Result<LiveConnection> {
-        let runtime = lapin::runtime::default_runtime()
-            .map_err(|error| failure(format!("there is no runtime to connect on: {}", describe(&error))))?;
+        let (tokio, pace) = (async_rs::Tokio::current(), Arc::<Pace>::default());
         let properties = ConnectionProperties::default().with_connection_name(self.name.as_str().into());
         let tls = address.read_tls_config().await?;
         let socket = Socket::default();
-        let opened = socket.clone();
+        let (opened, paced) = (socket.clone(), pace.clone());
         let guard = ShutdownOnDrop(Some(socket));
         let uri = address.uri(self.heartbeat);
         let dialling = Connection::connector(
             uri,
-            runtime,
-            async move |uri, runtime| {
+            inbound::runtime(tokio.clone()),
+            async move |uri, _| {
                 let host = uri.authority.host;
                 let opening = async {
-                    let stream = AsyncTcpStream::connect(&runtime, socket_address).await?;
+                    let stream = AsyncTcpStream::connect(&tokio, socket_address).await?;
                     if let AsyncTcpStream::Plain(plain) = &stream {
                         opened.keep(SockRef::from(plain.get_ref()).try_clone()?)?;
                     }
@@ -238,7 +242,7 @@ impl Dialler {
                     }
                 };
                 tokio::select! {
-                    stream = opening => stream.map_err(lapin::Error::from),
+                    stream = opening => Ok(AsyncTcpStream::Plain(Inbound::new(stream?, paced.clone()))),
                     () = opened.shutdown.cancelled() => Err(io::Error::from(io::ErrorKind::TimedOut).into()),
                 }
             },
@@ -247,7 +251,7 @@ impl Dialler {
         match tokio::time::timeout(timeout, dialling).await {
             Ok(Ok(connection)) => {
                 let peer = Peer { address: address.clone(), socket_address };
-                Ok(LiveConnection::new(connection, guard.disarm(), peer))
+                Ok(LiveConnection::new(connection, guard.disarm(), peer, pace))
             }
             Ok(Err(error)) if address.uses_tls() => Err(tls_dial_error(&address.display_host(), &error)),
             Ok(Err(error)) => Err(dial_error(&address.display_host(), &error)),

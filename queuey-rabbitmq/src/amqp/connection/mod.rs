@@ -17,6 +17,8 @@ use tokio_util::sync::CancellationToken;
 
 mod report;
 mod peer;
+mod pace;
+mod inbound;
 mod dial;
 mod outage;
 mod password_renewal;
@@ -116,6 +118,7 @@ pub(crate) struct LiveConnection {
     /// Reference count of unconfirmed publishes with a large body. Each such publish holds a clone.
     pub(crate) large_publishes: Arc<()>,
     pub(crate) peer: peer::Peer,
+    pub(crate) pace: Arc<pace::Pace>,
     socket: Socket,
     since: Instant,
     /// Socket address of the connected node. `None` if the host name resolves to only one node.
@@ -126,7 +129,7 @@ pub(crate) struct LiveConnection {
 }
 
 impl LiveConnection {
-    fn new(connection: lapin::Connection, socket: Socket, peer: peer::Peer) -> Self {
+    fn new(connection: lapin::Connection, socket: Socket, peer: peer::Peer, pace: Arc<pace::Pace>) -> Self {
         LiveConnection {
             channels: Channels::new(connection),
             lost: CancellationToken::new(),
@@ -134,6 +137,7 @@ impl LiveConnection {
             in_flight: Arc::default(),
             large_publishes: Arc::default(),
             peer,
+            pace,
             socket,
             since: Instant::now(),
             node_address: None,
