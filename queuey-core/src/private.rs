@@ -1,6 +1,7 @@
 //! Items for the expansions of queuey-macros and for the other crates of this project. They may change in any
 //! release.
 
+pub use crate::backend::spill::{Place as BodyPlace, Spill};
 pub use core::{
     assert,
     clone::Clone,
@@ -105,6 +106,12 @@ impl<T: std::fmt::Display + ?Sized> KeyField for T {}
 /// Formats the field that is a job's key.
 pub fn order_key(field: &impl KeyField) -> Option<String> {
     Some(field.to_string())
+}
+
+/// Returns the key of a binding, and makes the compiler warn of it.
+#[deprecated(note = "RabbitMQ 4.3 refuses a binding with more than two `#`")]
+pub const fn too_many_wildcards(key: &'static str) -> &'static str {
+    key
 }
 
 /// Parses a rate. Panics if `text` is invalid, which the macro has checked.

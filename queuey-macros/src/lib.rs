@@ -250,11 +250,12 @@ pub fn derive_job(item: TokenStream) -> TokenStream {
 /// | `exchange = "events"` | required | the exchange; `""` sends to the queue that `key` names |
 /// | `key = "order.shipped"` | required | the routing key; `""` for a fanout exchange |
 /// | `name = "OrderShipped"` | the type's name | the message's property `type` |
+/// | `order = field` | no order | the outbox publishes the events with one value of this field in order |
 /// | `allow_no_subscriber = true` | `false` | an event that reaches no queue counts as published |
 /// | `crate = "path"` | found in `Cargo.toml` | path to queuey for the generated code |
 ///
 /// In the key of a struct, `{region}` or `{0}` is the value of that field, which needs `Display`. A dot in the value
-/// starts a new word for topic patterns. `{{` and `}}` are the braces themselves.
+/// starts a new word for topic patterns, and the first such publish logs a warning. `{{` and `}}` are the braces themselves.
 ///
 /// # Compile errors
 ///

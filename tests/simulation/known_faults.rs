@@ -3,10 +3,6 @@
 //! A rule reports a known fault in place of its own name only under the narrowest condition that shows the fault. To fix
 //! one, remove it here and in its feature, and see the simulation fail.
 
-pub(crate) const REUSED_ID: &str = "a message is dropped because another message had its id";
-pub(crate) const FOREIGN_ROUTE: &str = "a release runs an event that only another release has bound";
-pub(crate) const INTAKE_WAIT: &str = "an expiry ignores the wait in the intake queue";
-
 pub(crate) const SHARED_STATUS: &str = "two applications share the status of a tracked event";
 pub(crate) const SHARED_MARK: &str = "two applications without a scope share the mark of an event in `Once`";
 pub(crate) const CANCELLED_MARK: &str = "`Once` marks the key of a cancelled member as done";
@@ -19,9 +15,6 @@ pub(crate) const CANCELLED_HOLDER: &str = "a cancelled job keeps its unique key"
 pub(crate) const EXPIRED_HOLDER: &str = "an expired job keeps its unique key";
 
 pub(crate) const KNOWN_FAULTS: &[&str] = &[
-    REUSED_ID,
-    FOREIGN_ROUTE,
-    INTAKE_WAIT,
     SHARED_STATUS,
     SHARED_MARK,
     CANCELLED_MARK,

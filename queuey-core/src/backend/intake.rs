@@ -18,7 +18,8 @@ pub const INTAKE_PREFETCH: u16 = 256;
 
 const INTAKE_INFIX: &str = ".intake.";
 
-/// A message as another program has published it. No property is required.
+/// A message as another program has published it. No property is required. A property that is no UTF-8 arrives in
+/// hexadecimal digits.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
@@ -194,6 +195,36 @@ pub trait IntakeTransport: Send + Sync {
     /// as [`Backend::declare`](crate::Backend::declare).
     fn declare_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<()>>;
 
+    /// Does the same as [`declare_intake`](Self::declare_intake), which the default calls. If the queue has existed
+    /// before, it tries each binding, and returns the errors of those that fail.
+    ///
+    /// # Errors
+    ///
+    /// As `declare_intake`. A new queue isn't created if one of its exchanges is missing.
+    fn bind_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Vec<Error>>> {
+        Box::pin(async { self.declare_intake(intake).await.map(|()| Vec::new()) })
+    }
+
+    /// Checks that workers can share the messages of an existing queue. The default accepts each queue.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::InvalidQueue`] for a stream, or a connection error.
+    fn check_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<()>> {
+        let _ = intake;
+        Box::pin(async { Ok(()) })
+    }
+
+    /// Removes a binding of a queue. A missing binding is no error.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::AccessRefused`], or a connection error. The default always fails.
+    fn unbind<'a>(&'a self, queue: &'a str, binding: &'a Binding) -> BoxFuture<'a, Result<()>> {
+        let _ = (queue, binding);
+        Box::pin(async { Err(Error::backend("this backend can't remove bindings")) })
+    }
+
     /// Subscribes to an intake queue, with the prefetch [`INTAKE_PREFETCH`].
     ///
     /// # Errors
@@ -228,6 +259,11 @@ pub trait IntakeConsumer: Send {
 
     /// Returns `true` if the subscription is lost, so that the broker delivers its messages again.
     fn is_lost(&self) -> bool;
+
+    /// Describes a problem of the waiting messages for health. Default: `None`.
+    fn problem(&self) -> Option<String> {
+        None
+    }
 
     /// Ends the subscription, and waits until the broker has its acknowledgements.
     fn close(self: Box<Self>) -> BoxFuture<'static, ()>;

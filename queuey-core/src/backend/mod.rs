@@ -33,6 +33,7 @@ mod certificates;
 mod delivery;
 mod inbox;
 pub(crate) mod intake;
+pub(crate) mod spill;
 mod lock;
 mod erased;
 mod retry_pause;

@@ -1,13 +1,18 @@
-//! An outgoing event in an envelope, so that hooks, traces and the outbox treat it as they treat a job.
+//! Events in envelopes: the route of a job's message, and an outgoing event.
 //!
-//! The envelope's queue is `exchange:{name}`. No such queue exists, so an older relay keeps the row.
+//! Hooks, traces and the outbox treat an outgoing event as they treat a job. Its queue is `exchange:{name}`. No such queue exists, so an older relay keeps the row.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::Envelope;
-use crate::{Error, Result, error::EXCHANGE_PREFIX, job::binding::Event};
+use crate::{
+    Error, Result,
+    error::EXCHANGE_PREFIX,
+    job::binding::{Binding, Event, subscribes},
+};
 
 const FIELD: &str = "event";
 
@@ -20,13 +25,28 @@ pub const CAUSE_KEY: &str = "queuey.cause";
 /// Header in which an event carries the id of its cause.
 pub(crate) const CAUSE_HEADER: &str = "x-cause-id";
 
+/// Metadata key of the exchange that a job's message was published to.
+pub const EXCHANGE_KEY: &str = "queuey.exchange";
+
+/// Metadata key of the routing key of a job's message.
+pub const ROUTING_KEY: &str = "queuey.routing_key";
+
+/// Metadata key of the header with a message's further routing keys.
+const CC_KEY: &str = "queuey.header.CC";
+
+/// Field of a job that a subscription has moved. It is `true` if that subscription names the message's exchange.
+const SUBSCRIBED: &str = "subscribed";
+
+/// Maximum size of a body, before and after unpacking: 8 MiB.
+pub const MAX_BODY_BYTES: usize = 8 * 1024 * 1024;
+
 /// Maximum size of the headers of an event. They must fit into one frame.
 const MAX_HEADER_BYTES: usize = 32 * 1024;
 
 /// Maximum size of an AMQP 0-9-1 short string.
 const MAX_NAME_BYTES: usize = 255;
 
-/// The destination of an event.
+/// The destination of an event, in the envelope's field `event`. In the outbox, such an envelope has the `queue` `exchange:`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct EventRoute {
@@ -36,6 +56,17 @@ pub struct EventRoute {
     pub key: String,
     /// True if the event must reach a queue.
     pub mandatory: bool,
+    /// The key of the events that an outbox publishes in order. `None` if the event has no order.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub order: Option<String>,
+}
+
+/// Logs a problem of an event's type, once in a process.
+pub(crate) fn warn_once<E: Event>(problem: &'static str) {
+    static WARNED: Mutex<BTreeSet<(&str, &str)>> = Mutex::new(BTreeSet::new());
+    if WARNED.lock().insert((E::EVENT_NAME, problem)) {
+        tracing::warn!(event = E::EVENT_NAME, "the event is published, but {problem}");
+    }
 }
 
 impl Envelope {
@@ -46,8 +77,13 @@ impl Envelope {
             source: Some(error),
         })?;
         let mut envelope = Envelope::raw(E::EVENT_NAME, format!("{EXCHANGE_PREFIX}{exchange}"), payload);
-        let key = E::routing_key(event);
-        envelope.set_field(FIELD, EventRoute { exchange, key, mandatory: !E::ALLOWS_NO_SUBSCRIBER });
+        let (key, order) = (E::routing_key(event), E::event_order(event));
+        if E::KEY_WORDS.is_some_and(|words| key.split('.').count() > words) {
+            warn_once::<E>(
+                "a field of its routing key has a dot, so a pattern with `*` for that field misses it",
+            );
+        }
+        envelope.set_field(FIELD, EventRoute { exchange, key, mandatory: !E::ALLOWS_NO_SUBSCRIBER, order });
         Ok(envelope)
     }
 
@@ -71,12 +107,30 @@ impl Envelope {
         own.map(|(key, value)| (key.as_str(), value.as_str())).chain(added).collect()
     }
 
-    /// Fails for an event that AMQP can't carry.
+    pub(crate) fn mark_subscribed(&mut self, names_exchange: bool) {
+        self.set_field(SUBSCRIBED, names_exchange);
+    }
+
+    /// Returns the exchange and the routing key of a job that has arrived through none of `bindings`, but through those of
+    /// another release. Returns `None` for any other job, and without bindings, because a source may have replaced them.
+    #[inline]
+    pub(crate) fn foreign_route(&self, bindings: &[Binding]) -> Option<(&str, &str)> {
+        let is_bound = (!bindings.is_empty()).then(|| self.field(SUBSCRIBED))??;
+        let (exchange, key) = (self.metadata.get(EXCHANGE_KEY)?, self.metadata.get(ROUTING_KEY)?);
+        let cc = self.metadata.get(CC_KEY).and_then(|keys| serde_json::from_str(keys).ok());
+        let lacks_exchange = is_bound && bindings.iter().all(|binding| binding.exchange != **exchange);
+        (lacks_exchange || !subscribes(bindings, key, cc.as_ref())).then_some((exchange, key))
+    }
+
+    /// Fails for an event that AMQP or a subscriber can't carry.
     pub(crate) fn check_event(&self) -> Result<()> {
         let (Some(EventRoute { exchange, key, .. }), headers) = (self.event_route(), self.event_headers())
         else {
             return Ok(());
         };
+        if self.payload.get().len() > MAX_BODY_BYTES {
+            return Err(Error::TooLarge { size: self.payload.get().len(), limit: MAX_BODY_BYTES });
+        }
         let names = [("exchange", &*exchange), ("routing key", &key), ("name", &self.job_type)].into_iter();
         let mut names = names.chain(headers.keys().map(|name| ("longest metadata key", *name)));
         let why = if let Some((what, name)) = names.find(|(_, name)| name.len() > MAX_NAME_BYTES) {

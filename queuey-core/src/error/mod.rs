@@ -95,11 +95,9 @@ pub enum Error {
     #[error("the worker can't be built:{}", bullet_list(.0))]
     Build(Vec<BuildError>),
     /// The broker nacked a publish without giving a reason. The queue is full, or its node is down.
-    #[error(
-        "the broker refused a message for queue `{queue}`: it is full, or its node is down; check its limits, its policies and its node, then enqueue again"
-    )]
+    #[error("{}", describe_refused(.queue))]
     Refused {
-        /// The target queue.
+        /// The target queue, or `exchange:{name}` for an event. Its other subscribers may have received the event.
         queue: String,
     },
     /// The queue does not exist, so the broker returned the job. Or an event has reached no queue.
@@ -403,6 +401,17 @@ pub enum BuildError {
 
 /// Start of the name that stands for an exchange in place of a queue.
 pub(crate) const EXCHANGE_PREFIX: &str = "exchange:";
+
+fn describe_refused(queue: &str) -> String {
+    match queue.strip_prefix(EXCHANGE_PREFIX) {
+        Some(exchange) => format!(
+            "a message for exchange `{exchange}` is only partly delivered: the queue of a subscriber is full, or its node is down; each further try repeats the message for the other subscribers"
+        ),
+        None => format!(
+            "the broker refused a message for queue `{queue}`: it is full, or its node is down; check its limits, its policies and its node, then enqueue again"
+        ),
+    }
+}
 
 fn describe_unroutable(id: Uuid, queue: &str) -> String {
     match queue.strip_prefix(EXCHANGE_PREFIX) {

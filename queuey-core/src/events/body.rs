@@ -2,15 +2,26 @@
 
 use std::{borrow::Cow, io::Read};
 
-use flate2::read::{MultiGzDecoder, ZlibDecoder};
+use flate2::read::{DeflateDecoder, MultiGzDecoder, ZlibDecoder};
 
-use super::Message;
+use super::{MAX_BODY_BYTES, Message};
 use crate::error::truncate_for_log;
 
-/// Maximum size of a body, before and after unpacking: 8 MiB.
-pub const MAX_BODY_BYTES: usize = 8 * 1024 * 1024;
-
 const COMPRESSIONS: [&str; 5] = ["gzip", "x-gzip", "deflate", "zlib", "application/x-gzip"];
+
+const CHARSETS: [&str; 11] = [
+    "utf-8",
+    "utf8",
+    "us-ascii",
+    "ascii",
+    "utf-16",
+    "utf16",
+    "utf-16le",
+    "utf-16be",
+    "iso-8859-1",
+    "latin1",
+    "latin-1",
+];
 
 /// Returns the words of `content-encoding`, in which clients name a compression, a character set, or both. Celery
 /// names the compression in a header.
@@ -20,21 +31,36 @@ fn encodings(message: &Message) -> impl Iterator<Item = String> {
     words.filter(|word| !["", "identity", "binary", "8bit", "7bit", "none"].contains(&word.as_str()))
 }
 
-/// Returns the body without its gzip or zlib compression. The error names the cause.
+pub(crate) fn is_compressed(message: &Message) -> bool {
+    encodings(message).any(|word| COMPRESSIONS.contains(&word.as_str()))
+}
+
+/// Returns the body without its gzip, zlib or deflate compression. The error names the cause.
 pub(super) fn unpack(message: &Message) -> Result<Cow<'_, [u8]>, String> {
     let body = message.body();
-    if !encodings(message).any(|word| COMPRESSIONS.contains(&word.as_str())) {
+    if !is_compressed(message) {
         return Ok(Cow::Borrowed(body));
     }
-    // Clients confuse the names of both formats.
-    let decoder: Box<dyn Read> = match body {
-        [0x1f, 0x8b, ..] => Box::new(MultiGzDecoder::new(body)),
-        _ => Box::new(ZlibDecoder::new(body)),
+    let read = |decoder: &mut dyn Read| {
+        let mut unpacked = Vec::new();
+        decoder.take(MAX_BODY_BYTES as u64 + 1).read_to_end(&mut unpacked).map(|_| unpacked)
     };
-    let mut unpacked = Vec::new();
-    match decoder.take(MAX_BODY_BYTES as u64 + 1).read_to_end(&mut unpacked) {
-        Ok(size) if size > MAX_BODY_BYTES => Err(format!("it unpacks to more than {MAX_BODY_BYTES} bytes")),
-        Ok(_) => Ok(Cow::Owned(unpacked)),
+    // Clients confuse the names of these formats.
+    let unpacked = match body {
+        [0x1f, 0x8b, ..] => read(&mut MultiGzDecoder::new(body)),
+        _ => read(&mut ZlibDecoder::new(body)).or_else(|error| {
+            let mut raw = DeflateDecoder::new(body);
+            // Raw deflate has no checksum, so other bytes may begin like it.
+            let is_whole =
+                |unpacked: &Vec<u8>, used| unpacked.len() > MAX_BODY_BYTES || used == body.len() as u64;
+            read(&mut raw).ok().filter(|unpacked| is_whole(unpacked, raw.total_in())).ok_or(error)
+        }),
+    };
+    match unpacked {
+        Ok(unpacked) if unpacked.len() > MAX_BODY_BYTES => {
+            Err(format!("it unpacks to more than {MAX_BODY_BYTES} bytes"))
+        }
+        Ok(unpacked) => Ok(Cow::Owned(unpacked)),
         Err(error) => Err(format!("it is marked as compressed, but is neither gzip nor zlib ({error})")),
     }
 }
@@ -74,22 +100,36 @@ pub(super) fn text(message: &Message) -> Result<String, String> {
     let body = unpack(message)?;
     let content_type = message.content_type.as_deref().unwrap_or_default().to_ascii_lowercase();
     let named = content_type.split(';').find_map(|part| part.trim().strip_prefix("charset="));
-    let charset = named.map(|name| name.trim_matches('"').to_owned());
-    let charset = charset.or_else(|| encodings(message).find(|word| !COMPRESSIONS.contains(&word.as_str())));
-    match (&*body, charset.as_deref().unwrap_or("utf-8")) {
+    let named = named.map(|name| name.trim_matches('"').to_owned());
+    let words = Vec::from_iter(encodings(message).filter(|word| !COMPRESSIONS.contains(&word.as_str())));
+    let (charsets, unknown): (Vec<_>, Vec<_>) =
+        words.iter().partition(|word| CHARSETS.contains(&word.as_str()));
+    let is_unknown = |name: &str| {
+        let name = truncate_for_log(name);
+        format!("its encoding {name:?} is unknown; use UTF-8, UTF-16, ISO-8859-1, gzip or deflate")
+    };
+    match (&*body, named.as_ref().or(charsets.first().copied()).map_or("utf-8", String::as_str)) {
         ([0xff, 0xfe, rest @ ..], _) | (rest, "utf-16le") => utf16(rest, u16::from_le_bytes),
         ([0xfe, 0xff, rest @ ..], _) | (rest, "utf-16be") => utf16(rest, u16::from_be_bytes),
+        // JSON begins with an ASCII character.
+        (bytes @ [_, 0, ..], "utf-16" | "utf16") => utf16(bytes, u16::from_le_bytes),
+        (bytes, "utf-16" | "utf16") => utf16(bytes, u16::from_be_bytes),
+        // Clients also put other words in these places, such as the content type.
         ([0xef, 0xbb, 0xbf, rest @ ..], _) | (rest, "utf-8" | "utf8" | "us-ascii" | "ascii") => {
-            str::from_utf8(rest).map(str::to_owned).map_err(|error| match rest {
-                [0x1f, 0x8b, ..] => "it looks like gzip, but has no `content-encoding`".to_owned(),
+            str::from_utf8(rest).map(str::to_owned).map_err(|error| match (rest, unknown.first()) {
+                (_, Some(word)) => is_unknown(word),
+                ([0x1f, 0x8b, ..], _) => "it looks like gzip, but has no `content-encoding`".to_owned(),
                 _ => format!("it is not UTF-8 ({error})"),
             })
         }
         (bytes, "iso-8859-1" | "latin1" | "latin-1") => Ok(bytes.iter().copied().map(char::from).collect()),
-        (_, other) => Err(format!(
-            "its encoding {:?} is unknown; use UTF-8, UTF-16, ISO-8859-1, gzip or deflate",
-            truncate_for_log(other)
-        )),
+        (bytes, name)
+            if bytes.is_ascii()
+                && ["windows-", "iso-8859-"].iter().any(|family| name.starts_with(family)) =>
+        {
+            Ok(bytes.iter().copied().map(char::from).collect())
+        }
+        (_, other) => Err(is_unknown(other)),
     }
 }
 

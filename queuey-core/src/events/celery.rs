@@ -2,8 +2,10 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use base64::{Engine, prelude::BASE64_STANDARD};
 use jiff::{Timestamp, civil::DateTime, tz::TimeZone};
 use serde_json::{Value, value::RawValue};
+use uuid::Uuid;
 
 use super::{CAUSE_KEY, Failure, Message, Program, body, reading::Decoded};
 use crate::{Envelope, error::truncate_for_log, job::arguments::Arguments};
@@ -39,12 +41,22 @@ pub(super) fn decode(message: &Message, program: &dyn Program) -> Result<Decoded
     Ok((readers.arguments)(Arguments { positional: &positional, named: &named })?)
 }
 
-/// Replaces the objects in which Celery wraps UUIDs, times and decimals by their texts.
+/// Replaces the objects in which Celery wraps UUIDs, times, decimals and bytes by their texts. Bytes become base64.
 fn unwrap_python_types(argument: &mut Box<RawValue>) {
+    fn text_of(value: &Value) -> Option<Value> {
+        let (kind, inner) = (value.get("__type__")?, value.get("__value__")?);
+        let inner = inner.get("hex").unwrap_or(inner);
+        Some(match (kind.as_str(), inner.as_str()) {
+            (Some("bytes"), Some(text)) => BASE64_STANDARD.encode(text).into(),
+            (Some("uuid"), Some(hex)) => {
+                hex.parse().map_or_else(|_| inner.clone(), |id: Uuid| id.to_string().into())
+            }
+            _ => inner.clone(),
+        })
+    }
     fn unwrap(value: &mut Value) {
-        let inner = value.get("__value__").filter(|_| value.get("__type__").is_some());
-        match (inner.map(|inner| inner.get("hex").unwrap_or(inner).clone()), value) {
-            (Some(inner), value) => *value = inner,
+        match (text_of(value), value) {
+            (Some(text), value) => *value = text,
             (None, Value::Array(items)) => items.iter_mut().for_each(unwrap),
             (None, Value::Object(fields)) => fields.values_mut().for_each(unwrap),
             (None, _) => {}

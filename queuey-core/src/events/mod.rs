@@ -11,11 +11,11 @@ pub(crate) mod unread;
 
 pub use crate::{
     backend::intake::Message,
-    envelope::event::CAUSE_KEY,
+    envelope::event::{CAUSE_KEY, EXCHANGE_KEY, MAX_BODY_BYTES, ROUTING_KEY},
     job::binding::{Binding, Event, ExchangeKind},
 };
-pub use body::MAX_BODY_BYTES;
-pub use reading::{EXCHANGE_KEY, HEADER_PREFIX, ROUTING_KEY};
-pub(crate) use reading::{Failure, JobReader, JobReaders, Program, Reader};
+pub(crate) use body::is_compressed;
+pub use reading::{BODY_HASH_KEY, HEADER_PREFIX, MESSAGE_ID_KEY, MESSAGE_TYPE_KEY, TIMESTAMP_KEY};
+pub(crate) use reading::{Failure, JobReader, JobReaders, Program, Reader, published_ms};
 pub(crate) use source::ErasedSource;
 pub use source::{ExistingQueue, Source};

@@ -10,7 +10,7 @@ use std::{
 use serde_json::{Value, value::RawValue};
 use uuid::Uuid;
 
-use super::{CAUSE_KEY, Message, body, celery};
+use super::{CAUSE_KEY, EXCHANGE_KEY, Message, ROUTING_KEY, body, celery};
 use crate::{
     BoxError, Envelope, Job, QueueConfig, QueueSet, TraceContext,
     envelope::event::CAUSE_HEADER,
@@ -18,11 +18,17 @@ use crate::{
     job::{arguments::Arguments, payload::read_payload},
 };
 
-/// Metadata key of the exchange that a job's message was published to.
-pub const EXCHANGE_KEY: &str = "queuey.exchange";
+/// Metadata key of the property `message-id` of a job's message.
+pub const MESSAGE_ID_KEY: &str = "queuey.message_id";
 
-/// Metadata key of the routing key of a job's message.
-pub const ROUTING_KEY: &str = "queuey.routing_key";
+/// Metadata key of the property `type` of a job's message.
+pub const MESSAGE_TYPE_KEY: &str = "queuey.message_type";
+
+/// Metadata key of the property `timestamp` of a job's message.
+pub const TIMESTAMP_KEY: &str = "queuey.timestamp";
+
+/// Metadata key of the hash of a Celery task's body. Callers choose the ids of tasks, so only both identify a task.
+pub const BODY_HASH_KEY: &str = "queuey.body_hash";
 
 /// Start of the metadata key of each header of a job's message.
 pub const HEADER_PREFIX: &str = "queuey.header.";
@@ -69,6 +75,8 @@ pub(crate) trait Program {
     fn readers(&self, job: &str) -> Option<JobReaders>;
 
     fn queue(&self, name: &str) -> Option<QueueConfig>;
+
+    fn expires_after(&self, job: &str) -> Option<Duration>;
 }
 
 /// The way in which a source chooses and decodes jobs.
@@ -156,8 +164,10 @@ impl Reader {
             job.priority = priority.min(highest.unwrap_or(0));
         }
         let delay = if matches!(self, Reader::Celery) {
+            job.metadata.insert(BODY_HASH_KEY.to_owned(), hash(message.body()).to_string());
             celery::apply_headers(message, &mut job)?
         } else {
+            apply_times(message, &mut job, program);
             Duration::ZERO
         };
         Ok((job, delay))
@@ -174,13 +184,46 @@ impl Reader {
     /// Returns the id that all copies of a message share, or `None` if the message has none.
     pub(super) fn job_id(&self, job: &str, own_id: Option<&str>, message: &Message) -> Option<Uuid> {
         let task_id = message.header("id").filter(|_| matches!(self, Reader::Celery));
-        let id = task_id.or(own_id).or(message.message_id.as_deref()).filter(|id| !id.is_empty())?;
-        let derived = || Uuid::new_v5(&JOB_ID_NAMESPACE, format!("{job}\0{id}").as_bytes());
-        Some(task_id.and_then(|id| id.parse().ok()).unwrap_or_else(derived))
+        let Some(id) = task_id.or(own_id) else {
+            // Publishers reuse this id, for example for all events of one order.
+            let id = message.message_id.as_deref().filter(|id| !id.is_empty())?;
+            let (Message { exchange, routing_key, .. }, body) = (message, hash(message.body()));
+            return Some(hash(format!("{job}\0{id}\0{exchange}\0{routing_key}\0{body}").as_bytes()));
+        };
+        let derived = || hash(format!("{job}\0{id}").as_bytes());
+        (!id.is_empty()).then(|| task_id.and_then(|id| id.parse().ok()).unwrap_or_else(derived))
     }
 }
 
-/// Gives a job the route, the headers, the correlation id, the cause and the trace of its message.
+fn hash(bytes: &[u8]) -> Uuid {
+    Uuid::new_v5(&JOB_ID_NAMESPACE, bytes)
+}
+
+/// Returns the latest time at which a message can have been published, in milliseconds since the Unix epoch. `None`
+/// without a plausible timestamp. The standard has seconds, but clients also send smaller units.
+pub(crate) fn published_ms(message: &Message) -> Option<u64> {
+    let timestamp = message.timestamp.or_else(|| message.headers.get("timestamp_in_ms")?.as_u64())?;
+    match timestamp.checked_ilog10()? {
+        9 => Some(timestamp * 1_000 + 999),
+        12 => Some(timestamp),
+        15 => Some(timestamp / 1_000),
+        18 => Some(timestamp / 1_000_000),
+        _ => None,
+    }
+}
+
+/// Lets the age of a job count from its message's publish, and applies the message's `expiration`.
+fn apply_times(message: &Message, job: &mut Envelope, program: &dyn Program) {
+    job.due_at_ms = published_ms(message).filter(|ms| *ms < job.enqueued_at_ms);
+    // Zero asks only for a consumer that is ready, and the message has found one.
+    if let Some(Ok(ms @ 1..)) = message.expiration.as_deref().map(str::parse) {
+        let of_type = program.expires_after(&job.job_type).unwrap_or(Duration::MAX);
+        // The broker counts from the arrival, which may be long after the timestamp.
+        job.set_expires_after(job.age().saturating_add(Duration::from_millis(ms)).min(of_type));
+    }
+}
+
+/// Gives a job the route, the headers, the ids, the type, the cause and the trace of its message.
 fn copy_properties(message: &Message, job: &mut Envelope) {
     job.correlation_id = message.correlation_id.clone().filter(|id| !id.is_empty());
     job.trace =
@@ -199,10 +242,14 @@ fn copy_properties(message: &Message, job: &mut Envelope) {
         size <= MAX_HEADER_BYTES
     }));
     let cause = message.header(CAUSE_HEADER).filter(|id| id.len() <= 255);
+    let timestamp = message.timestamp.map(|timestamp| timestamp.to_string());
     let own = [
         (EXCHANGE_KEY, Some(&*message.exchange)),
         (ROUTING_KEY, Some(&message.routing_key)),
         (CAUSE_KEY, cause),
+        (MESSAGE_ID_KEY, message.message_id.as_deref()),
+        (MESSAGE_TYPE_KEY, message.kind.as_deref()),
+        (TIMESTAMP_KEY, timestamp.as_deref()),
     ];
     job.metadata.extend(own.into_iter().filter_map(|(key, value)| Some((key.to_owned(), value?.to_owned()))));
 }

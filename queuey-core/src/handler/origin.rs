@@ -2,7 +2,9 @@
 
 use crate::{
     EnqueueOptions, JobContext,
-    events::{CAUSE_KEY, EXCHANGE_KEY, HEADER_PREFIX, ROUTING_KEY},
+    events::{
+        CAUSE_KEY, EXCHANGE_KEY, HEADER_PREFIX, MESSAGE_ID_KEY, MESSAGE_TYPE_KEY, ROUTING_KEY, TIMESTAMP_KEY,
+    },
 };
 
 impl JobContext {
@@ -14,6 +16,22 @@ impl JobContext {
     /// Returns the routing key of the job's message, or `None` unless the job comes from another service.
     pub fn routing_key(&self) -> Option<&str> {
         self.metadata.get(ROUTING_KEY).map(String::as_str)
+    }
+
+    /// Returns the property `message-id` of the job's message, if it has one. For an event of queuey, that is the id from
+    /// its publish.
+    pub fn message_id(&self) -> Option<&str> {
+        self.metadata.get(MESSAGE_ID_KEY).map(String::as_str)
+    }
+
+    /// Returns the property `type` of the job's message, if it has one.
+    pub fn message_type(&self) -> Option<&str> {
+        self.metadata.get(MESSAGE_TYPE_KEY).map(String::as_str)
+    }
+
+    /// Returns the property `timestamp` of the job's message, if it has one. It usually has Unix seconds.
+    pub fn message_timestamp(&self) -> Option<u64> {
+        self.metadata.get(TIMESTAMP_KEY)?.parse().ok()
     }
 
     /// Returns a header of the job's message. A value that is no text is JSON. A job keeps 8 KiB of headers.

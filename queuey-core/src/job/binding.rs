@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 
 use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 /// The way in which an exchange matches routing keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -46,6 +47,40 @@ impl Binding {
     pub fn declare(self, kind: ExchangeKind) -> Self {
         Binding { declare: Some(kind), ..self }
     }
+
+    /// Returns `true` if this binding may take a routing key. The empty key is the convention for a fanout exchange.
+    fn may_take(&self, key: &str) -> bool {
+        let is_fanout = self.declare == Some(ExchangeKind::Fanout) || self.exchange == "amq.fanout";
+        is_fanout || self.key.is_empty() || self.key == key || matches(ExchangeKind::Topic, &self.key, key)
+    }
+}
+
+/// Returns `true` if a message with this routing key and this header `CC` may have arrived through one of `bindings`.
+///
+/// A message names only its first exchange, which may be bound to another. So any binding's key counts.
+pub(crate) fn subscribes(bindings: &[Binding], key: &str, cc: Option<&Value>) -> bool {
+    let copies = cc.and_then(Value::as_array).into_iter().flatten().filter_map(Value::as_str);
+    [key].into_iter().chain(copies).any(|key| bindings.iter().any(|binding| binding.may_take(key)))
+}
+
+/// Returns `true` if an exchange of this kind routes `key` to a binding with the key `pattern`.
+pub(crate) fn matches(kind: ExchangeKind, pattern: &str, key: &str) -> bool {
+    let words = |text| Vec::from_iter(str::split(text, '.').filter(|_| !str::is_empty(text)));
+    match kind {
+        ExchangeKind::Direct => pattern == key,
+        ExchangeKind::Fanout => true,
+        ExchangeKind::Topic => matches_words(&words(pattern), &words(key)),
+    }
+}
+
+fn matches_words(pattern: &[&str], key: &[&str]) -> bool {
+    match (pattern, key) {
+        (["#", rest @ ..], _) => (0..=key.len()).any(|skipped| matches_words(rest, &key[skipped..])),
+        ([word, rest @ ..], [own, others @ ..]) => {
+            (*word == "*" || word == own) && matches_words(rest, others)
+        }
+        _ => pattern.is_empty() && key.is_empty(),
+    }
 }
 
 /// A message for other services, whose body is the value as plain JSON. Usually implemented with
@@ -65,6 +100,16 @@ pub trait Event: Serialize {
     /// `true` if an event that reaches no queue counts as published. Default: `false`.
     const ALLOWS_NO_SUBSCRIBER: bool = false;
 
+    /// Number of words in each routing key, unless a field has a dot. `None` if that is unknown.
+    #[doc(hidden)]
+    const KEY_WORDS: Option<usize> = None;
+
     /// Returns the routing key of an event, of at most 255 bytes.
     fn routing_key(event: &Self) -> String;
+
+    /// Returns the key of the events that an outbox publishes in order. Default: `None`, no order.
+    fn event_order(event: &Self) -> Option<String> {
+        let _ = event;
+        None
+    }
 }

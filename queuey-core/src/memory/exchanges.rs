@@ -12,7 +12,8 @@ use crate::{
     BoxFuture, Envelope, Error, Result,
     backend::{EventRoute, INTAKE_PREFETCH, Intake, IntakeConsumer, IntakeOwner, IntakeTransport},
     error::EXCHANGE_PREFIX,
-    events::{ExchangeKind, Message},
+    events::{Binding, ExchangeKind, Message},
+    job::binding::matches,
     signal::Signal,
 };
 
@@ -84,47 +85,45 @@ impl State {
         Some(!targets.is_empty())
     }
 
-    fn declare(&mut self, intake: &Intake) -> Result<()> {
-        if intake.owner == IntakeOwner::Other && !self.queues.contains_key(&intake.name) {
+    /// Returns the errors of single bindings, if the queue has existed before.
+    fn declare(&mut self, intake: &Intake) -> Result<Vec<Error>> {
+        let (exists, mut failed) = (self.queues.contains_key(&intake.name), Vec::new());
+        if intake.owner == IntakeOwner::Other && !exists {
             return Err(intake.missing_queue());
         }
-        self.queues.entry(intake.name.clone()).or_default().belongs_to.clone_from(&intake.queue.name);
         for binding in &intake.bindings {
-            let exchange = match binding.declare {
-                Some(kind) => self.add_exchange(&binding.exchange, kind),
-                None => self
-                    .exchanges
-                    .get_mut(&*binding.exchange)
-                    .ok_or_else(|| intake.missing_exchange(binding))?,
-            };
+            if let Some(kind) = binding.declare {
+                self.add_exchange(&binding.exchange, kind);
+            }
+        }
+        let (mut bindable, has_wildcards) =
+            (Vec::new(), |key: &str| key.split('.').filter(|word| *word == "#").count() > 2);
+        for binding in &intake.bindings {
+            match self.exchanges.get(&*binding.exchange) {
+                Some(Exchange { kind: ExchangeKind::Topic, .. }) if has_wildcards(&binding.key) => {
+                    let why = format!(
+                        "RabbitMQ 4.3 refuses the key `{}`, which has more than two `#`",
+                        binding.key
+                    );
+                    return Err(Error::InvalidQueue { name: intake.name.clone(), why });
+                }
+                Some(_) => bindable.push(binding),
+                None if exists => failed.push(intake.missing_exchange(binding)),
+                None => return Err(intake.missing_exchange(binding)),
+            }
+        }
+        self.queues.entry(intake.name.clone()).or_default().belongs_to.clone_from(&intake.queue.name);
+        for binding in bindable {
+            let exchange = self.add_exchange(&binding.exchange, ExchangeKind::Topic);
             exchange.bindings.insert((binding.key.to_string(), Some(intake.name.clone())));
         }
-        Ok(())
+        Ok(failed)
     }
 
     /// Returns the activity counter, or `None` if an intake queue of these queues has a message.
     pub(super) fn activity_if_idle(&self, queues: &[&str]) -> Option<u64> {
         let is_busy = |queue: &Queue| !queue.messages.is_empty() && queues.contains(&&*queue.belongs_to);
         (!self.queues.values().any(is_busy)).then_some(self.activity)
-    }
-}
-
-fn matches(kind: ExchangeKind, pattern: &str, key: &str) -> bool {
-    let words = |text| Vec::from_iter(str::split(text, '.').filter(|_| !str::is_empty(text)));
-    match kind {
-        ExchangeKind::Direct => pattern == key,
-        ExchangeKind::Fanout => true,
-        ExchangeKind::Topic => matches_words(&words(pattern), &words(key)),
-    }
-}
-
-fn matches_words(pattern: &[&str], key: &[&str]) -> bool {
-    match (pattern, key) {
-        (["#", rest @ ..], _) => (0..=key.len()).any(|skipped| matches_words(rest, &key[skipped..])),
-        ([word, rest @ ..], [own, others @ ..]) => {
-            (*word == "*" || word == own) && matches_words(rest, others)
-        }
-        _ => pattern.is_empty() && key.is_empty(),
     }
 }
 
@@ -180,8 +179,8 @@ pub(super) fn publish_event(exchanges: &Exchanges, event: &Envelope, route: Even
         correlation_id: event.correlation_id.clone(),
         content_type: Some("application/json".to_owned()),
         kind: Some(event.job_type.clone()),
-        timestamp: Some(event.enqueued_at_ms / 1_000),
-        priority: Some(event.priority).filter(|priority| *priority > 0),
+        timestamp: Some(event.due_at_ms.unwrap_or(event.enqueued_at_ms) / 1_000),
+        priority: Some(event.priority),
         headers: event
             .event_headers()
             .into_iter()
@@ -208,9 +207,21 @@ impl IntakeTransport for MemoryBackend {
     }
 
     fn declare_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async { self.bind_intake(intake).await?.into_iter().next().map_or(Ok(()), Err) })
+    }
+
+    fn bind_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Vec<Error>>> {
         Box::pin(async {
             self.0.ensure_open().and_then(|()| change(&self.0.exchanges, |state| state.declare(intake)))
         })
+    }
+
+    fn unbind<'a>(&'a self, queue: &'a str, binding: &'a Binding) -> BoxFuture<'a, Result<()>> {
+        let remove = |state: &mut State| {
+            let exchange = state.exchanges.get_mut(&*binding.exchange)?;
+            Some(exchange.bindings.remove(&(binding.key.to_string(), Some(queue.to_owned()))))
+        };
+        Box::pin(async move { self.0.ensure_open().map(|()| _ = change(&self.0.exchanges, remove)) })
     }
 
     fn consume_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Box<dyn IntakeConsumer>>> {

@@ -15,13 +15,14 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     ///
     /// # Errors
     ///
-    /// [`Error::Unroutable`] if its exchange is missing, or if no queue gets it and its type doesn't allow that. The
-    /// other errors are those of [`enqueue`](Self::enqueue).
+    /// [`Error::Unroutable`] if its exchange is missing, or if no queue gets it and its type doesn't allow that.
+    /// [`Error::TooLarge`] above 8 MiB. After [`Error::Refused`], the other subscribers may have the event. The other errors are those of [`enqueue`](Self::enqueue).
     pub fn publish<E: Event>(&self, event: &E) -> BoxFuture<'static, Result<Uuid>> {
         self.publish_with(event, EnqueueOptions::now())
     }
 
     /// Publishes an event with an exchange, an id, a correlation id, a cause, a priority, or metadata as headers.
+    /// The broker reserves the headers `CC` and `BCC`.
     ///
     /// # Errors
     ///

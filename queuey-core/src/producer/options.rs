@@ -8,6 +8,7 @@ use crate::{
     Envelope, Error, Job, QueueConfig, QueueSet, Result,
     cancel::log::record::{MAX_CANCEL_DELAY, TAG_PREFIX, id_with_due_time},
     clock,
+    envelope::event::warn_once,
     job::binding::Event,
     monitoring::observe::Operation,
     producer::hooks::Hooks,
@@ -180,6 +181,9 @@ impl EnqueueOptions {
         let envelope =
             Envelope::of_event(event, self.exchange.take().unwrap_or_else(|| E::EXCHANGE.to_owned()))?;
         let envelope = hooks.apply(self.change(envelope, when, &any_priority))?;
+        if envelope.metadata.keys().any(|key| key.starts_with(TAG_PREFIX)) {
+            warn_once::<E>("without the tag of a hook, because other services know no tags");
+        }
         envelope.check_event().map(|()| (envelope, delay))
     }
 

@@ -1,8 +1,11 @@
 //! The state of a consumed queue that outlives its subscriptions.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
+    },
+    time::Duration,
 };
 
 use parking_lot::Mutex;
@@ -17,6 +20,9 @@ use crate::{
         waits::Waits,
     },
 };
+
+/// Time for which health reports an event without a binding. Such an event returns sooner while it waits.
+const UNBOUND_EVENT_TTL: Duration = Duration::from_secs(6 * 60);
 
 /// Counters and flags of one queue in a worker.
 #[derive(Default)]
@@ -37,6 +43,8 @@ pub(crate) struct QueueState {
     pub(crate) is_suspended: AtomicBool,
     /// Lasting waits of single shards or job types. Health reports them even if other jobs start.
     pub(crate) partial_waits: Arc<Waits>,
+    /// Time and description of the latest event that this release hasn't bound.
+    pub(crate) unbound_event: Mutex<Option<(Instant, String)>>,
     /// True once the worker knows that the queue has no shards, and never had any.
     pub(crate) never_had_shards: AtomicBool,
     /// Channel with one receiver for each task of an ordered queue that a shutdown must wait for.
@@ -44,6 +52,13 @@ pub(crate) struct QueueState {
 }
 
 impl QueueState {
+    /// Returns the age and the description of a recent event that this release hasn't bound.
+    pub(crate) fn unbound_event(&self, now: Instant) -> Option<(Duration, String)> {
+        let latest =
+            self.unbound_event.lock().clone().map(|(at, text)| (now.saturating_duration_since(at), text));
+        latest.filter(|(age, _)| *age < UNBOUND_EVENT_TTL)
+    }
+
     /// Returns the reason why the queue or a shard stands still, or why jobs wait for the queue's rate.
     pub(crate) fn stall_reason(&self) -> Option<StallReason> {
         let at_rate = || self.waits.reason(u64::MAX).filter(|reason| *reason == StallReason::Rate);

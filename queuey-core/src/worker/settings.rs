@@ -4,14 +4,16 @@
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use tokio::time::Instant;
+use uuid::Uuid;
 
 use crate::{
-    Delivery, QueueConfig, QueueKind,
-    backend::Intake,
+    Delivery, Envelope, QueueConfig, QueueKind,
+    backend::{Intake, IntakeOwner},
     clock::FAR_FUTURE,
     dead_letter::ErasedHook,
-    events::{JobReaders, Program, Reader},
+    events::{Failure, JobReaders, Message, Program, Reader},
     handler::{layer::Layers, tracking::TrackerHealth},
+    job::binding::subscribes,
     observe::{Observation, Observers, Operation, Scope},
     propagator::Propagation,
     worker::{handlers::registry::Registry, slots::QueueSlots, window::Bounds},
@@ -64,7 +66,42 @@ pub(crate) struct ConsumedSource {
     pub(crate) needs_lock: bool,
 }
 
+impl ConsumedSource {
+    /// Returns `true` if a message has arrived through a binding that only another release has.
+    pub(crate) fn is_foreign(&self, message: &Message) -> bool {
+        self.has_own_route(message)
+            && !subscribes(&self.intake.bindings, &message.routing_key, message.headers.get("CC"))
+    }
+
+    /// Returns `true` if only a subscription's binding can have matched the message's routing key.
+    fn has_own_route(&self, message: &Message) -> bool {
+        self.intake.owner == IntakeOwner::Subscription && !message.exchange.is_empty()
+    }
+
+    /// Returns the job of a message and its delay, as [`Reader::read`] does.
+    pub(crate) fn read(
+        &self,
+        message: &Message,
+        fallback_id: Option<Uuid>,
+        settings: &Settings,
+    ) -> Result<(Envelope, Duration), Failure> {
+        let read = self.reader.read(message, fallback_id, settings);
+        let (mut job, delay) =
+            read.map_err(|failure| if self.is_foreign(message) { Failure::Unhandled } else { failure })?;
+        if self.has_own_route(message) {
+            job.mark_subscribed(
+                self.intake.bindings.iter().any(|binding| binding.exchange == message.exchange),
+            );
+        }
+        Ok((job, delay))
+    }
+}
+
 impl Program for Settings {
+    fn expires_after(&self, job: &str) -> Option<Duration> {
+        self.registry.find(job)?.expires_after
+    }
+
     fn readers(&self, job: &str) -> Option<JobReaders> {
         self.registry.find(job).map(|handler| handler.readers)
     }

@@ -18,12 +18,26 @@ impl Event<'_> {
             .map(|allows| quote!(const ALLOWS_NO_SUBSCRIBER: #rt::bool = #allows;));
         let format = self.key.value().map(|key| &key.format);
         let fields = self.key_fields().map(|(field, _)| field);
+        let words =
+            self.key.value().filter(|key| !key.fields.is_empty()).map(|key| key.format.split('.').count());
+        // A key that is one field may be meant to have several words.
+        let words = words
+            .filter(|words| *words > 1)
+            .map(|words| quote!(const KEY_WORDS: #rt::Option<#rt::usize> = #rt::Option::Some(#words);));
+        let order = self.order.given().map(|order| {
+            let (field, span) = (&order.value, generated_span(order.span));
+            let spanned = rt.with_span(span);
+            let key = quote_spanned!(span=> #spanned::order_key(&__event.#field));
+            quote!(fn event_order(__event: &Self) -> #rt::Option<#rt::String> { #key })
+        });
         let header = self.expand_header(rt);
         quote! {
             #header {
                 const EVENT_NAME: &'static #rt::str = #name;
                 const EXCHANGE: &'static #rt::str = #exchange;
                 #allows
+                #words
+                #order
                 fn routing_key(__event: &Self) -> #rt::String {
                     #rt::format!(#format #(, #fields)*)
                 }

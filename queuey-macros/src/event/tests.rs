@@ -84,6 +84,7 @@ fn only_the_fields_of_a_generic_type_get_a_bound() {
             const EVENT_NAME: &'static q::__private::str = "E";
             const EXCHANGE: &'static q::__private::str = "e";
             const ALLOWS_NO_SUBSCRIBER: q::__private::bool = true;
+            const KEY_WORDS: q::__private::Option<q::__private::usize> = q::__private::Option::Some(3usize);
             fn routing_key(__event: &Self) -> q::__private::String {
                 q::__private::format!("{}.{{x}}.{}", __event.a, __event.b)
             }

@@ -1,7 +1,7 @@
 //! The key `on(…)`: the events of other services that become the job.
 
 use proc_macro2::{Span, TokenStream};
-use quote::quote;
+use quote::{quote, quote_spanned};
 use syn::{Member, MetaList};
 
 use crate::{
@@ -140,9 +140,17 @@ pub(super) fn expand(all: &[Bindings], rt: &RuntimePath) -> Option<TokenStream> 
         let exchange = on.exchange.value();
         let kind = on.declare.value().map(|word| rt.variant("ExchangeKind", word));
         let declare = kind.map_or_else(|| quote!(#rt::Option::None), |kind| quote!(#rt::Option::Some(#kind)));
-        on.routing_keys()
-            .into_iter()
-            .map(move |(key, _)| quote!(#rt::Binding::constant(#exchange, #key, #declare)))
+        on.routing_keys().into_iter().map(move |(key, span)| {
+            // Earlier brokers accept such a key, so it is no error.
+            let key = match key.split('.').filter(|word| *word == "#").count() {
+                3.. => {
+                    let rt = rt.with_span(span);
+                    quote_spanned!(span=> #rt::too_many_wildcards(#key))
+                }
+                _ => quote!(#key),
+            };
+            quote!(#rt::Binding::constant(#exchange, #key, #declare))
+        })
     });
     (!all.is_empty()).then(|| quote!(const BINDINGS: &'static [#rt::Binding] = &[#(#bindings),*];))
 }

@@ -14,6 +14,7 @@ mod message_bodies;
 mod celery;
 mod health;
 mod publishing;
+mod releases;
 mod subscribing;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]

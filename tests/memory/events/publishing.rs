@@ -32,6 +32,8 @@ async fn an_event_carries_its_cause_and_metadata_to_its_subscriber() {
         (event.body(), &event.message_id),
         (&br#"{"user":1,"action":"created"}"#[..], &Some(id.to_string()))
     );
+    assert_eq!((ctx.message_id(), ctx.message_type()), (Some(&*id.to_string()), Some("Changed")));
+    assert!(event.timestamp.is_some() && ctx.message_timestamp() == event.timestamp);
     assert_eq!(published::<Changed>(&scene.backend), [changed("created")]);
 }
 
@@ -64,6 +66,42 @@ async fn an_event_that_amqp_cannot_carry_is_refused() {
         assert!(matches!(result, Err(Error::InvalidOption { .. })), "{result:?}");
     }
     assert!(backend.published_events().is_empty());
+}
+
+#[tokio::test]
+async fn an_event_that_a_subscriber_could_not_read_is_refused() {
+    #[derive(Serialize, Event)]
+    #[event(exchange = "amq.topic", key = "large", allow_no_subscriber = true)]
+    struct Large(String);
+    let producer = Producer::<Shop>::new(Arc::new(MemoryBackend::new())).await.unwrap();
+    let quoted = |size: usize| Large("x".repeat(size - 2));
+    producer.publish(&quoted(queuey::events::MAX_BODY_BYTES)).await.unwrap();
+    let result = producer.publish(&quoted(queuey::events::MAX_BODY_BYTES + 1)).await;
+    assert!(matches!(result, Err(Error::TooLarge { .. })), "{result:?}");
+}
+
+#[tokio::test]
+async fn a_lost_tag_and_a_dot_in_a_field_are_logged_once() {
+    #[derive(Serialize, Event)]
+    #[event(exchange = "amq.topic", key = "host.{0}", allow_no_subscriber = true)]
+    struct Host(&'static str);
+    let (log, _guard) = queuey_tests::captured();
+    let producer = Producer::<Shop>::new(Arc::new(MemoryBackend::new())).await.unwrap();
+    producer.publish(&Host("localhost")).await.unwrap();
+    assert_eq!(log.lines_with(&["WARN"]), 0, "{}", log.text());
+    let producer = producer.with_hook(|job| {
+        job.add_tag("tenant");
+        Ok(())
+    });
+    for _ in 0..2 {
+        producer.publish(&Host("example.org")).await.unwrap();
+    }
+    assert_eq!(
+        ["has a dot", "without the tag"].map(|words| log.lines_with(&[words])),
+        [1, 1],
+        "{}",
+        log.text()
+    );
 }
 
 #[tokio::test]

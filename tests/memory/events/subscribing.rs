@@ -137,3 +137,91 @@ async fn a_function_gets_the_text_of_a_message_and_may_drop_it() {
     assert_eq!(scene.jobs(), ["Resize([97])"]);
     scene.assert_dead(&[]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn messages_that_share_a_message_id_are_one_job_only_if_they_are_copies() {
+    let scene = Scene::default();
+    let messages = [("user.created", 1), ("user.created", 1), ("user.paid", 1), ("user.created", 2)].map(
+        |(key, user)| {
+            with(Message::new("events", key, json!({ "user": user }).to_string()), |it| {
+                it.message_id = Some("7".into());
+            })
+        },
+    );
+    scene.run(scene.builder(), &messages).await;
+    assert_eq!(std::collections::BTreeSet::from_iter(scene.contexts().iter().map(|ctx| ctx.job_id)).len(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_id_from_a_named_field_never_changes() {
+    let scene = Scene::default();
+    let booked = Message::new("amq.topic", "booked", r#"{"account": 1, "number": 7}"#);
+    scene.run(scene.builder().handler(scene.handler::<Book>()), &[booked]).await;
+    assert_eq!(scene.contexts()[0].job_id.to_string(), "e61ea13b-c571-50f1-bca2-8d1b6ed62405");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_age_of_a_job_counts_from_the_timestamp_of_its_message() {
+    #[derive(Debug, Serialize, Deserialize, Job)]
+    #[job(queue = Shop::Mails, name = "code", expires_after = "60s", on(exchange = "amq.topic", key = "code"))]
+    struct Code(usize);
+    let (scene, now) = (Scene::default(), queuey::backend::now_ms());
+    let (fresh, stale) = (now - 30_000, now - 62_000);
+    let cases = [
+        (Some(stale / 1_000), None, false),
+        (Some(stale), None, false),
+        (Some(stale * 1_000_000), None, false),
+        (Some(stale / 1_000), Some("900000"), false),
+        (Some(fresh / 1_000), Some("20000"), true),
+        (Some(fresh), Some("0"), true),
+        (Some(now / 1_000 + 900), None, true),
+        (Some(0), Some("soon"), true),
+        (None, Some("20000"), true),
+    ];
+    let messages = Vec::from_iter(cases.iter().enumerate().map(|(number, (timestamp, expiration, _))| {
+        with(Message::new("amq.topic", "code", number.to_string()), |message| {
+            (message.timestamp, message.expiration) = (*timestamp, expiration.map(str::to_owned));
+        })
+    }));
+    scene.run(scene.builder().handler(scene.handler::<Code>()), &messages).await;
+    assert_eq!(
+        scene.jobs(),
+        Vec::from_iter((0..cases.len()).filter(|at| cases[*at].2).map(|at| format!("Code({at})")))
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_binding_with_three_hashes_fails_the_build_as_on_the_broker() {
+    let scene = Scene::default();
+    let source =
+        Source::queue("legacy").json::<Welcome>().declare().bind(Binding::new("amq.topic", "#.a.#.b.#"));
+    let error = scene.builder().source(source).build().await.unwrap_err().to_string();
+    assert!(error.contains("more than two `#`"), "{error}");
+}
+
+#[test]
+#[expect(deprecated, reason = "the derive must warn of the key, and still accept it")]
+fn a_job_with_three_hashes_in_a_key_compiles_with_a_warning() {
+    queue_set!(Set { Work });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, name = "any", on(exchange = "amq.topic", key = "#.a.#.b.#"))]
+    struct Any;
+    assert_eq!(Any::BINDINGS[0].key, "#.a.#.b.#");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_expiration_of_a_message_applies_to_its_waiting_job() {
+    let scene = Scene::default();
+    let worker = Running::start(scene.builder()).await;
+    worker.handle.pause(Shop::Mails).unwrap();
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    for ms in [20_000, 40_000] {
+        let event =
+            with(created(json!({ "user": ms }).to_string()), |it| it.expiration = Some(ms.to_string()));
+        scene.backend.publish_message(&event).unwrap();
+    }
+    tokio::time::sleep(Duration::from_secs(30)).await;
+    worker.handle.resume(Shop::Mails).unwrap();
+    worker.until_ended(2).await;
+    assert_eq!(scene.jobs(), [r#"Welcome { user: 40000, name: "" }"#]);
+}

@@ -81,9 +81,12 @@ fn check_recovery(timeline: &Timeline<'_>, report: Report<'_>) {
     for (id, worker) in
         timeline.workers.iter().enumerate().filter(|(_, worker)| worker.leaving >= timeline.end)
     {
-        // A schedule keeps the worker busy.
-        let is_lasting =
-            |detail: &&String| !detail.starts_with("all ") && !detail.ends_with("rate is used up");
+        // A schedule keeps the worker busy, and the binding of a removed routing key stays.
+        let is_lasting = |detail: &&String| {
+            !detail.starts_with("all ")
+                && !detail.ends_with("rate is used up")
+                && !detail.contains(r#"with the routing key "user.deleted""#)
+        };
         if let Some(detail) = details(worker, timeline.end - 1).iter().find(is_lasting) {
             report(Rule::Recovery, timeline.end, &[], format!("worker {id} still reports: {detail}"));
         }

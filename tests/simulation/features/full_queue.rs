@@ -10,7 +10,8 @@ use queuey_sqlx::Outbox;
 use super::prelude::*;
 use crate::link::{REFUSED_TYPES, refuse_for};
 
-const IN_ORDER: &str = "the jobs of a key leave the outbox in order, although the broker refuses some";
+const IN_ORDER: &str =
+    "the jobs of a key leave the outbox or the intake queue in order, although the broker refuses some";
 const ROLE: &str = "refused job";
 
 /// Time for which the queue is full.
@@ -82,7 +83,7 @@ impl Feature for FullQueue {
         }
         let is_ordered = view.scenario.queue.sides.is_none_or(|sides| sides.is_right_ordered);
         let jobs = view.jobs(ROLE);
-        if self.origin == Origin::Outbox && is_ordered && !jobs.is_sorted_by_key(|job| job.started()) {
+        if self.origin != Origin::Schedule && is_ordered && !jobs.is_sorted_by_key(|job| job.started()) {
             view.report(IN_ORDER, &jobs);
         }
     }

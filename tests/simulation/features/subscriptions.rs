@@ -10,12 +10,13 @@ use queuey::{
 use super::{TWO_APPLICATIONS, prelude::*};
 use crate::{
     history::Ending,
-    known_faults::{FOREIGN_ROUTE, INTAKE_WAIT, REUSED_ID, SHARED_MARK, SHARED_STATUS},
+    known_faults::{SHARED_MARK, SHARED_STATUS},
     side::{OTHER_WORKER, OtherQueue, SideRun},
 };
 
 const RUNS: &str = "each distinct event runs in each application that subscribes to it";
 const ORDER: &str = "the events of a key first run in the order of their publishes";
+const BOUND: &str = "a release runs only the events that it has bound";
 const FRESH: &str = "an event that is older than its `expires_after` doesn't start";
 
 /// Roles, which are also the routing keys.
@@ -145,11 +146,11 @@ impl Feature for Subscriptions {
     fn check(&self, view: &View<'_>) {
         let jobs = [view.jobs(CREATED), view.jobs(DELETED)].concat();
         for job in &jobs {
-            self.subscribers(job).for_each(|is_other| self.check_run(view, job, is_other, &jobs));
+            self.subscribers(job).for_each(|is_other| self.check_run(view, job, is_other));
             let lacks_key =
                 |run: &SideRun| !self.has_deletions[usize::from(view.release(run.worker).generation > 0)];
             if job.role == DELETED && job.runs.iter().any(lacks_key) {
-                view.report(FOREIGN_ROUTE, &[job]);
+                view.report(BOUND, &[job]);
             }
             self.check_age(view, job);
             let is_overtaken_by = |later: &&&SideJob| {
@@ -193,7 +194,7 @@ impl Subscriptions {
             .chain((self.is_shared && job.role == CREATED).then_some(true))
     }
 
-    fn check_run(&self, view: &View<'_>, job: &SideJob, is_other: bool, jobs: &[&SideJob]) {
+    fn check_run(&self, view: &View<'_>, job: &SideJob, is_other: bool) {
         let has_run = |job: &SideJob, is_other| {
             job.runs
                 .iter()
@@ -204,12 +205,9 @@ impl Subscriptions {
         if has_run(job, is_other) || (!is_other && has_expired(job)) {
             return;
         }
-        let mut twins = jobs.iter().filter(|twin| job.note(ID).is_some() && twin.note(ID) == job.note(ID));
-        let twins_ran_elsewhere = twins.clone().any(|twin| has_run(twin, !is_other));
-        let rule = match twins.clone().count() {
-            2.. if view.scenario.outbox.is_some() && twins.any(|twin| has_run(twin, is_other)) => REUSED_ID,
-            1.. if self.is_tracked && self.is_shared => SHARED_STATUS,
-            1.. if view.scenario.outbox.is_some() && twins_ran_elsewhere => SHARED_MARK,
+        let rule = match job.note(ID) {
+            Some(_) if self.is_tracked && self.is_shared => SHARED_STATUS,
+            Some(_) if view.scenario.outbox.is_some() && has_run(job, !is_other) => SHARED_MARK,
             _ => RUNS,
         };
         view.report(rule, &[job]);
@@ -220,7 +218,7 @@ impl Subscriptions {
         let is_fresh = |run: &&SideRun| run.redeliveries == 0 && job.first_outcome(&["requeued"]) > run.start;
         let Some(run) = own_run(job).filter(is_fresh).filter(|_| self.expires) else { return };
         if run.start > job.due + LIMIT_MS + AGE_PRECISION_MS {
-            view.report(if run.age_ms < run.start - job.due { INTAKE_WAIT } else { FRESH }, &[job]);
+            view.report(FRESH, &[job]);
         }
     }
 }
@@ -239,7 +237,7 @@ fn each_rule_can_fail() {
     let deletion = event(DELETED, 1).ran_as(10_100, |run| run.worker = 1);
     assert_eq!(broken(&[event(CREATED, 0).ran(10_000), deletion.clone()]), [""; 0]);
     assert_eq!(broken(&[event(CREATED, 0).ran(10_200), deletion]), [ORDER]);
-    assert_eq!(broken(&[event(DELETED, 0).ran(10_000)]), [FOREIGN_ROUTE]);
+    assert_eq!(broken(&[event(DELETED, 0).ran(10_000)]), [BOUND]);
     assert_eq!(broken(&[event(CREATED, 0).ran(13_000)]), [FRESH]);
     assert_eq!(
         forged::broken(&Subscriptions { is_shared: true, ..plan }, &[event(CREATED, 0).ran(10_000)]),

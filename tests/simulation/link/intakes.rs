@@ -18,6 +18,10 @@ impl IntakeTransport for Link {
         self.broker.declare_intake(intake)
     }
 
+    fn bind_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Vec<queuey::Error>>> {
+        self.broker.bind_intake(intake)
+    }
+
     fn consume_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Box<dyn IntakeConsumer>>> {
         Box::pin(async {
             let (connection, (acks, mut acked)) = (self.connected().await, mpsc::unbounded_channel());

@@ -73,6 +73,10 @@ table! { |has_handler|
     "Time from the end of a delay to the delivery of the job" {
         Delivered { late: Some((kind, late)), .. } => late.as_secs_f64(), [kind.as_str()];
     }
+    IntakeLag = "queuey_intake_lag_seconds", Durations, ["source"],
+    "Time from the timestamp of another service's message until it has become a job" {
+        EventsMoved { source, lag, .. } => lag.as_secs_f64(), [source];
+    }
     TotalTime = "queuey_job_total_seconds", Durations, ["job_type", "outcome"],
     "Time from first due to the final outcome, over all attempts" {
         Settled { outcome, age, .. } if outcome.is_final() && has_handler =>

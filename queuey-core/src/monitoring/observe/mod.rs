@@ -137,6 +137,16 @@ pub enum Observation<'a> {
         /// had no delay.
         late: Option<(Operation, Duration)>,
     },
+    /// A worker has moved a group of other services' messages, whose first has a timestamp.
+    #[non_exhaustive]
+    EventsMoved {
+        /// The queue that the source belongs to.
+        queue: &'a str,
+        /// The intake queue, or the queue of a source.
+        source: &'a str,
+        /// Time since the publish of the first message.
+        lag: Duration,
+    },
     /// A job was started.
     #[non_exhaustive]
     Started {

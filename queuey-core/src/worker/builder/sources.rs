@@ -86,11 +86,18 @@ pub(super) async fn prepare_sources(
         backend.declare(&others).await?;
     }
     for ConsumedSource { intake, needs_lock, .. } in sources {
-        transport.declare_intake(intake).await?;
+        // The owner may have deleted one exchange of a working subscription. Its mover reports that.
+        let failed = transport.bind_intake(intake).await?.into_iter();
+        failed.filter(|error| !is_missing_exchange(intake, error)).try_for_each(Err)?;
+        transport.check_intake(intake).await?;
         if *needs_lock {
             // Checks the permission, with a name that no source has.
             backend.try_lock(&intake.queue.name, "").await?;
         }
     }
     Ok(())
+}
+
+fn is_missing_exchange(intake: &Intake, error: &Error) -> bool {
+    intake.bindings.iter().any(|binding| intake.missing_exchange(binding).to_string() == error.to_string())
 }

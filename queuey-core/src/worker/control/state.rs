@@ -68,6 +68,13 @@ impl Control {
             let report = QueueReport {
                 stopped_consumers: (stopped > 0).then_some(stopped),
                 drains: queue.config.drains.as_deref().map(str::to_owned),
+                sources: self
+                    .settings
+                    .sources
+                    .iter()
+                    .filter(|source| source.queue == index)
+                    .map(|source| source.intake.name.clone())
+                    .collect(),
                 stall: stall.map(|(label, _)| label.to_owned()),
                 stall_detail: stall.map(|(_, detail)| detail.to_owned()),
                 delayed: held.as_ref().map(|held| held.delayed),

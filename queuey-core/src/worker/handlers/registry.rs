@@ -123,6 +123,13 @@ impl Registry {
         Some(own.map_or(first, |position| first + 1 + position))
     }
 
+    /// Does the same as [`index_of`](Self::index_of), but finds no handler for an event that only another release has bound.
+    #[inline]
+    pub(crate) fn index_for(&self, job: &crate::Envelope, queue: &str) -> Option<usize> {
+        self.index_of(&job.job_type, queue)
+            .filter(|index| job.foreign_route(self.get(*index).bindings).is_none())
+    }
+
     pub(crate) fn get(&self, index: usize) -> &RegisteredHandler {
         &self.handlers[index]
     }

@@ -110,7 +110,11 @@ impl HealthMonitor {
                     .stall
                     .borrow()
                     .map(|(since, reason)| (now.saturating_duration_since(since), reason)),
-                outage: self.outages.find(|_, queue| queue == name),
+                // Messages are moved during a pause too.
+                outage: self
+                    .outages
+                    .find(|topic, queue| queue == name && (pause.is_none() || topic == Topic::Source))
+                    .or_else(|| state.unbound_event(now)),
                 partial_wait: state.partial_waits.reason(0),
                 recent: runs_between(baseline, &stats, name),
                 paused: pause.map(|pause| pause.told(clock::now_ms())),

@@ -2,15 +2,18 @@
 
 use std::{any::Any, cell::Cell, sync::Arc, time::Duration};
 
+use serde_json::value::RawValue;
 use tokio::{sync::mpsc::UnboundedSender, time::Instant};
 
 use super::{
     lanes::Keyed,
-    spill::Place,
     state::{JobState, ShardState, message_id},
 };
 use crate::{
-    BoxFuture, Delivery, Envelope, Error, MAX_DELAY, SettleError, Settlement, clock, worker::lease::Lease,
+    BoxFuture, Delivery, Envelope, Error, MAX_DELAY, SettleError, Settlement,
+    backend::spill::{Place, Spill},
+    clock,
+    worker::lease::Lease,
 };
 
 /// Delay of a deferral that asks for zero.
@@ -35,6 +38,16 @@ pub(crate) fn accept_from_shard(delivery: &dyn Delivery) -> Option<Arc<Lease>> {
 
 /// A delivery as it has arrived. The place of its payload is `None` unless the shard has grown.
 pub(super) type Arrival = (Box<dyn Delivery>, Option<Place>);
+
+/// Counts the payload of a waiting job, or moves it to a file. Returns `None` if the backend can't move it.
+pub(super) fn store_payload(spill: &Spill, shard: &ShardState, delivery: &mut dyn Delivery) -> Option<Place> {
+    let payload = delivery.payload_mut()?;
+    let place = spill.add(&shard.name, payload.get().as_bytes());
+    if place.moved_bytes() > 0 {
+        *payload = RawValue::NULL.to_owned();
+    }
+    Some(place)
+}
 
 /// Returns the size of a job, wherever its payload is.
 pub(super) fn size_of_job(delivery: &dyn Delivery, place: Option<&Place>) -> usize {
@@ -75,6 +88,15 @@ impl ShardJob {
                 is_redelivered,
             },
         }
+    }
+
+    /// Puts the payload back into the envelope, if it is in a file.
+    pub(super) fn restore_payload(&mut self) -> Result<(), crate::BoxError> {
+        let json = self.place.take().map(Place::read).transpose()?.flatten();
+        if let Some((json, payload)) = json.zip(self.delivery.payload_mut()) {
+            *payload = RawValue::from_string(String::from_utf8(json)?)?;
+        }
+        Ok(())
     }
 
     /// Records that an orderly handover causes the next redelivery. That one counts only in place of an earlier

@@ -10,11 +10,10 @@
 //!
 //! Each [`shard`] is taken over and handed over by itself. Its jobs start only under the lease of their
 //! [`session`], and only while no worker consumes the shards of other [`counts`]. Its [`width`] grows while the
-//! followers of a few keys fill it, and a [`spill`] bounds their memory.
+//! followers of a few keys fill it, and a [`Spill`](crate::backend::spill::Spill) bounds their memory.
 
 mod lanes;
 mod width;
-mod spill;
 mod state;
 mod delivery;
 mod counts;

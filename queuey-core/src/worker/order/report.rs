@@ -11,6 +11,7 @@ use super::{
     shard::{Reason, Shard},
 };
 use crate::{
+    backend::spill::Spill,
     control::JobReport,
     observe::{Observation, StallReason},
     worker::{
@@ -80,14 +81,17 @@ impl<'a> Report<'a> {
         Report { queue, state, current: None, lasting: None, key: None }
     }
 
-    /// Names the key with the most followers, while they block their shard or are in `excess` of the memory budget.
+    /// Names the key with the most followers, while they block their shard or exceed the memory budget.
     pub(super) fn name_key(
         &mut self,
         outages: &Arc<Outages>,
         lanes: &Lanes<ShardJob>,
         full: &[&Shard],
-        excess: Option<String>,
+        spill: &Spill,
     ) {
+        let in_file =
+            || spill.has_file().then(|| "those above the memory budget are in a temporary file".into());
+        let excess = spill.failure().or_else(in_file);
         let is_blocked = self.lasting.as_ref().is_some_and(|wait| wait.reason == StallReason::Shard);
         let keys = (is_blocked || excess.is_some()).then(|| lanes.followers());
         let lines = keys.into_iter().flatten().filter_map(|(key, followers)| {

@@ -19,7 +19,7 @@ use super::{
     ack_timeout::{hand_over_old_jobs, timed_out},
     balance::Balance,
     counts::{Step, Survey, Surveyor},
-    delivery::{Completion, OrderedDelivery, Outcome, ShardJob},
+    delivery::{Completion, OrderedDelivery, Outcome, ShardJob, store_payload},
     inspect,
     lanes::Lanes,
     report::{Obstacle, Report},
@@ -27,11 +27,11 @@ use super::{
     shard::{Reason, Shard},
     silence::Silence,
     sizing::{Sizing, resize},
-    spill::Spill,
+    width::QUEUE_BUDGET,
 };
 use crate::{
     Backend, BoxFuture, DeliveryStream, Error, QueueConfig, QueueKind, Result,
-    backend::ShardTransport,
+    backend::{ShardTransport, spill::Spill},
     clock::scale_for_paused_clock,
     error::format_error_chain,
     observe::StallReason,
@@ -78,7 +78,7 @@ pub(crate) fn consume_shards(
             stop,
             flow: Flow {
                 lanes: Lanes::new(queue.config.on_retry),
-                spill: Spill::default(),
+                spill: Spill::new(QUEUE_BUDGET),
                 output: Some(output),
             },
             completions: mpsc::unbounded_channel(),
@@ -213,8 +213,7 @@ impl Sequencer<'_> {
             match self.flow.output.as_ref().filter(|_| shard.handover.is_none() && has_room) {
                 Some(output) => {
                     shard.active.push_back(now);
-                    let ShardJob { delivery, place, .. } = &mut keyed.job;
-                    if let Some(Err(error)) = place.take().map(|place| place.restore(&mut **delivery)) {
+                    if let Err(error) = keyed.job.restore_payload() {
                         self.flow.lanes.release(&keyed.key);
                         return Err(Error::backend(error));
                     }
@@ -272,7 +271,7 @@ impl Sequencer<'_> {
         match outcome {
             Outcome::Repeat(mut keyed) => {
                 if keyed.due.is_some() && shard.prefetch > self.queue.config.prefetch {
-                    keyed.job.place = self.flow.spill.add(&shard.state.name, &mut *keyed.job.delivery);
+                    keyed.job.place = store_payload(&self.flow.spill, &shard.state, &mut *keyed.job.delivery);
                 }
                 lanes.repeat(keyed);
             }
@@ -369,7 +368,7 @@ impl Sequencer<'_> {
         self.report.update(gravest);
         let full =
             Vec::from_iter(self.sessions.iter().flat_map(|it| &it.shards).filter(|shard| shard.is_full()));
-        self.report.name_key(&self.shared.outages, &self.flow.lanes, &full, self.flow.spill.excess());
+        self.report.name_key(&self.shared.outages, &self.flow.lanes, &full, &self.flow.spill);
     }
 
     /// Offers the shards above an even share, and those with a job that this worker has no handler for.
@@ -441,5 +440,5 @@ async fn try_subscribe(
 /// Returns `None` unless a job waits for a worker with its handler, and then `true` if this worker has the handler.
 fn has_handler(shared: &WorkerShared, job: &ShardJob) -> Option<bool> {
     let envelope = job.delivery.envelope();
-    envelope.unhandled_since_ms.map(|_| shared.settings.registry.find(&envelope.job_type).is_some())
+    envelope.unhandled_since_ms.map(|_| shared.settings.registry.index_for(envelope, "").is_some())
 }

@@ -19,16 +19,15 @@ use tokio::{
 use tracing::warn;
 
 use super::{
-    delivery::ShardJob,
+    delivery::{ShardJob, store_payload},
     lanes::Lanes,
     shard::{Phase, Reason, Save, Shard},
-    spill::Spill,
     state::ShardState,
     width::widened,
 };
 use crate::{
     BoxFuture, Delivery, Error, QueueConfig, Result,
-    backend::{ShardConsumer, ShardMessage, ShardTransport},
+    backend::{ShardConsumer, ShardMessage, ShardTransport, spill::Spill},
     error::format_error_chain,
     observe::StallReason,
     worker::lease::Lease,
@@ -57,7 +56,7 @@ impl Flow {
             (index, Ok(mut delivery)) => {
                 let shard = &mut shards[index];
                 let place =
-                    (shard.prefetch > base).then(|| self.spill.add(&shard.state.name, &mut *delivery));
+                    (shard.prefetch > base).then(|| store_payload(&self.spill, &shard.state, &mut *delivery));
                 shard.receive((delivery, place.flatten()), &mut self.lanes);
             }
             (_, malformed) => _ = self.output.as_ref().map(|output| output.send(malformed)),

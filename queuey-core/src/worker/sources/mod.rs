@@ -3,41 +3,64 @@
 //! Each source has a task, which continues while its queue is paused. It acknowledges a group of messages only when
 //! the broker has confirmed all their jobs, and never returns a single message, which would change their order.
 
-use std::{collections::BTreeSet, mem::take, sync::Arc, time::Duration};
+use std::{mem::take, sync::Arc, time::Duration};
 
-use futures_util::future::{OptionFuture, join_all};
-use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
+use futures_util::future::OptionFuture;
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, sleep, sleep_until},
+};
 
 use crate::{
-    Backend, Envelope, Error, Malformed, Result,
+    Backend, Error, Result,
     backend::{IntakeConsumer, IntakeTransport, Lock},
+    clock,
     error::format_error_chain,
-    events::{Failure, MAX_BODY_BYTES, Message, unread},
+    events::{Failure, Message, Reader, published_ms},
+    observe::Observation,
     worker::{
-        moving::{Moved, RETRY_PAUSE},
+        moving::RETRY_PAUSE,
         settings::ConsumedSource,
-        settle::hooks::report_malformed,
         shared::WorkerShared,
         subscription::{Resubscribe, Topic},
     },
 };
 
+mod group;
+
 /// Interval at which bindings are renewed. The broker removes them without notice when their exchange is deleted.
 const REBIND_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The same interval while a binding fails.
+const FAILED_REBIND_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Interval at which a worker asks for the lock of a source that another worker moves.
 const LOCK_INTERVAL: Duration = Duration::from_secs(2);
 
+/// Number of large groups that a worker reads and publishes at once.
+const TURNS: usize = 3;
+
+/// Number of times that a worker leaves a subscription to the workers of another release, and the pause of each.
+const MAX_YIELDS: u32 = 30;
+const YIELD_PAUSE: Duration = Duration::from_secs(1);
+
+/// Time after which the count of yields restarts. With a stale binding, no other release exists.
+const YIELDS_RETURN_AFTER: Duration = Duration::from_secs(3_600);
+
 /// Starts the tasks, which end at the shutdown.
 pub(crate) fn spawn_movers(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) {
     let Some(transport) = backend.intake_transport() else { return };
+    let turns = Arc::new(Semaphore::new(TURNS));
     for (index, source) in shared.settings.sources.iter().enumerate() {
         // The shutdown waits for the holders of this guard.
         let guard = shared.states[source.queue].order_tasks.subscribe();
-        let (backend, shared, transport) = (backend.clone(), shared.clone(), transport.clone());
+        let (backend, shared, transport, turns) =
+            (backend.clone(), shared.clone(), transport.clone(), turns.clone());
         tokio::spawn(async move {
             let source = &shared.settings.sources[index];
-            Mover { backend: &*backend, transport: &*transport, shared: &shared, source }.run().await;
+            Mover { backend: &*backend, transport: &*transport, shared: &shared, source, turns: &turns }
+                .run()
+                .await;
             drop(guard);
         });
     }
@@ -49,38 +72,76 @@ struct Mover<'a> {
     transport: &'a dyn IntakeTransport,
     shared: &'a WorkerShared,
     source: &'a ConsumedSource,
+    turns: &'a Semaphore,
 }
 
-/// A message, and its job with the delay. The error is the reason for which no envelope can hold the message.
-type Item<'a> = (&'a Message, Result<(Envelope, Duration), String>);
+/// The state of a mover that outlasts its subscriptions.
+struct State {
+    tries: Resubscribe,
+    /// The outage of single bindings, and the time of their renewal.
+    bindings: Resubscribe,
+    rebind_at: Instant,
+    /// Number of recent yields, and the time of the last.
+    yields: u32,
+    yielded_at: Instant,
+}
+
+impl State {
+    fn on_bound(&mut self, failed: &[Error]) {
+        match failed.first() {
+            Some(error) => self.bindings.record_failure(error),
+            None => _ = self.bindings.end_outage(),
+        }
+        self.rebind_at =
+            Instant::now() + if failed.is_empty() { REBIND_INTERVAL } else { FAILED_REBIND_INTERVAL };
+    }
+}
+
+/// A consumer with its lock. `None` if another worker has the lock.
+type Subscription = Option<(Box<dyn IntakeConsumer>, Option<Lock>)>;
 
 impl Mover<'_> {
     async fn run(self) {
-        let intake = &self.source.intake;
-        let mut tries =
-            Resubscribe::new(&self.shared.outages, Topic::Source, &intake.queue.name).part(&intake.name);
-        let mut is_declared = false;
-        while let Some(subscription) =
-            self.until_shutdown(tries.next(|| self.subscribe(take(&mut is_declared)))).await
+        let (tries, bindings) = (self.outage(""), self.outage(" bindings"));
+        let (mut state, mut is_declared) = (
+            State { tries, bindings, rebind_at: Instant::now(), yields: 0, yielded_at: Instant::now() },
+            false,
+        );
+        while let Some((subscription, failed)) =
+            self.until_shutdown(state.tries.next(|| self.subscribe(take(&mut is_declared)))).await
         {
+            if let Some(failed) = failed {
+                state.on_bound(&failed);
+            }
             let Some((mut consumer, mut lock)) = subscription else {
                 // The wait for the lock is outside `next`, because it would prolong an outage that is over.
-                tries.end_subscription();
-                is_declared = true;
+                state.tries.end_subscription();
+                is_declared = Instant::now() < state.rebind_at;
                 self.until_shutdown(sleep(LOCK_INTERVAL)).await;
                 continue;
             };
+            let yielded_at = state.yielded_at;
             let moved = tokio::select! {
                 biased;
                 Some(()) = OptionFuture::from(lock.as_mut().map(|lock| &mut lock.lost)) => Ok(()),
-                moved = self.move_all(&mut *consumer, &mut tries) => moved,
+                moved = self.move_all(&mut *consumer, &mut state) => moved,
             };
             if let Err(error) = moved {
-                tries.record_failure(&error);
+                state.tries.record_failure(&error);
             }
             consumer.close().await;
             drop(lock);
+            if state.yielded_at > yielded_at {
+                state.tries.end_subscription();
+                self.until_shutdown(sleep(YIELD_PAUSE)).await;
+            }
         }
+    }
+
+    fn outage(self, part: &str) -> Resubscribe {
+        let intake = &self.source.intake;
+        Resubscribe::new(&self.shared.outages, Topic::Source, &intake.queue.name)
+            .part(&(intake.name.clone() + part))
     }
 
     async fn until_shutdown<T>(self, future: impl Future<Output = T>) -> Option<T> {
@@ -91,122 +152,102 @@ impl Mover<'_> {
         }
     }
 
-    /// Returns `None` if another worker has the lock of the source.
-    async fn subscribe(self, is_declared: bool) -> Result<Option<(Box<dyn IntakeConsumer>, Option<Lock>)>> {
+    /// Also returns the errors of single bindings, unless the queue `is_declared`.
+    async fn subscribe(self, is_declared: bool) -> Result<(Subscription, Option<Vec<Error>>)> {
         let (intake, mut lock) = (&self.source.intake, None);
-        if !is_declared {
-            self.transport.declare_intake(intake).await?;
-        }
+        let failed = if is_declared { None } else { Some(self.transport.bind_intake(intake).await?) };
         if self.source.needs_lock {
             lock = self.backend.try_lock(&intake.queue.name, &format!("source {}", intake.name)).await?;
             if lock.is_none() {
-                return Ok(None);
+                return Ok((None, failed));
             }
         }
-        Ok(Some((self.transport.consume_intake(intake).await?, lock)))
+        Ok((Some((self.transport.consume_intake(intake).await?, lock)), failed))
     }
 
-    /// Moves messages until the shutdown. Fails if the subscription is lost.
-    async fn move_all(self, consumer: &mut dyn IntakeConsumer, tries: &mut Resubscribe) -> Result<()> {
-        let mut rebinds = interval_at(Instant::now() + REBIND_INTERVAL, REBIND_INTERVAL);
-        rebinds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    /// Moves messages until the shutdown. Fails if the subscription is lost, or must pass to another worker.
+    async fn move_all(self, consumer: &mut dyn IntakeConsumer, state: &mut State) -> Result<()> {
+        let (intake, mut memory) = (&self.source.intake, self.outage(" memory"));
         loop {
-            let messages = tokio::select! {
+            let group = tokio::select! {
                 biased;
                 () = self.shared.shutdown.cancelled() => return Ok(()),
-                _ = rebinds.tick(), if !self.source.intake.bindings.is_empty() => {
-                    match self.until_shutdown(self.transport.declare_intake(&self.source.intake)).await {
-                        Some(Err(error)) => tries.record_failure(&error),
-                        _ => _ = tries.end_outage(),
-                    }
+                () = sleep_until(state.rebind_at), if !intake.bindings.is_empty() => {
+                    let bound = self.until_shutdown(self.transport.bind_intake(intake)).await;
+                    state.on_bound(&bound.transpose().map_or_else(|error| vec![error], Option::unwrap_or_default));
                     continue;
                 }
-                messages = consumer.receive() => messages?,
+                group = consumer.receive() => group?,
             };
-            let (mut items, mut pause, mut has_failed) = (Vec::new(), RETRY_PAUSE, false);
-            items.extend(messages.iter().filter_map(|message| Some((message, self.read(message)?))));
+            if state.yielded_at.elapsed() >= YIELDS_RETURN_AFTER {
+                state.yields = 0;
+            }
+            if let Some(message) =
+                group.iter().find(|message| state.yields < MAX_YIELDS && self.needs_other_release(message))
+            {
+                (state.yields, state.yielded_at) = (state.yields + 1, Instant::now());
+                return Err(Error::backend(format!(
+                    "queue `{}` waits for a worker that can read the routing key {:?}",
+                    intake.name, message.routing_key
+                )));
+            }
+            match consumer.problem() {
+                Some(problem) => {
+                    memory.record_failure(&Error::backend(format!("messages wait in the worker: {problem}")));
+                }
+                None => _ = memory.end_outage(),
+            }
+            if self.move_group(&group, consumer, &mut state.tries).await.is_none() {
+                return Ok(());
+            }
+            consumer.ack().await;
+            if let Some(published_ms) = group.first().and_then(published_ms) {
+                let lag = Duration::from_millis(clock::now_ms().saturating_sub(published_ms));
+                let queue = &self.shared.settings.queues[self.source.queue];
+                queue.notify(&Observation::EventsMoved { queue: queue.name, source: &intake.name, lag });
+            }
+        }
+    }
+
+    /// Returns `true` if only another release can find the order key of a message. Unread, it would lose its place.
+    fn needs_other_release(self, message: &Message) -> bool {
+        let (settings, Reader::Job(job, _)) = (&self.shared.settings, &self.source.reader) else {
+            return false;
+        };
+        self.source.is_foreign(message)
+            && settings.registry.find(job).is_some_and(|handler| handler.has_order_key)
+            && matches!(self.source.read(message, None, settings), Err(Failure::Unhandled))
+    }
+
+    /// Publishes the jobs of a group. Returns `None` if the shutdown or the loss of the subscription comes first.
+    async fn move_group(
+        self,
+        group: &[Message],
+        consumer: &mut dyn IntakeConsumer,
+        tries: &mut Resubscribe,
+    ) -> Option<()> {
+        let (mut unread, is_large) = (group.iter(), group::is_large(group));
+        while unread.len() > 0 {
+            let mut turn =
+                if is_large { self.until_shutdown(self.turns.acquire()).await?.ok() } else { None };
+            let (mut items, mut pause) = (self.read_some(&mut unread), RETRY_PAUSE);
             while !items.is_empty() {
-                let Some(error) = self.publish(&mut items).await else { continue };
+                // The next worker may have moved later events of these keys by now.
+                (!consumer.is_lost()).then_some(())?;
+                let before = items.len();
+                let Some(error) = self.publish_round(&mut items).await else { continue };
+                drop(turn.take());
                 tries.record_failure(&Error::backend(format!(
                     "cannot move a message from queue `{}`: {}",
                     self.source.intake.name,
                     format_error_chain(&error)
                 )));
-                has_failed = true;
-                if self.until_shutdown(sleep(pause.next_pause())).await.is_none() || consumer.is_lost() {
-                    return Ok(());
+                if items.len() == before {
+                    self.until_shutdown(sleep(pause.next_pause())).await?;
                 }
             }
-            consumer.ack().await;
-            if has_failed {
-                tries.end_outage();
-            }
+            tries.end_outage();
         }
-    }
-
-    /// Returns the second part of an [`Item`], or `None` for a message that the application drops.
-    fn read(self, message: &Message) -> Option<Result<(Envelope, Duration), String>> {
-        let (ConsumedSource { intake, reader, .. }, size) = (self.source, message.body().len());
-        if size > MAX_BODY_BYTES {
-            return Some(Err(format!("the body has {size} bytes; {MAX_BODY_BYTES} is the maximum")));
-        }
-        match reader.read(message, None, &*self.shared.settings) {
-            Ok(job) => Some(Ok(job)),
-            Err(Failure::Unwanted) => None,
-            Err(_) => Some(Ok((unread::wrap(message, intake, reader), Duration::ZERO))),
-        }
-    }
-
-    /// Publishes the items, and keeps those that need another try. Returns an error if that must wait.
-    async fn publish(self, items: &mut Vec<Item<'_>>) -> Option<Error> {
-        let is_prompt = |item: &Item<'_>| matches!(item.1, Ok((_, Duration::ZERO)));
-        let (prompt, others): (Vec<_>, Vec<_>) = items.drain(..).partition(is_prompt);
-        let (messages, jobs): (Vec<_>, Vec<_>) =
-            prompt.into_iter().filter_map(|(message, job)| Some((message, job.ok()?.0))).unzip();
-        let mut results = self.backend.publish_many(&jobs).await;
-        results.extend(
-            jobs.iter().skip(results.len()).map(|job| Err(Error::Unconfirmed { job_id: job.job_id })),
-        );
-        results.extend(join_all(others.iter().map(|item| self.publish_one(item))).await);
-        let prompt =
-            messages.into_iter().zip(jobs).map(|(message, job)| (message, Ok((job, Duration::ZERO))));
-        let (mut failure, mut failed_keys) = (None, BTreeSet::new());
-        for ((message, job), result) in prompt.chain(others).zip(results) {
-            let key = || job.as_ref().ok().and_then(|(job, _)| job.order_key());
-            match Moved::from(result) {
-                // The job has overtaken a failed job of its key, so it runs again after that job.
-                Moved::Confirmed
-                    if failure.is_some() && key().is_some_and(|key| failed_keys.contains(&key)) =>
-                {
-                    items.push((message, job));
-                }
-                Moved::Confirmed => {}
-                Moved::Refused(reason) if job.is_ok() => items.push((message, Err(reason))),
-                Moved::Refused(reason) => {
-                    failure = Some(Error::backend(reason));
-                    items.push((message, job));
-                }
-                Moved::Failed(error) => {
-                    failed_keys.extend(key());
-                    failure = Some(error);
-                    items.push((message, job));
-                }
-            }
-        }
-        failure
-    }
-
-    /// Publishes a delayed job, or a dead letter.
-    async fn publish_one(self, (message, job): &Item<'_>) -> Result<()> {
-        let reason = match job {
-            Ok((job, delay)) => return self.backend.publish(job, Some(*delay)).await,
-            Err(reason) => reason,
-        };
-        self.transport.dead_letter_message(&self.source.intake, message, reason).await?;
-        let body = message.body();
-        let (queue, body) =
-            (self.source.intake.queue.name.clone(), body.get(..64 * 1024).unwrap_or(body).to_vec());
-        report_malformed(self.shared, self.source.queue, Malformed::new(queue, reason.clone(), body)).await;
-        Ok(())
+        Some(())
     }
 }

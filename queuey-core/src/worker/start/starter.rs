@@ -119,7 +119,7 @@ impl Starter {
         let RedeliveryDecision { admission, poison_risk } =
             RedeliveryDecision::new(&*delivery, consumed.config.redelivery_limit, is_own_requeue);
         consumed.notify_delivered(&*delivery);
-        let handler = registry.index_of(&envelope.job_type, consumed.name);
+        let handler = registry.index_for(envelope, consumed.name);
         let shard_lease = accept_from_shard(&*delivery);
         let mut arrival = Arrival {
             job_id: envelope.job_id,

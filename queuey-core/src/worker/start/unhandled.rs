@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use tokio::time::Instant;
+
 use crate::{
     DeadLetterCause, Delivery, Envelope, Settlement,
     backend::Continuation,
@@ -26,7 +28,16 @@ pub(super) fn judge_unhandled(context: &DeliveryContext<'_>, delivery: &dyn Deli
         return verdict;
     }
     let job_type = context.job.job_type;
-    let reason = format!("no handler for job `{job_type}` in this worker");
+    let route =
+        shared.settings.registry.find(job_type).and_then(|handler| envelope.foreign_route(handler.bindings));
+    let route = route.map_or(String::new(), |(exchange, key)| {
+        format!(" with the routing key {key:?} of exchange {exchange:?}")
+    });
+    let reason = format!("no handler for job `{job_type}`{route} in this worker");
+    if !route.is_empty() {
+        let text = format!("events wait for another release, or have a stale binding: {reason}");
+        *context.state.unbound_event.lock() = Some((Instant::now(), text));
+    }
     let now = clock::now_ms();
     // Time spent behind other jobs in the queue does not count as waiting for a handler.
     let in_backlog = clock::millis(delivery.overdue().unwrap_or_default());
@@ -43,7 +54,7 @@ pub(super) fn judge_unhandled(context: &DeliveryContext<'_>, delivery: &dyn Deli
                 log!(
                     warn,
                     context.job,
-                    "this worker has no handler for the job: it waits up to {} for a worker with a handler, and then becomes a dead letter",
+                    "this worker has no handler for the job{route}: it waits up to {} for a worker with a handler, and then becomes a dead letter",
                     format_short(shared.settings.handler_wait)
                 );
             }
@@ -59,7 +70,7 @@ pub(super) fn judge_unhandled(context: &DeliveryContext<'_>, delivery: &dyn Deli
 fn read_again(settings: &Settings, wrapped: &Envelope) -> Option<Verdict> {
     let (name, message) = unread::unwrap(wrapped)?;
     let source = settings.sources.iter().find(|source| source.intake.name == name)?;
-    match source.reader.read(&message, Some(wrapped.job_id), settings) {
+    match source.read(&message, Some(wrapped.job_id), settings) {
         Ok((mut next, delay)) => {
             next.replays = wrapped.replays;
             let queue = (settings.find_queue)(&next.queue);

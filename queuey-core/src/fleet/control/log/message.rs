@@ -145,6 +145,9 @@ pub struct QueueReport {
     /// Name of the former queue that the worker consumes together with this queue, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub drains: Option<String>,
+    /// Names of the intake queues and sources whose messages the worker moves for this queue.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sources: Vec<String>,
     /// [Label](crate::observe::StallReason::as_str) of the reason why the queue or one of its shards stands still,
     /// or `rate` while jobs wait for the rate. `None` if jobs start freely.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -235,10 +235,13 @@ fn check_queue(facts: &QueueFacts) -> Finding {
     let RunCounts { succeeded, failed } = facts.recent;
     let cause = facts.outage.as_ref().map_or(String::new(), |(_, why)| format!("; {why}"));
     if let Some(paused) = &facts.paused {
-        facts.partial_wait.map_or_else(
-            || Finding(Severity::Ok, None, paused.clone()),
-            |reason| Finding(Degraded, None, format!("{}; {paused}", reason.label_and_detail().1)),
-        )
+        match (facts.partial_wait, &facts.outage) {
+            (Some(reason), _) => {
+                Finding(Degraded, None, format!("{}; {paused}", reason.label_and_detail().1))
+            }
+            (None, Some((since, why))) => problem(Degraded, *since, format!("{why}; {paused}")),
+            (None, None) => Finding(Severity::Ok, None, paused.clone()),
+        }
     } else if let Some((since, why)) = &facts.suspended {
         // The consumer may have been lost some time before the broker refused a new subscription.
         let since = facts.no_consumer.unwrap_or_default().max(*since);

@@ -1,0 +1,108 @@
+//! Reads a group of messages, and publishes their jobs.
+
+use std::{collections::HashSet, time::Duration};
+
+use futures_util::future::join_all;
+
+use super::Mover;
+use crate::{
+    Envelope, Error, Malformed, Result,
+    events::{Failure, MAX_BODY_BYTES, Message, is_compressed, unread},
+    worker::{moving::Moved, settings::ConsumedSource, settle::hooks::report_malformed},
+};
+
+/// Size of the jobs from which a mover reads no further message until they are confirmed.
+const MAX_READ_BYTES: usize = 1 << 20;
+
+/// Size of a group up to which it needs no turn.
+const SMALL_GROUP_BYTES: usize = 256 << 10;
+
+/// A message, and its job with the delay. The error is the reason for which no envelope can hold the message.
+pub(super) type Item<'a> = (&'a Message, Result<(Envelope, Duration), String>);
+
+/// Returns `true` if the jobs of a group may take much memory.
+pub(super) fn is_large(group: &[Message]) -> bool {
+    group.iter().map(|message| message.body().len()).sum::<usize>() > SMALL_GROUP_BYTES
+        || group.iter().any(is_compressed)
+}
+
+impl Mover<'_> {
+    /// Reads messages until their jobs reach [`MAX_READ_BYTES`]. Leaves out those that the application drops.
+    pub(super) fn read_some<'m>(self, messages: &mut impl Iterator<Item = &'m Message>) -> Vec<Item<'m>> {
+        let (mut items, mut bytes) = (Vec::new(), 0);
+        while bytes < MAX_READ_BYTES
+            && let Some(message) = messages.next()
+        {
+            let job = self.read(message);
+            bytes += job.iter().flatten().map(|(job, _)| job.estimated_size()).sum::<usize>();
+            items.extend(job.map(|job| (message, job)));
+        }
+        items
+    }
+
+    /// Returns the second part of an [`Item`], or `None` for a message that the application drops.
+    fn read(self, message: &Message) -> Option<Result<(Envelope, Duration), String>> {
+        let (ConsumedSource { intake, reader, .. }, size) = (self.source, message.body().len());
+        if size > MAX_BODY_BYTES {
+            return Some(Err(format!("the body has {size} bytes; {MAX_BODY_BYTES} is the maximum")));
+        }
+        match self.source.read(message, None, &self.shared.settings) {
+            Ok(job) => Some(Ok(job)),
+            Err(Failure::Unwanted) => None,
+            Err(_) => Some(Ok((unread::wrap(message, intake, reader), Duration::ZERO))),
+        }
+    }
+
+    /// Publishes the first item of each order key and all other items, and removes the confirmed ones. The broker could
+    /// otherwise refuse one job and take the next of its key. Returns an error that needs another try.
+    pub(super) async fn publish_round(self, items: &mut Vec<Item<'_>>) -> Option<Error> {
+        let (mut keys, mut prompt, mut jobs, mut others, mut rest) =
+            (HashSet::new(), Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        for (message, job) in items.drain(..) {
+            match job {
+                Ok((job, Duration::ZERO)) if job.order_key().is_none_or(|key| keys.insert(key)) => {
+                    prompt.push(message);
+                    jobs.push(job);
+                }
+                Ok((_, Duration::ZERO)) => rest.push((message, job)),
+                _ => others.push((message, job)),
+            }
+        }
+        let mut results = self.backend.publish_many(&jobs).await;
+        results.extend(
+            jobs.iter().skip(results.len()).map(|job| Err(Error::Unconfirmed { job_id: job.job_id })),
+        );
+        results.extend(join_all(others.iter().map(|item| self.publish_one(item))).await);
+        let prompt = prompt.into_iter().zip(jobs).map(|(message, job)| (message, Ok((job, Duration::ZERO))));
+        let mut failure = None;
+        for ((message, job), result) in prompt.chain(others).zip(results) {
+            let error = match Moved::from(result) {
+                Moved::Confirmed => continue,
+                Moved::Refused(reason) if job.is_ok() => {
+                    items.push((message, Err(reason)));
+                    continue;
+                }
+                Moved::Refused(reason) => Error::backend(reason),
+                Moved::Failed(error) => error,
+            };
+            failure = Some(error);
+            items.push((message, job));
+        }
+        items.append(&mut rest);
+        failure
+    }
+
+    /// Publishes a delayed job, or a dead letter.
+    async fn publish_one(self, (message, job): &Item<'_>) -> Result<()> {
+        let reason = match job {
+            Ok((job, delay)) => return self.backend.publish(job, Some(*delay)).await,
+            Err(reason) => reason,
+        };
+        self.transport.dead_letter_message(&self.source.intake, message, reason).await?;
+        let body = message.body();
+        let (queue, body) =
+            (self.source.intake.queue.name.clone(), body.get(..64 * 1024).unwrap_or(body).to_vec());
+        report_malformed(self.shared, self.source.queue, Malformed::new(queue, reason.clone(), body)).await;
+        Ok(())
+    }
+}

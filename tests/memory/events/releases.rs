@@ -1,0 +1,112 @@
+//! Two releases give one job different bindings.
+
+use queuey::events::Binding;
+use tokio::time::sleep;
+
+use super::*;
+
+/// Implements `Job` by hand, because derived jobs can't share a name.
+macro_rules! subscriber {
+    ($job:ident, $name:literal, $queue:expr, [$($key:literal),+] $(, $order:ident)?) => {
+        impl Job for $job {
+            type Queue = Shop;
+            const NAME: &'static str = $name;
+            const QUEUE: Shop = $queue;
+            const BINDINGS: &'static [Binding] = &[$(Binding::constant("amq.topic", $key, None)),+];
+            $(
+                const HAS_ORDER_KEY: bool = true;
+
+                fn order_key(job: &Self) -> Option<String> {
+                    Some(job.$order.to_string())
+                }
+            )?
+        }
+    };
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Old(u32);
+subscriber!(Old, "user", Shop::Mails, ["user.created"]);
+
+#[derive(Debug, Serialize, Deserialize)]
+struct New(serde_json::Value);
+subscriber!(New, "user", Shop::Mails, ["user.created", "user.deleted"]);
+
+#[derive(Debug, Serialize, Deserialize)]
+struct OldKeyed {
+    id: u32,
+    owner: String,
+}
+subscriber!(OldKeyed, "account", Shop::Accounts, ["account.opened"], id);
+
+#[derive(Debug, Serialize, Deserialize)]
+struct NewKeyed {
+    id: u32,
+}
+subscriber!(NewKeyed, "account", Shop::Accounts, ["account.*"], id);
+
+fn release<J: Job<Queue = Shop> + Debug>(scene: &Scene) -> WorkerBuilder<Shop> {
+    Worker::<Shop>::builder(scene.backend.clone()).handler(scene.handler::<J>())
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_event_waits_for_a_release_that_has_its_routing_key() {
+    let scene = Scene::default();
+    drop(release::<New>(&scene).build().await.unwrap());
+    let old = Running::start(release::<Old>(&scene)).await;
+    for (key, body) in [("user.deleted", "1"), ("user.deleted", "null"), ("user.created", "3")] {
+        scene.backend.publish_message(&Message::new("amq.topic", key, body)).unwrap();
+    }
+    sleep(Duration::from_secs(60)).await;
+    assert_eq!(scene.jobs(), ["Old(3)"]);
+    let health = old.handle.health();
+    assert!(health.checks.iter().any(|check| check.detail.contains("user.deleted")), "{health:?}");
+    old.stop().await;
+    scene.run(release::<New>(&scene), &[]).await;
+    assert_eq!(scene.jobs().len(), 3);
+    scene.run(release::<Old>(&scene), &[Message::new("amq.topic", "user.deleted", "4")]).await;
+    scene.assert_dead(&[r#"no handler for job `user` with the routing key "user.deleted""#]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_keyed_event_that_only_the_new_release_can_read_keeps_its_place() {
+    let scene = Scene::default();
+    let old = Running::start(release::<OldKeyed>(&scene)).await;
+    sleep(Duration::from_secs(1)).await;
+    let new = Running::start(release::<NewKeyed>(&scene)).await;
+    let keys = ["account.opened", "account.closed", "account.opened", "account.closed"];
+    for key in keys {
+        let body = if key == keys[0] { r#"{"id": 1, "owner": "Ada"}"# } else { r#"{"id": 1}"# };
+        scene.backend.publish_message(&Message::new("amq.topic", key, body)).unwrap();
+    }
+    sleep(Duration::from_secs(60)).await;
+    assert_eq!(Vec::from_iter(scene.contexts().iter().map(JobContext::routing_key)), keys.map(Some));
+    old.stop().await;
+    new.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn any_key_of_a_fanout_exchange_or_of_a_source_has_a_handler() {
+    #[derive(Debug, Serialize, Deserialize, Job)]
+    #[job(queue = Shop::Mails, name = "any", on(exchange = "news", key = ""), on(exchange = "amq.topic", key = "one"))]
+    struct Any(u32);
+    let scene = Scene::default();
+    scene.backend.add_exchange("news", ExchangeKind::Fanout);
+    let builder = release::<Any>(&scene).source(Source::queue("legacy").json::<Any>().declare());
+    let routes = [("news", "some.key"), ("", "legacy"), ("", "mails.intake.any")];
+    scene.run(builder, &routes.map(|(exchange, key)| Message::new(exchange, key, "1"))).await;
+    assert_eq!(scene.jobs().len(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_keys_of_the_header_cc_count_as_routing_keys() {
+    let scene = Scene::default();
+    drop(release::<New>(&scene).build().await.unwrap());
+    let copied = |body, cc| {
+        with(Message::new("amq.topic", "user.deleted", body), |it| {
+            _ = it.headers.insert("CC".into(), vec![cc].into());
+        })
+    };
+    scene.run(release::<Old>(&scene), &[copied("1", "audit"), copied("2", "user.created")]).await;
+    assert_eq!(scene.jobs(), ["Old(2)"]);
+}
