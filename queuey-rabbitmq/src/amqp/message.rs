@@ -101,6 +101,14 @@ impl Message {
         self.id.is_nil()
     }
 
+    /// Returns the error for a nack. Each queue of an exchange takes or refuses a message by itself.
+    pub(crate) fn refused(&self) -> Error {
+        let is_shared = self.purpose != Purpose::Queue && !self.exchange.as_str().is_empty();
+        Error::Refused {
+            queue: if is_shared { format!("exchange:{}", self.exchange) } else { self.queue().to_string() },
+        }
+    }
+
     /// Returns the error for a missing destination queue.
     pub(crate) fn unroutable(&self) -> Error {
         let queue = match self.purpose {

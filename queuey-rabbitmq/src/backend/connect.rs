@@ -5,7 +5,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 #[cfg(doc)]
 use queuey_core::Error;
-use queuey_core::Result;
+use queuey_core::{__private::Spill, Result};
 use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
@@ -76,6 +76,7 @@ impl RabbitMqBackend {
     async fn open(addresses: Vec<Address>, options: RabbitMqOptions) -> Result<Self> {
         let options = options.with_parameters(&addresses[0].parameters);
         let dialler = Dialler {
+            repairs: false,
             addresses: addresses.into(),
             credentials: options.credentials.clone(),
             name: options.connection_name.clone(),
@@ -104,7 +105,12 @@ impl RabbitMqBackend {
         let (consuming, consumers) = (OnceCell::new(), Arc::default());
         Ok(RabbitMqBackend(Arc::new(Shared {
             rates: SideConnection::new("rates", &dialler, &context.closed),
-            intakes: SideConnection::new("sources", &dialler, &context.closed),
+            intakes: SideConnection::new(
+                "sources",
+                &Dialler { repairs: true, ..dialler.clone() },
+                &context.closed,
+            ),
+            intake_bodies: Arc::new(Spill::new(super::intakes::BODY_BUDGET)),
             other_node: SideConnection::new("streams", &dialler, &context.closed),
             context,
             dialler,

@@ -1,31 +1,53 @@
-//! Consumes intake queues. They have a connection of their own, because a message of another client may break it.
+//! Declares and consumes intake queues. They have a connection of their own, which repairs the frames of other clients.
 
-use std::{sync::Arc, time::Duration};
-
-use futures_util::{FutureExt, StreamExt};
-use lapin::{Consumer, options::BasicAckOptions, types::FieldTable};
+use lapin::types::{AMQPValue, FieldTable};
 use queuey_core::{
-    BoxFuture, Error, Result,
-    backend::{INTAKE_PREFETCH, Intake, IntakeConsumer, IntakeTransport},
-    events::{self, ExchangeKind},
+    BoxFuture, Error, QueueKind, Result,
+    backend::{INTAKE_PREFETCH, Intake, IntakeConsumer, IntakeOwner, IntakeTransport},
+    events::{self, Binding, ExchangeKind},
 };
-use tokio::time::timeout;
 
 use super::RabbitMqBackend;
 use crate::{
-    amqp::{channels::Channel, connection::Side, message::Message},
-    error::{describe, failure},
-    message::{Death, read_foreign},
-    topology::{DeclareError, declare_exchange, declare_intake},
+    amqp::{
+        connection::LiveConnection,
+        message::{Message, short_name},
+    },
+    consumer::intake::IntakeSubscription,
+    error::{Refusal, describe, failure},
+    message::Death,
+    topology::{DeclareError, declare_exchange, declare_intake, shard_consumer_arguments},
 };
 
-/// Maximum number of messages in a group. The broker delivers the next group while a worker moves this one.
-const MAX_GROUP: usize = INTAKE_PREFETCH as usize / 2;
-
-const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Size of the bodies that wait in memory, for all intake queues together.
+pub(super) const BODY_BUDGET: usize = 8 << 20;
 
 fn to_error(error: DeclareError) -> Error {
     error.into_error(|lost| failure(describe(&lost)))
+}
+
+/// Returns `true` for a quorum queue, and fails for a stream.
+///
+/// Only a stream takes a consumer with an offset. The refusal names the type of any other queue.
+async fn is_quorum(live: &LiveConnection, intake: &Intake) -> Result<bool> {
+    if intake.owner == IntakeOwner::Subscription {
+        return Ok(intake.queue.kind == QueueKind::Quorum);
+    }
+    let channel = live.channel().await.map_err(|error| failure(describe(&error)))?;
+    let mut arguments = FieldTable::default();
+    arguments.insert("x-stream-offset".into(), AMQPValue::LongString("next".into()));
+    match channel.consume(&intake.name, "", 1, arguments).await {
+        Ok(_consumer) => {
+            channel.close().await;
+            let why = "it is a stream, from which each worker would read only the messages that arrive while it runs; \
+                       bind a queue to its exchange instead";
+            Err(Error::InvalidQueue { name: intake.name.clone(), why: why.to_owned() })
+        }
+        Err(error) => match Refusal::of(&error) {
+            Some(refusal) => Ok(refusal.text.contains("rabbit_quorum_queue")),
+            None => Err(failure(describe(&error))),
+        },
+    }
 }
 
 impl IntakeTransport for RabbitMqBackend {
@@ -40,6 +62,10 @@ impl IntakeTransport for RabbitMqBackend {
     }
 
     fn declare_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async { self.bind_intake(intake).await?.into_iter().next().map_or(Ok(()), Err) })
+    }
+
+    fn bind_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Vec<Error>>> {
         Box::pin(self.with_timeout(async {
             let side = self.0.intakes.get().await?;
             declare_intake(&side.live.channels, intake, self.0.context.options.topology)
@@ -48,15 +74,50 @@ impl IntakeTransport for RabbitMqBackend {
         }))
     }
 
+    fn check_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.with_timeout(async {
+            if intake.owner != IntakeOwner::Subscription {
+                is_quorum(&self.0.intakes.get().await?.live, intake).await?;
+            }
+            Ok(())
+        }))
+    }
+
+    fn unbind<'a>(&'a self, queue: &'a str, binding: &'a Binding) -> BoxFuture<'a, Result<()>> {
+        Box::pin(self.with_timeout(async move {
+            let (side, failed) =
+                (self.0.intakes.get().await?, |error| to_error(DeclareError::of(error, queue)));
+            let (channel, exchange) =
+                (side.live.channel().await.map_err(failed)?, short_name(&binding.exchange)?);
+            let unbinding = channel.queue_unbind(
+                short_name(queue)?,
+                exchange,
+                short_name(&binding.key)?,
+                FieldTable::default(),
+            );
+            unbinding.await.map_err(failed)?;
+            channel.close().await;
+            Ok(())
+        }))
+    }
+
     fn consume_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Box<dyn IntakeConsumer>>> {
         Box::pin(self.with_timeout(async {
             let side = self.0.intakes.get().await?;
             let failed = |error| to_error(DeclareError::of(error, &intake.name));
+            // The broker's ack timeout would reorder the messages, as it would those of a shard.
+            let arguments = if is_quorum(&side.live, intake).await? {
+                shard_consumer_arguments()
+            } else {
+                FieldTable::default()
+            };
+            side.live.pace.enable();
             let channel = side.live.channel().await.map_err(failed)?;
-            let consuming = channel.consume(&intake.name, "", INTAKE_PREFETCH, FieldTable::default());
-            let (consumer, queue) = (consuming.await.map_err(failed)?, intake.name.clone());
-            Ok(Box::new(Subscription { queue, consumer, channel, side, last_tag: None })
-                as Box<dyn IntakeConsumer>)
+            let consumer =
+                channel.consume(&intake.name, "", INTAKE_PREFETCH, arguments).await.map_err(failed)?;
+            let subscription =
+                IntakeSubscription::new(&intake.name, (consumer, channel, side), &self.0.intake_bodies);
+            Ok(Box::new(subscription) as Box<dyn IntakeConsumer>)
         }))
     }
 
@@ -72,64 +133,6 @@ impl IntakeTransport for RabbitMqBackend {
             let death =
                 Death { queue, route, cause: "malformed", reason: "no job can hold the message", detail };
             services.publisher.publish(Message::malformed(message.into(), &death)?).await
-        })
-    }
-}
-
-struct Subscription {
-    queue: String,
-    consumer: Consumer,
-    channel: Channel,
-    side: Arc<Side>,
-    /// Tag of the last message that was returned and awaits its ack.
-    last_tag: Option<u64>,
-}
-
-impl IntakeConsumer for Subscription {
-    fn receive(&mut self) -> BoxFuture<'_, Result<Vec<events::Message>>> {
-        Box::pin(async {
-            let mut next = self.side.live.lost.run_until_cancelled(self.consumer.next()).await;
-            let mut messages = Vec::new();
-            loop {
-                let why = match next {
-                    Some(Some(Ok(delivery))) => {
-                        self.last_tag = Some(delivery.delivery_tag);
-                        messages.push(read_foreign(delivery));
-                        next = if messages.len() < MAX_GROUP {
-                            self.consumer.next().now_or_never()
-                        } else {
-                            None
-                        };
-                        continue;
-                    }
-                    None if !messages.is_empty() => return Ok(messages),
-                    Some(Some(Err(error))) => describe(&error),
-                    Some(None) => "the broker has cancelled it".to_owned(),
-                    None => "the connection is lost".to_owned(),
-                };
-                return Err(failure(format!("the consumer of queue `{}` has ended: {why}", self.queue)));
-            }
-        })
-    }
-
-    fn ack(&mut self) -> BoxFuture<'_, ()> {
-        Box::pin(async {
-            let Some(tag) = self.last_tag.take() else { return };
-            let acking = self.channel.basic_ack(tag, BasicAckOptions { multiple: true });
-            self.side.live.lost.run_until_cancelled(acking).await;
-        })
-    }
-
-    fn is_lost(&self) -> bool {
-        self.side.live.lost.is_cancelled() || !self.channel.status().connected()
-    }
-
-    fn close(self: Box<Self>) -> BoxFuture<'static, ()> {
-        Box::pin(async move {
-            // After a cancel, the broker would activate the next consumer before it requeues this one's messages.
-            let _ =
-                timeout(CLOSE_TIMEOUT, self.side.live.lost.run_until_cancelled(self.channel.close())).await;
-            drop(self);
         })
     }
 }

@@ -92,6 +92,7 @@ struct Shared {
     /// Connection for streams that have no replica on the node of the consume connection.
     other_node: SideConnection,
     intakes: SideConnection,
+    intake_bodies: Arc<queuey_core::__private::Spill>,
     shard_counts: shard_counts::ShardCounts,
     locks: Arc<locks::OwnLocks>,
     server: server::Server,

@@ -11,6 +11,7 @@ mod channel;
 mod end_reason;
 mod subscription;
 mod shards;
+pub(crate) mod intake;
 
 pub(crate) use shards::{ShardSubscription, read_latest_state};
 

@@ -27,13 +27,12 @@ impl Message {
             .with_delivery_mode(PERSISTENT)
             .with_message_id(event.job_id.to_string().into())
             .with_type(truncate_short(&event.job_type))
-            .with_timestamp(event.enqueued_at_ms / 1_000)
+            .with_timestamp(event.due_at_ms.unwrap_or(event.enqueued_at_ms) / 1_000)
+            // A quorum queue ranks a message without a priority above the priorities 0 to 3.
+            .with_priority(event.priority)
             .with_headers(headers.collect::<BTreeMap<_, _>>().into());
         if let Some(id) = &event.correlation_id {
             properties = properties.with_correlation_id(truncate_short(id));
-        }
-        if event.priority > 0 {
-            properties = properties.with_priority(event.priority);
         }
         Ok(Message {
             exchange: short_name(&route.exchange)?,

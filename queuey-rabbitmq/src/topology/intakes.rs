@@ -5,8 +5,9 @@ use lapin::{
     types::{AMQPValue, FieldTable},
 };
 use queuey_core::{
+    Error,
     backend::{Intake, IntakeOwner},
-    events::ExchangeKind,
+    events::{Binding, ExchangeKind},
 };
 
 use super::{
@@ -21,18 +22,22 @@ use crate::{
     options::TopologyMode,
 };
 
-/// Declares an intake queue with its bindings. Only checks that the queue exists in the mode `Verify`.
+/// Declares an intake queue with its bindings. Only checks that the queue exists in the mode `Verify`. Returns
+/// the errors of single bindings.
 pub(crate) async fn declare_intake(
     channels: &Channels,
     intake: &Intake,
     mode: TopologyMode,
-) -> Result<(), DeclareError> {
+) -> Result<Vec<Error>, DeclareError> {
     if mode == TopologyMode::Assume {
-        return Ok(());
+        return Ok(Vec::new());
     }
     let (mut channel, name) = (channels.take_spare(), short_name(&intake.name).map_err(local_refusal)?);
     let (may_declare, failed) =
         (mode == TopologyMode::Declare, |error| DeclareError::of(error, &intake.name));
+    if may_declare {
+        refuse_new_without_exchange(&mut channel, channels, intake).await?;
+    }
     if may_declare && intake.owner == IntakeOwner::Subscription {
         let spec = intake_spec(intake).map_err(local_refusal)?;
         declare_queue(ensure_channel(&mut channel, channels).await?, &spec).await?;
@@ -56,27 +61,61 @@ pub(crate) async fn declare_intake(
             found => drop(found?),
         }
     }
+    let mut errors = Vec::new();
     for binding in intake.bindings.iter().filter(|_| may_declare) {
-        if let Some(kind) = binding.declare {
-            declare_exchange(&mut channel, channels, &binding.exchange, kind).await?;
+        match bind(&mut channel, channels, intake, binding).await {
+            Err(DeclareError::Refused { error, .. }) => errors.push(error),
+            bound => bound?,
         }
-        let (exchange, key) = (short_name(&binding.exchange), short_name(&binding.key));
-        let (exchange, key) = (exchange.map_err(local_refusal)?, key.map_err(local_refusal)?);
-        let opened = ensure_channel(&mut channel, channels).await?;
-        let bound = opened.queue_bind(
-            name.clone(),
-            exchange,
-            key,
-            QueueBindOptions::default(),
-            FieldTable::default(),
-        );
-        bound.await.map_err(|error| match failed(error) {
-            DeclareError::Refused { missing: true, .. } => local_refusal(intake.missing_exchange(binding)),
-            other => other,
-        })?;
     }
     channels.keep_spare(channel);
+    Ok(errors)
+}
+
+/// Fails if the queue and one of its exchanges are missing. The queue must stay missing, so that the next start fails too.
+async fn refuse_new_without_exchange(
+    channel: &mut Option<Channel>,
+    channels: &Channels,
+    intake: &Intake,
+) -> Result<(), DeclareError> {
+    let is_missing =
+        |error| matches!(DeclareError::of(error, &intake.name), DeclareError::Refused { missing: true, .. });
+    let is_declared =
+        |exchange| intake.bindings.iter().any(|it| it.exchange == exchange && it.declare.is_some());
+    for binding in intake.bindings.iter().filter(|binding| !is_declared(binding.exchange.clone())) {
+        let name = short_name(&intake.name).map_err(local_refusal)?;
+        if !ensure_channel(channel, channels).await?.declare_passive(name).await.is_err_and(is_missing) {
+            break;
+        }
+        let exchange = short_name(&binding.exchange).map_err(local_refusal)?;
+        let passive = ExchangeDeclareOptions { passive: true, ..ExchangeDeclareOptions::default() };
+        let opened = ensure_channel(channel, channels).await?;
+        let found =
+            opened.exchange_declare(exchange, lapin::ExchangeKind::Direct, passive, FieldTable::default());
+        if found.await.is_err_and(is_missing) {
+            return Err(local_refusal(intake.missing_exchange(binding)));
+        }
+    }
     Ok(())
+}
+
+async fn bind(
+    channel: &mut Option<Channel>,
+    channels: &Channels,
+    intake: &Intake,
+    binding: &Binding,
+) -> Result<(), DeclareError> {
+    if let Some(kind) = binding.declare {
+        declare_exchange(channel, channels, &binding.exchange, kind).await?;
+    }
+    let [name, exchange, key] =
+        [&*intake.name, &binding.exchange, &binding.key].map(|name| short_name(name).map_err(local_refusal));
+    let opened = ensure_channel(channel, channels).await?;
+    let bound = opened.queue_bind(name?, exchange?, key?, QueueBindOptions::default(), FieldTable::default());
+    bound.await.map_err(|error| match DeclareError::of(error, &intake.name) {
+        DeclareError::Refused { missing: true, .. } => local_refusal(intake.missing_exchange(binding)),
+        other => other,
+    })
 }
 
 fn arguments(intake: &Intake) -> FieldTable {

@@ -42,6 +42,8 @@ pub(crate) struct Dialler {
     pub(crate) timeout: Duration,
     /// Heartbeat interval in seconds.
     pub(crate) heartbeat: u16,
+    /// True if the connections receive the messages of other programs, whose frames may need a repair.
+    pub(crate) repairs: bool,
     pub(crate) last: LastAddress,
     pub(crate) failed: FailedAddresses,
     pub(crate) unresponsive: Unresponsive,
@@ -223,7 +225,7 @@ impl Dialler {
         let properties = ConnectionProperties::default().with_connection_name(self.name.as_str().into());
         let tls = address.read_tls_config().await?;
         let socket = Socket::default();
-        let (opened, paced) = (socket.clone(), pace.clone());
+        let (opened, paced, repairs) = (socket.clone(), pace.clone(), self.repairs);
         let guard = ShutdownOnDrop(Some(socket));
         let uri = address.uri(self.heartbeat);
         let dialling = Connection::connector(
@@ -242,7 +244,7 @@ impl Dialler {
                     }
                 };
                 tokio::select! {
-                    stream = opening => Ok(AsyncTcpStream::Plain(Inbound::new(stream?, paced.clone()))),
+                    stream = opening => Ok(AsyncTcpStream::Plain(Inbound::new(stream?, paced.clone(), repairs))),
                     () = opened.shutdown.cancelled() => Err(io::Error::from(io::ErrorKind::TimedOut).into()),
                 }
             },
@@ -334,6 +336,7 @@ mod tests {
         let timeout = Duration::from_millis(400);
         let address = Address::parse("amqp://several").expect("an address");
         let dialler = Dialler {
+            repairs: false,
             addresses: vec![address.clone()].into(),
             credentials: None,
             name: "test".to_owned(),

@@ -14,7 +14,10 @@ use async_rs::{Runtime, Tokio, traits::Reactor, util::RuntimeParts};
 use futures_util::{AsyncRead, AsyncWrite, Stream};
 use lapin::tcp::AsyncTcpStream;
 
-use super::pace::{Frames, Pace};
+use super::{
+    pace::{Frames, Pace},
+    repair::Repair,
+};
 
 type Socket = AsyncTcpStream<<Tokio as Reactor>::TcpStream>;
 
@@ -22,11 +25,13 @@ pub(super) struct Inbound {
     socket: Socket,
     frames: Frames,
     pace: Arc<Pace>,
+    /// `None` unless the connection receives the messages of other programs.
+    repair: Option<Repair>,
 }
 
 impl Inbound {
-    pub(super) fn new(socket: Socket, pace: Arc<Pace>) -> Self {
-        Inbound { socket, frames: Frames::default(), pace }
+    pub(super) fn new(socket: Socket, pace: Arc<Pace>, repairs: bool) -> Self {
+        Inbound { socket, frames: Frames::default(), pace, repair: repairs.then(Repair::default) }
     }
 }
 
@@ -36,11 +41,19 @@ impl AsyncRead for Inbound {
         cx: &mut Context<'_>,
         buffer: &mut [u8],
     ) -> Poll<io::Result<usize>> {
-        let size = ready!(Pin::new(&mut self.socket).poll_read(cx, buffer))?;
-        if let bodies @ 1.. = self.frames.count_bodies(&buffer[..size]) {
-            self.pace.on_read(bodies);
+        loop {
+            if let Some(size @ 1..) = self.repair.as_mut().map(|repair| repair.take(buffer)) {
+                return Poll::Ready(Ok(size));
+            }
+            let size = ready!(Pin::new(&mut self.socket).poll_read(cx, buffer))?;
+            if let bodies @ 1.. = self.frames.count_bodies(&buffer[..size]) {
+                self.pace.on_read(bodies);
+            }
+            match self.repair.as_mut().filter(|_| size > 0) {
+                Some(repair) => repair.add(&buffer[..size]),
+                None => return Poll::Ready(Ok(size)),
+            }
         }
-        Poll::Ready(Ok(size))
     }
 }
 

@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 mod report;
 mod peer;
 mod pace;
+mod repair;
 mod inbound;
 mod dial;
 mod outage;

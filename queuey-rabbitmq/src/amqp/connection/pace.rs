@@ -8,7 +8,7 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex};
 
 /// Size of the bodies that may wait for their consumers.
-const MAX_LEAD: usize = 16 << 20;
+const MAX_LEAD: usize = 8 << 20;
 
 /// Time after which reading continues although no consumer takes a delivery. A consumer may wait for a reply behind
 /// the deliveries, and those of a closed channel are never taken.

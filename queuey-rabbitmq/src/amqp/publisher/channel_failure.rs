@@ -40,12 +40,18 @@ fn fail_causes(left: UnconfirmedPublishes, alone: bool) -> Attribution {
         return Attribution { to_republish, forbidden: None };
     };
     let of_channel = error.is_amqp_soft_error();
-    // An error that names the exchange of a delay level affects only the messages for that exchange.
-    let is_named = |request: &PublishRequest| {
-        let exchange = &request.message.exchange;
-        !exchange.as_str().is_empty() && refusal.text.contains(&format!("'{exchange}'"))
-    };
     let is_forbidden = refusal.code == ACCESS_REFUSED;
+    let is_of_topic = is_forbidden && refusal.text.contains("access to topic '");
+    // An error that names an exchange, or one routing key of it, affects only those messages.
+    let is_named = |request: &PublishRequest| {
+        let (exchange, key) = (&request.message.exchange, &request.message.key);
+        let name = if is_of_topic {
+            format!("topic '{key}' in exchange '{exchange}'")
+        } else {
+            format!("'{exchange}'")
+        };
+        !exchange.as_str().is_empty() && refusal.text.contains(&name)
+    };
     if of_channel && (refusal.is_missing() || is_forbidden && to_republish.iter().any(is_named)) {
         to_republish.iter_mut().filter(|request| is_named(request)).for_each(|request| {
             let why = if is_forbidden { refusal.access_refused() } else { request.message.unroutable() };
@@ -54,7 +60,8 @@ fn fail_causes(left: UnconfirmedPublishes, alone: bool) -> Attribution {
         to_republish.retain(|request| !request.is_finished());
         return Attribution { to_republish, forbidden: None };
     }
-    if of_channel && is_forbidden {
+    // The broker shortens a long text, so only isolation finds the message of such a key.
+    if of_channel && is_forbidden && !is_of_topic {
         // The default exchange is forbidden, so all requests fail.
         to_republish.iter_mut().for_each(|request| request.refuse(refusal.access_refused()));
         return Attribution { to_republish: Vec::new(), forbidden: Some(refusal) };
@@ -84,6 +91,7 @@ fn fail_causes(left: UnconfirmedPublishes, alone: bool) -> Attribution {
 fn refusal_error(request: &PublishRequest, refusal: &Refusal, error: &lapin::Error) -> Error {
     match refusal.too_large() {
         Some((size, limit)) => Error::TooLarge { size, limit },
+        None if refusal.code == ACCESS_REFUSED => refusal.access_refused(),
         None => {
             let queue = request.message.queue();
             failure(format!("the broker refused a message for queue `{queue}`: {}", describe(error)))

@@ -14,7 +14,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use queuey_core::Error;
 use tokio_util::sync::ReusableBoxFuture;
 use uuid::Uuid;
 
@@ -231,7 +230,7 @@ impl Publish {
         if self.state == State::Acked {
             self.request.complete(Ok(()));
         } else {
-            self.request.refuse(Error::Refused { queue: self.request.message.queue().to_string() });
+            self.request.refuse(self.request.message.refused());
         }
     }
 }

@@ -8,6 +8,8 @@ use std::{
 
 use proptest::{collection::vec, prelude::*, sample::Index};
 
+use queuey_core::Error;
+
 use super::{super::channel_failure::attribute_failure, *};
 use crate::amqp::connection::not_connected;
 

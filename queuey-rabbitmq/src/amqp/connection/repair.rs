@@ -1,0 +1,261 @@
+//! Repairs the frames of other programs' messages. No I/O.
+//!
+//! lapin ends its connection at a short string that is no UTF-8, and at a frame above the agreed size. It also parses
+//! nested headers without a limit. The broker passes all of these on.
+
+use std::fmt::Write;
+
+use tracing::warn;
+use uuid::Uuid;
+
+use super::pace::FRAME_HEAD;
+
+const METHOD_FRAME: u8 = 1;
+const HEADER_FRAME: u8 = 2;
+
+/// Numbers of the class and the method.
+const TUNE: [u8; 4] = [0, 10, 0, 30];
+const DELIVER: [u8; 4] = [0, 60, 0, 60];
+
+/// Size of a content header up to its flags.
+const HEADER_START: usize = 12;
+
+/// The flag of the headers among the properties.
+const HEADERS: u16 = 1 << 13;
+
+/// Depth from which a table or an array becomes void.
+const MAX_DEPTH: usize = 64;
+
+/// The frames of one connection, on their way to lapin.
+#[derive(Default)]
+pub(super) struct Repair {
+    /// The beginning of the next frame.
+    input: Vec<u8>,
+    output: Vec<u8>,
+    /// Size of the part of `output` that lapin has.
+    taken: usize,
+    /// The broker's largest frame. Zero for no limit.
+    frame_max: usize,
+}
+
+impl Repair {
+    /// Adds bytes of the socket. Call it only after [`take`](Self::take) has returned zero.
+    pub(super) fn add(&mut self, bytes: &[u8]) {
+        let mut input = std::mem::take(&mut self.input);
+        input.extend(bytes);
+        self.output.clear();
+        self.taken = 0;
+        let mut rest = &input[..];
+        while let [kind, _, _, a, b, c, d, ..] = *rest {
+            // A broker that refuses the protocol replies with other bytes.
+            let is_frame = kind <= 8;
+            let size = if is_frame {
+                FRAME_HEAD + u32::from_be_bytes([a, b, c, d]) as usize + 1
+            } else {
+                rest.len()
+            };
+            let Some((frame, next)) = rest.split_at_checked(size) else { break };
+            self.add_frame(frame);
+            rest = next;
+        }
+        input.drain(..input.len() - rest.len());
+        self.input = input;
+    }
+
+    /// Moves repaired bytes to `buffer`, and returns their number.
+    pub(super) fn take(&mut self, buffer: &mut [u8]) -> usize {
+        let size = buffer.len().min(self.output.len() - self.taken);
+        buffer[..size].copy_from_slice(&self.output[self.taken..][..size]);
+        self.taken += size;
+        size
+    }
+
+    fn add_frame(&mut self, frame: &[u8]) {
+        let (start, payload) =
+            (self.output.len(), frame.get(FRAME_HEAD..frame.len() - 1).unwrap_or_default());
+        if let (METHOD_FRAME, Some([_, _, a, b, c, d, ..])) = (frame[0], payload.strip_prefix(&TUNE)) {
+            self.frame_max = u32::from_be_bytes([*a, *b, *c, *d]) as usize;
+        }
+        for keeps_headers in [true, false] {
+            let mut copy = Fields { from: payload, to: &mut self.output };
+            copy.to.extend(&frame[..3]);
+            let copied = match frame[0] {
+                METHOD_FRAME if payload.starts_with(&DELIVER) => copy.sized(Fields::delivery),
+                HEADER_FRAME => copy.sized(|copy| copy.properties(keeps_headers)),
+                _ => break,
+            };
+            self.output.extend(frame.last());
+            if copied.is_some() && (self.frame_max == 0 || self.output.len() - start <= self.frame_max) {
+                return;
+            }
+            if keeps_headers {
+                warn!("the headers of a message are too large or unreadable; it is read without them");
+            }
+            self.output.truncate(start);
+        }
+        self.output.truncate(start);
+        self.output.extend(frame);
+    }
+}
+
+/// Copies the fields of a frame. Each method returns `None` if its field is malformed.
+struct Fields<'a, 'b> {
+    from: &'a [u8],
+    to: &'b mut Vec<u8>,
+}
+
+impl<'a> Fields<'a, '_> {
+    fn delivery(&mut self) -> Option<()> {
+        self.fixed(DELIVER.len())?;
+        self.text(None)?;
+        self.fixed(9)?;
+        self.text(None)?;
+        // The other words of a routing key must still match their patterns.
+        self.text(Some(b'.'))
+    }
+
+    fn properties(&mut self, keeps_headers: bool) -> Option<()> {
+        self.fixed(HEADER_START)?;
+        let flags = u16::from_be_bytes(self.read(2)?.try_into().ok()?);
+        self.to.extend((if keeps_headers { flags } else { flags & !HEADERS }).to_be_bytes());
+        (2..16).rev().filter(|bit| flags & (1 << bit) != 0).try_for_each(|bit| match bit {
+            13 if keeps_headers => self.entries(true, 0),
+            13 => self.read_long().map(drop),
+            11 | 12 => self.fixed(1),
+            6 => self.fixed(8),
+            _ => self.text(None),
+        })
+    }
+
+    /// Copies a table, or an array unless it `has_names`.
+    fn entries(&mut self, has_names: bool, depth: usize) -> Option<()> {
+        Fields { from: self.read_long()?, to: self.to }.sized(|inner| {
+            while !inner.from.is_empty() {
+                if has_names {
+                    inner.text(None)?;
+                }
+                inner.value(depth)?;
+            }
+            Some(())
+        })
+    }
+
+    fn value(&mut self, depth: usize) -> Option<()> {
+        let kind = self.read(1)?[0];
+        if matches!(kind, b'F' | b'A') && depth >= MAX_DEPTH {
+            self.to.push(b'V');
+            return self.read_long().map(drop);
+        }
+        self.to.push(kind);
+        match kind {
+            b'V' => Some(()),
+            b't' | b'b' | b'B' => self.fixed(1),
+            b's' | b'u' => self.fixed(2),
+            b'I' | b'i' | b'f' => self.fixed(4),
+            b'D' => self.fixed(5),
+            b'l' | b'L' | b'd' | b'T' => self.fixed(8),
+            b'S' | b'x' => {
+                Fields { from: self.read_long()?, to: self.to }.sized(|inner| inner.fixed(inner.from.len()))
+            }
+            b'F' | b'A' => self.entries(kind == b'F', depth + 1),
+            _ => None,
+        }
+    }
+
+    /// Copies a short string. Each part between two `separator`s that is no UTF-8 becomes hexadecimal digits.
+    fn text(&mut self, separator: Option<u8>) -> Option<()> {
+        let size = self.read(1)?[0];
+        let bytes = self.read(size.into())?;
+        let repaired = str::from_utf8(bytes).is_err().then(|| {
+            let parts = bytes.split(|byte| Some(*byte) == separator);
+            let text = Vec::from_iter(
+                parts.map(|part| str::from_utf8(part).map_or_else(|_| hex(part), str::to_owned)),
+            );
+            Some(text.join("."))
+                .filter(|text| text.len() <= u8::MAX.into())
+                .unwrap_or_else(|| hex(Uuid::new_v5(&Uuid::nil(), bytes).as_bytes()))
+        });
+        let bytes = repaired.as_ref().map_or(bytes, String::as_bytes);
+        self.to.push(bytes.len() as u8);
+        self.to.extend(bytes);
+        Some(())
+    }
+
+    /// Writes the size of what `copy` writes, and then that.
+    fn sized(&mut self, copy: impl FnOnce(&mut Self) -> Option<()>) -> Option<()> {
+        let start = self.to.len();
+        self.to.extend([0; 4]);
+        copy(self)?;
+        let size = u32::try_from(self.to.len() - start - 4).ok()?;
+        self.to[start..start + 4].copy_from_slice(&size.to_be_bytes());
+        Some(())
+    }
+
+    fn fixed(&mut self, size: usize) -> Option<()> {
+        self.read(size).map(|bytes| self.to.extend(bytes))
+    }
+
+    fn read_long(&mut self) -> Option<&'a [u8]> {
+        let size = u32::from_be_bytes(self.read(4)?.try_into().ok()?);
+        self.read(size as usize)
+    }
+
+    fn read(&mut self, size: usize) -> Option<&'a [u8]> {
+        self.from.split_off(..size)
+    }
+}
+
+fn hex(bytes: &[u8]) -> String {
+    bytes.iter().fold(String::new(), |mut text, byte| {
+        let _ = write!(text, "{byte:02x}");
+        text
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use lapin::protocol::basic::parse_properties;
+
+    use super::*;
+
+    fn long(bytes: &[u8]) -> Vec<u8> {
+        [&(bytes.len() as u32).to_be_bytes(), bytes].concat()
+    }
+
+    fn short(random: &mut fastrand::Rng) -> Vec<u8> {
+        let size = random.u8(..) >> random.u8(..8);
+        [size].into_iter().chain((0..size).map(|_| random.u8(..))).collect()
+    }
+
+    #[test]
+    fn lapin_parses_any_properties_however_the_bytes_arrive() {
+        for seed in 0..300 {
+            let random = &mut fastrand::Rng::with_seed(seed);
+            let nested =
+                (0..random.usize(..300)).fold(vec![b'V'], |inner, _| [&b"A"[..], &long(&inner)].concat());
+            let odd = [random.choice(*b"tbB?").unwrap(), 1];
+            let headers = long(&[short(random), nested, short(random), odd.into()].concat());
+            let flags = ((1u16 << 15) | HEADERS | (1 << 10) | (1 << 6)).to_be_bytes();
+            let payload = [
+                vec![0; HEADER_START],
+                flags.into(),
+                short(random),
+                headers,
+                short(random),
+                7u64.to_be_bytes().into(),
+            ];
+            let frame = [&[HEADER_FRAME, 0, 1][..], &long(&payload.concat()), &[0xce]].concat();
+            let (mut repair, mut output, mut buffer) = (Repair::default(), Vec::new(), [0; 100]);
+            for chunk in frame.chunks(random.usize(1..500)) {
+                repair.add(chunk);
+                while let size @ 1.. = repair.take(&mut buffer) {
+                    output.extend_from_slice(&buffer[..size]);
+                }
+            }
+            let (rest, properties) = parse_properties(&output[FRAME_HEAD + HEADER_START..]).unwrap();
+            assert_eq!((rest, *properties.timestamp()), (&[0xce][..], Some(7)), "seed {seed}");
+            assert_eq!(output[3..FRAME_HEAD], ((output.len() - 8) as u32).to_be_bytes(), "seed {seed}");
+            assert_eq!(properties.headers().is_some(), odd[0] != b'?', "seed {seed}");
+        }
+    }
+}

@@ -1,0 +1,119 @@
+//! The subscription to an intake queue. A task takes each delivery at once, so that large bodies can wait in a file.
+
+use std::{sync::Arc, time::Duration};
+
+use futures_util::StreamExt;
+use lapin::{Consumer, message::Delivery, options::BasicAckOptions};
+use queuey_core::{
+    __private::{BodyPlace, Spill},
+    BoxFuture, Result,
+    backend::{INTAKE_PREFETCH, IntakeConsumer},
+    events::Message,
+};
+use tokio::{sync::mpsc, time::timeout};
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::{
+    amqp::{channels::Channel, connection::Side},
+    error::{describe, failure},
+    message::read_foreign,
+};
+
+/// Maximum number of messages in a group. The broker delivers the next group while a worker moves this one.
+const MAX_GROUP: usize = INTAKE_PREFETCH as usize / 2;
+
+/// Size from which a group takes no further message.
+const MAX_GROUP_BYTES: usize = 512 << 10;
+
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A delivery with the place of its body, or the reason for the end of the consumer.
+type Arrival = Result<(Delivery, BodyPlace), String>;
+
+pub(crate) struct IntakeSubscription {
+    queue: String,
+    arrivals: mpsc::UnboundedReceiver<Arrival>,
+    /// The task that owns the consumer, and ends with it.
+    task: AbortOnDropHandle<()>,
+    channel: Channel,
+    side: Arc<Side>,
+    bodies: Arc<Spill>,
+    /// Tag of the last message that was returned and awaits its ack.
+    last_tag: Option<u64>,
+}
+
+impl IntakeSubscription {
+    pub(crate) fn new(
+        queue: &str,
+        (mut consumer, channel, side): (Consumer, Channel, Arc<Side>),
+        bodies: &Arc<Spill>,
+    ) -> Self {
+        let ((sender, arrivals), live) = (mpsc::unbounded_channel(), side.live.clone());
+        let (name, spill) = (queue.to_owned(), bodies.clone());
+        let task = AbortOnDropHandle::new(tokio::spawn(async move {
+            let why = loop {
+                let mut delivery = match live.lost.run_until_cancelled(consumer.next()).await {
+                    Some(Some(Ok(delivery))) => delivery,
+                    Some(Some(Err(error))) => break describe(&error),
+                    Some(None) => break "the broker has cancelled it".to_owned(),
+                    None => break "the connection is lost".to_owned(),
+                };
+                let place = spill.add(&name, &delivery.data);
+                live.pace.on_taken(delivery.data.len());
+                if place.moved_bytes() > 0 {
+                    delivery.data = Vec::new();
+                }
+                let _ = sender.send(Ok((delivery, place)));
+            };
+            let _ = sender.send(Err(why));
+        }));
+        let (queue, bodies) = (queue.to_owned(), bodies.clone());
+        IntakeSubscription { queue, arrivals, task, channel, side, bodies, last_tag: None }
+    }
+}
+
+impl IntakeConsumer for IntakeSubscription {
+    fn receive(&mut self) -> BoxFuture<'_, Result<Vec<Message>>> {
+        Box::pin(async {
+            let first = self.arrivals.recv().await.unwrap_or_else(|| Err("its task has ended".to_owned()));
+            let (mut next, mut messages, mut bytes) = (Some(first), Vec::new(), 0);
+            let ended = |why| failure(format!("the consumer of queue `{}` has ended: {why}", self.queue));
+            while let Some(arrival) = next {
+                let (mut delivery, place) = arrival.map_err(ended)?;
+                let body =
+                    place.read().map_err(|error| ended(format!("its temporary file fails: {error}")))?;
+                delivery.data = body.unwrap_or(delivery.data);
+                (self.last_tag, bytes) = (Some(delivery.delivery_tag), bytes + delivery.data.len());
+                messages.push(read_foreign(delivery));
+                let has_room = messages.len() < MAX_GROUP && bytes < MAX_GROUP_BYTES;
+                next = has_room.then(|| self.arrivals.try_recv().ok()).flatten();
+            }
+            Ok(messages)
+        })
+    }
+
+    fn ack(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            let Some(tag) = self.last_tag.take() else { return };
+            let acking = self.channel.basic_ack(tag, BasicAckOptions { multiple: true });
+            self.side.live.lost.run_until_cancelled(acking).await;
+        })
+    }
+
+    fn is_lost(&self) -> bool {
+        self.task.is_finished() || self.side.live.lost.is_cancelled() || !self.channel.status().connected()
+    }
+
+    fn problem(&self) -> Option<String> {
+        self.bodies.failure()
+    }
+
+    fn close(self: Box<Self>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            // After a cancel, the broker would activate the next consumer before it requeues this one's messages.
+            let _ =
+                timeout(CLOSE_TIMEOUT, self.side.live.lost.run_until_cancelled(self.channel.close())).await;
+            drop(self);
+        })
+    }
+}
