@@ -5,6 +5,7 @@ use std::{collections::HashMap, fmt, sync::Arc, time::Duration};
 use queuey_core::{
     __private::{aliases, read_payload, requeue_after, tracking},
     DeadLetter, Envelope, Job, JobContext, JobError, JobErrorKind, JobResult, Layer, Next,
+    events::BODY_HASH_KEY,
 };
 use sqlx::{Pool, Transaction};
 use tokio::time::timeout;
@@ -163,7 +164,11 @@ impl<DB: Database> Once<DB> {
         let job = ctx.job_type;
         let known = self.keys.get(job).map_or(&[][..], Vec::as_slice);
         let own = known.iter().rfind(|(owner, _)| owner.owns(ctx.queue));
-        let Some((_, read)) = own.or(known.last()) else { return Ok(Identity { key: by_id(), owner: None }) };
+        let Some((_, read)) = own.or(known.last()) else {
+            let key =
+                ctx.metadata.get(BODY_HASH_KEY).into_iter().fold(by_id(), |id, hash| format!("{id}/{hash}"));
+            return Ok(Identity { key, owner: None });
+        };
         let key = read(ctx.raw_payload().ok_or(Error::MissingLayer { job })?)
             .ok_or(Error::UnreadableKey { job })?;
         Ok(Identity { key, owner: Some(Owner::on(ctx.queue, own.map(|(owner, _)| *owner))) })

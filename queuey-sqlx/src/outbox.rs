@@ -139,7 +139,8 @@ impl<Q: QueueSet> Outbox<Q> {
         self.insert(tx, envelopes, delay, self.max_job_size).await.map(|()| ids)
     }
 
-    /// Adds an event for other services, and returns its `message-id`. Events keep no order.
+    /// Adds an event for other services, and returns its `message-id`. Events with the same
+    /// [order key](Event::event_order) keep their order.
     pub async fn publish<E: Event>(
         &self,
         tx: &mut Transaction<'_, impl Database>,
@@ -156,7 +157,10 @@ impl<Q: QueueSet> Outbox<Q> {
         options: EnqueueOptions,
     ) -> Result<Uuid> {
         let (mut envelope, delay) = options.into_event(event, &self.hooks)?;
-        rows::EVENT_LABEL.clone_into(&mut envelope.queue);
+        // An event with an order keeps its place after a failure, so each exchange of such events has its own lane.
+        if envelope.event_route().is_none_or(|route| route.order.is_none()) {
+            rows::EVENT_LABEL.clone_into(&mut envelope.queue);
+        }
         let id = envelope.job_id;
         self.insert(tx, vec![envelope], delay, self.max_job_size).await.map(|()| id)
     }

@@ -66,6 +66,8 @@ pub(crate) struct Selection {
     pub(crate) scope: Option<String>,
     /// `None` for any label.
     pub(crate) only: Option<Vec<String>>,
+    /// True if the labels of all events count as part of `only`.
+    pub(crate) has_events: bool,
     pub(crate) except: Vec<String>,
 }
 
@@ -78,6 +80,13 @@ impl Selection {
         Ok(Selection { scope: scope.filter(|_| is_migrated).map(str::to_owned), ..Selection::default() })
     }
 
+    /// Returns the part of this selection that has one of `labels`.
+    pub(crate) fn within(&self, mut labels: Vec<String>) -> Self {
+        let is_event = |label: &String| self.has_events && label.starts_with(EVENT_LABEL);
+        labels.retain(|label| is_event(label) || self.only.as_ref().is_none_or(|own| own.contains(label)));
+        Selection { scope: self.scope.clone(), only: Some(labels), ..Selection::default() }
+    }
+
     /// Appends the selection's values, and returns its conditions, each after an `and`.
     pub(crate) fn conditions<'a, DB: Database>(&'a self, values: &mut Vec<Value<'a>>) -> String {
         let mut sql = String::new();
@@ -86,7 +95,8 @@ impl Selection {
             sql += " and scope = ?";
         }
         if let Some(only) = &self.only {
-            sql += &format!(" and {} in {}", DB::LABEL, list(values, only));
+            let events = self.has_events.then(|| format!(" or {} like '{EVENT_LABEL}%'", DB::LABEL));
+            sql += &format!(" and ({} in {}{})", DB::LABEL, list(values, only), events.unwrap_or_default());
         }
         if !self.except.is_empty() {
             sql += &format!(" and {} not in {}", DB::LABEL, list(values, &self.except));
@@ -95,7 +105,7 @@ impl Selection {
     }
 }
 
-/// The label of all events, so that a relay finds them without knowing their exchanges.
+/// The label of the events without an order. Those with an order have their exchange behind it.
 pub(crate) const EVENT_LABEL: &str = "exchange:";
 
 /// Returns the label of the rows of a queue.

@@ -49,7 +49,7 @@ pub async fn examine_outbox(
 /// Returns the queues that have to exist on the broker. A name with a backslash is escaped, and is left out.
 fn queues_to_check<'a>(survey: &'a OutboxSurvey, known: &[QueueConfig]) -> BTreeSet<&'a str> {
     let is_drained = |name: &str| known.iter().any(|queue| queue.drains.as_deref() == Some(name));
-    let names = survey.queues.iter().map(|rows| &*rows.queue).filter(|name| *name != EVENT_LABEL);
+    let names = survey.queues.iter().map(|rows| &*rows.queue).filter(|name| !name.starts_with(EVENT_LABEL));
     names
         .filter(|name| {
             (1..=MAX_NAME_BYTES).contains(&name.len()) && !name.contains('\\') && !is_drained(name)

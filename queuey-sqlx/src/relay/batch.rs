@@ -20,7 +20,7 @@ use uuid::Uuid;
 
 use super::{
     Relay,
-    judge::{Case, judge},
+    judge::{Case, is_partly_delivered, judge},
     lanes::{Flow, Flows, Task},
     routes::Routes,
 };
@@ -88,8 +88,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         let closed = self.state.lanes.lock().closed_to(task, Instant::now());
         selection.except = closed.iter().flat_map(|lane| routes.labels(lane)).collect();
         if let Task::Side(lane) = task {
-            let is_own = |label: &String| selection.only.as_ref().is_none_or(|own| own.contains(label));
-            selection.only = Some(routes.labels(lane).into_iter().filter(is_own).collect());
+            selection = selection.within(routes.labels(lane));
         }
         let (due, has_more) = rows::take_due::<DB>(&mut tx, &selection, self.batch_size).await?;
         let flows = Flows { closed, has_more, ..Flows::default() };
@@ -149,7 +148,8 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             routes.readdress(&mut job, row.tries > 0);
             let lane =
                 lanes.entry(take(&mut row.label)).or_insert_with_key(|label| routes.lane(label)).clone();
-            entries.push(Entry { row, lane, key: job.order_key(), job });
+            let key = job.order_key().or_else(|| job.event_route()?.order);
+            entries.push(Entry { row, lane, key, job });
         }
         outcomes.flows.lanes = lanes.into_values().map(|lane| (lane, Default::default())).collect();
         entries
@@ -177,11 +177,12 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
                     continue;
                 };
                 first_error.get_or_insert_with(|| describe(&error));
-                if key.is_some() {
+                if key.is_some() && !is_partly_delivered(&error) {
                     entries.retain(|entry| (&entry.lane, &entry.key) != (&lane, &key));
                 }
                 outcomes.worsen(&lane, Flow::Slow);
-                outcomes.fail(&lane, error, self.case(&row, key.is_some()));
+                let is_event = lane.starts_with(rows::EVENT_LABEL);
+                outcomes.fail(&lane, error, Case { is_event, ..self.case(&row, key.is_some()) });
             }
         }
         for entry in entries {
@@ -197,6 +198,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         Case {
             row,
             has_key,
+            is_event: false,
             is_contested: self.state.is_contested.load(Relaxed),
             retry_pause: self.retry_pause,
         }
@@ -224,11 +226,9 @@ async fn leave_overtaking<DB: Database>(
     let last_due = entries.iter().filter(|entry| entry.key.is_some());
     let last_due = BTreeMap::from_iter(last_due.map(|entry| (entry.lane.clone(), entry.row.due_at)));
     for (lane, due_at) in last_due {
-        let is_own = |label: &String| selection.only.as_ref().is_none_or(|own| own.contains(label));
-        let only = Some(routes.labels(&lane).into_iter().filter(is_own).collect());
         let own = entries.iter().filter(|entry| entry.lane == lane).map(|entry| entry.row.id);
         let own: HashSet<_> = own.chain(outcomes.failed.iter().map(|malformed| malformed.0)).collect();
-        let of_lane = Selection { scope: selection.scope.clone(), only, except: Vec::new() };
+        let of_lane = selection.within(routes.labels(&lane));
         let oldest = rows::oldest::<DB>(connection, &of_lane, Some(due_at), own.len()).await?;
         let free: HashSet<_> = oldest.into_iter().take_while(|id| own.contains(id)).collect();
         let count = entries.len();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use queuey_core::Error;
 
-use crate::rows::{DueRow, Penalty};
+use crate::rows::{DueRow, EVENT_LABEL, Penalty};
 
 /// Number of permanent failures after which a row is set aside.
 const MAX_TRIES: i64 = 10;
@@ -12,11 +12,20 @@ const MAX_TRIES: i64 = 10;
 /// The same number for a row that keeps its place. Its pauses don't grow, so it needs more tries for the same time.
 const MAX_TRIES_IN_PLACE: i64 = 1 << (MAX_TRIES - 1);
 
+/// Number of steps in which the pause of an unconfirmed event grows.
+const MAX_UNCONFIRMED_STEPS: i64 = 5;
+
+/// Returns `true` if one subscriber has refused an event that the others may have.
+pub(super) fn is_partly_delivered(error: &Error) -> bool {
+    matches!(error, Error::Refused { queue } if queue.starts_with(EVENT_LABEL))
+}
+
 /// Inputs of [`judge`] besides the error.
 #[derive(Clone, Copy)]
 pub(super) struct Case<'a> {
     pub(super) row: &'a DueRow,
     pub(super) has_key: bool,
+    pub(super) is_event: bool,
     /// True if the relay of another virtual host may have the row's queue.
     pub(super) is_contested: bool,
     pub(super) retry_pause: Duration,
@@ -25,10 +34,17 @@ pub(super) struct Case<'a> {
 /// Returns the penalty for an error, or for a malformed row with `None`.
 pub(super) fn judge(
     error: Option<&Error>,
-    Case { row, has_key, is_contested, retry_pause }: Case<'_>,
+    Case { row, has_key, is_event, is_contested, retry_pause }: Case<'_>,
 ) -> Penalty {
     let failures = row.tries.saturating_add(1).max(1);
+    // Each try of an event repeats it for the healthy subscribers, so its pauses grow faster.
+    let event_pause =
+        |most| Penalty::Pause(retry_pause.saturating_mul(3u32.pow(failures.min(most) as u32 - 1)));
     let keeps_place = match error {
+        Some(error) if is_partly_delivered(error) && failures >= MAX_TRIES => return Penalty::SetAside,
+        Some(error) if is_partly_delivered(error) => return event_pause(MAX_TRIES),
+        // One subscriber may have no leader, or the connection may have failed before any delivery.
+        Some(Error::Unconfirmed { .. }) if is_event && !has_key => return event_pause(MAX_UNCONFIRMED_STEPS),
         Some(
             Error::NotConnected
             | Error::Blocked { .. }
@@ -54,7 +70,10 @@ mod tests {
 
     fn penalty(error: &Error, tries: i64, has_key: bool) -> Penalty {
         let row = &DueRow { id: 1, tries, due_at: 0, label: String::new() };
-        judge(Some(error), Case { row, has_key, is_contested: false, retry_pause: Duration::from_secs(1) })
+        judge(
+            Some(error),
+            Case { row, has_key, is_event: false, is_contested: false, retry_pause: Duration::from_secs(1) },
+        )
     }
 
     #[test]

@@ -211,7 +211,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     async fn selection(&self, connection: &mut DB::Connection) -> Result<Selection> {
         let scope =
             Selection::of_scope(Some(&self.scope), self.version.is_migrated::<DB>(connection).await?)?;
-        Ok(Selection { only: self.own_labels(), ..scope })
+        Ok(Selection { only: self.own_labels(), has_events: true, ..scope })
     }
 
     /// Returns the labels of the relay's rows, or `None` if it takes all rows. Every relay takes events and malformed rows.

@@ -16,6 +16,7 @@ use crate::{
     database::{Database, begin, within},
     error::{MIGRATION_HINT, Result},
     peers,
+    rows::EVENT_LABEL,
     tables::Tables,
 };
 
@@ -81,9 +82,11 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         self.state.is_contested.store(survey.is_contested, Relaxed);
         // Late rows may have no relay at all.
         let own = self.own_labels();
-        survey
-            .queues
-            .retain(|rows| rows.late > 0 || own.as_ref().is_none_or(|own| own.contains(&rows.queue)));
+        survey.queues.retain(|rows| {
+            rows.late > 0
+                || rows.queue.starts_with(EVENT_LABEL)
+                || own.as_ref().is_none_or(|own| own.contains(&rows.queue))
+        });
         let lag = survey.queues.iter().map(|rows| rows.lag).max().unwrap_or_default();
         set_gauges(&self.scope, lag, survey.queues.iter().map(|rows| rows.set_aside).sum());
         let present = survey.queues.iter().map(|rows| rows.queue.clone()).collect();
