@@ -248,6 +248,8 @@ impl Sources<'_> {
         }
         let mut parts = find_intakes(name, &self.context.known_queues, listed.unwrap_or_default());
         parts.extend(shards.iter().cloned());
+        let reports = workers.into_iter().flatten().filter_map(|worker| worker.queues.get(name));
+        parts.extend(reports.flat_map(|report| report.sources.iter().cloned()));
         let ready = level.ready + count_ready(&*self.backend, &parts).await?;
         let mut rates: Vec<Rates> = Vec::new();
         if listed_queue.is_some() {

@@ -9,6 +9,7 @@ mod pause;
 mod peek;
 mod relocate;
 mod retire;
+mod unbind;
 mod wait;
 
 use crate::{Context, Exit, Result, fleet::ControlLogArg, signal::unless_interrupted, time::parse_duration};
@@ -32,6 +33,10 @@ pub(crate) enum QueueCommand {
     ///
     /// With `--database`, refuses while outbox rows are addressed to the queue or shard, even with `--blind`
     Retire(retire::RetireArgs),
+    /// Removes a binding of an intake queue. Events that wait in the queue stay
+    ///
+    /// A worker whose job still has the binding restores it within a minute
+    Unbind(unbind::UnbindArgs),
     /// Shows the first jobs of a work queue. This counts as one delivery of each job
     Peek(peek::PeekArgs),
     /// Waits until a queue is empty
@@ -59,6 +64,7 @@ pub(crate) async fn run(command: QueueCommand, context: &Context) -> Result<Exit
         QueueCommand::Resume(args) => pause::pause_or_resume(&args, None, context).await,
         QueueCommand::Move(args) => relocate::run(args, context).await,
         QueueCommand::Retire(args) => unless_interrupted(retire::run(&args, context)).await,
+        QueueCommand::Unbind(args) => unless_interrupted(unbind::run(&args, context)).await,
         QueueCommand::Peek(args) => peek::run(&args, context).await,
         QueueCommand::Wait { queue, timeout, control, .. } => {
             wait::run(&queue, timeout, &control, context).await

@@ -279,7 +279,11 @@ impl Management {
     }
 
     /// Returns the bindings of a queue, except that to the default exchange.
-    pub(crate) async fn bindings(&self, queue: &str) -> Result<Vec<Binding>, ManagementError> {
+    ///
+    /// # Errors
+    ///
+    /// The API is unreachable, or refuses the request.
+    pub async fn bindings(&self, queue: &str) -> Result<Vec<Binding>, ManagementError> {
         let name = utf8_percent_encode(queue, NON_ALPHANUMERIC);
         let path = format!("queues/{}/{name}/bindings", self.encoded_vhost());
         let seen: Vec<BindingSeen> = self.get(&path, "the bindings of the queue").await?;

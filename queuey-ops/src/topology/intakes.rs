@@ -113,7 +113,7 @@ fn judge_bindings(intake: &Intake, bound: &[Binding]) -> Vec<Planned> {
         true => planned(Standing::Fine, one, ""),
         false => planned(Standing::Create, one, ""),
     });
-    let advice = ": the job lacks it, but still gets its messages; unbind it once no release needs it";
+    let advice = ": the job lacks it, so its messages find no handler; unbind it once no release needs it, with `queuey queue unbind`";
     let stale = bound.iter().filter(|one| !is_in(&intake.bindings, one));
     needed.chain(stale.map(|one| planned(Standing::Stale, one, advice))).collect()
 }
