@@ -15,7 +15,12 @@ pub fn in_own_process(test: impl Future<Output = ()>) {
     }
     let mut child = Command::new(env::current_exe().expect("a test has a path"));
     child
-        .args(["--exact", thread::current().name().expect("a test names its thread"), "--nocapture"])
+        .args([
+            "--exact",
+            thread::current().name().expect("a test names its thread"),
+            "--nocapture",
+            "--include-ignored",
+        ])
         .env(ALONE, "1");
     let output = child.stderr(Stdio::inherit()).output().expect("the process starts");
     let printed = String::from_utf8_lossy(&output.stdout);

@@ -1,6 +1,6 @@
 """Calls tasks that `task_routes` sends to a queue, and prints their ids by label as JSON.
 
-with_celery.py URL QUEUE supported|unsupported
+with_celery.py URL QUEUE supported|unsupported|texts|delayed
 """
 
 import json
@@ -10,6 +10,7 @@ from uuid import UUID
 
 from celery import Celery, chain
 from celery.result import AsyncResult
+from kombu.transport import native_delayed_delivery
 
 url, queue, group = sys.argv[1:]
 app = Celery(broker=url)
@@ -43,5 +44,22 @@ def unsupported() -> dict[str, AsyncResult]:
     }
 
 
-results = {"supported": supported, "unsupported": unsupported}[group]()
+def texts() -> dict[str, AsyncResult]:
+    """Sends three tasks with one id. The first argument of each is no string."""
+    labels = [b"AAEC", b"\xff", UUID(int=51966)]
+    return {str(n): resize.apply_async((it, n), task_id="one") for n, it in enumerate(labels)}
+
+
+def delayed() -> dict[str, AsyncResult]:
+    """Sends a task through the delay queues, which a Celery worker would have declared."""
+    app.conf.task_create_missing_queue_type = "quorum"
+    app.conf.task_create_missing_queue_exchange_type = "topic"
+    app.conf.task_default_queue_type = "quorum"
+    with app.connection_for_write() as connection:
+        native_delayed_delivery.declare_native_delayed_delivery_exchanges_and_queues(connection, "classic")
+    return {"delayed": resize.apply_async(("delayed", 1), countdown=2)}
+
+
+groups = {"supported": supported, "unsupported": unsupported, "texts": texts, "delayed": delayed}
+results = groups[group]()
 print(json.dumps({label: result.id for label, result in results.items()}))

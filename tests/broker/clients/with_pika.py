@@ -1,6 +1,7 @@
 """Publishes an event with pika, or prints the next message of a queue as JSON.
 
 with_pika.py URL publish EXCHANGE KEY BODY
+with_pika.py URL binary EXCHANGE
 with_pika.py URL get QUEUE
 """
 
@@ -22,6 +23,20 @@ def publish(channel: BlockingChannel, exchange: str, key: str, body: str) -> Non
     channel.basic_publish(exchange, key, body.encode(), properties, mandatory=True)
 
 
+def binary(channel: BlockingChannel, exchange: str) -> None:
+    """Publishes six events with one body. The first four have bytes that are no UTF-8."""
+    channel.confirm_delivery()
+    for key, properties in [
+        ("user.created", pika.BasicProperties(correlation_id=b"\xff\x00", message_id=b"\xfe\x01")),
+        ("user.created", pika.BasicProperties(message_id=b"\xfe\x02" * 100)),
+        ("user.created", pika.BasicProperties(headers={b"\xe9": {b"\xe9": "nested"}})),
+        (b"user.\xe9", pika.BasicProperties()),
+        ("user.created", pika.BasicProperties(message_id="7")),
+        ("user.paid", pika.BasicProperties(message_id="7")),
+    ]:
+        channel.basic_publish(exchange, key, b"7", properties, mandatory=True)
+
+
 def get(channel: BlockingChannel, queue: str) -> None:
     method, properties, body = channel.basic_get(queue, auto_ack=True)
     print(json.dumps({"key": method.routing_key, "body": json.loads(body), **vars(properties)}))
@@ -30,4 +45,4 @@ def get(channel: BlockingChannel, queue: str) -> None:
 if __name__ == "__main__":
     url, command, *arguments = sys.argv[1:]
     with pika.BlockingConnection(pika.URLParameters(url)) as connection:
-        {"publish": publish, "get": get}[command](connection.channel(), *arguments)
+        {"publish": publish, "binary": binary, "get": get}[command](connection.channel(), *arguments)

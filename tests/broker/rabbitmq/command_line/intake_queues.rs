@@ -9,7 +9,7 @@ use queuey::{
     events::{Binding, ExchangeKind},
     ops::{Management, Retired, Standing, plan_with_jobs, prune, retire},
 };
-use queuey_broker_tests::{Admin, ClosedPort, Node, eventually, shared_broker, unique};
+use queuey_broker_tests::{Admin, ClosedPort, Node, Running, Starts, eventually, shared_broker, unique};
 use serde::{Deserialize, Serialize};
 
 use crate::command_line::{run, run_for};
@@ -60,6 +60,13 @@ async fn the_commands_create_check_and_count_intake_queues() {
     );
     let ran = run_for(&node, &known, &["topology", "plan", "--json"]).await;
     assert!(ran.code == 0 && !ran.data.contains(".intake."), "{}{}", ran.data, ran.talk);
+
+    for code in [0, 5] {
+        let ran =
+            run_for(&node, &known, &["queue", "unbind", &welcome.name, "users", "former", "--yes"]).await;
+        assert_eq!(ran.code, code, "{}", ran.talk);
+    }
+    assert_eq!(api.bindings(&welcome.name).await.unwrap(), [Binding::new("users", "created")]);
 
     admin.publish(&welcome.name, b"{}", BasicProperties::default()).await;
     eventually("the message is ready", async || admin.ready(&welcome.name).await == 1).await;
@@ -154,4 +161,32 @@ async fn the_doctor_reports_a_policy_and_a_permission_that_break_a_subscription(
     for expected in ["lacks `read` on `amq.topic`", "sets max-length 9 on 1 intake queues"] {
         assert!(ran.code == 3 && ran.data.contains(expected), "{}{}", ran.data, ran.talk);
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stats_count_the_queue_of_a_source() {
+    let node = Node::options().management().start().await;
+    let (admin, backend) = (Admin::new(node.url()), queuey::connect(node.url()).await.unwrap());
+    // The broker delivers only to the first consumer, which takes one message.
+    let single = [("x-single-active-consumer".into(), lapin::types::AMQPValue::Boolean(true))];
+    admin.declare("legacy", std::collections::BTreeMap::from(single).into()).await.unwrap();
+    let channel = admin.channel().await;
+    channel.basic_qos(1, Default::default()).await.unwrap();
+    let _first = channel
+        .basic_consume("legacy".into(), "".into(), Default::default(), Default::default())
+        .await
+        .unwrap();
+    for _ in 0..4 {
+        admin.publish("legacy", b"null", BasicProperties::default()).await;
+    }
+    backend.intake_transport().unwrap().declare_exchange("users", ExchangeKind::Topic).await.unwrap();
+    let builder = queuey::Worker::<Shop>::builder(backend)
+        .control(true)
+        .handler(Starts::default().handler::<Welcome>());
+    let worker = Running::start(builder.source(queuey::Source::queue("legacy").json::<Welcome>())).await;
+    let ready = async || {
+        run_for(&node, &[Shop::Mails.config()], &["stats", "--json"]).await.objects()[0]["ready"].clone()
+    };
+    eventually("the source counts", async || ready().await == 3).await;
+    worker.stop().await;
 }

@@ -7,6 +7,7 @@ mod dead_letters;
 mod publishing;
 mod interrupted_moves;
 mod sources;
+mod neighbours;
 
 use std::{
     sync::Mutex,
@@ -92,6 +93,29 @@ impl Scene {
         self.admin.delete_all(self.queue, &[1, 2].map(Duration::from_secs)).await;
         self.admin.delete(&self.other).await;
         self.admin.delete_exchange(self.exchange).await;
+    }
+}
+
+/// A migrated SQLite database, which is deleted on drop.
+struct Sqlite {
+    pool: sqlx::SqlitePool,
+    folder: std::path::PathBuf,
+}
+
+impl Sqlite {
+    async fn new() -> Self {
+        let folder = std::env::temp_dir().join(format!("queuey_{}", uuid::Uuid::now_v7().simple()));
+        std::fs::create_dir(&folder).unwrap();
+        let pool =
+            sqlx::SqlitePool::connect(&format!("sqlite://{}/data?mode=rwc", folder.display())).await.unwrap();
+        queuey_sqlx::migrate(&pool).await.unwrap();
+        Sqlite { pool, folder }
+    }
+}
+
+impl Drop for Sqlite {
+    fn drop(&mut self) {
+        let _ = std::fs::remove_dir_all(&self.folder);
     }
 }
 

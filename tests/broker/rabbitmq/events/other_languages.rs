@@ -1,13 +1,21 @@
 //! Real clients of other languages talk to workers and producers.
 
-use std::{collections::BTreeMap, time::UNIX_EPOCH};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::UNIX_EPOCH,
+};
 
-use queuey::{Envelope, Event, Source, events::ExchangeKind, prelude::*};
-use queuey_broker_tests::{Client, Running, queue_set};
+use queuey::{
+    Envelope, Event, Source,
+    events::{Binding, ExchangeKind},
+    prelude::*,
+};
+use queuey_broker_tests::{Admin, Client, Node, Running, queue_set, until};
+use queuey_sqlx::Store;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::{Runs, Scene, assert_died};
+use super::{Runs, Scene, Sqlite, assert_died};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_event_from_pika_runs_and_pika_reads_the_event_that_it_causes() {
@@ -48,6 +56,7 @@ async fn an_event_from_pika_runs_and_pika_reads_the_event_that_it_causes() {
         ("delivery_mode", json!(2)),
         ("message_id", json!(id)),
         ("type", json!("MailSent")),
+        ("priority", json!(0)),
         ("correlation_id", json!("request-7")),
         ("headers", json!({ "x-cause-id": context.job_id, "shop": "north" })),
     ] {
@@ -133,4 +142,56 @@ async fn celery_tasks_keep_their_arguments_and_options_or_become_dead_letters_th
     worker.stop().await;
     scene.admin.delete_exchange(&scene.other).await;
     scene.end(&[]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_event_from_pika_runs_despite_binary_properties_and_a_reused_id() {
+    queue_set!(Set { Work });
+    #[derive(Clone, Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, name = "any", on(exchange = "test.binary", key = "user.*", declare = "topic"))]
+    struct Any(u32);
+    let (scene, runs) = (Scene::new(Set::Work, "test.binary").await, Runs::<Any>::new());
+    let worker = Running::start(scene.worker::<Set>().concurrency(1).handler(runs.handler())).await;
+    Client::python("with_pika.py", &scene.url).run(&["binary", scene.exchange]).await;
+    let contexts = Vec::from_iter(runs.at_least(6).await.into_iter().map(|(_, context, _)| context));
+    assert_eq!(BTreeSet::from_iter(contexts.iter().map(|context| context.job_id)).len(), 6);
+    assert_eq!(
+        [contexts[0].correlation_id.as_deref(), contexts[2].header("e9"), contexts[3].routing_key()],
+        ["ff00", r#"{"e9":"nested"}"#, "user.e9"].map(Some)
+    );
+    worker.stop().await;
+    scene.end(&["any"]).await;
+}
+
+queue_set!(Tasks { Work });
+
+#[derive(Clone, Serialize, Deserialize, Job)]
+#[job(queue = Tasks::Work, name = "images.resize")]
+struct Labelled(String, u32);
+
+#[tokio::test(flavor = "multi_thread")]
+async fn celery_tasks_with_one_id_all_run_and_their_bytes_and_uuids_have_one_form() {
+    let (node, database, runs) = (Node::start().await, Sqlite::new().await, Runs::<Labelled>::new());
+    Client::python("with_celery.py", node.url()).run(&["rust", "texts"]).await;
+    let backend = queuey::connect(node.url()).await.unwrap();
+    let store = Store::<Tasks, _>::without_relay(database.pool.clone(), backend).await.unwrap();
+    let worker = Running::start(store.worker().handler(runs.handler()).source(Source::celery("rust"))).await;
+    worker.until_ended(3).await;
+    let labels = BTreeSet::from_iter(runs.all().into_iter().map(|(Labelled(label, _), ..)| label));
+    assert_eq!(labels, ["QUFFQw==", "/w==", "00000000-0000-0000-0000-00000000cafe"].map(String::from).into());
+    worker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_delayed_celery_task_for_a_quorum_queue_arrives_through_the_documented_binding() {
+    let (node, runs) = (Node::start().await, Runs::<Labelled>::new());
+    let binding = Binding::new("celery_delayed_delivery", "#.rust").declare(ExchangeKind::Topic);
+    let source = Source::celery("rust").argument("x-queue-type", "quorum").bind(binding);
+    let builder = Worker::<Tasks>::builder(queuey::connect(node.url()).await.unwrap());
+    let worker = Running::start(builder.handler(runs.handler()).source(source)).await;
+    Client::python("with_celery.py", node.url()).run(&["rust", "delayed"]).await;
+    until("the task runs", || runs.all().len() == 1).await;
+    assert_eq!(runs.all()[0].1.exchange().map(|name| name.starts_with("celery_delayed")), Some(true));
+    assert_eq!(Admin::new(node.url()).ready("rust").await, 0);
+    worker.stop().await;
 }

@@ -1,15 +1,14 @@
 //! Events of a producer and of an outbox, and exchanges that are missing.
 
-use std::{env, fs, time::Duration};
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use queuey::{Error, Event, events::ExchangeKind, prelude::*};
 use queuey_broker_tests::{eventually, queue_set};
-use queuey_sqlx::{Outbox, Relay, migrate};
-use sqlx::SqlitePool;
+use queuey_sqlx::{Outbox, Relay};
 use uuid::Uuid;
 
-use super::{Runs, Scene};
+use super::{Runs, Scene, Sqlite};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_event_needs_its_exchange_and_a_subscriber_unless_it_allows_none() {
@@ -60,10 +59,12 @@ async fn a_worker_is_not_built_if_the_exchange_of_a_job_is_missing() {
     #[job(queue = Set::Work, name = "welcome", on(exchange = "test.missing", key = "user.created"))]
     struct Welcome;
     let scene = Scene::new(Set::Work, "test.missing").await;
-    let built = scene.worker::<Set>().handler(Runs::<Welcome>::new().handler()).build().await;
-    let error = format!("{:#}", anyhow::Error::new(built.map(drop).unwrap_err()));
-    assert!(error.contains("`test.missing`") && error.contains("declare"), "{error}");
-    scene.end(&["welcome"]).await;
+    for _ in 0..2 {
+        let built = scene.worker::<Set>().handler(Runs::<Welcome>::new().handler()).build().await;
+        let error = format!("{:#}", anyhow::Error::new(built.map(drop).unwrap_err()));
+        assert!(error.contains("`test.missing`") && error.contains("declare"), "{error}");
+    }
+    scene.end(&[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -75,10 +76,8 @@ async fn a_relay_keeps_a_committed_event_until_it_has_a_subscriber() {
         order: u64,
     }
     let scene = Scene::new(Set::Work, "test.outbox").await;
-    let folder = env::temp_dir().join(format!("queuey_{}", Uuid::now_v7().simple()));
-    fs::create_dir(&folder).unwrap();
-    let pool = SqlitePool::connect(&format!("sqlite://{}/data?mode=rwc", folder.display())).await.unwrap();
-    migrate(&pool).await.unwrap();
+    let database = Sqlite::new().await;
+    let pool = &database.pool;
     let outbox = Outbox::<Set>::new();
     let mut tx = pool.begin().await.unwrap();
     outbox.publish(&mut tx, &Shipped { order: 1 }).await.unwrap();
@@ -97,7 +96,5 @@ async fn a_relay_keeps_a_committed_event_until_it_has_a_subscriber() {
     assert_eq!(event.body, br#"{"order":2}"#);
     assert_eq!(*event.properties.message_id(), Some(id.to_string().into()));
     assert_eq!(*event.properties.delivery_mode(), Some(2));
-    pool.close().await;
-    fs::remove_dir_all(folder).unwrap();
     scene.end(&[]).await;
 }
