@@ -216,7 +216,7 @@ async fn with_a_limit_on_the_wait_for_the_cancel_log_jobs_continue_beside_a_froz
             let times = Vec::from_iter(starts.iter().filter(|it| it.0 == queue.name()).map(|it| it.1));
             let gap = times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap();
             println!("{queue:?}: longest gap {gap:.1?}");
-            // The broker keeps a single active consumer until it has given up on the consumer's node.
+            // The broker keeps a single active consumer until the consumer's node counts as down.
             assert!(
                 *queue != Set::Plain || gap < 40 * SECOND,
                 "jobs waited as long as for the broker's timeout"
