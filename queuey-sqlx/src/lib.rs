@@ -12,40 +12,26 @@
 //! PostgreSQL 15 and MariaDB 10.11.
 
 mod error;
-mod schema;
 mod counters;
-mod database;
-#[cfg(any(feature = "postgres", feature = "sqlite", feature = "mysql"))]
-mod drivers;
-mod migration;
-mod names;
-mod keys;
-mod owned;
-mod rows;
-mod peers;
+mod db;
 mod status;
-mod unique;
-mod claim;
-mod release;
 mod once;
 mod outbox;
 mod tables;
-mod relay;
 mod tracker;
-mod group;
 mod store;
 
-pub use database::Database;
+pub use db::Database;
+pub use db::migration::migrate;
+pub use db::schema::Schema;
 pub use error::{Error, Result};
-pub use group::Group;
-pub use migration::migrate;
+pub use once::unique::{Unique, UniqueJob};
 pub use once::{Begun, Once};
 pub use outbox::Outbox;
+pub use outbox::relay::{Relay, RelayHandle};
+pub use outbox::rows::{OutboxStats, SetAside};
 pub use queuey_core::status::{Fraction, GroupState, GroupStatus, JobState, Status};
-pub use relay::{Relay, RelayHandle};
-pub use rows::{OutboxStats, SetAside};
-pub use schema::Schema;
 pub use store::Store;
 pub use tables::Tables;
+pub use tracker::group::Group;
 pub use tracker::{Answers, Progress, Tracker};
-pub use unique::{Unique, UniqueJob};

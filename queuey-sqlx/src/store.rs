@@ -7,12 +7,13 @@ use queuey_core::{Backend, Producer, QueueSet, Worker, WorkerBuilder};
 use sqlx::Pool;
 
 use crate::{
-    database::Database,
+    db::{Database, migration::migrate},
     error::Result,
-    migration::migrate,
     once::Once,
-    outbox::Outbox,
-    relay::{Relay, RelayHandle},
+    outbox::{
+        Outbox,
+        relay::{Relay, RelayHandle},
+    },
     tracker::Tracker,
 };
 

@@ -19,18 +19,24 @@ use sqlx::Pool;
 use uuid::Uuid;
 
 use crate::{
-    database::{
+    db::{
         Database, Step, Table,
         Value::{Integer, Text},
-        begin, list, now, storable, within,
+        begin, list,
+        migration::is_migrated,
+        now, storable, within,
     },
     error::{Error, Result},
-    keys::{job_id, release_unless_locked},
-    migration::is_migrated,
-    names::{Purpose, Subject, UNIQUE_NAMES},
-    owned::MAX_KEY_CHARACTERS,
-    peers,
-    rows::{self, Selection, envelope, label, unsigned},
+    once::{
+        keys::{job_id, release_unless_locked},
+        names::{Purpose, Subject, UNIQUE_NAMES},
+        owned::MAX_KEY_CHARACTERS,
+        unique::UNIQUE_METADATA,
+    },
+    outbox::{
+        peers,
+        rows::{self, Selection, envelope, label, unsigned},
+    },
     status::{
         OVERDUE_AFTER,
         changes::{self, Request},
@@ -38,7 +44,6 @@ use crate::{
         job_row::Change,
         jobs,
     },
-    unique::UNIQUE_METADATA,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(60);

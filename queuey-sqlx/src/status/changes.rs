@@ -13,9 +13,8 @@ use super::{
     sql::{TIMEOUT, Write},
 };
 use crate::{
-    database::{Database, now, within},
+    db::{Database, migration::is_lock_timeout, now, within},
     error::Result,
-    migration::is_lock_timeout,
 };
 
 /// A change of one job.

@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use super::sql::{self, TIMEOUT, Write, explain};
 use crate::{
-    database::{
+    db::{
         Database,
         Value::{Integer, Text},
         within,

@@ -17,13 +17,13 @@ use super::{
     sql::{self, signed},
 };
 use crate::{
-    database::{
+    db::{
         Database, Value,
         Value::{Integer, Text},
     },
     error::Result,
-    keys::job_id,
-    rows::{self, envelope, unsigned},
+    once::keys::job_id,
+    outbox::rows::{self, envelope, unsigned},
 };
 
 /// Default time for which an ended job or group keeps its row.

@@ -16,13 +16,13 @@ use super::{
     sql::{self, explain, signed},
 };
 use crate::{
-    database::{
+    db::{
         Database,
         Value::{Integer, Text},
         now, storable,
     },
     error::Result,
-    keys::job_id,
+    once::keys::job_id,
 };
 
 /// Maximum number of rows in one statement. MariaDB turns a longer list of ids into a join.

@@ -7,9 +7,8 @@ use sqlx::{Pool, pool::PoolConnection};
 use uuid::Uuid;
 
 use crate::{
-    database::{Database, Step, Value, list, within},
+    db::{Database, Step, Value, list, migration::lacks_table, within},
     error::{Error, Result},
-    migration::lacks_table,
 };
 
 /// Time limit of one transaction. It exceeds the time for which a stopped process can keep a lock.

@@ -16,9 +16,9 @@ use super::{
     sql::{self, TIMEOUT, Write},
 };
 use crate::{
-    database::{Database, Value::Text, within},
+    db::{Database, Value::Text, within},
     error::Result,
-    keys::job_id,
+    once::keys::job_id,
 };
 
 /// Applies due deadlines, continues interrupted cancellations, and deletes expired rows. Logs a failure unless the

@@ -7,9 +7,9 @@ use sqlx::Pool;
 use uuid::Uuid;
 
 use crate::{
-    database::{Database, Value::Text},
+    db::{Database, Value::Text},
     error::Result,
-    keys::job_id,
+    once::keys::job_id,
     status::{jobs::members_after, sql},
 };
 

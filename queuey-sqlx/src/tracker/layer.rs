@@ -19,7 +19,7 @@ use super::{
     writer::{FailedSave, Run},
 };
 use crate::{
-    database::Database,
+    db::Database,
     error::Error,
     status::{
         changes::Request,

@@ -16,12 +16,13 @@ mod writer;
 mod progress;
 mod answers;
 mod layer;
+pub(crate) mod group;
 
 pub use answers::Answers;
 pub use progress::Progress;
 
 use crate::{
-    database::Database,
+    db::Database,
     error::Result,
     status::{
         OVERDUE_AFTER,

@@ -13,9 +13,8 @@ use sqlx::Transaction;
 
 use super::writer::{FailedSave, Run, RunState};
 use crate::{
-    database::Database,
+    db::{Database, migration::is_lock_timeout},
     error::{Error, Result},
-    migration::is_lock_timeout,
     status::cursors,
 };
 

@@ -23,7 +23,7 @@ use tokio::{
 use uuid::Uuid;
 
 use crate::{
-    database::Database,
+    db::Database,
     error::Result,
     status::{
         changes::{self, Replies, Request},

@@ -13,10 +13,9 @@ use tracing::{debug, info, warn};
 use super::{MAINTENANCE_INTERVAL, Relay, TRANSACTION_TIMEOUT};
 use crate::{
     counters::{set_gauges, set_rows},
-    database::{Database, begin, within},
+    db::{Database, begin, within},
     error::{MIGRATION_HINT, Result},
-    peers,
-    rows::EVENT_LABEL,
+    outbox::{peers, rows::EVENT_LABEL},
     tables::Tables,
 };
 

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use crate::{
-    database::{Database, Step, Table},
+    db::{Database, Step, Table},
     error::{Error, Result},
 };
 

@@ -26,11 +26,13 @@ use super::{
 };
 use crate::{
     counters::{count_error, count_published},
-    database::{Database, begin},
+    db::{Database, begin},
     error::Result,
-    keys,
-    rows::{self, DueRow, Penalty, Selection, Taken},
-    unique::{DEBOUNCED_METADATA, UNIQUE_METADATA},
+    once::{
+        keys,
+        unique::{DEBOUNCED_METADATA, UNIQUE_METADATA},
+    },
+    outbox::rows::{self, DueRow, Penalty, Selection, Taken},
 };
 
 /// Time after which a running relay leaves the further jobs of a key to a later batch.

@@ -26,11 +26,14 @@ mod watch;
 
 use crate::{
     counters::{count_error, describe},
-    database::{Database, Table, begin, within},
+    db::{
+        Database, Table, begin,
+        migration::{Version, has_status_tables},
+        within,
+    },
     error::{Error, Result},
-    keys::delete_expired,
-    migration::{Version, has_status_tables},
-    rows::{self, OutboxStats, Selection, SetAside, label},
+    once::keys::delete_expired,
+    outbox::rows::{self, OutboxStats, Selection, SetAside, label},
     status::sweep::sweep,
 };
 use lanes::{Lanes, Place, Task};
@@ -218,7 +221,10 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     fn own_labels(&self) -> Option<Vec<String>> {
         let names = self.sets.iter().flatten().flat_map(|queue| queue.drains.iter().chain([&queue.name]));
         (!self.sets.is_empty()).then(|| {
-            names.map(|name| label(name)).chain(["", crate::rows::EVENT_LABEL].map(String::from)).collect()
+            names
+                .map(|name| label(name))
+                .chain(["", crate::outbox::rows::EVENT_LABEL].map(String::from))
+                .collect()
         })
     }
 

@@ -5,7 +5,7 @@ use std::{fmt::Display, time::Duration};
 use queuey_core::{Job, outbox::KeyMode};
 use uuid::Uuid;
 
-use crate::{
+use crate::once::{
     keys::Debounce,
     names::{Owner, Purpose, Subject},
     owned::OwnedKey,

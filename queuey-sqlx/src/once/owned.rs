@@ -9,11 +9,12 @@ use queuey_core::outbox::KeyMode;
 use uuid::Uuid;
 
 use crate::{
-    database::{Database, Table, storable},
+    db::{Database, Table, migration::is_migrated, storable},
     error::{Error, Result},
-    keys::{Debounce, Details, Key},
-    migration::is_migrated,
-    names::{Owner, Purpose, Subject, sorted_names},
+    once::{
+        keys::{Debounce, Details, Key},
+        names::{Owner, Purpose, Subject, sorted_names},
+    },
 };
 
 /// Length to which the text of a key is cut in its row.

@@ -12,7 +12,7 @@ use sqlx::{Connection, Transaction};
 use uuid::Uuid;
 
 use crate::{
-    database::{Database, now, storable},
+    db::{Database, now, storable},
     error::{Error, Result},
     outbox::Outbox,
     status::{

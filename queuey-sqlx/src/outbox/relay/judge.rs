@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use queuey_core::Error;
 
-use crate::rows::{DueRow, EVENT_LABEL, Penalty};
+use crate::outbox::rows::{DueRow, EVENT_LABEL, Penalty};
 
 /// Number of permanent failures after which a row is set aside.
 const MAX_TRIES: i64 = 10;

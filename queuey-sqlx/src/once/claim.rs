@@ -7,8 +7,8 @@ use tracing::{Instrument, warn};
 
 use crate::{
     counters::count_once,
-    database::{Database, Step, within},
-    keys::{Key, STORE_TIMEOUT},
+    db::{Database, Step, within},
+    once::keys::{Key, STORE_TIMEOUT},
 };
 
 /// Guard that renews a claim, and releases the claim on drop.

@@ -16,15 +16,21 @@ use sqlx::Transaction;
 use tracing::{Instrument, Span, error, warn};
 use uuid::Uuid;
 
+pub(crate) mod rows;
+pub(crate) mod peers;
+pub(crate) mod relay;
+
 use crate::{
-    database::Database,
+    db::Database,
     error::{Error, Result},
-    keys,
-    once::LAYER_NAME,
-    owned::OwnedKey,
-    rows,
+    once::{
+        LAYER_NAME, keys,
+        owned::OwnedKey,
+        unique::{
+            DEBOUNCED_METADATA, RUNNING_JOB, UNIQUE_METADATA, UNTIL_STARTED_METADATA, Unique, UniqueJob,
+        },
+    },
     status::jobs,
-    unique::{DEBOUNCED_METADATA, RUNNING_JOB, UNIQUE_METADATA, UNTIL_STARTED_METADATA, Unique, UniqueJob},
 };
 
 /// Enqueues the jobs of a queue set inside your transaction. A [`Relay`](crate::Relay) publishes them after

@@ -6,13 +6,13 @@ use queuey_core::{__private::sql_millis as millis, outbox::KeyMode};
 use uuid::Uuid;
 
 use crate::{
-    database::{
+    db::{
         Database,
         Value::{Integer, Text},
         list,
     },
     error::Result,
-    names::UNIQUE_NAMES,
+    once::names::UNIQUE_NAMES,
 };
 
 /// Time limit of a worker's access to the table.

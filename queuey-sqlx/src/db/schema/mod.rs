@@ -15,48 +15,48 @@ pub struct Schema;
 impl Schema {
     /// Returns the script of version 1 for PostgreSQL.
     pub const fn postgres() -> &'static str {
-        include_str!("schema/postgres.sql")
+        include_str!("postgres.sql")
     }
 
     /// Returns the script of version 1 for SQLite.
     pub const fn sqlite() -> &'static str {
-        include_str!("schema/sqlite.sql")
+        include_str!("sqlite.sql")
     }
 
     /// Returns the script of version 1 for MySQL and MariaDB.
     pub const fn mysql() -> &'static str {
-        include_str!("schema/mysql.sql")
+        include_str!("mysql.sql")
     }
 
     /// Returns the script from version 1 to version 2 for PostgreSQL.
     ///
     /// The script locks both tables at once, so prefer [`migrate`](crate::migrate) on a busy database.
     pub const fn postgres_v2() -> &'static str {
-        include_str!("schema/postgres_2.sql")
+        include_str!("postgres_2.sql")
     }
 
     /// Returns the script from version 1 to version 2 for SQLite.
     pub const fn sqlite_v2() -> &'static str {
-        include_str!("schema/sqlite_2.sql")
+        include_str!("sqlite_2.sql")
     }
 
     /// Returns the script from version 1 to version 2 for MySQL and MariaDB.
     pub const fn mysql_v2() -> &'static str {
-        concat!(include_str!("schema/mysql_2_outbox.sql"), include_str!("schema/mysql_2_once.sql"))
+        concat!(include_str!("mysql_2_outbox.sql"), include_str!("mysql_2_once.sql"))
     }
 
     /// Returns the script from version 2 to version 3 for PostgreSQL.
     pub const fn postgres_v3() -> &'static str {
-        include_str!("schema/postgres_3.sql")
+        include_str!("postgres_3.sql")
     }
 
     /// Returns the script from version 2 to version 3 for SQLite.
     pub const fn sqlite_v3() -> &'static str {
-        include_str!("schema/sqlite_3.sql")
+        include_str!("sqlite_3.sql")
     }
 
     /// Returns the script from version 2 to version 3 for MySQL and MariaDB.
     pub const fn mysql_v3() -> &'static str {
-        include_str!("schema/mysql_3.sql")
+        include_str!("mysql_3.sql")
     }
 }

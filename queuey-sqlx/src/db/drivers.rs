@@ -3,10 +3,7 @@
 use queuey_core::__private::paused_now_ms;
 use sqlx::{AssertSqlSafe, Encode, Executor, Row, Type, query::Query};
 
-use crate::{
-    database::{Database, Dialect, Driver, Reply, Table, Value},
-    schema::Schema,
-};
+use crate::db::{Database, Dialect, Driver, Reply, Table, Value, schema::Schema};
 
 #[cfg(feature = "postgres")]
 impl Dialect for sqlx::Postgres {

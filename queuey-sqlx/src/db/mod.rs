@@ -9,6 +9,11 @@ use queuey_core::BoxFuture;
 use sqlx::{Pool, Transaction, pool::PoolConnection};
 use tokio::sync::Notify;
 
+pub(crate) mod schema;
+#[cfg(any(feature = "postgres", feature = "sqlite", feature = "mysql"))]
+mod drivers;
+pub(crate) mod migration;
+
 use crate::error::Result;
 
 /// A supported database: sqlx's `Postgres`, `Sqlite` or `MySql`. This trait is sealed.

@@ -8,13 +8,14 @@ use queuey_core::{__private::sql_millis as millis, Envelope, outbox::OutboxRow};
 use uuid::Uuid;
 
 use crate::{
-    database::{
+    db::{
         Database, Value,
         Value::{Integer, Text},
-        list, storable,
+        list,
+        migration::lacks_column,
+        storable,
     },
     error::{Error, Result},
-    migration::lacks_column,
 };
 
 /// Length to which the error of a row is cut.
@@ -55,11 +56,11 @@ pub(crate) struct DueRow {
     /// Number of permanent failures so far.
     pub(crate) tries: i64,
     pub(crate) due_at: i64,
-    /// See [`Dialect::LABEL`](crate::database::Dialect::LABEL).
+    /// See [`Dialect::LABEL`](crate::db::Dialect::LABEL).
     pub(crate) label: String,
 }
 
-/// Selects rows by their scope and their [label](crate::database::Dialect::LABEL).
+/// Selects rows by their scope and their [label](crate::db::Dialect::LABEL).
 #[derive(Debug, Default, Clone)]
 pub(crate) struct Selection {
     /// `None` for any scope, and for a table without that column.

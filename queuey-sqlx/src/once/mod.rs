@@ -12,17 +12,25 @@ use tokio::time::timeout;
 use tracing::warn;
 use uuid::Uuid;
 
+pub(crate) mod names;
+pub(crate) mod keys;
+pub(crate) mod owned;
+pub(crate) mod unique;
+mod claim;
+mod release;
+
 use crate::{
-    claim::Claim,
     counters::{count_once, describe},
-    database::{Database, Step, Table, within},
+    db::{Database, Step, Table, migration::Version, within},
     error::{Error, Result},
-    keys::{Key, STORE_TIMEOUT},
-    migration::Version,
-    names::{Owner, Purpose, Subject, sorted_names},
-    owned::OwnedKey,
-    release::Releaser,
-    unique::{RUNNING_JOB, UNIQUE_METADATA, UNTIL_STARTED_METADATA},
+    once::{
+        claim::Claim,
+        keys::{Key, STORE_TIMEOUT},
+        names::{Owner, Purpose, Subject, sorted_names},
+        owned::OwnedKey,
+        release::Releaser,
+        unique::{RUNNING_JOB, UNIQUE_METADATA, UNTIL_STARTED_METADATA},
+    },
 };
 
 /// Name by which unique jobs require the layer.

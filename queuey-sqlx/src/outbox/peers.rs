@@ -9,12 +9,12 @@ use queuey_core::__private::sql_millis as millis;
 use uuid::Uuid;
 
 use crate::{
-    database::{
+    db::{
         Database,
         Value::{Integer, Text},
     },
     error::Result,
-    keys::Key,
+    once::keys::Key,
 };
 
 /// Time for which a relay counts as running after it has registered.

@@ -2,7 +2,7 @@
 
 use queuey_core::{__private::readdress, Envelope, QueueConfig};
 
-use crate::rows::label;
+use crate::outbox::rows::label;
 
 /// The queues that a relay knows. If a name occurs twice, the first applies.
 pub(super) struct Routes(pub(super) Vec<QueueConfig>);

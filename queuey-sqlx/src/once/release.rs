@@ -16,10 +16,9 @@ use tracing::{Instrument, warn};
 use uuid::Uuid;
 
 use crate::{
-    database::{Database, Step, Table, within},
+    db::{Database, Step, Table, migration::is_migrated, within},
     error::Result,
-    keys::{STORE_TIMEOUT, held_by, release_for_job, release_unless_locked},
-    migration::is_migrated,
+    once::keys::{STORE_TIMEOUT, held_by, release_for_job, release_unless_locked},
 };
 
 /// Time after which a waiting release gives up its turn, in case the database has vanished.
