@@ -22,57 +22,37 @@
 //! # }
 //! ```
 
-mod json_pointer;
-mod search;
 mod time;
-mod letter;
-mod edit;
-mod filter;
-mod json_numbers;
-mod encoding;
-mod export_record;
-mod rate;
-mod progress;
 mod audit;
 mod dead;
-mod queue_workers;
-mod job_search;
-mod stored_status;
 mod fleet;
-mod management;
-mod queue_role;
-mod version;
-mod policy_scope;
-mod policies;
-mod failover;
-mod shards;
-mod intakes;
-mod outbox;
+mod store;
+mod broker;
 mod doctor;
 mod topology;
 mod queue;
 
+pub use crate::broker::intakes::find_intakes;
+pub use crate::broker::management::{Activity, Management, ManagementError, QueueSeen, Rates};
+pub use crate::broker::shards::{Shard, existing_shards, find_shards, recorded_shards};
+pub use crate::store::outbox::{count_outbox_rows, describe_database_error, visit_outbox_rows};
+pub use crate::store::status::{StoredStatus, describe_group, describe_status};
 pub use audit::{AUDIT_TARGET, log_change};
+pub use dead::edit::{Edit, EditWarning, check_edit};
+pub use dead::encoding::{other_format, without_mark};
+pub use dead::filter::{Filter, reason_group, reason_pattern};
+pub use dead::letter::{DeadLetterInfo, Letter};
+pub use dead::progress::Progress;
+pub use dead::search::Search;
 pub use dead::{
     DeadLetters, Durable, Fingerprint, Import, ImportReport, Replay, ReplayReport, Scan, SweepReport, import,
 };
 pub use doctor::{Finding, Severity, examine, examine_outbox, examine_with};
-pub use edit::{Edit, EditWarning, check_edit};
-pub use encoding::{other_format, without_mark};
-pub use filter::{Filter, reason_group, reason_pattern};
+pub use fleet::job_search::{JobSearch, Sighting, Whereabouts, dead_job, parse_job_id};
+pub use fleet::queue_workers::{QueueWorkers, describe_silent};
 pub use fleet::{Fleet, Reached};
-pub use intakes::find_intakes;
-pub use job_search::{JobSearch, Sighting, Whereabouts, dead_job, parse_job_id};
-pub use letter::{DeadLetterInfo, Letter};
-pub use management::{Activity, Management, ManagementError, QueueSeen, Rates};
-pub use outbox::{count_outbox_rows, describe_database_error, visit_outbox_rows};
-pub use progress::Progress;
 pub use queue::{Move, MoveReport, Retired, is_quorum, is_shard, peek, relocate, retire};
-pub use queue_workers::{QueueWorkers, describe_silent};
 pub use queuey_core::Rate;
-pub use search::Search;
-pub use shards::{Shard, existing_shards, find_shards, recorded_shards};
-pub use stored_status::{StoredStatus, describe_group, describe_status};
 pub use time::parse_time;
 pub use topology::{
     CleanUp, Plan, Planned, Standing, clean_up, clean_up_only, declare, declare_with_jobs, delayed_in_place,

@@ -8,7 +8,7 @@ use std::{
 use queuey_core::{Error, Result};
 
 use super::{SweepReport, remove::remove, source::SourceQueue};
-use crate::{export_record, filter::Filter, letter::Letter};
+use crate::dead::{export_record, filter::Filter, letter::Letter};
 
 /// A writer that can sync its data to durable storage.
 pub trait Durable: Write {

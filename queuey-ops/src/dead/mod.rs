@@ -8,6 +8,16 @@ use queuey_core::{
 };
 use uuid::Uuid;
 
+mod json_pointer;
+mod json_numbers;
+pub(crate) mod encoding;
+pub(crate) mod search;
+pub(crate) mod letter;
+pub(crate) mod edit;
+pub(crate) mod filter;
+mod export_record;
+pub(crate) mod rate;
+pub(crate) mod progress;
 mod fingerprint;
 mod pass;
 mod scan;
@@ -31,7 +41,7 @@ pub(crate) use sweep::{History, LetterProcessor, MAX_BATCH_SIZE, Selection, swee
 
 use fingerprint::Fingerprints;
 
-use crate::{filter::Filter, letter::Letter, progress::Progress};
+use crate::dead::{filter::Filter, letter::Letter, progress::Progress};
 
 /// Handle to the dead letters of one queue. Clones share the [`Progress`]. See the [crate
 /// documentation](crate) for an example.

@@ -11,7 +11,7 @@ use super::{
     source::SourceQueue,
     sweep::{History, LetterProcessor, MAX_BATCH_SIZE, Missed, Selection, sweep},
 };
-use crate::{edit, filter::Filter, letter::Letter, rate::Throttle};
+use crate::dead::{edit, filter::Filter, letter::Letter, rate::Throttle};
 
 /// Maximum length of [`ReplayReport::stayed`].
 const MAX_REPORTED_REASONS: usize = 100;

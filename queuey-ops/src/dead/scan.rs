@@ -7,7 +7,7 @@ use super::{
     fingerprint::{Fingerprint, Fingerprints},
     pass::Pass,
 };
-use crate::{
+use crate::dead::{
     filter::Filter,
     letter::{DeadLetterInfo, Letter},
 };

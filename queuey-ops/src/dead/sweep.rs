@@ -15,7 +15,7 @@ use super::{
     pass::Pass,
     source::SourceQueue,
 };
-use crate::letter::Letter;
+use crate::dead::letter::Letter;
 
 /// Maximum number of messages in a batch. At most this many are processed twice if the process is killed.
 pub(crate) const MAX_BATCH_SIZE: usize = 256;
@@ -337,7 +337,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::{dead::remove::remove, filter::Filter, progress::Progress};
+    use crate::dead::{filter::Filter, progress::Progress, remove::remove};
 
     #[tokio::test(start_paused = true)]
     async fn each_fingerprint_allows_one_of_several_identical_dead_letters() {

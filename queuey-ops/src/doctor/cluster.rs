@@ -1,7 +1,7 @@
 //! Finds queues that stop workers when a node of a cluster fails or is added.
 
 use super::finding::{Finding, Severity, finding};
-use crate::{
+use crate::broker::{
     failover::{self, Host, shell_word},
     management::{Node, QueueSeen},
     queue_role::is_cancel_stream,

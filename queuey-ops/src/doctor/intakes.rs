@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use queuey_core::{Error, QueueConfig, backend::Intake, operate::Operate};
 
 use super::finding::{Finding, Severity, finding};
-use crate::{
+use crate::broker::{
     intakes::owned_intakes,
     management::{Management, QueueSeen},
 };

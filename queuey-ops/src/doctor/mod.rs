@@ -20,13 +20,15 @@ use finding::{finding, quoted};
 pub use outbox::examine_outbox;
 
 use crate::{
-    failover::Host,
-    management::{Management, ManagementError, Policy, QueueSeen},
-    policies::harmful_policies,
-    policy_scope::PolicyScope,
-    queue_role::QueuesByRole,
+    broker::{
+        failover::Host,
+        management::{Management, ManagementError, Policy, QueueSeen},
+        policies::harmful_policies,
+        policy_scope::PolicyScope,
+        queue_role::QueuesByRole,
+        version::{major_and_minor, supports_retry_in_place},
+    },
     topology::{Stranded, find_stranded},
-    version::{major_and_minor, supports_retry_in_place},
 };
 
 /// Time limit for the publish that probes for a broker alarm.

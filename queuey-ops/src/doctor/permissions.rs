@@ -6,7 +6,7 @@ use queuey_core::{QueueConfig, backend::shard_owner, cancel::cancel_stream_names
 use regex::Regex;
 
 use super::finding::{Finding, Severity, finding};
-use crate::{
+use crate::broker::{
     intakes::owned_intakes,
     management::{Permissions, QueueSeen},
     queue_role::{QueueRole, owner_and_role},
@@ -128,7 +128,7 @@ mod tests {
     use serde_json::{from_value, json};
 
     use super::*;
-    use crate::intakes::tests::{plain, single};
+    use crate::broker::intakes::tests::{plain, single};
 
     /// The documented minimum of the write permission for the queues of `examine`.
     const WRITE: &str =

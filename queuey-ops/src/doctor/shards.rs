@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use queuey_core::{QueueConfig, QueueKind, Result, operate::Operate};
 
 use super::finding::{Finding, Severity, finding};
-use crate::{
+use crate::broker::{
     management::QueueSeen,
     shards::{Shard, listed_or_recorded, recorded_counts},
 };

@@ -16,9 +16,11 @@ use tokio::time::timeout;
 
 use super::finding::{Finding, Severity, finding};
 use crate::{
-    fleet::Fleet,
-    management::QueueSeen,
-    queue_workers::{QueueWorkers, describe_silent},
+    broker::management::QueueSeen,
+    fleet::{
+        Fleet,
+        queue_workers::{QueueWorkers, describe_silent},
+    },
 };
 
 const ABOUT: &str = "workers";

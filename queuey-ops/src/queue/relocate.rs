@@ -14,18 +14,17 @@ use queuey_core::{
 };
 
 use crate::{
-    dead::{
-        History, LetterProcessor, MAX_BATCH_SIZE, PublishFailure, Selection, SourceQueue, publish_with_retry,
-        sweep,
+    broker::{
+        management::{Management, ManagementError},
+        shards::{existing_shards, total_ready},
+        version::supports_retry_in_place,
     },
-    letter::Letter,
-    management::{Management, ManagementError},
-    progress::Progress,
+    dead::{
+        History, LetterProcessor, MAX_BATCH_SIZE, PublishFailure, Selection, SourceQueue, letter::Letter,
+        progress::Progress, publish_with_retry, rate::Throttle, sweep,
+    },
     queue::peek::{count_ready, is_quorum, is_shard},
-    rate::Throttle,
-    shards::{existing_shards, total_ready},
     topology::{delay_queues_of, delayed_in_place},
-    version::supports_retry_in_place,
 };
 
 /// Header with the time at which a delayed job is due, in Unix milliseconds.

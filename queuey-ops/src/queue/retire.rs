@@ -7,10 +7,12 @@ use queuey_core::{
 };
 
 use crate::{
-    intakes::find_intakes,
-    management::{Management, ManagementError},
+    broker::{
+        intakes::find_intakes,
+        management::{Management, ManagementError},
+        shards::{count_in_name, listed_or_recorded},
+    },
     queue::peek::{count_ready, is_shard},
-    shards::{count_in_name, listed_or_recorded},
     topology::{delayed_in_place, delete_companions, held_for},
 };
 

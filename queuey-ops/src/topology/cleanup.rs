@@ -9,7 +9,7 @@ use queuey_core::{
 };
 
 use super::judge;
-use crate::{
+use crate::broker::{
     management::{Management, ManagementError, QueueSeen},
     queue_role::delay_queue_owner,
     shards::listed_or_recorded,

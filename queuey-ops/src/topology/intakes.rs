@@ -11,7 +11,7 @@ use super::{
     judge::{describe_ready, entry, name_prefix},
     report::{Plan, Planned, Standing},
 };
-use crate::management::{Management, ManagementError, QueueSeen};
+use crate::broker::management::{Management, ManagementError, QueueSeen};
 
 /// Adds the entries of intake queues and bindings to `plan`. `listed` is `None` without the management API.
 pub(super) async fn add_to_plan(
@@ -146,7 +146,7 @@ mod tests {
     use queuey_core::events::ExchangeKind;
 
     use super::*;
-    use crate::intakes::tests::{plain, single};
+    use crate::broker::intakes::tests::{plain, single};
 
     fn welcome(bindings: &[Binding]) -> Intake {
         Intake::of_job("welcome", QueueConfig::new("app.mails"), bindings)

@@ -10,7 +10,7 @@ use queuey_core::{
 use serde_json::Value;
 
 use super::report::{Planned, Standing};
-use crate::{
+use crate::broker::{
     intakes::owned_intakes,
     management::{Policy, QueueSeen},
     policies::harmful_policies,
@@ -318,7 +318,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
-    use crate::intakes::tests::{plain, single};
+    use crate::broker::intakes::tests::{plain, single};
 
     fn level(name: &str, ttl: u64, messages: Option<u64>) -> QueueSeen {
         let arguments = json!({ "x-message-ttl": ttl, "x-dead-letter-strategy": "at-least-once" });

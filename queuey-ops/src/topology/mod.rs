@@ -15,7 +15,7 @@ pub use judge::is_stream;
 pub use report::{Plan, Planned, Standing};
 pub(crate) use stranded::{Stranded, find_stranded};
 
-use crate::{
+use crate::broker::{
     failover::{self, Host},
     management::{Management, ManagementError, QueueSeen},
     shards::{listed_or_recorded, recorded_counts},

@@ -3,7 +3,7 @@
 use queuey_core::{QueueConfig, operate::Operate};
 
 use super::judge::count_delayed;
-use crate::management::QueueSeen;
+use crate::broker::management::QueueSeen;
 
 /// A queue with waiting jobs that the release neither declares nor drains.
 pub(crate) struct Stranded {

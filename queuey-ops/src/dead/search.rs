@@ -4,7 +4,7 @@ use std::{borrow::Cow, collections::HashMap, str::FromStr};
 
 use serde_json::value::RawValue;
 
-use crate::json_pointer::has_value_at;
+use crate::dead::json_pointer::has_value_at;
 
 /// Maximum nesting that a search with a path follows.
 const MAX_DEPTH: usize = 64;

@@ -14,7 +14,10 @@ use queuey_core::{
 use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
-use crate::job_search::JobSearch;
+pub(crate) mod queue_workers;
+pub(crate) mod job_search;
+
+use crate::fleet::job_search::JobSearch;
 
 /// Time without a reply after which all workers are assumed to have replied. A busy worker needs half a
 /// second.

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use queuey_core::backend::shard_owner;
 use serde_json::Value;
 
-use crate::{
+use crate::broker::{
     management::{Policy, QueueSeen},
     policy_scope::PolicyScope,
     version::major_and_minor,

@@ -8,7 +8,7 @@ use queuey_core::operate::{Death, Message};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, value::RawValue};
 
-use crate::{
+use crate::dead::{
     json_numbers::{equal_as_doubles, numbers_round_trip_as_doubles},
     letter::Letter,
 };

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use queuey_core::backend::{SHARD_COUNTS_SUFFIX, shard_owner};
 use regex::Regex;
 
-use crate::management::{Policy, QueueSeen};
+use crate::broker::management::{Policy, QueueSeen};
 
 /// Type of a queue on the broker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -9,7 +9,7 @@ use queuey_core::{
     operate::{Level, Operate},
 };
 
-use crate::management::QueueSeen;
+use crate::broker::management::QueueSeen;
 
 /// A shard that exists on the broker.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 
 use super::{Management, ManagementError};
-use crate::version::supports_retry_in_place;
+use crate::broker::version::supports_retry_in_place;
 
 /// End of the name of a connection that consumes with `retry_in_place`.
 const CONNECTION_SUFFIX: &str = "(in place)";

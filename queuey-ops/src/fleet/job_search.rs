@@ -11,8 +11,8 @@ use serde::Serialize;
 use uuid::Uuid;
 
 use crate::{
-    letter::Letter,
-    queue_workers::{QueueWorkers, describe_silent},
+    dead::letter::Letter,
+    fleet::queue_workers::{QueueWorkers, describe_silent},
     time::describe_time,
 };
 

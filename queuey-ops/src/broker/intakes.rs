@@ -7,7 +7,7 @@ use queuey_core::{
     backend::{Intake, shard_owner},
 };
 
-use crate::{
+use crate::broker::{
     management::QueueSeen,
     queue_role::{QueueRole, QueuesByRole, owner_and_role},
 };

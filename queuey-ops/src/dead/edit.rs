@@ -8,7 +8,7 @@ use queuey_core::{Envelope, backend::now_ms};
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
-use crate::{
+use crate::dead::{
     letter::Letter,
     search::{fields, scalars},
 };

@@ -10,7 +10,7 @@ use queuey_core::{
 use regex::Regex;
 use serde_json::Value;
 
-use crate::{
+use crate::broker::{
     management::Policy, policy_scope::PolicyScope, queue_role::QueuesByRole, version::major_and_minor,
 };
 

@@ -1,0 +1,10 @@
+//! Reads the queues and policies of a broker, and recognizes those of queuey.
+
+pub(crate) mod version;
+pub(crate) mod management;
+pub(crate) mod queue_role;
+pub(crate) mod policy_scope;
+pub(crate) mod policies;
+pub(crate) mod failover;
+pub(crate) mod shards;
+pub(crate) mod intakes;
