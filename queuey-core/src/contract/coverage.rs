@@ -6,7 +6,7 @@ use super::{
     json::{Json, Path, pointer},
     reader::Reader,
 };
-use crate::job::generate::TEXTS;
+use crate::contract::generate::TEXTS;
 
 /// Adds the payloads that follow from `samples`. The error describes the first part that still needs a sample.
 pub(super) fn complete(of: Reader, samples: &mut Vec<Json>) -> Result<(), String> {

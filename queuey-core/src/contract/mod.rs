@@ -20,6 +20,8 @@ use crate::{
     queue::arguments::fixed_arguments,
 };
 
+pub(crate) mod generate;
+pub(crate) mod variants;
 mod json;
 mod file;
 mod reader;

@@ -10,7 +10,7 @@ use super::{
     json::{Json, Path, pointer},
     reader::Reader,
 };
-use crate::job::generate::{TEXTS, Values, generate};
+use crate::contract::generate::{TEXTS, Values, generate};
 
 /// Series of numbers. Of each series, the first that a field keeps unchanged becomes a variation.
 const INTEGERS: [&[&str]; 2] = [

@@ -15,11 +15,7 @@ pub(crate) mod arguments;
 pub(crate) mod binding;
 pub(crate) mod payload;
 #[cfg(feature = "contract")]
-pub(crate) mod generate;
-#[cfg(feature = "contract")]
 pub(crate) mod payload_type;
-#[cfg(feature = "contract")]
-pub(crate) mod variants;
 pub(crate) mod on_queue;
 pub(crate) mod unraw;
 

@@ -2,10 +2,9 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use super::{
-    Job,
+use super::{Job, payload::read_payload};
+use crate::contract::{
     generate::{Failure, Generator},
-    payload::read_payload,
     variants::{Variants, find_variants},
 };
 

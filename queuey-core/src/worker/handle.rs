@@ -5,7 +5,10 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use crate::{
     Error, Pause, QueueName, Result, WorkerHealth, clock,
     queue::pause::PauseSource,
-    worker::{queue_state::read_counters, report::RunReport, shared::WorkerShared, stats::Stats},
+    worker::{
+        shared::WorkerShared,
+        state::{queue::read_counters, report::RunReport, stats::Stats},
+    },
 };
 
 /// Handle to stop, pause and inspect a worker from any task. Cheap to clone.

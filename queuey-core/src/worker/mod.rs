@@ -20,8 +20,9 @@ use crate::{
             heartbeat::{RunGuard, next_heartbeat},
             liveness::RunStage,
         },
+        prefetch::tuner::Tuner,
         receive::Consumers,
-        run::{executor::Executor, reconciler::PauseReconciler, tuner::Tuner},
+        run::{executor::Executor, reconciler::PauseReconciler},
         schedules::task::spawn_schedule_tasks,
         shared::WorkerShared,
         shutdown::{StopSignals, close_backend, drain, next_stop_request, run_until_stopped},
@@ -31,19 +32,13 @@ use crate::{
 
 mod log;
 mod panic;
-mod report;
-mod stats;
+mod state;
 mod cancel;
-mod waits;
-mod recent;
 mod inquiry;
 mod lease;
-mod key_pauses;
-mod queue_state;
 mod subscription;
 mod watchdog;
 mod slots;
-mod window;
 mod handlers;
 mod settings;
 mod backlog;
@@ -66,13 +61,13 @@ mod handle;
 mod shutdown;
 mod builder;
 
+pub use crate::worker::state::report::RunReport;
+pub use crate::worker::state::stats::{Counts, Stats};
 pub use builder::WorkerBuilder;
 pub use control::state::hostname;
 pub use handle::WorkerHandle;
 pub use handlers::discovery::{DiscoveredHandler, HandlerBuilder, HandlerRegistration};
-pub use report::RunReport;
 pub use run::attempt::run_with_timeout;
-pub use stats::{Counts, Stats};
 
 /// Consumer of a queue set that runs its jobs. Built with [`Worker::builder`] and stopped with a
 /// [`WorkerHandle`].

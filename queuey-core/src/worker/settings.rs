@@ -16,7 +16,7 @@ use crate::{
     job::binding::subscribes,
     observe::{Observation, Observers, Operation, Scope},
     propagator::Propagation,
-    worker::{handlers::registry::Registry, slots::QueueSlots, window::Bounds},
+    worker::{handlers::registry::Registry, prefetch::window::Bounds, slots::QueueSlots},
 };
 
 /// RabbitMQ's default limit on how long a delivery may stay unacknowledged.

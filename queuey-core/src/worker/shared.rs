@@ -20,11 +20,9 @@ use crate::{
         health::monitor::HealthMonitor,
         inquiry::Inquiries,
         pause::state::Pauses,
-        queue_state::QueueState,
-        recent::RecentJobs,
-        report::RunReport,
         schedules::table::{QueueSchedules, Schedules},
         settings::{ConsumedQueue, Settings},
+        state::{queue::QueueState, recent::RecentJobs, report::RunReport},
         subscription::Outages,
     },
 };

@@ -9,8 +9,8 @@ use crate::{
     Backend, clock,
     error::format_error_chain,
     worker::{
-        handle::WorkerHandle, receive::Consumers, report::RunReport, run::executor::Executor,
-        shared::WorkerShared,
+        handle::WorkerHandle, receive::Consumers, run::executor::Executor, shared::WorkerShared,
+        state::report::RunReport,
     },
 };
 

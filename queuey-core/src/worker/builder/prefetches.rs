@@ -4,9 +4,9 @@ use crate::{
     Prefetch,
     worker::{
         handlers::registry::Registry,
+        prefetch::window::Bounds,
         settings::ConsumedQueue,
         slots::{QueueSlots, kept_free},
-        window::Bounds,
     },
 };
 

@@ -12,9 +12,9 @@ use crate::{
         control::control_log::ControlLog,
         inquiry::{Findings, Inquiries},
         pause::state::Pauses,
-        queue_state::{QueueState, read_counters},
         schedules::table::Schedules,
         settings::Settings,
+        state::queue::{QueueState, read_counters},
     },
 };
 

@@ -15,11 +15,13 @@ use crate::{
     worker::{
         health::liveness::{Liveness, RunStage},
         pause::state::Pauses,
-        queue_state::{QueueState, busy_slots, read_counters},
         schedules::silent_locks::SilentLocks,
         settings::Settings,
         slots::Slots,
-        stats::Stats,
+        state::{
+            queue::{QueueState, busy_slots, read_counters},
+            stats::Stats,
+        },
         subscription::{Outages, Topic},
     },
 };

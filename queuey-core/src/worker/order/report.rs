@@ -15,10 +15,9 @@ use crate::{
     control::JobReport,
     observe::{Observation, StallReason},
     worker::{
-        queue_state::QueueState,
         settings::ConsumedQueue,
+        state::{queue::QueueState, waits::Wait},
         subscription::{Outage, Outages, Topic},
-        waits::Wait,
     },
 };
 

@@ -37,11 +37,10 @@ use crate::{
     observe::StallReason,
     worker::{
         inquiry::Inquiry,
-        queue_state::QueueState,
         settings::ConsumedQueue,
         shared::WorkerShared,
+        state::{queue::QueueState, waits::Waits},
         subscription::{Resubscribe, Topic},
-        waits::Waits,
     },
 };
 

@@ -30,7 +30,7 @@ use crate::{
         settle::{context::DeliveryContext, judge::Outcome},
         shared::WorkerShared,
         start::run_lock::LockedJob,
-        waits::Wait,
+        state::waits::Wait,
     },
 };
 

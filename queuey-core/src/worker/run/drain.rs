@@ -11,10 +11,10 @@ use crate::{
     worker::{
         delivery::{Execution, RunningAttempt},
         receive::Consumers,
-        report::RunReport,
         run::{executor::Executor, pipeline::Progress, reconciler::cancel_consumers},
         settle::{context::DeliveryContext, operations::requeue},
         shared::WorkerShared,
+        state::report::RunReport,
     },
 };
 

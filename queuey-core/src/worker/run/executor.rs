@@ -26,7 +26,6 @@ use crate::{
         log::log,
         prefetch::PrefetchPermit,
         receive::Received,
-        report::RunReport,
         run::{
             batch_call::run_calls,
             mailbox::Mailbox,
@@ -37,13 +36,14 @@ use crate::{
         settle::{hooks::report_malformed, operations::notify_if_lost, started::needs_copy},
         shared::WorkerShared,
         start::starter::{HeldSlot, Start, Starter},
+        state::report::RunReport,
     },
 };
 
 /// Owner of the starter and of the tasks that run a worker's jobs.
 pub(crate) struct Executor {
-    pub(super) shared: Arc<WorkerShared>,
-    pub(super) starter: Starter,
+    pub(crate) shared: Arc<WorkerShared>,
+    pub(crate) starter: Starter,
     /// Reports of the runners, each with its key in `runners`.
     pub(super) progress: Arc<Mailbox<(usize, Progress)>>,
     /// Buffer of `process_progress`, kept to reuse its allocation.
@@ -54,7 +54,7 @@ pub(crate) struct Executor {
     pub(super) idle_runners: Vec<usize>,
     /// Tasks without a slot: reports of malformed messages, requeues of aborted jobs, and batch calls.
     pub(super) side_tasks: JoinSet<()>,
-    pub(super) requeue_tasks: RequeueTasks,
+    pub(crate) requeue_tasks: RequeueTasks,
     pub(super) inquiries: mpsc::Receiver<Inquiry>,
     /// Report of the shutdown, filled in during the drain.
     pub(super) report: RunReport,

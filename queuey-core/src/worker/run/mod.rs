@@ -10,4 +10,3 @@ pub(crate) mod executor;
 pub(crate) mod reconciler;
 mod inspect;
 mod drain;
-pub(crate) mod tuner;

@@ -17,8 +17,8 @@ use crate::{
     handler::tracking::Tracking,
     observe::{Failure, JobOutcome, Observation, Observers, Operation, Subject},
     worker::{
-        handlers::registry::RegisteredHandler, queue_state::QueueState, settings::ConsumedQueue,
-        shared::WorkerShared,
+        handlers::registry::RegisteredHandler, settings::ConsumedQueue, shared::WorkerShared,
+        state::queue::QueueState,
     },
 };
 

@@ -22,8 +22,8 @@ use crate::{
         delivery::Pending,
         shared::WorkerShared,
         start::{permit_task::PermitTask, timer::Timer},
+        state::waits::Wait,
         subscription::{Resubscribe, Topic},
-        waits::Wait,
         watchdog::Watchdog,
     },
 };

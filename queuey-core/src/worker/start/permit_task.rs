@@ -18,7 +18,7 @@ use crate::{
         ledger::Now,
         message::{Message, Reply, Request},
     },
-    worker::{key_pauses::KeyPauses, subscription::Resubscribe, watchdog::Watchdog},
+    worker::{state::key_pauses::KeyPauses, subscription::Resubscribe, watchdog::Watchdog},
 };
 
 /// Interval at which the leader forgets expired permits.

@@ -36,7 +36,7 @@ use crate::{
             rates::{Permit, Rates},
             timer::Timer,
         },
-        waits::Wait,
+        state::waits::Wait,
     },
 };
 

@@ -16,10 +16,10 @@ use crate::{
             redelivery::{Admission, PoisonRisk},
         },
         delivery::Pending,
+        prefetch::window::{Action, Controller, Sample},
         receive::{Consumers, Received},
         run::executor::Executor,
         shared::WorkerShared,
-        window::{Action, Controller, Sample},
     },
 };
 

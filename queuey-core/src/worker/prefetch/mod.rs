@@ -15,7 +15,10 @@ use std::{
 
 use parking_lot::Mutex;
 
-use crate::worker::{settings::ConsumedQueue, window::MAX_RESERVE_JOBS};
+pub(crate) mod window;
+pub(crate) mod tuner;
+
+use crate::worker::{prefetch::window::MAX_RESERVE_JOBS, settings::ConsumedQueue};
 
 /// Maximum number of unsettled deliveries of a queue, as a multiple of its prefetch.
 const MAX_UNSETTLED_FACTOR: usize = 4;

@@ -13,7 +13,7 @@ use tokio::{sync::watch, time::Instant};
 
 use crate::{
     observe::StallReason,
-    worker::{
+    worker::state::{
         key_pauses::KeyPauses,
         recent::RecentJobs,
         stats::{Counters, Stats, snapshot},

@@ -25,7 +25,7 @@ thread_local! {
 }
 
 /// Returns the variants of each enum that refuses the name [`NO_VARIANT`] in `payload`.
-pub(super) fn find_variants<J: DeserializeOwned>(payload: Value) -> Vec<Variants> {
+pub(crate) fn find_variants<J: DeserializeOwned>(payload: Value) -> Vec<Variants> {
     EXPECTED.take();
     _ = J::deserialize(Probe(payload));
     EXPECTED.take()

@@ -1,0 +1,8 @@
+//! The counters, waits and pauses that a worker keeps for health, operators and its report.
+
+pub(crate) mod stats;
+pub(crate) mod waits;
+pub(crate) mod recent;
+pub(crate) mod report;
+pub(crate) mod key_pauses;
+pub(crate) mod queue;
