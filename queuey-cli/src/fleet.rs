@@ -6,6 +6,7 @@ use clap::Args;
 use queuey_core::{Backend, control::WorkerReport};
 use queuey_ops::{Fleet, is_stream};
 use queuey_rabbitmq::RabbitMqBackend;
+use queuey_syntax::auxiliary::Auxiliary;
 
 pub(crate) use crate::audit::operator_name;
 use crate::{Context, Exit, Failure, Result};
@@ -115,7 +116,9 @@ pub(crate) async fn find_logs(
 async fn list_control_logs(context: &Context) -> Result<BTreeSet<String>> {
     let hint = "; name the control log: `--log myapp.control`, or give `--spec` or `--mgmt-url`";
     let queues = context.list_queues(hint).await?;
-    let logs = queues.into_iter().filter(|queue| queue.name.ends_with(".control") && is_stream(queue));
+    let logs = queues
+        .into_iter()
+        .filter(|queue| Auxiliary::ControlLog.owner(&queue.name).is_some() && is_stream(queue));
     Ok(logs.map(|queue| queue.name).collect())
 }
 

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
+use queuey_syntax::auxiliary::DEAD_SUFFIX;
 
 #[derive(Debug, Args)]
 #[command(next_help_heading = "Global options")]
@@ -36,7 +37,7 @@ pub(crate) struct GlobalOptions {
     #[arg(long, global = true, value_name = "FILE")]
     pub(crate) audit_log: Option<PathBuf>,
     /// The suffix of dead-letter queue names
-    #[arg(long, global = true, value_name = "SUFFIX", default_value = ".dead", hide = true)]
+    #[arg(long, global = true, value_name = "SUFFIX", default_value = DEAD_SUFFIX, hide = true)]
     pub(crate) dead_suffix: String,
     /// Print one JSON object per line
     #[arg(long, global = true)]

@@ -11,6 +11,7 @@ use queuey_ops::{
     Management, Plan, Planned, Standing, clean_up, clean_up_only, declare, declare_with_jobs, plan,
     plan_with_jobs,
 };
+use queuey_syntax::auxiliary::Auxiliary;
 use serde_json::{Value, json};
 
 use crate::{Context, Exit, Failure, Result, spec};
@@ -159,7 +160,7 @@ async fn run_declare(delays: bool, context: &Context) -> Result<Exit> {
     for queue in context.known_queues.iter().filter(|queue| !is_skipped(&queue.name)) {
         // A queue that is created again has lost its binding to the delay levels that outlived it.
         let is_new = made.queues.iter().any(|one| one.queue == queue.name && one.state == Standing::Create);
-        if delays || is_new && backend.level(&format!("{}.delay.00", queue.name)).await.is_ok() {
+        if delays || is_new && backend.level(&Auxiliary::Level(0).name(&queue.name)).await.is_ok() {
             backend.declare_delays(queue).await?;
             context.output.report_as_message(&format!("the delay queues of {} are complete", queue.name));
         }

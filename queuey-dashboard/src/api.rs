@@ -15,6 +15,7 @@ use axum::{
 use futures_util::stream;
 use queuey_core::{Pause, backend::now_ms, cancel::cancel_jobs};
 use queuey_ops::{Fleet, check_edit};
+use queuey_syntax::auxiliary::DEAD_SUFFIX;
 use serde_json::{json, value::RawValue};
 use tokio::sync::mpsc;
 use uuid::Uuid;
@@ -88,7 +89,7 @@ async fn export(app: App, author: Author, version: Version, uri: Uri) -> Result<
     });
     let name = queue.replace(|c: char| !c.is_ascii_alphanumeric() && !"._-".contains(c), "_");
     let mark = if app.hidden.is_empty() { "" } else { ".redacted" };
-    let disposition = format!("attachment; filename=\"{name}.dead{mark}.jsonl\"");
+    let disposition = format!("attachment; filename=\"{name}{DEAD_SUFFIX}{mark}.jsonl\"");
     let headers = [(CONTENT_TYPE, "application/x-ndjson"), (CONTENT_DISPOSITION, &disposition)];
     Ok((headers, Body::from_stream(body)).into_response())
 }

@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use queuey_core::{
     Error, QueueConfig,
     backend::shard_counts_name,
+    control::control_name,
     operate::{Level, Operate},
 };
 use queuey_ops::{Management, QueueSeen, recorded_shards};
@@ -50,7 +51,7 @@ impl Broker {
     pub(crate) async fn ensure_connected(&self) -> Result<()> {
         if !self.backend.health().await.connected {
             // If the first connect for queries has failed, the backend repeats it only for another query.
-            let _ = timeout(RECONNECT_TIMEOUT, self.backend.level("queuey.control")).await;
+            let _ = timeout(RECONNECT_TIMEOUT, self.backend.level(&control_name([]))).await;
         }
         let health = self.backend.health().await;
         match health.given_up {

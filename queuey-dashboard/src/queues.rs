@@ -7,6 +7,7 @@ use queuey_core::{
     control::{BlockedKey, WorkerReport},
 };
 use queuey_ops::{Activity, QueueSeen, QueueWorkers, describe_silent, find_intakes, find_shards, held_for};
+use queuey_syntax::auxiliary::Auxiliary;
 use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
 
@@ -195,7 +196,7 @@ impl Sources<'_> {
             is_at_rate: workers.is_at_rate,
             stall: workers.stall,
             blocked: workers.blocked,
-            may_have_schedules: !self.is_unlisted(&format!("{name}.cron")),
+            may_have_schedules: !self.is_unlisted(&Auxiliary::Schedules.name(name)),
             figures,
             shards,
             intakes,

@@ -7,5 +7,6 @@
 pub mod duration;
 pub mod rate;
 pub mod retry;
+pub mod auxiliary;
 pub mod queue;
 pub mod cron;

@@ -1,26 +1,25 @@
 //! The names of the queues that belong to a work queue.
 
-/// Name suffix of the queue that stores the state of a queue's schedules.
-pub const SCHEDULE_QUEUE_SUFFIX: &str = ".cron";
-
-/// Name suffix of the queue through which workers share the rate limits of a queue.
-pub const PERMIT_QUEUE_SUFFIX: &str = ".rate-permits";
-
-/// Name suffix of the marker queue whose existence pauses a queue.
-pub const PAUSE_MARKER_SUFFIX: &str = ".paused";
+use crate::auxiliary::Auxiliary::{self, *};
+pub use crate::auxiliary::{
+    PAUSE_MARKER_SUFFIX, PERMIT_QUEUE_SUFFIX, SCHEDULE_QUEUE_SUFFIX, SHARD_COUNTS_SUFFIX,
+};
 
 /// Returns the role, such as "dead letter", that the queue `name` has for `owner`. `None` if they are
 /// unrelated. `dead` and `hold` are the name suffixes of dead-letter queues and hold queues.
 pub fn companion_role(name: &str, owner: &str, (dead, hold): (&str, &str)) -> Option<&'static str> {
-    match name.strip_prefix(owner)? {
-        suffix if suffix == dead => Some("dead letter"),
-        SCHEDULE_QUEUE_SUFFIX => Some("schedule"),
-        PAUSE_MARKER_SUFFIX => Some("pause marker"),
-        PERMIT_QUEUE_SUFFIX => Some("permit"),
-        suffix => {
-            let millis = suffix.strip_prefix(hold)?.strip_prefix('.')?;
-            (!millis.is_empty() && millis.bytes().all(|byte| byte.is_ascii_digit())).then_some("hold")
+    let millis = name.strip_prefix(owner)?.strip_prefix(hold).and_then(|rest| rest.strip_prefix('.'));
+    match Auxiliary::parse_with(name, dead).filter(|(of, _)| *of == owner).map(|(_, kind)| kind) {
+        Some(DeadLetters) => Some("dead letter"),
+        Some(Schedules) => Some("schedule"),
+        Some(PauseMarker) => Some("pause marker"),
+        Some(Permits) => Some("permit"),
+        _ if millis.is_some_and(|ms| !ms.is_empty() && ms.bytes().all(|byte| byte.is_ascii_digit())) => {
+            Some("hold")
         }
+        // A name of these kinds is reserved only if the owner has the feature.
+        Some(Hold(_) | Level(_) | KeyedLevel | RunLock(_) | Scan | NextScan | Shard(..) | ShardState) => None,
+        Some(ShardCounts | Intake(_) | ControlLog | CancelLog | CancelPacks | SlowLink) | None => None,
     }
 }
 
@@ -29,25 +28,20 @@ pub const MAX_SHARDS: u16 = 256;
 
 /// Returns the name of a shard of `queue`, such as `ledger.s8.0`.
 pub fn shard_name(queue: &str, shards: u16, index: u16) -> String {
-    format!("{queue}.s{shards}.{index}")
+    Shard(shards, index).name(queue)
 }
 
 /// Returns the name of the queue that stores the counters and due times of a shard's jobs.
 pub fn shard_state_name(shard: &str) -> String {
-    format!("{shard}.state")
+    ShardState.name(shard)
 }
-
-/// Name suffix of the queue that records the numbers of shards that a queue has had.
-pub const SHARD_COUNTS_SUFFIX: &str = ".shard-counts";
 
 /// Returns the name of the queue that records the numbers of shards that `queue` has had.
 pub fn shard_counts_name(queue: &str) -> String {
-    format!("{queue}{SHARD_COUNTS_SUFFIX}")
+    ShardCounts.name(queue)
 }
 
 /// Returns the queue that a shard belongs to. `None` if `name` doesn't have the form of a shard's name.
 pub fn shard_owner(name: &str) -> Option<&str> {
-    let (owner, numbers) = name.rsplit_once(".s")?;
-    let (shards, index) = numbers.split_once('.')?;
-    (index.parse::<u16>().ok()? < shards.parse::<u16>().ok()?).then_some(owner)
+    Shard(1, 0).owner(name)
 }

@@ -3,30 +3,16 @@
 use std::{collections::BTreeSet, fs, path::PathBuf};
 
 use queuey::metrics::{ALL, Kind, SECONDS};
+use queuey_syntax::auxiliary::Auxiliary::{self, *};
 use regex::Regex;
 
-/// Queues that keep messages without a consumer, or whose messages are not jobs.
-const AUXILIARY_QUEUES: [&str; 13] = [
-    "app.mails.dead",
-    "app.mails.delay.00",
-    "app.mails.delay.24",
-    "app.mails.delay.000",
-    "app.mails.deferred.30000",
-    "app.mails.cron",
-    "app.mails.rate-permits",
-    "app.mails.s16.12.state",
-    "app.mails.shard-counts",
-    "app.control",
-    "app.control.cancel",
-    "app.control.packs",
-    "app.control.slow",
-];
+use crate::auxiliary_queues::sample;
 
 /// Queues whose messages wait for a worker.
 const CONSUMED_QUEUES: [&str; 5] =
     ["app.mails", "app.mails.s16.12", "app.mails.intake.welcome", "app.state", "app.deadlines"];
 
-fn read(path: &str) -> String {
+pub(crate) fn read(path: &str) -> String {
     let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../..");
     fs::read_to_string(root.join(path)).unwrap()
 }
@@ -94,8 +80,19 @@ fn assert_excludes_auxiliary_queues(query: &str) -> Regex {
     let (_, rest) = query.split_once("queue!~\"").unwrap_or_else(|| panic!("excludes no queue: {query}"));
     let pattern = rest.split_once('"').unwrap().0.replace(r"\\", r"\");
     let excluded = Regex::new(&format!("^(?:{pattern})$")).unwrap();
-    let kept = AUXILIARY_QUEUES.into_iter().chain(CONSUMED_QUEUES).filter(|name| !excluded.is_match(name));
-    assert_eq!(Vec::from_iter(kept), CONSUMED_QUEUES, "{query}");
+    assert!(!CONSUMED_QUEUES.iter().any(|name| excluded.is_match(name)), "{query}");
+    for kind in Auxiliary::KINDS {
+        let is_excluded = match kind {
+            Shard(..) | Intake(_) => false,
+            // These keep messages without a consumer, or their messages are not jobs.
+            DeadLetters | Hold(_) | Level(_) | KeyedLevel | Schedules | Permits | ShardState
+            | ShardCounts => true,
+            ControlLog | CancelLog | CancelPacks | SlowLink => true,
+            // These are always empty.
+            PauseMarker | RunLock(_) | Scan | NextScan => continue,
+        };
+        assert_eq!(excluded.is_match(&sample(kind)), is_excluded, "{kind:?} in {query}");
+    }
     excluded
 }
 

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
 mod alerts;
+mod auxiliary_queues;
 mod links;
 mod otel;
 mod test_runner;

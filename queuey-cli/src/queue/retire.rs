@@ -3,6 +3,7 @@
 use clap::Args;
 use queuey_core::backend::shard_owner;
 use queuey_ops::{Retired, retire};
+use queuey_syntax::auxiliary::INTAKE_INFIX;
 use serde_json::json;
 
 use crate::{Context, Exit, Failure, Result, output::format_count};
@@ -35,7 +36,7 @@ pub(crate) async fn run(args: &RetireArgs, context: &Context) -> Result<Exit> {
     };
     if args.blind && !matches!(retired, Retired::Refused(_)) && management.queues().await.is_err() {
         message!(
-            "queuey: only the management API lists intake queues; if {queue} had subscriptions, retire each `{queue}.intake.*`, or it keeps filling"
+            "queuey: only the management API lists intake queues; if {queue} had subscriptions, retire each `{queue}{INTAKE_INFIX}*`, or it keeps filling"
         );
     }
     match retired {

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, fmt};
 
+use queuey_syntax::auxiliary::{Auxiliary, INTAKE_INFIX};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -15,8 +16,6 @@ use crate::{
 
 /// Maximum number of messages that a worker holds of one intake queue.
 pub const INTAKE_PREFETCH: u16 = 256;
-
-const INTAKE_INFIX: &str = ".intake.";
 
 /// A message as another program has published it. No property is required. A property that is no UTF-8 arrives in
 /// hexadecimal digits.
@@ -135,7 +134,7 @@ pub enum IntakeOwner {
 impl Intake {
     /// Describes the intake queue of a job type with these bindings.
     pub fn of_job(job: &str, queue: QueueConfig, bindings: &[Binding]) -> Self {
-        let name = format!("{}{INTAKE_INFIX}{job}", queue.name);
+        let name = Auxiliary::Intake(job).name(&queue.name);
         Intake {
             name,
             queue,

@@ -2,6 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
+use queuey_syntax::auxiliary::DEAD_SUFFIX;
+
 use super::{
     MemoryBackend, Shared,
     delay::deferral_delay,
@@ -10,10 +12,8 @@ use super::{
 use crate::{
     BoxFuture, Envelope, Error, QueueConfig, Result,
     operate::{Death, Inspected, Level, Message, Operate, Read, Reading, Replayed, address_to_shards},
-    queue::{QueueSuffixes, validate_queues},
+    queue::validate_queues,
 };
-
-const DEAD_SUFFIX: &str = QueueSuffixes::DEFAULT.dead;
 
 /// Exclusive cursor over the dead letters of a queue. Reading leaves them in the queue.
 struct DeadLetterBrowser {
@@ -177,7 +177,7 @@ impl Operate for MemoryBackend {
 
     fn inspect<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<Vec<Inspected>>> {
         Box::pin(async move {
-            validate_queues(std::slice::from_ref(queue), QueueSuffixes::DEFAULT)?;
+            validate_queues(std::slice::from_ref(queue), crate::backend::QueueSuffixes::DEFAULT)?;
             let mut inspected = Vec::new();
             for name in [queue.name.clone(), self.dead_letter_queue(&queue.name)] {
                 let (level, differences) = match self.0.find(&name) {

@@ -2,7 +2,10 @@
 
 use std::{collections::HashMap, time::Duration};
 
-use queuey_syntax::queue::{SHARD_COUNTS_SUFFIX, companion_role, shard_owner};
+use queuey_syntax::{
+    auxiliary::{Auxiliary, DEAD_SUFFIX, HOLD_SUFFIX},
+    queue::{SHARD_COUNTS_SUFFIX, companion_role, shard_owner},
+};
 
 use super::{QueueConfig, QueueKind};
 use crate::{Error, RateOver, Result};
@@ -103,7 +106,7 @@ pub struct QueueSuffixes<'a> {
 
 impl QueueSuffixes<'static> {
     /// The default suffixes.
-    pub const DEFAULT: QueueSuffixes<'static> = QueueSuffixes { dead: ".dead", hold: ".deferred" };
+    pub const DEFAULT: QueueSuffixes<'static> = QueueSuffixes { dead: DEAD_SUFFIX, hold: HOLD_SUFFIX };
 }
 
 /// Validates queues that are declared together: the settings of each queue, and conflicts between their
@@ -133,7 +136,7 @@ pub fn validate_queues(configs: &[QueueConfig], suffixes: QueueSuffixes<'_>) -> 
             );
             return Err(invalid(config, why));
         }
-        let owner = shard_owner(config.name.trim_end_matches(".state"));
+        let owner = shard_owner(Auxiliary::ShardState.owner(&config.name).unwrap_or(&config.name));
         let owner = owner.or(config.name.strip_suffix(SHARD_COUNTS_SUFFIX)).and_then(|owner| seen.get(owner));
         if let Some(owner) = owner.filter(|owner| owner.shards.is_some()) {
             let why = format!("the name belongs to a shard of queue `{}`; choose another name", owner.name);

@@ -4,7 +4,10 @@ use std::collections::HashMap;
 
 use heck::ToSnakeCase;
 use proc_macro2::Span;
-use queuey_syntax::queue::companion_role;
+use queuey_syntax::{
+    auxiliary::{Auxiliary, DEAD_SUFFIX, HOLD_SUFFIX},
+    queue::companion_role,
+};
 use syn::ext::IdentExt;
 
 use crate::{errors::Errors, keys::Key};
@@ -12,10 +15,10 @@ use crate::{errors::Errors, keys::Key};
 use super::parse::{Queue, QueueSet};
 
 /// Maximum length of a queue name: AMQP's 255 bytes minus the longest hold queue suffix.
-const MAX_NAME_BYTES: usize = 255 - ".deferred.".len() - 10;
+const MAX_NAME_BYTES: usize = 255 - HOLD_SUFFIX.len() - ".4294967295".len();
 
 /// Default name suffixes of dead-letter queues and hold queues.
-const SUFFIXES: (&str, &str) = (".dead", ".deferred");
+const SUFFIXES: (&str, &str) = (DEAD_SUFFIX, HOLD_SUFFIX);
 
 impl QueueSet<'_> {
     /// Returns the full name of `queue`, including the prefix.
@@ -99,11 +102,11 @@ impl QueueSet<'_> {
         self.check_drained_names(&names, errors);
         reject_companion_names(&names, errors);
         if let Some(prefix) = self.prefix.value().filter(|_| self.is_production()) {
-            let control = names.iter().find(|name| name.broker_name == format!("{prefix}.control"));
+            let log = Auxiliary::ControlLog.name(prefix);
             errors.push_if(
-                control.map(|name| name.span),
+                names.iter().find(|name| name.broker_name == log).map(|name| name.span),
                 format!(
-                    "queue name \"{prefix}.control\" is used by the control log of the set: choose another with `#[queue(name = \"…\")]`"
+                    "queue name \"{log}\" is used by the control log of the set: choose another with `#[queue(name = \"…\")]`"
                 ),
             );
         }

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use queuey_core::backend::shard_owner;
+use queuey_syntax::auxiliary::{Auxiliary, SHARD_PATTERN, SINGLE_CONSUMER_PATTERN};
 use serde_json::Value;
 
 use crate::broker::{
@@ -20,8 +21,6 @@ const RECOMMENDED_TIMEOUT_MS: u64 = 2_000;
 const MAX_TIMEOUT_MS: u64 = 10_000;
 
 const POLICY_NAME: &str = "queuey-failover";
-/// Pattern for all queues that have a single active consumer.
-const PATTERN: &str = r"\.(rate-permits|cron|s\d+\.\d+|intake\..+)$";
 
 /// Maximum number of queue names in a warning.
 const MAX_NAMES: usize = 3;
@@ -66,7 +65,7 @@ pub(crate) fn warnings(host: &Host<'_>, planned: &[String]) -> Vec<String> {
         // The general pattern could hide another policy on queues that are created later.
         let pattern = match has_others || current.is_some() {
             true => exact_pattern(affected.iter().chain(covered).copied()),
-            false => PATTERN.to_owned(),
+            false => SINGLE_CONSUMER_PATTERN.to_owned(),
         };
         describe(affected, &command(host.name, name, &pattern, *current))
     });
@@ -76,18 +75,17 @@ pub(crate) fn warnings(host: &Host<'_>, planned: &[String]) -> Vec<String> {
 /// Returns `true` for a shard, and for a quorum queue that is an intake queue or elects the leader of schedules or
 /// of a rate.
 fn has_single_consumer(queue: &QueueSeen, listed: &[QueueSeen]) -> bool {
-    let name = &queue.name;
-    let is_ours = name.ends_with(".rate-permits")
-        || name.ends_with(".cron")
-        || shard_owner(name).is_some()
-        || queue.intake_owner(listed).is_some();
+    let is_ours = match Auxiliary::parse(&queue.name) {
+        Some((_, kind)) if kind.has_single_consumer() && !matches!(kind, Auxiliary::Intake(_)) => true,
+        _ => queue.intake_owner(listed).is_some(),
+    };
     is_ours && queue.is_quorum() && queue.argument("x-single-active-consumer").is_some()
 }
 
 /// Returns a pattern for `queues`. A shard stands for all shards of its queue.
 fn exact_pattern<'a>(queues: impl Iterator<Item = &'a str>) -> String {
     let patterns = queues.map(|queue| match shard_owner(queue) {
-        Some(owner) => format!(r"{}\.s\d+\.\d+", regex::escape(owner)),
+        Some(owner) => regex::escape(owner) + SHARD_PATTERN,
         None => regex::escape(queue),
     });
     format!("^({})$", Vec::from_iter(patterns.collect::<BTreeSet<_>>()).join("|"))
@@ -160,8 +158,11 @@ mod tests {
         let queues = [queue("q.intake.welcome", "quorum", None), queue("c.intake.welcome", "classic", None)];
         let found = warn(&queues, &[policy(POLICY_NAME, KEY, 2_000)]);
         let [found] = &found[..] else { panic!("{found:?}") };
-        assert!(found.contains("stop `q.intake.welcome` for") && found.contains(PATTERN), "{found}");
-        assert!(regex::Regex::new(PATTERN).unwrap().is_match("q.intake.welcome"));
+        assert!(
+            found.contains("stop `q.intake.welcome` for") && found.contains(SINGLE_CONSUMER_PATTERN),
+            "{found}"
+        );
+        assert!(regex::Regex::new(SINGLE_CONSUMER_PATTERN).unwrap().is_match("q.intake.welcome"));
         let found = warn(&queues, &[policy("other", "max-length", 1)]);
         assert!(found[0].contains(r"'^(q\.intake\.welcome)$'"), "{found:?}");
     }

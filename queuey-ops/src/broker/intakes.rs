@@ -2,15 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use queuey_core::{
-    QueueConfig,
-    backend::{Intake, shard_owner},
-};
+use queuey_core::{QueueConfig, backend::Intake};
+use queuey_syntax::auxiliary::Auxiliary;
 
-use crate::broker::{
-    management::QueueSeen,
-    queue_role::{QueueRole, QueuesByRole, owner_and_role},
-};
+use crate::broker::{management::QueueSeen, queue_role::QueuesByRole};
 
 impl QueuesByRole {
     /// Groups all queues of a virtual host.
@@ -31,11 +26,10 @@ impl QueueSeen {
         let exists = |name: &str| {
             listed.iter().any(|seen| seen.name == name && seen.argument("x-single-active-consumer").is_none())
         };
-        let serves = match owner_and_role(name, ".dead") {
-            Some((owner, QueueRole::Schedules | QueueRole::Permits)) => Some(owner),
-            _ => shard_owner(name),
-        };
-        if serves.is_some_and(exists) || exists(&format!("{name}.dead")) {
+        let elects =
+            |kind: Auxiliary<'_>| kind.has_single_consumer() && !matches!(kind, Auxiliary::Intake(_));
+        let serves = Auxiliary::parse(name).filter(|(_, kind)| elects(*kind)).map(|(owner, _)| owner);
+        if serves.is_some_and(exists) || exists(&Auxiliary::DeadLetters.name(name)) {
             return None;
         }
         let owners = name.rmatch_indices('.').map(|(end, _)| name.split_at(end));

@@ -2,11 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use queuey_core::{
-    backend::{SHARD_COUNTS_SUFFIX, shard_owner},
-    cancel::CANCEL_RETENTION,
-    permits::PERMIT_QUEUE_SUFFIX,
-};
+use queuey_core::cancel::CANCEL_RETENTION;
+use queuey_syntax::auxiliary::Auxiliary;
 use regex::Regex;
 use serde_json::Value;
 
@@ -106,13 +103,13 @@ const MAX_STATE_BYTES: u64 = 1 << 20;
 
 /// Returns `true` if a potentially harmful policy `key` does harm `queue` when set to `value`.
 fn is_harmful(key: &str, value: &Value, queue: &str) -> bool {
-    let is_state =
-        queue.strip_suffix(".state").and_then(shard_owner).is_some() || queue.ends_with(SHARD_COUNTS_SUFFIX);
+    let kind = Auxiliary::parse(queue).map(|(_, kind)| kind);
+    let is_state = matches!(kind, Some(Auxiliary::ShardState | Auxiliary::ShardCounts));
     match key {
         // A state queue needs only its latest message.
         "max-length" if is_state => value.as_u64() == Some(0),
         "max-length-bytes" if is_state => value.as_u64().is_some_and(|bytes| bytes < MAX_STATE_BYTES),
-        "message-ttl" | "expires" if queue.ends_with(PERMIT_QUEUE_SUFFIX) => {
+        "message-ttl" | "expires" if kind == Some(Auxiliary::Permits) => {
             value.as_u64().is_some_and(|ms| ms < MAX_PERMIT_AGE_MS)
         }
         "max-age" => {
@@ -121,7 +118,7 @@ fn is_harmful(key: &str, value: &Value, queue: &str) -> bool {
         DELAYED_RETRY => value != "disabled",
         // The argument of a queue beats a policy. All queues of delayed jobs have an exchange as argument,
         // but only the lowest delay level and the classic hold queues also have a routing key.
-        "dead-letter-routing-key" => queue.contains(".delay.") && !queue.ends_with(".delay.00"),
+        "dead-letter-routing-key" => matches!(kind, Some(Auxiliary::Level(1..) | Auxiliary::KeyedLevel)),
         "delivery-limit" => value.as_i64().is_some_and(|limit| limit >= 0),
         "consumer-timeout" => value.as_u64().is_some_and(|ms| ms < DEFAULT_ACK_TIMEOUT_MS),
         _ => true,

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use queuey_core::backend::{SHARD_COUNTS_SUFFIX, shard_owner};
+use queuey_syntax::auxiliary::Auxiliary::{self, *};
 use regex::Regex;
 
 use crate::broker::management::{Policy, QueueSeen};
@@ -63,14 +63,16 @@ impl<'a> PolicyScope<'a> {
 
     /// Returns the type of `queue`. `None` for a missing queue whose name doesn't determine the type.
     fn kind(&self, queue: &str) -> Option<Kind> {
-        let is_ordered = shard_owner(queue.strip_suffix(".state").unwrap_or(queue)).is_some()
-            || queue.ends_with(SHARD_COUNTS_SUFFIX);
         match self.listed.get(queue) {
             Some(seen) if seen.is_quorum() => Some(Kind::Quorum),
             Some(seen) if seen.is_stream() => Some(Kind::Stream),
             Some(_) => Some(Kind::Classic),
-            None if queue.contains(".deferred.") => Some(Kind::Classic),
-            None => (is_ordered || queue.contains(".delay.")).then_some(Kind::Quorum),
+            None => match Auxiliary::parse(queue)?.1 {
+                Hold(_) | RunLock(_) | Scan | NextScan | SlowLink => Some(Kind::Classic),
+                Level(_) | KeyedLevel | Shard(..) | ShardState | ShardCounts => Some(Kind::Quorum),
+                ControlLog | CancelLog | CancelPacks => Some(Kind::Stream),
+                DeadLetters | Schedules | Permits | PauseMarker | Intake(_) => None,
+            },
         }
     }
 }

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use queuey_core::{
     Error, QueueConfig, Result,
-    backend::shard_owner,
     control::WorkerReport,
     operate::{Level, Operate},
 };
+use queuey_syntax::auxiliary::Auxiliary;
 
 use crate::broker::management::QueueSeen;
 
@@ -96,7 +96,7 @@ pub(crate) async fn read_shards(
 
 /// Returns 8 for `ledger.s8.0`, and `None` for a name that has another form.
 pub(crate) fn count_in_name(shard: &str) -> Option<u16> {
-    shard.strip_prefix(shard_owner(shard)?)?.strip_prefix(".s")?.split_once('.')?.0.parse().ok()
+    if let (_, Auxiliary::Shard(count, _)) = Auxiliary::parse(shard)? { Some(count) } else { None }
 }
 
 pub(crate) fn total_ready(shards: &[Shard]) -> u64 {

@@ -1,10 +1,11 @@
 //! Finds queues that stop workers when a node of a cluster fails or is added.
 
+use queuey_syntax::auxiliary::Auxiliary;
+
 use super::finding::{Finding, Severity, finding};
 use crate::broker::{
     failover::{self, Host, shell_word},
     management::{Node, QueueSeen},
-    queue_role::is_cancel_stream,
 };
 
 /// Returns the warnings for a virtual host. A single node has none.
@@ -24,7 +25,7 @@ pub(super) fn check(host: &Host<'_>, nodes: &[Node], version: Option<&str>) -> V
 /// Reports each node that lacks a replica of a control log or a cancel log. AMQP reads only local replicas.
 fn check_replicas(queue: &QueueSeen, nodes: &[Node], vhost: &str) -> Vec<Finding> {
     let name = &*queue.name;
-    let is_ours = queue.is_stream() && (name.ends_with(".control") || is_cancel_stream(name));
+    let is_ours = queue.is_stream() && Auxiliary::parse(name).is_some_and(|(_, kind)| kind.is_stream());
     let Some(members) = queue.placement.members.as_array().filter(|_| is_ours) else { return Vec::new() };
     let lacking =
         nodes.iter().map(|node| &*node.name).filter(|node| !members.iter().any(|member| member == node));
@@ -40,7 +41,7 @@ fn check_replicas(queue: &QueueSeen, nodes: &[Node], vhost: &str) -> Vec<Finding
 
 /// Reports a classic permit queue whose node can fail while its work queue is available.
 fn check_permits(permits: &QueueSeen, queues: &[QueueSeen]) -> Option<Finding> {
-    let owner = permits.name.strip_suffix(".rate-permits").filter(|_| !permits.is_quorum())?;
+    let owner = Auxiliary::Permits.owner(&permits.name).filter(|_| !permits.is_quorum())?;
     let (work, node) = (queues.iter().find(|queue| queue.name == owner)?, permits.placement.node.as_str()?);
     let is_apart = work.is_quorum() || work.placement.node.as_str()? != node;
     let detail = format!(

@@ -3,21 +3,17 @@
 use std::collections::{BTreeSet, HashSet};
 
 use queuey_core::{QueueConfig, backend::shard_owner, cancel::cancel_stream_names};
+use queuey_syntax::auxiliary::Auxiliary::{self, *};
 use regex::Regex;
 
 use super::finding::{Finding, Severity, finding};
 use crate::broker::{
     intakes::owned_intakes,
     management::{Permissions, QueueSeen},
-    queue_role::{QueueRole, owner_and_role},
 };
 
 /// Name of the default exchange in permission patterns.
 const DEFAULT_EXCHANGE: &str = "amq.default";
-
-/// Suffixes of the delay queues that stand for all delay levels, and for all hold queues.
-const FIRST_LEVEL: &str = ".delay.00";
-const SHORTEST_HOLD: &str = ".deferred.1000";
 
 /// Names of permissions.
 type Rights = &'static [&'static str];
@@ -82,7 +78,7 @@ fn has_levels(
     known: &[QueueConfig],
     configure: Option<&Regex>,
 ) -> bool {
-    let [level, hold] = [FIRST_LEVEL, SHORTEST_HOLD].map(|suffix| format!("{}{suffix}", queue.name));
+    let [level, hold] = [Level(0), Hold(1_000)].map(|kind| kind.name(&queue.name));
     if queue.is_quorum() || existing.contains(&*level) {
         return true;
     }
@@ -103,23 +99,28 @@ fn needs(
     let name = &*queue.name;
     let own = |rights: Rights| vec![(name.to_owned(), rights)];
     let is_shard = |name: &str| shard_owner(name).is_some_and(|owner| existing.contains(owner));
-    match owner_and_role(name, dead_suffix) {
-        Some((owner, QueueRole::Dead)) if existing.contains(owner) => own(&["configure"]),
-        Some((_, QueueRole::Hold)) => own(ALL),
+    match Auxiliary::parse_with(name, dead_suffix) {
+        Some((owner, DeadLetters)) if existing.contains(owner) => own(&["configure"]),
+        Some((_, Hold(_) | Level(_) | KeyedLevel)) => own(ALL),
         _ if existing.contains(&*format!("{name}{dead_suffix}")) => {
-            // Binding a queue to its delay levels needs the write permission on the queue.
-            let (rights, suffix) =
-                if has_levels(queue) { (ALL, FIRST_LEVEL) } else { (CONSUME, SHORTEST_HOLD) };
-            vec![(name.to_owned(), rights), (format!("{name}{suffix}"), ALL)]
+            // Binding a queue to its delay levels needs the write permission on the queue. One delay queue stands
+            // for all.
+            let (rights, delays) = if has_levels(queue) { (ALL, Level(0)) } else { (CONSUME, Hold(1_000)) };
+            vec![(name.to_owned(), rights), (delays.name(name), ALL)]
         }
-        Some((owner, QueueRole::Schedules)) if existing.contains(owner) => own(ALL),
-        Some((owner, QueueRole::Permits)) if existing.contains(owner) => own(CONSUME),
-        _ if is_shard(name) => own(ALL),
-        _ if name.strip_suffix(".state").is_some_and(is_shard) => own(CONSUME),
-        _ if queue.is_stream() && name.ends_with(".control") => {
+        Some((owner, Schedules | Shard(..))) if existing.contains(owner) => own(ALL),
+        Some((owner, Permits)) if existing.contains(owner) => own(CONSUME),
+        Some((shard, ShardState)) if is_shard(shard) => own(CONSUME),
+        Some((_, ControlLog)) if queue.is_stream() => {
             own(ALL).into_iter().chain(cancel_stream_names(name).map(|stream| (stream, CONSUME))).collect()
         }
-        _ => Vec::new(),
+        // These belong to another program, or have their own check.
+        Some((_, DeadLetters | Schedules | Shard(..) | Permits | ShardState | ControlLog)) | None => {
+            Vec::new()
+        }
+        Some((_, Intake(_) | CancelLog | CancelPacks)) => Vec::new(),
+        // These are optional, or exist only for a moment.
+        Some((_, ShardCounts | PauseMarker | RunLock(_) | Scan | NextScan | SlowLink)) => Vec::new(),
     }
 }
 

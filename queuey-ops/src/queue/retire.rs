@@ -10,6 +10,7 @@ use crate::{
     broker::{
         intakes::find_intakes,
         management::{Management, ManagementError},
+        queue_role::delay_queue_owner,
         shards::{count_in_name, listed_or_recorded},
     },
     queue::peek::{count_ready, is_shard},
@@ -223,7 +224,7 @@ async fn existing_intakes(backend: &(impl Operate + ?Sized), queue: &str) -> Res
 /// (`q.deferred.{ms}`), because only that API can list their names.
 async fn count_in_delay_levels(backend: &(impl Operate + ?Sized), queue: &str) -> Result<u64> {
     let mut delayed = 0;
-    for companion in backend.companions(queue).iter().filter(|name| !name.ends_with(".cron")) {
+    for companion in backend.companions(queue).iter().filter(|name| delay_queue_owner(name).is_some()) {
         delayed += count_ready(backend, companion).await?;
     }
     Ok(delayed)

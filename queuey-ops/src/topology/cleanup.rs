@@ -7,6 +7,7 @@ use queuey_core::{
     backend::{Intake, shard_counts_name},
     operate::{Message, Operate},
 };
+use queuey_syntax::auxiliary::Auxiliary;
 
 use super::judge;
 use crate::broker::{
@@ -109,7 +110,8 @@ async fn list_owners(management: &Management) -> Result<BTreeSet<String>, Manage
     // `q.intake.daily.cron` has the same arguments as an intake queue of `q` and as the schedule queue of
     // `q.intake.daily`. If both queues are gone, only its bindings show its role.
     for queue in queues.iter().filter(|queue| Intake::split_name(&queue.name).is_some()) {
-        let Some(owner) = queue.name.strip_suffix(".cron").filter(|owner| owners.contains(*owner)) else {
+        let Some(owner) = Auxiliary::Schedules.owner(&queue.name).filter(|owner| owners.contains(*owner))
+        else {
             continue;
         };
         let bindings = management.bindings(&queue.name).await?;
@@ -231,7 +233,7 @@ async fn remove_schedules(
     management: Option<&Management>,
     queue: &str,
 ) -> Result<bool> {
-    if !queue.ends_with(".cron") {
+    if Auxiliary::Schedules.owner(queue).is_none() {
         return Ok(false);
     }
     let level = backend.level(queue).await?;

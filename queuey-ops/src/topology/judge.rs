@@ -4,9 +4,10 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use queuey_core::{
     QueueConfig,
-    backend::{Intake, SHARD_COUNTS_SUFFIX},
+    backend::Intake,
     operate::{Difference, Inspected},
 };
+use queuey_syntax::auxiliary::{Auxiliary, LEVEL_INFIX};
 use serde_json::Value;
 
 use super::report::{Planned, Standing};
@@ -15,7 +16,7 @@ use crate::broker::{
     management::{Policy, QueueSeen},
     policies::harmful_policies,
     policy_scope::PolicyScope,
-    queue_role::{QueueRole, QueuesByRole, delay_queue_owner, owner_and_role},
+    queue_role::{QueuesByRole, delay_queue_owner},
     shards::Shard,
 };
 
@@ -213,18 +214,23 @@ impl KnownQueues<'_> {
         }
         let is_ours = name_prefix(name)
             .is_some_and(|own| self.declared.iter().any(|name| name_prefix(name) == Some(own)));
-        match owner_and_role(name, self.dead_suffix) {
-            Some((owner, QueueRole::Hold)) if is_ours || self.declared.contains(owner) => {
-                self.judge_delay_queue(queue, owner)
+        use Auxiliary::*;
+        match Auxiliary::parse_with(name, self.dead_suffix) {
+            Some((owner, Hold(_) | Level(_) | KeyedLevel)) => {
+                self.judge_delay_queue(queue, owner).filter(|_| is_ours || self.declared.contains(owner))
             }
-            Some((owner, QueueRole::Dead)) if is_ours && !self.is_known(owner) => Some((
-                Standing::Unknown,
-                format!("{} dead letters of a queue that is gone", describe_count(queue.total_messages())),
-            )),
-            None if is_ours => {
-                Some((Standing::Unknown, format!("unknown to the program: {}", describe_ready(queue))))
-            }
-            _ => None,
+            Some((owner, DeadLetters)) => (is_ours && !self.is_known(owner)).then(|| {
+                let count = describe_count(queue.total_messages());
+                (Standing::Unknown, format!("{count} dead letters of a queue that is gone"))
+            }),
+            Some((owner, PauseMarker)) if self.is_known(owner) => None,
+            Some((_, Schedules | Permits | ShardCounts | RunLock(_) | Scan | NextScan | SlowLink)) => None,
+            Some((
+                _,
+                PauseMarker | Shard(..) | ShardState | Intake(_) | ControlLog | CancelLog | CancelPacks,
+            ))
+            | None => is_ours
+                .then(|| (Standing::Unknown, format!("unknown to the program: {}", describe_ready(queue)))),
         }
     }
 
@@ -296,20 +302,30 @@ pub(super) fn owners_of_orphans(queues: &[QueueSeen]) -> BTreeSet<String> {
     // The name of an intake queue ends with that of a job, which may be `daily.cron`.
     let others = queues.iter().filter(|queue| queue.intake_owner(queues).is_none());
     // Name of the deleted queue, and whether the remaining queue is certainly unused.
-    let left = others.filter_map(|queue| match queue.name.rsplit_once(".delay.") {
-        Some((owner, _)) => Some((owner, queue.total_messages() == Some(0) && is_delay_level(queue))),
-        None => {
-            let owner = queue.name.strip_suffix(".cron").filter(|_| is_schedule_queue(queue))?;
-            Some((owner, queue.messages_unacknowledged == Some(0)))
+    let with_shards: HashSet<&str> = queues.iter().filter_map(QueueSeen::shard_owner).collect();
+    let left = others.filter_map(|queue| {
+        use Auxiliary::*;
+        let Some((owner, kind)) = Auxiliary::parse(&queue.name) else {
+            // Another program's queue that is named like a level.
+            return Some((queue.name.rsplit_once(LEVEL_INFIX)?.0, false));
+        };
+        let is_record = queue.is_quorum() && queue.argument("x-max-length").is_some();
+        match kind {
+            Level(_) | KeyedLevel => {
+                Some((owner, queue.total_messages() == Some(0) && is_delay_level(queue)))
+            }
+            Schedules => {
+                is_schedule_queue(queue).then_some((owner, queue.messages_unacknowledged == Some(0)))
+            }
+            ShardCounts => (is_record && !with_shards.contains(owner)).then_some((owner, true)),
+            // These expire, or an operator retires them.
+            Hold(_) | Permits | RunLock(_) | Scan | NextScan | SlowLink | DeadLetters | PauseMarker => None,
+            Shard(..) | ShardState | Intake(_) | ControlLog | CancelLog | CancelPacks => None,
         }
     });
     let (free, needed): (Vec<_>, Vec<_>) = left.partition(|(_, is_free)| *is_free);
     let needed: HashSet<&str> = needed.into_iter().map(|(owner, _)| owner).collect();
-    let with_shards: HashSet<&str> = queues.iter().filter_map(QueueSeen::shard_owner).collect();
-    let records = queues.iter().filter(|queue| queue.is_quorum() && queue.argument("x-max-length").is_some());
-    let recorded = records.filter_map(|queue| queue.name.strip_suffix(SHARD_COUNTS_SUFFIX));
-    let free =
-        free.into_iter().map(|(owner, _)| owner).chain(recorded.filter(|owner| !with_shards.contains(owner)));
+    let free = free.into_iter().map(|(owner, _)| owner);
     free.filter(|owner| !existing.contains(owner) && !needed.contains(owner)).map(str::to_owned).collect()
 }
 

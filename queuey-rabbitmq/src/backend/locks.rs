@@ -23,6 +23,7 @@ use queuey_core::{
     Result,
     backend::{LocalLocks, Lock},
 };
+use queuey_syntax::auxiliary::Auxiliary;
 use tokio::{runtime::Handle, time::timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
@@ -207,5 +208,5 @@ impl Drop for ExclusiveQueue {
 /// Returns a name that is at most as long as that of a hold queue.
 fn lock_queue_name(queue: &str, lock: &str) -> String {
     let hash = Uuid::new_v5(&Uuid::nil(), lock.as_bytes()).simple().to_string();
-    format!("{queue}.run-{}.lock", &hash[..10])
+    Auxiliary::RunLock(&hash[..10]).name(queue)
 }

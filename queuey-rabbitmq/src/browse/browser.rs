@@ -29,6 +29,7 @@ use queuey_core::{
     BoxFuture, Error, Result,
     operate::{Read, Reading},
 };
+use queuey_syntax::auxiliary::Auxiliary;
 use tokio::time::Instant;
 
 use super::{
@@ -58,10 +59,6 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Pause between two tries to lock a queue, and between two counts of its messages.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-
-/// Suffixes of the exclusive queues of the running scan, and of a waiting scan.
-const LOCK_SUFFIX: &str = ".scan";
-const WAITING_SUFFIX: &str = ".next.scan";
 
 /// Time without a delivery after which the scan checks whether another client has emptied the queue.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -116,7 +113,7 @@ impl QueueBrowser {
             match unless_lost(&live, Self::open_on(live.clone(), queue.clone(), has_waited)).await {
                 Err(Error::InUse { .. }) if Instant::now() < until => {
                     // This fails if another scan already waits, which has the same effect.
-                    live.while_connected(lock_queue(&live, &queue, WAITING_SUFFIX)).await;
+                    live.while_connected(lock_queue(&live, &queue, Auxiliary::NextScan)).await;
                     tokio::time::sleep(POLL_INTERVAL).await;
                     has_waited = true;
                 }
@@ -131,7 +128,7 @@ impl QueueBrowser {
 
     /// Locks the queue and starts a scan on an existing connection.
     async fn open_on(live: Arc<LiveConnection>, queue: ShortString, has_waited: bool) -> Result<Self> {
-        lock_queue(&live, &queue, LOCK_SUFFIX).await?;
+        lock_queue(&live, &queue, Auxiliary::Scan).await?;
         let mut ready = level(&live, &queue).await?.ready;
         // The broker may still be requeuing the messages of the previous scan.
         let until = Instant::now() + LOCK_TIMEOUT;
@@ -259,7 +256,7 @@ impl QueueBrowser {
             None => self.live.channel().await?,
         };
         let options = QueueDeleteOptions { if_unused: true, if_empty: true, nowait: false };
-        channel.queue_delete(lock_queue_name(&self.queue, WAITING_SUFFIX), options).await?;
+        channel.queue_delete(lock_queue_name(&self.queue, Auxiliary::NextScan), options).await?;
         self.probes = Some(channel);
         Ok(())
     }
@@ -289,16 +286,16 @@ async fn unless_lost<T>(live: &LiveConnection, step: impl Future<Output = Result
     live.while_connected(step).await.unwrap_or_else(|| Err(failure("the scan has lost its connection")))
 }
 
-/// Declares the exclusive queue `{queue}{suffix}`. Also returns `Ok` if the user may not declare it.
+/// Declares the exclusive queue of this kind. Also returns `Ok` if the user may not declare it.
 ///
 /// # Errors
 ///
 /// [`Error::InUse`] if another scan holds the lock, or a connection error.
-async fn lock_queue(live: &Arc<LiveConnection>, queue: &ShortString, suffix: &str) -> Result<()> {
+async fn lock_queue(live: &Arc<LiveConnection>, queue: &ShortString, kind: Auxiliary<'_>) -> Result<()> {
     let options = QueueDeclareOptions { exclusive: true, ..QueueDeclareOptions::default() };
     let declare = async {
         let channel = live.channel().await?;
-        channel.queue_declare(lock_queue_name(queue, suffix), options, FieldTable::default()).await?;
+        channel.queue_declare(lock_queue_name(queue, kind), options, FieldTable::default()).await?;
         channel.close().await;
         Ok(())
     };
@@ -311,9 +308,9 @@ async fn lock_queue(live: &Arc<LiveConnection>, queue: &ShortString, suffix: &st
     }
 }
 
-/// Returns `{queue}{suffix}`, with the queue name truncated so that the result fits in 255 bytes.
-fn lock_queue_name(queue: &ShortString, suffix: &str) -> ShortString {
-    ShortString::from(format!("{}{suffix}", truncate(queue.as_str(), 255 - suffix.len())))
+/// Returns the name of a lock, with the queue name truncated so that the result fits in 255 bytes.
+fn lock_queue_name(queue: &ShortString, kind: Auxiliary<'_>) -> ShortString {
+    ShortString::from(kind.name(truncate(queue.as_str(), 255 - kind.name("").len())))
 }
 
 impl Window {

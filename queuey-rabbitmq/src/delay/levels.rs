@@ -9,6 +9,7 @@ use std::{
 use lapin::types::ShortString;
 use parking_lot::Mutex;
 use queuey_core::{Error, QueueConfig, Result, backend::now_ms};
+use queuey_syntax::auxiliary::LEVEL_INFIX;
 use tracing::{debug, warn};
 use uuid::Uuid;
 
@@ -138,7 +139,7 @@ impl DelayLevels {
                 }
                 Ok(Err(DeclareError::Refused { missing: true, .. })) if is_forbidden => {
                     let what = format!(
-                        "a queue `{queue}.delay.*` is missing, and the broker's user may not declare it; run `queuey topology declare --delays`"
+                        "a queue `{queue}{LEVEL_INFIX}*` is missing, and the broker's user may not declare it; run `queuey topology declare --delays`"
                     );
                     return Err(Error::AccessRefused { what });
                 }

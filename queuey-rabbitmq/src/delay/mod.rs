@@ -15,6 +15,7 @@ use std::{
 };
 
 use queuey_core::{Error, QueueConfig, Result};
+use queuey_syntax::auxiliary::LEVEL_INFIX;
 use tracing::warn;
 
 mod declarer;
@@ -130,7 +131,7 @@ impl DelayQueues {
             warn!(
                 queue,
                 error,
-                "delayed jobs reach their shards through the workers, and can lose their order; the broker's user needs access to `{queue}.delay.*` and the permission to write to the shards"
+                "delayed jobs reach their shards through the workers, and can lose their order; the broker's user needs access to `{queue}{LEVEL_INFIX}*` and the permission to write to the shards"
             );
         }
         Ok(false)

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use queuey_core::{Error, QueueConfig};
+use queuey_syntax::auxiliary::LEVEL_INFIX;
 use tracing::warn;
 
 use super::{
@@ -75,7 +76,9 @@ impl Topology {
     fn permission_hint(&self, config: &QueueConfig, refusal: &str) -> String {
         let queue = &config.name;
         let (holds, binding) = match has_levels(config, &self.options) {
-            true => (format!("queues and exchanges `{queue}.delay.*`"), format!(", to write to `{queue}`")),
+            true => {
+                (format!("queues and exchanges `{queue}{LEVEL_INFIX}*`"), format!(", to write to `{queue}`"))
+            }
             false => (format!("hold queues `{queue}{}.*`", self.options.deferred_suffix), String::new()),
         };
         let option = if has_levels(config, &self.options) { "" } else { " and `Holds::Replicated`" };

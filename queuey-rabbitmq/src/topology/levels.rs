@@ -21,6 +21,7 @@ use lapin::{
     types::{FieldTable, ShortString},
 };
 use queuey_core::{QueueConfig, QueueKind, Result};
+use queuey_syntax::auxiliary::LEVEL_INFIX;
 use tracing::warn;
 
 use super::{
@@ -56,7 +57,7 @@ pub(crate) fn can_fall_back_to_hold_queues(config: &QueueConfig, options: &Rabbi
 pub(crate) fn warn_of_missing_levels(queue: &str) {
     warn!(
         queue,
-        "delayed jobs of this quorum queue wait in classic queues, which are not replicated: the broker's user may not use `{queue}.delay.*`. Grant the permissions to configure, write and read those queues and exchanges, and to write to `{queue}`"
+        "delayed jobs of this quorum queue wait in classic queues, which are not replicated: the broker's user may not use `{queue}{LEVEL_INFIX}*`. Grant the permissions to configure, write and read those queues and exchanges, and to write to `{queue}`"
     );
 }
 

@@ -62,7 +62,7 @@ pub(crate) use levels::{
     LEVEL_COUNT, LevelRoute, Levels, MAX_LEVEL_DELAY, can_fall_back_to_hold_queues, has_levels,
     warn_of_missing_levels,
 };
-pub(crate) use names::{KEYED_LEVEL_SUFFIX, is_delay_level, unbound_shards_exchange_name};
+pub(crate) use names::{is_delay_level, unbound_shards_exchange_name};
 pub(crate) use queue_declare::{DeclareError, declare_either, declare_queue};
 pub(crate) use registry::{Suspension, Topology};
 pub(crate) use shard_routes::{ShardRoute, switch_shard_routes};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use queuey_core::backend::{PAUSE_MARKER_SUFFIX, SCHEDULE_QUEUE_SUFFIX};
+use queuey_syntax::auxiliary::Auxiliary;
 
 /// Largest `x-message-ttl` or `x-expires` of a hold queue, in milliseconds.
 pub const MAX_TTL_MS: u32 = u32::MAX;
@@ -41,7 +41,7 @@ pub fn deferred_queue_name(queue: &str, suffix: &str, ttl_ms: u32) -> String {
 /// Returns the name of the marker queue whose existence pauses `queue` for workers without a control log.
 #[must_use]
 pub fn pause_marker_name(queue: &str) -> String {
-    format!("{queue}{PAUSE_MARKER_SUFFIX}")
+    Auxiliary::PauseMarker.name(queue)
 }
 
 /// Returns the name of the schedule queue of `queue`.
@@ -51,7 +51,7 @@ pub fn pause_marker_name(queue: &str) -> String {
 /// ```
 #[must_use]
 pub fn schedule_queue_name(queue: &str) -> String {
-    format!("{queue}{SCHEDULE_QUEUE_SUFFIX}")
+    Auxiliary::Schedules.name(queue)
 }
 
 /// Returns the name of the exchange and the queue that delay jobs of `queue` by 2^level seconds.
@@ -61,12 +61,8 @@ pub fn schedule_queue_name(queue: &str) -> String {
 /// ```
 #[must_use]
 pub fn delay_level_name(queue: &str, level: u8) -> String {
-    format!("{queue}.delay.{level:02}")
+    Auxiliary::Level(level.into()).name(queue)
 }
-
-/// Name suffix of the level for jobs with a key. It has the form of a level's name, so that tools of all
-/// versions count and move its jobs, and permissions for the levels cover it.
-pub(crate) const KEYED_LEVEL_SUFFIX: &str = ".delay.000";
 
 /// Returns the name of the queue in which delayed jobs with a key wait their last second, and of the exchange
 /// that routes them to the shards of `queue`.
@@ -76,7 +72,7 @@ pub(crate) const KEYED_LEVEL_SUFFIX: &str = ".delay.000";
 /// ```
 #[must_use]
 pub fn keyed_level_name(queue: &str) -> String {
-    format!("{queue}{KEYED_LEVEL_SUFFIX}")
+    Auxiliary::KeyedLevel.name(queue)
 }
 
 /// Returns the name of the alternate exchange of the exchange `keyed_level`.
@@ -86,8 +82,7 @@ pub(crate) fn unbound_shards_exchange_name(keyed_level: &str) -> String {
 
 /// Returns `true` if `name` ends in `.delay.` and two digits.
 pub(crate) fn is_delay_level(name: &str) -> bool {
-    let level = name.rsplit_once('.').filter(|(rest, _)| rest.ends_with(".delay"));
-    level.is_some_and(|(_, level)| level.len() == 2 && level.bytes().all(|byte| byte.is_ascii_digit()))
+    matches!(Auxiliary::parse(name), Some((owner, kind @ Auxiliary::Level(..100))) if kind.name(owner) == name)
 }
 
 /// Returns the TTL of the hold queue for `delay`, in milliseconds.

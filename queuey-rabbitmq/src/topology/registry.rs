@@ -8,6 +8,7 @@ use std::{
 use lapin::types::ShortString;
 use parking_lot::Mutex;
 use queuey_core::{Error, QueueConfig, QueueKind, Result, backend::validate_queues};
+use queuey_syntax::auxiliary::Auxiliary;
 use tracing::{error, warn};
 
 use super::{
@@ -60,7 +61,7 @@ impl Topology {
             self.known.lock().iter().map(|(name, known)| (name.clone(), (*known.config).clone())).collect();
         all.extend(configs.iter().map(|config| (config.name.clone(), config.clone())));
         for name in all.keys() {
-            let Some((owner, _)) = name.rsplit_once(".delay.") else { continue };
+            let Some(owner) = Auxiliary::Level(0).owner(name) else { continue };
             let is_level = |of: &&QueueConfig| {
                 has_levels(of, &self.options)
                     && (0..LEVEL_COUNT).any(|level| delay_level_name(owner, level) == *name)

@@ -6,6 +6,7 @@ mod graph;
 mod comments;
 mod imports;
 mod manual;
+mod seams;
 
 use std::fs;
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use queuey_syntax::auxiliary::PAUSE_MARKER_SUFFIX;
 use tokio::time::timeout;
 use tracing::warn;
 
@@ -41,7 +42,7 @@ impl ControlLog {
                 warn!(
                     log,
                     error,
-                    "cannot declare the control log; this worker polls for `.paused` marker queues and does not share rate limits"
+                    "cannot declare the control log; this worker polls for `{PAUSE_MARKER_SUFFIX}` marker queues and does not share rate limits"
                 );
                 ControlLog::new(None)
             }

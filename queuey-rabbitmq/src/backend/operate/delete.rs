@@ -10,12 +10,13 @@ use lapin::{
     types::ShortString,
 };
 use queuey_core::{Error, Result};
+use queuey_syntax::auxiliary::Auxiliary;
 
 use crate::{
     amqp::connection::{Dialler, LiveConnection},
     browse::{level, operator_error},
     error::{NOT_IMPLEMENTED, PRECONDITION_FAILED, Refusal},
-    topology::{KEYED_LEVEL_SUFFIX, is_delay_level, unbound_shards_exchange_name},
+    topology::{is_delay_level, unbound_shards_exchange_name},
 };
 
 /// Deletes an empty, unused queue, and its exchange if it is a delay level. A missing queue is `Ok`.
@@ -59,7 +60,7 @@ async fn try_delete(
     let channel = live.channel().await?;
     channel.queue_delete(queue.clone(), options).await?;
     // Only delay levels have an exchange that belongs to queuey.
-    let is_keyed_level = queue.as_str().ends_with(KEYED_LEVEL_SUFFIX);
+    let is_keyed_level = Auxiliary::KeyedLevel.owner(queue.as_str()).is_some();
     if is_keyed_level || is_delay_level(queue.as_str()) {
         channel.exchange_delete(queue.clone(), ExchangeDeleteOptions::default()).await?;
     }

@@ -7,6 +7,7 @@ use queuey_core::{
     BoxFuture, Error, QueueConfig, Result,
     operate::{Inspected, Level, Message, Operate, Reading, Replayed, address_to_shards},
 };
+use queuey_syntax::auxiliary::Auxiliary;
 
 mod republish;
 mod delete;
@@ -18,10 +19,7 @@ use crate::{
     control::set_marker,
     delay::DelayRequest,
     error::{describe, failure},
-    topology::{
-        DeclareError, LEVEL_COUNT, LevelRoute, Levels, delay_level_name, keyed_level_name,
-        schedule_queue_name,
-    },
+    topology::{DeclareError, LEVEL_COUNT, LevelRoute, Levels, delay_level_name},
 };
 use delete::delete;
 
@@ -137,8 +135,16 @@ impl Operate for RabbitMqBackend {
     }
 
     fn companions(&self, queue: &str) -> Vec<String> {
+        use Auxiliary::*;
+        let others = Auxiliary::KINDS.into_iter().filter(|kind| match kind {
+            KeyedLevel | Schedules => true,
+            // These are listed below, expire, belong to a queue set, or have their own step in `retire`.
+            Level(_) | Hold(_) | Permits | RunLock(_) | Scan | NextScan | PauseMarker | ControlLog
+            | CancelLog => false,
+            CancelPacks | SlowLink | DeadLetters | Shard(..) | ShardState | ShardCounts | Intake(_) => false,
+        });
         let levels = (0..LEVEL_COUNT).map(|level| delay_level_name(queue, level));
-        levels.chain([keyed_level_name(queue), schedule_queue_name(queue)]).collect()
+        levels.chain(others.rev().map(|kind| kind.name(queue))).collect()
     }
 
     fn delete<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<()>> {

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use queuey_syntax::auxiliary::Auxiliary;
+
 use crate::{BoxFuture, Result};
 
 /// Time for which a cancellation is remembered: 400 days, which exceeds the longest delay on a broker.
@@ -18,12 +20,12 @@ pub(crate) const ANNOUNCEMENT_TIME: Duration = Duration::from_secs(5 * 60);
 
 /// Returns the name of the queue that exists while a worker has a slow link.
 pub(crate) fn slow_link_name(control_log: &str) -> String {
-    format!("{control_log}.slow")
+    Auxiliary::SlowLink.name(control_log)
 }
 
 /// Returns the names of the cancel log and of its stream of packs.
 pub fn cancel_stream_names(control_log: &str) -> [String; 2] {
-    ["cancel", "packs"].map(|suffix| format!("{control_log}.{suffix}"))
+    [Auxiliary::CancelLog, Auxiliary::CancelPacks].map(|stream| stream.name(control_log))
 }
 
 /// Append-only streams that keep each message for at least [`CANCEL_RETENTION`].

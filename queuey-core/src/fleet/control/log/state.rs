@@ -2,13 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use queuey_syntax::auxiliary::Auxiliary;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::Pause;
-
-/// Last segment of a control log's name.
-const LOG_SUFFIX: &str = "control";
 
 /// Prefix of the log's name if the queues have no common prefix.
 const DEFAULT_PREFIX: &str = "queuey";
@@ -135,7 +133,7 @@ pub fn control_name<'a>(queues: impl IntoIterator<Item = &'a str>) -> String {
             common = common.rsplit_once('.').map_or("", |(shorter, _)| shorter);
         }
     }
-    format!("{}.{LOG_SUFFIX}", if common.is_empty() { DEFAULT_PREFIX } else { common })
+    Auxiliary::ControlLog.name(if common.is_empty() { DEFAULT_PREFIX } else { common })
 }
 
 /// Returns the possible names of the control log for `queue`, the most likely first.
@@ -147,7 +145,7 @@ pub fn control_name<'a>(queues: impl IntoIterator<Item = &'a str>) -> String {
 /// ```
 pub fn control_names(queue: &str) -> Vec<String> {
     let prefixes = queue.rmatch_indices('.').map(|(end, _)| &queue[..end]).chain([DEFAULT_PREFIX]);
-    prefixes.map(|prefix| format!("{prefix}.{LOG_SUFFIX}")).collect()
+    prefixes.map(|prefix| Auxiliary::ControlLog.name(prefix)).collect()
 }
 
 #[cfg(test)]
