@@ -11,6 +11,8 @@ use std::{future::Future, pin::Pin};
 
 mod config_keys;
 mod duration;
+#[doc(hidden)]
+pub mod raw_json;
 mod clock;
 mod signal;
 mod error;

@@ -5,16 +5,15 @@
 
 use std::{
     borrow::Cow,
-    fmt,
     hash::{BuildHasher, Hash, RandomState},
 };
 
-use queuey_core::status::Status;
-use queuey_ops::{Edit, Fingerprint, Letter};
-use serde::{
-    Deserialize, Deserializer, Serialize,
-    de::{MapAccess, Visitor},
+use queuey_core::{
+    raw_json::{members, parse_pointer},
+    status::Status,
 };
+use queuey_ops::{Edit, Fingerprint, Letter};
+use serde::Serialize;
 use serde_json::{Value, value::RawValue};
 
 use crate::{
@@ -44,9 +43,6 @@ pub(crate) struct Shown {
     /// `true` if the payload has lost a part.
     pub(crate) is_hidden: bool,
 }
-
-/// The members of a JSON object in their order, including those with a repeated key.
-struct Members<'a>(Vec<(String, &'a RawValue)>);
 
 impl Hidden {
     /// Hides the field with this JSON pointer or dotted name. An empty text hides the whole payload.
@@ -179,10 +175,9 @@ impl Hidden {
 }
 
 fn parse_path(field: &str) -> Vec<String> {
-    match field.strip_prefix('/') {
-        Some(pointer) => pointer.split('/').map(|key| key.replace("~1", "/").replace("~0", "~")).collect(),
-        None if field.is_empty() => Vec::new(),
-        None => field.split('.').map(str::to_owned).collect(),
+    match field {
+        _ if field.is_empty() || field.starts_with('/') => parse_pointer(field),
+        _ => field.split('.').map(str::to_owned).collect(),
     }
 }
 
@@ -216,36 +211,6 @@ fn replace<'a>(json: &'a str, paths: &[&[String]], depth: usize) -> Cow<'a, str>
     let pairs =
         members.into_iter().zip(values).map(|((key, _), value)| format!("{}:{value}", Value::from(key)));
     format!("{{{}}}", pairs.collect::<Vec<_>>().join(",")).into()
-}
-
-/// Returns the members of an object, or the elements of an array with their indexes.
-fn members(json: &str) -> Option<Vec<(String, &RawValue)>> {
-    if json.starts_with('{') {
-        return serde_json::from_str(json).ok().map(|Members(members)| members);
-    }
-    let elements: Vec<&RawValue> = serde_json::from_str(json).ok()?;
-    Some(elements.into_iter().enumerate().map(|(index, value)| (index.to_string(), value)).collect())
-}
-
-impl<'de> Deserialize<'de> for Members<'de> {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_map(Members(Vec::new()))
-    }
-}
-
-impl<'de> Visitor<'de> for Members<'de> {
-    type Value = Self;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("an object")
-    }
-
-    fn visit_map<A: MapAccess<'de>>(mut self, mut map: A) -> Result<Self, A::Error> {
-        while let Some(member) = map.next_entry()? {
-            self.0.push(member);
-        }
-        Ok(self)
-    }
 }
 
 #[cfg(test)]

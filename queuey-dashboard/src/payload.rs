@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use queuey_core::raw_json::{decode, pointer, tokens};
 use serde_json::value::RawValue;
 
 /// Text in place of a hidden value.
@@ -17,35 +18,22 @@ pub(crate) const MAX_FIELDS: usize = 24;
 
 /// Removes the white space between the tokens of valid JSON.
 pub(crate) fn compact(json: &str) -> String {
-    characters(json).map(|(character, _)| character).collect()
+    tokens(json).collect()
 }
 
 /// Formats valid JSON with one value on each line.
 pub(crate) fn indent(json: &str) -> String {
-    let (mut text, mut depth, mut previous) = (String::new(), 0_usize, ' ');
-    for (character, is_quoted) in characters(json) {
-        let token = if is_quoted { '"' } else { character };
-        let (opened, closes) = (matches!(previous, '{' | '['), matches!(token, '}' | ']'));
+    let (mut text, mut depth, mut previous) = (String::new(), 0_usize, "");
+    for token in tokens(json) {
+        let (opened, closes) = (matches!(previous, "{" | "["), matches!(token, "}" | "]"));
         depth = (depth + usize::from(opened)).saturating_sub(usize::from(closes));
-        if opened != closes || previous == ',' {
-            text.push('\n');
-            text.push_str(&"  ".repeat(depth.min(MAX_INDENT)));
+        if opened != closes || previous == "," {
+            text.extend(["\n", &"  ".repeat(depth.min(MAX_INDENT))]);
         }
-        text.push(character);
-        text.extend((token == ':').then_some(' '));
+        text.push_str(if token == ":" { ": " } else { token });
         previous = token;
     }
     text
-}
-
-/// Returns the significant characters, each with `true` if it is inside a string.
-fn characters(json: &str) -> impl Iterator<Item = (char, bool)> {
-    let (mut is_quoted, mut is_escaped) = (false, false);
-    json.chars().filter_map(move |character| {
-        is_quoted ^= character == '"' && !is_escaped;
-        is_escaped = character == '\\' && !is_escaped;
-        (is_quoted || !character.is_whitespace()).then_some((character, is_quoted))
-    })
 }
 
 /// Returns the JSON pointers and values of a payload's short scalar fields, except the hidden fields.
@@ -62,13 +50,14 @@ fn collect_fields(json: &str, parent: &str, found: &mut Vec<(String, String)>) {
     }
     let object: BTreeMap<String, &RawValue> = serde_json::from_str(json).unwrap_or_default();
     // A filter is split at its first `=`.
-    for (key, value) in object.iter().filter(|(key, _)| key.len() <= MAX_FIELD_BYTES && !key.contains('=')) {
-        let (pointer, value) =
-            (format!("{parent}/{}", key.replace('~', "~0").replace('/', "~1")), value.get());
+    for (key, value) in
+        object.into_iter().filter(|(key, _)| key.len() <= MAX_FIELD_BYTES && !key.contains('='))
+    {
+        let (pointer, value) = (format!("{parent}{}", pointer(&[key])), value.get());
         if value.starts_with(['{', '[']) {
             collect_fields(value, &pointer, found);
         } else if value.len() <= MAX_FIELD_BYTES && found.len() < MAX_FIELDS {
-            found.push((pointer, serde_json::from_str(value).unwrap_or_else(|_| value.to_owned())));
+            found.push((pointer, decode(value).into_owned()));
         }
     }
 }

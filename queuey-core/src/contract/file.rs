@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::json::{Json, OneLine, Path, parse_pointer, pointer};
+use super::json::{Json, OneLine, Path};
+use crate::raw_json::{parse_pointer, pointer};
 
 /// The version of a file, which also selects the generated payloads and the checks.
 #[derive(Clone, Copy, PartialEq)]

@@ -5,12 +5,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{
     earlier::{outdated_part, unharmed_part},
     file::{Format, JobEntry, QueueEntry, Release, Subscription},
-    json::{Json, Path, pointer},
+    json::{Json, Path},
     reader::Reader,
     reading::Reading,
     shape::find_key,
 };
-use crate::job::payload_type::PayloadType;
+use crate::{job::payload_type::PayloadType, raw_json::pointer};
 
 /// The type that reads each job name and alias, with the job's current name.
 pub(super) type Readers = BTreeMap<&'static str, (&'static str, PayloadType)>;

@@ -7,9 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
     file::{Format, Shape},
-    json::{Json, Path, pointer},
+    json::{Json, Path},
     reader::Reader,
 };
+use crate::raw_json::pointer;
 
 /// A job type as the reader of earlier payloads.
 pub(super) struct Reading<'a> {

@@ -7,10 +7,13 @@ use uuid::{Uuid, fmt::Hyphenated};
 use super::{
     coverage::complete,
     file::{Format, KeyEntry, Shape},
-    json::{Json, Path, pointer},
+    json::{Json, Path},
     reader::Reader,
 };
-use crate::contract::generate::{TEXTS, Values, generate};
+use crate::{
+    contract::generate::{TEXTS, Values, generate},
+    raw_json::pointer,
+};
 
 /// Series of numbers. Of each series, the first that a field keeps unchanged becomes a variation.
 const INTEGERS: [&[&str]; 2] = [

@@ -4,14 +4,11 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use queuey_core::{Envelope, backend::now_ms};
+use queuey_core::{Envelope, backend::now_ms, raw_json::scalars};
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
-use crate::dead::{
-    letter::Letter,
-    search::{fields, scalars},
-};
+use crate::dead::letter::Letter;
 
 /// Maximum number of edits in a job. The first edit always stays, because it has the original payload.
 const MAX_EDITS: usize = 3;
@@ -91,9 +88,13 @@ fn removes_key(old: &RawValue, new: &RawValue, key: &str) -> bool {
 /// Returns the sorted names of the fields that `other` lacks, or `None` if there are none.
 fn fields_only_in(one: &RawValue, other: &RawValue) -> Option<Vec<String>> {
     let other = fields(other);
-    let mut names: Vec<String> = fields(one).into_keys().filter(|name| !other.contains_key(name)).collect();
-    names.sort_unstable();
+    let names = Vec::from_iter(fields(one).into_keys().filter(|name| !other.contains_key(name)));
     Some(names).filter(|names| !names.is_empty())
+}
+
+/// Returns the fields of an object. Other values have none.
+fn fields(json: &RawValue) -> BTreeMap<String, &RawValue> {
+    serde_json::from_str(json.get()).unwrap_or_default()
 }
 
 impl Edit {
@@ -164,7 +165,7 @@ fn write_fields(job: &Envelope, edits: &[Edit], order_key: Option<&str>) -> serd
         let mut parts = fields(field);
         let key = to_raw_value(key)?;
         parts.insert("key".to_owned(), &key);
-        *field = to_raw_value(&BTreeMap::from_iter(parts))?;
+        *field = to_raw_value(&parts)?;
     }
     serde_json::to_vec(&all)
 }

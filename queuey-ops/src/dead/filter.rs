@@ -4,7 +4,10 @@ use std::time::SystemTime;
 
 use uuid::Uuid;
 
-use crate::dead::{json_pointer::has_value_at, letter::Letter, search::Search};
+use crate::dead::{
+    letter::Letter,
+    search::{Search, has_value_at},
+};
 
 /// Limits on the part of a reason that its pattern covers.
 const MAX_PATTERN_WORDS: usize = 40;

@@ -1,6 +1,7 @@
 //! Finds numbers in JSON that other programs change. Most programs store a number as a double, which has 53
 //! bits.
 
+use queuey_core::raw_json::tokens;
 use serde_json::Value;
 
 /// Integers up to this one are exact as doubles.
@@ -9,26 +10,9 @@ const MAX_EXACT_INTEGER: u64 = 1 << 53;
 /// Returns `true` if a program that stores numbers as doubles would write every number of a JSON text
 /// unchanged.
 pub(crate) fn numbers_round_trip_as_doubles(json: &str) -> bool {
-    let (bytes, mut index, mut in_string) = (json.as_bytes(), 0, false);
-    while let Some(byte) = bytes.get(index) {
-        match byte {
-            // Skips the escaped character.
-            b'\\' => index += 1,
-            b'"' => in_string = !in_string,
-            b'-' | b'0'..=b'9' if !in_string => {
-                let is_part = |byte: &&u8| matches!(byte, b'0'..=b'9' | b'+' | b'-' | b'.' | b'e' | b'E');
-                let end = index + bytes[index..].iter().take_while(is_part).count();
-                if !round_trips_as_double(&json[index..end]) {
-                    return false;
-                }
-                index = end;
-                continue;
-            }
-            _ => {}
-        }
-        index += 1;
-    }
-    true
+    tokens(json)
+        .filter(|token| token.starts_with(|first| matches!(first, '-' | '0'..='9')))
+        .all(round_trips_as_double)
 }
 
 fn round_trips_as_double(number: &str) -> bool {

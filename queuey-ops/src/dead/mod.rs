@@ -8,7 +8,6 @@ use queuey_core::{
 };
 use uuid::Uuid;
 
-mod json_pointer;
 mod json_numbers;
 pub(crate) mod encoding;
 pub(crate) mod search;

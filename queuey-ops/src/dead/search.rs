@@ -1,10 +1,9 @@
 //! Searches the values of a payload. It reads raw JSON text, so that numbers are never rounded.
 
-use std::{borrow::Cow, collections::HashMap, str::FromStr};
+use std::str::FromStr;
 
+use queuey_core::raw_json::{decode, members, parse_pointer, scalars};
 use serde_json::value::RawValue;
-
-use crate::dead::json_pointer::has_value_at;
 
 /// Maximum nesting that a search with a path follows.
 const MAX_DEPTH: usize = 64;
@@ -60,72 +59,29 @@ impl Search {
     }
 }
 
+/// Returns `true` if the value at a JSON pointer equals `value`. Strings are compared by their decoded content,
+/// other values by their JSON text.
+pub(crate) fn has_value_at(json: &RawValue, pointer: &str, value: &str) -> bool {
+    let found = parse_pointer(pointer).iter().try_fold(json, |json, step| {
+        Some(members(json.get())?.into_iter().rfind(|(name, _)| name == step)?.1)
+    });
+    (pointer.is_empty() || pointer.starts_with('/'))
+        && found.is_some_and(|found| decode(found.get()) == value)
+}
+
 /// Returns `true` if `value` is at the end of `path`. A `path` of `None` has been followed to its end.
 fn has_value_below(json: &RawValue, path: Option<&str>, value: &str, depth: usize) -> bool {
     let Some(depth) = depth.checked_sub(1) else { return false };
-    let Some(path) = path else {
-        return has_value_at(json, "", value)
-            || elements(json).iter().any(|element| has_value_below(element, None, value, depth));
-    };
-    let is_in_field = |(name, field): (&String, &&RawValue)| match path.strip_prefix(name.as_str()) {
-        Some("") => has_value_below(field, None, value, depth),
+    let is_inside = |(name, member): (String, &RawValue)| match path.and_then(|path| path.strip_prefix(&name))
+    {
+        _ if json.get().starts_with('[') => has_value_below(member, path, value, depth),
+        Some("") => has_value_below(member, None, value, depth),
         Some(rest) => {
-            rest.strip_prefix('.').is_some_and(|rest| has_value_below(field, Some(rest), value, depth))
+            rest.strip_prefix('.').is_some_and(|rest| has_value_below(member, Some(rest), value, depth))
         }
         None => false,
     };
-    fields(json).iter().any(is_in_field)
-        || elements(json).iter().any(|element| has_value_below(element, Some(path), value, depth))
-}
-
-/// Returns the fields of an object. Other values have none.
-pub(crate) fn fields(json: &RawValue) -> HashMap<String, &RawValue> {
-    let object = Some(json.get()).filter(|text| text.starts_with('{'));
-    object.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
-}
-
-/// Returns the elements of an array. Other values have none.
-fn elements(json: &RawValue) -> Vec<&RawValue> {
-    let array = Some(json.get()).filter(|text| text.starts_with('['));
-    array.and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default()
-}
-
-/// Yields the decoded strings and the text of the numbers and literals at any depth, without field names.
-pub(crate) fn scalars(json: &RawValue) -> impl Iterator<Item = Cow<'_, str>> {
-    let is_separator = |character: char| "{}[],: \t\r\n".contains(character);
-    let mut rest = json.get();
-    std::iter::from_fn(move || {
-        loop {
-            rest = rest.trim_start_matches(is_separator);
-            let length = match rest.bytes().next()? {
-                b'"' => string_length(rest)?,
-                _ => rest.find(is_separator).unwrap_or(rest.len()),
-            };
-            let token;
-            (token, rest) = rest.split_at(length);
-            if !rest.trim_start().starts_with(':') {
-                return Some(decode(token));
-            }
-        }
-    })
-}
-
-/// Returns the length in bytes of the JSON string at the start of `text`, including its quotes.
-fn string_length(text: &str) -> Option<usize> {
-    let mut is_escaped = true;
-    let is_end = |byte| {
-        let is_end = byte == b'"' && !is_escaped;
-        is_escaped = byte == b'\\' && !is_escaped;
-        is_end
-    };
-    text.bytes().position(is_end).map(|last| last + 1)
-}
-
-fn decode(token: &str) -> Cow<'_, str> {
-    match token.strip_prefix('"').and_then(|text| text.strip_suffix('"')) {
-        Some(text) if text.contains('\\') => serde_json::from_str(token).map_or(text.into(), Cow::Owned),
-        text => text.unwrap_or(token).into(),
-    }
+    path.is_none() && decode(json.get()) == value || members(json.get()).into_iter().flatten().any(is_inside)
 }
 
 #[cfg(test)]
@@ -166,5 +122,32 @@ mod tests {
     fn deep_nesting_overflows_no_stack() {
         let json = RawValue::from_string(format!("{}7{}", "[".repeat(50_000), "]".repeat(50_000))).unwrap();
         assert_eq!(["7", "a=7"].map(|text| text.parse::<Search>().unwrap().matches(&json)), [true, false]);
+    }
+
+    #[test]
+    fn a_value_is_found_and_compared_to_its_last_digit() {
+        let json = r#"{"to":"ada \"l\"","big":340282366920938463463374607431768211455,"a/b":{"~":[1.50,{"x":null}]},"é":true}"#;
+        let json: &RawValue = serde_json::from_str(json).unwrap();
+        for (pointer, value) in [
+            ("/to", "ada \"l\""),
+            ("/big", "340282366920938463463374607431768211455"),
+            ("/a~1b/~0/0", "1.50"),
+            ("/a~1b/~0/1/x", "null"),
+            ("/é", "true"),
+            ("/a~1b/~0/1", r#"{"x":null}"#),
+        ] {
+            assert!(has_value_at(json, pointer, value), "{pointer}");
+        }
+        for (pointer, value) in [
+            ("/big", "340282366920938463463374607431768211456"),
+            ("/big", "3.4028236692093846e38"),
+            ("/a~1b/~0/0", "1.5"),
+            ("/a~1b/~0/7", "1"),
+            ("/to/0", "a"),
+            ("/missing", ""),
+            ("to", "ada"),
+        ] {
+            assert!(!has_value_at(json, pointer, value), "{pointer}");
+        }
     }
 }
