@@ -32,15 +32,11 @@ mod doctor;
 mod topology;
 mod queue;
 
-pub use crate::broker::intakes::find_intakes;
-pub use crate::broker::management::{Activity, Management, ManagementError, QueueSeen, Rates};
-pub use crate::broker::shards::{Shard, existing_shards, find_shards, recorded_shards};
-pub use crate::store::outbox::{count_outbox_rows, describe_database_error, visit_outbox_rows};
-pub use crate::store::status::{StoredStatus, describe_group, describe_status};
-pub use audit::{AUDIT_TARGET, log_change};
+pub use audit::AUDIT_TARGET;
+pub use broker::management::{Activity, Management, ManagementError, QueueSeen, Rates};
+pub use broker::shards::{Shard, existing_shards};
 pub use dead::edit::{Edit, EditWarning, check_edit};
-pub use dead::encoding::{other_format, without_mark};
-pub use dead::filter::{Filter, reason_group, reason_pattern};
+pub use dead::filter::Filter;
 pub use dead::letter::{DeadLetterInfo, Letter};
 pub use dead::progress::Progress;
 pub use dead::search::Search;
@@ -48,13 +44,30 @@ pub use dead::{
     DeadLetters, Durable, Fingerprint, Import, ImportReport, Replay, ReplayReport, Scan, SweepReport, import,
 };
 pub use doctor::{Finding, Severity, examine, examine_outbox, examine_with};
-pub use fleet::job_search::{JobSearch, Sighting, Whereabouts, dead_job, parse_job_id};
-pub use fleet::queue_workers::{QueueWorkers, describe_silent};
+pub use fleet::job_search::{JobSearch, Sighting, Whereabouts};
+pub use fleet::queue_workers::QueueWorkers;
 pub use fleet::{Fleet, Reached};
-pub use queue::{Move, MoveReport, Retired, is_quorum, is_shard, peek, relocate, retire};
+pub use queue::{Move, MoveReport, Retired, peek, relocate, retire};
 pub use queuey_core::Rate;
-pub use time::parse_time;
+pub use store::status::StoredStatus;
 pub use topology::{
-    CleanUp, Plan, Planned, Standing, clean_up, clean_up_only, declare, declare_with_jobs, delayed_in_place,
-    held_for, is_stream, plan, plan_with_jobs, prune,
+    CleanUp, Plan, Planned, Standing, clean_up, clean_up_only, declare, declare_with_jobs, plan,
+    plan_with_jobs, prune,
+};
+
+// Helpers of the command line and the dashboard.
+#[doc(hidden)]
+pub use {
+    audit::log_change,
+    broker::intakes::find_intakes,
+    broker::shards::{find_shards, recorded_shards},
+    dead::encoding::{other_format, without_mark},
+    dead::filter::{reason_group, reason_pattern},
+    fleet::job_search::{dead_job, parse_job_id},
+    fleet::queue_workers::describe_silent,
+    queue::{is_quorum, is_shard},
+    store::outbox::{count_outbox_rows, describe_database_error, visit_outbox_rows},
+    store::status::{describe_group, describe_status},
+    time::parse_time,
+    topology::{delayed_in_place, held_for, is_stream},
 };
