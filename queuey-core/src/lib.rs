@@ -32,6 +32,7 @@ mod monitoring;
 mod producer;
 mod handler;
 pub mod outbox;
+pub mod store;
 mod worker;
 mod memory;
 #[doc(hidden)]

@@ -22,37 +22,28 @@ pub use serde::Serialize;
 
 pub use crate::{
     __path as path,
-    clock::{now_ms, paused_now_ms},
-    envelope::{
-        attempt_errors::{push_error, raw_attempt_errors, set_raw_attempt_errors},
-        tracked::mark_tracked,
-    },
+    envelope::attempt_errors::{raw_attempt_errors, set_raw_attempt_errors},
     fleet::recurring::{Missed, Schedule, ScheduleRegistration},
     handler::{
         answer::{IntoAnswer, JobKind, PlainJob, recorded_answer, run_then},
         batch::call_batch,
-        extract::{BatchArg, HandlerArg, IntoJobResult, Source, States},
-        job_error::{JobResult, requeue_after},
-        tracking::Tracking,
+        extract::{BatchArg, IntoJobResult},
+        job_error::JobResult,
     },
     job::{
         Job, JobRegistration, Question,
         binding::{Binding, Event, ExchangeKind},
-        is_name_of,
         on_queue::{OnQueue, on_queue},
-        payload::read_payload,
         queues_of,
         unraw::Unraw,
     },
-    monitoring::health::CheckReporter,
-    outbox::row::{readdress, sql_millis},
-    producer::Hooks,
     queue::{
         OnRetry, QueueConfig, QueueKind, QueueSet,
         rate::{Rate, RateLimiter, RateOver},
     },
     retry::{RetryKeys, RetryPolicy},
     status::Tracked,
+    store::*,
     worker::{DiscoveredHandler, HandlerBuilder, HandlerRegistration, hostname, run_with_timeout},
 };
 
@@ -65,16 +56,6 @@ pub fn registered_queues() -> Vec<QueueConfig> {
 pub fn with_payload(mut ctx: crate::JobContext, job: &crate::Envelope) -> crate::JobContext {
     ctx.payload = Some(job.payload.get().into());
     ctx
-}
-
-/// Returns the state of a tracked job's delivery, or `None` for another job and in a unit test.
-pub fn tracking(ctx: &crate::JobContext) -> Option<&Tracking> {
-    ctx.tracking.as_deref()
-}
-
-/// Returns the former names of a running job's type.
-pub fn aliases(ctx: &crate::JobContext) -> &'static [&'static str] {
-    ctx.aliases
 }
 
 /// Returns `true` if the queue set of `J` requires a `name` on each job.

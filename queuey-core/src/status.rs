@@ -8,12 +8,11 @@ use uuid::Uuid;
 
 use crate::{AttemptError, BoxError, BoxFuture, Envelope, Job};
 
-/// Name of the layer that records tracked jobs.
+/// Name of the tracker that errors recommend.
 #[doc(hidden)]
 pub const TRACKER_LAYER: &str = "queuey_sqlx::Tracker";
 
 /// Metadata key with the id of a group, in its members and its follow-ups.
-#[doc(hidden)]
 pub const GROUP_KEY: &str = "queuey.group";
 
 /// A job with a stored [`Status`]. Usually implemented with `#[job(tracked)]`, which also sets [`Job::IS_TRACKED`].
@@ -270,8 +269,7 @@ impl GroupStatus {
     }
 }
 
-/// Returns the id of the follow-up that a group stores in this column.
-#[doc(hidden)]
+/// Returns the id of a group's follow-up. `column` is `on_success`, `on_failure` or `on_end`.
 pub fn follow_up_id(group: Uuid, column: &str) -> Uuid {
     Uuid::new_v5(&group, column.as_bytes())
 }

@@ -3,7 +3,7 @@
 use std::{fmt, sync::Arc};
 
 use parking_lot::Mutex;
-use queuey_core::{Backend, Producer, QueueSet, Worker, WorkerBuilder};
+use queuey_core::{Backend, Producer, QueueSet, Worker, WorkerBuilder, store::LayerRequirement};
 use sqlx::Pool;
 
 use crate::{
@@ -20,7 +20,7 @@ use crate::{
 /// The outbox, the relay, [`Once`], the tracker and a producer of a queue set, on one pool. Cheap to clone.
 ///
 /// To change an option, replace a field before you call [`worker`](Self::worker). For a scope or an option of the
-/// relay, call [`without_relay`](Self::without_relay), and spawn your own [`Relay`].
+/// relay, call [`without_relay`](Self::without_relay), and then [`with_relay`](Self::with_relay).
 pub struct Store<Q, DB: Database> {
     /// The application's pool.
     pub pool: Pool<DB>,
@@ -43,8 +43,7 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     /// The errors of [`migrate`] and of [`Producer::new`].
     pub async fn start(pool: Pool<DB>, backend: Arc<dyn Backend>) -> Result<Self> {
         let store = Self::without_relay(pool.clone(), backend.clone()).await?;
-        *store.relay.lock() = Some(Relay::new(pool, backend).queues::<Q>().spawn());
-        Ok(store)
+        Ok(store.with_relay(&Relay::new(pool, backend).queues::<Q>()))
     }
 
     /// Does what [`start`](Self::start) does, but leaves the relay to another process. SQLite allows only one.
@@ -55,14 +54,30 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     pub async fn without_relay(pool: Pool<DB>, backend: Arc<dyn Backend>) -> Result<Self> {
         migrate(&pool).await?;
         let (once, tracker) = (Once::new(pool.clone()), Tracker::new(pool.clone()));
+        let mut outbox = Outbox::new();
+        outbox.workers = LayerRequirement::on(&backend);
         let producer = Producer::new(backend).await?.with_tracker(tracker.clone());
-        Ok(Store { pool, outbox: Outbox::new(), producer, once, tracker, relay: Arc::default() })
+        Ok(Store { pool, outbox, producer, once, tracker, relay: Arc::default() })
     }
 
-    /// Returns the builder of a worker with the layers `Once` and `Tracker`, and with this store as a state.
+    /// Starts `relay` for a store that has none, for example on a connection of its own.
+    #[must_use]
+    pub fn with_relay<B: Backend + ?Sized>(self, relay: &Relay<DB, B>) -> Self {
+        self.relay.lock().get_or_insert_with(|| relay.spawn());
+        self
+    }
+
+    /// Returns the builder of a worker with the layers `Once` and `Tracker`, with the relay's health check, and
+    /// with this store as a state.
     pub fn worker(&self) -> WorkerBuilder<Q> {
-        let builder = Worker::<Q>::builder(self.producer.backend().clone());
-        builder.layer(self.once.clone()).layer(self.tracker.clone()).state(self.clone())
+        self.worker_on(self.producer.backend().clone())
+    }
+
+    /// Returns a builder like [`worker`](Self::worker), on another connection to the broker.
+    pub fn worker_on(&self, backend: Arc<dyn Backend>) -> WorkerBuilder<Q> {
+        let builder = Worker::builder(backend).layer(self.once.clone()).layer(self.tracker.clone());
+        let check = self.relay.lock().as_ref().map(RelayHandle::health_check);
+        check.into_iter().fold(builder, WorkerBuilder::health_check).state(self.clone())
     }
 
     /// Stops the relay, if one runs, and waits until its current batch is finished.

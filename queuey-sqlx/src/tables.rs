@@ -7,13 +7,13 @@ use std::{
 };
 
 use queuey_core::{
-    __private::{readdress, sql_millis as millis},
     BoxError, Envelope,
     outbox::{
         HeldKey, KeyFilter, KeyMode, OutboxSurvey, OutboxTables, QueueRows, RowFilter, RowState, StoredRow,
         TablesReply,
     },
     status::{GroupStatus, JobState, Status},
+    store::{readdress, sql_millis as millis},
 };
 use sqlx::Pool;
 use uuid::Uuid;

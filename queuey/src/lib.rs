@@ -57,7 +57,7 @@
 //! | Errors | [`Error`], [`Result`], [`BuildError`], [`BoxError`], [`Origin`], [`Place`] |
 //! | Messages | [`Envelope`], [`EnvelopeError`] |
 //! | Your own backend | [`Backend`], [`backend`], [`Delivery`], [`DeliveryStream`], [`Settlement`], [`SettleError`], [`AckKind`], [`BoxFuture`], [`ShardTransport`], [`Continuation`], [`Inbox`], [`permits`], [`operate`] |
-//! | Outbox rows and job states | [`outbox`], [`status`] |
+//! | Outbox rows, job states and your own store | [`outbox`], [`status`], [`store`] |
 #![cfg_attr(
     feature = "rabbitmq",
     doc = "| RabbitMQ | [`RabbitMqBackend`], [`RabbitMqOptions`], [`Credentials`], [`TopologyMode`], [`Holds`], \
@@ -109,7 +109,7 @@ pub use queuey_core::{
 };
 pub use queuey_core::{BatchHandler, BatchResult, FnBatchHandler, JobBatch};
 pub use queuey_core::{
-    cancel, control, events, observe, operate, outbox, permits, propagator, recurring, status,
+    cancel, control, events, observe, operate, outbox, permits, propagator, recurring, status, store,
 };
 #[cfg(feature = "dashboard")]
 pub use queuey_dashboard::dashboard;

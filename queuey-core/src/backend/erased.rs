@@ -23,13 +23,21 @@ pub(crate) fn erase<B: Backend + ?Sized>(backend: Arc<B>) -> Arc<dyn Backend> {
     Arc::new(Erased(backend))
 }
 
-/// A reference to a backend that doesn't keep the backend alive.
-pub(crate) struct WeakBackend(Box<dyn Fn() -> Option<Arc<dyn Backend>> + Send + Sync>);
+/// A reference to a backend that doesn't keep the backend alive. It keeps the backend's address reserved, so two
+/// references are equal exactly if they have the same backend.
+#[derive(Clone)]
+pub(crate) struct WeakBackend(Arc<dyn Fn() -> Option<Arc<dyn Backend>> + Send + Sync>, usize);
+
+impl PartialEq for WeakBackend {
+    fn eq(&self, other: &Self) -> bool {
+        self.1 == other.1
+    }
+}
 
 impl WeakBackend {
     pub(crate) fn of<B: Backend + ?Sized>(backend: &Arc<B>) -> Self {
-        let backend = Arc::downgrade(backend);
-        WeakBackend(Box::new(move || Weak::upgrade(&backend).map(erase)))
+        let (address, backend) = (Arc::as_ptr(backend).cast::<()>().addr(), Arc::downgrade(backend));
+        WeakBackend(Arc::new(move || Weak::upgrade(&backend).map(erase)), address)
     }
 
     /// Returns the backend, or `None` if it was dropped.

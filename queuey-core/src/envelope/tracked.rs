@@ -17,7 +17,6 @@ impl Envelope {
     }
 
     /// Returns `true` if the job or a later job of its chain is tracked.
-    #[doc(hidden)]
     #[inline]
     pub fn needs_tracker(&self) -> bool {
         let has_tracked_step = || self.rest_of_chain().is_ok_and(|rest| rest.iter().any(Self::is_tracked));

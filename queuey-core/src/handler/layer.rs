@@ -94,7 +94,7 @@ pub struct Settling<'a> {
     pub settlement: &'a Settlement,
     /// The reason in the log. Empty after a success.
     pub reason: &'a str,
-    #[doc(hidden)]
+    /// The state of a tracked job's delivery, for its [tracker](crate::store#the-tracker). `None` for other jobs.
     pub tracking: Option<&'a Tracking>,
 }
 

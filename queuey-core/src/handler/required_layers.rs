@@ -1,19 +1,48 @@
-//! Layers that job types need. The record is global, because producers and workers share no other value.
+//! Layers that job types need.
+//!
+//! A store passes its layers to the workers that it builds. This global record is the fallback for workers that the
+//! application builds itself, with which the store shares no value.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::{BuildError, Job, QueueSet};
+use crate::{Backend, BuildError, Job, QueueSet, backend::WeakBackend};
 
-/// Layers by queue and job name.
-static JOBS: Mutex<BTreeMap<(&str, &str), JobLayers>> = Mutex::new(BTreeMap::new());
+static JOBS: Mutex<Vec<JobLayers>> = Mutex::new(Vec::new());
 
-#[derive(Default)]
 struct JobLayers {
-    required: BTreeSet<&'static str>,
+    /// `None` for the workers of all backends.
+    backend: Option<WeakBackend>,
+    /// The job's queue and name.
+    job: (&'static str, &'static str),
+    required: Vec<&'static str>,
     /// Layers of the job's latest worker. `None` before the first worker.
     present: Option<Vec<&'static str>>,
+}
+
+/// The workers in this process that must have a layer.
+#[derive(Clone)]
+#[allow(missing_debug_implementations, reason = "it has only the address of a backend")]
+pub struct LayerRequirement(Option<WeakBackend>);
+
+impl LayerRequirement {
+    /// Selects all workers.
+    pub const ALL_WORKERS: Self = LayerRequirement(None);
+
+    /// Selects the workers of one backend.
+    pub fn on<B: Backend + ?Sized>(backend: &Arc<B>) -> Self {
+        LayerRequirement(Some(WeakBackend::of(backend)))
+    }
+
+    /// Does what [`require_layer`] does, for the selected workers.
+    #[must_use]
+    pub fn require<J: Job>(&self, name: &'static str) -> bool {
+        let mut jobs = JOBS.lock();
+        let layers = entry(&mut jobs, self.0.as_ref(), (J::QUEUE.name(), J::NAME));
+        layers.required.extend((!layers.required.contains(&name)).then_some(name));
+        layers.present.as_ref().is_none_or(|present| present.contains(&name))
+    }
 }
 
 /// Makes [`build`](crate::WorkerBuilder::build) fail for each later worker of this process that runs `J`
@@ -22,23 +51,35 @@ struct JobLayers {
 /// Returns `false` if the latest worker for `J` was already built without the layer.
 #[must_use]
 pub fn require_layer<J: Job>(name: &'static str) -> bool {
-    let mut jobs = JOBS.lock();
-    let layers = jobs.entry((J::QUEUE.name(), J::NAME)).or_default();
-    layers.required.insert(name);
-    layers.present.as_ref().is_none_or(|present| present.contains(&name))
+    LayerRequirement::ALL_WORKERS.require::<J>(name)
 }
 
 /// Records the layers of a new worker for one job, or returns an error if a required layer is missing.
 pub(crate) fn register_layers(
-    queue: &'static str,
-    job: &'static str,
-    present: Vec<&'static str>,
+    backend: &WeakBackend,
+    job: (&'static str, &'static str),
+    present: &[&'static str],
 ) -> Option<BuildError> {
-    let mut jobs = JOBS.lock();
-    let layers = jobs.entry((queue, job)).or_default();
-    if let Some(layer) = layers.required.iter().find(|layer| !present.contains(layer)) {
-        return Some(BuildError::MissingLayer { job, layer });
+    let (mut jobs, backends) = (JOBS.lock(), [None, Some(backend)]);
+    jobs.retain(|layers| layers.backend.as_ref().is_none_or(|backend| backend.upgrade().is_some()));
+    for backend in backends {
+        if let Some(layer) = entry(&mut jobs, backend, job).required.iter().find(|it| !present.contains(it)) {
+            return Some(BuildError::MissingLayer { job: job.1, layer });
+        }
     }
-    layers.present = Some(present);
+    backends.into_iter().for_each(|backend| entry(&mut jobs, backend, job).present = Some(present.to_vec()));
     None
+}
+
+fn entry<'a>(
+    jobs: &'a mut Vec<JobLayers>,
+    backend: Option<&WeakBackend>,
+    job: (&'static str, &'static str),
+) -> &'a mut JobLayers {
+    let index = jobs.iter().position(|layers| layers.job == job && layers.backend.as_ref() == backend);
+    let index = index.unwrap_or_else(|| {
+        jobs.push(JobLayers { backend: backend.cloned(), job, required: Vec::new(), present: None });
+        jobs.len() - 1
+    });
+    &mut jobs[index]
 }

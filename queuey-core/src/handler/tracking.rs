@@ -15,6 +15,9 @@ use tokio::time::Instant;
 
 use crate::{Check, CheckState, clock};
 
+/// End of the [name](crate::Layer::layer_name) of each layer that records tracked jobs.
+pub const TRACKER_SUFFIX: &str = "::Tracker";
+
 /// Time for which health reports a problem. Each waiting job reports it again sooner.
 const PROBLEM_LIFETIME: Duration = Duration::from_secs(15);
 

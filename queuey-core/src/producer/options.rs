@@ -134,7 +134,6 @@ impl EnqueueOptions {
     }
 
     /// Returns the options for each of several `jobs`. An id then fails each enqueue.
-    #[doc(hidden)]
     pub fn shared_by(self, jobs: usize) -> Self {
         Self { is_shared: jobs > 1, ..self }
     }
@@ -149,7 +148,10 @@ impl EnqueueOptions {
     }
 
     /// Calls `hooks` before the checks of [`into_envelope`](Self::into_envelope).
-    #[doc(hidden)]
+    ///
+    /// # Errors
+    ///
+    /// The errors of that method and of [`Hooks::apply`].
     pub fn into_hooked_envelope<J: Job>(self, job: &J, hooks: &Hooks) -> Result<(Envelope, Duration)> {
         let own_id = self.job_id;
         let (envelope, mode) = self.apply(job);
@@ -164,7 +166,10 @@ impl EnqueueOptions {
     }
 
     /// Returns the checked envelope of an event after `hooks`, and its delay.
-    #[doc(hidden)]
+    ///
+    /// # Errors
+    ///
+    /// The errors of [`into_hooked_envelope`](Self::into_hooked_envelope).
     pub fn into_event<E: Event>(mut self, event: &E, hooks: &Hooks) -> Result<(Envelope, Duration)> {
         let when = self.when.resolve();
         let has_tag = self.metadata.iter().any(|(key, _)| key.starts_with(TAG_PREFIX));

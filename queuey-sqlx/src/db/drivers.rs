@@ -1,6 +1,6 @@
 //! The three databases.
 
-use queuey_core::__private::paused_now_ms;
+use queuey_core::store::paused_now_ms;
 use sqlx::{AssertSqlSafe, Encode, Executor, Row, Type, query::Query};
 
 use crate::db::{Database, Dialect, Driver, Reply, Table, Value, schema::Schema};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use queuey_core::{__private::sql_millis as millis, outbox::KeyMode};
+use queuey_core::{outbox::KeyMode, store::sql_millis as millis};
 use uuid::Uuid;
 
 use crate::{

@@ -3,9 +3,9 @@
 use std::{collections::HashMap, fmt, sync::Arc, time::Duration};
 
 use queuey_core::{
-    __private::{aliases, read_payload, requeue_after, tracking},
     DeadLetter, Envelope, Job, JobContext, JobError, JobErrorKind, JobResult, Layer, Next,
     events::BODY_HASH_KEY,
+    store::{aliases, read_payload, requeue_after, tracking},
 };
 use sqlx::{Pool, Transaction};
 use tokio::time::timeout;

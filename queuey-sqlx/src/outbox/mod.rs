@@ -9,8 +9,11 @@ use std::{
 };
 
 use queuey_core::{
-    __private::Hooks, BoxError, Chain, EnqueueOptions, Envelope, Job, NewJob, QueueSet, SameSet,
-    events::Event, outbox::OutboxRow, propagator::Propagator, require_layer,
+    BoxError, Chain, EnqueueOptions, Envelope, Job, NewJob, QueueSet, SameSet,
+    events::Event,
+    outbox::OutboxRow,
+    propagator::Propagator,
+    store::{Hooks, LayerRequirement},
 };
 use sqlx::Transaction;
 use tracing::{Instrument, Span, error, warn};
@@ -53,6 +56,8 @@ pub struct Outbox<Q> {
     pub(crate) hooks: Hooks,
     scope: Option<Arc<str>>,
     pub(crate) max_job_size: usize,
+    /// The workers that must release the keys of unique jobs.
+    pub(crate) workers: LayerRequirement,
     set: PhantomData<fn() -> Q>,
 }
 
@@ -64,6 +69,7 @@ impl<Q: QueueSet> Outbox<Q> {
             hooks: Hooks::new(),
             scope: None,
             max_job_size: OutboxRow::MAX_JOB_SIZE,
+            workers: LayerRequirement::ALL_WORKERS,
             set: PhantomData,
         }
     }
@@ -192,7 +198,7 @@ impl<Q: QueueSet> Outbox<Q> {
     /// # Errors
     ///
     /// See [`Outbox`], and [`Error::MissingLayer`] if this process has built a worker for `J` that would
-    /// never release the key.
+    /// never release the key. For the outbox of a [`Store`](crate::Store), only the workers of its backend count.
     pub async fn enqueue_unique<J: Job<Queue: SameSet<Q>>>(
         &self,
         tx: &mut Transaction<'_, impl Database>,
@@ -219,7 +225,7 @@ impl<Q: QueueSet> Outbox<Q> {
             delay = delay.max(debounce.quiet);
             envelope.metadata.insert(DEBOUNCED_METADATA.to_owned(), String::new());
         }
-        if unique.period.is_none() && !require_layer::<J>(LAYER_NAME) {
+        if unique.period.is_none() && !self.workers.require::<J>(LAYER_NAME) {
             return Err(Error::MissingLayer { job: J::NAME });
         }
         // An invalid job must fail before it has a key.

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use queuey_core::__private::sql_millis as millis;
+use queuey_core::store::sql_millis as millis;
 use uuid::Uuid;
 
 use crate::{

@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use queuey_core::{__private::sql_millis as millis, Envelope, outbox::OutboxRow};
+use queuey_core::{Envelope, outbox::OutboxRow, store::sql_millis as millis};
 use uuid::Uuid;
 
 use crate::{

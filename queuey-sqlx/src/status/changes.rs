@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use queuey_core::{__private::sql_millis as millis, Envelope, status::JobState};
+use queuey_core::{Envelope, status::JobState, store::sql_millis as millis};
 use sqlx::Pool;
 use uuid::Uuid;
 

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use queuey_core::{
-    __private::{now_ms, sql_millis as millis},
     outbox::OutboxRow,
     status::GroupStatus,
+    store::{now_ms, sql_millis as millis},
 };
 use sqlx::Pool;
 use tracing::error;

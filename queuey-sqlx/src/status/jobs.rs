@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use queuey_core::{
-    __private::{now_ms, sql_millis as millis},
     Envelope,
     status::{Fraction, JobState, Status},
+    store::{now_ms, sql_millis as millis},
 };
 use serde_json::value::RawValue;
 use sqlx::Pool;

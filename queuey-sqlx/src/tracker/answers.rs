@@ -2,7 +2,7 @@
 
 use std::{collections::VecDeque, fmt, marker::PhantomData};
 
-use queuey_core::{__private::is_name_of, Question};
+use queuey_core::{Question, store::is_name_of};
 use sqlx::Pool;
 use uuid::Uuid;
 

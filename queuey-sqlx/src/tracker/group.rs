@@ -3,10 +3,10 @@
 use std::{collections::VecDeque, fmt, iter, marker::PhantomData, time::Duration};
 
 use queuey_core::{
-    __private::{mark_tracked, sql_millis as millis},
     EnqueueOptions, Envelope, Job, JobContext, QueueSet, SameSet,
     outbox::OutboxRow,
     status::{GROUP_KEY, GroupState},
+    store::{mark_tracked, sql_millis as millis},
 };
 use sqlx::{Connection, Transaction};
 use uuid::Uuid;

@@ -6,10 +6,10 @@ use std::{
 };
 
 use queuey_core::{
-    __private::{Tracking, requeue_after, sql_millis as millis, tracking},
     BoxError, JobContext, JobError, JobErrorKind, JobResult, Layer, Next, Settlement, Settling,
     observe::JobOutcome,
-    status::{JobState, TRACKER_LAYER},
+    status::JobState,
+    store::{Tracking, requeue_after, sql_millis as millis, tracking},
 };
 use tracing::warn;
 use uuid::Uuid;
@@ -114,7 +114,7 @@ impl<DB: Database> Layer for Tracker<DB> {
     }
 
     fn layer_name(&self) -> Option<&'static str> {
-        Some(TRACKER_LAYER)
+        Some("queuey_sqlx::Tracker")
     }
 }
 

@@ -3,9 +3,9 @@
 use std::{fmt, sync::Arc, time::Duration};
 
 use queuey_core::{
-    __private::is_name_of,
     BoxError, BoxFuture, Envelope, Question,
     status::{GroupStatus, Status, Track, Tracked},
+    store::is_name_of,
 };
 use serde::de::DeserializeOwned;
 use sqlx::Pool;

@@ -4,9 +4,9 @@ use std::{fmt, io, sync::Arc};
 
 use parking_lot::Mutex;
 use queuey_core::{
-    __private::{HandlerArg, Source, States, tracking},
     JobContext,
     status::Fraction,
+    store::{HandlerArg, Source, States, tracking},
 };
 use serde::{Serialize, de::DeserializeOwned};
 use sqlx::Transaction;

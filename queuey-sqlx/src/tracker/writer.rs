@@ -13,7 +13,7 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use queuey_core::{__private::sql_millis as millis, BoxFuture, status::Fraction};
+use queuey_core::{BoxFuture, status::Fraction, store::sql_millis as millis};
 use sqlx::Pool;
 use tokio::{
     runtime::Handle,

@@ -72,6 +72,7 @@ mod once;
 mod renames;
 mod unique;
 mod scopes;
+mod stores;
 mod relays;
 mod debounce_and_claims;
 mod rows_and_keys;

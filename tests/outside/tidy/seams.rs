@@ -27,3 +27,9 @@ fn only_the_syntax_crate_spells_the_suffix_of_an_auxiliary_queue() {
     assert_eq!(Vec::from_iter(others.flat_map(|folder| lines_with(&folder, &pattern))), []);
     assert!(lines_with("queuey-syntax", &pattern).len() > 10);
 }
+
+#[test]
+fn the_sql_crate_uses_no_hidden_item_of_the_core() {
+    assert_eq!(lines_with("queuey-sqlx", &Regex::new("__private|raw_json|TRACKER_LAYER").unwrap()), []);
+    assert!(fs::read_dir(root().join("queuey-sqlx/src")).unwrap().count() <= 10);
+}

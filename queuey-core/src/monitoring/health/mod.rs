@@ -8,7 +8,7 @@ mod probe;
 
 pub use probe::BackendProbe;
 pub(crate) use probe::{Lasted, Problem};
-pub use reporter::CheckReporter;
+pub use reporter::{CheckReporter, HealthCheck};
 pub(crate) use rules::{ExitReason, Phase, QueueFacts, RunCounts, SlotUsage, WorkerFacts};
 
 /// Name of the check that reports a broker that blocks publishers.
@@ -32,7 +32,7 @@ pub struct WorkerHealth {
 #[non_exhaustive]
 pub struct Check {
     /// Subject of the check: `worker`, `dispatcher`, `connection`, `alarm`, `slots`, `queue <name>`, `outbox` for
-    /// a relay on the same backend, or `tracker` while outcomes can't be recorded.
+    /// a relay, or `tracker` while outcomes can't be recorded.
     pub name: String,
     /// Outcome of the check.
     pub state: CheckState,

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::{
     WorkerHealth,
-    reporter::{address_of, reported_checks},
+    reporter::{HealthCheck, reported_checks},
     rules::{ConnectionStatus, HealthFacts, WorkerFacts, evaluate},
 };
 use crate::{Backend, Health, backend::WeakBackend, clock};
@@ -36,8 +36,9 @@ use crate::{Backend, Health, backend::WeakBackend, clock};
 /// # }
 /// ```
 pub struct BackendProbe {
-    backend: WeakBackend,
-    address: usize,
+    pub(crate) backend: WeakBackend,
+    /// Checks of components on other backends.
+    pub(crate) given: Vec<HealthCheck>,
     /// Time at which each current problem was first observed.
     first_seen: Mutex<HashMap<Problem, Instant>>,
 }
@@ -62,11 +63,7 @@ pub(crate) type Lasted<'a> = &'a mut dyn FnMut(Problem) -> Duration;
 impl BackendProbe {
     /// Creates a probe for `backend`.
     pub fn new<B: Backend + ?Sized>(backend: &Arc<B>) -> Self {
-        BackendProbe {
-            backend: WeakBackend::of(backend),
-            address: address_of(backend),
-            first_seen: Mutex::default(),
-        }
+        BackendProbe { backend: WeakBackend::of(backend), given: Vec::new(), first_seen: Mutex::default() }
     }
 
     /// Returns the backend, or `None` if it was dropped.
@@ -105,7 +102,7 @@ impl BackendProbe {
             blocked: blocked.map(|why| (lasted(Problem::Blocked), why)),
         };
         let mut health = evaluate(&facts, clock::now());
-        health.checks.extend(reported_checks(self.address));
+        health.checks.extend(reported_checks(&self.backend, &self.given));
         health
     }
 }

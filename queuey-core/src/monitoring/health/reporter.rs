@@ -1,29 +1,37 @@
-//! Checks of components that share a backend with a worker, such as an outbox relay.
+//! Checks of components beside a worker, such as an outbox relay.
 //!
-//! The record is global, because such a component and the worker share no other value.
+//! A worker gets such a check as a value. The global record is the fallback for the probes of the component's backend.
 
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
 
 use super::{Check, CheckState};
-use crate::{Backend, clock};
+use crate::{Backend, backend::WeakBackend, clock};
 
-/// The checks of all reporters, each with the address of its backend.
-static CHECKS: Mutex<Vec<(usize, Weak<Mutex<Check>>)>> = Mutex::new(Vec::new());
+static CHECKS: Mutex<Vec<(WeakBackend, HealthCheck)>> = Mutex::new(Vec::new());
 
 /// Guard that adds a check to all probes of a backend until it is dropped. The check affects no readiness.
 #[derive(Debug)]
 pub struct CheckReporter(Arc<Mutex<Check>>);
 
+/// The check of a [`CheckReporter`], for [`WorkerBuilder::health_check`](crate::WorkerBuilder::health_check).
+#[derive(Debug, Clone)]
+pub struct HealthCheck(Weak<Mutex<Check>>);
+
 impl CheckReporter {
-    /// Adds a check that is ok. The caller must keep the backend, so that no other backend gets its address.
+    /// Adds a check that is ok.
     pub fn new<B: Backend + ?Sized>(backend: &Arc<B>, name: String) -> Self {
         let check = Check { name, state: CheckState::Ok, since: None, detail: String::new() };
-        let (check, mut checks) = (Arc::new(Mutex::new(check)), CHECKS.lock());
-        checks.retain(|(_, check)| check.strong_count() > 0);
-        checks.push((address_of(backend), Arc::downgrade(&check)));
-        CheckReporter(check)
+        let (reporter, mut checks) = (CheckReporter(Arc::new(Mutex::new(check))), CHECKS.lock());
+        checks.retain(|(_, check)| check.0.strong_count() > 0);
+        checks.push((WeakBackend::of(backend), reporter.check()));
+        reporter
+    }
+
+    /// Returns the check, for a worker on any backend.
+    pub fn check(&self) -> HealthCheck {
+        HealthCheck(Arc::downgrade(&self.0))
     }
 
     /// Replaces the result. Returns `true` if the state has changed.
@@ -36,13 +44,10 @@ impl CheckReporter {
     }
 }
 
-pub(super) fn address_of<B: Backend + ?Sized>(backend: &Arc<B>) -> usize {
-    Arc::as_ptr(backend).cast::<()>().addr()
-}
-
-/// Returns the checks for the backend at this address, the oldest first.
-pub(super) fn reported_checks(address: usize) -> Vec<Check> {
+/// Returns the checks that belong to `backend` or are `given`, the oldest first.
+pub(super) fn reported_checks(backend: &WeakBackend, given: &[HealthCheck]) -> Vec<Check> {
     let checks = CHECKS.lock();
-    let own = checks.iter().filter(|(backend, _)| *backend == address);
-    own.filter_map(|(_, check)| Some(check.upgrade()?.lock().clone())).collect()
+    let own =
+        checks.iter().filter(|(of, check)| of == backend || given.iter().any(|it| it.0.ptr_eq(&check.0)));
+    own.filter_map(|(_, check)| Some(check.0.upgrade()?.lock().clone())).collect()
 }

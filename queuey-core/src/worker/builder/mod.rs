@@ -187,6 +187,12 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
         self
     }
 
+    /// Adds the check of a component to the worker's health, such as that of a relay on another connection.
+    pub fn health_check(mut self, check: crate::store::HealthCheck) -> Self {
+        self.options.checks.push(check);
+        self
+    }
+
     /// Adds an observer of this worker's events. Default: none.
     /// [`WorkerHandle::stats`](crate::WorkerHandle::stats) works without an observer.
     pub fn observer(mut self, observer: impl Observer) -> Self {

@@ -16,12 +16,15 @@ use crate::{
     control::control_name,
     dead_letter::ErasedHook,
     events::ErasedSource,
-    handler::{extract::States, layer::ErasedLayer, required_layers::register_layers},
+    handler::{
+        extract::States, layer::ErasedLayer, required_layers::register_layers, tracking::TRACKER_SUFFIX,
+    },
     job::{JobRegistration, NamedQueue, name_queues},
     observe::{Observers, Scope},
     propagator::Propagation,
     recurring::ScheduledJob,
     status::TRACKER_LAYER,
+    store::HealthCheck,
     worker::{
         builder::{
             batches::{check_batches, raise_prefetches},
@@ -103,6 +106,7 @@ pub(super) struct WorkerOptions {
     pub(super) job_overrides: HashMap<&'static str, RetryPolicy>,
     pub(super) hook: Option<Box<dyn ErasedHook>>,
     pub(super) layers: Vec<Arc<dyn ErasedLayer>>,
+    pub(super) checks: Vec<HealthCheck>,
     pub(super) observers: Observers,
     pub(super) propagation: Propagation,
     pub(super) shutdown_timeout: Duration,
@@ -132,6 +136,7 @@ impl Default for WorkerOptions {
             job_overrides: HashMap::new(),
             hook: None,
             layers: Vec::new(),
+            checks: Vec::new(),
             observers: Observers::default(),
             propagation: Propagation::default(),
             shutdown_timeout: DEFAULT_SHUTDOWN_TIMEOUT,
@@ -154,7 +159,7 @@ impl WorkerOptions {
         mut self,
         set: ErasedQueueSet,
         backend: Arc<dyn Backend>,
-        probe: BackendProbe,
+        mut probe: BackendProbe,
     ) -> BoxFuture<'static, Result<WorkerShared>> {
         Box::pin(async move {
             if self.handlers.is_empty() && !self.discover_handlers {
@@ -174,13 +179,13 @@ impl WorkerOptions {
             let added = std::mem::take(&mut self.scheduled);
             let names: Vec<&str> = queues.iter().map(|queue| queue.name).collect();
             let schedules = collect_schedules(set.id, &names, &registry, added, &mut errors);
-            let has_tracker = self.layers.iter().any(|layer| layer.name() == Some(TRACKER_LAYER));
+            let layers = Vec::from_iter(self.layers.iter().filter_map(|layer| layer.name()));
+            let has_tracker = layers.iter().any(|name| name.ends_with(TRACKER_SUFFIX));
             for handler in registry.iter().filter(|handler| names.contains(&handler.queue)) {
-                let layers = self.layers.iter().filter_map(|layer| layer.name()).collect();
                 let lacks_tracker = BuildError::MissingLayer { job: handler.job, layer: TRACKER_LAYER };
                 errors.extend(match handler.is_tracked && !has_tracker {
                     true => Some(lacks_tracker),
-                    false => register_layers(handler.queues[0].0, handler.job, layers),
+                    false => register_layers(&probe.backend, (handler.queues[0].0, handler.job), &layers),
                 });
             }
             check_retry_delays(&queues, &registry, &mut errors);
@@ -236,6 +241,7 @@ impl WorkerOptions {
             apply_default_timeouts(&mut settings);
             // The default concurrency and the warnings count slots, so they use the declared prefetch.
             raise_prefetches(&mut settings);
+            probe.given = self.checks;
             Ok(WorkerShared::new(settings, schedules, control, cancellations, probe))
         })
     }

@@ -2,12 +2,16 @@
 
 use std::{
     fmt,
+    panic::AssertUnwindSafe,
     sync::{Arc, atomic::AtomicBool},
     time::Duration,
 };
 
 use parking_lot::Mutex;
-use queuey_core::{__private::CheckReporter, Backend, QueueConfig, QueueSet, QueueSets};
+use queuey_core::{
+    Backend, QueueConfig, QueueSet, QueueSets,
+    store::{CheckReporter, HealthCheck},
+};
 use sqlx::Pool;
 use tokio::{
     sync::Notify,
@@ -94,6 +98,8 @@ struct State {
 pub struct RelayHandle {
     stop: CancellationToken,
     task: JoinHandle<()>,
+    /// A panic can't leave a check half written.
+    check: AssertUnwindSafe<HealthCheck>,
 }
 
 impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
@@ -149,6 +155,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     /// Starts the relay. It outlasts outages, and ends when it finds its pool or its backend closed.
     ///
     /// While it runs, the health of each worker and probe of the same backend has the check `outbox`.
+    /// Other workers get it from [`RelayHandle::health_check`].
     ///
     /// The check is renewed every ten seconds, or less often if counting the rows takes longer than half a
     /// second. It also reports relays of virtual hosts with different names that take the same rows. The
@@ -161,7 +168,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     pub fn spawn(&self) -> RelayHandle {
         let (relay, stop) = (Relay { state: Arc::default(), ..self.clone() }, CancellationToken::new());
         let check = CheckReporter::new(&self.backend, format!("outbox {}", self.scope).trim_end().to_owned());
-        let stopped = stop.clone();
+        let (stopped, shown) = (stop.clone(), check.check());
         let task = tokio::spawn(async move {
             let side = |place| relay.run_side(place, &stopped);
             tokio::select! {
@@ -172,7 +179,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
                 () = relay.sweep_statuses() => {}
             }
         });
-        RelayHandle { stop, task }
+        RelayHandle { stop, task, check: AssertUnwindSafe(shown) }
     }
 
     /// Publishes one batch, for example in a test, and returns the number of confirmed jobs.
@@ -329,6 +336,11 @@ impl RelayHandle {
     pub async fn stop(self) {
         self.stop.cancel();
         let _ = self.task.await;
+    }
+
+    /// Returns the check `outbox`, for [`WorkerBuilder::health_check`](queuey_core::WorkerBuilder::health_check).
+    pub fn health_check(&self) -> HealthCheck {
+        self.check.clone()
     }
 
     /// Returns `true` if the relay has ended, for example because its pool or its backend is closed.

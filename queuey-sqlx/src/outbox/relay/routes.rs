@@ -1,6 +1,6 @@
 //! Finds the present queue and shard of a stored job. No I/O.
 
-use queuey_core::{__private::readdress, Envelope, QueueConfig};
+use queuey_core::{Envelope, QueueConfig, store::readdress};
 
 use crate::outbox::rows::label;
 

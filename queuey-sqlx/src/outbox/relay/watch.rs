@@ -3,9 +3,9 @@
 use std::{collections::BTreeSet, sync::atomic::Ordering::Relaxed, time::Duration};
 
 use queuey_core::{
-    __private::CheckReporter,
     Backend,
     outbox::{OutboxSurvey, QueueRows},
+    store::CheckReporter,
 };
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};

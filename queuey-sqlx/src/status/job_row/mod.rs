@@ -1,9 +1,9 @@
 //! The rules by which the row of a tracked job changes. Pure: the time is an argument.
 
 use queuey_core::{
-    __private::push_error,
     AttemptError,
     status::{Fraction, JobState},
+    store::push_error,
 };
 use uuid::Uuid;
 

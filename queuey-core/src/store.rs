@@ -1,0 +1,88 @@
+//! Everything that a store for another database library needs. Applications don't need this module.
+//!
+//! A *store* keeps jobs and their marks in the application's database. `queuey-sqlx` is one, and uses only this module
+//! and the other public items. A store consists of up to five parts, of which only the relay needs another.
+//!
+//! # The outbox
+//!
+//! 1. Build the envelope and its delay with [`EnqueueOptions::into_hooked_envelope`], or with
+//!    [`into_event`](EnqueueOptions::into_event) for an event. [`Hooks`] has the application's hooks. Pass the options
+//!    of several jobs through [`shared_by`](EnqueueOptions::shared_by) first.
+//! 2. Convert both with [`OutboxRow::from_envelope`], and insert the row in the caller's transaction.
+//!    [`OutboxRow`] has the statements for the tables of `queuey-sqlx`.
+//!
+//! # The relay
+//!
+//! 1. Lock due rows, and parse each with [`Envelope::from_bytes`].
+//! 2. Call [`readdress`] if the job's queue was renamed or has other shards. [`Backend::declared_queues`] lists the
+//!    present queues.
+//! 3. Publish with [`Backend::publish_many`], and delete a row only after its confirm. Publish one job of an
+//!    [order key](Envelope::order_key) at a time.
+//! 4. Report failures to a [`CheckReporter`]. Pass its [`HealthCheck`] to [`WorkerBuilder::health_check`].
+//!
+//! # Duplicates and unique keys
+//!
+//! This part is a [`Layer`].
+//!
+//! | method | task |
+//! |---|---|
+//! | [`call`](Layer::call) | Claim the job under its name and its [`aliases`], run it, and then mark it as done. [`read_payload`] decodes [`JobContext::raw_payload`] for a key. Return [`requeue_after`] while another worker has the claim, or while the database is down. |
+//! | [`before_dead_letter`](Layer::before_dead_letter), [`before_cancel`](Layer::before_cancel) | Free the job's unique key. These jobs may never reach `call`. |
+//! | [`on_cancellations`](Layer::on_cancellations) | Free the keys of cancelled jobs that are still delayed. |
+//! | [`layer_name`](Layer::layer_name) | Name the layer, so that the enqueue of a unique job can [require](LayerRequirement) it. |
+//!
+//! # The tracker
+//!
+//! The tracker is a [`Layer`] whose name ends with [`TRACKER_SUFFIX`]. A worker without such a layer runs no tracked job.
+//!
+//! 1. At an enqueue, add a status for each job that [is tracked](Envelope::is_tracked), also in the
+//!    [rest of a chain](Envelope::rest_of_chain). Producers call [`Track`] for that. [`mark_tracked`] tracks a job of
+//!    any type. A member of a group also has the metadata [`GROUP_KEY`], and a follow-up has the id [`follow_up_id`].
+//! 2. In [`call`](Layer::call), [`tracking`] returns the [`Tracking`] of a tracked job. Record the start, and
+//!    [attach](Tracking::attach) your record of the run.
+//! 3. In [`before_settle`](Layer::before_settle), record the outcome, with [`push_error`] for its reason. The worker
+//!    settles the delivery only after that call has succeeded, so a status never misses an end.
+//! 4. Implement [`HandlerArg`] for a type through which handlers report their progress.
+//! 5. Check with [`is_name_of`] that a stored status has the job type that its reader expects.
+//!
+//! # Operators
+//!
+//! The command line and the dashboard read and repair the tables through [`OutboxTables`].
+//!
+//! # Time
+//!
+//! Take all stored times from the database, and convert durations with [`sql_millis`]. Only the times inside an
+//! envelope come from [`now_ms`]. A database inside the process should follow [`paused_now_ms`], so that tests on
+//! tokio's paused clock work.
+
+use crate::JobContext;
+#[cfg(doc)]
+use crate::{Backend, EnqueueOptions, Envelope, Layer, WorkerBuilder};
+pub use crate::{
+    clock::{now_ms, paused_now_ms},
+    envelope::{attempt_errors::push_error, tracked::mark_tracked},
+    handler::{
+        extract::{HandlerArg, Source, States},
+        job_error::requeue_after,
+        required_layers::LayerRequirement,
+        tracking::{TRACKER_SUFFIX, Tracking},
+    },
+    job::{is_name_of, payload::read_payload},
+    monitoring::health::{CheckReporter, HealthCheck},
+    outbox::{
+        OutboxRow, OutboxTables,
+        row::{readdress, sql_millis},
+    },
+    producer::Hooks,
+    status::{GROUP_KEY, Track, follow_up_id},
+};
+
+/// Returns the state of a tracked job's delivery, or `None` for another job and in a unit test.
+pub fn tracking(ctx: &JobContext) -> Option<&Tracking> {
+    ctx.tracking.as_deref()
+}
+
+/// Returns the former names of a running job's type.
+pub fn aliases(ctx: &JobContext) -> &'static [&'static str] {
+    ctx.aliases
+}
