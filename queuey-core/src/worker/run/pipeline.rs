@@ -6,7 +6,9 @@
 use std::{sync::Arc, time::Duration};
 
 use crate::{
-    JobErrorKind, clock,
+    JobErrorKind,
+    backend::Lock,
+    clock,
     observe::JobOutcome,
     worker::{
         backlog::redelivery::{Admission, redelivery_count},
@@ -84,8 +86,8 @@ impl Pipeline {
     /// a redelivered job of a batch handler has a `gate`.
     pub(super) async fn execute(
         &self,
-        mut job: Execution,
-        mut skip: Option<Skip>,
+        job: Execution,
+        skip: Option<Skip>,
         gate: Option<IsolationGate>,
     ) -> Disposition {
         let shared = &*self.shared;
@@ -95,24 +97,11 @@ impl Pipeline {
             Box::pin(shared.pass_gate(gate)).await;
         }
 
-        // 2. Decide again, because a shutdown or a cancellation may have come in between. A job with a lock
-        // takes it last.
-        let mut lock = None;
-        loop {
-            if let Some(obstacle) = self.find_obstacle(&job, skip.take()) {
-                match Box::pin(self.hold_back(job, obstacle)).await {
-                    Ok(undecided) => job = undecided,
-                    Err(disposition) => return disposition,
-                }
-            } else if let Some(name) = job.delivery.envelope().run_lock().filter(|_| lock.is_none()) {
-                match take_run_lock(shared, &job, name).await {
-                    Ok(taken) => lock = Some(taken),
-                    Err(reason) => skip = Some(reason),
-                }
-            } else {
-                break;
-            }
-        }
+        // 2. Decide again, because a shutdown or a cancellation may have come in between.
+        let (job, mut lock) = match self.admit(job, skip).await {
+            Ok(admitted) => admitted,
+            Err(disposition) => return disposition,
+        };
 
         // 3. Decode the payload, and run the layers and the handler.
         let Execution { delivery, queue, handler, call_guard, .. } = job;
@@ -152,6 +141,28 @@ impl Pipeline {
 
     pub(super) fn report(&self, progress: Progress) {
         self.progress.send((self.runner, progress));
+    }
+
+    /// Returns a job that may run, with the lock of its schedule if it has one. The lock is taken last. Settles any
+    /// other job, and returns its disposition as the error.
+    async fn admit(
+        &self,
+        mut job: Execution,
+        mut skip: Option<Skip>,
+    ) -> Result<(Execution, Option<Lock>), Disposition> {
+        let mut lock = None;
+        loop {
+            if let Some(obstacle) = self.find_obstacle(&job, skip.take()) {
+                job = Box::pin(self.hold_back(job, obstacle)).await?;
+            } else if let Some(name) = job.delivery.envelope().run_lock().filter(|_| lock.is_none()) {
+                match take_run_lock(&self.shared, &job, name).await {
+                    Ok(taken) => lock = Some(taken),
+                    Err(reason) => skip = Some(reason),
+                }
+            } else {
+                return Ok((job, lock));
+            }
+        }
     }
 
     /// Returns the reason why a job must not run now, if there is one.
