@@ -109,8 +109,7 @@ impl<DB: Database> Tables<DB> {
         }
         survey.needs_migration = !is_migrated::<DB>(step.connection(), Table::Once).await?;
         survey.is_contested = peers::is_contested::<DB>(step.connection(), self.scope.as_deref()).await?;
-        step.commit().await?;
-        Ok(survey)
+        step.finish(Ok(survey)).await
     }
 
     async fn list_rows(&self, filter: &RowFilter) -> Result<Vec<StoredRow>> {
@@ -138,8 +137,7 @@ impl<DB: Database> Tables<DB> {
             limit(filter.limit)
         );
         let rows = DB::fetch(step.connection(), &sql, &values).await?;
-        step.commit().await?;
-        rows.iter().map(|row| stored_row::<DB>(row, now)).collect()
+        step.finish(rows.iter().map(|row| stored_row::<DB>(row, now)).collect()).await
     }
 
     /// Locks a row, and returns its job, which is `None` in a malformed row. Returns `None` if the row is missing or
@@ -231,8 +229,7 @@ impl<DB: Database> Tables<DB> {
             limit(filter.limit)
         );
         let rows = DB::fetch(step.connection(), &sql, &values).await?;
-        step.commit().await?;
-        rows.iter().map(held_key::<DB>).collect()
+        step.finish(rows.iter().map(held_key::<DB>).collect()).await
     }
 
     /// Returns the names under which an earlier version stores the key of a filter.

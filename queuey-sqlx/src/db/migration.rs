@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use crate::{
-    db::{Database, Step, Table},
+    db::{Database, Step, Table, transact},
     error::{Error, Result},
 };
 
@@ -78,28 +78,21 @@ async fn is_current<DB: Database>(pool: &Pool<DB>) -> Result<bool> {
         // PostgreSQL also finds the tables of later schemas in the search path.
         sql += " and to_regclass(quote_ident(current_schema()) || '.queuey_schema') is not null";
     }
-    let mut step = Step::begin(pool).await?;
-    let is_current = DB::fetch(step.connection(), &sql, &[]).await?.len() == 3
-        && is_migrated::<DB>(step.connection(), Table::Outbox).await?
-        && is_migrated::<DB>(step.connection(), Table::Once).await?;
-    step.commit().await?;
-    Ok(is_current)
+    let is_complete =
+        transact!(Step::begin(pool), |connection| Ok(DB::fetch(connection, &sql, &[]).await?.len() == 3));
+    Ok(is_complete.await? && is_updated(pool, Table::Outbox).await? && is_updated(pool, Table::Once).await?)
 }
 
 /// Returns `true` if the last table of version 3 exists.
 pub(crate) async fn has_status_tables<DB: Database>(pool: &Pool<DB>) -> Result<bool> {
-    let mut step = Step::begin(pool).await?;
     // PostgreSQL would log each failed statement.
     let sql = match DB::ABORTS_ON_ERROR {
         true => "select 1 where to_regclass('queuey_cursors') is null",
         false => "select 1 from queuey_cursors where 1 = 0",
     };
-    let found = DB::fetch(step.connection(), sql, &[]).await;
-    step.commit().await?;
-    match found {
-        Ok(missing) => Ok(missing.is_empty()),
-        Err(error) if lacks_table(&error) => Ok(false),
-        Err(error) => Err(error.into()),
+    match transact!(Step::begin(pool), |connection| Ok(DB::fetch(connection, sql, &[]).await?)).await {
+        Err(Error::Database(error)) if lacks_table(&error) => Ok(false),
+        missing => Ok(missing?.is_empty()),
     }
 }
 
@@ -155,10 +148,7 @@ pub(crate) fn lacks_column(error: &sqlx::Error, column: &str) -> bool {
 }
 
 async fn is_updated<DB: Database>(pool: &Pool<DB>, table: Table) -> Result<bool> {
-    let mut step = Step::begin(pool).await?;
-    let is_updated = is_migrated::<DB>(step.connection(), table).await?;
-    step.commit().await?;
-    Ok(is_updated)
+    transact!(Step::begin(pool), |connection| is_migrated::<DB>(connection, table).await).await
 }
 
 async fn run_script<DB: Database>(pool: &Pool<DB>, script: &str) -> Result<()> {

@@ -167,6 +167,20 @@ pub(crate) async fn begin<DB: Database>(pool: &Pool<DB>) -> sqlx::Result<Transac
     tokio::spawn(async move { pool.begin_with(DB::BEGIN).await }).await.map_err(io::Error::from)?
 }
 
+/// Returns the future of one transaction: `transact!(Step::begin(pool), |connection| body)`. It commits if the body
+/// returns `Ok`. An async closure would keep the compiler from proving that the future is `Send`.
+macro_rules! transact {
+    ($begin:expr, |$connection:ident| $body:expr) => {
+        async {
+            let mut open = $begin.await?;
+            let $connection = open.connection();
+            let result: $crate::error::Result<_> = async { $body }.await;
+            open.finish(result).await
+        }
+    };
+}
+pub(crate) use transact;
+
 /// A connection for a few statements of a worker.
 ///
 /// On PostgreSQL they share a transaction, or a pooler could send a statement and its values to different
@@ -184,6 +198,11 @@ impl<DB: Database> Step<DB> {
         }
     }
 
+    /// Begins a transaction of the relay: see [`begin`].
+    pub(crate) async fn of_relay(pool: &Pool<DB>) -> sqlx::Result<Self> {
+        begin(pool).await.map(Step::Transaction)
+    }
+
     pub(crate) fn connection(&mut self) -> &mut DB::Connection {
         match self {
             Step::Transaction(tx) => tx,
@@ -191,9 +210,12 @@ impl<DB: Database> Step<DB> {
         }
     }
 
-    pub(crate) async fn commit(self) -> sqlx::Result<()> {
-        let Step::Transaction(tx) = self else { return Ok(()) };
-        tx.commit().await
+    /// Commits after `Ok`. Otherwise the drop rolls back.
+    pub(crate) async fn finish<T>(self, result: Result<T>) -> Result<T> {
+        if let (Step::Transaction(tx), Ok(_)) = (self, &result) {
+            tx.commit().await?;
+        }
+        result
     }
 }
 

@@ -7,7 +7,7 @@ use tracing::{Instrument, warn};
 
 use crate::{
     counters::count_once,
-    db::{Database, Step, within},
+    db::{Database, Step, transact, within},
     once::keys::{Key, STORE_TIMEOUT},
 };
 
@@ -41,15 +41,13 @@ async fn renew_and_release<DB: Database>(
     stop: CancellationToken,
 ) {
     while timeout(keys[0].lifetime / 3, stop.cancelled()).await.is_err() {
-        let renew = async {
-            let mut step = Step::begin(&pool).await?;
+        let renew = transact!(Step::begin(&pool), |connection| {
             let mut is_held = true;
             for key in &keys {
-                is_held &= key.renew::<DB>(step.connection()).await?;
+                is_held &= key.renew::<DB>(connection).await?;
             }
-            step.commit().await?;
             Ok(is_held)
-        };
+        });
         match within(STORE_TIMEOUT, renew).await {
             Ok(true) => {}
             Ok(false) => {
@@ -60,13 +58,12 @@ async fn renew_and_release<DB: Database>(
             Err(error) => warn!(%error, "cannot renew the job's lease; retrying"),
         }
     }
-    let release = async {
-        let mut step = Step::begin(&pool).await?;
+    let release = transact!(Step::begin(&pool), |connection| {
         for key in &keys {
-            key.release::<DB>(step.connection()).await?;
+            key.release::<DB>(connection).await?;
         }
-        Ok(step.commit().await?)
-    };
+        Ok(())
+    });
     if let Err(error) = within(STORE_TIMEOUT, release).await {
         warn!(%error, "cannot release the job's claim; its next run may wait until the lease expires");
     }

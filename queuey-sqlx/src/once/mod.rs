@@ -16,8 +16,11 @@ pub(crate) mod names;
 pub(crate) mod keys;
 pub(crate) mod owned;
 pub(crate) mod unique;
+mod decide;
 mod claim;
 mod release;
+
+use decide::{Admission, Facts, decide};
 
 use crate::{
     counters::{count_once, describe},
@@ -88,15 +91,6 @@ struct Identity {
     key: String,
     /// `None` if the key is the job's id, which no other queue set has.
     owner: Option<Owner>,
-}
-
-/// The state of a job after a worker has tried to claim it.
-enum Admission {
-    /// The job may run, and gets these marks when it is done.
-    Claimed(Vec<Key>),
-    Busy,
-    /// The job with this id has finished.
-    Done(Uuid),
 }
 
 impl<DB: Database> Once<DB> {
@@ -200,7 +194,12 @@ impl<DB: Database> Once<DB> {
         OwnedKey { purpose, subject, owner, job_id, lifetime, mode: None, debounce: None }
     }
 
-    async fn admit(&self, claims: &[Key], identity: &Identity, ctx: &JobContext) -> Result<Admission> {
+    async fn admit(
+        &self,
+        claims: &[Key],
+        identity: &Identity,
+        ctx: &JobContext,
+    ) -> Result<(Admission, Vec<Key>)> {
         let mut step = Step::begin(&self.pool).await?;
         let (connection, mut is_busy) = (step.connection(), false);
         for claim in claims {
@@ -220,13 +219,8 @@ impl<DB: Database> Once<DB> {
             marks.push(done);
             finishers.extend(finished);
         }
-        step.commit().await?;
-        // A crash may have come between the mark and the record of the outcome, so only the tracker can skip the job.
-        Ok(match finishers.into_iter().find(|job_id| *job_id != ctx.job_id || tracking(ctx).is_none()) {
-            Some(job_id) => Admission::Done(job_id),
-            None if is_busy => Admission::Busy,
-            None => Admission::Claimed(marks),
-        })
+        let facts = Facts { job_id: ctx.job_id, is_tracked: tracking(ctx).is_some(), is_busy, finishers };
+        step.finish(Ok((decide(&facts), marks))).await
     }
 
     /// Writes the `marks`, releases the job's unique key, and returns `result`. Retries
@@ -258,7 +252,7 @@ impl<DB: Database> Once<DB> {
         for done in marks {
             done.insert::<DB>(step.connection()).await?;
         }
-        Ok(step.commit().await?)
+        step.finish(Ok(())).await
     }
 
     /// Tries to release the unique key of a running job, and counts a failure. Returns `true` on success.
@@ -302,7 +296,7 @@ impl<DB: Database> Layer for Once<DB> {
         let admission = within(STORE_TIMEOUT, self.admit(&claims, &identity, &ctx)).await;
         let keep = || Claim::keep(self.pool.clone(), claims, ctx.job_type);
         match admission {
-            Ok(Admission::Claimed(marks)) => {
+            Ok((Admission::Claimed, marks)) => {
                 count_once(ctx.job_type, "claimed");
                 let claim = keep();
                 let mut result = RUNNING_JOB.scope(ctx.job_id, async { next.run(ctx.clone()).await }).await;
@@ -314,7 +308,7 @@ impl<DB: Database> Layer for Once<DB> {
                 claim.release().await;
                 return result;
             }
-            Ok(Admission::Done(finished)) => {
+            Ok((Admission::Done(finished), _)) => {
                 count_once(ctx.job_type, "duplicate");
                 keep().release().await;
                 // The first run may have crashed before it published the next job of its chain.
@@ -325,7 +319,7 @@ impl<DB: Database> Layer for Once<DB> {
                 }
                 return self.finish(&ctx, &[], if continues { Ok(()) } else { Err(discard) }).await;
             }
-            Ok(Admission::Busy) => {
+            Ok((Admission::Busy, _)) => {
                 count_once(ctx.job_type, "busy");
                 // The claim under another name may have succeeded.
                 if !aliases(&ctx).is_empty() {

@@ -16,7 +16,7 @@ use tracing::{Instrument, warn};
 use uuid::Uuid;
 
 use crate::{
-    db::{Database, Step, Table, migration::is_migrated, within},
+    db::{Database, Step, Table, migration::is_migrated, transact, within},
     error::Result,
     once::keys::{STORE_TIMEOUT, held_by, release_for_job, release_unless_locked},
 };
@@ -107,23 +107,17 @@ impl<DB: Database> Releaser<DB> {
     }
 
     async fn find_keys(&self, job_ids: &[Uuid]) -> Result<Vec<(String, Uuid)>> {
-        let (mut step, mut keys) = (Step::begin(&self.pool).await?, Vec::new());
-        if is_migrated::<DB>(step.connection(), Table::Once).await? {
-            keys = held_by::<DB>(step.connection(), job_ids).await?;
-        }
-        step.commit().await?;
-        Ok(keys)
+        let finding = transact!(Step::begin(&self.pool), |connection| {
+            let is_migrated = is_migrated::<DB>(connection, Table::Once).await?;
+            if is_migrated { held_by::<DB>(connection, job_ids).await } else { Ok(Vec::new()) }
+        });
+        finding.await
     }
 
     /// Deletes a key if this job holds it. Returns `false` if the key stays locked.
     pub(crate) async fn release(&self, name: &str, job_id: Uuid) -> Result<bool> {
         let pool = &self.pool;
-        let at_once = async {
-            let mut step = Step::begin(pool).await?;
-            let is_released = release_unless_locked::<DB>(step.connection(), name, job_id).await?;
-            step.commit().await?;
-            Ok(is_released)
-        };
+        let at_once = transact!(Step::begin(pool), |it| release_unless_locked::<DB>(it, name, job_id).await);
         if within(STORE_TIMEOUT, at_once).await? {
             return Ok(true);
         }
@@ -140,8 +134,7 @@ impl<DB: Database> Releaser<DB> {
                 if let Some(restore) = restore {
                     DB::script(step.connection(), restore).await?;
                 }
-                released?;
-                Ok(step.commit().await?)
+                step.finish(released).await
             });
             // A failure is usually the server's lock timeout. The next try reports any other cause.
             matches!(tokio::spawn(releasing).await, Ok(Ok(())))

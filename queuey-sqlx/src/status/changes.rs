@@ -13,7 +13,7 @@ use super::{
     sql::{TIMEOUT, Write},
 };
 use crate::{
-    db::{Database, migration::is_lock_timeout, now, within},
+    db::{Database, migration::is_lock_timeout, now, transact, within},
     error::Result,
 };
 
@@ -43,9 +43,7 @@ pub(crate) async fn apply<DB: Database>(
 ) -> Result<Replies> {
     let writing = async {
         loop {
-            let mut write = Write::begin(pool).await?;
-            let replies = apply_in::<DB>(write.connection(), requests, retention).await;
-            match write.finish(replies).await {
+            match transact!(Write::begin(pool), |it| apply_in::<DB>(it, requests, retention).await).await {
                 Err(error) if is_lock_timeout(&error) => {}
                 result => return result,
             }

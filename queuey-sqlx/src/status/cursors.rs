@@ -11,7 +11,7 @@ use crate::{
     db::{
         Database,
         Value::{Integer, Text},
-        within,
+        transact, within,
     },
     error::{Error, Result},
 };
@@ -39,19 +39,14 @@ pub(crate) async fn save<DB: Database>(
     run: (Uuid, i64),
     cursor: Option<&str>,
 ) -> Result<Option<String>> {
-    let writing = async {
-        let mut write = Write::begin(pool).await?;
-        let saving = async {
-            save_in::<DB>(write.connection(), run, cursor).await?;
-            if cursor.is_some() {
-                return Ok(cursor.map(str::to_owned));
-            }
-            let sql = "select saved from queuey_cursors where id = ? and saved <> ''";
-            let row = DB::fetch(write.connection(), sql, &[Text(&run.0.to_string())]).await?.pop();
-            Ok(row.map(|row| DB::text(&row, 0).map(str::to_owned)).transpose()?)
-        };
-        let saved = saving.await;
-        write.finish(saved).await
-    };
+    let writing = transact!(Write::begin(pool), |connection| {
+        save_in::<DB>(connection, run, cursor).await?;
+        if cursor.is_some() {
+            return Ok(cursor.map(str::to_owned));
+        }
+        let sql = "select saved from queuey_cursors where id = ? and saved <> ''";
+        let row = DB::fetch(connection, sql, &[Text(&run.0.to_string())]).await?.pop();
+        Ok(row.map(|row| DB::text(&row, 0).map(str::to_owned)).transpose()?)
+    });
     within(TIMEOUT, writing).await
 }

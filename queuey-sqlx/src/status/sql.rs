@@ -7,7 +7,7 @@ use sqlx::{Pool, pool::PoolConnection};
 use uuid::Uuid;
 
 use crate::{
-    db::{Database, Step, Value, list, migration::lacks_table, within},
+    db::{Database, Step, Value, list, migration::lacks_table, transact, within},
     error::{Error, Result},
 };
 
@@ -57,12 +57,7 @@ pub(crate) async fn read<DB: Database>(
     sql: &str,
     values: &[Value<'_>],
 ) -> Result<Vec<DB::Row>> {
-    let reading = async {
-        let mut step = Step::begin(pool).await?;
-        let rows = DB::fetch(step.connection(), sql, values).await?;
-        step.commit().await?;
-        Ok(rows)
-    };
+    let reading = transact!(Step::begin(pool), |connection| Ok(DB::fetch(connection, sql, values).await?));
     within(TIMEOUT, reading).await.map_err(explain)
 }
 

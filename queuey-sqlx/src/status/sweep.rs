@@ -16,7 +16,7 @@ use super::{
     sql::{self, TIMEOUT, Write},
 };
 use crate::{
-    db::{Database, Value::Text, within},
+    db::{Database, Value::Text, transact, within},
     error::Result,
     once::keys::job_id,
 };
@@ -64,19 +64,12 @@ async fn change_group<DB: Database>(
     retention: Duration,
     change: fn(&mut GroupRow),
 ) -> Result<Option<GroupState>> {
-    let writing = async {
-        let mut write = Write::begin(pool).await?;
-        let changing = async {
-            let Some(mut locked) = groups::lock::<DB>(write.connection(), &[id]).await?.pop() else {
-                return Ok(None);
-            };
-            change(&mut locked.0);
-            let state = locked.0.status.state;
-            groups::advance::<DB>(write.connection(), locked, retention).await.map(|()| Some(state))
-        };
-        let changed = changing.await;
-        write.finish(changed).await
-    };
+    let writing = transact!(Write::begin(pool), |connection| {
+        let Some(mut locked) = groups::lock::<DB>(connection, &[id]).await?.pop() else { return Ok(None) };
+        change(&mut locked.0);
+        let state = locked.0.status.state;
+        groups::advance::<DB>(connection, locked, retention).await.map(|()| Some(state))
+    });
     within(TIMEOUT, writing).await
 }
 
@@ -110,12 +103,7 @@ async fn delete_group<DB: Database>(pool: &Pool<DB>) -> Result<bool> {
 
 /// Deletes jobs with their cursors, unless a replay has reopened them or their `group` since the search.
 async fn delete<DB: Database>(pool: &Pool<DB>, jobs: &[Uuid], group: Option<Uuid>) -> Result<()> {
-    let writing = async {
-        let mut write = Write::begin(pool).await?;
-        let deleted = delete_in::<DB>(write.connection(), jobs, group).await;
-        write.finish(deleted).await
-    };
-    within(TIMEOUT, writing).await
+    within(TIMEOUT, transact!(Write::begin(pool), |it| delete_in::<DB>(it, jobs, group).await)).await
 }
 
 async fn delete_in<DB: Database>(

@@ -12,7 +12,7 @@ use sqlx::{Connection, Transaction};
 use uuid::Uuid;
 
 use crate::{
-    db::{Database, now, storable},
+    db::{Database, now, storable, transact},
     error::{Error, Result},
     outbox::Outbox,
     status::{
@@ -239,21 +239,20 @@ impl<DB: Database> Tracker<DB> {
             return Err(queuey_core::Error::InvalidOption { job_type: ctx.job_type.to_owned(), why }.into());
         }
         let seed = Uuid::new_v5(&group, format!("members {name}").as_bytes());
-        let (mut write, mut is_cancelled) = (Write::begin(&self.pool).await?, false);
-        let adding = async {
-            let count = members.insert_members::<DB>(outbox, write.connection(), group, Some(seed)).await?;
+        let mut is_cancelled = false;
+        let adding = transact!(Write::begin(&self.pool), |connection| {
+            let count = members.insert_members::<DB>(outbox, connection, group, Some(seed)).await?;
             // The lock comes last, because the ends of all members wait for it.
             let (mut row, now) =
-                groups::lock::<DB>(write.connection(), &[group]).await?.pop().ok_or(Error::NoOpenGroup)?;
+                groups::lock::<DB>(connection, &[group]).await?.pop().ok_or(Error::NoOpenGroup)?;
             is_cancelled = row.status.state == GroupState::Cancelled;
             if is_cancelled || row.status.has_ended() || row.status.state == GroupState::Succeeded {
                 return Err(Error::NoOpenGroup);
             }
             row.add(count);
-            groups::advance::<DB>(write.connection(), (row, now), self.retention_time()).await.map(|()| count)
-        };
-        let added = adding.await;
-        match write.finish(added).await {
+            groups::advance::<DB>(connection, (row, now), self.retention_time()).await.map(|()| count)
+        });
+        match adding.await {
             Err(Error::Database(sqlx::Error::Database(error))) if error.is_unique_violation() => Ok(0),
             Err(Error::NoOpenGroup) if is_cancelled => Ok(0),
             added => added,

@@ -31,9 +31,9 @@ mod watch;
 use crate::{
     counters::{count_error, describe},
     db::{
-        Database, Table, begin,
+        Database, Step, Table,
         migration::{Version, has_status_tables},
-        within,
+        transact, within,
     },
     error::{Error, Result},
     once::keys::delete_expired,
@@ -193,28 +193,25 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
 
     /// Returns the lag of the outbox, and the number of rows that are set aside.
     pub async fn stats(&self) -> Result<OutboxStats> {
-        let mut tx = begin(&self.pool).await?;
-        let selection = self.selection(&mut tx).await?;
-        let stats = rows::stats::<DB>(&mut tx, &selection).await?;
-        tx.commit().await?;
-        Ok(stats)
+        transact!(Step::of_relay(&self.pool), |tx| {
+            let selection = self.selection(tx).await?;
+            rows::stats::<DB>(tx, &selection).await
+        })
+        .await
     }
 
     /// Lists up to `limit` rows that are set aside, the oldest first.
     pub async fn set_aside(&self, limit: u32) -> Result<Vec<SetAside>> {
-        let mut tx = begin(&self.pool).await?;
-        let selection = self.selection(&mut tx).await?;
-        let rows = rows::list_set_aside::<DB>(&mut tx, &selection, limit).await?;
-        tx.commit().await?;
-        Ok(rows)
+        transact!(Step::of_relay(&self.pool), |tx| {
+            let selection = self.selection(tx).await?;
+            rows::list_set_aside::<DB>(tx, &selection, limit).await
+        })
+        .await
     }
 
     /// Gives a row ten more tries. Returns `false` unless the row was set aside.
     pub async fn put_back(&self, row: i64) -> Result<bool> {
-        let mut tx = begin(&self.pool).await?;
-        let was_set_aside = rows::put_back::<DB>(&mut tx, row).await?;
-        tx.commit().await?;
-        Ok(was_set_aside)
+        transact!(Step::of_relay(&self.pool), |tx| rows::put_back::<DB>(tx, row).await).await
     }
 
     /// Selects the rows that belong to this relay.
@@ -315,12 +312,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
 
     async fn delete_expired_keys(&self) {
         loop {
-            let deleting = async {
-                let mut tx = begin(&self.pool).await?;
-                let has_more = delete_expired::<DB>(&mut tx).await?;
-                tx.commit().await?;
-                Ok(has_more)
-            };
+            let deleting = transact!(Step::of_relay(&self.pool), |tx| delete_expired::<DB>(tx).await);
             match within(TRANSACTION_TIMEOUT, deleting).await {
                 Ok(true) => continue,
                 Ok(false) => {}
