@@ -21,6 +21,7 @@ use crate::{
 ///
 /// To change an option, replace a field before you call [`worker`](Self::worker). For a scope or an option of the
 /// relay, call [`without_relay`](Self::without_relay), and then [`with_relay`](Self::with_relay).
+#[derive_where::derive_where(Clone; Q)]
 pub struct Store<Q, DB: Database> {
     /// The application's pool.
     pub pool: Pool<DB>,
@@ -85,19 +86,6 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
         let relay = self.relay.lock().take();
         if let Some(relay) = relay {
             relay.stop().await;
-        }
-    }
-}
-
-impl<Q: QueueSet, DB: Database> Clone for Store<Q, DB> {
-    fn clone(&self) -> Self {
-        Store {
-            pool: self.pool.clone(),
-            outbox: self.outbox.clone(),
-            producer: self.producer.clone(),
-            once: self.once.clone(),
-            tracker: self.tracker.clone(),
-            relay: self.relay.clone(),
         }
     }
 }

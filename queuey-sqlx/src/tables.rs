@@ -2,7 +2,6 @@
 
 use std::{
     collections::BTreeMap,
-    fmt,
     time::{Duration, UNIX_EPOCH},
 };
 
@@ -61,7 +60,9 @@ const LOCKED_KEY: &str = "an open transaction has locked the unique key; try aga
 
 /// Access to the rows and keys in a database, for operator tools such as the dashboard. Its methods are those of
 /// [`OutboxTables`]. Cheap to clone.
+#[derive_where::derive_where(Clone, Debug)]
 pub struct Tables<DB: Database> {
+    #[derive_where(skip)]
     pool: Pool<DB>,
     scope: Option<String>,
 }
@@ -376,16 +377,4 @@ fn held_key<DB: Database>(row: &DB::Row) -> Result<HeldKey> {
 /// Reads a text column. An empty text becomes `None`.
 fn optional<DB: Database>(row: &DB::Row, column: usize) -> Result<Option<String>> {
     Ok(Some(DB::text(row, column)?).filter(|text| !text.is_empty()).map(str::to_owned))
-}
-
-impl<DB: Database> Clone for Tables<DB> {
-    fn clone(&self) -> Self {
-        Tables { pool: self.pool.clone(), scope: self.scope.clone() }
-    }
-}
-
-impl<DB: Database> fmt::Debug for Tables<DB> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Tables").field("scope", &self.scope).finish_non_exhaustive()
-    }
 }

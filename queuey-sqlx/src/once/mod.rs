@@ -64,6 +64,7 @@ type KeyFn = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
 /// leaves a tracked job to the [`Tracker`](crate::Tracker), unless the job is unique or has a
 /// [`key`](Self::key). If a process enqueues a unique job and runs it without the layer, `build()` or
 /// `enqueue_unique` fails, whichever comes second.
+#[derive_where::derive_where(Clone)]
 pub struct Once<DB: Database> {
     pool: Pool<DB>,
     scope: Arc<str>,
@@ -366,19 +367,6 @@ fn key_until_start(ctx: &JobContext) -> Option<&String> {
 /// Returns `true` for a success or a discard. After any other result the same job id may have to run again.
 fn is_done(result: &JobResult) -> bool {
     result.as_ref().err().is_none_or(|error| error.kind() == JobErrorKind::Discard)
-}
-
-impl<DB: Database> Clone for Once<DB> {
-    fn clone(&self) -> Self {
-        Once {
-            pool: self.pool.clone(),
-            scope: self.scope.clone(),
-            keys: self.keys.clone(),
-            version: self.version.clone(),
-            releaser: self.releaser.clone(),
-            ..*self
-        }
-    }
 }
 
 impl<DB: Database> fmt::Debug for Once<DB> {

@@ -35,6 +35,7 @@ const MAX_CANCELLED_JOBS: usize = 1 << 20;
 const MAX_SEARCHED_JOBS: usize = 512;
 
 /// Releases keys. Its clones share the turn to wait for a lock.
+#[derive_where::derive_where(Clone)]
 pub(crate) struct Releaser<DB: Database> {
     pool: Pool<DB>,
     turn: Arc<Semaphore>,
@@ -140,11 +141,5 @@ impl<DB: Database> Releaser<DB> {
             matches!(tokio::spawn(releasing).await, Ok(Ok(())))
         };
         Ok(timeout(PATIENCE, waiting).await.unwrap_or(false))
-    }
-}
-
-impl<DB: Database> Clone for Releaser<DB> {
-    fn clone(&self) -> Self {
-        Releaser { pool: self.pool.clone(), turn: self.turn.clone(), cancelled: self.cancelled.clone() }
     }
 }

@@ -53,6 +53,7 @@ const POLL_PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::
 ///
 /// The async methods return [`Error::Database`](crate::Error::Database) if a statement fails or takes 10 s, and
 /// [`Error::NoStatusTables`](crate::Error::NoStatusTables) before the migration.
+#[derive_where::derive_where(Clone)]
 pub struct Tracker<DB: Database> {
     pub(crate) pool: Pool<DB>,
     overdue_after: Duration,
@@ -170,12 +171,6 @@ async fn poll<T, F: Future<Output = Result<Option<T>>>>(
 fn decode<A: DeserializeOwned>(mut raw: Status) -> Result<Status<A>> {
     let answer = raw.answer.take().map(|answer| serde_json::from_str(answer.get())).transpose()?;
     Ok(raw.with_answer(answer))
-}
-
-impl<DB: Database> Clone for Tracker<DB> {
-    fn clone(&self) -> Self {
-        Tracker { pool: self.pool.clone(), overdue_after: self.overdue_after, writer: self.writer.clone() }
-    }
 }
 
 impl<DB: Database> fmt::Debug for Tracker<DB> {

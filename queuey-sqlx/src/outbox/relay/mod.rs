@@ -64,6 +64,7 @@ const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(10);
 ///
 /// The async methods return [`Error::Database`] if a statement fails.
 #[must_use = "a relay is started by `spawn()`"]
+#[derive_where::derive_where(Clone)]
 pub struct Relay<DB: Database, B: Backend + ?Sized = dyn Backend> {
     pool: Pool<DB>,
     backend: Arc<B>,
@@ -338,21 +339,6 @@ impl RelayHandle {
     /// Returns `true` if the relay has ended, for example because its pool or its backend is closed.
     pub fn is_finished(&self) -> bool {
         self.task.is_finished()
-    }
-}
-
-impl<DB: Database, B: Backend + ?Sized> Clone for Relay<DB, B> {
-    fn clone(&self) -> Self {
-        Relay {
-            pool: self.pool.clone(),
-            backend: self.backend.clone(),
-            undeleted: self.undeleted.clone(),
-            scope: self.scope.clone(),
-            sets: self.sets.clone(),
-            version: self.version.clone(),
-            state: self.state.clone(),
-            ..*self
-        }
     }
 }
 
