@@ -6,16 +6,7 @@ use parking_lot::Mutex;
 use queuey_core::{Backend, Producer, QueueSet, Worker, WorkerBuilder, store::LayerRequirement};
 use sqlx::Pool;
 
-use crate::{
-    db::{Database, migration::migrate},
-    error::Result,
-    once::Once,
-    outbox::{
-        Outbox,
-        relay::{Relay, RelayHandle},
-    },
-    tracker::Tracker,
-};
+use crate::{Database, Once, Outbox, Relay, RelayHandle, Result, Tracker, migrate};
 
 /// The outbox, the relay, [`Once`], the tracker and a producer of a queue set, on one pool. Cheap to clone.
 ///

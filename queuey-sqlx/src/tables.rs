@@ -18,14 +18,14 @@ use sqlx::Pool;
 use uuid::Uuid;
 
 use crate::{
+    Database, Error, Result,
     db::{
-        Database, Step, Table,
+        Step, Table,
         Value::{Integer, Text},
         begin, list,
         migration::is_migrated,
         now, storable, within,
     },
-    error::{Error, Result},
     once::{
         keys::{job_id, release_unless_locked},
         names::{Purpose, Subject, UNIQUE_NAMES},

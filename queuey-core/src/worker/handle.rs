@@ -3,12 +3,9 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use crate::{
-    Error, Pause, QueueName, Result, WorkerHealth, clock,
+    Error, Pause, QueueName, Result, RunReport, Stats, WorkerHealth, clock,
     queue::pause::PauseSource,
-    worker::{
-        shared::WorkerShared,
-        state::{queue::read_counters, report::RunReport, stats::Stats},
-    },
+    worker::{shared::WorkerShared, state::queue::read_counters},
 };
 
 /// Handle to stop, pause and inspect a worker from any task. Cheap to clone.

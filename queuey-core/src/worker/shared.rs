@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use tokio::time::timeout;
 
 use crate::{
-    Backend, BackendProbe, BoxFuture, Envelope, QueueConfig,
+    Backend, BackendProbe, BoxFuture, Envelope, QueueConfig, RunReport,
     signal::Signal,
     worker::{
         cancel::state::Cancellations,
@@ -22,7 +22,7 @@ use crate::{
         pause::state::Pauses,
         schedules::table::{QueueSchedules, Schedules},
         settings::{ConsumedQueue, Settings},
-        state::{queue::QueueState, recent::RecentJobs, report::RunReport},
+        state::{queue::QueueState, recent::RecentJobs},
         subscription::Outages,
     },
 };

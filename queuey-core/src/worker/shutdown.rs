@@ -6,12 +6,9 @@ use tokio::time::Instant;
 use tracing::{error, info, warn};
 
 use crate::{
-    Backend, clock,
+    Backend, RunReport, WorkerHandle, clock,
     error::format_error_chain,
-    worker::{
-        handle::WorkerHandle, receive::Consumers, run::executor::Executor, shared::WorkerShared,
-        state::report::RunReport,
-    },
+    worker::{receive::Consumers, run::executor::Executor, shared::WorkerShared},
 };
 
 /// Time limit for each of two steps after the deadline: joining aborted jobs, and requeuing their deliveries.

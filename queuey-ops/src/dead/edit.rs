@@ -8,7 +8,7 @@ use queuey_core::{Envelope, backend::now_ms, raw_json::scalars};
 use serde::{Deserialize, Serialize};
 use serde_json::value::{RawValue, to_raw_value};
 
-use crate::dead::letter::Letter;
+use crate::Letter;
 
 /// Maximum number of edits in a job. The first edit always stays, because it has the original payload.
 const MAX_EDITS: usize = 3;

@@ -8,7 +8,7 @@ use std::{
 use queuey_core::{Error, Result};
 
 use super::{SweepReport, remove::remove, source::SourceQueue};
-use crate::dead::{export_record, filter::Filter, letter::Letter};
+use crate::{Filter, Letter, dead::export_record};
 
 /// A writer that can sync its data to durable storage.
 pub trait Durable: Write {

@@ -8,9 +8,9 @@ use queuey_core::operate::{Death, Message};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, value::RawValue};
 
-use crate::dead::{
-    json_numbers::{equal_as_doubles, numbers_round_trip_as_doubles},
-    letter::Letter,
+use crate::{
+    Letter,
+    dead::json_numbers::{equal_as_doubles, numbers_round_trip_as_doubles},
 };
 
 /// Version of the export format, written to the field `v` of each line.

@@ -4,10 +4,7 @@ use std::time::SystemTime;
 
 use uuid::Uuid;
 
-use crate::dead::{
-    letter::Letter,
-    search::{Search, has_value_at},
-};
+use crate::{Letter, Search, dead::search::has_value_at};
 
 /// Limits on the part of a reason that its pattern covers.
 const MAX_PATTERN_WORDS: usize = 40;

@@ -8,7 +8,7 @@ use std::{
     str::FromStr,
 };
 
-use crate::dead::letter::Letter;
+use crate::Letter;
 
 /// A 64-bit hash of a message's id and body, and of the cause, reason and time of its dead-lettering.
 ///

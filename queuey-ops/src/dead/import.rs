@@ -13,7 +13,10 @@ use queuey_core::{
 use uuid::Uuid;
 
 use super::{PublishFailure, publish_with_retry, sweep::MAX_BATCH_SIZE};
-use crate::dead::{encoding, export_record, letter::Letter, progress::Progress, rate::Throttle};
+use crate::{
+    Letter, Progress,
+    dead::{encoding, export_record, rate::Throttle},
+};
 
 /// Header with the name of the queue that a dead letter was consumed from.
 const ORIGINAL_QUEUE_HEADER: &str = "x-original-queue";

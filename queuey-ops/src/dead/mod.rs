@@ -40,7 +40,7 @@ pub(crate) use sweep::{History, LetterProcessor, MAX_BATCH_SIZE, Selection, swee
 
 use fingerprint::Fingerprints;
 
-use crate::dead::{filter::Filter, letter::Letter, progress::Progress};
+use crate::{Filter, Letter, Progress};
 
 /// Handle to the dead letters of one queue. Clones share the [`Progress`]. See the [crate
 /// documentation](crate) for an example.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use queuey_core::{Result, operate::Reading};
 use tokio::time::Instant;
 
-use crate::dead::{letter::Letter, progress::Progress};
+use crate::{Letter, Progress};
 
 /// Time limit for one pass.
 const MAX_PASS_DURATION: Duration = Duration::from_secs(600);

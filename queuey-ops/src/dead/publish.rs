@@ -4,7 +4,7 @@ use std::{future::Future, time::Duration};
 
 use queuey_core::{Error, Result};
 
-use crate::dead::progress::Progress;
+use crate::Progress;
 
 /// Pause before a message is published again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);

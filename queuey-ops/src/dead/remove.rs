@@ -7,7 +7,7 @@ use super::{
     source::SourceQueue,
     sweep::{History, LetterProcessor, Missed, Selection, sweep},
 };
-use crate::dead::{filter::Filter, letter::Letter};
+use crate::{Filter, Letter};
 
 struct Remover<F> {
     save: F,

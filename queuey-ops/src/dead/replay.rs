@@ -11,7 +11,10 @@ use super::{
     source::SourceQueue,
     sweep::{History, LetterProcessor, MAX_BATCH_SIZE, Missed, Selection, sweep},
 };
-use crate::dead::{edit, filter::Filter, letter::Letter, rate::Throttle};
+use crate::{
+    Filter, Letter,
+    dead::{edit, rate::Throttle},
+};
 
 /// Maximum length of [`ReplayReport::stayed`].
 const MAX_REPORTED_REASONS: usize = 100;

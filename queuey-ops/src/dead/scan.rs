@@ -7,10 +7,7 @@ use super::{
     fingerprint::{Fingerprint, Fingerprints},
     pass::Pass,
 };
-use crate::dead::{
-    filter::Filter,
-    letter::{DeadLetterInfo, Letter},
-};
+use crate::{DeadLetterInfo, Filter, Letter};
 
 /// A read-only cursor over dead letters. They are requeued in order when the scan ends or is dropped.
 pub struct Scan {

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use queuey_core::{Result, operate::Operate};
 
 use super::{fingerprint::Fingerprints, pass::Pass, scan::Scan};
-use crate::dead::{filter::Filter, progress::Progress};
+use crate::{Filter, Progress};
 
 /// Maximum number of polls for a stable message count.
 const MAX_COUNT_POLLS: u32 = 50;

@@ -15,7 +15,7 @@ use super::{
     pass::Pass,
     source::SourceQueue,
 };
-use crate::dead::letter::Letter;
+use crate::Letter;
 
 /// Maximum number of messages in a batch. At most this many are processed twice if the process is killed.
 pub(crate) const MAX_BATCH_SIZE: usize = 256;

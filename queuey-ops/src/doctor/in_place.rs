@@ -7,12 +7,12 @@ use queuey_core::{Result, control::WorkerReport, operate::Operate};
 
 use super::finding::{Finding, Severity, finding, quoted};
 use crate::{
+    Fleet,
     broker::{
         management::{Management, ManagementError, Policy, QueueSeen},
         policies::harmful_in_place,
         queue_role::QueuesByRole,
     },
-    fleet::Fleet,
 };
 
 /// Subject of the findings.

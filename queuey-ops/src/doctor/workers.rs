@@ -15,13 +15,7 @@ use queuey_core::{
 use tokio::time::timeout;
 
 use super::finding::{Finding, Severity, finding};
-use crate::{
-    broker::management::QueueSeen,
-    fleet::{
-        Fleet,
-        queue_workers::{QueueWorkers, describe_silent},
-    },
-};
+use crate::{Fleet, QueueWorkers, broker::management::QueueSeen, describe_silent};
 
 const ABOUT: &str = "workers";
 

@@ -10,11 +10,7 @@ use queuey_core::{
 use serde::Serialize;
 use uuid::Uuid;
 
-use crate::{
-    dead::letter::Letter,
-    fleet::queue_workers::{QueueWorkers, describe_silent},
-    time::describe_time,
-};
+use crate::{Letter, QueueWorkers, describe_silent, time::describe_time};
 
 /// The workers' replies to [`Fleet::jobs`](crate::Fleet::jobs).
 #[derive(Debug, Clone, Default)]

@@ -17,7 +17,7 @@ use uuid::Uuid;
 pub(crate) mod queue_workers;
 pub(crate) mod job_search;
 
-use crate::fleet::job_search::JobSearch;
+use crate::JobSearch;
 
 /// Time without a reply after which all workers are assumed to have replied. A busy worker needs half a
 /// second.

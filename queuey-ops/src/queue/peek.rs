@@ -9,12 +9,12 @@ use queuey_core::{
 };
 
 use crate::{
+    Letter,
     broker::{
         management::{Management, ManagementError, QueueSeen},
         shards::{listed_or_recorded, total_ready},
         version::major_and_minor,
     },
-    dead::letter::Letter,
 };
 
 /// Returns the first jobs of a queue that workers consume, at most `limit`. The jobs keep their positions in

@@ -14,17 +14,19 @@ use queuey_core::{
 };
 
 use crate::{
+    Letter, Progress,
     broker::{
         management::{Management, ManagementError},
         shards::{existing_shards, total_ready},
         version::supports_retry_in_place,
     },
     dead::{
-        History, LetterProcessor, MAX_BATCH_SIZE, PublishFailure, Selection, SourceQueue, letter::Letter,
-        progress::Progress, publish_with_retry, rate::Throttle, sweep,
+        History, LetterProcessor, MAX_BATCH_SIZE, PublishFailure, Selection, SourceQueue, publish_with_retry,
+        rate::Throttle, sweep,
     },
-    queue::peek::{count_ready, is_quorum, is_shard},
-    topology::{delay_queues_of, delayed_in_place},
+    delayed_in_place, is_quorum, is_shard,
+    queue::peek::count_ready,
+    topology::delay_queues_of,
 };
 
 /// Header with the time at which a delayed job is due, in Unix milliseconds.

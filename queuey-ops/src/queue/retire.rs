@@ -13,8 +13,9 @@ use crate::{
         queue_role::delay_queue_owner,
         shards::{count_in_name, listed_or_recorded},
     },
-    queue::peek::{count_ready, is_shard},
-    topology::{delayed_in_place, delete_companions, held_for},
+    delayed_in_place, held_for, is_shard,
+    queue::peek::count_ready,
+    topology::delete_companions,
 };
 
 /// Result of [`retire()`].

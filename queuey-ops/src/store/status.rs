@@ -7,7 +7,7 @@ use queuey_core::{
 };
 use uuid::Uuid;
 
-use crate::{fleet::job_search::Whereabouts, time::describe_time};
+use crate::{Whereabouts, time::describe_time};
 
 /// The rows that a database has for one id. Both fields are `None` for an unknown id or an untracked job.
 #[derive(Debug, Clone, Default)]

@@ -3,7 +3,10 @@
 use queuey_core::store::paused_now_ms;
 use sqlx::{AssertSqlSafe, Encode, Executor, Row, Type, query::Query};
 
-use crate::db::{Database, Dialect, Driver, Reply, Table, Value, schema::Schema};
+use crate::{
+    Database, Schema,
+    db::{Dialect, Driver, Reply, Table, Value},
+};
 
 #[cfg(feature = "postgres")]
 impl Dialect for sqlx::Postgres {

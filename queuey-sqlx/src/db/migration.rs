@@ -13,8 +13,8 @@ use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use crate::{
-    db::{Database, Step, Table, transact},
-    error::{Error, Result},
+    Database, Error, Result,
+    db::{Step, Table, transact},
 };
 
 /// Time after which a migration stops waiting for open transactions.

@@ -14,7 +14,7 @@ pub(crate) mod schema;
 mod drivers;
 pub(crate) mod migration;
 
-use crate::error::Result;
+use crate::Result;
 
 /// A supported database: sqlx's `Postgres`, `Sqlite` or `MySql`. This trait is sealed.
 #[diagnostic::on_unimplemented(

@@ -6,8 +6,9 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use tracing::{Instrument, warn};
 
 use crate::{
+    Database,
     counters::count_once,
-    db::{Database, Step, transact, within},
+    db::{Step, transact, within},
     once::keys::{Key, STORE_TIMEOUT},
 };
 

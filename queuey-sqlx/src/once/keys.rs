@@ -6,12 +6,11 @@ use queuey_core::{outbox::KeyMode, store::sql_millis as millis};
 use uuid::Uuid;
 
 use crate::{
+    Database, Result,
     db::{
-        Database,
         Value::{Integer, Text},
         list,
     },
-    error::Result,
     once::names::UNIQUE_NAMES,
 };
 

@@ -23,9 +23,9 @@ mod release;
 use decide::{Admission, Facts, decide};
 
 use crate::{
+    Database, Error, Result,
     counters::{count_once, describe},
-    db::{Database, Step, Table, migration::Version, within},
-    error::{Error, Result},
+    db::{Step, Table, migration::Version, within},
     once::{
         claim::Claim,
         keys::{Key, STORE_TIMEOUT},

@@ -9,8 +9,8 @@ use queuey_core::outbox::KeyMode;
 use uuid::Uuid;
 
 use crate::{
-    db::{Database, Table, migration::is_migrated, storable},
-    error::{Error, Result},
+    Database, Error, Result,
+    db::{Table, migration::is_migrated, storable},
     once::{
         keys::{Debounce, Details, Key},
         names::{Owner, Purpose, Subject, sorted_names},

@@ -16,8 +16,8 @@ use tracing::{Instrument, warn};
 use uuid::Uuid;
 
 use crate::{
-    db::{Database, Step, Table, migration::is_migrated, transact, within},
-    error::Result,
+    Database, Result,
+    db::{Step, Table, migration::is_migrated, transact, within},
     once::keys::{STORE_TIMEOUT, held_by, release_for_job, release_unless_locked},
 };
 

@@ -24,14 +24,11 @@ pub(crate) mod peers;
 pub(crate) mod relay;
 
 use crate::{
-    db::Database,
-    error::{Error, Result},
+    Database, Error, Result, Unique, UniqueJob,
     once::{
         LAYER_NAME, keys,
         owned::OwnedKey,
-        unique::{
-            DEBOUNCED_METADATA, RUNNING_JOB, UNIQUE_METADATA, UNTIL_STARTED_METADATA, Unique, UniqueJob,
-        },
+        unique::{DEBOUNCED_METADATA, RUNNING_JOB, UNIQUE_METADATA, UNTIL_STARTED_METADATA},
     },
     status::jobs,
 };

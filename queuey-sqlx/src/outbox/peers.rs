@@ -9,11 +9,8 @@ use queuey_core::store::sql_millis as millis;
 use uuid::Uuid;
 
 use crate::{
-    db::{
-        Database,
-        Value::{Integer, Text},
-    },
-    error::Result,
+    Database, Result,
+    db::Value::{Integer, Text},
     once::keys::Key,
 };
 

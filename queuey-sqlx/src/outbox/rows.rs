@@ -8,14 +8,14 @@ use queuey_core::{Envelope, outbox::OutboxRow, store::sql_millis as millis};
 use uuid::Uuid;
 
 use crate::{
+    Database, Error, Result,
     db::{
-        Database, Value,
+        Value,
         Value::{Integer, Text},
         list,
         migration::lacks_column,
         storable,
     },
-    error::{Error, Result},
 };
 
 /// Length to which the error of a row is cut.

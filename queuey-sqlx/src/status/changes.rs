@@ -13,8 +13,8 @@ use super::{
     sql::{TIMEOUT, Write},
 };
 use crate::{
-    db::{Database, migration::is_lock_timeout, now, transact, within},
-    error::Result,
+    Database, Result,
+    db::{migration::is_lock_timeout, now, transact, within},
 };
 
 /// A change of one job.

@@ -8,12 +8,11 @@ use uuid::Uuid;
 
 use super::sql::{self, TIMEOUT, Write, explain};
 use crate::{
+    Database, Error, Result,
     db::{
-        Database,
         Value::{Integer, Text},
         transact, within,
     },
-    error::{Error, Result},
 };
 
 /// Stores the cursor of a run, or leaves the cursor with `None`. Fails if a newer run has taken over.

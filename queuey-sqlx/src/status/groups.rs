@@ -17,11 +17,11 @@ use super::{
     sql::{self, signed},
 };
 use crate::{
+    Database, Result,
     db::{
-        Database, Value,
+        Value,
         Value::{Integer, Text},
     },
-    error::Result,
     once::keys::job_id,
     outbox::rows::{self, envelope, unsigned},
 };

@@ -16,12 +16,11 @@ use super::{
     sql::{self, explain, signed},
 };
 use crate::{
+    Database, Result,
     db::{
-        Database,
         Value::{Integer, Text},
         now, storable,
     },
-    error::Result,
     once::keys::job_id,
 };
 

@@ -7,8 +7,8 @@ use sqlx::{Pool, pool::PoolConnection};
 use uuid::Uuid;
 
 use crate::{
-    db::{Database, Step, Value, list, migration::lacks_table, transact, within},
-    error::{Error, Result},
+    Database, Error, Result,
+    db::{Step, Value, list, migration::lacks_table, transact, within},
 };
 
 /// Time limit of one transaction. It exceeds the time for which a stopped process can keep a lock.

@@ -16,8 +16,8 @@ use super::{
     sql::{self, TIMEOUT, Write},
 };
 use crate::{
-    db::{Database, Value::Text, transact, within},
-    error::Result,
+    Database, Result,
+    db::{Value::Text, transact, within},
     once::keys::job_id,
 };
 

@@ -7,8 +7,8 @@ use sqlx::Pool;
 use uuid::Uuid;
 
 use crate::{
-    db::{Database, Value::Text},
-    error::Result,
+    Database, Result,
+    db::Value::Text,
     once::keys::job_id,
     status::{jobs::members_after, sql},
 };

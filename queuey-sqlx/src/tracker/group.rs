@@ -12,15 +12,13 @@ use sqlx::{Connection, Transaction};
 use uuid::Uuid;
 
 use crate::{
-    db::{Database, now, storable, transact},
-    error::{Error, Result},
-    outbox::Outbox,
+    Database, Error, Outbox, Result, Tracker,
+    db::{now, storable, transact},
     status::{
         group_row::{FollowUp, GroupRow},
         groups, jobs,
         sql::{Write, explain},
     },
-    tracker::Tracker,
 };
 
 const DEFAULT_DEADLINE: Duration = Duration::from_secs(86_400);

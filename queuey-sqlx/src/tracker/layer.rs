@@ -19,8 +19,7 @@ use super::{
     writer::{FailedSave, Run},
 };
 use crate::{
-    db::Database,
-    error::Error,
+    Database, Error,
     status::{
         changes::Request,
         job_row::{Admission, Change},

@@ -22,8 +22,7 @@ pub use answers::Answers;
 pub use progress::Progress;
 
 use crate::{
-    db::Database,
-    error::Result,
+    Database, Result,
     status::{
         OVERDUE_AFTER,
         changes::Request,

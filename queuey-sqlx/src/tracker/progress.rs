@@ -12,11 +12,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use sqlx::Transaction;
 
 use super::writer::{FailedSave, Run, RunState};
-use crate::{
-    db::{Database, migration::is_lock_timeout},
-    error::{Error, Result},
-    status::cursors,
-};
+use crate::{Database, Error, Result, db::migration::is_lock_timeout, status::cursors};
 
 /// The progress and the cursor of a running [tracked](queuey_core::status::Tracked) job. Cheap to clone.
 ///

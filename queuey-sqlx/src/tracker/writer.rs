@@ -23,8 +23,7 @@ use tokio::{
 use uuid::Uuid;
 
 use crate::{
-    db::Database,
-    error::Result,
+    Database, Result,
     status::{
         changes::{self, Replies, Request},
         cursors,

@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::{
-    BackendProbe, Health, WorkerHealth, clock,
+    BackendProbe, Health, Stats, WorkerHealth, clock,
     monitoring::health::{Lasted, Phase, Problem, QueueFacts, RunCounts, SlotUsage, WorkerFacts},
     signal::Signal,
     worker::{
@@ -18,10 +18,7 @@ use crate::{
         schedules::silent_locks::SilentLocks,
         settings::Settings,
         slots::Slots,
-        state::{
-            queue::{QueueState, busy_slots, read_counters},
-            stats::Stats,
-        },
+        state::queue::{QueueState, busy_slots, read_counters},
         subscription::{Outages, Topic},
     },
 };

@@ -7,6 +7,7 @@ use tracing::Instrument;
 use uuid::Uuid;
 
 use crate::{
+    RunReport,
     observe::JobOutcome,
     worker::{
         delivery::{Execution, RunningAttempt},
@@ -14,7 +15,6 @@ use crate::{
         run::{executor::Executor, pipeline::Progress, reconciler::cancel_consumers},
         settle::{context::DeliveryContext, operations::requeue},
         shared::WorkerShared,
-        state::report::RunReport,
     },
 };
 

@@ -11,7 +11,7 @@ use tracing::{Span, error, warn};
 use uuid::Uuid;
 
 use crate::{
-    Backend, Error, Malformed, Result,
+    Backend, Error, Malformed, Result, RunReport,
     error::format_error_chain,
     monitoring::job_span::job_span,
     observe::Subject,
@@ -36,7 +36,6 @@ use crate::{
         settle::{hooks::report_malformed, operations::notify_if_lost, started::needs_copy},
         shared::WorkerShared,
         start::starter::{HeldSlot, Start, Starter},
-        state::report::RunReport,
     },
 };
 

@@ -12,11 +12,12 @@ use parking_lot::Mutex;
 use tokio::{sync::watch, time::Instant};
 
 use crate::{
+    Stats,
     observe::StallReason,
     worker::state::{
         key_pauses::KeyPauses,
         recent::RecentJobs,
-        stats::{Counters, Stats, snapshot},
+        stats::{Counters, snapshot},
         waits::Waits,
     },
 };

@@ -25,9 +25,9 @@ use super::{
     routes::Routes,
 };
 use crate::{
+    Database, Result,
     counters::{count_error, count_published},
-    db::{Database, begin},
-    error::Result,
+    db::begin,
     once::{
         keys,
         unique::{DEBOUNCED_METADATA, UNIQUE_METADATA},

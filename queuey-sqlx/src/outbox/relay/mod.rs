@@ -29,15 +29,15 @@ mod batch;
 mod watch;
 
 use crate::{
+    Database, Error, OutboxStats, Result, SetAside,
     counters::{count_error, describe},
     db::{
-        Database, Step, Table,
+        Step, Table,
         migration::{Version, has_status_tables},
         transact, within,
     },
-    error::{Error, Result},
     once::keys::delete_expired,
-    outbox::rows::{self, OutboxStats, Selection, SetAside, label},
+    outbox::rows::{self, Selection, label},
     status::sweep::sweep,
 };
 use lanes::{Lanes, Place, Task};

@@ -12,11 +12,11 @@ use tracing::{debug, info, warn};
 
 use super::{MAINTENANCE_INTERVAL, Relay, TRANSACTION_TIMEOUT};
 use crate::{
+    Database, Result, Tables,
     counters::{set_gauges, set_rows},
-    db::{Database, begin, within},
-    error::{MIGRATION_HINT, Result},
+    db::{begin, within},
+    error::MIGRATION_HINT,
     outbox::{peers, rows::EVENT_LABEL},
-    tables::Tables,
 };
 
 /// Shortest interval between two surveys. A failed publish ends the rest of the interval.
