@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use queuey_core::{Error, Result, operate::Operate};
-pub(crate) use queuey_ops::find_shards;
 use queuey_ops::{QueueSeen, Shard, existing_shards};
+pub(crate) use queuey_ops::{find_shards, total_ready};
 
 use crate::Context;
 
@@ -12,10 +12,6 @@ use crate::Context;
 pub(crate) async fn existing(backend: &dyn Operate, queue: &str, context: &Context) -> Result<Vec<Shard>> {
     let listed = async { context.management().ok()?.queues().await.ok() }.await.unwrap_or_default();
     existing_shards(backend, queue, find_shards(queue, &context.known_queues, &listed, &[])).await
-}
-
-pub(crate) fn total_ready(shards: &[Shard]) -> u64 {
-    shards.iter().map(|shard| shard.level.ready).sum()
 }
 
 /// Returns the number of ready jobs in the shards or intake queues that exist.

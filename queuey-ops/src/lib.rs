@@ -60,7 +60,7 @@ pub use topology::{
 pub use {
     audit::log_change,
     broker::intakes::find_intakes,
-    broker::shards::{find_shards, recorded_shards},
+    broker::shards::{find_shards, recorded_shards, total_ready},
     dead::encoding::{other_format, without_mark},
     dead::filter::{reason_group, reason_pattern},
     fleet::job_search::{dead_job, parse_job_id},

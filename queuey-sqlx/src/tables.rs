@@ -22,7 +22,7 @@ use crate::{
     db::{
         Step, Table,
         Value::{Integer, Text},
-        begin, list,
+        begin, list, lock_sqlite,
         migration::is_migrated,
         now, storable, within,
     },
@@ -144,11 +144,7 @@ impl<DB: Database> Tables<DB> {
     /// Locks a row, and returns its job, which is `None` in a malformed row. Returns `None` if the row is missing or
     /// locked.
     async fn lock_row(&self, connection: &mut DB::Connection, id: i64) -> Result<Option<Option<Envelope>>> {
-        if !DB::LOCKS_ROWS {
-            // A transaction of SQLite that has only read so far can't wait for the right to write.
-            DB::execute(connection, "update queuey_outbox set tries = tries where id = ?", &[Integer(id)])
-                .await?;
-        }
+        lock_sqlite::<DB>(connection).await?;
         let (selection, _) = self.select(connection, Table::Outbox).await?;
         let (mut values, lock) =
             (vec![Integer(id)], if DB::LOCKS_ROWS { "for update skip locked" } else { "" });

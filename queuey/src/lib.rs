@@ -91,25 +91,20 @@ pub mod testing;
 
 #[doc(hidden)]
 pub use queuey_core::__private;
-pub use queuey_core::backend::ShardTransport;
-pub use queuey_core::events::{Event, Source};
 pub use queuey_core::{
-    AckKind, Backend, BackendProbe, Backoff, Batch, Body, BoxError, BoxFuture, BuildError, Cancelled, Check,
-    CheckState, Counts, DEFAULT_MAX_PRIORITY, DeadLetter, DeadLetterCause, DeadLetterHook, Delivery,
-    DeliveryStream, EnqueueOptions, Envelope, EnvelopeError, Error, Fatal, FnDeadLetterHook, FnHandler,
-    Health, Jitter, Job, JobContext, JobError, JobErrorKind, JobHandler, JobResult, Layer, MAX_DELAY,
-    Malformed, MemoryBackend, Next, OnRetry, Origin, Pause, Place, Prefetch, Producer, QueueConfig,
-    QueueKind, QueueName, QueueSet, QueueSets, Rate, RateOver, Reconnecting, Result, RetryDecision,
-    RetryPolicy, RunReport, SameSet, SettleError, Settlement, State, Stats, TraceContext, Worker,
+    AckKind, AttemptError, Backend, BackendProbe, Backoff, Batch, BatchHandler, BatchResult, Body, BoxError,
+    BoxFuture, BuildError, Cancelled, Chain, Check, CheckState, Counts, DEFAULT_MAX_PRIORITY, DeadLetter,
+    DeadLetterCause, DeadLetterHook, Delivery, DeliveryStream, EnqueueOptions, Envelope, EnvelopeError,
+    Error, Fatal, FnBatchHandler, FnDeadLetterHook, FnHandler, Health, Jitter, Job, JobBatch, JobContext,
+    JobError, JobErrorKind, JobHandler, JobResult, Layer, MAX_DELAY, Malformed, MemoryBackend, NewJob, Next,
+    NextJob, OnQueue, OnRetry, Origin, Pause, Place, Prefetch, Producer, Question, QueueConfig, QueueKind,
+    QueueName, QueueSet, QueueSets, Rate, RateOver, Reconnecting, Result, RetryDecision, RetryPolicy,
+    RunReport, SameSet, SettleError, Settlement, Settling, State, Stats, TraceContext, Unanswered, Worker,
     WorkerBuilder, WorkerHandle, WorkerHealth,
-};
-pub use queuey_core::{
-    AttemptError, Chain, NewJob, NextJob, OnQueue, Question, Settling, Unanswered,
-    backend::{Continuation, Inbox},
-};
-pub use queuey_core::{BatchHandler, BatchResult, FnBatchHandler, JobBatch};
-pub use queuey_core::{
-    cancel, control, events, observe, operate, outbox, permits, propagator, recurring, status, store,
+    backend::{Continuation, Inbox, ShardTransport},
+    cancel, control, events,
+    events::{Event, Source},
+    observe, operate, outbox, permits, propagator, recurring, status, store,
 };
 #[cfg(feature = "dashboard")]
 pub use queuey_dashboard::dashboard;

@@ -9,13 +9,15 @@ use parking_lot::Mutex;
 
 use crate::{Backend, BuildError, Job, QueueSet, backend::WeakBackend};
 
+type QueueAndJob = (&'static str, &'static str);
+
 static JOBS: Mutex<Vec<JobLayers>> = Mutex::new(Vec::new());
 
+#[derive(Default)]
 struct JobLayers {
     /// `None` for the workers of all backends.
     backend: Option<WeakBackend>,
-    /// The job's queue and name.
-    job: (&'static str, &'static str),
+    job: QueueAndJob,
     required: Vec<&'static str>,
     /// Layers of the job's latest worker. `None` before the first worker.
     present: Option<Vec<&'static str>>,
@@ -57,7 +59,7 @@ pub fn require_layer<J: Job>(name: &'static str) -> bool {
 /// Records the layers of a new worker for one job, or returns an error if a required layer is missing.
 pub(crate) fn register_layers(
     backend: &WeakBackend,
-    job: (&'static str, &'static str),
+    job: QueueAndJob,
     present: &[&'static str],
 ) -> Option<BuildError> {
     let (mut jobs, backends) = (JOBS.lock(), [None, Some(backend)]);
@@ -74,11 +76,11 @@ pub(crate) fn register_layers(
 fn entry<'a>(
     jobs: &'a mut Vec<JobLayers>,
     backend: Option<&WeakBackend>,
-    job: (&'static str, &'static str),
+    job: QueueAndJob,
 ) -> &'a mut JobLayers {
     let index = jobs.iter().position(|layers| layers.job == job && layers.backend.as_ref() == backend);
     let index = index.unwrap_or_else(|| {
-        jobs.push(JobLayers { backend: backend.cloned(), job, required: Vec::new(), present: None });
+        jobs.push(JobLayers { backend: backend.cloned(), job, ..JobLayers::default() });
         jobs.len() - 1
     });
     &mut jobs[index]

@@ -64,28 +64,12 @@ const HARMFUL_ON_INTAKE_QUEUES: [(&str, &str); 6] = [
 /// Effect of a policy that removes the message of a state queue.
 const LOSES_STATE: &str = "loses the attempts and due times of ordered jobs, or the former numbers of shards";
 
-/// Policy keys that are harmful on the state queues of ordered queues.
-const HARMFUL_ON_STATE_QUEUES: [(&str, &str); 6] = [
-    ("message-ttl", LOSES_STATE),
-    ("expires", LOSES_STATE),
-    ("max-length", LOSES_STATE),
-    ("max-length-bytes", LOSES_STATE),
-    ("delivery-limit", LOSES_STATE),
-    (DELAYED_RETRY, LOSES_STATE),
-];
-
 /// Effect of a policy that removes or hides the records in a permit queue.
 const LOSES_PERMITS: &str = "loses the record of granted permits, so the next leader exceeds the rate";
 
-/// Policy keys that are harmful on permit queues.
-const HARMFUL_ON_PERMIT_QUEUES: [(&str, &str); 6] = [
-    ("message-ttl", LOSES_PERMITS),
-    ("expires", LOSES_PERMITS),
-    ("max-length", LOSES_PERMITS),
-    ("max-length-bytes", LOSES_PERMITS),
-    ("delivery-limit", LOSES_PERMITS),
-    (DELAYED_RETRY, LOSES_PERMITS),
-];
+/// Policy keys that remove or hide the records in a state queue or a permit queue.
+const HARMFUL_TO_RECORDS: [&str; 6] =
+    ["message-ttl", "expires", "max-length", "max-length-bytes", "delivery-limit", DELAYED_RETRY];
 
 /// Age after which the records of a permit queue are useless: twice the longest period of a rate.
 const MAX_PERMIT_AGE_MS: u64 = 2 * 60 * 60 * 1_000;
@@ -163,8 +147,8 @@ pub(crate) fn harmful_policies(
         ("dead-letter queues", &queues.dead, &on_dead),
         ("shards", &queues.shards, &HARMFUL_ON_SHARDS),
         ("intake queues", &queues.intakes, &HARMFUL_ON_INTAKE_QUEUES),
-        ("state queues", &queues.states, &HARMFUL_ON_STATE_QUEUES),
-        ("permit queues", &queues.permits, &HARMFUL_ON_PERMIT_QUEUES),
+        ("state queues", &queues.states, &HARMFUL_TO_RECORDS.map(|key| (key, LOSES_STATE))),
+        ("permit queues", &queues.permits, &HARMFUL_TO_RECORDS.map(|key| (key, LOSES_PERMITS))),
         ("cancel streams", &queues.cancel_streams, &HARMFUL_ON_CANCEL_STREAMS),
     ];
     let mut harms: Vec<_> = groups.into_iter().flat_map(|group| find_harms(scope, group)).collect();

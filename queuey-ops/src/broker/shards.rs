@@ -99,7 +99,8 @@ pub(crate) fn count_in_name(shard: &str) -> Option<u16> {
     if let (_, Auxiliary::Shard(count, _)) = Auxiliary::parse(shard)? { Some(count) } else { None }
 }
 
-pub(crate) fn total_ready(shards: &[Shard]) -> u64 {
+/// Returns the number of ready jobs in all `shards`.
+pub fn total_ready(shards: &[Shard]) -> u64 {
     shards.iter().map(|shard| shard.level.ready).sum()
 }
 

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use sqlx::{Pool, error::DatabaseError};
+use sqlx::Pool;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
@@ -97,10 +97,15 @@ pub(crate) async fn has_status_tables<DB: Database>(pool: &Pool<DB>) -> Result<b
 }
 
 pub(crate) fn lacks_table(error: &sqlx::Error) -> bool {
-    error.as_database_error().is_some_and(|error| {
-        error.code().is_some_and(|code| ["42P01", "42S02"].contains(&&*code))
-            || error.message().starts_with("no such table")
-    })
+    has_code(error, &["42P01", "42S02"]) || has_text(error, "no such table")
+}
+
+fn has_code(error: &sqlx::Error, codes: &[&str]) -> bool {
+    error.as_database_error().and_then(|error| error.code()).is_some_and(|code| codes.contains(&&*code))
+}
+
+fn has_text(error: &sqlx::Error, text: &str) -> bool {
+    error.as_database_error().is_some_and(|error| error.message().contains(text))
 }
 
 /// The version of a table in one database. Its clones stop asking once the table is migrated.
@@ -141,10 +146,7 @@ pub(crate) async fn is_migrated<DB: Database>(connection: &mut DB::Connection, t
 }
 
 pub(crate) fn lacks_column(error: &sqlx::Error, column: &str) -> bool {
-    error.as_database_error().is_some_and(|error| {
-        error.code().is_some_and(|code| ["42703", "42S22", "1"].contains(&&*code))
-            && error.message().contains(column)
-    })
+    has_code(error, &["42703", "42S22", "1"]) && has_text(error, column)
 }
 
 async fn is_updated<DB: Database>(pool: &Pool<DB>, table: Table) -> Result<bool> {
@@ -171,22 +173,16 @@ async fn run_update<DB: Database>(pool: &Pool<DB>, script: &str) -> Result<()> {
 
 /// Converts a missing privilege on PostgreSQL or MySQL into the error that says what to run.
 fn explain(error: Error) -> Error {
-    let is_denied = |error: &dyn DatabaseError| {
-        error.code().is_some_and(|code| code == "42501") || error.message().contains("command denied")
-    };
+    let is_denied = |error: &_| has_code(error, &["42501"]) || has_text(error, "command denied");
     match error {
-        Error::Database(error) if error.as_database_error().is_some_and(is_denied) => {
-            Error::MigrationDenied(error)
-        }
+        Error::Database(error) if is_denied(&error) => Error::MigrationDenied(error),
         other => other,
     }
 }
 
 /// Returns `true` for a lock timeout or a deadlock.
 pub(crate) fn is_lock_timeout(error: &Error) -> bool {
-    let Error::Database(sqlx::Error::Database(error)) = error else { return false };
-    error.code().is_some_and(|code| ["55P03", "40P01"].contains(&&*code))
-        || ["try restarting transaction", "database is locked"]
-            .iter()
-            .any(|text| error.message().contains(text))
+    let Error::Database(error) = error else { return false };
+    let texts = ["try restarting transaction", "database is locked"];
+    has_code(error, &["55P03", "40P01"]) || texts.iter().any(|text| has_text(error, text))
 }

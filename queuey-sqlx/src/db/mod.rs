@@ -225,6 +225,14 @@ pub(crate) async fn within<T>(limit: Duration, work: impl Future<Output = Result
     tokio::time::timeout(limit, work).await.map_err(timed_out)?
 }
 
+/// Takes the right to write on SQLite, where a transaction that has only read so far can't wait for it.
+pub(crate) async fn lock_sqlite<DB: Database>(connection: &mut DB::Connection) -> Result<()> {
+    if !DB::LOCKS_ROWS {
+        DB::execute(connection, "delete from queuey_once where name = ''", &[]).await?;
+    }
+    Ok(())
+}
+
 /// Returns the time of the database, in milliseconds since the Unix epoch.
 pub(crate) async fn now<DB: Database>(connection: &mut DB::Connection) -> Result<i64> {
     let row = DB::fetch(connection, "select NOW_MS", &[]).await?.pop().ok_or(sqlx::Error::RowNotFound)?;

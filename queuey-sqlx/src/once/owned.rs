@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use crate::{
     Database, Error, Result,
-    db::{Table, migration::is_migrated, storable},
+    db::{Table, lock_sqlite, migration::is_migrated, storable},
     once::{
         keys::{Debounce, Details, Key},
         names::{Owner, Purpose, Subject, sorted_names},
@@ -40,10 +40,7 @@ impl OwnedKey<'_> {
         self,
         connection: &mut DB::Connection,
     ) -> Result<(String, Option<Uuid>)> {
-        if !DB::LOCKS_ROWS {
-            // A transaction of SQLite that has only read so far can't wait for the right to write.
-            DB::execute(connection, "delete from queuey_once where name = ''", &[]).await?;
-        }
+        lock_sqlite::<DB>(connection).await?;
         let is_migrated = is_migrated::<DB>(connection, Table::Once).await?;
         if self.debounce.is_some() && !is_migrated {
             return Err(Error::NotMigrated { feature: "a debounce" });

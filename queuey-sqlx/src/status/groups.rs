@@ -30,20 +30,8 @@ use crate::{
 pub(crate) const DEFAULT_RETENTION: Duration = Duration::from_secs(7 * 86_400);
 
 /// The columns that change, as [`changing`] and [`read_row`] order them.
-const CHANGING: [&str; 12] = [
-    "state",
-    "total",
-    "waiting",
-    "running",
-    "retrying",
-    "succeeded",
-    "dead",
-    "discarded",
-    "cancelled",
-    "fired",
-    "check_at",
-    "expires_at",
-];
+const CHANGING: &str = "state, total, waiting, running, retrying, succeeded, dead, discarded, cancelled, fired, \
+    check_at, expires_at";
 
 /// Inserts a group with the envelopes of its follow-ups, and enqueues those that are due already.
 pub(crate) async fn create<DB: Database>(
@@ -55,7 +43,8 @@ pub(crate) async fn create<DB: Database>(
     let due = group.advance(group.status.created_at_ms.try_into().unwrap_or(0), millis(DEFAULT_RETENTION));
     let (id, status) = (group.status.id.to_string(), &group.status);
     let fixed = ["id", "name", "scope", "created_at", "deadline_at"];
-    let columns = [&fixed[..], &FollowUp::ALL.map(FollowUp::column), &CHANGING].concat();
+    let columns =
+        [&fixed[..], &FollowUp::ALL.map(FollowUp::column), &Vec::from_iter(CHANGING.split(", "))].concat();
     let mut values = vec![Text(&id), Text(&status.name), Text(scope)];
     values.extend([status.created_at_ms, status.deadline_ms].map(signed));
     values.extend(follow_ups.iter().map(|job| Text(job)).chain(changing(&group)));
@@ -68,11 +57,8 @@ pub(crate) async fn lock<DB: Database>(
     connection: &mut DB::Connection,
     ids: &[Uuid],
 ) -> Result<Vec<(GroupRow, i64)>> {
-    sql::lock::<DB>(connection, ("queuey_groups", &columns()), ids)
-        .await?
-        .iter()
-        .map(read_row::<DB>)
-        .collect()
+    let rows = sql::lock::<DB>(connection, ("queuey_groups", &columns()), ids).await?;
+    rows.iter().map(read_row::<DB>).collect()
 }
 
 /// Advances a locked group, writes its row, and moves its due follow-ups to the outbox.
@@ -82,7 +68,7 @@ pub(crate) async fn advance<DB: Database>(
     retention: Duration,
 ) -> Result<()> {
     let (due, id) = (group.advance(now, millis(retention)), group.status.id.to_string());
-    let sql = format!("update queuey_groups set {} = ? where id = ?", CHANGING.join(" = ?, "));
+    let sql = format!("update queuey_groups set {} = ? where id = ?", CHANGING.replace(",", " = ?,"));
     DB::execute(connection, &sql, &[changing(&group), vec![Text(&id)]].concat()).await?;
     enqueue::<DB>(connection, &id, &due).await
 }
@@ -130,7 +116,7 @@ fn changing(GroupRow { status, fired, check_at, expires_at }: &GroupRow) -> Vec<
 }
 
 fn columns() -> String {
-    format!("{}, id, name, created_at, deadline_at, NOW_MS", CHANGING.join(", "))
+    format!("{CHANGING}, id, name, created_at, deadline_at, NOW_MS")
 }
 
 fn read_row<DB: Database>(row: &DB::Row) -> Result<(GroupRow, i64)> {

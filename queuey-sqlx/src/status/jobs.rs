@@ -32,24 +32,8 @@ const MAX_BYTES: usize = 1 << 20;
 
 const MAX_NAME_CHARACTERS: usize = 1_000;
 
-const COLUMNS: [&str; 16] = [
-    "id",
-    "group_id",
-    "job_type",
-    "queue",
-    "answer",
-    "state",
-    "errors",
-    "run",
-    "attempt",
-    "replays",
-    "cancelling",
-    "due_at",
-    "done",
-    "total",
-    "updated_at",
-    "expires_at",
-];
+const COLUMNS: &str = "id, group_id, job_type, queue, answer, state, errors, run, attempt, replays, cancelling, \
+    due_at, done, total, updated_at, expires_at";
 
 /// Number of leading [`COLUMNS`] that never change.
 const FIXED_COLUMNS: usize = 4;
@@ -109,10 +93,11 @@ pub(super) async fn put<DB: Database>(
     mut rows: &[JobRow],
     existing: Existing,
 ) -> Result<()> {
+    let columns = Vec::from_iter(COLUMNS.split(", "));
     let on_conflict = match existing {
         Existing::Refuse => String::new(),
         Existing::Keep => DB::replace_columns(&[]),
-        Existing::Replace => DB::replace_columns(&COLUMNS[FIXED_COLUMNS..]),
+        Existing::Replace => DB::replace_columns(&columns[FIXED_COLUMNS..]),
     };
     while !rows.is_empty() {
         let sizes =
@@ -121,7 +106,7 @@ pub(super) async fn put<DB: Database>(
             rows.split_at(sizes.take(MAX_ROWS).take_while(|bytes| *bytes < MAX_BYTES).count());
         let text = |id: Option<Uuid>| id.as_ref().map(Uuid::to_string).unwrap_or_default();
         let ids = Vec::from_iter(chunk.iter().map(|row| (text(Some(row.id)), text(row.group))));
-        let mut values = Vec::with_capacity(chunk.len() * COLUMNS.len());
+        let mut values = Vec::with_capacity(chunk.len() * columns.len());
         for (row, (id, group)) in chunk.iter().zip(&ids) {
             let texts = [id, group, &row.job_type, &row.queue, &row.answer, row.state.as_str(), &row.errors];
             values.extend(texts.map(Text));
@@ -131,7 +116,7 @@ pub(super) async fn put<DB: Database>(
             values.extend(row.progress.map_or([Integer(-1); 2], |it| [it.done, it.total].map(signed)));
             values.extend([row.updated_at, row.expires_at].map(Integer));
         }
-        sql::insert::<DB>(connection, ("queuey_jobs", &COLUMNS), &values, &on_conflict).await?;
+        sql::insert::<DB>(connection, ("queuey_jobs", &columns), &values, &on_conflict).await?;
         rows = rest;
     }
     Ok(())

@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use crate::{
     Database, Error, Outbox, Result, Tracker,
-    db::{now, storable, transact},
+    db::{lock_sqlite, now, storable, transact},
     status::{
         group_row::{FollowUp, GroupRow},
         groups, jobs,
@@ -162,10 +162,7 @@ impl<'a, Q: QueueSet> Group<'a, Q> {
             follow_ups[kind as usize] =
                 OutboxRow::from_envelope(&job[0], Duration::ZERO, outbox.max_job_size)?.envelope;
         }
-        if !DB::LOCKS_ROWS {
-            // A transaction of SQLite that has only read so far can't wait for the right to write.
-            DB::execute(connection, "delete from queuey_groups where id = ''", &[]).await?;
-        }
+        lock_sqlite::<DB>(connection).await?;
         let mut group = GroupRow::default();
         group.add(self.insert_members::<DB>(outbox, connection, id, None).await?);
         let (status, now) = (&mut group.status, now::<DB>(connection).await?);

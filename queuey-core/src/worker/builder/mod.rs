@@ -212,7 +212,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     /// Sets the time that running jobs get to finish in a shutdown. Cleanup may take one more second.
     /// Default: 25 s, because container platforms kill a process after 30 s.
     pub fn shutdown_timeout(mut self, limit: Duration) -> Self {
-        self.options.shutdown_timeout = limit;
+        self.options.shutdown_timeout = Some(limit);
         self
     }
 
@@ -279,7 +279,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     /// it becomes a dead letter. A zero limit makes it a dead letter at once, and so does a queue for which
     /// this worker has no handler at all. Default: 15 minutes.
     pub fn wait_for_handler(mut self, limit: Duration) -> Self {
-        self.options.handler_wait = limit;
+        self.options.handler_wait = Some(limit);
         self
     }
 

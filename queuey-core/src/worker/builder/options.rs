@@ -90,6 +90,7 @@ fn find_draining(queues: Vec<NamedQueue>, old: &str) -> Option<QueueConfig> {
 }
 
 /// Settings from the calls on a builder.
+#[derive(Default)]
 pub(super) struct WorkerOptions {
     pub(super) handlers: Vec<RegisteredHandler>,
     pub(super) discover_handlers: bool,
@@ -109,46 +110,15 @@ pub(super) struct WorkerOptions {
     pub(super) checks: Vec<HealthCheck>,
     pub(super) observers: Observers,
     pub(super) propagation: Propagation,
-    pub(super) shutdown_timeout: Duration,
+    pub(super) shutdown_timeout: Option<Duration>,
     pub(super) close_backend: bool,
     pub(super) heartbeat_file: Option<PathBuf>,
-    pub(super) handler_wait: Duration,
+    pub(super) handler_wait: Option<Duration>,
     pub(super) control: bool,
     pub(super) cancel_log_wait: Option<Duration>,
     pub(super) pause_by_markers: bool,
     /// `None` if the defaults of each queue decide.
     pub(super) require_all_handlers: Option<bool>,
-}
-
-impl Default for WorkerOptions {
-    fn default() -> Self {
-        WorkerOptions {
-            handlers: Vec::new(),
-            discover_handlers: false,
-            states: States::default(),
-            scheduled: Vec::new(),
-            sources: Vec::new(),
-            errors: Vec::new(),
-            concurrency: None,
-            prefetches: Vec::new(),
-            job_timeout: None,
-            queue_overrides: HashMap::new(),
-            job_overrides: HashMap::new(),
-            hook: None,
-            layers: Vec::new(),
-            checks: Vec::new(),
-            observers: Observers::default(),
-            propagation: Propagation::default(),
-            shutdown_timeout: DEFAULT_SHUTDOWN_TIMEOUT,
-            close_backend: false,
-            heartbeat_file: None,
-            handler_wait: DEFAULT_HANDLER_WAIT,
-            control: false,
-            cancel_log_wait: None,
-            pause_by_markers: false,
-            require_all_handlers: None,
-        }
-    }
 }
 
 impl WorkerOptions {
@@ -229,10 +199,10 @@ impl WorkerOptions {
                 observers: self.observers,
                 propagation: self.propagation,
                 concurrency,
-                handler_wait: self.handler_wait,
+                handler_wait: self.handler_wait.unwrap_or(DEFAULT_HANDLER_WAIT),
                 cancel_log_wait: self.cancel_log_wait,
                 heartbeat_file: self.heartbeat_file,
-                shutdown_timeout: self.shutdown_timeout,
+                shutdown_timeout: self.shutdown_timeout.unwrap_or(DEFAULT_SHUTDOWN_TIMEOUT),
                 close_backend: self.close_backend,
             };
             warn_of_risky_settings(&settings, &self.queue_overrides);
