@@ -52,19 +52,29 @@ pub fn http_client() -> Agent {
         .into()
 }
 
+/// Starts the driver, and returns it with its port. Returns `None` if it has exited instead.
+fn start_driver() -> Option<(Child, String)> {
+    let driver = Command::new("chromedriver").arg("--port=0").stdout(Stdio::piped()).spawn();
+    require(driver.is_ok(), "Chromium");
+    let mut driver = driver.expect("the driver has started");
+    let mut output = BufReader::new(driver.stdout.take().expect("the output is piped"));
+    let mut lines = (&mut output).lines().map_while(Result::ok);
+    let Some(port) =
+        lines.find_map(|line| Some(line.split_once("successfully on port ")?.1.replace('.', "")))
+    else {
+        driver.wait().expect("the driver has exited");
+        return None;
+    };
+    thread::spawn(move || io::copy(&mut output, &mut io::sink()));
+    Some((driver, port))
+}
+
 impl Browser {
     /// Starts `chromedriver` from the `PATH`.
     pub fn start() -> Self {
-        let driver = Command::new("chromedriver").arg("--port=0").stdout(Stdio::piped()).spawn();
-        require(driver.is_ok(), "Chromium");
-        let mut driver = driver.expect("the driver has started");
-        let mut output = BufReader::new(driver.stdout.take().expect("the output is piped"));
-        let port = (&mut output)
-            .lines()
-            .map_while(Result::ok)
-            .find_map(|line| Some(line.split_once("successfully on port ")?.1.replace('.', "")));
-        thread::spawn(move || io::copy(&mut output, &mut io::sink()));
-        let session = format!("http://127.0.0.1:{}/session", port.expect("the driver prints its port"));
+        // The driver picks a port that is free for IPv6, and exits if that port is taken for IPv4.
+        let (driver, port) = (0..10).find_map(|_| start_driver()).expect("the driver finds a free port");
+        let session = format!("http://127.0.0.1:{port}/session");
         let folder = std::env::temp_dir().join(format!("queuey-browser-{}", uuid::Uuid::now_v7()));
         let mut browser = Browser { driver, client: http_client(), session, folder };
         browser.open_session();
