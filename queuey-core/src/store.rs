@@ -20,6 +20,13 @@
 //!    [order key](Envelope::order_key) at a time.
 //! 4. Report failures to a [`CheckReporter`]. Pass its [`HealthCheck`] to [`WorkerBuilder::health_check`].
 //!
+//! # Two rules
+//!
+//! - **One identity.** Ids are derived or chosen, so they collide. A row belongs to a job only if the scope, the queue
+//!   set, the job type and the id agree. [`application`] returns the first two, and [`QueueNames`] compares queues.
+//! - **One way to end without a run.** A layer returns [`cancelled`]. Such a job leaves no mark, and frees its unique
+//!   key. So does a job whose [`expires_after`] has passed.
+//!
 //! # Duplicates and unique keys
 //!
 //! This part is a [`Layer`].
@@ -28,7 +35,7 @@
 //! |---|---|
 //! | [`call`](Layer::call) | Claim the job under its name and its [`aliases`], run it, and then mark it as done. [`read_payload`] decodes [`JobContext::raw_payload`] for a key. Return [`requeue_after`] while another worker has the claim, or while the database is down. |
 //! | [`before_dead_letter`](Layer::before_dead_letter), [`before_cancel`](Layer::before_cancel) | Free the job's unique key. These jobs may never reach `call`. |
-//! | [`on_cancellations`](Layer::on_cancellations) | Free the keys of cancelled jobs that are still delayed. |
+//! | [`as_store`](Layer::as_store) | Return a [`StoreLayer`]. It frees the keys of cancelled jobs that are still delayed, by their ids and by the [`key_of_tag`]. [`Track::record_cancelled`] does the same for a producer. |
 //! | [`layer_name`](Layer::layer_name) | Name the layer, so that the enqueue of a unique job can [require](LayerRequirement) it. |
 //!
 //! # The tracker
@@ -39,7 +46,8 @@
 //!    [rest of a chain](Envelope::rest_of_chain). Producers call [`Track`] for that. [`mark_tracked`] tracks a job of
 //!    any type. A member of a group also has the metadata [`GROUP_KEY`], and a follow-up has the id [`follow_up_id`].
 //! 2. In [`call`](Layer::call), [`tracking`] returns the [`Tracking`] of a tracked job. Record the start, and
-//!    [attach](Tracking::attach) your record of the run.
+//!    [attach](Tracking::attach) your record of the run. Store the [`changed_next_job`] and the answer with a success,
+//!    and [`repeat_success`] for a duplicate.
 //! 3. In [`before_settle`](Layer::before_settle), record the outcome, with [`push_error`] for its reason. The worker
 //!    settles the delivery only after that call has succeeded, so a status never misses an end.
 //! 4. Implement [`HandlerArg`] for a type through which handlers report their progress.
@@ -55,15 +63,24 @@
 //! envelope come from [`now_ms`]. A database inside the process should follow [`paused_now_ms`], so that tests on
 //! tokio's paused clock work.
 
-use crate::JobContext;
+use std::time::Duration;
+
+use serde_json::value::RawValue;
+
 #[cfg(doc)]
-use crate::{Backend, EnqueueOptions, Envelope, Layer, WorkerBuilder};
+use crate::{Backend, Layer, WorkerBuilder};
+use crate::{EnqueueOptions, Envelope, Job, JobContext, handler::context::RunOutput};
 pub use crate::{
     clock::{now_ms, paused_now_ms},
-    envelope::{attempt_errors::push_error, tracked::mark_tracked},
+    envelope::{
+        attempt_errors::push_error,
+        tags::{Cancellation, key_of_tag, remove_tags},
+        tracked::mark_tracked,
+    },
     handler::{
         extract::{HandlerArg, Source, States},
-        job_error::requeue_after,
+        job_error::{CancelledWith, cancelled, requeue_after},
+        layer::StoreLayer,
         required_layers::LayerRequirement,
         tracking::{TRACKER_SUFFIX, Tracking},
     },
@@ -74,7 +91,8 @@ pub use crate::{
         row::{readdress, sql_millis},
     },
     producer::Hooks,
-    status::{GROUP_KEY, Track, follow_up_id},
+    queue::application::{Application, QueueNames},
+    status::{GROUP_KEY, Track, follow_up_column, follow_up_id, group_of},
 };
 
 /// Returns the state of a tracked job's delivery, or `None` for another job and in a unit test.
@@ -82,7 +100,59 @@ pub fn tracking(ctx: &JobContext) -> Option<&Tracking> {
     ctx.tracking.as_deref()
 }
 
+/// Returns the program whose worker runs a job, or `None` in a worker without layers and in a unit test.
+pub fn application(ctx: &JobContext) -> Option<&Application> {
+    ctx.application.as_deref()
+}
+
 /// Returns the former names of a running job's type.
 pub fn aliases(ctx: &JobContext) -> &'static [&'static str] {
     ctx.aliases
+}
+
+/// Calls `read` with the message of a running job, and returns `None` after the run. `read` must not use `ctx`.
+pub fn read_envelope<T>(ctx: &JobContext, read: impl FnOnce(&Envelope) -> T) -> Option<T> {
+    ctx.access_output(|job, _| read(job))
+}
+
+/// Returns `true` if a producer waits for the job's answer.
+pub fn has_asker(job: &Envelope) -> bool {
+    job.asker().is_some()
+}
+
+/// Returns the next job of the chain if the running job has changed it.
+pub fn changed_next_job(ctx: &JobContext) -> Option<Envelope> {
+    ctx.access_output(|_, output| match output.as_deref()? {
+        RunOutput::NextJob(next) => Some(next.clone()),
+        RunOutput::Answer(_) => None,
+    })?
+}
+
+/// Gives the duplicate of a succeeded job the answer or the [`changed_next_job`] of that success. The layer then
+/// returns `Ok` without running the handler.
+pub fn repeat_success(ctx: &JobContext, answer: Option<Box<RawValue>>, changed: Option<Envelope>) {
+    let next = ctx.access_output(|job, _| job.rest_of_chain().ok()?.into_iter().next()).flatten();
+    match (next.zip(changed).filter(|(next, changed)| next.job_type == changed.job_type), answer) {
+        (Some((mut next, changed)), _) => {
+            next.replace_job(changed);
+            ctx.set_output(RunOutput::NextJob(next));
+        }
+        (None, Some(answer)) => ctx.set_output(RunOutput::Answer(Ok(answer))),
+        (None, None) => {}
+    }
+}
+
+/// Returns the time from its due time after which an unstarted job of type `J` expires, if it does.
+pub fn expires_after<J: Job>(job: &Envelope) -> Option<Duration> {
+    job.expires_after(J::expires_after())
+}
+
+/// Returns `true` if the options have a due time, and not a delay.
+pub fn has_fixed_time(options: &EnqueueOptions) -> bool {
+    options.has_fixed_time()
+}
+
+/// Returns `true` if the options choose the job's id.
+pub fn has_own_id(options: &EnqueueOptions) -> bool {
+    options.has_own_id()
 }

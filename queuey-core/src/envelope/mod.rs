@@ -17,6 +17,7 @@ pub(crate) mod event;
 mod order_key;
 mod link;
 pub(crate) mod tracked;
+pub(crate) mod tags;
 pub(crate) mod attempt_errors;
 
 pub(crate) use link::{Asker, ChainStep};

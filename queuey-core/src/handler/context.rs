@@ -12,7 +12,10 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use super::tracking::Tracking;
-use crate::{AttemptError, BoxFuture, Envelope, Job, QueueSet, monitoring::observe::Subject};
+use crate::{
+    AttemptError, BoxFuture, Envelope, Job, QueueSet, monitoring::observe::Subject,
+    queue::application::Application,
+};
 
 /// Id, counters, metadata and cancellation signal of a running job. Cheap to clone.
 ///
@@ -73,6 +76,8 @@ pub struct JobContext {
     pub(crate) payload: Option<Arc<str>>,
     /// `None` unless a worker runs a tracked job.
     pub(crate) tracking: Option<Arc<Tracking>>,
+    /// `None` unless a worker with layers runs the job.
+    pub(crate) application: Option<Arc<Application>>,
     signals: CancelSignals,
 }
 
@@ -188,6 +193,7 @@ impl JobContext {
             aliases: J::ALIASES,
             payload: None,
             tracking: None,
+            application: None,
             signals: CancelSignals::new(Arc::new(TestRun::default()), 0),
         }
     }
@@ -219,6 +225,7 @@ impl JobContext {
             aliases: &[],
             payload: None,
             tracking: None,
+            application: None,
             signals,
         }
     }

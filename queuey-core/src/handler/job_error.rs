@@ -220,6 +220,18 @@ impl JobError {
         self.chain().any(|error| error.is::<TimedOut>())
     }
 
+    /// Returns `true` if an inner layer has found the job [cancelled](crate::store::cancelled), so that the handler
+    /// has not run. The [`kind`](Self::kind) is then a discard.
+    pub fn is_cancelled(&self) -> bool {
+        self.cancellation().is_some()
+    }
+
+    /// Returns the extent of an error from [`cancelled`], or `None` for other errors.
+    pub(crate) fn cancellation(&self) -> Option<CancelledWith> {
+        let found = self.source().filter(|_| self.kind == JobErrorKind::Discard);
+        found?.downcast_ref().copied()
+    }
+
     /// Returns the underlying error. `None` for [`deferred`](Self::deferred) and [`requeue`](Self::requeue).
     pub fn source(&self) -> Option<&(dyn StdError + 'static)> {
         self.source.as_deref().map(|error| error as &(dyn StdError + 'static))
@@ -260,6 +272,22 @@ impl JobError {
 /// `pause`, without a slot. A deferral would be less safe, because the delay queues of a classic queue can lose jobs.
 pub fn requeue_after(pause: Duration) -> JobError {
     JobError::with_source(JobErrorKind::Requeue, RequeuePause(pause))
+}
+
+/// Ends a job that a layer has found cancelled. The worker discards it with the outcome `cancelled`.
+pub fn cancelled(with: CancelledWith) -> JobError {
+    JobError::with_source(JobErrorKind::Discard, with)
+}
+
+/// The jobs that share a [cancellation](cancelled).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("the job was cancelled")]
+#[non_exhaustive]
+pub enum CancelledWith {
+    /// Only this job is known to be cancelled.
+    Nothing,
+    /// The job's group is cancelled. The worker skips further members, so that they use no rate.
+    Group,
 }
 
 /// An error that `?` converts to a [`JobError`]: every type that implements [`std::error::Error`].

@@ -9,7 +9,8 @@ use uuid::Uuid;
 
 use super::tracking::Tracking;
 use crate::{
-    BoxError, BoxFuture, DeadLetter, Envelope, JobContext, JobResult, Settlement, observe::JobOutcome,
+    BoxError, BoxFuture, DeadLetter, Envelope, JobContext, JobResult, Settlement,
+    envelope::tags::Cancellation, observe::JobOutcome, queue::application::Application,
 };
 
 /// Middleware around every job of a worker. The layer that is added first is the outermost.
@@ -80,6 +81,21 @@ pub trait Layer: Send + Sync + 'static {
     fn layer_name(&self) -> Option<&'static str> {
         None
     }
+
+    /// Returns the layer as a part of a [store](crate::store). A layer that wraps another should forward this call.
+    /// Default: `None`.
+    fn as_store(&self) -> Option<&dyn StoreLayer> {
+        None
+    }
+}
+
+/// A [`Layer`] whose tables several applications may share.
+pub trait StoreLayer {
+    /// Returns the name that separates the layer's rows from those of other applications, if it has one.
+    fn scope(&self) -> Option<&str>;
+
+    /// Receives the cancellations of ids and of tags, in place of [`Layer::on_cancellations`].
+    fn on_cancelled(&self, application: &Arc<Application>, cancellations: &[Cancellation]);
 }
 
 /// The outcome that a worker is about to carry out, for [`Layer::before_settle`].
@@ -96,6 +112,8 @@ pub struct Settling<'a> {
     pub reason: &'a str,
     /// The state of a tracked job's delivery, for its [tracker](crate::store#the-tracker). `None` for other jobs.
     pub tracking: Option<&'a Tracking>,
+    /// The program of the worker, for a [store](crate::store).
+    pub application: &'a Application,
 }
 
 /// Functions and closures are layers: `.layer(async |ctx: JobContext, next: Next| next.run(ctx).await)`.
@@ -151,7 +169,8 @@ pub(crate) trait ErasedLayer: Send + Sync {
     fn settle<'a>(&'a self, settling: &'a Settling<'_>) -> BoxFuture<'a, Result<(), BoxError>>;
     fn dead_letter<'a>(&'a self, dead: &'a DeadLetter) -> BoxFuture<'a, ()>;
     fn cancel<'a>(&'a self, job: &'a Envelope) -> BoxFuture<'a, ()>;
-    fn cancellations(&self, job_ids: &[Uuid]);
+    fn cancellations(&self, application: &Arc<Application>, cancellations: &[Cancellation]);
+    fn scope(&self) -> Option<&str>;
     fn name(&self) -> Option<&'static str>;
 }
 
@@ -172,8 +191,15 @@ impl<L: Layer> ErasedLayer for L {
         Box::pin(self.before_cancel(job))
     }
 
-    fn cancellations(&self, job_ids: &[Uuid]) {
-        self.on_cancellations(job_ids);
+    fn cancellations(&self, application: &Arc<Application>, cancellations: &[Cancellation]) {
+        match self.as_store() {
+            Some(store) => store.on_cancelled(application, cancellations),
+            None => self.on_cancellations(&Vec::from_iter(cancellations.iter().map(|it| it.key))),
+        }
+    }
+
+    fn scope(&self) -> Option<&str> {
+        self.as_store()?.scope()
     }
 
     fn name(&self) -> Option<&'static str> {

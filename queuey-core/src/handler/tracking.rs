@@ -30,16 +30,27 @@ pub struct Tracking {
     pub(crate) answer: Mutex<Option<Answer>>,
     pub(crate) is_superseded: AtomicBool,
     health: Arc<TrackerHealth>,
+    /// Name and aliases of the handler's job type. `None` if the job has no handler.
+    names: Option<(&'static str, &'static [&'static str])>,
 }
 
 impl Tracking {
-    pub(crate) fn new(health: &Arc<TrackerHealth>) -> Arc<Self> {
+    pub(crate) fn new(
+        health: &Arc<TrackerHealth>,
+        names: Option<(&'static str, &'static [&'static str])>,
+    ) -> Arc<Self> {
         Arc::new(Tracking {
             run: OnceLock::new(),
             answer: Mutex::default(),
             is_superseded: AtomicBool::new(false),
             health: health.clone(),
+            names,
         })
+    }
+
+    /// Returns the name and the aliases of the job's type, or nothing if this worker has no handler for it.
+    pub fn job_names(&self) -> impl Iterator<Item = &'static str> + use<> {
+        self.names.into_iter().flat_map(|(name, aliases)| [name].into_iter().chain(aliases.iter().copied()))
     }
 
     /// Keeps the tracker's record of this run until the delivery is settled, lost or aborted.

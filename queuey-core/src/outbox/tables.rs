@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use crate::{
     BoxError, BoxFuture, Envelope,
-    status::{GroupStatus, Status},
+    status::{GroupStatus, JobFilter, JobPage, Status},
 };
 
 /// The result of a call of [`OutboxTables`]. An error comes from the database.
@@ -52,6 +52,19 @@ pub trait OutboxTables: Send + Sync + 'static {
     fn groups(&self, limit: u32) -> TablesReply<'_, Vec<GroupStatus>> {
         let _ = limit;
         Box::pin(async { Ok(Vec::new()) })
+    }
+
+    /// Lists tracked jobs, the newest first. The page is empty for tables that store no status.
+    fn jobs<'a>(&'a self, filter: &'a JobFilter) -> TablesReply<'a, JobPage> {
+        let _ = filter;
+        Box::pin(async { Ok(JobPage::default()) })
+    }
+
+    /// Counts a member as discarded, so that its group can succeed without it. Returns `false` unless the job is a
+    /// member that neither runs nor has succeeded, in a group that wasn't cancelled.
+    fn waive(&self, member: Uuid) -> TablesReply<'_, bool> {
+        let _ = member;
+        Box::pin(async { Ok(false) })
     }
 }
 
@@ -122,6 +135,8 @@ pub struct RowFilter {
     pub queue: Option<String>,
     /// State of the rows.
     pub state: Option<RowState>,
+    /// Id of a job in the row, which may be a later job of a chain. The database then reads all rows.
+    pub job_id: Option<Uuid>,
     /// Id after which the list starts, for reading the next page.
     pub after: Option<i64>,
     /// Maximum number of rows. The default and the upper limit are 1,000.

@@ -1,8 +1,15 @@
 //! Cancels the jobs of a producer's queue set.
 
+use tracing::warn;
 use uuid::Uuid;
 
-use crate::{Backend, BoxFuture, Producer, QueueSet, Result, cancel::cancel_jobs, control::control_name};
+use crate::{
+    Backend, BoxFuture, Producer, QueueSet, Result,
+    cancel::{append_records, records},
+    clock::now_ms,
+    control::control_name,
+    queue::application::QueueNames,
+};
 
 impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     /// Cancels a job in all workers with [`control(true)`](crate::WorkerBuilder::control), including workers
@@ -11,6 +18,9 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     /// A running job sees [`Cancelled::Requested`](crate::Cancelled::Requested) and is not retried. The call
     /// also returns `Ok` for an unknown id, a finished job and a dead letter. A cancellation is remembered
     /// for 400 days.
+    ///
+    /// A producer [with a tracker](Self::with_tracker) frees the job's unique key before it returns. Otherwise the
+    /// workers do that, usually in the same time.
     ///
     /// A running batch handler sees the cancellation only in that job's context. On an ordered queue, the
     /// key's next job runs without waiting for the cancelled job's retry delay. `assert_settled!` sees a
@@ -34,7 +44,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     ///
     /// See [`cancel`](Self::cancel).
     pub fn cancel_many(&self, ids: &[Uuid]) -> BoxFuture<'static, Result<()>> {
-        cancel_jobs(&*self.backend, &control_log::<Q>(), ids, &[])
+        self.cancel_jobs(ids, &[])
     }
 
     /// Cancels all jobs that were enqueued with this [tag](crate::EnqueueOptions::tag) before the call, like
@@ -44,10 +54,23 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     ///
     /// See [`cancel`](Self::cancel).
     pub fn cancel_tag(&self, tag: impl AsRef<str>) -> BoxFuture<'static, Result<()>> {
-        cancel_jobs(&*self.backend, &control_log::<Q>(), &[], &[tag.as_ref()])
+        self.cancel_jobs(&[], &[tag.as_ref()])
     }
-}
 
-fn control_log<Q: QueueSet>() -> String {
-    control_name(Q::all().iter().map(QueueSet::name))
+    fn cancel_jobs(&self, ids: &[Uuid], tags: &[&str]) -> BoxFuture<'static, Result<()>> {
+        let (log, records) =
+            (control_name(Q::all().iter().map(QueueSet::name)), records(ids, tags, now_ms()));
+        let tracked =
+            self.publisher.tracker.clone().and_then(|it| Some((it, records.as_ref().ok()?.clone())));
+        let appending = append_records(&*self.backend, &log, records);
+        Box::pin(async move {
+            appending.await?;
+            if let Some((tracker, records)) = tracked
+                && let Err(error) = tracker.record_cancelled(QueueNames::of::<Q>(), &records).await
+            {
+                warn!(%error, "cannot free the unique keys of cancelled jobs; the workers will free them");
+            }
+            Ok(())
+        })
+    }
 }

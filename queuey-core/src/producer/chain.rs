@@ -6,9 +6,10 @@ use uuid::Uuid;
 
 use crate::{
     Backend, BoxFuture, EnqueueOptions, Envelope, Error, Job, MAX_DELAY, Producer, QueueSet, Result, SameSet,
-    cancel::log::record::{MAX_CANCEL_DELAY, TAG_PREFIX, id_with_due_time},
+    cancel::log::record::{MAX_CANCEL_DELAY, id_with_due_time},
     clock,
     envelope::ChainStep,
+    envelope::tags::TAG_PREFIX,
     producer::options::{PublishMode, refuse_tags},
 };
 

@@ -2,7 +2,7 @@
 
 use std::{fmt, iter, ops::Deref, sync::Arc};
 
-use crate::{BoxError, Envelope, Error, Result, cancel::log::record::TAG_PREFIX};
+use crate::{BoxError, Envelope, Error, Result, envelope::tags::TAG_PREFIX};
 
 type Hook = Arc<dyn Fn(&mut NewJob<'_>) -> Result<(), BoxError> + Send + Sync>;
 

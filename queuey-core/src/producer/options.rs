@@ -6,9 +6,10 @@ use uuid::Uuid;
 
 use crate::{
     Envelope, Error, Job, QueueConfig, QueueSet, Result,
-    cancel::log::record::{MAX_CANCEL_DELAY, TAG_PREFIX, id_with_due_time},
+    cancel::log::record::{MAX_CANCEL_DELAY, id_with_due_time},
     clock,
     envelope::event::warn_once,
+    envelope::tags::TAG_PREFIX,
     job::binding::Event,
     monitoring::observe::Operation,
     producer::hooks::Hooks,
@@ -247,8 +248,12 @@ impl EnqueueOptions {
     }
 
     /// Returns `true` if the job is due at a point in time, and `false` if it has a delay or none.
-    pub(super) fn has_fixed_time(&self) -> bool {
+    pub(crate) fn has_fixed_time(&self) -> bool {
         matches!(self.when, RequestedTime::At(_))
+    }
+
+    pub(crate) fn has_own_id(&self) -> bool {
+        self.job_id.is_some()
     }
 
     fn set_priority(&self, job: &mut Envelope, queue: &QueueConfig, when: PublishMode) -> Result<()> {

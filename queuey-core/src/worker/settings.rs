@@ -16,6 +16,7 @@ use crate::{
     job::binding::subscribes,
     observe::{Observation, Observers, Operation, Scope},
     propagator::Propagation,
+    queue::application::Application,
     worker::{handlers::registry::Registry, prefetch::window::Bounds, slots::QueueSlots},
 };
 
@@ -36,6 +37,7 @@ pub(crate) struct Settings {
     pub(crate) registry: Registry,
     pub(crate) sources: Vec<ConsumedSource>,
     pub(crate) layers: Layers,
+    pub(crate) application: Arc<Application>,
     /// True if a layer records tracked jobs.
     pub(crate) has_tracker: bool,
     pub(crate) tracker_health: Arc<TrackerHealth>,

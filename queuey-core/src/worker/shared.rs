@@ -13,7 +13,7 @@ use crate::{
     Backend, BackendProbe, BoxFuture, Envelope, QueueConfig, RunReport,
     signal::Signal,
     worker::{
-        cancel::state::Cancellations,
+        cancel::{groups::CancelledGroups, state::Cancellations},
         control::{control_log::ControlLog, state::Control},
         delivery::IsolationGate,
         handlers::warned::Warned,
@@ -43,6 +43,7 @@ pub(crate) struct WorkerShared {
     pub(crate) states: Arc<[QueueState]>,
     /// `None` if the worker has no cancel log.
     pub(crate) cancellations: Option<Arc<Cancellations>>,
+    pub(crate) cancelled_groups: CancelledGroups,
     pub(crate) outages: Arc<Outages>,
     pub(crate) pauses: Arc<Pauses>,
     pub(crate) inquiries: Arc<Inquiries>,
@@ -110,6 +111,7 @@ impl WorkerShared {
             settings,
             states,
             cancellations,
+            cancelled_groups: CancelledGroups::default(),
             outages: health.outages.clone(),
             pauses,
             inquiries,

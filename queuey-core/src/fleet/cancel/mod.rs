@@ -12,8 +12,9 @@ pub use crate::fleet::cancel::log::transport::{
 };
 use crate::{
     Backend, BoxFuture, Error, Result, clock,
+    envelope::tags::key_of_tag,
     fleet::cancel::log::{
-        record::{CancelMessage, MAX_RECORDS, Record, TAG_PREFIX, is_due_too_late, tag_key},
+        record::{CancelMessage, MAX_RECORDS, Record, is_due_too_late},
         transport::{LEASE, SLOW_LEASE, slow_link_name},
     },
 };
@@ -35,8 +36,17 @@ pub fn cancel_jobs(
     ids: &[Uuid],
     tags: &[&str],
 ) -> BoxFuture<'static, Result<()>> {
+    append_records(backend, control_log, records(ids, tags, clock::now_ms()))
+}
+
+/// Writes cancellations to the log, and waits until all workers know them.
+pub(crate) fn append_records(
+    backend: &(impl Backend + ?Sized),
+    control_log: &str,
+    records: Result<Vec<Record>>,
+) -> BoxFuture<'static, Result<()>> {
     let ([log, _], streams) = (cancel_stream_names(control_log), backend.cancel_streams());
-    let (records, slow_link) = (records(ids, tags, clock::now_ms()), slow_link_name(control_log));
+    let slow_link = slow_link_name(control_log);
     Box::pin(async move {
         let streams =
             streams.ok_or_else(|| Error::CannotCancel("this backend has no cancel log".to_owned()))?;
@@ -52,13 +62,13 @@ pub fn cancel_jobs(
     })
 }
 
-fn records(ids: &[Uuid], tags: &[&str], at_ms: u64) -> Result<Vec<Record>> {
+pub(crate) fn records(ids: &[Uuid], tags: &[&str], at_ms: u64) -> Result<Vec<Record>> {
     if let Some(id) = ids.iter().find(|id| is_due_too_late(**id, at_ms)) {
         return Err(Error::CannotCancel(format!(
             "job {id} is due in more than 390 days and could outlast its cancellation; cancel it later"
         )));
     }
-    let tags = tags.iter().map(|tag| tag_key(&format!("{TAG_PREFIX}{tag}")));
+    let tags = tags.iter().map(|tag| key_of_tag(tag));
     Ok(ids.iter().copied().chain(tags).map(|key| Record { key, at_ms }).collect())
 }
 

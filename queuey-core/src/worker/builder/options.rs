@@ -22,6 +22,7 @@ use crate::{
     job::{JobRegistration, NamedQueue, name_queues},
     observe::{Observers, Scope},
     propagator::Propagation,
+    queue::application::{Application, QueueNames},
     recurring::ScheduledJob,
     status::TRACKER_LAYER,
     store::HealthCheck,
@@ -59,6 +60,7 @@ pub(super) struct ErasedQueueSet {
     id: TypeId,
     /// All queues of the set, consumed or not.
     names: Vec<&'static str>,
+    queue_names: QueueNames,
     has_queue: fn(&str) -> bool,
     find_queue: fn(&str) -> Option<QueueConfig>,
     consumed: Vec<(&'static str, QueueConfig)>,
@@ -74,6 +76,7 @@ impl ErasedQueueSet {
         ErasedQueueSet {
             id: TypeId::of::<Q>(),
             names,
+            queue_names: QueueNames::of::<Q>(),
             has_queue: |name| Q::from_name(name).is_some(),
             find_queue: |name| match Q::from_name(name) {
                 Some(queue) => Some(queue.config()),
@@ -181,9 +184,12 @@ impl WorkerOptions {
                 Some(log) => Some(ControlLog::prepare(&*backend, log).await),
                 None => None,
             };
-            let layers = self.layers.into();
+            let scope =
+                self.layers.iter().rev().find_map(|layer| layer.scope()).unwrap_or_default().to_owned();
+            let (application, layers) =
+                (Arc::new(Application { scope, queues: set.queue_names }), self.layers.into());
             let cancellations = match control.as_ref().and_then(|log| log.name.as_deref()) {
-                Some(log) => prepare_cancellations(&*backend, log, &layers).await?,
+                Some(log) => prepare_cancellations(&*backend, log, (&layers, &application)).await?,
                 None => None,
             };
             let mut settings = Settings {
@@ -193,6 +199,7 @@ impl WorkerOptions {
                 registry,
                 sources,
                 layers,
+                application,
                 has_tracker,
                 tracker_health: Arc::default(),
                 dead_letter_hook: self.hook,

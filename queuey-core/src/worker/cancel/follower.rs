@@ -28,6 +28,7 @@ use crate::{
     error::format_error_chain,
     handler::layer::Layers,
     observe::{Observation, Observers},
+    queue::application::Application,
     signal::Signal,
     worker::subscription::{Outages, Resubscribe, Topic},
 };
@@ -50,7 +51,7 @@ const END_OFFSET: u64 = i64::MAX as u64;
 pub(crate) async fn prepare_cancellations(
     backend: &dyn Backend,
     control_log: &str,
-    layers: &Layers,
+    (layers, application): (&Layers, &Arc<Application>),
 ) -> Result<Option<Arc<Cancellations>>> {
     let Some(streams) = backend.cancel_streams() else { return Ok(None) };
     let mut is_unreadable = false;
@@ -74,7 +75,11 @@ pub(crate) async fn prepare_cancellations(
             warn!(control_log, error, "cannot declare the cancel log; this worker also runs cancelled jobs");
             Ok(None)
         }
-        _ => Ok(Some(Arc::new(Cancellations::new(control_log.to_owned(), layers.clone())))),
+        _ => Ok(Some(Arc::new(Cancellations::new(
+            control_log.to_owned(),
+            layers.clone(),
+            application.clone(),
+        )))),
     }
 }
 

@@ -5,3 +5,4 @@ mod unpacked;
 mod pace;
 mod subscription;
 pub(crate) mod follower;
+pub(crate) mod groups;

@@ -15,6 +15,7 @@ use crate::{
     clock,
     handler::layer::Layers,
     observe::StallReason,
+    queue::application::Application,
     worker::{lease::Lease, panic::catch_panic},
 };
 
@@ -34,10 +35,11 @@ pub(crate) struct Cancellations {
     /// The last record that was read, and an earlier one that the current subscription has yet to read again.
     witnesses: Mutex<(Option<Record>, Option<Record>)>,
     layers: Layers,
+    application: Arc<Application>,
 }
 
 impl Cancellations {
-    pub(super) fn new(control_log: String, layers: Layers) -> Self {
+    pub(super) fn new(control_log: String, layers: Layers, application: Arc<Application>) -> Self {
         Cancellations {
             control_log,
             set: RwLock::default(),
@@ -46,6 +48,7 @@ impl Cancellations {
             extended: Notify::new(),
             witnesses: Mutex::default(),
             layers,
+            application,
         }
     }
 
@@ -103,10 +106,9 @@ impl Cancellations {
 
     fn pass_to_layers(&self, records: &[Record]) {
         let oldest_ms = clock::now_ms().saturating_sub(MAX_PASSED_AGE_MS);
-        let recent = records.iter().filter(|record| record.at_ms >= oldest_ms);
-        let ids = Vec::from_iter(recent.map(|record| record.key));
-        for layer in self.layers.iter().filter(|_| !ids.is_empty()) {
-            if let Err(panic) = catch_panic(|| layer.cancellations(&ids)) {
+        let recent = Vec::from_iter(records.iter().copied().filter(|record| record.at_ms >= oldest_ms));
+        for layer in self.layers.iter().filter(|_| !recent.is_empty()) {
+            if let Err(panic) = catch_panic(|| layer.cancellations(&self.application, &recent)) {
                 error!(panic, "a layer's `on_cancellations` panicked; continuing without it");
             }
         }
@@ -116,10 +118,16 @@ impl Cancellations {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::queue::application::QueueNames;
+
+    fn without_layers() -> Cancellations {
+        let application = Application { scope: String::new(), queues: QueueNames::UNKNOWN };
+        Cancellations::new(String::new(), Layers::default(), Arc::new(application))
+    }
 
     #[tokio::test]
     async fn a_write_back_is_complete_only_with_its_last_record() {
-        let known = Cancellations::new(String::new(), Layers::default());
+        let known = without_layers();
         let record = |key| Record { key: uuid::Uuid::from_u128(key), at_ms: clock::now_ms() };
         known.extend(&Vec::from_iter((0..1_000).rev().map(record)));
         known.expect_again();
@@ -132,7 +140,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn the_first_cancellation_ends_a_waiver() {
-        let known = Cancellations::new(String::new(), Layers::default());
+        let known = without_layers();
         known.lease.waive();
         known.extend(&[]);
         assert!(known.lease.is_held());

@@ -77,7 +77,10 @@ pub(super) async fn run_attempt(
     let outcome = warn_of_blocking(observer.context, run).await;
     let outcome = outcome.unwrap_or_else(|panic| outcome_of(Err(JobError::panicked(panic_message(panic)))));
     if !observer.context.shared.settings.layers.is_empty()
-        && matches!(outcome, Outcome::Succeeded | Outcome::Failed { kind: JobErrorKind::Discard, .. })
+        && matches!(
+            outcome,
+            Outcome::Succeeded | Outcome::Cancelled(_) | Outcome::Failed { kind: JobErrorKind::Discard, .. }
+        )
     {
         observer.context.state.waits.record_progress();
     }
@@ -111,7 +114,11 @@ fn job_context(
     let mut ctx = JobContext::from_envelope(envelope, registered.job, queue, context.max_attempts, signals);
     (ctx.aliases, ctx.redeliveries) = (registered.aliases, redelivery_count(delivery));
     ctx.tracking.clone_from(&context.tracking);
-    ctx.payload = (!context.shared.settings.layers.is_empty()).then(|| envelope.payload.get().into());
+    let settings = &context.shared.settings;
+    if !settings.layers.is_empty() {
+        (ctx.payload, ctx.application) =
+            (Some(envelope.payload.get().into()), Some(settings.application.clone()));
+    }
     ctx
 }
 
@@ -226,6 +233,9 @@ fn outcome_of(result: JobResult) -> Outcome {
     match result {
         Ok(()) => Outcome::Succeeded,
         Err(error) => {
+            if let Some(with) = error.cancellation() {
+                return Outcome::Cancelled(with);
+            }
             let failure = match &error {
                 error if error.is_panic() => Failure::Panic,
                 error if error.is_timeout() => Failure::Timeout,

@@ -9,6 +9,7 @@ use crate::{
     JobErrorKind,
     backend::Lock,
     clock,
+    handler::job_error::CancelledWith,
     observe::JobOutcome,
     worker::{
         backlog::redelivery::{Admission, redelivery_count},
@@ -120,6 +121,12 @@ impl Pipeline {
             }
             Outcome::Failed { kind: JobErrorKind::KeyLimited(delay), .. } => {
                 pause_key(shared, (queue, handler), attempt.delivery.envelope(), *delay);
+            }
+            Outcome::Cancelled(with) => {
+                context.discard_outcome = JobOutcome::Cancelled;
+                if *with == CancelledWith::Group {
+                    shared.cancelled_groups.add(attempt.delivery.envelope(), clock::now_ms());
+                }
             }
             _ => {}
         }

@@ -1,8 +1,8 @@
 //! Chooses the settlement of a successful job in a chain. Pure: the time is an argument.
 
 use crate::{
-    DeadLetterCause, Envelope, QueueConfig, Settlement, backend::Continuation,
-    cancel::log::record::TAG_PREFIX, clock, worker::settle::judge::Verdict,
+    DeadLetterCause, Envelope, QueueConfig, Settlement, backend::Continuation, clock,
+    envelope::tags::TAG_PREFIX, worker::settle::judge::Verdict,
 };
 
 /// Returns the verdict that publishes the job after `done`, or a plain ack if no job follows. `changed` is the

@@ -94,7 +94,9 @@ impl<'a> DeliveryContext<'a> {
             failure: None,
             discard_outcome: JobOutcome::Discarded,
             is_too_late: false,
-            tracking: is_tracked.then(|| Tracking::new(&shared.settings.tracker_health)),
+            tracking: is_tracked.then(|| {
+                Tracking::new(&shared.settings.tracker_health, registered.map(|it| (it.job, it.aliases)))
+            }),
         }
     }
 

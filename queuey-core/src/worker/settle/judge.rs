@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use crate::{
-    DeadLetterCause, Envelope, JobErrorKind, RetryDecision, RetryPolicy, Settlement, duration::format_short,
-    handler::context::RunOutput, observe::Failure,
+    DeadLetterCause, Envelope, JobErrorKind, RetryDecision, RetryPolicy, Settlement,
+    duration::format_short,
+    handler::{context::RunOutput, job_error::CancelledWith},
+    observe::Failure,
 };
 
 /// Result of an attempt.
@@ -21,6 +23,8 @@ pub(crate) enum Outcome {
         /// Time for which a requeued job first waits in the worker. Such a job keeps its priority.
         pause: Option<Duration>,
     },
+    /// A layer has found the job cancelled.
+    Cancelled(CancelledWith),
     /// The payload can't be decoded as the job. `reason` may quote the payload, so only `location` is logged.
     Undecodable {
         reason: String,
@@ -34,6 +38,7 @@ impl Outcome {
         match self {
             Outcome::Succeeded | Outcome::Produced(_) => None,
             Outcome::Failed { failure, .. } => Some(*failure),
+            Outcome::Cancelled(_) => Some(Failure::Error),
             Outcome::Undecodable { .. } => Some(Failure::Decode),
         }
     }
@@ -84,6 +89,7 @@ pub(crate) fn judge<'a>(outcome: Outcome, case: impl FnOnce() -> Case<'a>) -> Ve
             let settlement = Settlement::DeadLetter { cause: DeadLetterCause::Decode, reason };
             return Verdict { settlement, reason: location };
         }
+        Outcome::Cancelled(with) => return Verdict::discard(with.to_string()),
         Outcome::Failed { kind, reason, pause, .. } => (kind, reason, pause),
     };
     let case = &case();

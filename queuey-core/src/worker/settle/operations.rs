@@ -247,7 +247,8 @@ pub(crate) async fn try_settle(
     let mut settling = context.begin_settling(&*delivery, outcome, operation);
     if !context.shared.settings.layers.is_empty() || matches!(outcome, JobOutcome::Dead(_)) {
         let (Verdict { settlement, reason }, tracking) = (&verdict, context.tracking.as_deref());
-        let request = Settling { job: delivery.envelope(), outcome, settlement, reason, tracking };
+        let (job, application) = (delivery.envelope(), &*context.shared.settings.application);
+        let request = Settling { job, outcome, settlement, reason, tracking, application };
         if let Err(refusal) = Box::pin(call_hooks(context, &request, delivery.lost())).await {
             settling.dismiss();
             return on_refusal(context, delivery, refusal).await;

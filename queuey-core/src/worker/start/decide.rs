@@ -90,7 +90,8 @@ impl Facts {
             // The lease is read first, because it covers only the cancellations that were known before.
             missing_lease: job.missing_lease(known).map(|lease| lease.reason),
             lacks_tracker: envelope.is_tracked() && !shared.settings.has_tracker,
-            is_cancelled: known.is_some_and(|known| known.contains(envelope)),
+            is_cancelled: known.is_some_and(|known| known.contains(envelope))
+                || shared.cancelled_groups.contains(envelope, clock::now_ms),
             is_too_late: envelope
                 .asker()
                 .is_some_and(|asker| asker.time_left(clock::now_ms()) <= Some(needed)),

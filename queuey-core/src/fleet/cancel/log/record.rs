@@ -4,8 +4,7 @@ use std::time::Duration;
 
 use uuid::{Builder, Uuid};
 
-/// Start of the metadata key that stores a tag.
-pub(crate) const TAG_PREFIX: &str = "queuey.tag.";
+pub(crate) use crate::envelope::tags::Cancellation as Record;
 
 /// Longest remaining delay of a job that can be cancelled. The rest of the retention allows for a backlog.
 pub(crate) const MAX_CANCEL_DELAY: Duration = Duration::from_secs(390 * 86_400);
@@ -15,14 +14,6 @@ pub(crate) const MAX_RECORDS: usize = 2_048;
 
 const MAGIC: &[u8] = b"qyc1";
 const RECORD_BYTES: usize = 24;
-
-/// One cancellation.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Record {
-    /// A job id, or the [`tag_key`] of a tag.
-    pub(crate) key: Uuid,
-    pub(crate) at_ms: u64,
-}
 
 /// A message of the log, or a pack.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -61,11 +52,6 @@ impl CancelMessage {
     }
 }
 
-/// Hashes a tag, given as its metadata key.
-pub(crate) fn tag_key(metadata_key: &str) -> Uuid {
-    Uuid::new_v5(&Uuid::nil(), metadata_key.as_bytes())
-}
-
 /// Returns a job id that contains the due time, so that [`is_due_too_late`] needs only the id.
 pub(crate) fn id_with_due_time(due_at_ms: u64) -> Uuid {
     let [_, _, _, _, _, _, random @ ..] = Uuid::now_v7().into_bytes();
@@ -91,7 +77,10 @@ mod tests {
         for length in 0..body.len() {
             assert_eq!(CancelMessage::from_bytes(&body[..length]).is_some(), length == 28);
         }
-        assert_eq!(tag_key("queuey.tag.a").to_string(), "334d458d-cafd-5cae-9251-35975d82346c");
+        assert_eq!(
+            crate::envelope::tags::key_of_tag("a").to_string(),
+            "334d458d-cafd-5cae-9251-35975d82346c"
+        );
     }
 
     #[test]

@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 
 use uuid::Uuid;
 
-use super::{
-    record::{Record, TAG_PREFIX, tag_key},
-    transport::CANCEL_RETENTION,
+use super::{record::Record, transport::CANCEL_RETENTION};
+use crate::{
+    Envelope, clock,
+    envelope::tags::{TAG_PREFIX, tag_key},
 };
-use crate::{Envelope, clock};
 
 /// Minimum time between two passes that remove expired cancellations.
 const PRUNE_INTERVAL_MS: u64 = 86_400_000;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::{AttemptError, Envelope, fleet::cancel::log::record::TAG_PREFIX};
+use crate::{AttemptError, Envelope, envelope::tags::TAG_PREFIX};
 
 /// Selection of the jobs in a [`JobsReport`]. The default selects nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -1,12 +1,19 @@
 //! The states of tracked jobs and of groups. `queuey_sqlx::Tracker` stores and reads them.
 
-use std::fmt;
+use std::{fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::value::RawValue;
 use uuid::Uuid;
 
-use crate::{AttemptError, BoxError, BoxFuture, Envelope, Job};
+mod listing;
+
+pub use listing::{JobFilter, JobPage, PageToken};
+
+use crate::{
+    AttemptError, BoxError, BoxFuture, Envelope, Job, envelope::tags::Cancellation,
+    queue::application::QueueNames,
+};
 
 /// Name of the tracker that errors recommend.
 #[doc(hidden)]
@@ -30,6 +37,16 @@ pub trait Tracked: Job {
 pub trait Track: Send + Sync + 'static {
     /// Records the tracked jobs among `jobs` and their chains as waiting, unless they have a status.
     fn record_enqueued<'a>(&'a self, jobs: &'a [&'a Envelope]) -> BoxFuture<'a, Result<(), BoxError>>;
+
+    /// Frees the unique keys of the jobs of a queue set that the producer has just cancelled. Does nothing by default.
+    fn record_cancelled<'a>(
+        &'a self,
+        queues: QueueNames,
+        cancellations: &'a [Cancellation],
+    ) -> BoxFuture<'a, Result<(), BoxError>> {
+        let _ = (queues, cancellations);
+        Box::pin(async { Ok(()) })
+    }
 }
 
 /// The state of a tracked job. Its JSON is the [name](Self::as_str).
@@ -48,7 +65,7 @@ pub enum JobState {
     Succeeded,
     /// The job is a dead letter. A replay reopens it.
     Dead,
-    /// The handler has discarded the job.
+    /// The handler has discarded the job, or an operator has waived it.
     Discarded,
     /// The job or its group was cancelled, or the job expired before its start.
     Cancelled,
@@ -56,9 +73,25 @@ pub enum JobState {
     Interrupted,
     /// The job is long past its due time. It may be in a backlog or a paused queue, or gone after a purge.
     Overdue,
+    /// An earlier job of the job's chain is a dead letter. The job follows only after a replay.
+    Blocked,
 }
 
 impl JobState {
+    /// All states, the open ones first.
+    pub const ALL: &[Self] = &[
+        Self::Waiting,
+        Self::Running,
+        Self::Retrying,
+        Self::Interrupted,
+        Self::Overdue,
+        Self::Blocked,
+        Self::Succeeded,
+        Self::Dead,
+        Self::Discarded,
+        Self::Cancelled,
+    ];
+
     /// Returns the name in JSON, such as `running`.
     pub const fn as_str(self) -> &'static str {
         match self {
@@ -71,6 +104,7 @@ impl JobState {
             Self::Cancelled => "cancelled",
             Self::Interrupted => "interrupted",
             Self::Overdue => "overdue",
+            Self::Blocked => "blocked",
         }
     }
 
@@ -133,13 +167,21 @@ pub struct Status<A = Box<RawValue>> {
     pub errors: Vec<AttemptError>,
     /// The group that the job is a member of, if any.
     pub group: Option<Uuid>,
+    /// The job's [tags](crate::EnqueueOptions::tag), sorted.
+    #[serde(default)]
+    pub tags: Vec<String>,
+    /// Time at which the status was created. `None` if it was stored without that time.
+    #[serde(default)]
+    pub enqueued_at_ms: Option<u64>,
+    /// Time of the latest start. `None` before the first, and if the status was stored without that time.
+    #[serde(default)]
+    pub started_at_ms: Option<u64>,
 }
 
 impl<A> Status<A> {
     /// Replaces the answer, which may have another type.
     pub fn with_answer<B>(self, answer: Option<B>) -> Status<B> {
-        let Status { id, job_type, queue, state, progress, attempt, runs, errors, group, .. } = self;
-        let (due_at_ms, updated_at_ms) = (self.due_at_ms, self.updated_at_ms);
+        let Status { id, job_type, queue, state, progress, attempt, runs, errors, group, tags, .. } = self;
         Status {
             id,
             job_type,
@@ -149,10 +191,13 @@ impl<A> Status<A> {
             progress,
             attempt,
             runs,
-            due_at_ms,
-            updated_at_ms,
+            due_at_ms: self.due_at_ms,
+            updated_at_ms: self.updated_at_ms,
             errors,
             group,
+            tags,
+            enqueued_at_ms: self.enqueued_at_ms,
+            started_at_ms: self.started_at_ms,
         }
     }
 }
@@ -173,6 +218,9 @@ impl<A> Default for Status<A> {
             updated_at_ms: 0,
             errors,
             group: None,
+            tags: Vec::new(),
+            enqueued_at_ms: None,
+            started_at_ms: None,
         }
     }
 }
@@ -227,7 +275,7 @@ pub struct GroupStatus {
     pub succeeded: u64,
     /// Members that are dead letters.
     pub dead: u64,
-    /// Members that their handlers have discarded.
+    /// Members that their handlers have discarded, or that were waived.
     pub discarded: u64,
     /// Members that were cancelled or have expired.
     pub cancelled: u64,
@@ -246,6 +294,12 @@ impl GroupStatus {
     /// Returns the [`ended`](Self::ended) members as a share of all members.
     pub const fn progress(&self) -> Fraction {
         Fraction { done: self.ended(), total: self.total }
+    }
+
+    /// Returns the members that have succeeded or were discarded, as a share of all members. Unlike
+    /// [`progress`](Self::progress), the share stays incomplete while a member is dead or cancelled.
+    pub const fn completed(&self) -> Fraction {
+        Fraction { done: self.succeeded + self.discarded, total: self.total }
     }
 
     /// Returns `true` if no member is open.
@@ -272,6 +326,33 @@ impl GroupStatus {
 /// Returns the id of a group's follow-up. `column` is `on_success`, `on_failure` or `on_end`.
 pub fn follow_up_id(group: Uuid, column: &str) -> Uuid {
     Uuid::new_v5(&group, column.as_bytes())
+}
+
+/// Returns the column of the follow-up of `group` that has this id, if there is one. See [`follow_up_id`].
+pub fn follow_up_column(group: Uuid, job_id: Uuid) -> Option<&'static str> {
+    let columns = ["on_success", "on_failure", "on_end"].into_iter();
+    columns.filter(|_| job_id.get_version_num() == 5).find(|column| follow_up_id(group, column) == job_id)
+}
+
+/// Returns the id of the group that a job is a member or a follow-up of, if any.
+pub fn group_of(job: &Envelope) -> Option<Uuid> {
+    job.metadata.get(GROUP_KEY)?.parse().ok()
+}
+
+/// The error for a text that names no [`JobState`].
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("a state is one of {}", Vec::from_iter(JobState::ALL.iter().map(|state| state.as_str())).join(", "))]
+#[non_exhaustive]
+pub struct UnknownState;
+
+impl FromStr for JobState {
+    type Err = UnknownState;
+
+    /// Parses a [name](Self::as_str), ignoring its case and surrounding spaces.
+    fn from_str(name: &str) -> Result<Self, UnknownState> {
+        let is_named = |state: &JobState| state.as_str().eq_ignore_ascii_case(name.trim());
+        Self::ALL.iter().copied().find(is_named).ok_or(UnknownState)
+    }
 }
 
 impl fmt::Display for JobState {
@@ -303,5 +384,6 @@ mod tests {
     fn the_bar_of_a_group_counts_each_ended_member() {
         let group = GroupStatus { total: 8, succeeded: 1, dead: 1, running: 6, ..GroupStatus::default() };
         assert_eq!(group.progress().bar(), "[#####---------------]");
+        assert_eq!(group.completed(), Fraction { done: 1, total: 8 });
     }
 }
