@@ -37,6 +37,17 @@ pub enum Error {
     /// The tables of tracked jobs are missing. Roll the transaction back.
     #[error("tracked jobs and groups need version 3 of queuey's tables: {MIGRATION_HINT}")]
     NoStatusTables,
+    /// The table of tags is missing, or this user may not use it.
+    #[error(
+        "queuey's tables lack version 4: run `queuey outbox migrate` as their owner, and grant access to `queuey_tags`"
+    )]
+    NoTagTable,
+    /// The handler has continued from a [cursor](crate::Progress::cursor) whose transaction was rolled back. Roll the
+    /// transaction back, and return this error from the handler.
+    #[error(
+        "the job has continued from a cursor that was rolled back, so it starts again at its committed cursor"
+    )]
+    RolledBack,
     /// A newer run of the job has started. Roll the transaction back, and return this error from the handler.
     #[error("a newer run of the job has started, so this run can't save its cursor")]
     Superseded,
@@ -54,6 +65,12 @@ pub enum Error {
     /// The running job belongs to no group, or all members of its group have ended.
     #[error("only a running member of a group can add members")]
     NoOpenGroup,
+    /// No group has this id.
+    #[error("group {0} is unknown, or was deleted after its retention time")]
+    UnknownGroup(uuid::Uuid),
+    /// A group with this [chosen id](crate::Group::id) exists. Nothing was written, and the transaction can continue.
+    #[error("group {0} exists already")]
+    GroupExists(uuid::Uuid),
 }
 
 pub(crate) const MIGRATION_HINT: &str = "call `queuey_sqlx::migrate`, or run `queuey outbox migrate`";

@@ -3,13 +3,13 @@
 //! - [`Outbox`] enqueues jobs inside a transaction, and [`Relay`] publishes them after the commit.
 //! - [`Once`] keeps a job that is delivered twice from taking effect twice.
 //! - [`Unique`] allows one job per key.
-//! - [`Tracker`] stores the status and the [`Progress`] of tracked jobs, and runs the follow-ups of a [`Group`].
+//! - [`Tracker`] stores and lists the status and the [`Progress`] of tracked jobs, and runs the follow-ups of a [`Group`].
 //! - [`Store`] sets all of these up with one call.
 //! - [`migrate`] or the SQL of [`Schema`] creates the tables.
 //! - [`Tables`] gives operator tools access to them.
 //!
-//! The manual's pages `docs/transactions.md` and `docs/status.md` have examples and the guarantees. The tests use
-//! PostgreSQL 15 and MariaDB 10.11.
+//! The manual's pages `docs/transactions.md`, `docs/status.md` and `docs/groups.md` have examples and the guarantees.
+//! The tests use PostgreSQL 15 and MariaDB 10.11.
 
 mod error;
 mod counters;
@@ -30,8 +30,10 @@ pub use once::{Begun, Once};
 pub use outbox::Outbox;
 pub use outbox::relay::{Relay, RelayHandle};
 pub use outbox::rows::{OutboxStats, SetAside};
-pub use queuey_core::status::{Fraction, GroupState, GroupStatus, JobState, Status};
-pub use store::Store;
+pub use queuey_core::status::{
+    Fraction, GroupState, GroupStatus, JobFilter, JobPage, JobState, PageToken, Status,
+};
+pub use store::{Store, StoreBuilder};
 pub use tables::Tables;
 pub use tracker::group::Group;
 pub use tracker::{Answers, Progress, Tracker};

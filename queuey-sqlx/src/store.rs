@@ -1,17 +1,22 @@
-//! All parts of this crate for one pool, with their defaults.
+//! All parts of this crate for one pool.
 
-use std::{fmt, sync::Arc};
+use std::{fmt, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use queuey_core::{Backend, Producer, QueueSet, Worker, WorkerBuilder, store::LayerRequirement};
 use sqlx::Pool;
+use tokio::{task::JoinSet, time::sleep};
+use tracing::warn;
 
 use crate::{Database, Once, Outbox, Relay, RelayHandle, Result, Tracker, migrate};
 
+/// Pause between two tries to declare the queues in the background.
+const DECLARE_PAUSE: Duration = Duration::from_secs(1);
+
 /// The outbox, the relay, [`Once`], the tracker and a producer of a queue set, on one pool. Cheap to clone.
 ///
-/// To change an option, replace a field before you call [`worker`](Self::worker). For a scope or an option of the
-/// relay, call [`without_relay`](Self::without_relay), and then [`with_relay`](Self::with_relay).
+/// Set a scope and other options with the [`builder`](Self::builder). The producer has a clone of the tracker, so a
+/// replaced field doesn't reach all parts.
 #[derive_where::derive_where(Clone; Q)]
 pub struct Store<Q, DB: Database> {
     /// The application's pool.
@@ -25,6 +30,8 @@ pub struct Store<Q, DB: Database> {
     /// Stores and reads statuses.
     pub tracker: Tracker<DB>,
     relay: Arc<Mutex<Option<RelayHandle>>>,
+    /// The task that declares the queues, if the start has not waited for the broker.
+    declaring: Arc<Mutex<JoinSet<()>>>,
 }
 
 impl<Q: QueueSet, DB: Database> Store<Q, DB> {
@@ -34,8 +41,22 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     ///
     /// The errors of [`migrate`] and of [`Producer::new`].
     pub async fn start(pool: Pool<DB>, backend: Arc<dyn Backend>) -> Result<Self> {
-        let store = Self::without_relay(pool.clone(), backend.clone()).await?;
-        Ok(store.with_relay(&Relay::new(pool, backend).queues::<Q>()))
+        Self::builder(pool, backend).start().await
+    }
+
+    /// Returns the builder of a store with options.
+    pub fn builder(pool: Pool<DB>, backend: Arc<dyn Backend>) -> StoreBuilder<Q, DB> {
+        let mut outbox = Outbox::new();
+        outbox.workers = LayerRequirement::on(&backend);
+        StoreBuilder {
+            outbox,
+            producer: Producer::new_undeclared(backend.clone()),
+            once: Once::new(pool.clone()),
+            tracker: Tracker::new(pool.clone()),
+            relay: Some(Relay::new(pool.clone(), backend).queues::<Q>()),
+            pool,
+            waits_for_broker: true,
+        }
     }
 
     /// Does what [`start`](Self::start) does, but leaves the relay to another process. SQLite allows only one.
@@ -44,12 +65,7 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     ///
     /// See [`start`](Self::start).
     pub async fn without_relay(pool: Pool<DB>, backend: Arc<dyn Backend>) -> Result<Self> {
-        migrate(&pool).await?;
-        let (once, tracker) = (Once::new(pool.clone()), Tracker::new(pool.clone()));
-        let mut outbox = Outbox::new();
-        outbox.workers = LayerRequirement::on(&backend);
-        let producer = Producer::new(backend).await?.with_tracker(tracker.clone());
-        Ok(Store { pool, outbox, producer, once, tracker, relay: Arc::default() })
+        Self::builder(pool, backend).without_relay().start().await
     }
 
     /// Starts `relay` for a store that has none, for example on a connection of its own.
@@ -74,10 +90,111 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
 
     /// Stops the relay, if one runs, and waits until its current batch is finished.
     pub async fn stop(&self) {
+        self.declaring.lock().abort_all();
         let relay = self.relay.lock().take();
         if let Some(relay) = relay {
             relay.stop().await;
         }
+    }
+}
+
+/// The options of a [`Store`]: `Store::builder(pool, backend).scope("staging").start().await`.
+#[must_use = "a store is started by `start()`"]
+pub struct StoreBuilder<Q, DB: Database> {
+    pool: Pool<DB>,
+    outbox: Outbox<Q>,
+    producer: Producer<Q>,
+    once: Once<DB>,
+    tracker: Tracker<DB>,
+    relay: Option<Relay<DB>>,
+    waits_for_broker: bool,
+}
+
+impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
+    /// Separates the rows, keys and statuses of this application from those of others in the same tables. The name has at
+    /// most 255 characters. A new scope starts without keys or marks. Default: none.
+    pub fn scope(self, name: &str) -> Self {
+        self.outbox(|it| it.scope(name))
+            .once(|it| it.scope(name))
+            .tracker(|it| it.scope(name))
+            .relay(|it| it.scope(name))
+    }
+
+    /// Sets options of the outbox: `.outbox(|outbox| outbox.with_hook(tag_user))`.
+    pub fn outbox(self, change: impl FnOnce(Outbox<Q>) -> Outbox<Q>) -> Self {
+        StoreBuilder { outbox: change(self.outbox), ..self }
+    }
+
+    /// Sets options of the producer. It gets the tracker at the start.
+    pub fn producer(self, change: impl FnOnce(Producer<Q>) -> Producer<Q>) -> Self {
+        StoreBuilder { producer: change(self.producer), ..self }
+    }
+
+    /// Sets options of the layer `Once`.
+    pub fn once(self, change: impl FnOnce(Once<DB>) -> Once<DB>) -> Self {
+        StoreBuilder { once: change(self.once), ..self }
+    }
+
+    /// Sets options of the tracker, for the workers, the producer and the readers alike.
+    pub fn tracker(self, change: impl FnOnce(Tracker<DB>) -> Tracker<DB>) -> Self {
+        StoreBuilder { tracker: change(self.tracker), ..self }
+    }
+
+    /// Sets options of the relay, which takes the rows of this queue set.
+    pub fn relay(self, change: impl FnOnce(Relay<DB>) -> Relay<DB>) -> Self {
+        StoreBuilder { relay: self.relay.map(change), ..self }
+    }
+
+    /// Leaves the relay to another process. SQLite allows only one.
+    pub fn without_relay(self) -> Self {
+        StoreBuilder { relay: None, ..self }
+    }
+
+    /// Sets whether the start waits until the queues are declared. Default: `true`.
+    ///
+    /// With `false`, the outbox works while the broker is down. The store keeps trying to declare, and logs each new
+    /// error. Give the backend the option `retry_first_connect`, so that it can be created without the broker too.
+    pub fn wait_for_broker(self, waits_for_broker: bool) -> Self {
+        StoreBuilder { waits_for_broker, ..self }
+    }
+
+    /// Migrates the tables, declares the queues, and starts the relay.
+    ///
+    /// # Errors
+    ///
+    /// The errors of [`migrate`] and of [`Producer::new`].
+    pub async fn start(self) -> Result<Store<Q, DB>> {
+        let StoreBuilder { pool, outbox, producer, once, tracker, relay, waits_for_broker } = self;
+        migrate(&pool).await?;
+        let (backend, mut declaring) = (producer.backend().clone(), JoinSet::new());
+        if waits_for_broker {
+            Producer::<Q>::new(backend).await?;
+        } else {
+            declaring.spawn(declare::<Q>(backend));
+        }
+        let (producer, declaring) = (producer.with_tracker(tracker.clone()), Arc::new(Mutex::new(declaring)));
+        let relay = Arc::new(Mutex::new(relay.as_ref().map(Relay::spawn)));
+        Ok(Store { pool, outbox, producer, once, tracker, relay, declaring })
+    }
+}
+
+/// Declares the queues of a set, until that succeeds or the backend is closed.
+async fn declare<Q: QueueSet>(backend: Arc<dyn Backend>) {
+    let mut logged = String::new();
+    while let Err(error) = Producer::<Q>::new(backend.clone()).await {
+        if matches!(error, queuey_core::Error::ShutDown | queuey_core::Error::GaveUp { .. }) {
+            return;
+        }
+        if std::mem::replace(&mut logged, error.to_string()) != logged {
+            warn!(%error, "cannot declare the queues; jobs wait in the outbox");
+        }
+        sleep(DECLARE_PAUSE).await;
+    }
+}
+
+impl<Q, DB: Database> fmt::Debug for StoreBuilder<Q, DB> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("StoreBuilder").field("has_relay", &self.relay.is_some()).finish_non_exhaustive()
     }
 }
 

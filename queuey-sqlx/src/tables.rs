@@ -11,7 +11,7 @@ use queuey_core::{
         HeldKey, KeyFilter, KeyMode, OutboxSurvey, OutboxTables, QueueRows, RowFilter, RowState, StoredRow,
         TablesReply,
     },
-    status::{GroupStatus, JobState, Status},
+    status::{GroupStatus, JobFilter, JobPage, JobState, Status},
     store::{readdress, sql_millis as millis},
 };
 use sqlx::Pool;
@@ -20,7 +20,7 @@ use uuid::Uuid;
 use crate::{
     Database, Error, Result,
     db::{
-        Step, Table,
+        LockWait, Step, Table,
         Value::{Integer, Text},
         begin, list, lock_sqlite,
         migration::is_migrated,
@@ -37,9 +37,10 @@ use crate::{
         rows::{self, Selection, envelope, label, unsigned},
     },
     status::{
-        OVERDUE_AFTER,
-        changes::{self, Request},
+        DEFAULT_RETENTION, Statuses,
+        changes::{self, Request, Terms},
         groups,
+        identity::Identity,
         job_row::Change,
         jobs,
     },
@@ -80,6 +81,10 @@ impl<DB: Database> Tables<DB> {
         Tables { scope: Some(name.to_owned()), ..self }
     }
 
+    fn statuses(&self) -> Statuses<DB> {
+        Statuses { scope: self.scope.clone(), ..Statuses::new(self.pool.clone()) }
+    }
+
     /// Returns the selection for a table, and `true` if the table is migrated.
     async fn select(&self, connection: &mut DB::Connection, table: Table) -> Result<(Selection, bool)> {
         let is_migrated = is_migrated::<DB>(connection, table).await?;
@@ -118,6 +123,7 @@ impl<DB: Database> Tables<DB> {
         let (mut selection, has_scopes) = self.select(step.connection(), Table::Outbox).await?;
         selection.only = filter.queue.as_deref().map(|queue| vec![label(queue)]);
         let now = now::<DB>(step.connection()).await?;
+        let pattern = filter.job_id.map(|id| format!(r#"%"job_id":"{id}"%"#));
         let mut values = vec![Integer(filter.after.unwrap_or(i64::MIN))];
         let mut conditions = selection.conditions::<DB>(&mut values);
         match filter.state {
@@ -125,6 +131,10 @@ impl<DB: Database> Tables<DB> {
             Some(RowState::Delayed) => conditions += &format!(" and due_at > {now}"),
             Some(_) => conditions += " and due_at is null",
             None => {}
+        }
+        if let Some(pattern) = &pattern {
+            values.push(Text(pattern));
+            conditions += " and envelope like ?";
         }
         if !filter.rows.is_empty() {
             let ids = Vec::from_iter(filter.rows.iter().map(i64::to_string));
@@ -187,9 +197,11 @@ impl<DB: Database> Tables<DB> {
         let lapse =
             Change::Lapse { state: JobState::Cancelled, reason: "an operator has deleted its outbox row" };
         jobs::for_each_tracked(&Vec::from_iter(&job), |job, _| {
-            requests.push(Request::new(job, lapse.clone()));
+            requests.push(Request::new(Identity::new(job, None), lapse.clone()));
         });
-        changes::apply_in::<DB>(&mut tx, &requests, groups::DEFAULT_RETENTION).await?;
+        let has_tags = is_migrated::<DB>(&mut tx, Table::Tags).await?;
+        let terms = Terms { has_tags, retention: DEFAULT_RETENTION, wait: LockWait::Full };
+        changes::apply_in::<DB>(&mut tx, &requests, terms).await?;
         tx.commit().await?;
         Ok(Some(true))
     }
@@ -277,7 +289,7 @@ impl<DB: Database> OutboxTables for Tables<DB> {
     }
 
     fn job_status(&self, id: Uuid) -> TablesReply<'_, Option<Status>> {
-        reply(or_nothing(jobs::status(&self.pool, id, OVERDUE_AFTER)))
+        reply(or_nothing(async move { self.statuses().of_any_type(id, false).await }))
     }
 
     fn group_status(&self, id: Uuid) -> TablesReply<'_, Option<GroupStatus>> {
@@ -285,7 +297,15 @@ impl<DB: Database> OutboxTables for Tables<DB> {
     }
 
     fn groups(&self, count: u32) -> TablesReply<'_, Vec<GroupStatus>> {
-        reply(or_nothing(groups::newest(&self.pool, self.scope.as_deref(), limit(Some(count)))))
+        reply(or_nothing(async move { self.statuses().newest_groups(limit(Some(count))).await }))
+    }
+
+    fn jobs<'a>(&'a self, filter: &'a JobFilter) -> TablesReply<'a, JobPage> {
+        reply(or_nothing(async { self.statuses().list(filter, self.scope.as_deref(), &|_| true).await }))
+    }
+
+    fn waive(&self, member: Uuid) -> TablesReply<'_, bool> {
+        reply(or_nothing(async move { self.statuses().waive(member).await }))
     }
 }
 

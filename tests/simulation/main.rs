@@ -13,7 +13,6 @@ mod world;
 mod driver;
 mod checker;
 mod side;
-mod known_faults;
 mod features;
 mod application;
 mod pairs;
@@ -30,7 +29,6 @@ use crate::{
     application::Application,
     checker::{Rule, Violation},
     history::History,
-    known_faults::KNOWN_FAULTS,
     link::Watched,
     pairs::count_pairs,
     report::{chosen_seeds, describe},
@@ -38,25 +36,15 @@ use crate::{
     shrink::shrink,
 };
 
-/// Number of seeds from which each known fault must show.
-const SEEDS_FOR_ALL_FAULTS: usize = 20_000;
-
 fn seeds() -> Range<u64> {
     chosen_seeds().unwrap_or(0..if queuey_tests::is_long() { 2_000 } else { 200 })
 }
 
 #[test]
 fn fleets_keep_their_promises() {
-    let mut broken = find_violations();
-    let take = |fault: &&'static str| (*fault, broken.remove(&Rule::Feature(fault)).unwrap_or_default());
-    let known = Vec::from_iter(KNOWN_FAULTS.iter().map(take));
-    known.iter().for_each(|(fault, seeds)| println!("known fault in {} seeds: {fault}", seeds.len()));
+    let broken = find_violations();
     let failures = broken.iter().map(|(&rule, seeds)| describe_failure(rule, seeds));
     assert!(broken.is_empty(), "{}", failures.collect::<String>());
-    if seeds().count() >= SEEDS_FOR_ALL_FAULTS {
-        let fixed = Vec::from_iter(known.iter().filter(|(_, seeds)| seeds.is_empty()));
-        assert!(fixed.is_empty(), "remove these from the known faults: {fixed:?}");
-    }
 }
 
 /// Runs all seeds, on all cores. Returns the seeds that break each rule.

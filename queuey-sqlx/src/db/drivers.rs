@@ -17,10 +17,18 @@ impl Dialect for sqlx::Postgres {
         (Table::Once, Schema::postgres_v2()),
     ];
     const STATUS_TABLES: &str = Schema::postgres_v3();
+    const STATUS_UPDATES: &[(Table, &str)] = &[(Table::Tags, Schema::postgres_v4())];
+    // A failed statement would abort the caller's transaction.
+    const HAS_TAGS: &str = "has_table_privilege(to_regclass('queuey_tags'), 'insert')";
+    const LOCK_WAITS: Option<[&str; 3]> = Some([
+        "set local lock_timeout = '10ms'",
+        "set local lock_timeout = '250ms'",
+        "set local lock_timeout = '7s'",
+    ]);
     // A plan that was cached for an empty table would otherwise scan it.
     const BEGIN_WRITE: &str = "begin isolation level read committed; \
         set local enable_seqscan = off; set local jit = off; \
-        set local idle_in_transaction_session_timeout = '5s'; set local lock_timeout = '7s'";
+        set local idle_in_transaction_session_timeout = '5s'";
     const HAS_ARRAYS: bool = true;
     // `substr` avoids unpacking a large envelope, but is slow because it counts characters.
     const LABEL: &str = r#"split_part(split_part(
@@ -68,6 +76,7 @@ impl Dialect for sqlx::Sqlite {
     const SCHEMA: &str = Schema::sqlite();
     const UPDATES: &[(Table, &str)] = &[(Table::Once, Schema::sqlite_v2())];
     const STATUS_TABLES: &str = Schema::sqlite_v3();
+    const STATUS_UPDATES: &[(Table, &str)] = &[(Table::Tags, Schema::sqlite_v4())];
     const BEGIN_WRITE: &str = "begin immediate";
     const LABEL: &str = r#"(case when instr(envelope, '"queue":"') = 0 then '' else
         substr(envelope, instr(envelope, '"queue":"') + 9,
@@ -91,8 +100,19 @@ impl Dialect for sqlx::MySql {
         (Table::Once, include_str!("schema/mysql_2_once.sql")),
     ];
     const STATUS_TABLES: &str = Schema::mysql_v3();
+    const STATUS_UPDATES: &[(Table, &str)] = &[
+        (Table::Jobs, include_str!("schema/mysql_4_jobs.sql")),
+        (Table::Tags, include_str!("schema/mysql_4_tags.sql")),
+    ];
+    // Only MariaDB runs the comment, and allows no wait.
+    const LOCK_WAITS: Option<[&str; 3]> = Some([
+        "set innodb_lock_wait_timeout = 1 /*M! - 1 */",
+        "set innodb_lock_wait_timeout = 1",
+        "set innodb_lock_wait_timeout = 7",
+    ]);
+    const INSERT_NEW: (&str, &str) = ("insert ignore", "");
     const BEGIN_WRITE: &str = "set @queuey_idle = @@wait_timeout, @queuey_lock_wait = @@innodb_lock_wait_timeout, \
-        wait_timeout = 5, innodb_lock_wait_timeout = 7; set transaction isolation level read committed; begin";
+        wait_timeout = 5; set transaction isolation level read committed; begin";
     const AFTER_WRITE: &str =
         "; set wait_timeout = @queuey_idle, innodb_lock_wait_timeout = @queuey_lock_wait";
     const BY_PRIMARY_KEY: &str = "force index (primary)";
@@ -118,9 +138,9 @@ impl Dialect for sqlx::MySql {
         format!("insert ignore into queuey_schema values ({version})")
     }
 
-    fn replace_columns(columns: &[&str]) -> String {
+    fn replace_columns(key: &[&str], columns: &[&str]) -> String {
         let changes = columns.iter().map(|column| format!(", {column} = values({column})"));
-        format!("on duplicate key update id = id{}", String::from_iter(changes))
+        format!("on duplicate key update {0} = {0}{1}", key[0], String::from_iter(changes))
     }
 
     // Each assignment sees the earlier assignments, so `expires_at` must come last.
@@ -140,21 +160,23 @@ macro_rules! impl_driver {
                 Box::pin(async { running.await.map(drop) })
             }
 
-            fn execute<'a>(
+            fn execute_as<'a>(
                 connection: &'a mut Self::Connection,
+                is_common: bool,
                 sql: &str,
                 values: &[Value<'_>],
             ) -> Reply<'a, u64> {
-                let running = connection.execute(bind::<Self>(sql, values));
+                let running = connection.execute(bind::<Self>(sql, values).persistent(is_common));
                 Box::pin(async { Ok(running.await?.rows_affected()) })
             }
 
-            fn fetch<'a>(
+            fn fetch_as<'a>(
                 connection: &'a mut Self::Connection,
+                is_common: bool,
                 sql: &str,
                 values: &[Value<'_>],
             ) -> Reply<'a, Vec<Self::Row>> {
-                connection.fetch_all(bind::<Self>(sql, values))
+                connection.fetch_all(bind::<Self>(sql, values).persistent(is_common))
             }
 
             fn integer(row: &Self::Row, column: usize) -> sqlx::Result<i64> {
@@ -186,7 +208,7 @@ where
     })
 }
 
-/// Rewrites `NOW_MS` and `?` for a database. `sql` consists only of this crate's constants and of integers.
+/// Rewrites `NOW_MS` and `?` for a database. `sql` consists only of this crate's constants, integers and ids.
 fn translate<DB: Dialect>(sql: &str) -> AssertSqlSafe<String> {
     let paused = DB::IS_EMBEDDED.then(paused_now_ms).flatten().map(|ms| ms.to_string());
     let mut sql = sql.replace("NOW_MS", paused.as_deref().unwrap_or(DB::NOW_MS));

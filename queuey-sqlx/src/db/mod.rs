@@ -13,6 +13,7 @@ pub(crate) mod schema;
 #[cfg(any(feature = "postgres", feature = "sqlite", feature = "mysql"))]
 mod drivers;
 pub(crate) mod migration;
+pub(crate) mod json;
 
 use crate::Result;
 
@@ -29,6 +30,21 @@ pub enum Table {
     Outbox,
     /// `queuey_once`.
     Once,
+    /// `queuey_jobs`.
+    Jobs,
+    /// `queuey_tags`, the last step of version 4. It counts as missing for a user who may not use it.
+    Tags,
+}
+
+/// The time for which a transaction on statuses waits for a locked row.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LockWait {
+    /// The least that the database allows.
+    Minimal,
+    /// Longer than another batch takes.
+    Brief,
+    /// Longer than a stopped process can keep a lock.
+    Full,
 }
 
 /// The SQL that differs between databases.
@@ -39,6 +55,14 @@ pub trait Dialect: sqlx::Database {
     const UPDATES: &[(Table, &str)];
     /// Script that adds the tables of version 3.
     const STATUS_TABLES: &str;
+    /// Scripts that lead to version 4, like [`UPDATES`](Self::UPDATES).
+    const STATUS_UPDATES: &[(Table, &str)];
+    /// Condition that is true if the user may use `queuey_tags`, and otherwise false or an error.
+    const HAS_TAGS: &str = "not exists (select 1 from queuey_tags where 1 = 0)";
+    /// Statements that set each [`LockWait`] for the rest of a transaction on those tables.
+    const LOCK_WAITS: Option<[&str; 3]> = None;
+    /// Start and end of an insert that skips existing rows, and counts only the others.
+    const INSERT_NEW: (&str, &str) = ("insert", "on conflict do nothing");
     /// Script that begins a transaction on those tables. A stopped process must not keep its locks for long.
     const BEGIN_WRITE: &str;
     /// Script that follows the end of that transaction, with a leading semicolon.
@@ -97,12 +121,12 @@ pub trait Dialect: sqlx::Database {
         format!("insert into queuey_schema values ({version}) on conflict do nothing")
     }
 
-    /// Returns the clause of an insert that replaces these columns of the row with the same `id`, or keeps that row.
-    fn replace_columns(columns: &[&str]) -> String {
+    /// Returns the clause of an insert that replaces these columns of the row with the same `key`, or keeps that row.
+    fn replace_columns(key: &[&str], columns: &[&str]) -> String {
         let changes = Vec::from_iter(columns.iter().map(|column| format!("{column} = excluded.{column}")));
         match columns {
-            [] => "on conflict (id) do nothing".to_owned(),
-            _ => format!("on conflict (id) do update set {}", changes.join(", ")),
+            [] => format!("on conflict ({}) do nothing", key.join(", ")),
+            _ => format!("on conflict ({}) do update set {}", key.join(", "), changes.join(", ")),
         }
     }
 
@@ -117,14 +141,36 @@ pub trait Dialect: sqlx::Database {
 pub trait Driver: sqlx::Database {
     /// Runs statements without preparing them.
     fn script<'a>(connection: &'a mut Self::Connection, sql: &str) -> Reply<'a, ()>;
-    /// Runs a statement, and returns the number of affected rows.
-    fn execute<'a>(connection: &'a mut Self::Connection, sql: &str, values: &[Value<'_>]) -> Reply<'a, u64>;
-    /// Runs a query, and returns its rows.
+    /// Runs a statement, and returns the number of affected rows. Unless it `is_common`, the statement takes no place
+    /// in the connection's cache, which the application shares.
+    fn execute_as<'a>(
+        connection: &'a mut Self::Connection,
+        is_common: bool,
+        sql: &str,
+        values: &[Value<'_>],
+    ) -> Reply<'a, u64>;
+    /// Runs a query like [`execute_as`](Self::execute_as), and returns its rows.
+    fn fetch_as<'a>(
+        connection: &'a mut Self::Connection,
+        is_common: bool,
+        sql: &str,
+        values: &[Value<'_>],
+    ) -> Reply<'a, Vec<Self::Row>>;
+
+    /// Runs a common statement.
+    fn execute<'a>(connection: &'a mut Self::Connection, sql: &str, values: &[Value<'_>]) -> Reply<'a, u64> {
+        Self::execute_as(connection, true, sql, values)
+    }
+
+    /// Runs a common query.
     fn fetch<'a>(
         connection: &'a mut Self::Connection,
         sql: &str,
         values: &[Value<'_>],
-    ) -> Reply<'a, Vec<Self::Row>>;
+    ) -> Reply<'a, Vec<Self::Row>> {
+        Self::fetch_as(connection, true, sql, values)
+    }
+
     /// Reads an integer column.
     fn integer(row: &Self::Row, column: usize) -> sqlx::Result<i64>;
     /// Reads a text column.

@@ -8,6 +8,8 @@ pub(super) struct Facts {
     pub(super) is_tracked: bool,
     /// True if another worker has a claim.
     pub(super) is_busy: bool,
+    /// True if a newer job has taken over the job's unique key.
+    pub(super) is_replaced: bool,
     /// The jobs that have marked the key as done.
     pub(super) finishers: Vec<Uuid>,
 }
@@ -16,6 +18,7 @@ pub(super) struct Facts {
 pub(super) enum Admission {
     Claimed,
     Busy,
+    Replaced,
     /// The job with this id has finished.
     Done(Uuid),
 }
@@ -24,6 +27,7 @@ pub(super) fn decide(facts: &Facts) -> Admission {
     // A crash may have come between the mark and the record of the outcome, so only the tracker can skip the job.
     match facts.finishers.iter().find(|job_id| **job_id != facts.job_id || !facts.is_tracked) {
         Some(job_id) => Admission::Done(*job_id),
+        None if facts.is_replaced => Admission::Replaced,
         None if facts.is_busy => Admission::Busy,
         None => Admission::Claimed,
     }
@@ -43,7 +47,10 @@ mod tests {
             (vec![own], true, false, Admission::Claimed),
             (vec![own, other], true, false, Admission::Done(other)),
         ] {
-            assert_eq!(decide(&Facts { job_id: own, is_tracked, is_busy, finishers }), admission);
+            assert_eq!(
+                decide(&Facts { job_id: own, is_tracked, is_busy, is_replaced: false, finishers }),
+                admission
+            );
         }
     }
 }

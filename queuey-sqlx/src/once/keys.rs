@@ -1,6 +1,6 @@
 //! The table `queuey_once`: keys that have one holder each and expire.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use queuey_core::{outbox::KeyMode, store::sql_millis as millis};
 use uuid::Uuid;
@@ -138,6 +138,14 @@ impl Key {
         Ok(DB::execute(connection, sql, &values).await? > 0)
     }
 
+    /// Keeps the key of any holder for at least this contender's lifetime.
+    pub(crate) async fn outlast<DB: Database>(&self, connection: &mut DB::Connection) -> Result<()> {
+        let sql = "update queuey_once set expires_at = NOW_MS + ? where name = ? and expires_at < NOW_MS + ?";
+        let lifetime = Integer(millis(self.lifetime));
+        DB::execute(connection, sql, &[lifetime, Text(&self.name), lifetime]).await?;
+        Ok(())
+    }
+
     /// Deletes the key if this contender holds it.
     pub(crate) async fn release<DB: Database>(&self, connection: &mut DB::Connection) -> Result<()> {
         let sql = "delete from queuey_once where name = ? and token = ?";
@@ -146,15 +154,37 @@ impl Key {
     }
 }
 
-/// Makes the holder of a debounced key due after `quiet`, but no later than its upper bound.
+/// Makes the holder of a debounced key due after `quiet`, but no later than its upper bound. A key that `lapses` with its
+/// job follows the due time, unless the job may have left the outbox.
 pub(crate) async fn postpone<DB: Database>(
     connection: &mut DB::Connection,
     name: &str,
     quiet: Duration,
+    lapses: bool,
 ) -> Result<()> {
-    let sql = "update queuey_once set due_at = case when NOW_MS + ? < latest_at then NOW_MS + ? else latest_at end \
-        where name = ? and due_at < latest_at";
-    DB::execute(connection, sql, &[Integer(millis(quiet)), Integer(millis(quiet)), Text(name)]).await?;
+    let due = "case when NOW_MS + ? < latest_at then NOW_MS + ? else latest_at end";
+    let values = [Integer(millis(quiet)), Integer(millis(quiet)), Text(name)];
+    let shift = lapses.then(|| format!("expires_at = expires_at - due_at + {due} where due_at > NOW_MS and"));
+    for change in shift.into_iter().chain([format!("due_at = {due} where")]) {
+        DB::execute(
+            connection,
+            &format!("update queuey_once set {change} name = ? and due_at < latest_at"),
+            &values,
+        )
+        .await?;
+    }
+    Ok(())
+}
+
+/// Restarts the lifetime of a key if this job holds it.
+pub(crate) async fn renew_for_job<DB: Database>(
+    connection: &mut DB::Connection,
+    (name, job_id): (&str, Uuid),
+    lifetime_ms: i64,
+) -> Result<()> {
+    let sql = "update queuey_once set expires_at = NOW_MS + ? where name = ? and job_id = ? and expires_at < NOW_MS + ?";
+    let values = [Integer(lifetime_ms), Text(name), Text(&job_id.to_string()), Integer(lifetime_ms)];
+    DB::execute(connection, sql, &values).await?;
     Ok(())
 }
 
@@ -170,19 +200,37 @@ pub(crate) async fn postponed<DB: Database>(
     rows.iter().map(|row| Ok((job_id::<DB>(row, 0)?, DB::integer(row, 1)?))).collect()
 }
 
-/// Returns the names of the unique keys that these jobs would release, each with its job.
-pub(crate) async fn held_by<DB: Database>(
+/// Deletes the unique keys that these jobs would release, unless `is_own` refuses a key's scope and queue. Returns the
+/// names of the keys that are locked, each with its job.
+pub(crate) async fn release_held<DB: Database>(
     connection: &mut DB::Connection,
     job_ids: &[Uuid],
-) -> Result<Vec<(String, Uuid)>> {
+    is_own: &(impl Fn(&str, &str) -> bool + Sync),
+) -> Result<BTreeMap<String, Uuid>> {
     let (mut values, ids) = (Vec::new(), Vec::from_iter(job_ids.iter().map(Uuid::to_string)));
     let ids = list(&mut values, &ids);
     let sql = format!(
-        "select name, job_id from queuey_once where {UNIQUE_NAMES} and job_id in {ids} \
+        "select name, job_id, scope, coalesce(queues, '') from queuey_once where {UNIQUE_NAMES} and job_id in {ids} \
          and key_mode in ('until_started', 'until_ended')"
     );
-    let rows = DB::fetch(connection, &sql, &values).await?;
-    rows.iter().map(|row| Ok((DB::text(row, 0)?.to_owned(), job_id::<DB>(row, 1)?))).collect()
+    let mut held = BTreeMap::new();
+    for row in &DB::fetch(connection, &sql, &values).await? {
+        if is_own(DB::text(row, 2)?, DB::text(row, 3)?.lines().next().unwrap_or_default()) {
+            held.insert(DB::text(row, 0)?.to_owned(), job_id::<DB>(row, 1)?);
+        }
+    }
+    if !held.is_empty() {
+        let (mut values, names) = (Vec::new(), Vec::from_iter(held.keys().cloned()));
+        let (names, lock) =
+            (list(&mut values, &names), if DB::LOCKS_ROWS { "for update skip locked" } else { "" });
+        let sql = format!("select name from queuey_once {} where name in {names} {lock}", DB::BY_PRIMARY_KEY);
+        for row in &DB::fetch(connection, &sql, &values).await? {
+            if let Some((name, job_id)) = held.remove_entry(DB::text(row, 0)?) {
+                release_for_job::<DB>(connection, &name, job_id).await?;
+            }
+        }
+    }
+    Ok(held)
 }
 
 /// Deletes a key if this job holds it. A late duplicate or a replay thus leaves the key of a newer job alone.

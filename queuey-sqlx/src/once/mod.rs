@@ -3,22 +3,26 @@
 use std::{collections::HashMap, fmt, sync::Arc, time::Duration};
 
 use queuey_core::{
-    DeadLetter, Envelope, Job, JobContext, JobError, JobErrorKind, JobResult, Layer, Next,
+    DeadLetter, Envelope, Job, JobContext, JobError, JobResult, Layer, Next,
     events::BODY_HASH_KEY,
-    store::{aliases, read_payload, requeue_after, tracking},
+    store::{
+        Application, Cancellation, CancelledWith, QueueNames, StoreLayer, aliases, application, cancelled,
+        read_payload, requeue_after, tracking,
+    },
 };
 use sqlx::{Pool, Transaction};
 use tokio::time::timeout;
 use tracing::warn;
 use uuid::Uuid;
 
+pub(crate) mod owner;
 pub(crate) mod names;
 pub(crate) mod keys;
 pub(crate) mod owned;
 pub(crate) mod unique;
 mod decide;
 mod claim;
-mod release;
+pub(crate) mod release;
 
 use decide::{Admission, Facts, decide};
 
@@ -28,12 +32,14 @@ use crate::{
     db::{Step, Table, migration::Version, within},
     once::{
         claim::Claim,
-        keys::{Key, STORE_TIMEOUT},
-        names::{Owner, Purpose, Subject, sorted_names},
+        keys::{Key, STORE_TIMEOUT, renew_for_job},
+        names::{Purpose, Subject, replaced_name, sorted_names},
         owned::OwnedKey,
+        owner::Owner,
         release::Releaser,
-        unique::{RUNNING_JOB, UNIQUE_METADATA, UNTIL_STARTED_METADATA},
+        unique::{KEY_LIFETIME_METADATA, RUNNING_JOB, UNIQUE_METADATA, UNTIL_STARTED_METADATA},
     },
+    status::ending::{Ending, of_ids},
 };
 
 /// Name by which unique jobs require the layer.
@@ -55,7 +61,7 @@ type KeyFn = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
 
 /// A layer that discards duplicates of finished jobs, and releases the keys of unique jobs. Cheap to clone.
 ///
-/// Only a success or a discard marks a job as done. If another worker runs the job, or the database is down,
+/// Only a success or a discard by the handler marks a job as done. If another worker runs the job, or the database is down,
 /// the layer requeues the job without using up an attempt. Add it before any layer that changes results.
 ///
 /// A crash between the handler and the mark still repeats the job. [`begin`](Self::begin) closes that gap.
@@ -72,7 +78,7 @@ pub struct Once<DB: Database> {
     lease: Option<Duration>,
     retention: Duration,
     /// The key functions for each job name, the latest last. Several queue sets may use one name.
-    keys: Arc<HashMap<&'static str, Vec<(Owner, KeyFn)>>>,
+    keys: Arc<HashMap<&'static str, Vec<(Owner<'static>, KeyFn)>>>,
     version: Version,
     releaser: Releaser<DB>,
 }
@@ -90,8 +96,9 @@ pub enum Begun {
 /// The identity of a job, which its duplicates share.
 struct Identity {
     key: String,
-    /// `None` if the key is the job's id, which no other queue set has.
-    owner: Option<Owner>,
+    owner: Owner<'static>,
+    /// True if the key is the job's id.
+    is_by_id: bool,
 }
 
 impl<DB: Database> Once<DB> {
@@ -113,7 +120,7 @@ impl<DB: Database> Once<DB> {
     /// marks yet. Default: none.
     #[must_use]
     pub fn scope(self, name: &str) -> Self {
-        Once { scope: name.into(), ..self }
+        Once { scope: name.into(), releaser: Releaser::new(self.pool.clone()), ..self }
     }
 
     /// Identifies jobs of type `J` by their fields instead: `.key(|job: &Charge| job.order)`.
@@ -152,11 +159,12 @@ impl<DB: Database> Once<DB> {
         let identity = self.identify(ctx, || ctx.job_id.to_string())?;
         let mut is_done = false;
         for subject in self.subjects(&identity, ctx) {
-            is_done |= match identity.owner {
-                Some(owner) => {
-                    self.owned(Purpose::Effect, subject, owner, ctx).acquire::<DB>(tx).await?.1.is_some()
-                }
-                None => row(Purpose::Effect, subject, ctx, self.retention).acquire::<DB>(tx).await?.is_some(),
+            let mark = self.owned(Purpose::Effect, subject, identity.owner, ctx);
+            is_done |= if identity.is_by_id {
+                let is_migrated = self.version.is_migrated_for_write::<DB>(tx).await?;
+                !mark.acquire_mark::<DB>(tx, is_migrated).await?
+            } else {
+                mark.acquire::<DB>(tx).await?.1.is_some()
             };
         }
         Ok(if is_done { Begun::AlreadyDone } else { Begun::First })
@@ -167,14 +175,16 @@ impl<DB: Database> Once<DB> {
         let job = ctx.job_type;
         let known = self.keys.get(job).map_or(&[][..], Vec::as_slice);
         let own = known.iter().rfind(|(owner, _)| owner.owns(ctx.queue));
+        let set = own.map(|(owner, _)| owner.set).or(application(ctx).map(|it| it.queues));
+        let owner = Owner { queue: ctx.queue, set: set.unwrap_or(QueueNames::UNKNOWN) };
         let Some((_, read)) = own.or(known.last()) else {
             let key =
                 ctx.metadata.get(BODY_HASH_KEY).into_iter().fold(by_id(), |id, hash| format!("{id}/{hash}"));
-            return Ok(Identity { key, owner: None });
+            return Ok(Identity { key, owner, is_by_id: true });
         };
         let key = read(ctx.raw_payload().ok_or(Error::MissingLayer { job })?)
             .ok_or(Error::UnreadableKey { job })?;
-        Ok(Identity { key, owner: Some(Owner::on(ctx.queue, own.map(|(owner, _)| *owner))) })
+        Ok(Identity { key, owner, is_by_id: false })
     }
 
     /// Returns the job's key under each name of its type, so that two releases see each other's claims and marks.
@@ -188,7 +198,7 @@ impl<DB: Database> Once<DB> {
         &self,
         purpose: Purpose,
         subject: Subject<'a>,
-        owner: Owner,
+        owner: Owner<'a>,
         ctx: &JobContext,
     ) -> OwnedKey<'a> {
         let (job_id, lifetime) = (ctx.job_id, self.retention);
@@ -208,19 +218,24 @@ impl<DB: Database> Once<DB> {
         }
         // The marks are read after the claims, because the previous holder writes the marks before its release.
         let (mut marks, mut finishers) = (Vec::new(), Vec::new());
+        let is_migrated = self.version.is_migrated::<DB>(connection).await?;
         for subject in self.subjects(identity, ctx) {
-            let (done, finished) = if let Some(owner) = identity.owner {
-                let is_migrated = self.version.is_migrated::<DB>(connection).await?;
-                self.owned(Purpose::Done, subject, owner, ctx).find::<DB>(connection, is_migrated).await?
-            } else {
-                let done = row(Purpose::Done, subject, ctx, self.retention);
-                let finished = done.holder::<DB>(connection).await?;
-                (done, finished.map(|holder| holder.job_id))
-            };
+            let mark = self.owned(Purpose::Done, subject, identity.owner, ctx);
+            let (done, finished) = mark.find::<DB>(connection, is_migrated).await?;
             marks.push(done);
             finishers.extend(finished);
         }
-        let facts = Facts { job_id: ctx.job_id, is_tracked: tracking(ctx).is_some(), is_busy, finishers };
+        let mut is_replaced = false;
+        if let Some(name) = key_until_start(ctx) {
+            let replaced = Key::new(replaced_name(name, ctx.job_id), ctx.job_id, Duration::ZERO);
+            is_replaced = replaced.holder::<DB>(connection).await?.is_some();
+        } else if let Some(name) = ctx.metadata.get(UNIQUE_METADATA)
+            && let Some(lifetime) = ctx.metadata.get(KEY_LIFETIME_METADATA).and_then(|ms| ms.parse().ok())
+        {
+            renew_for_job::<DB>(connection, (name, ctx.job_id), lifetime).await?;
+        }
+        let is_tracked = tracking(ctx).is_some();
+        let facts = Facts { job_id: ctx.job_id, is_tracked, is_busy, is_replaced, finishers };
         step.finish(Ok((decide(&facts), marks))).await
     }
 
@@ -278,8 +293,7 @@ impl<DB: Database> Layer for Once<DB> {
     async fn call(&self, ctx: JobContext, next: Next) -> JobResult {
         let identity = self.identify(&ctx, || format!("{}/{}", ctx.job_id, ctx.replays))?;
         // The tracker recognizes the duplicates of an id, in batches.
-        if tracking(&ctx).is_some() && identity.owner.is_none() && !ctx.metadata.contains_key(UNIQUE_METADATA)
-        {
+        if tracking(&ctx).is_some() && identity.is_by_id && !ctx.metadata.contains_key(UNIQUE_METADATA) {
             return next.run(ctx).await;
         }
         // Each transaction that got `Exists` has locked the key, so the run follows its commit.
@@ -301,10 +315,12 @@ impl<DB: Database> Layer for Once<DB> {
                 count_once(ctx.job_type, "claimed");
                 let claim = keep();
                 let mut result = RUNNING_JOB.scope(ctx.job_id, async { next.run(ctx.clone()).await }).await;
-                if is_done(&result) {
+                let ending = Ending::of(&result, &ctx);
+                if ending != Ending::Open {
                     // The duplicate of a marked job continues its chain unchanged, so only that outcome is marked.
                     let may_skip = !ctx.has_next_job() || (result.is_ok() && !ctx.has_changed_next_job());
-                    result = self.finish(&ctx, if may_skip { &marks } else { &[] }, result).await;
+                    let marks = if may_skip && ending == Ending::Handled { &marks[..] } else { &[] };
+                    result = self.finish(&ctx, marks, result).await;
                 }
                 claim.release().await;
                 return result;
@@ -319,6 +335,10 @@ impl<DB: Database> Layer for Once<DB> {
                     warn!(%finished, "another job with the same key has finished, so the rest of this chain is discarded");
                 }
                 return self.finish(&ctx, &[], if continues { Ok(()) } else { Err(discard) }).await;
+            }
+            Ok((Admission::Replaced, _)) => {
+                keep().release().await;
+                return Err(cancelled(CancelledWith::Nothing));
             }
             Ok((Admission::Busy, _)) => {
                 count_once(ctx.job_type, "busy");
@@ -346,11 +366,25 @@ impl<DB: Database> Layer for Once<DB> {
     }
 
     fn on_cancellations(&self, job_ids: &[Uuid]) {
-        self.releaser.release_cancelled(job_ids);
+        self.releaser.release_cancelled(&self.scope, None, &of_ids(job_ids));
     }
 
     fn layer_name(&self) -> Option<&'static str> {
         Some(LAYER_NAME)
+    }
+
+    fn as_store(&self) -> Option<&dyn StoreLayer> {
+        Some(self)
+    }
+}
+
+impl<DB: Database> StoreLayer for Once<DB> {
+    fn scope(&self) -> Option<&str> {
+        Some(&*self.scope).filter(|scope| !scope.is_empty())
+    }
+
+    fn on_cancelled(&self, application: &Arc<Application>, cancellations: &[Cancellation]) {
+        self.releaser.release_cancelled(&self.scope, Some(application), cancellations);
     }
 }
 
@@ -362,11 +396,6 @@ fn row(purpose: Purpose, subject: Subject<'_>, ctx: &JobContext, lifetime: Durat
 /// Returns the name of the job's unique key if the job's start releases it.
 fn key_until_start(ctx: &JobContext) -> Option<&String> {
     ctx.metadata.get(UNIQUE_METADATA).filter(|_| ctx.metadata.contains_key(UNTIL_STARTED_METADATA))
-}
-
-/// Returns `true` for a success or a discard. After any other result the same job id may have to run again.
-fn is_done(result: &JobResult) -> bool {
-    result.as_ref().err().is_none_or(|error| error.kind() == JobErrorKind::Discard)
 }
 
 impl<DB: Database> fmt::Debug for Once<DB> {

@@ -1,10 +1,11 @@
-//! The names of the rows in `queuey_once`, and the queue sets that own them. No I/O.
+//! The names of the rows in `queuey_once`. No I/O.
 //!
 //! Each [`Purpose`] has its own row. So a leftover claim can't be read as a success, and renewing a claim
 //! doesn't conflict with the handler's transaction.
 
-use queuey_core::{Job, QueueSet};
 use uuid::Uuid;
+
+use super::owner::Owner;
 
 /// Condition for the rows of unique keys. It uses the primary key under every collation.
 pub(crate) const UNIQUE_NAMES: &str = "name >= 'un' and name < 'uo'";
@@ -47,8 +48,8 @@ impl Subject<'_> {
     }
 
     /// Returns the name of the row that `owner` uses while another queue set holds the first row.
-    pub(crate) fn spare_name(self, purpose: Purpose, owner: Owner) -> String {
-        let set = format!("\0{}", prefix(owner.queue).unwrap_or(owner.queue));
+    pub(crate) fn spare_name(self, purpose: Purpose, owner: Owner<'_>) -> String {
+        let set = format!("\0{}", owner.set_name());
         self.name_within(Uuid::new_v5(&self.namespace(), set.as_bytes()), purpose)
     }
 
@@ -69,60 +70,39 @@ impl Subject<'_> {
     }
 }
 
-/// The queue set of a job.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Owner {
-    /// The job's queue.
-    pub(crate) queue: &'static str,
-    /// Returns `true` if the set has or drains a queue.
-    has_queue: fn(&str) -> bool,
-    /// Returns further queues by which another release may know the set.
-    aliases: fn() -> Vec<String>,
-}
-
-impl Owner {
-    pub(crate) fn of<J: Job>() -> Self {
-        let has_queue = |name: &str| {
-            let is_named =
-                |queue: &J::Queue| queue.name() == name || queue.config().drains.as_deref() == Some(name);
-            J::Queue::all().iter().any(is_named)
-        };
-        let aliases = || {
-            let first = J::Queue::all().first().filter(|first| first.name() != J::QUEUE.name());
-            J::QUEUE.config().drains.into_iter().chain(first.map(|first| first.name().to_owned())).collect()
-        };
-        Owner { queue: J::QUEUE.name(), has_queue, aliases }
-    }
-
-    /// Returns the owner of a job on `queue`, whose set is `set` if that is known.
-    pub(crate) fn on(queue: &'static str, set: Option<Owner>) -> Self {
-        Owner { queue, ..set.unwrap_or(Owner { queue, has_queue: |_| false, aliases: Vec::new }) }
-    }
-
-    /// Returns the queues that a key records, one per line.
-    pub(crate) fn queues(self) -> String {
-        [vec![self.queue.to_owned()], (self.aliases)()].concat().join("\n")
-    }
-
-    /// Returns `true` if a key with these [queues](Self::queues) is one of this set. A job may have moved from a queue
-    /// that is gone, so a common prefix suffices. An earlier version records no queue, and shares its keys with all sets.
-    pub(crate) fn owns(self, queues: &str) -> bool {
-        let is_sibling = |queue| prefix(queue).is_some_and(|other| prefix(self.queue) == Some(other));
-        queues.is_empty()
-            || queues.lines().any(|queue| queue == self.queue || is_sibling(queue) || (self.has_queue)(queue))
-    }
-}
-
-fn prefix(queue: &str) -> Option<&str> {
-    Some(queue.rsplit_once('.')?.0)
+/// Returns the name of the row which says that a newer job has replaced this holder of a unique key.
+pub(crate) fn replaced_name(key_name: &str, job_id: Uuid) -> String {
+    format!("replaced:{}", Uuid::new_v5(&job_id, key_name.as_bytes()))
 }
 
 #[cfg(test)]
 mod tests {
+    use queuey_core::{QueueConfig, QueueSet, store::QueueNames};
+
     use super::*;
 
-    const SHOP: Owner =
-        Owner { queue: "shop.mails", has_queue: |queue| queue == "former", aliases: Vec::new };
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+    struct Mails;
+
+    impl QueueSet for Mails {
+        fn all() -> &'static [Self] {
+            &[Mails]
+        }
+
+        fn name(&self) -> &'static str {
+            "shop.mails"
+        }
+
+        fn config(&self) -> QueueConfig {
+            QueueConfig::new(self.name()).drains("former")
+        }
+
+        fn from_name(name: &str) -> Option<Self> {
+            (name == Mails.name()).then_some(Mails)
+        }
+    }
+
+    const SHOP: Owner<'_> = Owner { queue: "shop.mails", set: QueueNames::of::<Mails>() };
 
     #[test]
     fn stored_names_never_change() {

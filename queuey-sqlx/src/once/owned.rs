@@ -1,7 +1,5 @@
-//! Keys that the application chooses. Two queue sets may use the same key for job types of the same name.
-//!
-//! The name of a key's first row is independent of the queue set, because earlier versions use that row too. The row
-//! records its queue. A set that finds the row held by another set uses its own *spare* row.
+//! The first and the spare row of a key, by the rule of [`owner`](super::owner). Two queue sets may
+//! use the same key for job types of the same name.
 
 use std::time::Duration;
 
@@ -13,7 +11,8 @@ use crate::{
     db::{Table, lock_sqlite, migration::is_migrated, storable},
     once::{
         keys::{Debounce, Details, Key},
-        names::{Owner, Purpose, Subject, sorted_names},
+        names::{Purpose, Subject, sorted_names},
+        owner::Owner,
     },
 };
 
@@ -25,7 +24,7 @@ pub(crate) const MAX_KEY_CHARACTERS: usize = 255;
 pub(crate) struct OwnedKey<'a> {
     pub(crate) purpose: Purpose,
     pub(crate) subject: Subject<'a>,
-    pub(crate) owner: Owner,
+    pub(crate) owner: Owner<'a>,
     pub(crate) job_id: Uuid,
     pub(crate) lifetime: Duration,
     /// `None` unless the key is a unique key.
@@ -63,6 +62,24 @@ impl OwnedKey<'_> {
         };
         let holder = spare.acquire::<DB>(connection).await?;
         Ok((spare.name, holder.map(|holder| holder.job_id)))
+    }
+
+    /// Takes a key that only its expiry frees, with one statement unless another set holds it. Returns `false` if a job
+    /// holds the key.
+    pub(crate) async fn acquire_mark<DB: Database>(
+        self,
+        connection: &mut DB::Connection,
+        is_migrated: bool,
+    ) -> Result<bool> {
+        let first = self.key(self.subject.name(self.purpose), is_migrated);
+        let Some(holder) = first.acquire::<DB>(connection).await? else { return Ok(true) };
+        if self.owner.owns(&holder.queues)
+            || self.key(self.spare_name(), true).acquire::<DB>(connection).await?.is_some()
+        {
+            return Ok(false);
+        }
+        // The spare row is found only while the first row lasts.
+        first.outlast::<DB>(connection).await.map(|()| true)
     }
 
     /// Takes the key like [`acquire`](Self::acquire), unless a job holds it under a former name of its type.

@@ -5,7 +5,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use parking_lot::Mutex;
+use queuey_core::store::{Application, Cancellation, QueueNames};
 use sqlx::Pool;
 use tokio::{
     sync::Semaphore,
@@ -18,7 +18,8 @@ use uuid::Uuid;
 use crate::{
     Database, Result,
     db::{Step, Table, migration::is_migrated, transact, within},
-    once::keys::{STORE_TIMEOUT, held_by, release_for_job, release_unless_locked},
+    once::keys::{STORE_TIMEOUT, release_for_job, release_held, release_unless_locked},
+    status::{ending::Pending, sql::Write, tags::Tagged},
 };
 
 /// Time after which a waiting release gives up its turn, in case the database has vanished.
@@ -27,25 +28,17 @@ const MAX_TURN: Duration = Duration::from_secs(120);
 /// Time for which one try waits for a locked key, and the pause after a failed try.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// Maximum number of cancelled jobs that wait for the search of their keys. Other keys are released when their
-/// jobs arrive.
-const MAX_CANCELLED_JOBS: usize = 1 << 20;
-
-/// Maximum number of jobs whose keys one statement searches.
-const MAX_SEARCHED_JOBS: usize = 512;
-
 /// Releases keys. Its clones share the turn to wait for a lock.
 #[derive_where::derive_where(Clone)]
 pub(crate) struct Releaser<DB: Database> {
     pool: Pool<DB>,
     turn: Arc<Semaphore>,
-    /// Cancelled jobs whose keys a task is going to release. `None` while no such task runs.
-    cancelled: Arc<Mutex<Option<Vec<Uuid>>>>,
+    cancelled: Pending,
 }
 
 impl<DB: Database> Releaser<DB> {
     pub(crate) fn new(pool: Pool<DB>) -> Self {
-        Releaser { pool, turn: Arc::new(Semaphore::new(1)), cancelled: Arc::default() }
+        Releaser { pool, turn: Arc::new(Semaphore::new(1)), cancelled: Pending::default() }
     }
 
     /// Deletes a key if this job holds it. Logs a failure, and returns its event.
@@ -75,44 +68,62 @@ impl<DB: Database> Releaser<DB> {
     }
 
     /// Releases the keys of cancelled jobs in a task. A delayed job would keep its key until it is due.
-    pub(crate) fn release_cancelled(&self, job_ids: &[Uuid]) {
-        let mut cancelled = self.cancelled.lock();
-        if cancelled.is_none() {
-            tokio::spawn(self.clone().work_off_cancelled());
+    pub(crate) fn release_cancelled(
+        &self,
+        scope: &Arc<str>,
+        application: Option<&Arc<Application>>,
+        cancellations: &[Cancellation],
+    ) {
+        if self.cancelled.add(application, cancellations) {
+            tokio::spawn(self.clone().work_off_cancelled(scope.clone()));
         }
-        let cancelled = cancelled.get_or_insert_default();
-        cancelled.extend(job_ids.iter().take(MAX_CANCELLED_JOBS.saturating_sub(cancelled.len())));
     }
 
-    async fn work_off_cancelled(self) {
-        while let Some(job_ids) = self.take_cancelled() {
-            let keys = loop {
-                match within(STORE_TIMEOUT, self.find_keys(&job_ids)).await {
-                    Ok(keys) => break keys,
-                    Err(_) if self.pool.is_closed() => return,
-                    Err(error) => warn!(%error, "cannot find the unique keys of cancelled jobs; retrying"),
-                }
+    async fn work_off_cancelled(self, scope: Arc<str>) {
+        while let Some(cancelled) = self.cancelled.take() {
+            let queues = cancelled.application.map_or(QueueNames::UNKNOWN, |application| application.queues);
+            while let Err(error) = self.free(&cancelled.cancellations, &scope, queues).await
+                && !self.pool.is_closed()
+            {
+                warn!(%error, "cannot find the unique keys of cancelled jobs; retrying");
                 sleep(PATIENCE).await;
-            };
-            for (name, job_id) in keys {
-                let _ = timeout(PATIENCE, self.spawn_release(name, job_id)).await;
             }
         }
     }
 
-    /// Returns the latest cancelled jobs. After `None`, the next cancellation starts a new task.
-    fn take_cancelled(&self) -> Option<Vec<Uuid>> {
-        let mut cancelled = self.cancelled.lock();
-        cancelled.take_if(|job_ids| job_ids.is_empty());
-        cancelled.as_mut().map(|job_ids| job_ids.split_off(job_ids.len().saturating_sub(MAX_SEARCHED_JOBS)))
+    /// Frees the keys of the jobs to which a page of cancellations applies. A tag counts only within its application.
+    /// A key that stays locked for a second is left to a task.
+    pub(crate) async fn free(
+        &self,
+        cancellations: &[Cancellation],
+        scope: &str,
+        queues: QueueNames,
+    ) -> Result<()> {
+        self.free_keys_of(&Vec::from_iter(cancellations.iter().map(|it| it.key)), &|_, _| true).await?;
+        let mut tagged = Tagged::find(&self.pool, cancellations).await?;
+        while let Some(job_ids) = tagged.next(&self.pool).await? {
+            self.free_keys_of(&job_ids, &|own, queue| own == scope && queues.covers(queue)).await?;
+        }
+        Ok(())
     }
 
-    async fn find_keys(&self, job_ids: &[Uuid]) -> Result<Vec<(String, Uuid)>> {
-        let finding = transact!(Step::begin(&self.pool), |connection| {
+    async fn free_keys_of(
+        &self,
+        job_ids: &[Uuid],
+        is_own: &(impl Fn(&str, &str) -> bool + Sync),
+    ) -> Result<()> {
+        let freeing = transact!(Write::begin(&self.pool), |connection| {
             let is_migrated = is_migrated::<DB>(connection, Table::Once).await?;
-            if is_migrated { held_by::<DB>(connection, job_ids).await } else { Ok(Vec::new()) }
+            if is_migrated {
+                release_held::<DB>(connection, job_ids, is_own).await
+            } else {
+                Ok(Default::default())
+            }
         });
-        finding.await
+        for (name, job_id) in within(STORE_TIMEOUT, freeing).await? {
+            let _ = timeout(PATIENCE, self.spawn_release(name, job_id)).await;
+        }
+        Ok(())
     }
 
     /// Deletes a key if this job holds it. Returns `false` if the key stays locked.

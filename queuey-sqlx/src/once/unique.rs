@@ -7,8 +7,9 @@ use uuid::Uuid;
 
 use crate::once::{
     keys::Debounce,
-    names::{Owner, Purpose, Subject},
+    names::{Purpose, Subject},
     owned::OwnedKey,
+    owner::Owner,
 };
 
 /// Metadata entry with the name of the key that a worker releases when the job has finished.
@@ -19,6 +20,10 @@ pub(crate) const UNTIL_STARTED_METADATA: &str = "queuey.until-started";
 
 /// Metadata entry of a job whose key has its due time.
 pub(crate) const DEBOUNCED_METADATA: &str = "queuey.debounced";
+
+/// Metadata entry of a job whose key lapses with the job's expiry, with the key's lifetime from the job's start in
+/// milliseconds.
+pub(crate) const KEY_LIFETIME_METADATA: &str = "queuey.key-lifetime";
 
 tokio::task_local! {
     /// Id of the job that runs inside the layer `Once`.
@@ -39,7 +44,9 @@ pub struct Unique {
     /// True if a worker releases the key before the job runs.
     pub(crate) ends_at_start: bool,
     pub(crate) debounce: Option<Debounce>,
-    expiry: Duration,
+    /// True if a new job takes the key from its holder.
+    pub(crate) replaces: bool,
+    pub(crate) expiry: Duration,
 }
 
 impl Unique {
@@ -54,6 +61,7 @@ impl Unique {
             period: None,
             ends_at_start: false,
             debounce: None,
+            replaces: false,
             expiry: DEFAULT_EXPIRY,
         }
     }
@@ -66,7 +74,7 @@ impl Unique {
     }
 
     /// Makes the job due `quiet` after the last enqueue with this key, and at most `at_most` after the first. The
-    /// job has the payload of the first enqueue. Includes [`until_started`](Self::until_started).
+    /// job has the payload of the first enqueue, unless you add [`replace`](Self::replace). Includes [`until_started`](Self::until_started).
     ///
     /// An enqueue fails if `quiet` is longer than `at_most`.
     ///
@@ -75,25 +83,37 @@ impl Unique {
         Unique { debounce: Some(Debounce { quiet, at_most }), ..self.until_started() }
     }
 
+    /// Makes the newest enqueue win, with its payload, its options and its due time. Includes
+    /// [`until_started`](Self::until_started).
+    ///
+    /// The call returns [`UniqueJob::Enqueued`] with a new id, and the unstarted job that held the key is cancelled. With
+    /// a [`debounce`](Self::debounce), the upper bound still counts from the first enqueue. Only a repeat with the
+    /// holder's own [id](queuey_core::EnqueueOptions::job_id) returns `Exists`.
+    pub fn replace(self) -> Self {
+        Unique { replaces: true, ..self.until_started() }
+    }
+
     /// Keeps the key for `period` from the enqueue instead, regardless of the job's outcome. Needs no layer.
     pub fn for_(self, period: Duration) -> Self {
-        Unique { period: Some(period), ends_at_start: false, debounce: None, ..self }
+        Unique { period: Some(period), ends_at_start: false, debounce: None, replaces: false, ..self }
     }
 
     /// Sets the time from the job's due time until an unreleased key expires. Default: 24 hours.
     ///
     /// The expiry frees the key of a job that ends outside a worker, for example in a purge. It has no effect
-    /// together with [`for_`](Self::for_).
+    /// together with [`for_`](Self::for_). The key of an unstarted job also lapses with the job's
+    /// [`expires_after`](queuey_core::EnqueueOptions::expires_after).
     pub fn expire_after(self, expiry: Duration) -> Self {
         Unique { expiry, ..self }
     }
 
-    /// Returns the request for the key by a job with this delay.
+    /// Returns the request for the key by a job with this delay, which expires unless it starts within `lapse`.
     pub(crate) fn request<'a, J: Job>(
         &'a self,
         scope: &'a str,
         job_id: Uuid,
         delay: Duration,
+        lapse: Option<Duration>,
     ) -> OwnedKey<'a> {
         let (purpose, mode) = match self.period {
             Some(_) => (Purpose::Unique, KeyMode::ForPeriod),
@@ -101,14 +121,20 @@ impl Unique {
             None => (Purpose::Unique, KeyMode::UntilEnded),
         };
         let latest = delay.max(self.debounce.map_or(Duration::ZERO, |debounce| debounce.at_most));
+        let lapses_after = lapse.map_or(Duration::MAX, |lapse| delay.saturating_add(lapse));
         OwnedKey {
             purpose,
             subject: Subject { scope, job_type: J::NAME, key: &self.key },
             owner: Owner::of::<J>(),
             job_id,
-            lifetime: self.period.unwrap_or(latest.saturating_add(self.expiry)),
+            lifetime: self.period.unwrap_or(latest.saturating_add(self.expiry).min(lapses_after)),
             mode: Some(mode),
-            debounce: self.debounce,
+            // The due time in the key leads the next replacement to the job's outbox row.
+            debounce: if self.replaces {
+                Some(Debounce { quiet: delay, at_most: latest })
+            } else {
+                self.debounce
+            },
         }
     }
 }
@@ -116,7 +142,7 @@ impl Unique {
 /// The result of enqueuing a unique job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum UniqueJob {
-    /// The key was free. The new job has this id.
+    /// The key was free, or its holder was [replaced](Unique::replace). The new job has this id.
     Enqueued(Uuid),
     /// The job with this id holds the key, so nothing was enqueued.
     Exists(Uuid),

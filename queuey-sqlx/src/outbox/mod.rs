@@ -16,21 +16,17 @@ use queuey_core::{
     store::{Hooks, LayerRequirement},
 };
 use sqlx::Transaction;
-use tracing::{Instrument, Span, error, warn};
+use tracing::{Instrument, Span, error};
 use uuid::Uuid;
 
 pub(crate) mod rows;
 pub(crate) mod peers;
 pub(crate) mod relay;
+mod unique;
 
 use crate::{
-    Database, Error, Result, Unique, UniqueJob,
-    once::{
-        LAYER_NAME, keys,
-        owned::OwnedKey,
-        unique::{DEBOUNCED_METADATA, RUNNING_JOB, UNIQUE_METADATA, UNTIL_STARTED_METADATA},
-    },
-    status::jobs,
+    Database, Result,
+    status::{identity::SCOPE_METADATA, jobs},
 };
 
 /// Enqueues the jobs of a queue set inside your transaction. A [`Relay`](crate::Relay) publishes them after
@@ -38,10 +34,10 @@ use crate::{
 ///
 /// # Errors
 ///
-/// All methods return [`Error::Database`] if a statement fails. An enqueue returns [`Error::Queue`], and
+/// All methods return [`Error::Database`](crate::Error::Database) if a statement fails. An enqueue returns [`Error::Queue`](crate::Error::Queue), and
 /// writes nothing, if the job or an option is invalid, or if a hook refuses the job.
 /// A scope or a debounce on tables of version 1 causes
-/// [`Error::NotMigrated`], and a tracked job before version 3 causes [`Error::NoStatusTables`].
+/// [`Error::NotMigrated`](crate::Error::NotMigrated), and a tracked job before version 3 causes [`Error::NoStatusTables`](crate::Error::NoStatusTables).
 ///
 /// # Cancel safety
 ///
@@ -71,11 +67,20 @@ impl<Q: QueueSet> Outbox<Q> {
         }
     }
 
-    /// Separates the rows and keys of this application from those of others in the same tables. Give the
-    /// [`Relay`](crate::Relay::scope) and [`Once`](crate::Once::scope) the same name, of at most 255 characters.
+    /// Separates the rows and keys of this application from those of others in the same tables. All parts need
+    /// the same name, of at most 255 characters, as [`StoreBuilder::scope`](crate::StoreBuilder::scope) sets it.
     /// Default: none, which is the same as an empty name.
     #[must_use]
-    pub fn scope(self, name: &str) -> Self {
+    pub fn scope(mut self, name: &str) -> Self {
+        if self.scope.is_some() || !name.is_empty() {
+            let name = name.to_owned();
+            self.hooks.add(move |job| {
+                if job.is_tracked() {
+                    job.set_metadata(SCOPE_METADATA, &name);
+                }
+                Ok(())
+            });
+        }
         Outbox { scope: Some(name.into()), ..self }
     }
 
@@ -185,85 +190,6 @@ impl<Q: QueueSet> Outbox<Q> {
         let rest = first.rest_of_chain().map_err(queuey_core::Error::backend)?;
         let ids = [&first].into_iter().chain(&rest).map(|job| job.job_id).collect();
         self.insert(tx, vec![first], delay, self.max_job_size).await.map(|()| ids)
-    }
-
-    /// Adds a job unless another job of its type holds the key. Locks the key until the transaction ends.
-    ///
-    /// The job that holds the key waits for that lock before it ends, or with [`Unique::until_started`]
-    /// before it starts. Only one such job at a time waits on a connection.
-    ///
-    /// # Errors
-    ///
-    /// See [`Outbox`], and [`Error::MissingLayer`] if this process has built a worker for `J` that would
-    /// never release the key. For the outbox of a [`Store`](crate::Store), only the workers of its backend count.
-    pub async fn enqueue_unique<J: Job<Queue: SameSet<Q>>>(
-        &self,
-        tx: &mut Transaction<'_, impl Database>,
-        job: &J,
-        unique: Unique,
-    ) -> Result<UniqueJob> {
-        self.enqueue_unique_with(tx, job, unique, EnqueueOptions::now()).await
-    }
-
-    /// Adds a job like [`enqueue_unique`](Self::enqueue_unique), with options.
-    pub async fn enqueue_unique_with<J: Job<Queue: SameSet<Q>>, DB: Database>(
-        &self,
-        tx: &mut Transaction<'_, DB>,
-        job: &J,
-        unique: Unique,
-        options: EnqueueOptions,
-    ) -> Result<UniqueJob> {
-        let (mut envelope, mut delay) = self.prepare(job, options)?;
-        if let Some(debounce) = unique.debounce {
-            if debounce.quiet > debounce.at_most {
-                let why = "the quiet time of its debounce is longer than the upper bound".to_owned();
-                return Err(queuey_core::Error::InvalidOption { job_type: envelope.job_type, why }.into());
-            }
-            delay = delay.max(debounce.quiet);
-            envelope.metadata.insert(DEBOUNCED_METADATA.to_owned(), String::new());
-        }
-        if unique.period.is_none() && !self.workers.require::<J>(LAYER_NAME) {
-            return Err(Error::MissingLayer { job: J::NAME });
-        }
-        // An invalid job must fail before it has a key.
-        OutboxRow::from_envelope(&envelope, delay, self.max_job_size)?;
-        let request = unique.request::<J>(self.scope_name(), envelope.job_id, delay);
-        let (name, holder) = request.acquire_after::<DB>(J::ALIASES, tx).await?;
-        if let Some(job_id) = holder {
-            if let Some(debounce) = unique.debounce {
-                keys::postpone::<DB>(tx, &name, debounce.quiet).await?;
-            }
-            if RUNNING_JOB.try_with(|running| *running == job_id).unwrap_or(false) {
-                warn!(%job_id, "this job holds the unique key, so its successor is not enqueued; use `Unique::until_started`");
-            }
-            return Ok(UniqueJob::Exists(job_id));
-        }
-        if unique.period.is_none() {
-            envelope.metadata.insert(UNIQUE_METADATA.to_owned(), name);
-        }
-        if unique.ends_at_start {
-            envelope.metadata.insert(UNTIL_STARTED_METADATA.to_owned(), String::new());
-        }
-        let job = UniqueJob::Enqueued(envelope.job_id);
-        self.insert(tx, vec![envelope], delay, usize::MAX).await.map(|()| job)
-    }
-
-    /// Frees a key of job type `J`, for example after a purge. Returns `false` if the key was missing.
-    pub async fn release_unique<J: Job<Queue: SameSet<Q>>, DB: Database>(
-        &self,
-        tx: &mut Transaction<'_, DB>,
-        unique: Unique,
-    ) -> Result<bool> {
-        // On MySQL, deleting a missing row would lock its neighbours. So the key is taken first, for no time.
-        let request = unique.request::<J>(self.scope_name(), Uuid::nil(), Duration::ZERO);
-        let request = OwnedKey { lifetime: Duration::ZERO, debounce: None, ..request };
-        let mut was_held = false;
-        // Each name of the job type may have a holder.
-        while let (name, Some(job_id)) = request.acquire_after::<DB>(J::ALIASES, tx).await? {
-            keys::release_for_job::<DB>(tx, &name, job_id).await?;
-            was_held = true;
-        }
-        Ok(was_held)
     }
 
     fn prepare<J: Job>(&self, job: &J, options: EnqueueOptions) -> Result<(Envelope, Duration)> {

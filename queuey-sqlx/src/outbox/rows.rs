@@ -134,7 +134,7 @@ pub(crate) async fn insert<DB: Database>(
         let sql = format!("insert into queuey_outbox (due_at, envelope{column}) values {places}");
         let values = rows[..count].iter().map(|row| [Integer(row.delay_ms), Text(&row.envelope)]);
         let values = Vec::from_iter(values.flat_map(|values| values.into_iter().chain(scope)));
-        DB::execute(connection, &sql, &values).await.map_err(|error| {
+        DB::execute_as(connection, count.is_power_of_two(), &sql, &values).await.map_err(|error| {
             match lacks_column(&error, "scope") {
                 true => Error::NotMigrated { feature: "a scope" },
                 false => error.into(),

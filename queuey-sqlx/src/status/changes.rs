@@ -1,115 +1,231 @@
 //! The transaction that changes many jobs, counts them in their groups, and enqueues the follow-ups.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
-use queuey_core::{Envelope, status::JobState, store::sql_millis as millis};
-use sqlx::Pool;
+use queuey_core::{
+    status::{GroupState, JobState},
+    store::{Application, sql_millis as millis},
+};
 use uuid::Uuid;
 
 use super::{
+    Statuses,
+    group_row::GroupRow,
     groups,
-    job_row::{Admission, Change, JobRow},
+    identity::{Identity, is_in_scope, owner_column, precedence},
+    job_row::{Admission, Cause, Change, JobRow},
     jobs::{self, Existing},
     sql::{TIMEOUT, Write},
 };
 use crate::{
     Database, Result,
-    db::{migration::is_lock_timeout, now, transact, within},
+    db::{
+        LockWait,
+        migration::{Probe, is_lock_timeout},
+        now, transact, within,
+    },
 };
+
+/// Number of times that a transaction adds missing rows. A sweep may delete a row before it is locked.
+const MAX_ADDITIONS: usize = 3;
 
 /// A change of one job.
 #[derive(Debug, Clone)]
 pub(crate) struct Request {
+    /// Id of the job, or of its row if that is known.
     pub(crate) id: Uuid,
-    /// Job name and queue for a missing row, such as that of a scheduled job. `None` leaves the row missing.
-    pub(crate) names: Option<(String, String)>,
+    pub(crate) target: Target,
     pub(crate) change: Change,
 }
 
+/// The row that a request changes.
+#[derive(Debug, Clone)]
+pub(crate) enum Target {
+    /// The row with the request's id, if it exists.
+    Row,
+    /// That row, if the cancellations of this application apply to it.
+    RowOf(Arc<Application>),
+    /// The row of this job. It is created if it is missing, as for a scheduled job.
+    Job(Arc<Identity>),
+}
+
 impl Request {
-    pub(crate) fn new(job: &Envelope, change: Change) -> Self {
-        Request { id: job.job_id, names: Some((job.job_type.clone(), job.queue.clone())), change }
+    pub(crate) fn new(job: Identity, change: Change) -> Self {
+        Request { id: job.job_id, target: Target::Job(Arc::new(job)), change }
+    }
+
+    pub(crate) fn of_row(id: Uuid, change: Change) -> Self {
+        Request { id, target: Target::Row, change }
+    }
+
+    fn job(&self) -> Option<&Identity> {
+        if let Target::Job(job) = &self.target { Some(job) } else { None }
+    }
+
+    /// Returns the scope that owns the row after this request has changed it.
+    fn claimant(&self) -> Option<&str> {
+        match (&self.target, &self.change) {
+            (Target::Job(job), _) => job.scope.as_deref(),
+            (Target::RowOf(application), Change::Cancel(Cause::Id)) => Some(&application.scope),
+            _ => None,
+        }
     }
 }
 
 /// The result of each request: see [`JobRow::apply`].
 pub(crate) type Replies = Vec<Option<Admission>>;
 
-/// Applies up to [`MAX_ROWS`](jobs::MAX_ROWS) requests in their order. Repeats the transaction after a deadlock.
-pub(crate) async fn apply<DB: Database>(
-    pool: &Pool<DB>,
-    requests: &[Request],
-    retention: Duration,
-) -> Result<Replies> {
-    let writing = async {
-        loop {
-            match transact!(Write::begin(pool), |it| apply_in::<DB>(it, requests, retention).await).await {
-                Err(error) if is_lock_timeout(&error) => {}
-                result => return result,
+/// Locked rows by their ids, each with the time.
+type Locked = BTreeMap<Uuid, (JobRow, i64)>;
+
+/// The settings of one transaction.
+#[derive(Clone, Copy)]
+pub(crate) struct Terms {
+    pub(crate) has_tags: bool,
+    pub(crate) retention: Duration,
+    pub(crate) wait: LockWait,
+}
+
+impl<DB: Database> Statuses<DB> {
+    /// Applies up to [`MAX_ROWS`](jobs::MAX_ROWS) requests in their order. With a full `wait`, and on a database that
+    /// is locked as a whole, repeats the transaction after a lock timeout or a deadlock.
+    pub(crate) async fn apply(&self, requests: &[Request], wait: LockWait) -> Result<Replies> {
+        let writing = async {
+            loop {
+                let applying = transact!(Write::begin_with(&self.pool, wait), |connection| {
+                    let has_tags = self.version.is_migrated::<DB>(connection).await?;
+                    apply_in::<DB>(connection, requests, Terms { has_tags, retention: self.retention, wait })
+                        .await
+                });
+                match applying.await {
+                    Err(error) if is_lock_timeout(&error) && (wait == LockWait::Full || !DB::LOCKS_ROWS) => {}
+                    result => return result,
+                }
             }
-        }
-    };
-    within(TIMEOUT, writing).await
+        };
+        within(TIMEOUT, writing).await
+    }
 }
 
 /// Applies requests inside an open transaction.
 pub(crate) async fn apply_in<DB: Database>(
     connection: &mut DB::Connection,
     requests: &[Request],
-    retention: Duration,
+    terms: Terms,
 ) -> Result<Replies> {
-    let locked = lock_or_create::<DB>(connection, requests).await?;
-    let mut rows = BTreeMap::from_iter(locked.iter().map(|(row, now)| (row.id, (row.clone(), *now))));
-    let apply = |request: &Request| {
-        let (row, now) = rows.get_mut(&request.id)?;
-        row.apply(&request.change, *now, millis(retention))
+    let (locked, ids) = lock_or_create::<DB>(connection, requests, terms.has_tags).await?;
+    let reopened = requests.iter().zip(&ids).filter_map(|(request, id)| {
+        let (row, _) = &locked[&(*id)?];
+        row.group.filter(|_| row.needs_its_group(&request.change))
+    });
+    let mut cancelled = lock_groups::<DB>(connection, &Vec::from_iter(reopened), terms.wait).await?;
+    cancelled.retain(|(group, _)| group.status.state == GroupState::Cancelled);
+    let mut rows = locked.clone();
+    let apply = |(request, id): (&Request, &Option<Uuid>)| {
+        let ((row, now), (before, _)) = (rows.get_mut(&(*id)?)?, &locked[&(*id)?]);
+        row.is_cancelling |= row.needs_its_group(&request.change)
+            && cancelled.iter().any(|(group, _)| row.group == Some(group.status.id));
+        let reply = row.apply(&request.change, *now, millis(terms.retention));
+        if let Some(scope) = request.claimant().filter(|_| row.owner.is_empty() && row != before) {
+            row.owner = owner_column(scope);
+        }
+        reply
     };
-    let replies = Vec::from_iter(requests.iter().map(apply));
+    let replies = Vec::from_iter(requests.iter().zip(&ids).map(apply));
     let (mut changed, mut moves) = (Vec::new(), BTreeMap::<Uuid, Vec<(JobState, JobState)>>::new());
-    for (before, _) in locked {
-        let Some((row, _)) = rows.remove(&before.id).filter(|(row, _)| *row != before) else { continue };
+    for ((before, _), (row, _)) in locked.values().zip(rows.into_values()).filter(|(it, row)| it.0 != row.0) {
         if let Some(group) = row.group.filter(|_| row.state != before.state) {
             moves.entry(group).or_default().push((before.state, row.state));
         }
         changed.push(row);
     }
-    jobs::put::<DB>(connection, &changed, Existing::Replace).await?;
-    if !moves.is_empty() {
-        for (mut group, now) in groups::lock::<DB>(connection, &Vec::from_iter(moves.keys().copied())).await?
-        {
-            moves[&group.status.id].iter().for_each(|(from, to)| group.count(*from, *to));
-            groups::advance::<DB>(connection, (group, now), retention).await?;
-        }
+    jobs::put::<DB>(connection, terms.has_tags, &changed, Existing::Replace).await?;
+    let groups = Vec::from_iter(moves.keys().copied());
+    for (mut group, now) in lock_groups::<DB>(connection, &groups, terms.wait).await? {
+        moves[&group.status.id].iter().for_each(|(from, to)| group.count(*from, *to));
+        groups::advance::<DB>(connection, (group, now), terms.retention).await?;
     }
     Ok(replies)
 }
 
-/// Creates the missing rows, and locks all rows that may change.
+/// Locks groups with a full wait, because all workers of a group take turns at its row.
+async fn lock_groups<DB: Database>(
+    connection: &mut DB::Connection,
+    ids: &[Uuid],
+    wait: LockWait,
+) -> Result<Vec<(GroupRow, i64)>> {
+    if let Some(waits) = DB::LOCK_WAITS.filter(|_| wait != LockWait::Full && !ids.is_empty()) {
+        DB::script(connection, waits[LockWait::Full as usize]).await?;
+    }
+    groups::lock::<DB>(connection, ids).await
+}
+
+/// Creates the missing rows, and locks all rows that may change. Also returns the id of the row of each request.
 async fn lock_or_create<DB: Database>(
     connection: &mut DB::Connection,
     requests: &[Request],
-) -> Result<Vec<(JobRow, i64)>> {
-    let is_change = |request: &&Request| !matches!(request.change, Change::Enqueue { .. });
-    let mut ids = Vec::from_iter(requests.iter().filter(is_change).map(|request| request.id));
-    let mut locked = jobs::lock::<DB>(connection, &ids).await?;
-    let named = requests
-        .iter()
-        .rev()
-        .filter_map(|request| Some((request.id, (request.names.as_ref()?, &request.change))));
-    let mut missing = BTreeMap::from_iter(named);
-    for (row, _) in &locked {
-        missing.remove(&row.id);
+    has_tags: bool,
+) -> Result<(Locked, Vec<Option<Uuid>>)> {
+    let is_enqueue = |request: &Request| matches!(request.change, Change::Enqueue { .. });
+    // A new id can have a spare row only if its first row is missing or has another owner.
+    let mut spares = Vec::from_iter(requests.iter().map(|request| match request.job() {
+        Some(job) if job.job_id.get_version_num() != 7 && request.change.seeks_row() => job.spare_ids(),
+        _ => Vec::new(),
+    }));
+    let mut open = Vec::from_iter((0..requests.len()).filter(|index| !is_enqueue(&requests[*index])));
+    let mut new = Vec::from_iter(requests.iter().filter_map(|request| match request.change {
+        Change::Enqueue { delay } => Some((request.job()?, delay)),
+        _ => None,
+    }));
+    let (mut locked, mut ids, mut surplus) = (Locked::new(), vec![None; requests.len()], Vec::new());
+    for _ in 0..MAX_ADDITIONS {
+        let wanted = Vec::from_iter(open.iter().flat_map(|&it| candidates(&requests[it], &spares[it])));
+        let rows = jobs::lock::<DB>(connection, has_tags, &wanted).await?;
+        locked.extend(rows.into_iter().map(|(row, now)| (row.id, (row, now))));
+        let enqueued = BTreeSet::from_iter(new.iter().map(|(job, _)| job.job_id));
+        open.retain(|&index| {
+            ids[index] = locate(&requests[index], &spares[index], &locked, &mut surplus);
+            let Some(job) = requests[index].job().filter(|_| ids[index].is_none()) else { return false };
+            spares[index] = job.spare_ids();
+            new.extend((!enqueued.contains(&job.job_id)).then_some((job, Some(0))));
+            true
+        });
+        if !new.is_empty() {
+            let probe = Probe { now: now::<DB>(connection).await?, has_tags };
+            // Another worker may have created the same rows, so the rules apply only to rows that were read with a lock.
+            jobs::add::<DB>(connection, probe, &std::mem::take(&mut new), None).await?;
+        }
     }
-    if !missing.is_empty() {
-        let now = now::<DB>(connection).await?;
-        ids.retain(|id| missing.contains_key(id));
-        let rows = Vec::from_iter(missing.into_iter().map(|(id, ((job_type, queue), change))| {
-            let delay = if let Change::Enqueue { delay } = change { *delay } else { Some(0) };
-            jobs::named(JobRow::waiting(id, None, delay, now), job_type, queue)
-        }));
-        jobs::put::<DB>(connection, &rows, Existing::Keep).await?;
-        // Another worker may have created the same rows, so the rules apply only to rows that were read with a lock.
-        locked.extend(jobs::lock::<DB>(connection, &ids).await?);
+    surplus.retain(|id| !ids.contains(&Some(*id)));
+    if !surplus.is_empty() {
+        DB::script(connection, &jobs::deletion::<DB>(has_tags, &surplus)).await?;
     }
-    Ok(locked)
+    Ok((locked, ids))
+}
+
+/// Returns the ids under which a request may find its row.
+fn candidates<'a>(request: &Request, spares: &'a [Uuid]) -> impl Iterator<Item = Uuid> + use<'a> {
+    let first = request.job().map(|job| job.job_id).filter(|id| *id != request.id && !spares.is_empty());
+    [request.id].into_iter().chain(first).chain(spares.iter().copied())
+}
+
+/// Returns the id of the row of a request, if that is locked. Adds further, untouched rows of its job to `surplus`.
+fn locate(request: &Request, spares: &[Uuid], locked: &Locked, surplus: &mut Vec<Uuid>) -> Option<Uuid> {
+    let mut rows = candidates(request, spares).filter_map(|id| Some(&locked.get(&id)?.0));
+    let found = match &request.target {
+        Target::Row => rows.next(),
+        Target::RowOf(it) => rows.find(|row| is_in_scope(row, &it.scope) && it.queues.covers(&row.queue)),
+        Target::Job(job) => {
+            let owned = Vec::from_iter(rows.filter(|row| job.owns(row)));
+            let best = owned.iter().copied().min_by_key(|row| precedence(row))?;
+            surplus
+                .extend(owned.iter().filter(|row| row.id != best.id && row.is_untouched()).map(|row| row.id));
+            Some(best)
+        }
+    };
+    found.map(|row| row.id)
 }

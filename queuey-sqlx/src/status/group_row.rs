@@ -1,9 +1,9 @@
 //! The rules by which a group counts its members and enqueues its follow-ups. Pure: the time is an argument.
 
-use queuey_core::status::{GroupState, GroupStatus, JobState, follow_up_id};
+use queuey_core::status::{GroupState, GroupStatus, JobState, follow_up_column, follow_up_id};
 use uuid::Uuid;
 
-use super::job_row::NEVER;
+use super::job_row::{NEVER, OPEN_RETENTION_MS};
 
 /// A job that a group enqueues at most once.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,6 +25,12 @@ impl FollowUp {
         }
     }
 
+    /// Returns the follow-up of `group` that has this id, if there is one.
+    pub(crate) fn of(group: Uuid, job_id: Uuid) -> Option<Self> {
+        let column = follow_up_column(group, job_id)?;
+        Self::ALL.into_iter().find(|follow_up| follow_up.column() == column)
+    }
+
     pub(crate) fn job_id(self, group: Uuid) -> Uuid {
         follow_up_id(group, self.column())
     }
@@ -34,7 +40,7 @@ impl FollowUp {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct GroupRow {
     pub(crate) status: GroupStatus,
-    /// One bit for each [`FollowUp`] that is enqueued.
+    /// One bit for each [`FollowUp`] that is enqueued, and above them one for each that exists and has yet to finish.
     pub(crate) fired: i64,
     /// Time at which a sweep applies the deadline, or cancels the members.
     pub(crate) check_at: i64,
@@ -55,9 +61,15 @@ impl GroupRow {
         self.status.waiting += members;
     }
 
-    /// Cancels an open group. Its members are due for their cancellation at once.
+    /// Records whether a follow-up has yet to finish. It may read the answers until then.
+    pub(crate) fn set_unfinished(&mut self, follow_up: FollowUp, is_unfinished: bool) {
+        let bit = FollowUp::ALL.len() + follow_up as usize;
+        self.fired = self.fired & !(1 << bit) | i64::from(is_unfinished) << bit;
+    }
+
+    /// Cancels a group that hasn't succeeded. Its members are due for their cancellation at once.
     pub(crate) fn cancel(&mut self) {
-        if !self.status.has_ended() && self.status.state != GroupState::Succeeded {
+        if self.status.state != GroupState::Succeeded {
             (self.status.state, self.check_at) = (GroupState::Cancelled, 0);
         }
     }
@@ -79,7 +91,6 @@ impl GroupRow {
             GroupState::Cancelled if !status.has_ended() => self.check_at,
             _ => NEVER,
         };
-        self.expires_at = if status.has_ended() { now + retention } else { NEVER };
         let is_due = |follow_up: &FollowUp| match follow_up {
             FollowUp::Success => status.state == GroupState::Succeeded,
             FollowUp::Failure => matches!(status.state, GroupState::Failed | GroupState::Cancelled),
@@ -88,6 +99,9 @@ impl GroupRow {
         let mut due = Vec::from_iter(FollowUp::ALL.into_iter().filter(is_due));
         due.retain(|follow_up| self.fired & (1 << *follow_up as u8) == 0);
         self.fired = due.iter().fold(self.fired, |fired, follow_up| fired | (1 << *follow_up as u8));
+        let is_awaited = self.fired & (self.fired >> FollowUp::ALL.len()) != 0;
+        let kept = if is_awaited { retention.max(OPEN_RETENTION_MS) } else { retention };
+        self.expires_at = if status.has_ended() { now.saturating_add(kept) } else { NEVER };
         due
     }
 

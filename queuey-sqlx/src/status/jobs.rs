@@ -1,25 +1,25 @@
-//! The statements on `queuey_jobs`.
+//! The statements that add, lock and write the rows of `queuey_jobs`.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use queuey_core::{
     Envelope,
-    status::{Fraction, JobState, Status},
+    status::Fraction,
     store::{now_ms, sql_millis as millis},
 };
-use serde_json::value::RawValue;
-use sqlx::Pool;
 use uuid::Uuid;
 
 use super::{
+    identity::Identity,
     job_row::JobRow,
     sql::{self, explain, signed},
+    tags::NewTags,
 };
 use crate::{
     Database, Result,
     db::{
         Value::{Integer, Text},
-        now, storable,
+        migration::{Probe, probe},
     },
     once::keys::job_id,
 };
@@ -27,20 +27,20 @@ use crate::{
 /// Maximum number of rows in one statement. MariaDB turns a longer list of ids into a join.
 pub(crate) const MAX_ROWS: usize = 512;
 
-/// Size of answers from which a statement takes no further row. MySQL limits the size of a statement.
+/// Size of texts from which a statement takes no further row. MySQL limits the size of a statement.
 const MAX_BYTES: usize = 1 << 20;
 
-const MAX_NAME_CHARACTERS: usize = 1_000;
-
+/// The columns that [`put`] writes. The last [`LATER_COLUMNS`] are those of version 4.
 const COLUMNS: &str = "id, group_id, job_type, queue, answer, state, errors, run, attempt, replays, cancelling, \
-    due_at, done, total, updated_at, expires_at";
+    due_at, done, total, updated_at, expires_at, owner, job_id, tags, successor, enqueued_at, started_at";
 
-/// Number of leading [`COLUMNS`] that never change.
-const FIXED_COLUMNS: usize = 4;
+const LATER_COLUMNS: usize = 6;
 
-/// The columns that [`read_row`] reads, and the time.
-const READ: &str = "id, group_id, state, errors, run, attempt, replays, cancelling, due_at, done, total, \
-    updated_at, expires_at, NOW_MS";
+/// The columns that never change.
+const FIXED: [&str; 7] = ["id", "group_id", "job_type", "queue", "job_id", "tags", "enqueued_at"];
+
+/// Number of the columns that [`read_row`] reads.
+pub(super) const READ_COLUMNS: usize = 18;
 
 /// The effect of an insert on an existing row.
 #[derive(Clone, Copy)]
@@ -50,8 +50,10 @@ pub(super) enum Existing {
     Replace,
 }
 
-/// Adds rows for the tracked jobs among `jobs` and their chains. A job keeps an existing row, but a member of a
-/// `group` fails, because the group would never count it.
+/// A job that needs a row, with its delay. The delay is `None` for a later job of a chain.
+pub(super) type NewStatus<'a> = (&'a Identity, Option<i64>);
+
+/// Adds rows for the tracked jobs among `jobs` and their chains: see [`add`].
 pub(crate) async fn record_enqueued<DB: Database>(
     connection: &mut DB::Connection,
     jobs: &[&Envelope],
@@ -60,12 +62,10 @@ pub(crate) async fn record_enqueued<DB: Database>(
     if !jobs.iter().any(|job| job.needs_tracker()) {
         return Ok(());
     }
-    let (now, mut rows) = (now::<DB>(connection).await?, Vec::with_capacity(jobs.len()));
-    for_each_tracked(jobs, |job, delay| {
-        rows.push(named(JobRow::waiting(job.job_id, group, delay, now), &job.job_type, &job.queue));
-    });
-    let existing = if group.is_some() { Existing::Refuse } else { Existing::Keep };
-    put::<DB>(connection, &rows, existing).await.map_err(explain)
+    let (probe, mut new) = (probe::<DB>(connection).await?, Vec::with_capacity(jobs.len()));
+    for_each_tracked(jobs, |job, delay| new.push((Identity::new(job, None), delay)));
+    let new = Vec::from_iter(new.iter().map(|(job, delay)| (job, *delay)));
+    add::<DB>(connection, probe, &new, group).await.map_err(explain)
 }
 
 /// Calls `visit` with each tracked job among `jobs` and their chains, and with its delay if that is known.
@@ -83,31 +83,68 @@ pub(crate) fn for_each_tracked(jobs: &[&Envelope], mut visit: impl FnMut(&Envelo
     }
 }
 
-pub(super) fn named(row: JobRow, job_type: &str, queue: &str) -> JobRow {
-    let [job_type, queue] = [job_type, queue].map(|name| storable(name, MAX_NAME_CHARACTERS));
-    JobRow { job_type, queue, ..row }
+/// Gives each job a row and its tags. A job keeps an existing row, and uses its spare row if that of its id has another
+/// owner. A member of a `group` fails instead, because the group would never count it.
+pub(super) async fn add<DB: Database>(
+    connection: &mut DB::Connection,
+    Probe { now, has_tags }: Probe,
+    new: &[NewStatus<'_>],
+    group: Option<Uuid>,
+) -> Result<()> {
+    let existing = if group.is_some() { Existing::Refuse } else { Existing::Keep };
+    let (mut new, mut tags) = (Vec::from_iter(new.iter().map(|it| (it.0.job_id, *it))), NewTags::default());
+    while !new.is_empty() {
+        new.sort_by_key(|(id, _)| *id);
+        let rows = Vec::from_iter(new.iter().map(|(id, (job, delay))| job.new_row(*id, group, *delay, now)));
+        let mut stored = BTreeMap::new();
+        if put::<DB>(connection, has_tags, &rows, existing).await? < rows.len() as u64 {
+            let ids = Vec::from_iter(rows.iter().map(|row| row.id));
+            for row in
+                &sql::select::<DB>(connection, ("queuey_jobs", &read_columns(has_tags)), &ids, false).await?
+            {
+                stored.extend(read_row::<DB>(row).map(|(row, _)| [(row.id, row)])?);
+            }
+        }
+        let mut spares = Vec::new();
+        for ((id, status), row) in new.into_iter().zip(&rows) {
+            match stored.get(&id) {
+                Some(other) if id == status.0.job_id && !status.0.owns(other) => {
+                    spares.push((status.0.spare_id(), status));
+                }
+                Some(earlier) if earlier.updated_at != now => {}
+                _ => tags.add_status(row, status.0),
+            }
+        }
+        new = spares;
+    }
+    if has_tags { tags.insert::<DB>(connection).await } else { Ok(()) }
 }
 
+/// Writes rows, and returns the number of affected rows.
 pub(super) async fn put<DB: Database>(
     connection: &mut DB::Connection,
+    has_tags: bool,
     mut rows: &[JobRow],
     existing: Existing,
-) -> Result<()> {
-    let columns = Vec::from_iter(COLUMNS.split(", "));
-    let on_conflict = match existing {
-        Existing::Refuse => String::new(),
-        Existing::Keep => DB::replace_columns(&[]),
-        Existing::Replace => DB::replace_columns(&columns[FIXED_COLUMNS..]),
+) -> Result<u64> {
+    let (mut columns, mut count) = (Vec::from_iter(COLUMNS.split(", ")), 0);
+    columns.truncate(columns.len() - if has_tags { 0 } else { LATER_COLUMNS });
+    let changing = Vec::from_iter(columns.iter().copied().filter(|column| !FIXED.contains(column)));
+    let replace = DB::replace_columns(&["id"], &changing);
+    let form = match existing {
+        Existing::Refuse => ("insert", ""),
+        Existing::Keep => DB::INSERT_NEW,
+        Existing::Replace => ("insert", &*replace),
     };
     while !rows.is_empty() {
-        let sizes =
-            rows.iter().scan(0, |bytes, row| Some(std::mem::replace(bytes, *bytes + row.answer.len())));
+        let size = |row: &JobRow| row.answer.len() + row.successor.len() + row.tags.len();
+        let sizes = rows.iter().scan(0, |bytes, row| Some(std::mem::replace(bytes, *bytes + size(row))));
         let (chunk, rest) =
             rows.split_at(sizes.take(MAX_ROWS).take_while(|bytes| *bytes < MAX_BYTES).count());
         let text = |id: Option<Uuid>| id.as_ref().map(Uuid::to_string).unwrap_or_default();
-        let ids = Vec::from_iter(chunk.iter().map(|row| (text(Some(row.id)), text(row.group))));
+        let ids = Vec::from_iter(chunk.iter().map(|row| [Some(row.id), row.group, row.job_id].map(text)));
         let mut values = Vec::with_capacity(chunk.len() * columns.len());
-        for (row, (id, group)) in chunk.iter().zip(&ids) {
+        for (row, [id, group, job_id]) in chunk.iter().zip(&ids) {
             let texts = [id, group, &row.job_type, &row.queue, &row.answer, row.state.as_str(), &row.errors];
             values.extend(texts.map(Text));
             values.extend(
@@ -115,39 +152,50 @@ pub(super) async fn put<DB: Database>(
             );
             values.extend(row.progress.map_or([Integer(-1); 2], |it| [it.done, it.total].map(signed)));
             values.extend([row.updated_at, row.expires_at].map(Integer));
+            if has_tags {
+                values.extend([&row.owner, job_id, &row.tags, &row.successor].map(|text| Text(text)));
+                values.extend([row.enqueued_at, row.started_at].map(Integer));
+            }
         }
-        sql::insert::<DB>(connection, ("queuey_jobs", &columns), &values, &on_conflict).await?;
+        count += sql::insert::<DB>(connection, ("queuey_jobs", &columns), &values, form).await?;
         rows = rest;
     }
-    Ok(())
+    Ok(count)
 }
 
-/// Locks the rows of up to [`MAX_ROWS`] jobs, and returns each with the time.
+/// Locks rows, and returns each with the time.
 pub(super) async fn lock<DB: Database>(
     connection: &mut DB::Connection,
+    has_tags: bool,
     ids: &[Uuid],
 ) -> Result<Vec<(JobRow, i64)>> {
-    sql::lock::<DB>(connection, ("queuey_jobs", READ), ids).await?.iter().map(read_row::<DB>).collect()
+    let rows = sql::select::<DB>(connection, ("queuey_jobs", &read_columns(has_tags)), ids, true).await?;
+    rows.iter().map(read_row::<DB>).collect()
 }
 
-pub(crate) async fn status<DB: Database>(
-    pool: &Pool<DB>,
-    id: Uuid,
-    overdue_after: Duration,
-) -> Result<Option<Status>> {
-    let sql = format!("select {READ}, job_type, queue, answer from queuey_jobs where id = ?");
-    let Some(found) = sql::read(pool, &sql, &[Text(&id.to_string())]).await?.pop() else { return Ok(None) };
-    let ((row, now), mut status) = (read_row::<DB>(&found)?, Status::default());
-    let (answer, unsigned) = (DB::text(&found, 16)?, |number: i64| u64::try_from(number).unwrap_or(0));
-    let is_due = matches!(row.state, JobState::Waiting | JobState::Retrying) && row.due_at > 0;
-    (status.id, status.group, status.progress) = (id, row.group, row.progress);
-    (status.job_type, status.queue) = (DB::text(&found, 14)?.to_owned(), DB::text(&found, 15)?.to_owned());
-    (status.state, status.errors) = (row.visible_state(now, millis(overdue_after)), row.error_list());
-    (status.attempt, status.runs) = (row.attempt.try_into().unwrap_or(0), unsigned(row.run));
-    (status.due_at_ms, status.updated_at_ms) =
-        (is_due.then(|| unsigned(row.due_at)), unsigned(row.updated_at));
-    status.answer = (!answer.is_empty()).then(|| RawValue::from_string(answer.to_owned())).transpose()?;
-    Ok(Some(status))
+/// Returns the script that deletes locked rows with their cursors and tags.
+pub(super) fn deletion<DB: Database>(has_tags: bool, ids: &[Uuid]) -> String {
+    let tables = ["queuey_jobs where id", "queuey_cursors where id", "queuey_tags where tagged"];
+    let tables = &tables[..2 + usize::from(has_tags)];
+    tables.iter().map(|table| sql::for_ids::<DB>(&format!("delete from {table}"), ids)).collect()
+}
+
+/// Gives the status of a debounced job the due time of its key.
+pub(crate) async fn follow_key<DB: Database>(
+    connection: &mut DB::Connection,
+    (id, job_type): (Uuid, &str),
+    key: &str,
+) -> Result<()> {
+    let due = "(select due_at from queuey_once where name = ?)";
+    let sql = format!(
+        "update queuey_jobs set due_at = {due} where id = ? and job_type = ? and state = 'waiting' and run = 0 \
+         and due_at < {due}"
+    );
+    let id = id.to_string();
+    DB::execute(connection, &sql, &[key, &id, job_type, key].map(Text))
+        .await
+        .map_err(|it| explain(it.into()))?;
+    Ok(())
 }
 
 /// Returns the end of a query for up to `limit` members of the group `?` whose ids follow `?`.
@@ -157,14 +205,25 @@ pub(crate) fn members_after(condition: &str, limit: usize) -> String {
     )
 }
 
-fn read_row<DB: Database>(row: &DB::Row) -> Result<(JobRow, i64)> {
-    let integer = |column| DB::integer(row, column);
+/// Returns the columns that [`read_row`] reads.
+pub(super) fn read_columns(has_tags: bool) -> String {
+    format!(
+        "id, group_id, state, errors, run, attempt, replays, cancelling, due_at, done, total, updated_at, \
+         expires_at, NOW_MS, job_type, queue, {}",
+        if has_tags { "owner, started_at" } else { "'', run - run" }
+    )
+}
+
+/// Returns a row without the texts that no rule reads, and the time.
+pub(super) fn read_row<DB: Database>(row: &DB::Row) -> Result<(JobRow, i64)> {
+    let (integer, text) =
+        (|column| DB::integer(row, column), |column| DB::text(row, column).map(str::to_owned));
     let progress = u64::try_from(integer(9)?).ok().zip(u64::try_from(integer(10)?).ok());
     let job = JobRow {
         id: job_id::<DB>(row, 0)?,
         group: DB::text(row, 1)?.parse().ok(),
         state: sql::state::<DB, _>(row, 2)?,
-        errors: DB::text(row, 3)?.to_owned(),
+        errors: text(3)?,
         run: integer(4)?,
         attempt: integer(5)?,
         replays: integer(6)?,
@@ -173,6 +232,10 @@ fn read_row<DB: Database>(row: &DB::Row) -> Result<(JobRow, i64)> {
         progress: progress.map(|(done, total)| Fraction { done, total }),
         updated_at: integer(11)?,
         expires_at: integer(12)?,
+        job_type: text(14)?,
+        queue: text(15)?,
+        owner: text(16)?,
+        started_at: integer(17)?,
         ..JobRow::default()
     };
     Ok((job, integer(13)?))

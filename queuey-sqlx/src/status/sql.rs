@@ -6,9 +6,10 @@ use serde::de::{DeserializeOwned, IntoDeserializer, value::Error as ValueError};
 use sqlx::{Pool, pool::PoolConnection};
 use uuid::Uuid;
 
+use super::jobs::MAX_ROWS;
 use crate::{
     Database, Error, Result,
-    db::{Step, Value, list, migration::lacks_table, transact, within},
+    db::{LockWait, Step, Value, list, migration::lacks_table, transact, within},
 };
 
 /// Time limit of one transaction. It exceeds the time for which a stopped process can keep a lock.
@@ -22,8 +23,14 @@ pub(crate) struct Write<DB: Database> {
 
 impl<DB: Database> Write<DB> {
     pub(crate) async fn begin(pool: &Pool<DB>) -> Result<Self> {
+        Self::begin_with(pool, LockWait::Full).await
+    }
+
+    pub(crate) async fn begin_with(pool: &Pool<DB>, wait: LockWait) -> Result<Self> {
         let mut write = Write { connection: pool.acquire().await?, is_open: true };
-        let begun = DB::script(&mut *write.connection, DB::BEGIN_WRITE).await;
+        let script =
+            format!("{}; {}", DB::BEGIN_WRITE, DB::LOCK_WAITS.map_or("", |waits| waits[wait as usize]));
+        let begun = DB::script(&mut *write.connection, &script).await;
         // A busy SQLite begins nothing. Closing could end a database that exists only in memory.
         write.is_open = begun.is_ok() || DB::LOCKS_ROWS;
         Ok(begun.map(|()| write)?)
@@ -61,41 +68,52 @@ pub(crate) async fn read<DB: Database>(
     within(TIMEOUT, reading).await.map_err(explain)
 }
 
-/// Reads and locks the rows of a table that have these ids.
-pub(super) async fn lock<DB: Database>(
+/// Reads the rows of a table that have these ids, and locks them if `is_locking`.
+pub(super) async fn select<DB: Database>(
     connection: &mut DB::Connection,
     (table, columns): (&str, &str),
     ids: &[Uuid],
+    is_locking: bool,
 ) -> Result<Vec<DB::Row>> {
-    if ids.is_empty() {
-        return Ok(Vec::new());
+    let (mut ids, mut rows) = (ids.to_vec(), Vec::new());
+    ids.sort_unstable();
+    ids.dedup();
+    for ids in ids.chunks(MAX_ROWS) {
+        let (ids, mut values) = (Vec::from_iter(ids.iter().map(Uuid::to_string)), Vec::new());
+        let joined = if DB::HAS_ARRAYS { format!("{{{}}}", ids.join(",")) } else { String::new() };
+        let condition = if DB::HAS_ARRAYS {
+            values.push(Value::Text(&joined));
+            "= any(?::text[])".to_owned()
+        } else {
+            format!("in {}", list(&mut values, &ids))
+        };
+        let (hint, lock) = (DB::BY_PRIMARY_KEY, if DB::LOCKS_ROWS && is_locking { "for update" } else { "" });
+        let sql = format!("select {columns} from {table} {hint} where id {condition} order by id {lock}");
+        rows.extend(DB::fetch(connection, &sql, &values).await?);
     }
-    let (ids, mut values) = (Vec::from_iter(ids.iter().map(Uuid::to_string)), Vec::new());
-    let joined = if DB::HAS_ARRAYS { format!("{{{}}}", ids.join(",")) } else { String::new() };
-    let condition = if DB::HAS_ARRAYS {
-        values.push(Value::Text(&joined));
-        "= any(?::text[])".to_owned()
-    } else {
-        format!("in {}", list(&mut values, &ids))
-    };
-    let (hint, lock) = (DB::BY_PRIMARY_KEY, if DB::LOCKS_ROWS { "for update" } else { "" });
-    let sql = format!("select {columns} from {table} {hint} where id {condition} order by id {lock}");
-    Ok(DB::fetch(connection, &sql, &values).await?)
+    Ok(rows)
 }
 
-/// Inserts rows with one statement. Each has one value for each column, of the same type in all rows.
+/// Returns a script that runs a statement for all these ids. The statement ends with the name of their column.
+pub(super) fn for_ids<DB: Database>(statement: &str, ids: &[Uuid]) -> String {
+    let ids = Vec::from_iter(ids.iter().map(|id| format!("'{id}'")));
+    ids.chunks(DB::MAX_IDS_PER_STATEMENT).map(|ids| format!("{statement} in ({});", ids.join(","))).collect()
+}
+
+/// Inserts rows with one statement, and returns the number of affected rows. Each row has one value for each column,
+/// of the same type in all rows.
 pub(super) async fn insert<DB: Database>(
     connection: &mut DB::Connection,
     (table, columns): (&str, &[&str]),
     values: &[Value<'_>],
-    on_conflict: &str,
-) -> Result<()> {
-    let start = format!("insert into {table} ({})", columns.join(", "));
-    if !DB::HAS_ARRAYS || values.len() == columns.len() {
-        let row = format!("({})", vec!["?"; columns.len()].join(", "));
-        let rows = vec![row; values.len() / columns.len()].join(", ");
-        DB::execute(connection, &format!("{start} values {rows} {on_conflict}"), values).await?;
-        return Ok(());
+    (verb, on_conflict): (&str, &str),
+) -> Result<u64> {
+    let (start, count) =
+        (format!("{verb} into {table} ({})", columns.join(", ")), values.len() / columns.len());
+    if !DB::HAS_ARRAYS || count == 1 {
+        let rows = vec![format!("({})", vec!["?"; columns.len()].join(", ")); count].join(", ");
+        let sql = format!("{start} values {rows} {on_conflict}");
+        return Ok(DB::execute_as(connection, count.is_power_of_two(), &sql, values).await?);
     }
     let array = |column| array(values.iter().skip(column).step_by(columns.len()));
     let arrays = Vec::from_iter((0..columns.len()).map(array));
@@ -103,8 +121,7 @@ pub(super) async fn insert<DB: Database>(
     let places = Vec::from_iter(values.iter().take(columns.len()).map(place)).join(", ");
     let sql = format!("{start} select * from unnest({places}) {on_conflict}");
     let arrays = Vec::from_iter(arrays.iter().map(|array| Value::Text(array)));
-    DB::execute(connection, &sql, &arrays).await?;
-    Ok(())
+    Ok(DB::execute(connection, &sql, &arrays).await?)
 }
 
 /// Returns the text of an array for PostgreSQL.

@@ -6,20 +6,29 @@ use queuey_core::{
     EnqueueOptions, Envelope, Job, JobContext, QueueSet, SameSet,
     outbox::OutboxRow,
     status::{GROUP_KEY, GroupState},
-    store::{mark_tracked, sql_millis as millis},
+    store::{has_fixed_time, has_own_id, mark_tracked, sql_millis as millis},
 };
 use sqlx::{Connection, Transaction};
 use uuid::Uuid;
 
 use crate::{
     Database, Error, Outbox, Result, Tracker,
-    db::{lock_sqlite, now, storable, transact},
+    db::{
+        lock_sqlite,
+        migration::{is_unique_violation, probe},
+        storable, transact,
+    },
+    once::keys::Key,
     status::{
         group_row::{FollowUp, GroupRow},
-        groups, jobs,
+        groups::{self, DELAY_METADATA},
+        jobs,
         sql::{Write, explain},
     },
 };
+
+/// Time for which a name of added members remembers the member that has used it first.
+const NAME_LIFETIME: Duration = Duration::from_secs(30 * 86_400);
 
 const DEFAULT_DEADLINE: Duration = Duration::from_secs(86_400);
 const MAX_NAME_CHARACTERS: usize = 255;
@@ -41,6 +50,7 @@ pub struct Group<'a, Q> {
     /// The members, which are serialized while they are written.
     members: VecDeque<Box<dyn Iterator<Item = Prepared> + Send + 'a>>,
     follow_ups: [Option<Prepared>; 3],
+    id: Option<Uuid>,
     name: Option<String>,
     deadline: Duration,
     set: PhantomData<fn() -> Q>,
@@ -50,7 +60,7 @@ impl<'a, Q: QueueSet> Group<'a, Q> {
     /// Starts a group without members.
     pub fn new() -> Self {
         let (members, follow_ups) = Default::default();
-        Group { members, follow_ups, name: None, deadline: DEFAULT_DEADLINE, set: PhantomData }
+        Group { members, follow_ups, id: None, name: None, deadline: DEFAULT_DEADLINE, set: PhantomData }
     }
 
     /// Starts a group with these members.
@@ -94,22 +104,48 @@ impl<'a, Q: QueueSet> Group<'a, Q> {
     /// Sets the job that follows when each member has succeeded or was discarded by its handler. A replay of the
     /// dead members can still lead to it.
     pub fn then<J: Job<Queue: SameSet<Q>>>(self, job: &J) -> Self {
-        self.follow_up(FollowUp::Success, job)
+        self.then_with(job, EnqueueOptions::now())
+    }
+
+    /// Sets [`then`](Self::then) with options. A delay counts from the moment at which the job follows. The options
+    /// can't choose its id.
+    pub fn then_with<J: Job<Queue: SameSet<Q>>>(self, job: &J, options: EnqueueOptions) -> Self {
+        self.follow_up(FollowUp::Success, job, options)
     }
 
     /// Sets the job that follows the first dead or cancelled member, the deadline, or the group's cancellation.
     pub fn on_failure<J: Job<Queue: SameSet<Q>>>(self, job: &J) -> Self {
-        self.follow_up(FollowUp::Failure, job)
+        self.on_failure_with(job, EnqueueOptions::now())
+    }
+
+    /// Sets [`on_failure`](Self::on_failure) with options, like [`then_with`](Self::then_with). The job gets no tags, so that it
+    /// also follows a cancelled tag.
+    pub fn on_failure_with<J: Job<Queue: SameSet<Q>>>(self, job: &J, options: EnqueueOptions) -> Self {
+        self.follow_up(FollowUp::Failure, job, options)
     }
 
     /// Sets the job that follows when all members have ended, however they ended. It has no order with the others.
     pub fn finally<J: Job<Queue: SameSet<Q>>>(self, job: &J) -> Self {
-        self.follow_up(FollowUp::End, job)
+        self.finally_with(job, EnqueueOptions::now())
+    }
+
+    /// Sets [`finally`](Self::finally) with options, like [`then_with`](Self::then_with). The job gets no tags, so that it
+    /// also follows a cancelled tag.
+    pub fn finally_with<J: Job<Queue: SameSet<Q>>>(self, job: &J, options: EnqueueOptions) -> Self {
+        self.follow_up(FollowUp::End, job, options)
     }
 
     /// Sets the time from the enqueue after which a group with open members has failed. Default: 24 hours.
     pub fn deadline(self, deadline: Duration) -> Self {
         Group { deadline, ..self }
+    }
+
+    /// Sets the group's id, so that a repeated request can't start the same work twice. Default: a new UUIDv7.
+    ///
+    /// The enqueue fails with [`Error::GroupExists`] until the earlier group is deleted. The follow-ups of both groups
+    /// have the same ids, so give [`Once`](crate::Once) no longer a retention than the tracker.
+    pub fn id(self, id: Uuid) -> Self {
+        Group { id: Some(id), ..self }
     }
 
     /// Sets the name that operators see, of up to 255 characters. Default: the job name of the first member.
@@ -122,7 +158,7 @@ impl<'a, Q: QueueSet> Group<'a, Q> {
     ///
     /// # Errors
     ///
-    /// The errors of [`Outbox`] for any of the jobs. Nothing of the group is written then.
+    /// The errors of [`Outbox`] for any of the jobs, and [`Error::GroupExists`]. Nothing of the group is written then.
     ///
     /// # Cancel safety
     ///
@@ -132,7 +168,7 @@ impl<'a, Q: QueueSet> Group<'a, Q> {
         outbox: &Outbox<Q>,
         tx: &mut Transaction<'_, DB>,
     ) -> Result<Uuid> {
-        let (id, mut savepoint) = (Uuid::now_v7(), Connection::begin(&mut **tx).await?);
+        let (id, mut savepoint) = (self.id.unwrap_or_else(Uuid::now_v7), Connection::begin(&mut **tx).await?);
         match self.insert::<DB>(outbox, &mut savepoint, id).await {
             Ok(()) => Ok(savepoint.commit().await.map(|()| id)?),
             Err(error) => {
@@ -143,8 +179,20 @@ impl<'a, Q: QueueSet> Group<'a, Q> {
         }
     }
 
-    fn follow_up<J: Job>(mut self, kind: FollowUp, job: &J) -> Self {
-        self.follow_ups[kind as usize] = Some(EnqueueOptions::now().into_envelope(job));
+    fn follow_up<J: Job>(mut self, kind: FollowUp, job: &J, options: EnqueueOptions) -> Self {
+        let (is_fixed, has_id) = (has_fixed_time(&options), has_own_id(&options));
+        let prepared = options.into_envelope(job).and_then(|(mut job, delay)| {
+            if has_id {
+                let why =
+                    "the id of a follow-up derives from its group; remove the option `job_id`".to_owned();
+                return Err(queuey_core::Error::InvalidOption { job_type: job.job_type, why });
+            }
+            if !is_fixed && !delay.is_zero() {
+                job.metadata.insert(DELAY_METADATA.to_owned(), millis(delay).to_string());
+            }
+            Ok((job, delay))
+        });
+        self.follow_ups[kind as usize] = Some(prepared);
         self
     }
 
@@ -163,13 +211,16 @@ impl<'a, Q: QueueSet> Group<'a, Q> {
                 OutboxRow::from_envelope(&job[0], Duration::ZERO, outbox.max_job_size)?.envelope;
         }
         lock_sqlite::<DB>(connection).await?;
+        if self.id.is_some() && groups::exists::<DB>(connection, id).await? {
+            return Err(Error::GroupExists(id));
+        }
         let mut group = GroupRow::default();
         group.add(self.insert_members::<DB>(outbox, connection, id, None).await?);
-        let (status, now) = (&mut group.status, now::<DB>(connection).await?);
+        let (status, probe) = (&mut group.status, probe::<DB>(connection).await?);
         (status.id, status.name) = (id, storable(&self.name.unwrap_or_default(), MAX_NAME_CHARACTERS));
         [status.created_at_ms, status.deadline_ms] =
-            [now, now + millis(self.deadline)].map(i64::unsigned_abs);
-        groups::create::<DB>(connection, group, outbox.scope_name(), &follow_ups).await
+            [probe.now, probe.now + millis(self.deadline)].map(i64::unsigned_abs);
+        groups::create::<DB>(connection, group, (outbox.scope_name(), probe), &follow_ups).await
     }
 
     /// Writes the rows of the members, and returns their number. With a `seed`, the ids derive from it.
@@ -190,10 +241,9 @@ impl<'a, Q: QueueSet> Group<'a, Q> {
                 jobs::record_enqueued::<DB>(connection, &Vec::from_iter(&chunk), Some(group)).await?;
                 (chunk, bytes) = (Vec::new(), 0);
             }
-            let Some((job, delay)) = next else { return Ok(count) };
-            let mut job =
-                join(outbox, job, group, seed.map(|seed| Uuid::new_v5(&seed, &count.to_be_bytes())))?;
+            let Some((mut job, delay)) = next else { return Ok(count) };
             mark_tracked(&mut job);
+            let job = join(outbox, job, group, seed.map(|seed| Uuid::new_v5(&seed, &count.to_be_bytes())))?;
             self.name.get_or_insert_with(|| job.job_type.clone());
             (count, bytes, chunk_delay) = (count + 1, bytes + job.payload.get().len(), delay);
             chunk.push(job);
@@ -212,9 +262,8 @@ impl<'a, Q: QueueSet> Group<'a, Q> {
 }
 
 impl<DB: Database> Tracker<DB> {
-    /// Adds members to the group of the running job, in a transaction of its own. Their ids derive from `name`, so a
-    /// repeat with the same name adds nothing. Names count for the whole group: include the job's id if several
-    /// members add.
+    /// Adds members to the group of the running job, in a transaction of its own. Their ids derive from the job and
+    /// from `name`, so this job adds nothing when it repeats a name.
     ///
     /// Returns the number of added members, which is zero for a repeat and in a cancelled group.
     ///
@@ -233,9 +282,18 @@ impl<DB: Database> Tracker<DB> {
             let why = "added members can't bring follow-ups; set them when the group is enqueued".to_owned();
             return Err(queuey_core::Error::InvalidOption { job_type: ctx.job_type.to_owned(), why }.into());
         }
-        let seed = Uuid::new_v5(&group, format!("members {name}").as_bytes());
         let mut is_cancelled = false;
-        let adding = transact!(Write::begin(&self.pool), |connection| {
+        let adding = transact!(Write::begin(&self.statuses.pool), |connection| {
+            // Earlier versions derive the ids from the name alone. The first member with a name agrees with them.
+            let mut seed = Uuid::new_v5(&group, format!("members {name}").as_bytes());
+            let first = Key::new(format!("members:{seed}"), ctx.job_id, NAME_LIFETIME);
+            let holder = match first.holder::<DB>(connection).await? {
+                None => first.acquire::<DB>(connection).await?,
+                holder => holder,
+            };
+            if holder.is_some_and(|holder| holder.job_id != ctx.job_id) {
+                seed = Uuid::new_v5(&seed, ctx.job_id.as_bytes());
+            }
             let count = members.insert_members::<DB>(outbox, connection, group, Some(seed)).await?;
             // The lock comes last, because the ends of all members wait for it.
             let (mut row, now) =
@@ -245,10 +303,10 @@ impl<DB: Database> Tracker<DB> {
                 return Err(Error::NoOpenGroup);
             }
             row.add(count);
-            groups::advance::<DB>(connection, (row, now), self.retention_time()).await.map(|()| count)
+            groups::advance::<DB>(connection, (row, now), self.statuses.retention).await.map(|()| count)
         });
         match adding.await {
-            Err(Error::Database(sqlx::Error::Database(error))) if error.is_unique_violation() => Ok(0),
+            Err(error) if is_unique_violation(&error) => Ok(0),
             Err(Error::NoOpenGroup) if is_cancelled => Ok(0),
             added => added,
         }

@@ -6,114 +6,94 @@ use std::{
 };
 
 use queuey_core::{
-    BoxError, JobContext, JobError, JobErrorKind, JobResult, Layer, Next, Settlement, Settling,
+    BoxError, Envelope, JobContext, JobError, JobErrorKind, JobResult, Layer, Next, Settling,
     observe::JobOutcome,
     status::JobState,
-    store::{Tracking, requeue_after, sql_millis as millis, tracking},
+    store::{
+        Application, Cancellation, CancelledWith, StoreLayer, Tracking, application, cancelled,
+        changed_next_job, group_of, has_asker, read_envelope, repeat_success, requeue_after,
+        sql_millis as millis, tracking,
+    },
 };
 use tracing::warn;
 use uuid::Uuid;
 
 use super::{
     Progress, Tracker,
-    writer::{FailedSave, Run},
+    outcome::{later_changes, own_change},
+    run::{Certainty, FailedSave, Run},
 };
 use crate::{
     Database, Error,
+    db::json::to_ascii,
     status::{
-        changes::Request,
-        job_row::{Admission, Change},
-        jobs::MAX_ROWS,
+        changes::{Request, Target},
+        ending::{Cancelled, Duplicate, of_ids},
+        group_row::FollowUp,
+        identity::Identity,
+        job_row::{Admission, Cause, Change, RunKey},
+        tags::Tagged,
     },
 };
 
 /// Longest pause before the requeue of a job that can't start.
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 
-/// Record of a delivery whose job had ended in this state before.
-struct Duplicate(JobState);
+/// Maximum size of a stored next job. The duplicate of a job with a larger one runs again.
+const MAX_SUCCESSOR_BYTES: usize = 1 << 20;
 
 impl<DB: Database> Layer for Tracker<DB> {
     async fn call(&self, ctx: JobContext, next: Next) -> JobResult {
         let Some(tracking) = tracking(&ctx) else { return next.run(ctx).await };
-        let requeue = || Err(requeue_after(MAX_PAUSE.min(self.writer.lease / 10)));
-        let run = match self.start(&ctx, tracking).await {
-            Ok(Start::Run(run)) => run,
-            Ok(Start::Busy) => return requeue(),
-            Ok(Start::Ended(state, error)) => {
+        let outcome = match self.start(&ctx, tracking).await {
+            Ok(Start::Run(run)) => self.judge(&run, &ctx, next.run(ctx.clone()).await).await,
+            Ok(Start::Busy) => Ok(Err(self.requeue())),
+            Ok(Start::Ended(state, result)) => {
                 tracking.attach(Arc::new(Duplicate(state)));
-                return match state {
-                    // The first run may have crashed before it published the next job, which it may have changed.
-                    JobState::Succeeded if ctx.has_next_job() => next.run(ctx).await,
-                    // The first delivery may have crashed before it published the dead letter.
-                    JobState::Dead => Err(JobError::fatal_msg(error)),
-                    _ => Err(JobError::discard_msg(format!(
-                        "the job's status is already `{}`",
-                        state.as_str()
-                    ))),
-                };
+                Ok(result)
             }
-            Err(error) => {
-                warn!(error, "cannot record the job's start; requeuing the job without running it");
-                tracking.report(format!("tracked jobs wait for the database: {error}"));
-                return requeue();
-            }
+            Err(error) => Err(error),
         };
-        let Err(error) = next.run(ctx.clone()).await else { return check_answer(tracking) };
-        let failed_save = run.state.lock().failed_save;
-        match failed_save.filter(|_| error.kind() == JobErrorKind::Retryable) {
-            None => Err(error),
-            // The newer run may have lost its delivery, so this may be the job's only message. A deferral resets the
-            // redeliveries, without which two copies would replace each other for ever.
-            Some(FailedSave::Superseded) => {
-                Err(JobError::deferred_msg(MAX_PAUSE, "a newer run of the job has started"))
-            }
-            // The handler has blocked its own save, and would do so again.
-            Some(FailedSave::TimedOut) if self.writer.storage.save(run.key, None).await.is_ok() => Err(error),
-            Some(_) => {
-                warn!(%error, "the job can't save its cursor; requeuing it without using up an attempt");
-                tracking.report(format!("tracked jobs wait for the database: {error}"));
-                requeue()
-            }
-        }
+        outcome.unwrap_or_else(|error| {
+            warn!(
+                error,
+                "cannot record the job's start or its cursor; requeuing it without using up an attempt"
+            );
+            tracking.report(format!("tracked jobs wait for the database: {error}"));
+            Err(self.requeue())
+        })
     }
 
     async fn before_settle(&self, settling: &Settling<'_>) -> Result<(), BoxError> {
-        if settling.tracking.is_none() && !settling.job.needs_tracker() {
-            return Ok(());
+        if settling.tracking.is_some() || settling.job.needs_tracker() {
+            self.record_outcome(settling).await?;
         }
-        let run = settling.tracking.and_then(Tracking::run::<Run>);
-        let duplicate = settling.tracking.and_then(Tracking::run::<Duplicate>);
-        let own = settling.tracking.filter(|_| duplicate.is_none());
-        let own = own.and_then(|tracking| own_change(settling, tracking, run.as_deref()));
-        let reply = match own {
-            Some(change) => self.writer.request(Request::new(settling.job, change)).await?,
-            None => None,
-        };
-        if reply == Some(Admission::Busy) {
-            settling.tracking.inspect(|tracking| tracking.mark_superseded());
-        } else if duplicate.is_none_or(|duplicate| duplicate.0 != JobState::Succeeded) {
-            self.writer.request_all(later_changes(settling)).await?;
+        if settling.outcome.is_final() && !matches!(settling.outcome, JobOutcome::Dead(_)) {
+            self.finish_follow_up(settling.job).await;
         }
-        run.inspect(|run| run.has_ended.store(true, Relaxed));
         Ok(())
     }
 
-    /// Ends the waiting jobs at once. A delayed job would otherwise read as waiting until it is due.
     fn on_cancellations(&self, job_ids: &[Uuid]) {
-        let (writer, job_ids) = (self.writer.clone(), job_ids.to_vec());
-        tokio::spawn(async move {
-            for ids in job_ids.chunks(MAX_ROWS) {
-                let cancel =
-                    |id: &Uuid| Request { id: *id, names: None, change: Change::Cancel { of_group: false } };
-                // After a failure, a job gets its state when it arrives.
-                let _ = writer.request_all(ids.iter().map(cancel).collect()).await;
-            }
-        });
+        self.end_cancelled(None, &of_ids(job_ids));
     }
 
     fn layer_name(&self) -> Option<&'static str> {
         Some("queuey_sqlx::Tracker")
+    }
+
+    fn as_store(&self) -> Option<&dyn StoreLayer> {
+        Some(self)
+    }
+}
+
+impl<DB: Database> StoreLayer for Tracker<DB> {
+    fn scope(&self) -> Option<&str> {
+        self.statuses.scope.as_deref()
+    }
+
+    fn on_cancelled(&self, application: &Arc<Application>, cancellations: &[Cancellation]) {
+        self.end_cancelled(Some(application), cancellations);
     }
 }
 
@@ -121,25 +101,48 @@ impl<DB: Database> Layer for Tracker<DB> {
 enum Start {
     Run(Arc<Run>),
     Busy,
-    Ended(JobState, String),
+    /// The job had ended in this state, so this delivery has this result.
+    Ended(JobState, JobResult),
 }
 
 impl<DB: Database> Tracker<DB> {
+    fn requeue(&self) -> JobError {
+        requeue_after(MAX_PAUSE.min(self.writer.lease / 10))
+    }
+
     async fn start(&self, ctx: &JobContext, tracking: &Tracking) -> Result<Start, String> {
+        let identify = |job: &Envelope| Some(Identity::in_worker(job, application(ctx)?, Some(tracking)));
+        let Some(job) = read_envelope(ctx, identify).flatten().map(Arc::new) else { return Ok(Start::Busy) };
         let change = Change::Start {
             attempt: ctx.attempt.into(),
             replays: ctx.replays.into(),
             is_redelivery: ctx.redeliveries > 0,
             lease: millis(self.writer.lease),
         };
-        let names = Some((ctx.job_type.to_owned(), ctx.queue.to_owned()));
-        let run = match self.writer.request(Request { id: ctx.job_id, names, change }).await? {
-            Some(Admission::Run(number)) => self.writer.begin_run((ctx.job_id, number)),
-            Some(Admission::Ended(state, error)) => return Ok(Start::Ended(state, error)),
-            Some(Admission::Busy) | None => return Ok(Start::Busy),
+        let request = Request { id: job.job_id, target: Target::Job(job.clone()), change };
+        let (key, is_repeat) = match self.writer.request(request).await? {
+            Some(Admission::Run(key)) => (key, false),
+            Some(Admission::Succeeded(key)) => {
+                match self.repeat(ctx, key).await.map_err(|it| it.to_string())? {
+                    Some(result) => return Ok(Start::Ended(JobState::Succeeded, result)),
+                    None => (key, true),
+                }
+            }
+            Some(Admission::Cancelled { is_of_group }) => {
+                let with = if is_of_group { CancelledWith::Group } else { CancelledWith::Nothing };
+                return Ok(Start::Ended(JobState::Cancelled, Err(cancelled(with))));
+            }
+            // The first delivery may have crashed before it published the dead letter.
+            Some(Admission::Ended(JobState::Dead, error)) => {
+                return Ok(Start::Ended(JobState::Dead, Err(JobError::fatal_msg(error))));
+            }
+            Some(Admission::Ended(state, _)) => return Ok(Start::Ended(state, discard(state))),
+            Some(Admission::Busy | Admission::Waived) | None => return Ok(Start::Busy),
         };
-        if run.key.1 > 1 {
-            let cursor = match self.writer.storage.save(run.key, None).await {
+        let run = Arc::new(Run::new(self.writer.clone(), job, key, is_repeat));
+        self.writer.keep(&run);
+        if key.1 > 1 || is_repeat {
+            let cursor = match self.writer.storage.save(key, None).await {
                 Err(Error::Superseded) => return Ok(Start::Busy),
                 cursor => cursor.map_err(|error| error.to_string())?,
             };
@@ -148,6 +151,123 @@ impl<DB: Database> Tracker<DB> {
         tracking.attach(run.clone());
         Ok(Start::Run(run))
     }
+
+    /// Returns the result for the duplicate of a succeeded job. The first run may have crashed before it published its
+    /// answer or the next job. Returns `None` if that job is unknown, so that the handler must run again.
+    async fn repeat(&self, ctx: &JobContext, (row, _): RunKey) -> Result<Option<JobResult>, Error> {
+        if !ctx.has_next_job() && read_envelope(ctx, has_asker) != Some(true) {
+            return Ok(Some(discard(JobState::Succeeded)));
+        }
+        let (answer, successor) = self.statuses.success(row).await?;
+        let changed = match serde_json::from_str(&successor) {
+            Ok(changed) => changed,
+            Err(_) if ctx.has_next_job() => return Ok(None),
+            Err(_) => None,
+        };
+        repeat_success(ctx, answer, changed);
+        Ok(Some(Ok(())))
+    }
+
+    /// Returns the result of a run, which its cursor may overrule. Fails if the job must wait for the database.
+    async fn judge(&self, run: &Run, ctx: &JobContext, result: JobResult) -> Result<JobResult, String> {
+        let (mut certainty, failed_save) = {
+            let state = run.state.lock();
+            (state.certainty, state.failed_save)
+        };
+        if result.is_ok() && certainty == Certainty::Followed {
+            let committed = self.writer.storage.cursor(run.key.0).await.map_err(|error| error.to_string())?;
+            certainty = if committed == run.state.lock().cursor { certainty } else { Certainty::Misled };
+        }
+        let is_retryable = |error: &JobError| error.kind() == JobErrorKind::Retryable;
+        if certainty == Certainty::Misled && result.as_ref().err().is_none_or(is_retryable) {
+            warn!("{}; call `committed_cursor` after a rollback", Error::RolledBack);
+            return Ok(Err(JobError::deferred_msg(MAX_PAUSE, Error::RolledBack.to_string())));
+        }
+        let Err(error) = result else {
+            if ctx.has_next_job() {
+                let successor = to_ascii(serde_json::to_string(&changed_next_job(ctx)).unwrap_or_default());
+                run.state.lock().successor =
+                    Some(successor).filter(|it| it.len() <= MAX_SUCCESSOR_BYTES).unwrap_or_default();
+            }
+            return Ok(tracking(ctx).map_or(Ok(()), check_answer));
+        };
+        match failed_save.filter(|_| is_retryable(&error)) {
+            None => Ok(Err(error)),
+            // The newer run may have lost its delivery, so this may be the job's only message. A deferral resets the
+            // redeliveries, without which two copies would replace each other for ever.
+            Some(FailedSave::Superseded) => {
+                Ok(Err(JobError::deferred_msg(MAX_PAUSE, "a newer run of the job has started")))
+            }
+            // The handler has blocked its own save, and would do so again.
+            Some(FailedSave::TimedOut) if self.writer.storage.save(run.key, None).await.is_ok() => {
+                Ok(Err(error))
+            }
+            Some(_) => Err(error.to_string()),
+        }
+    }
+
+    async fn record_outcome(&self, settling: &Settling<'_>) -> Result<(), String> {
+        let run = settling.tracking.and_then(Tracking::run::<Run>);
+        let ended_as = match &run {
+            Some(run) => run.is_repeat.then_some(JobState::Succeeded),
+            None => settling.tracking.and_then(Tracking::run::<Duplicate>).map(|duplicate| duplicate.0),
+        };
+        let own = settling.tracking.filter(|_| ended_as.is_none());
+        let request = own.and_then(|it| own_change(settling, it, run.as_deref())).map(|change| match &run {
+            Some(run) => Request { id: run.key.0, target: Target::Job(run.job.clone()), change },
+            None => Request::new(Identity::in_worker(settling.job, settling.application, own), change),
+        });
+        let reply = if let Some(request) = request { self.writer.request(request).await? } else { None };
+        if reply == Some(Admission::Busy) {
+            settling.tracking.inspect(|tracking| tracking.mark_superseded());
+        } else if ended_as != Some(JobState::Succeeded) {
+            self.writer.request_all(later_changes(settling)).await?;
+        }
+        run.inspect(|run| run.has_ended.store(true, Relaxed));
+        Ok(())
+    }
+
+    /// Starts the retention of a group whose follow-up has finished. After a failure, the group is only kept longer.
+    async fn finish_follow_up(&self, job: &Envelope) {
+        if let Some(group) = group_of(job)
+            && let Some(follow_up) = FollowUp::of(group, job.job_id)
+            && let Err(error) =
+                self.statuses.change_group(group, |it| it.set_unfinished(follow_up, false)).await
+        {
+            warn!(%error, %group, "cannot record the end of a follow-up; its group is kept for 90 days");
+        }
+    }
+
+    /// Ends the waiting jobs in a task. A delayed job would otherwise read as waiting until it is due.
+    fn end_cancelled(&self, application: Option<&Arc<Application>>, cancellations: &[Cancellation]) {
+        if self.cancelled.add(application, cancellations) {
+            let tracker = self.clone();
+            tokio::spawn(async move {
+                while let Some(cancelled) = tracker.cancelled.take() {
+                    // After a failure, a job gets its state when it arrives.
+                    let _ = tracker.cancel_rows(cancelled).await;
+                }
+            });
+        }
+    }
+
+    async fn cancel_rows(&self, Cancelled { application, cancellations }: Cancelled) -> Result<(), BoxError> {
+        let (target, pool) = (application.map_or(Target::Row, Target::RowOf), &self.statuses.pool);
+        let cancel = |ids: Vec<Uuid>, cause| {
+            let request = |id| Request { id, target: target.clone(), change: Change::Cancel(cause) };
+            self.writer.request_all(ids.into_iter().map(request).collect())
+        };
+        cancel(cancellations.iter().map(|it| it.key).collect(), Cause::Id).await?;
+        let mut tagged = Tagged::find(pool, &cancellations).await?;
+        while let Some(ids) = tagged.next(pool).await? {
+            cancel(ids, Cause::Tag).await?;
+        }
+        Ok(())
+    }
+}
+
+fn discard(state: JobState) -> JobResult {
+    Err(JobError::discard_msg(format!("the job's status is already `{state}`")))
 }
 
 /// Fails for an answer that can't be stored. A follow-up would otherwise miss it without notice.
@@ -162,46 +282,4 @@ fn check_answer(tracking: &Tracking) -> JobResult {
         _ => return Ok(()),
     };
     Err(JobError::fatal_msg(format!("the handler succeeded, but its answer {why}")))
-}
-
-/// Returns the change of the settled job, or `None` if its row stays as it is.
-fn own_change(settling: &Settling<'_>, tracking: &Tracking, run: Option<&Run>) -> Option<Change> {
-    let (by, Settling { job, reason, .. }) = (run.map(Run::reporter), settling);
-    let (attempt, replays) = (job.attempt.into(), job.replays.into());
-    let end = |state, text| Change::End { by, state, attempt, replays, text };
-    let wait = |delay: &Duration, error| Change::Wait { by, delay: millis(*delay), error };
-    Some(match (settling.outcome, settling.settlement) {
-        (JobOutcome::Succeeded, _) => {
-            let answer = tracking.answer().and_then(Result::ok).map(|answer| answer.get().to_owned());
-            end(JobState::Succeeded, answer.filter(|it| it.len() <= Progress::MAX_BYTES).unwrap_or_default())
-        }
-        (JobOutcome::Dead(_), _) => end(JobState::Dead, (*reason).to_owned()),
-        (JobOutcome::Discarded, _) => end(JobState::Discarded, (*reason).to_owned()),
-        (JobOutcome::Cancelled, _) => end(JobState::Cancelled, (*reason).to_owned()),
-        (JobOutcome::Expired, _) => {
-            Change::Lapse { state: JobState::Cancelled, reason: "the job expired before it started" }
-        }
-        (_, Settlement::Retry { delay, .. }) => wait(delay, Some((attempt, (*reason).to_owned()))),
-        (_, Settlement::Defer { delay, .. }) => wait(delay, None),
-        _ if by.is_some() => wait(&Duration::ZERO, None),
-        _ => return None,
-    })
-}
-
-/// Returns the changes of the later tracked jobs of a chain: the next is due, or all end with the settled job.
-fn later_changes(settling: &Settling<'_>) -> Vec<Request> {
-    let state = match (settling.outcome, settling.settlement) {
-        (_, Settlement::Continue(chain)) if chain.next.is_tracked() => {
-            return vec![Request::new(
-                &chain.next,
-                Change::Wait { by: None, delay: millis(chain.delay), error: None },
-            )];
-        }
-        (JobOutcome::Discarded, _) => JobState::Discarded,
-        (JobOutcome::Cancelled | JobOutcome::Expired, _) => JobState::Cancelled,
-        _ => return Vec::new(),
-    };
-    let lapse = Change::Lapse { state, reason: "an earlier job has ended its chain" };
-    let rest = settling.job.rest_of_chain().unwrap_or_default();
-    rest.iter().filter(|job| job.is_tracked()).map(|job| Request::new(job, lapse.clone())).collect()
 }

@@ -3,9 +3,9 @@
 use std::{fmt, sync::Arc, time::Duration};
 
 use queuey_core::{
-    BoxError, BoxFuture, Envelope, Question,
-    status::{GroupStatus, Status, Track, Tracked},
-    store::is_name_of,
+    BoxError, BoxFuture, Envelope, Job, Question,
+    status::{GroupStatus, JobFilter, JobPage, Status, Track, Tracked},
+    store::{Cancellation, QueueNames},
 };
 use serde::de::DeserializeOwned;
 use sqlx::Pool;
@@ -13,8 +13,10 @@ use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
 mod writer;
+mod run;
 mod progress;
 mod answers;
+mod outcome;
 mod layer;
 pub(crate) mod group;
 
@@ -23,13 +25,9 @@ pub use progress::Progress;
 
 use crate::{
     Database, Result,
+    once::{owner::Owner, release::Releaser},
     status::{
-        OVERDUE_AFTER,
-        changes::Request,
-        groups::{self, DEFAULT_RETENTION},
-        job_row::Change,
-        jobs,
-        sweep::cancel_group,
+        Statuses, changes::Request, ending::Pending, groups, identity::Identity, job_row::Change, jobs,
     },
 };
 use writer::Writer;
@@ -54,32 +52,41 @@ const POLL_PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::
 /// [`Error::NoStatusTables`](crate::Error::NoStatusTables) before the migration.
 #[derive_where::derive_where(Clone)]
 pub struct Tracker<DB: Database> {
-    pub(crate) pool: Pool<DB>,
-    overdue_after: Duration,
+    statuses: Statuses<DB>,
     writer: Arc<Writer>,
+    cancelled: Pending,
+    releaser: Releaser<DB>,
 }
 
 impl<DB: Database> Tracker<DB> {
     /// Creates a tracker on the tables in `pool`.
     pub fn new(pool: Pool<DB>) -> Self {
-        let writer = Writer::new(pool.clone(), DEFAULT_LEASE, DEFAULT_RETENTION);
-        Tracker { pool, overdue_after: OVERDUE_AFTER, writer }
+        Self::with(Statuses::new(pool), DEFAULT_LEASE)
+    }
+
+    fn with(statuses: Statuses<DB>, lease: Duration) -> Self {
+        let (writer, releaser) = (Writer::new(statuses.clone(), lease), Releaser::new(statuses.pool.clone()));
+        Tracker { statuses, writer, cancelled: Pending::default(), releaser }
+    }
+
+    /// Keeps the statuses of this application apart, like [`Outbox::scope`](crate::Outbox::scope). Default: none. A
+    /// worker then uses the scope of its [`Once`](crate::Once), and lists have only the jobs without a scope.
+    #[must_use]
+    pub fn scope(self, name: &str) -> Self {
+        Self::with(Statuses { scope: Some(name.to_owned()), ..self.statuses }, self.writer.lease)
     }
 
     /// Sets the time after which the job of a vanished worker reads as interrupted. A running job renews its lease
     /// three times per lease. Default: 30 s. Minimum: 100 ms.
     #[must_use]
     pub fn lease(self, lease: Duration) -> Self {
-        Tracker {
-            writer: Writer::new(self.pool.clone(), lease.max(MIN_LEASE), self.writer.retention),
-            ..self
-        }
+        Self::with(self.statuses, lease.max(MIN_LEASE))
     }
 
     /// Sets the time for which the jobs and groups that this tracker ends keep their status. Default: 7 days.
     #[must_use]
     pub fn retention(self, retention: Duration) -> Self {
-        Tracker { writer: Writer::new(self.pool.clone(), self.writer.lease, retention), ..self }
+        Self::with(Statuses { retention, ..self.statuses }, self.writer.lease)
     }
 
     /// Sets the time after its due time from which a waiting job reads as overdue. Default: 15 minutes.
@@ -87,22 +94,47 @@ impl<DB: Database> Tracker<DB> {
     /// The value of the reading tracker counts.
     #[must_use]
     pub fn overdue_after(self, overdue_after: Duration) -> Self {
-        Tracker { overdue_after, ..self }
+        Tracker { statuses: Statuses { overdue_after, ..self.statuses }, ..self }
     }
 
-    /// Returns the status of a job. `None` if the id is unknown, belongs to another job type, or has passed its
-    /// retention time.
+    /// Returns the status of a job. `None` if the id is unknown, belongs to another job type or application, or
+    /// has passed its retention time.
     ///
     /// # Errors
     ///
     /// See [`Tracker`], and [`Error::Json`](crate::Error::Json) if the stored answer doesn't fit its type.
     pub async fn status<J: Tracked>(&self, id: Uuid) -> Result<Option<Status<J::Answer>>> {
-        self.raw_status(id).await?.filter(|status| is_name_of::<J>(&status.job_type)).map(decode).transpose()
+        self.statuses.of_type::<J>(id).await?.map(decode).transpose()
     }
 
-    /// Returns the status of a job of any type, with its answer as JSON.
+    /// Returns the status of a job of any type, with its answer as JSON. Of several jobs with this id, it returns the first.
     pub async fn raw_status(&self, id: Uuid) -> Result<Option<Status>> {
-        jobs::status(&self.pool, id, self.overdue_after).await
+        self.statuses.of_any_type(id, self.statuses.scope.is_some()).await
+    }
+
+    /// Returns a page of the jobs of type `J` that match a filter, the newest first. `J` replaces the filter's job types.
+    ///
+    /// An index serves the filter's tag, or else its group. A page reads up to 50,000 further jobs for the rest of the
+    /// filter, and then [stops](JobPage::has_stopped).
+    ///
+    /// # Errors
+    ///
+    /// See [`status`](Self::status), and [`Error::NoTagTable`](crate::Error::NoTagTable) for a tag.
+    pub async fn list<J: Tracked>(&self, filter: JobFilter) -> Result<JobPage<J::Answer>> {
+        let (raw, mut page) = (self.list_of::<J>(filter).await?, JobPage::default());
+        (page.next, page.has_stopped) = (raw.next, raw.has_stopped);
+        page.jobs = raw.jobs.into_iter().map(decode).collect::<Result<_>>()?;
+        Ok(page)
+    }
+
+    /// Returns a page of jobs of any type like [`list`](Self::list), with their answers as JSON.
+    pub async fn raw_list(&self, filter: JobFilter) -> Result<JobPage> {
+        self.statuses.list(&filter, Some(self.scope_name()), &|_| true).await
+    }
+
+    /// Returns a page of the members of a group like [`raw_list`](Self::raw_list).
+    pub async fn members(&self, group: Uuid, filter: JobFilter) -> Result<JobPage> {
+        self.raw_list(filter.group(group)).await
     }
 
     /// Returns the [`status`](Self::status) of a job as soon as it is final or unknown, and otherwise after `limit`.
@@ -112,7 +144,7 @@ impl<DB: Database> Tracker<DB> {
 
     /// Returns the state of a group and its counts. `None` if the id is unknown or has passed its retention time.
     pub async fn group(&self, id: Uuid) -> Result<Option<GroupStatus>> {
-        groups::status(&self.pool, id).await
+        groups::status(&self.statuses.pool, id).await
     }
 
     /// Returns a [`group`](Self::group) as soon as all its members have ended, and otherwise after `limit`.
@@ -122,21 +154,35 @@ impl<DB: Database> Tracker<DB> {
 
     /// Returns a reader of the answers of a group's succeeded members of type `J`.
     pub fn answers<J: Question>(&self, group: Uuid) -> Answers<J, DB> {
-        Answers::new(self.pool.clone(), group)
+        Answers::new(self.statuses.pool.clone(), group)
     }
 
-    /// Cancels a group. No member starts after the call has returned, and a running member ends its attempt. The group enqueues
-    /// `on_failure`, and never `then`. Returns `false` if the group is unknown, or has ended without a cancellation.
+    /// Cancels a group. No member starts after the call has returned, even in a replay, and a running member ends its
+    /// attempt. The group enqueues `on_failure`, and never `then`. Returns `false` if the group is unknown or has succeeded.
     ///
     /// # Cancel safety
     ///
     /// After a dropped future or an error, the group may be cancelled. A relay then cancels the remaining members.
     pub async fn cancel_group(&self, id: Uuid) -> Result<bool> {
-        cancel_group(&self.pool, id, self.retention_time()).await
+        self.statuses.cancel_group(id).await
     }
 
-    pub(crate) fn retention_time(&self) -> Duration {
-        self.writer.retention
+    /// Counts a member as discarded, so that its group can succeed without it. Use it for a dead member that doesn't
+    /// matter, or for one that a purge has removed. A waiting member no longer starts, and a dead letter stays.
+    ///
+    /// Returns `false` for a job that is no member, that runs, has succeeded or was discarded, and in a cancelled group.
+    pub async fn waive(&self, member: Uuid) -> Result<bool> {
+        self.statuses.waive(member).await
+    }
+
+    async fn list_of<J: Job>(&self, mut filter: JobFilter) -> Result<JobPage> {
+        filter.job_types = [J::NAME].iter().chain(J::ALIASES).map(|name| (*name).to_owned()).collect();
+        let owner = Owner::of::<J>();
+        self.statuses.list(&filter, Some(self.scope_name()), &move |job| owner.owns(&job.queue)).await
+    }
+
+    fn scope_name(&self) -> &str {
+        self.statuses.scope.as_deref().unwrap_or_default()
     }
 }
 
@@ -144,9 +190,25 @@ impl<DB: Database> Track for Tracker<DB> {
     fn record_enqueued<'a>(&'a self, jobs: &'a [&'a Envelope]) -> BoxFuture<'a, Result<(), BoxError>> {
         let mut requests = Vec::with_capacity(jobs.len());
         jobs::for_each_tracked(jobs, |job, delay| {
-            requests.push(Request::new(job, Change::Enqueue { delay }));
+            requests.push(Request::new(
+                Identity::new(job, self.statuses.scope.as_deref()),
+                Change::Enqueue { delay },
+            ));
         });
         Box::pin(async { Ok(self.writer.request_all(requests).await?) })
+    }
+
+    fn record_cancelled<'a>(
+        &'a self,
+        queues: QueueNames,
+        cancellations: &'a [Cancellation],
+    ) -> BoxFuture<'a, Result<(), BoxError>> {
+        Box::pin(async move {
+            for cancellations in cancellations.chunks(jobs::MAX_ROWS) {
+                self.releaser.free(cancellations, self.scope_name(), queues).await?;
+            }
+            Ok(())
+        })
     }
 }
 
@@ -175,8 +237,9 @@ fn decode<A: DeserializeOwned>(mut raw: Status) -> Result<Status<A>> {
 impl<DB: Database> fmt::Debug for Tracker<DB> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Tracker")
+            .field("scope", &self.statuses.scope)
             .field("lease", &self.writer.lease)
-            .field("retention", &self.writer.retention)
+            .field("retention", &self.statuses.retention)
             .finish_non_exhaustive()
     }
 }

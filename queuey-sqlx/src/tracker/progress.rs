@@ -11,8 +11,12 @@ use queuey_core::{
 use serde::{Serialize, de::DeserializeOwned};
 use sqlx::Transaction;
 
-use super::writer::{FailedSave, Run, RunState};
-use crate::{Database, Error, Result, db::migration::is_lock_timeout, status::cursors};
+use super::run::{Certainty, FailedSave, Run, RunState};
+use crate::{
+    Database, Error, Result,
+    db::{json::to_ascii, migration::is_lock_timeout},
+    status::cursors::{self, Save},
+};
 
 /// The progress and the cursor of a running [tracked](queuey_core::status::Tracked) job. Cheap to clone.
 ///
@@ -51,11 +55,34 @@ impl Progress {
 
     /// Returns the cursor of an earlier run, or of this run's last save. `None` if there is none.
     ///
+    /// After [`save_in`](Self::save_in), the call expects a commit. If the handler has rolled back, its next save fails
+    /// with [`Error::RolledBack`], and a success doesn't count. The job then starts again at its committed cursor,
+    /// without using up an attempt.
+    ///
     /// # Errors
     ///
     /// [`Error::Json`] if the cursor doesn't fit `T`.
     pub fn cursor<T: DeserializeOwned>(&self) -> Result<Option<T>> {
-        Ok(self.state().lock().cursor.as_deref().map(serde_json::from_str).transpose()?)
+        let mut state = self.state().lock();
+        if state.certainty == Certainty::Written {
+            state.certainty = Certainty::Followed;
+        }
+        Ok(state.cursor.as_deref().map(serde_json::from_str).transpose()?)
+    }
+
+    /// Reads the cursor from the database, so that a run can continue after a rollback. Later calls of
+    /// [`cursor`](Self::cursor) return the same value.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Database`], or [`Error::Json`] if the cursor doesn't fit `T`.
+    pub async fn committed_cursor<T: DeserializeOwned>(&self) -> Result<Option<T>> {
+        if let Some(run) = &self.run {
+            let cursor = run.writer.storage.cursor(run.key.0).await?;
+            let mut state = run.state.lock();
+            (state.cursor, state.certainty) = (cursor, Certainty::Committed);
+        }
+        self.cursor()
     }
 
     /// Stores the place at which a later run continues, and waits for the commit.
@@ -63,13 +90,16 @@ impl Progress {
     /// # Errors
     ///
     /// [`Error::CursorTooLarge`] or [`Error::Json`] for an invalid cursor. Return the other errors from the handler:
-    /// [`Error::Superseded`] then ends this run, and an outage requeues the job without using up an attempt.
+    /// [`Error::Superseded`] and [`Error::RolledBack`] then end this run, and an outage requeues the job without using
+    /// up an attempt.
     pub async fn save(&self, cursor: &(impl Serialize + Sync + ?Sized)) -> Result<()> {
         let cursor = encode(cursor)?;
         if let Some(run) = &self.run {
-            note_failure(run, run.writer.storage.save(run.key, Some(&cursor)).await)?;
+            let follows = followed(run, &cursor)?;
+            let save = Save { cursor: &cursor, follows: follows.as_deref() };
+            note_failure(run, run.writer.storage.save(run.key, Some(save)).await)?;
         }
-        self.state().lock().cursor = Some(cursor);
+        self.remember(cursor, Certainty::Committed);
         Ok(())
     }
 
@@ -86,14 +116,21 @@ impl Progress {
     ) -> Result<()> {
         let cursor = encode(cursor)?;
         if let Some(run) = &self.run {
-            match cursors::save_in::<DB>(tx, run.key, Some(&cursor)).await {
+            let follows = followed(run, &cursor)?;
+            let save = Save { cursor: &cursor, follows: follows.as_deref() };
+            match cursors::save_in::<DB>(tx, run.key, Some(save)).await {
                 // An earlier statement of the handler may have broken the transaction, which must count as an attempt.
                 Err(error @ Error::Database(sqlx::Error::Database(_))) => return Err(error),
                 saved => note_failure(run, saved)?,
             }
         }
-        self.state().lock().cursor = Some(cursor);
+        self.remember(cursor, Certainty::Written);
         Ok(())
+    }
+
+    fn remember(&self, cursor: String, certainty: Certainty) {
+        let mut state = self.state().lock();
+        (state.cursor, state.certainty) = (Some(cursor), certainty);
     }
 
     fn state(&self) -> &Mutex<RunState> {
@@ -106,12 +143,27 @@ fn encode(cursor: &(impl Serialize + ?Sized)) -> Result<String> {
     if cursor.len() > Progress::MAX_BYTES {
         Err(Error::CursorTooLarge { size: cursor.len() })
     } else {
-        Ok(cursor)
+        Ok(to_ascii(cursor))
+    }
+}
+
+/// Returns the cursor that must have been committed for `next` to be right, if there is one.
+fn followed(run: &Run, next: &str) -> Result<Option<String>> {
+    let state = run.state.lock();
+    match state.certainty {
+        Certainty::Misled => Err(Error::RolledBack),
+        Certainty::Followed => Ok(state.cursor.clone().filter(|cursor| cursor != next)),
+        Certainty::Committed | Certainty::Written => Ok(None),
     }
 }
 
 fn note_failure<T>(run: &Run, saved: Result<T>) -> Result<()> {
-    run.state.lock().failed_save = saved.as_ref().err().map(|error| match error {
+    let mut state = run.state.lock();
+    if let Err(Error::RolledBack) = saved {
+        state.certainty = Certainty::Misled;
+        return Err(Error::RolledBack);
+    }
+    state.failed_save = saved.as_ref().err().map(|error| match error {
         Error::Superseded => FailedSave::Superseded,
         Error::Database(sqlx::Error::Io(error)) if error.kind() == io::ErrorKind::TimedOut => {
             FailedSave::TimedOut

@@ -2,36 +2,42 @@
 //!
 //! Each job belongs to one *lane*, which keeps its requests in order. A lane has a task while it has work, and its next
 //! batch has whatever arrived during the previous batch. With a second lane, worker and database don't take turns.
+//! A batch that fails for one of its rows leaves the lane, and is halved until that row is alone.
 
 use std::{
     collections::VecDeque,
-    sync::{
-        Arc, Weak,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
+    sync::{Arc, Weak, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
 use parking_lot::Mutex;
-use queuey_core::{BoxFuture, status::Fraction, store::sql_millis as millis};
-use sqlx::Pool;
+use queuey_core::{BoxFuture, store::sql_millis as millis};
 use tokio::{
     runtime::Handle,
-    sync::{Notify, oneshot},
-    time::{Instant, timeout_at},
+    sync::{Notify, Semaphore, oneshot},
+    time::{Instant, sleep, timeout_at},
 };
 use uuid::Uuid;
 
+use super::run::Run;
 use crate::{
-    Database, Result,
+    Database, Error, Result,
+    db::{
+        LockWait,
+        migration::{concerns_a_row, is_lock_timeout},
+    },
     status::{
-        changes::{self, Replies, Request},
-        cursors,
-        job_row::{Admission, Change, Reporter},
+        Statuses,
+        changes::{Replies, Request},
+        cursors::{self, Save},
+        job_row::{Admission, RunKey},
         jobs::MAX_ROWS,
-        sweep::sweep,
+        sql::TIMEOUT,
     },
 };
+
+/// Pause between two tries of a locked row.
+const LOCKED_PAUSE: Duration = Duration::from_millis(100);
 
 /// Shortest interval between two writes of a job's progress.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
@@ -45,29 +51,32 @@ const MIN_CONNECTIONS_FOR_TWO_LANES: u32 = 8;
 /// The reply to a request, or the database's error.
 type Reply = Result<Option<Admission>, String>;
 
+/// Requests, each with the sender of its reply if it awaits one.
+type Batch = Vec<(Request, Option<oneshot::Sender<Reply>>)>;
+
 /// The calls into a database of any type.
 pub(super) trait Storage: Send + Sync {
-    fn apply<'a>(&'a self, requests: &'a [Request], retention: Duration) -> BoxFuture<'a, Result<Replies>>;
-    fn save<'a>(&'a self, run: (Uuid, i64), cursor: Option<&'a str>)
-    -> BoxFuture<'a, Result<Option<String>>>;
-    fn sweep(&self) -> BoxFuture<'_, ()>;
+    fn write<'a>(&'a self, requests: &'a [Request], wait: LockWait) -> BoxFuture<'a, Result<Replies>>;
+    fn save<'a>(&'a self, run: RunKey, save: Option<Save<'a>>) -> BoxFuture<'a, Result<Option<String>>>;
+    fn cursor(&self, row: Uuid) -> BoxFuture<'_, Result<Option<String>>>;
+    fn tidy(&self) -> BoxFuture<'_, ()>;
 }
 
-impl<DB: Database> Storage for Pool<DB> {
-    fn apply<'a>(&'a self, requests: &'a [Request], retention: Duration) -> BoxFuture<'a, Result<Replies>> {
-        Box::pin(changes::apply(self, requests, retention))
+impl<DB: Database> Storage for Statuses<DB> {
+    fn write<'a>(&'a self, requests: &'a [Request], wait: LockWait) -> BoxFuture<'a, Result<Replies>> {
+        Box::pin(self.apply(requests, wait))
     }
 
-    fn save<'a>(
-        &'a self,
-        run: (Uuid, i64),
-        cursor: Option<&'a str>,
-    ) -> BoxFuture<'a, Result<Option<String>>> {
-        Box::pin(cursors::save(self, run, cursor))
+    fn save<'a>(&'a self, run: RunKey, save: Option<Save<'a>>) -> BoxFuture<'a, Result<Option<String>>> {
+        Box::pin(cursors::save(&self.pool, run, save))
     }
 
-    fn sweep(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async { _ = sweep(self, false).await })
+    fn cursor(&self, row: Uuid) -> BoxFuture<'_, Result<Option<String>>> {
+        Box::pin(cursors::read(&self.pool, row))
+    }
+
+    fn tidy(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async { _ = self.sweep(false).await })
     }
 }
 
@@ -75,8 +84,9 @@ impl<DB: Database> Storage for Pool<DB> {
 pub(super) struct Writer {
     pub(super) storage: Box<dyn Storage>,
     pub(super) lease: Duration,
-    pub(super) retention: Duration,
     lanes: Vec<Lane>,
+    /// The one connection that the parts of failed batches share.
+    side: Semaphore,
     /// End of the last sweep. A running sweep holds the lock.
     swept_at: Arc<tokio::sync::Mutex<Option<Instant>>>,
 }
@@ -95,40 +105,18 @@ struct Work {
     has_task: bool,
 }
 
-/// One run of a job. It keeps its lease until it is dropped or has reported its outcome.
-pub(super) struct Run {
-    pub(super) writer: Arc<Writer>,
-    /// The job's id and the run's number.
-    pub(super) key: (Uuid, i64),
-    pub(super) state: Mutex<RunState>,
-    pub(super) has_ended: AtomicBool,
-}
-
-/// The values of a run that its handler changes.
-#[derive(Default)]
-pub(super) struct RunState {
-    pub(super) cursor: Option<String>,
-    pub(super) progress: Option<Fraction>,
-    /// `None` unless the last save of a cursor has failed.
-    pub(super) failed_save: Option<FailedSave>,
-    /// Time and progress of the last renewal.
-    renewed: Option<(Instant, Option<Fraction>)>,
-}
-
-/// Reason for which a cursor was not saved.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum FailedSave {
-    Superseded,
-    /// The save waited too long, in an outage or for the handler's own transaction.
-    TimedOut,
-    Outage,
-}
-
 impl Writer {
-    pub(super) fn new<DB: Database>(pool: Pool<DB>, lease: Duration, retention: Duration) -> Arc<Self> {
-        let has_two = DB::LOCKS_ROWS && pool.options().get_max_connections() >= MIN_CONNECTIONS_FOR_TWO_LANES;
+    pub(super) fn new<DB: Database>(statuses: Statuses<DB>, lease: Duration) -> Arc<Self> {
+        let connections = statuses.pool.options().get_max_connections();
+        let has_two = DB::LOCKS_ROWS && connections >= MIN_CONNECTIONS_FOR_TWO_LANES;
         let lanes = Vec::from_iter((0..=usize::from(has_two)).map(|_| Lane::default()));
-        Arc::new(Writer { storage: Box::new(pool), lease, retention, lanes, swept_at: Arc::default() })
+        let (storage, side) = (Box::new(statuses), Semaphore::new(1));
+        Arc::new(Writer { storage, lease, lanes, side, swept_at: Arc::default() })
+    }
+
+    /// Queues a request whose result doesn't matter.
+    pub(super) fn send(self: &Arc<Self>, request: Request) {
+        self.add(request.id, |work| work.requests.push_back((request, None)));
     }
 
     /// Queues a request. The future resolves after its commit. Dropping the future may withdraw the request.
@@ -146,12 +134,9 @@ impl Writer {
         Ok(())
     }
 
-    /// Registers a run that the database has admitted.
-    pub(super) fn begin_run(self: &Arc<Self>, key: (Uuid, i64)) -> Arc<Run> {
-        let state = Mutex::new(RunState { renewed: Some((Instant::now(), None)), ..RunState::default() });
-        let run = Arc::new(Run { writer: self.clone(), key, state, has_ended: AtomicBool::new(false) });
-        self.add(key.0, |work| work.runs.push(Arc::downgrade(&run)));
-        run
+    /// Renews the lease of a run that the database has admitted.
+    pub(super) fn keep(self: &Arc<Self>, run: &Arc<Run>) {
+        self.add(run.key.0, |work| work.runs.push(Arc::downgrade(run)));
     }
 
     fn add(self: &Arc<Self>, job_id: Uuid, add: impl FnOnce(&mut Work)) {
@@ -180,17 +165,49 @@ impl Writer {
         lane.work.lock().requests.extend(renewals);
     }
 
-    async fn write(&self, batch: Vec<(Request, Option<oneshot::Sender<Reply>>)>) {
+    async fn write(self: &Arc<Self>, batch: Batch) {
+        if let Some((batch, _)) = self.try_write(batch, LockWait::Brief).await {
+            tokio::spawn(self.clone().write_in_parts(batch));
+        }
+    }
+
+    /// Writes a batch, and sends its replies. Returns the batch instead if one of its rows has caused an error.
+    async fn try_write(&self, batch: Batch, wait: LockWait) -> Option<(Batch, Error)> {
         let awaited =
             batch.into_iter().filter(|(_, sender)| !sender.as_ref().is_some_and(|it| it.is_closed()));
         let (requests, senders): (Vec<_>, Vec<_>) = awaited.unzip();
         if requests.is_empty() {
-            return;
+            return None;
         }
-        let replies = self.storage.apply(&requests, self.retention).await.map_err(|error| error.to_string());
+        let replies = match self.storage.write(&requests, wait).await {
+            Err(error) if concerns_a_row(&error) => {
+                return Some((requests.into_iter().zip(senders).collect(), error));
+            }
+            replies => replies.map_err(|error| error.to_string()),
+        };
         for (index, sender) in senders.into_iter().enumerate() {
             let reply = replies.as_ref().map(|replies| replies[index].clone()).map_err(String::clone);
             let _ = sender.map(|sender| sender.send(reply));
+        }
+        None
+    }
+
+    /// Halves a batch until each part succeeds, or is one faulty row. A locked row is tried until [`TIMEOUT`].
+    async fn write_in_parts(self: Arc<Self>, batch: Batch) {
+        let (mut parts, deadline) = (VecDeque::from([batch]), Instant::now() + TIMEOUT);
+        while let Some(part) = parts.pop_front() {
+            let turn = self.side.acquire().await;
+            let Some((mut part, error)) = self.try_write(part, LockWait::Minimal).await else { continue };
+            drop(turn);
+            if part.len() > 1 {
+                let second = part.split_off(part.len() / 2);
+                parts.extend([part, second]);
+            } else if is_lock_timeout(&error) && Instant::now() < deadline {
+                sleep(LOCKED_PAUSE / (1 + parts.len() as u32)).await;
+                parts.push_back(part);
+            } else if let Some((_, Some(sender))) = part.pop() {
+                let _ = sender.send(Err(error.to_string()));
+            }
         }
     }
 
@@ -199,7 +216,7 @@ impl Writer {
         if swept_at.is_none_or(|at| at.elapsed() >= SWEEP_INTERVAL) {
             let writer = self.clone();
             tokio::spawn(async move {
-                writer.storage.sweep().await;
+                writer.storage.tidy().await;
                 *swept_at = Some(Instant::now());
             });
         }
@@ -251,39 +268,6 @@ impl Drop for Task {
             let mut work = writer.lanes[self.lane].work.lock();
             work.has_task = false;
             work.requests.clear();
-        }
-    }
-}
-
-impl Run {
-    pub(super) fn reporter(&self) -> Reporter {
-        Reporter { run: self.key.1, progress: self.state.lock().progress }
-    }
-
-    /// Returns `true`, and records a renewal, if the lease is due for one or the progress has changed.
-    fn take_renewal(&self) -> bool {
-        let mut state = self.state.lock();
-        let is_due = state.renewed.is_none_or(|(at, progress)| {
-            let age = at.elapsed();
-            age >= self.writer.lease / 3 || progress != state.progress
-        });
-        if is_due {
-            state.renewed = Some((Instant::now(), state.progress));
-        }
-        is_due
-    }
-
-    fn renewal(&self, lease: i64) -> Request {
-        Request { id: self.key.0, names: None, change: Change::Renew { by: self.reporter(), lease } }
-    }
-}
-
-impl Drop for Run {
-    /// Ends the lease of a run that was aborted or has lost its delivery.
-    fn drop(&mut self) {
-        if !self.has_ended.load(Relaxed) {
-            let release = self.renewal(0);
-            self.writer.add(self.key.0, |work| work.requests.push_back((release, None)));
         }
     }
 }

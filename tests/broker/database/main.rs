@@ -71,6 +71,7 @@ mod outbox;
 mod once;
 mod renames;
 mod unique;
+mod unique_endings;
 mod scopes;
 mod stores;
 mod relays;

@@ -47,11 +47,17 @@ const WRITTEN_AT: i64 = 1_798_276_986_507;
 const STUCK: Duration = Duration::from_secs(100);
 
 /// Returns the script of version 1 as users have it, and the present scripts of all versions.
-pub(crate) fn scripts<DB: Db>() -> [&'static str; 4] {
+pub(crate) fn scripts<DB: Db>() -> [&'static str; 5] {
     match DB::KIND {
-        "postgres" => [POSTGRES, Schema::postgres(), Schema::postgres_v2(), Schema::postgres_v3()],
-        "sqlite" => [SQLITE, Schema::sqlite(), Schema::sqlite_v2(), Schema::sqlite_v3()],
-        _ => [MYSQL, Schema::mysql(), Schema::mysql_v2(), Schema::mysql_v3()],
+        "postgres" => [
+            POSTGRES,
+            Schema::postgres(),
+            Schema::postgres_v2(),
+            Schema::postgres_v3(),
+            Schema::postgres_v4(),
+        ],
+        "sqlite" => [SQLITE, Schema::sqlite(), Schema::sqlite_v2(), Schema::sqlite_v3(), Schema::sqlite_v4()],
+        _ => [MYSQL, Schema::mysql(), Schema::mysql_v2(), Schema::mysql_v3(), Schema::mysql_v4()],
     }
 }
 
@@ -158,7 +164,7 @@ async fn check_features<DB: Db>(store: &Store<DB>, order: usize) {
     assert_eq!(run(store, once.key(|job: &Order| job.0), &jobs).await, [ran]);
 }
 
-/// Checks that the tables have the columns of versions 2 and 3, and that all versions are recorded.
+/// Checks that the tables have the columns of later versions, and that all versions are recorded.
 pub(crate) async fn check_migrated<DB: Db>(store: &Store<DB>) {
     let mut tx = store.pool.begin().await.unwrap();
     let unique = Unique::key(0).debounce(HOUR, HOUR);
@@ -166,7 +172,7 @@ pub(crate) async fn check_migrated<DB: Db>(store: &Store<DB>) {
     Group::of(&[Order(0)]).enqueue(&Outbox::new(), &mut tx).await.unwrap();
     tx.rollback().await.unwrap();
     let versions = store.sql("select concat(version, '') from queuey_schema order by version").await;
-    assert_eq!(versions, ["1", "2", "3"]);
+    assert_eq!(versions, ["1", "2", "3", "4"]);
 }
 
 async fn concurrent_and_repeated_migrations_keep_all_rows_keys_and_marks<DB: Db>(store: Store<DB>) {
@@ -185,12 +191,12 @@ async fn concurrent_and_repeated_migrations_keep_all_rows_keys_and_marks<DB: Db>
 }
 
 async fn the_scripts_keep_all_rows_keys_and_marks<DB: Db>(store: Store<DB>) {
-    let [released, first, second, third] = scripts::<DB>();
+    let [released, first, second, third, fourth] = scripts::<DB>();
     assert_eq!(first, released, "migration tools compare checksums");
     restore(&store).await;
     let before = dump(&store).await;
     // An earlier release runs its script at each start.
-    for script in [first, second, third, released] {
+    for script in [first, second, third, fourth, released] {
         store.sql(&format!("begin;\n{script}commit")).await;
     }
     check_migrated(&store).await;
@@ -345,6 +351,7 @@ async fn the_script_finishes_beside_transactions_that_use_the_outbox_first() {
     restore(&store).await;
     write_during(&store, &[true; 8], async { drop(store.sql(Schema::postgres_v2()).await) }).await;
     write_during(&store, &[true; 8], async { drop(store.sql(Schema::postgres_v3()).await) }).await;
+    write_during(&store, &[true; 8], async { drop(store.sql(Schema::postgres_v4()).await) }).await;
     check_migrated(&store).await;
 }
 

@@ -1,17 +1,19 @@
 //! A store passes its layers and its health to its own workers, and leaves other stores alone.
 
 use queuey::{BuildError, CheckState, WorkerHandle, prelude::*};
-use queuey_broker_tests::until;
-use queuey_sqlx::{Error, Relay, Result, Unique, UniqueJob};
+use queuey_broker_tests::{Admin, Proxy, Running, eventually, shared_broker, until};
+use queuey_sqlx::{Error, JobFilter, Relay, Result, Unique, UniqueJob};
 
 use crate::{
     jobs::{MOMENT, Order, Work, memory, worker},
-    test_database::{Db, Store},
+    test_database::{Db, Store, connect},
+    tracked_application::{Export, Shop, broker, link},
 };
 
 on_each_database!(shared:
     a_relays_failure_shows_in_workers_on_other_connections,
     two_stores_leave_each_others_workers_alone,
+    the_builder_gives_all_parts_its_scope_and_the_producer_its_tracker,
 );
 
 type Application<DB> = queuey_sqlx::Store<Work, DB>;
@@ -55,4 +57,68 @@ async fn two_stores_leave_each_others_workers_alone<DB: Db>(database: Store<DB>)
     assert!(matches!(enqueue(&second).await, Err(Error::MissingLayer { job: "order" })));
     let Err(queuey::Error::Build(errors)) = without_layer(one).await else { panic!("the worker was built") };
     assert!(matches!(errors[..], [BuildError::MissingLayer { job: "order", .. }]));
+}
+
+async fn the_builder_gives_all_parts_its_scope_and_the_producer_its_tracker<DB: Db>(database: Store<DB>) {
+    let id = uuid::Uuid::from_u128(7);
+    for (number, scope) in [(0, "staging"), (1, "test")] {
+        let builder =
+            queuey_sqlx::Store::<Shop, DB>::builder(database.pool.clone(), broker().await).scope(scope);
+        let store = builder.relay(|relay| relay.poll_interval(MOMENT)).start().await.unwrap();
+        store.producer.enqueue_with(&Export(number), EnqueueOptions::now().job_id(id)).await.unwrap();
+        let mut tx = store.pool.begin().await.unwrap();
+        store
+            .outbox
+            .enqueue_unique(&mut tx, &Export(number), Unique::key(1).for_(MOMENT * 100_000))
+            .await
+            .unwrap();
+        tx.commit().await.unwrap();
+        assert_eq!(store.tracker.list::<Export>(JobFilter::new()).await.unwrap().jobs.len(), 2);
+        let handler = FnHandler::<Export, _>::answering(async |job, _| Ok(link(job.0)));
+        Running::start(store.worker().queues(&[Shop::Work]).handler(handler)).await.until_ended(2).await;
+        assert_eq!(store.tracker.status::<Export>(id).await.unwrap().unwrap().answer, Some(link(number)));
+        store.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn a_store_enqueues_before_its_broker_is_up() {
+    let (database, url) = (Store::<sqlx::Sqlite>::shared().await, shared_broker());
+    let (proxy, admin) = (Proxy::start(&url).await, Admin::new(&url));
+    proxy.refuse_new().await;
+    let options = queuey::RabbitMqOptions::default().retry_first_connect(true);
+    let backend = Arc::new(queuey::RabbitMqBackend::with_options(proxy.url(), options).await.unwrap());
+    let store =
+        Application::builder(database.pool.clone(), backend).wait_for_broker(false).start().await.unwrap();
+    let mut tx = store.pool.begin().await.unwrap();
+    store.outbox.enqueue(&mut tx, &Order(1)).await.unwrap();
+    tx.commit().await.unwrap();
+    proxy.accept_new().await;
+    eventually("the row is published", async || database.count("queuey_outbox").await == 0).await;
+    store.stop().await;
+    assert_eq!(admin.ready(Work.name()).await, 1);
+    admin.delete_all(Work.name(), &[]).await;
+}
+
+#[tokio::test]
+async fn a_store_behind_a_pooler_leaves_no_listener_on_its_connections() {
+    let database = Store::<sqlx::Postgres>::shared().await;
+    let pool = connect::<sqlx::Postgres>(&format!("{}&port=6432&statement-cache-capacity=0", database.url));
+    let builder = queuey_sqlx::Store::<Shop, _>::builder(pool, broker().await);
+    let store = builder.relay(|relay| relay.listen(false).poll_interval(MOMENT)).start().await.unwrap();
+    let mut tx = store.pool.begin().await.unwrap();
+    store.outbox.enqueue_many(&mut tx, &[0, 1, 2].map(Export)).await.unwrap();
+    tx.commit().await.unwrap();
+    let handler = FnHandler::<Export, _>::answering(async |job, _| Ok(link(job.0)));
+    Running::start(store.worker().queues(&[Shop::Work]).handler(handler)).await.until_ended(3).await;
+    assert_eq!(store.tracker.list::<Export>(JobFilter::new()).await.unwrap().jobs.len(), 3);
+    // The open transactions take all of the pooler's sessions.
+    let sessions = futures_util::future::try_join_all([(); 4].map(|()| store.pool.begin())).await.unwrap();
+    for mut session in sessions {
+        assert_eq!(
+            sqlx::Postgres::run(&mut session, "select pg_listening_channels()").await.unwrap(),
+            [""; 0]
+        );
+    }
+    store.stop().await;
 }

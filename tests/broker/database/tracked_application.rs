@@ -4,7 +4,9 @@ use std::{ops::Deref, time::Duration};
 
 use queuey::{Envelope, prelude::*};
 use queuey_broker_tests::{Running, eventually, until};
-use queuey_sqlx::{Group, GroupStatus, JobState, Outbox, Progress, Relay, RelayHandle, Status, Tracker};
+use queuey_sqlx::{
+    Group, GroupStatus, JobState, Outbox, Progress, Relay, RelayHandle, Status, Tracker, Unique, UniqueJob,
+};
 use tokio::{
     sync::{mpsc, oneshot},
     time::timeout,
@@ -87,6 +89,21 @@ impl<DB: Db> Site<DB> {
     pub(crate) async fn export(&self, number: u64) -> Envelope {
         self.producer.enqueue(&Export(number)).await.unwrap();
         self.backend.pending(Shop::Work).pop().unwrap()
+    }
+
+    /// Enqueues a unique job. Only this site's workers then need `Once`.
+    pub(crate) async fn enqueue_keyed<J: Job<Queue = Shop>>(
+        &self,
+        job: &J,
+        key: Unique,
+        options: EnqueueOptions,
+    ) -> UniqueJob {
+        let store =
+            queuey_sqlx::Store::<Shop, DB>::without_relay(self.pool.clone(), self.backend.clone()).await;
+        let mut tx = self.pool.begin().await.unwrap();
+        let job = store.unwrap().outbox.enqueue_unique_with(&mut tx, job, key, options).await.unwrap();
+        tx.commit().await.unwrap();
+        job
     }
 
     pub(crate) async fn status(&self, id: Uuid) -> Status<Link> {

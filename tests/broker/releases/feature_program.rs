@@ -10,8 +10,8 @@ use std::{
 };
 
 use queuey::{BoxError, prelude::*};
-use queuey_sqlx::{Group, Progress, Store};
-use sqlx::{PgPool, Postgres};
+use queuey_sqlx::{Database, Group, Progress, Store};
+use sqlx::Pool;
 use tokio::{runtime::Builder, task::spawn_blocking};
 
 use crate::program::{Book, FIRST_JOB, LEDGER, PROCESS, QUEUE, book, record, variable};
@@ -22,7 +22,7 @@ pub(crate) const EVENTS: &str = "visit";
 pub(crate) const TRACKED: &str = "report";
 pub(crate) const SCHEDULED: &str = "sweep";
 
-/// Environment variable with the URL of the PostgreSQL database.
+/// Environment variable with the URL of the database.
 pub(crate) const DATABASE: &str = "QUEUEY_TEST_STORE";
 
 /// Delay of a delayed job and of a retry, and the `expires_after` of a job that expires.
@@ -132,7 +132,7 @@ async fn report(job: Report, ctx: JobContext) -> Result<String, JobError> {
     }
 }
 
-async fn summarize(store: Store<Shop, Postgres>, _: Summary, ctx: JobContext) -> JobResult {
+async fn summarize<DB: Database>(store: Store<Shop, DB>, _: Summary, ctx: JobContext) -> JobResult {
     let group = ctx.group().expect("a follow-up has a group");
     let (mut answers, mut line) = (store.tracker.answers::<Report>(group), format!("followed {group}"));
     while let Some((_, answer)) = answers.next().await? {
@@ -150,7 +150,7 @@ async fn sweep(_: Sweep, ctx: JobContext) -> JobResult {
     Ok(())
 }
 
-async fn work() -> Result<(), BoxError> {
+async fn work<DB: Database>() -> Result<(), BoxError> {
     let backend = queuey::connect(&variable("AMQP_URL")).await?;
     let closed = spawn_blocking(|| io::read_to_string(io::stdin()));
     let (builder, mut store) = (Worker::<Shop>::builder(backend.clone()), None);
@@ -159,7 +159,7 @@ async fn work() -> Result<(), BoxError> {
         Some(EVENTS) => builder.handler(FnHandler::<Visit, _>::new(visit)),
         Some(SCHEDULED) => builder.handler(FnHandler::<Sweep, _>::new(sweep)),
         _ => {
-            let pool = PgPool::connect(&variable(DATABASE)).await?;
+            let pool = Pool::<DB>::connect(&variable(DATABASE)).await?;
             let store = store.insert(Store::<Shop, _>::start(pool, backend).await?);
             let builder = store.worker().handler(FnHandler::<Report, _>::answering(report));
             builder.handler(FnHandler::<Summary, _>::with(store.clone(), summarize))
@@ -173,8 +173,8 @@ async fn work() -> Result<(), BoxError> {
 }
 
 /// Runs each line of the standard input as a command: `read`, or a kind of job to enqueue.
-async fn serve_commands() -> Result<(), BoxError> {
-    let pool = PgPool::connect(&variable(DATABASE)).await?;
+async fn serve_commands<DB: Database>() -> Result<(), BoxError> {
+    let pool = Pool::<DB>::connect(&variable(DATABASE)).await?;
     let store = Store::without_relay(pool, queuey::connect(&variable("AMQP_URL")).await?).await?;
     while let Some(command) = spawn_blocking(|| io::stdin().lines().next()).await?.transpose()? {
         match command.as_str() {
@@ -187,7 +187,7 @@ async fn serve_commands() -> Result<(), BoxError> {
 }
 
 /// Returns the id of the job or of the group.
-async fn enqueue(store: &Store<Shop, Postgres>, kind: &str) -> Result<String, BoxError> {
+async fn enqueue<DB: Database>(store: &Store<Shop, DB>, kind: &str) -> Result<String, BoxError> {
     // A saved due time has whole milliseconds.
     let delayed = Report::NotBefore(SystemTime::now() + DELAY - Duration::from_millis(2));
     let (job, options) = match kind {
@@ -208,7 +208,7 @@ async fn enqueue(store: &Store<Shop, Postgres>, kind: &str) -> Result<String, Bo
 }
 
 /// Waits for the end of each job and group of the ledger, and records its status.
-async fn read_statuses(store: &Store<Shop, Postgres>) -> Result<(), BoxError> {
+async fn read_statuses<DB: Database>(store: &Store<Shop, DB>) -> Result<(), BoxError> {
     for line in fs::read_to_string(variable(LEDGER))?.lines() {
         let [_, _, "enqueued", kind, id] = Vec::from_iter(line.split(' '))[..] else { continue };
         let status = if kind == "group" {
@@ -225,11 +225,18 @@ async fn read_statuses(store: &Store<Shop, Postgres>) -> Result<(), BoxError> {
     Ok(())
 }
 
+async fn run<DB: Database>() -> Result<(), BoxError> {
+    if env::var_os(FIRST_JOB).is_some() { serve_commands::<DB>().await } else { work::<DB>().await }
+}
+
 pub(crate) fn main() {
     tracing_subscriber::fmt().with_ansi(false).with_writer(io::stderr).init();
     let runtime = Builder::new_current_thread().enable_all().build().expect("a runtime");
-    let is_client = env::var_os(FIRST_JOB).is_some();
-    let result = if is_client { runtime.block_on(serve_commands()) } else { runtime.block_on(work()) };
+    let result = match env::var(DATABASE).unwrap_or_default().split(':').next() {
+        Some("sqlite") => runtime.block_on(run::<sqlx::Sqlite>()),
+        Some("mysql") => runtime.block_on(run::<sqlx::MySql>()),
+        _ => runtime.block_on(run::<sqlx::Postgres>()),
+    };
     // After an error, a thread still waits for the standard input.
     runtime.shutdown_background();
     result.expect("the program runs to its end");

@@ -12,6 +12,7 @@ use crate::{
     earlier::build_against,
     feature_program::{self, DELAY, EVENTS, KEYED_EVENTS, SCHEDULED, TRACKED},
     program::KEYS,
+    sql_program::Db,
     with_fleet_of,
 };
 
@@ -49,8 +50,23 @@ async fn a_deploy_and_a_rollback_run_keyed_events_in_order() {
 }
 
 #[tokio::test]
-async fn both_releases_read_the_right_status_of_each_tracked_job_after_a_deploy_and_a_rollback() {
-    with_fleet_of(&PROGRAM, TRACKED, async |fleet| run_tracked_jobs(fleet).await).await;
+async fn both_releases_read_the_right_statuses_after_a_deploy_and_a_rollback_on_postgres() {
+    let name = format!("postgres.{TRACKED}");
+    with_fleet_of(&PROGRAM, &name, async |fleet| run_tracked_jobs::<sqlx::Postgres>(fleet, "postgres").await)
+        .await;
+}
+
+#[tokio::test]
+async fn both_releases_read_the_right_statuses_after_a_deploy_and_a_rollback_on_mysql() {
+    let name = format!("mysql.{TRACKED}");
+    with_fleet_of(&PROGRAM, &name, async |fleet| run_tracked_jobs::<sqlx::MySql>(fleet, "mysql").await).await;
+}
+
+#[tokio::test]
+async fn both_releases_read_the_right_statuses_after_a_deploy_and_a_rollback_on_sqlite() {
+    let name = format!("sqlite.{TRACKED}");
+    with_fleet_of(&PROGRAM, &name, async |fleet| run_tracked_jobs::<sqlx::Sqlite>(fleet, "sqlite").await)
+        .await;
 }
 
 #[tokio::test]
@@ -105,12 +121,15 @@ async fn publish_events(admin: &Admin, exchange: &str, is_done: &Cell<bool>) -> 
     number
 }
 
-async fn run_tracked_jobs(fleet: &Fleet) {
-    let server = DatabaseServer::start("postgres");
-    let pool = sqlx::PgPool::connect(&server.url("")).await.unwrap();
-    sqlx::raw_sql("create database shop").execute(&pool).await.unwrap();
-    fleet.database.replace(Some(server.url("shop")));
-    // The earlier release creates the tables.
+async fn run_tracked_jobs<DB: Db>(fleet: &Fleet, kind: &str) {
+    let server = (kind != "sqlite").then(|| DatabaseServer::start(kind));
+    let file = format!("sqlite://{}/data?mode=rwc", fleet.folder.display());
+    let url = |name| server.as_ref().map_or(file.clone(), |server| server.url(name));
+    let setup = if server.is_some() { "create database shop" } else { "pragma journal_mode = wal" };
+    let pool = sqlx::Pool::<DB>::connect(&url("")).await.unwrap();
+    DB::run(&mut pool.acquire().await.unwrap(), setup).await.unwrap();
+    fleet.database.replace(Some(url("shop")));
+    // The earlier release creates the tables, and the next process migrates them.
     let old_client = fleet.spawn(Old, Some(0));
     command(fleet, &old_client, "read").await;
     let (clients, mut workers) = ([old_client, fleet.spawn(New, Some(0))], Vec::new());

@@ -63,7 +63,7 @@ pub(crate) enum Rule {
     Finally,
     /// A job that has never started is dropped after its `expires_after`.
     Expiry,
-    /// A rule of a feature, or a known fault that breaks one.
+    /// A rule of a feature.
     #[allow(dead_code, reason = "only a scenario in memory has features")]
     Feature(&'static str),
 }

@@ -28,7 +28,9 @@ impl Layer for BeforeOnce {
         recorder.record(Event::Sql(SqlEvent::Entered { job, worker }));
         let result = ENTRY.scope(entry, next.run(ctx.clone())).await;
         // A discard that ends a chain gets no mark.
-        let is_marked = |error: &JobError| error.kind() == JobErrorKind::Discard && !ctx.has_next_job();
+        let is_marked = |error: &JobError| {
+            error.kind() == JobErrorKind::Discard && !error.is_cancelled() && !ctx.has_next_job()
+        };
         if let Some(job) = job.filter(|_| result.as_ref().err().is_none_or(is_marked)) {
             let (replays, is_cancelled) = (ctx.replays, ctx.cancelled().now_or_never().is_some());
             recorder.record(Event::Sql(SqlEvent::Marked { job, worker, replays, is_cancelled }));

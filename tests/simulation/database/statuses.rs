@@ -1,7 +1,7 @@
 //! The follow-ups of groups, and the stored statuses at the end of a scenario.
 
 use queuey::{Envelope, prelude::*, status::GroupStatus};
-use queuey_sqlx::Tracker;
+use queuey_sqlx::{JobFilter, Tracker};
 
 use super::Db;
 use crate::{
@@ -41,9 +41,20 @@ pub(super) fn dead_follow_up(job: &Envelope) -> Option<StatusEvent> {
 
 /// Reads the statuses of all jobs and groups of a history, including the untracked and the uncommitted ones.
 pub(super) async fn read<DB: Db>(tracker: Tracker<DB>, history: &History) -> Vec<StatusEvent> {
-    let mut all = Vec::new();
+    let (mut all, mut listed, mut filter) = (Vec::new(), Vec::new(), Some(JobFilter::new().limit(25)));
+    while let Some(unread) = filter {
+        let page = tracker.raw_list(unread.clone()).await.unwrap();
+        listed.extend(page.jobs.iter().map(|job| job.id));
+        filter = page.next.map(|next| unread.after(next));
+    }
     for job in 0..history.jobs.len() {
-        let Some(status) = tracker.raw_status(job_id(job)).await.unwrap() else { continue };
+        let status = tracker.raw_status(job_id(job)).await.unwrap();
+        assert_eq!(
+            listed.iter().filter(|id| **id == job_id(job)).count(),
+            status.iter().count(),
+            "job {job}"
+        );
+        let Some(status) = status else { continue };
         let (state, runs, group) = (status.state.as_str(), status.runs as usize, status.group);
         let answer = status.answer.map(|answer| answer.get().parse().unwrap());
         all.push(StatusEvent::Stored { job, status: StoredJob { state, runs, answer, group } });

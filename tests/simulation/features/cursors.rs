@@ -4,10 +4,7 @@ use queuey::Chain;
 use queuey_sqlx::Progress;
 
 use super::prelude::*;
-use crate::{
-    database::{Db, query},
-    known_faults::{CHAIN_CURSOR, ROLLED_BACK_CURSOR},
-};
+use crate::database::{Db, query};
 
 const ONCE: &str = "each page commits exactly once";
 const EXPORT: &str = "export";
@@ -25,7 +22,7 @@ const ODD_PAGE: u64 = 2;
 struct Cursors {
     at_ms: u64,
     fails_once: bool,
-    /// True if each run rolls one page back, and continues at its cursor.
+    /// True if the job rolls one page back, and continues at its cursor.
     rolls_back: bool,
     /// True if the job begins a chain, whose enqueue is repeated.
     is_chain: bool,
@@ -96,11 +93,8 @@ impl Feature for Cursors {
         for (job, page) in
             view.jobs(EXPORT).into_iter().flat_map(|job| (0..PAGES).map(move |page| (job, page)))
         {
-            match job.notes.iter().filter(|note| **note == (PAGE, page)).count() {
-                1 => {}
-                0 if self.rolls_back && page == ODD_PAGE => view.report(ROLLED_BACK_CURSOR, &[job]),
-                2.. if self.is_chain => view.report(CHAIN_CURSOR, &[job]),
-                _ => view.report(ONCE, &[job]),
+            if job.notes.iter().filter(|note| **note == (PAGE, page)).count() != 1 {
+                view.report(ONCE, &[job]);
             }
         }
     }
@@ -116,7 +110,7 @@ impl Cursors {
             let mut tx = host.pool.as_ref().unwrap().begin().await?;
             sqlx::Sqlite::run(&mut tx, &format!("insert into pages values ('{page}')")).await?;
             progress.save_in(&mut tx, &(page + 1)).await?;
-            let rolls_back = page == ODD_PAGE && std::mem::take(&mut self.rolls_back);
+            let rolls_back = page == ODD_PAGE && ctx.deferrals == 0 && std::mem::take(&mut self.rolls_back);
             if rolls_back { tx.rollback().await } else { tx.commit().await }?;
             wait(500).await;
             host.program.is_frozen.wait_for(|is_frozen| !is_frozen).await;

@@ -7,7 +7,6 @@ use uuid::Uuid;
 
 use super::prelude::*;
 use crate::{
-    known_faults::{CANCELLED_MARK, FORGOTTEN_GROUP, REPEATED_NAME, REPLAYED_MEMBER},
     scenario::Release,
     side::{LOST, OPEN},
 };
@@ -46,6 +45,8 @@ enum Course {
     CancelledEarly,
     /// A member dies, and is replayed after the group's cancellation.
     Replayed,
+    /// A member dies, and is waived.
+    Waived,
 }
 
 side_job!(Member in Queue {
@@ -64,6 +65,7 @@ pub(super) fn generate(random: &mut Rng, _: &Scenario) -> Rc<dyn Feature> {
         Course::Resubmitted { after_ms: pick(random, &[0, 600]) },
         Course::CancelledEarly,
         Course::Replayed,
+        Course::Waived,
     ];
     Rc::new(Imports { at_ms: start_time(random), has_keys: random.bool(), course: pick(random, &courses) })
 }
@@ -105,6 +107,12 @@ impl Feature for Imports {
                     cancel(stage, &tracker.retention(Duration::from_secs(1)), group, &members).await;
                     wait(14_000).await;
                 }
+                Course::Waived => {
+                    stage.wait_for_jobs(&[MEMBER]).await;
+                    wait(1_000).await;
+                    tracker.waive(members[0].id()).await.unwrap();
+                    stage.jobs.excuse(members[0]);
+                }
                 Course::Replayed => {
                     stage.wait_for_jobs(&[MEMBER]).await;
                     wait(1_000).await;
@@ -123,22 +131,16 @@ impl Feature for Imports {
         let (members, added) = (view.jobs(MEMBER), view.jobs(ADDED));
         for job in &members {
             let cancelled = job.note(CANCELLED_AT).unwrap_or(OPEN);
-            let Some(run) = job.runs.iter().find(|run| run.start > cancelled + LAYERS_MS || run.replays > 0)
-            else {
-                continue;
-            };
-            let known = if self.course == Course::CancelledEarly { FORGOTTEN_GROUP } else { CANCELLED };
-            view.report(if run.replays > 0 { REPLAYED_MEMBER } else { known }, &[job]);
+            if job.runs.iter().any(|run| run.start > cancelled + LAYERS_MS || run.replays > 0) {
+                view.report(CANCELLED, &[job]);
+            }
         }
-        for job in added.iter().filter(|job| !job.has_succeeded()) {
-            let is_known = self.course == Course::Grows { shares_name: true } && job.outcomes.is_empty();
-            view.report(if is_known { REPEATED_NAME } else { LOST }, &[job]);
-        }
+        added.iter().filter(|job| !job.has_succeeded()).for_each(|job| view.report(LOST, &[job]));
         for (job, earlier) in view.jobs(RESUBMITTED).into_iter().zip(&members) {
             // A key is done if the first group has run it.
             let is_done = self.has_keys && earlier.has_succeeded();
             if !job.has_succeeded() && !is_done {
-                view.report(if self.has_keys { CANCELLED_MARK } else { LOST }, &[job, earlier]);
+                view.report(LOST, &[job, earlier]);
             }
         }
         for summary in view.jobs(SUMMARY).into_iter().filter(|job| job.is_promised) {
@@ -155,8 +157,8 @@ impl Imports {
         let grows = matches!(self.course, Course::Grows { .. });
         let delay = Duration::from_secs(if self.course == Course::CancelledEarly { 12 } else { 0 });
         for key in 0..MEMBERS {
-            let behavior =
-                if (self.course, key) == (Course::Replayed, 0) { Behavior::Fatal } else { Behavior::Succeed };
+            let dies = key == 0 && matches!(self.course, Course::Replayed | Course::Waived);
+            let behavior = if dies { Behavior::Fatal } else { Behavior::Succeed };
             let job = Payload { run_ms: 200, behavior, ..stage.add(role, Queue::Left, key) };
             group = group.job_with(&Member(job), job.with_id(EnqueueOptions::after(delay)));
             members.push(job);
@@ -164,7 +166,7 @@ impl Imports {
                 stage.add(ADDED, Queue::Left, key + MEMBERS);
             }
         }
-        if grows {
+        if grows || self.course == Course::Waived {
             group = group.then(&Summary(stage.add(SUMMARY, Queue::Left, 0)));
         }
         let mut tx = stage.pool().begin().await.unwrap();

@@ -10,7 +10,6 @@ use queuey::{
 use super::{TWO_APPLICATIONS, prelude::*};
 use crate::{
     history::Ending,
-    known_faults::{SHARED_MARK, SHARED_STATUS},
     side::{OTHER_WORKER, OtherQueue, SideRun},
 };
 
@@ -202,15 +201,9 @@ impl Subscriptions {
         };
         let has_expired =
             |job: &SideJob| self.expires && job.outcomes.iter().any(|(.., outcome)| *outcome == "expired");
-        if has_run(job, is_other) || (!is_other && has_expired(job)) {
-            return;
+        if !has_run(job, is_other) && (is_other || !has_expired(job)) {
+            view.report(RUNS, &[job]);
         }
-        let rule = match job.note(ID) {
-            Some(_) if self.is_tracked && self.is_shared => SHARED_STATUS,
-            Some(_) if view.scenario.outbox.is_some() && has_run(job, !is_other) => SHARED_MARK,
-            _ => RUNS,
-        };
-        view.report(rule, &[job]);
     }
 
     fn check_age(&self, view: &View<'_>, job: &SideJob) {

@@ -3,12 +3,10 @@
 use queuey_sqlx::{Outbox, Unique, UniqueJob};
 
 use super::{TWO_APPLICATIONS, prelude::*};
-use crate::{
-    known_faults::{CANCELLED_HOLDER, EXPIRED_HOLDER},
-    side::{OPEN, OtherQueue},
-};
+use crate::side::{OPEN, OtherQueue};
 
 const PROMISE: &str = "the holder of a key runs if a unique enqueue has returned it";
+const REPLACED: &str = "a job runs in place of the unstarted job that it replaces";
 const APART: &str = "two applications don't share a unique key";
 
 const HOLDER: &str = "holder";
@@ -36,6 +34,7 @@ enum End {
     CancelledById,
     CancelledByTag,
     Expires,
+    Replaced,
 }
 
 side_job!(Poll in Queue {
@@ -49,11 +48,11 @@ side_job!(OtherPoll in OtherQueue {
 });
 
 pub(super) fn generate(random: &mut Rng, scenario: &Scenario) -> Rc<dyn Feature> {
-    let ends = [End::Waits, End::Expires, End::CancelledById, End::CancelledByTag];
-    let end = pick(random, &ends[..if scenario.queue.has_control { 4 } else { 2 }]);
+    let ends = [End::Waits, End::Expires, End::Replaced, End::CancelledById, End::CancelledByTag];
+    let end = pick(random, &ends[..if scenario.queue.has_control { 5 } else { 3 }]);
     Rc::new(UniqueKeys {
         at_ms: start_time(random),
-        is_until_started: random.bool(),
+        is_until_started: random.bool() || end == End::Replaced,
         end,
         is_shared: random.bool(),
     })
@@ -89,6 +88,7 @@ impl Feature for UniqueKeys {
             }
             match self.end {
                 End::Waits | End::Expires => wait(200).await,
+                End::Replaced => wait(self.at_ms % 3 * 1_200).await,
                 End::CancelledById => stage.producer.cancel(holder.id()).await.unwrap(),
                 End::CancelledByTag => stage.producer.cancel_tag(TAG).await.unwrap(),
             }
@@ -98,9 +98,13 @@ impl Feature for UniqueKeys {
             self.enqueue(stage, SECOND, Poll, EnqueueOptions::now()).await;
             stage
                 .wait_for_each(&[HOLDER, SECOND, FOREIGN], |job| {
-                    job.finished() != OPEN || job.note(EXISTS).is_some()
+                    let is_replaced = self.end == End::Replaced && job.role == HOLDER;
+                    job.finished() != OPEN || job.note(EXISTS).is_some() || is_replaced
                 })
                 .await;
+            if self.end == End::Replaced {
+                wait(5_000).await;
+            }
         })
     }
 
@@ -110,14 +114,12 @@ impl Feature for UniqueKeys {
             view.report(APART, &[job]);
         }
         let ([holder], [second]) = (&*view.jobs(HOLDER), &*view.jobs(SECOND)) else { return };
+        if self.end == End::Replaced && (second.note(EXISTS).is_some() || !holder.runs.is_empty()) {
+            view.report(REPLACED, &[holder, second]);
+        }
         let from = second.note(EXISTS).map(|at| if self.is_until_started { at } else { 0 });
         if from.is_some_and(|from| holder.runs.iter().all(|run| run.start < from)) {
-            let rule = match self.end {
-                End::Expires if holder.first_outcome(&["expired"]) != OPEN => EXPIRED_HOLDER,
-                _ if self.is_cancelled() && holder.runs.is_empty() => CANCELLED_HOLDER,
-                _ => PROMISE,
-            };
-            view.report(rule, &[holder, second]);
+            view.report(PROMISE, &[holder, second]);
         }
     }
 }
@@ -138,6 +140,7 @@ impl UniqueKeys {
         let (job, key) = (stage.add(role, Queue::Left, 0), Unique::key("poll"));
         let (outbox, unique) =
             (Outbox::<J::Queue>::new(), if self.is_until_started { key.until_started() } else { key });
+        let unique = if self.end == End::Replaced { unique.replace() } else { unique };
         let result = outbox.enqueue_unique_with(&mut tx, &wrap(job), unique, job.with_id(options)).await;
         if let UniqueJob::Exists(_) = result.unwrap() {
             stage.jobs.note(job, EXISTS, stage.now());
@@ -158,4 +161,6 @@ fn each_rule_can_fail() {
         forged::broken(&plan, &[holder().ran(10_000), refused(SECOND), refused(FOREIGN)]),
         [APART, PROMISE]
     );
+    let both = [holder().ran(11_000), forged::job(SECOND, 0).ran(11_000)];
+    assert_eq!(forged::broken(&UniqueKeys { end: End::Replaced, ..plan }, &both), [REPLACED]);
 }

@@ -133,7 +133,7 @@ impl<'a> View<'a> {
         }
     }
 
-    /// Reports a broken rule or a known fault, with the jobs that show it.
+    /// Reports a broken rule, with the jobs that show it.
     pub(crate) fn report(&self, rule: &'static str, jobs: &[&SideJob]) {
         let (rule, mut violations) = (Rule::Feature(rule), self.violations.borrow_mut());
         if violations.iter().all(|other| other.rule != rule) {

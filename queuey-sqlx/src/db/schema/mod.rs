@@ -2,12 +2,12 @@
 
 /// The SQL that [`migrate`](crate::migrate) runs, for your own migration tool.
 ///
-/// Run the scripts in the order of their versions. Only tracked jobs and groups need version 3. A script never
+/// Run the scripts in the order of their versions. Only tracked jobs and groups need versions 3 and 4. A script never
 /// changes, and records its version in the table `queuey_schema`. The scripts of version 1 are safe to repeat while
 /// that table has its rows.
 ///
-/// The tables are `queuey_outbox`, `queuey_once` and `queuey_schema`, and from version 3 also `queuey_jobs`,
-/// `queuey_groups` and `queuey_cursors`.
+/// The tables are `queuey_outbox`, `queuey_once` and `queuey_schema`. Version 3 adds `queuey_jobs`, `queuey_groups`
+/// and `queuey_cursors`, and version 4 adds `queuey_tags`.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Schema;
@@ -58,5 +58,23 @@ impl Schema {
     /// Returns the script from version 2 to version 3 for MySQL and MariaDB.
     pub const fn mysql_v3() -> &'static str {
         include_str!("mysql_3.sql")
+    }
+
+    /// Returns the script from version 3 to version 4 for PostgreSQL.
+    pub const fn postgres_v4() -> &'static str {
+        include_str!("postgres_4.sql")
+    }
+
+    /// Returns the script from version 3 to version 4 for SQLite.
+    pub const fn sqlite_v4() -> &'static str {
+        include_str!("sqlite_4.sql")
+    }
+
+    /// Returns the script from version 3 to version 4 for MySQL and MariaDB.
+    ///
+    /// Writers wait behind the script while it waits for open transactions, so prefer [`migrate`](crate::migrate) on
+    /// a busy database.
+    pub const fn mysql_v4() -> &'static str {
+        concat!(include_str!("mysql_4_jobs.sql"), include_str!("mysql_4_tags.sql"))
     }
 }

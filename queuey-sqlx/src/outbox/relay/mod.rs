@@ -38,7 +38,7 @@ use crate::{
     },
     once::keys::delete_expired,
     outbox::rows::{self, Selection, label},
-    status::sweep::sweep,
+    status::Statuses,
 };
 use lanes::{Lanes, Place, Task};
 
@@ -71,6 +71,7 @@ pub struct Relay<DB: Database, B: Backend + ?Sized = dyn Backend> {
     batch_size: usize,
     poll_interval: Duration,
     retry_pause: Duration,
+    listens: bool,
     /// Confirmed rows whose delete has failed. The relay publishes nothing until they are deleted.
     undeleted: Arc<tokio::sync::Mutex<Vec<(i64, Uuid)>>>,
     scope: Arc<str>,
@@ -114,6 +115,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             batch_size: 500,
             poll_interval: second,
             retry_pause: second,
+            listens: true,
             undeleted: Arc::default(),
             scope: Arc::default(),
             sets: Vec::new(),
@@ -153,6 +155,12 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         Relay { retry_pause, ..self }
     }
 
+    /// Sets whether a commit wakes the relay on PostgreSQL, which takes a connection of its own for `LISTEN`. Turn it off
+    /// behind a pooler such as PgBouncer, which delivers no notifications and logs a warning for each. Default: `true`.
+    pub fn listen(self, listens: bool) -> Self {
+        Relay { listens, ..self }
+    }
+
     /// Starts the relay. It outlasts outages, and ends when it finds its pool or its backend closed.
     ///
     /// While it runs, the health of each worker and probe of the same backend has the check `outbox`.
@@ -174,7 +182,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             let side = |place| relay.run_side(place, &stopped);
             tokio::select! {
                 _ = async { tokio::join!(relay.run_main(&stopped), side(Place::Slow), side(Place::Failing)) } => {}
-                () = relay.listen() => {}
+                () = relay.wake_at_commits(), if relay.listens => {}
                 () = relay.watch(check) => {}
                 () = relay.delete_expired_keys() => {}
                 () = relay.sweep_statuses() => {}
@@ -291,7 +299,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         true
     }
 
-    async fn listen(&self) {
+    async fn wake_at_commits(&self) {
         loop {
             if let Err(error) = DB::listen(&self.pool, &self.state.wake[Place::Main as usize]).await {
                 warn!(%error, "the relay cannot listen for commits; polling until it can");
@@ -302,11 +310,11 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
 
     /// Applies the deadlines of groups, and deletes old statuses.
     async fn sweep_statuses(&self) {
-        let mut has_failed = false;
+        let (statuses, mut has_failed) = (Statuses::new(self.pool.clone()), false);
         loop {
             sleep(MAINTENANCE_INTERVAL.min(self.poll_interval.saturating_mul(10))).await;
             if matches!(within(TRANSACTION_TIMEOUT, has_status_tables(&self.pool)).await, Ok(true)) {
-                has_failed = sweep(&self.pool, has_failed).await;
+                has_failed = statuses.sweep(has_failed).await;
             }
         }
     }

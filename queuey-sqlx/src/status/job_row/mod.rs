@@ -7,39 +7,56 @@ use queuey_core::{
 };
 use uuid::Uuid;
 
+use crate::db::json::to_ascii;
+
 /// A time that never comes.
 pub(crate) const NEVER: i64 = i64::MAX;
 
 /// Time for which the row of an open job outlasts its due time. A purged job never ends.
-const OPEN_RETENTION_MS: i64 = 90 * 86_400_000;
+pub(super) const OPEN_RETENTION_MS: i64 = 90 * 86_400_000;
 
 /// Value of `replays` after an end that may not concern every copy of the job. Any start reopens such a row.
 const PROVISIONAL: i64 = -1;
 
-/// A row of `queuey_jobs`.
+/// Value of `due_at` while an earlier job of the chain is a dead letter.
+pub(super) const BLOCKED: i64 = -1;
+
+/// A row of `queuey_jobs`. A locked row lacks `job_id`, `tags`, `answer`, `successor` and `enqueued_at`, because no
+/// rule reads them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct JobRow {
     pub(crate) id: Uuid,
+    /// `None` if `id` is the job's id and starts with the time of the enqueue.
+    pub(crate) job_id: Option<Uuid>,
     pub(crate) group: Option<Uuid>,
-    /// Empty in a locked row, like `queue` and `answer`, because no rule reads them.
+    /// See [`owner_column`](super::identity::owner_column).
+    pub(crate) owner: String,
+    /// A list as JSON, or empty.
+    pub(crate) tags: String,
     pub(crate) job_type: String,
     pub(crate) queue: String,
-    /// Never `Interrupted` or `Overdue`, which only a reader derives.
+    /// Never `Interrupted`, `Overdue` or `Blocked`, which only a reader derives.
     pub(crate) state: JobState,
     /// A list of [`AttemptError`] as JSON, or empty.
     pub(crate) errors: String,
     /// JSON, or empty.
     pub(crate) answer: String,
+    /// The changed next job of a succeeded job of a chain as JSON, or `null`. Empty if that is unknown.
+    pub(crate) successor: String,
     /// Number of the newest run.
     pub(crate) run: i64,
     pub(crate) attempt: i64,
     /// Number of replays of the delivery that has last started or ended the job.
     pub(crate) replays: i64,
-    /// True if the job's group was cancelled while the job ran.
+    /// True if the job's group is known to be cancelled.
     pub(crate) is_cancelling: bool,
-    /// Due time of a waiting job, or the end of a running job's lease. Zero if unknown.
+    /// Due time of a waiting job, or the end of a running job's lease. Zero if unknown. A cancelled job keeps the
+    /// value until its delivery is settled.
     pub(crate) due_at: i64,
     pub(crate) progress: Option<Fraction>,
+    pub(crate) enqueued_at: i64,
+    /// Zero before the first start.
+    pub(crate) started_at: i64,
     pub(crate) updated_at: i64,
     pub(crate) expires_at: i64,
 }
@@ -62,30 +79,66 @@ pub(crate) enum Change {
     Renew { by: Reporter, lease: i64 },
     /// The job runs again after `delay`. A retry has the attempt that failed, and its error.
     Wait { by: Option<Reporter>, delay: i64, error: Option<(i64, String)> },
-    /// A delivery has a final outcome. `text` is the answer of a success, and otherwise the reason.
-    End { by: Option<Reporter>, state: JobState, attempt: i64, replays: i64, text: String },
-    /// A job that never started has expired, or has lost the earlier job of its chain.
+    /// A run has succeeded, with this answer and this [successor](JobRow::successor).
+    Succeed { by: Option<Reporter>, answer: String, successor: String },
+    /// A delivery has another final outcome.
+    End { by: Option<Reporter>, state: JobState, attempt: i64, replays: i64, reason: String },
+    /// A job that never started has expired, was removed, or has lost the earlier job of its chain.
     Lapse { state: JobState, reason: &'static str },
-    /// The job's id or its group was cancelled.
-    Cancel { of_group: bool },
+    /// An earlier job of the chain has become a dead letter, or its replay has succeeded.
+    Block { is_blocked: bool },
+    /// The job was cancelled, wherever its delivery is.
+    Cancel(Cause),
+    /// An operator counts a member as discarded.
+    Waive,
 }
 
-/// The reply to [`Change::Start`].
+/// The part of a job that was cancelled.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Cause {
+    Id,
+    /// Another copy of the job may be newer, or lack the tag.
+    Tag,
+    Group,
+}
+
+impl Change {
+    /// Returns `true` unless the change only adds a row, or comes from a run, which knows its row.
+    pub(crate) fn seeks_row(&self) -> bool {
+        match self {
+            Change::Enqueue { .. } | Change::Renew { .. } => false,
+            Change::Wait { by, .. } | Change::Succeed { by, .. } | Change::End { by, .. } => by.is_none(),
+            _ => true,
+        }
+    }
+}
+
+/// The reply to [`Change::Start`] or [`Change::Waive`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Admission {
-    /// The job runs with this number.
-    Run(i64),
+    /// The job runs with this row and this number.
+    Run(RunKey),
     /// Another copy of the job runs.
     Busy,
-    /// The job has ended in this state, with this last error.
+    /// The job has succeeded in this row, whose newest run has this number.
+    Succeeded(RunKey),
+    /// The job is cancelled, and so are the other members if `is_of_group`.
+    Cancelled {
+        is_of_group: bool,
+    },
+    /// The job is dead or discarded, with this last error.
     Ended(JobState, String),
+    Waived,
 }
+
+/// The id of a row, and the number of a run.
+pub(crate) type RunKey = (Uuid, i64);
 
 impl JobRow {
     /// Creates the row of a waiting job. `delay` is `None` for a later job of a chain.
     pub(crate) fn waiting(id: Uuid, group: Option<Uuid>, delay: Option<i64>, now: i64) -> Self {
         let due_at = delay.map_or(0, |delay| now.saturating_add(delay));
-        let mut row = JobRow { id, group, due_at, updated_at: now, ..JobRow::default() };
+        let mut row = JobRow { id, group, due_at, enqueued_at: now, updated_at: now, ..JobRow::default() };
         row.set_expiry(now, 0);
         row
     }
@@ -97,8 +150,8 @@ impl JobRow {
         match change {
             &Change::Start { attempt, replays, is_redelivery, lease } => {
                 admission = Some(self.admit(replays, is_redelivery, now));
-                if let Some(Admission::Run(run)) = admission {
-                    (self.state, self.due_at) = (JobState::Running, now + lease);
+                if let Some(Admission::Run((_, run))) = admission {
+                    (self.state, self.due_at, self.started_at) = (JobState::Running, now + lease, now);
                     (self.run, self.attempt, self.replays) = (run, attempt, replays);
                 }
             }
@@ -108,23 +161,40 @@ impl JobRow {
             Change::Wait { by, delay, error } if !self.state.is_final() && self.accept(by.as_ref(), now) => {
                 self.wait(now.saturating_add(*delay), by.is_some(), error.as_ref(), now);
             }
-            Change::End { by, state: JobState::Succeeded, text, .. } if self.state != JobState::Succeeded => {
+            Change::Succeed { by, answer, successor } if self.state != JobState::Succeeded => {
                 self.accept(by.as_ref(), now);
-                (self.state, self.answer) = (JobState::Succeeded, text.clone());
+                (self.state, self.answer, self.successor) =
+                    (JobState::Succeeded, answer.clone(), successor.clone());
             }
-            Change::End { by, state, attempt, replays, text } if self.may_end(by.as_ref(), *replays, now) => {
+            Change::End { state: JobState::Cancelled, replays, .. } if self.state == JobState::Cancelled => {
+                (self.due_at, self.replays) = (0, self.replays.max(*replays));
+            }
+            Change::End { by, state, attempt, replays, reason }
+                if self.may_end(by.as_ref(), *replays, now) =>
+            {
                 // A layer or an overlap may have discarded a duplicate of a job that continues.
                 let is_provisional = by.is_none() && *state == JobState::Discarded;
                 self.replays = if is_provisional { PROVISIONAL } else { *replays };
-                self.state = *state;
-                self.add_error(*attempt, text, now);
+                (self.state, self.due_at) = (*state, 0);
+                self.add_error(*attempt, reason, now);
             }
-            Change::End { by: Some(_), .. } if !self.state.is_final() => admission = Some(Admission::Busy),
+            Change::End { by: Some(_), .. } if !self.state.is_final() => {
+                admission = Some(Admission::Busy);
+            }
+            Change::Lapse { .. } if self.state == JobState::Cancelled => self.due_at = 0,
             Change::Lapse { state, reason } if self.run == 0 && !self.state.is_final() => {
-                (self.state, self.replays) = (*state, PROVISIONAL);
+                (self.state, self.replays, self.due_at) = (*state, PROVISIONAL, 0);
                 self.add_error(0, reason, now);
             }
-            Change::Cancel { of_group } if !self.state.is_final() => self.request_cancel(*of_group, now),
+            Change::Block { is_blocked } if self.state == JobState::Waiting && self.due_at <= 0 => {
+                self.due_at = if *is_blocked { BLOCKED } else { 0 };
+            }
+            Change::Cancel(cause) if !self.state.is_final() => self.request_cancel(*cause, now),
+            Change::Waive if self.may_be_waived(now) => {
+                (self.state, self.replays) = (JobState::Discarded, self.replays.max(0));
+                self.add_error(self.attempt, "the job was waived", now);
+                admission = Some(Admission::Waived);
+            }
             _ => {}
         }
         if *self != before {
@@ -139,6 +209,7 @@ impl JobRow {
         let is_overdue = self.due_at > 0 && now.saturating_sub(self.due_at) > overdue_after;
         match self.state {
             JobState::Running if self.due_at <= now => JobState::Interrupted,
+            JobState::Waiting if self.due_at == BLOCKED => JobState::Blocked,
             JobState::Waiting | JobState::Retrying if is_overdue => JobState::Overdue,
             state => state,
         }
@@ -148,19 +219,46 @@ impl JobRow {
         serde_json::from_str(&self.errors).unwrap_or_default()
     }
 
+    /// Returns `true` for the row of a job outside a group with which nothing has happened.
+    pub(crate) fn is_untouched(&self) -> bool {
+        self.state == JobState::Waiting && self.run == 0 && self.group.is_none()
+    }
+
+    /// Returns `true` if the change depends on whether the member's group is cancelled. The cancellation of a group
+    /// visits only its open members.
+    pub(crate) fn needs_its_group(&self, change: &Change) -> bool {
+        let has_failed = self.state.is_final() && self.state != JobState::Succeeded && !self.is_cancelling;
+        has_failed && matches!(change, Change::Start { .. } | Change::Waive)
+    }
+
+    /// Returns `true` if a message of a job that must not run may still arrive, or be replayed.
+    pub(crate) fn is_unsettled(&self) -> bool {
+        self.state == JobState::Dead || (self.state == JobState::Cancelled && self.due_at > 0)
+    }
+
     fn admit(&mut self, replays: i64, is_redelivery: bool, now: i64) -> Admission {
-        if self.is_cancelling && !self.state.is_final() {
+        let is_open = !self.state.is_final() || self.is_reopened_by(replays);
+        if self.is_cancelling && is_open && self.state != JobState::Cancelled {
             self.cancel(now);
         }
-        if self.state.is_final() && !self.is_reopened_by(replays) {
-            let error = self.error_list().pop().map(|error| error.message);
-            return Admission::Ended(self.state, error.unwrap_or_default());
+        if self.state == JobState::Cancelled && (self.is_cancelling || !is_open) {
+            self.due_at = 0;
+            return Admission::Cancelled { is_of_group: self.is_cancelling && self.group.is_some() };
         }
-        if self.has_lease(now) && !is_redelivery {
-            return Admission::Busy;
+        match self.state {
+            JobState::Succeeded => Admission::Succeeded((self.id, self.run)),
+            state if !is_open => Admission::Ended(
+                state,
+                self.error_list().pop().map(|error| error.message).unwrap_or_default(),
+            ),
+            _ if self.has_lease(now) && !is_redelivery => Admission::Busy,
+            _ => Admission::Run((self.id, self.run + 1)),
         }
-        self.is_cancelling = false;
-        Admission::Run(self.run + 1)
+    }
+
+    fn may_be_waived(&self, now: i64) -> bool {
+        let is_complete = matches!(self.state, JobState::Succeeded | JobState::Discarded);
+        self.group.is_some() && !is_complete && !self.is_cancelling && !self.has_lease(now)
     }
 
     fn is_reopened_by(&self, replays: i64) -> bool {
@@ -200,12 +298,12 @@ impl JobRow {
         }
     }
 
-    fn request_cancel(&mut self, of_group: bool, now: i64) {
-        if self.has_lease(now) {
-            self.is_cancelling |= of_group;
-        // A replay may have overridden the cancellation of the id.
-        } else if of_group || self.replays == 0 {
+    fn request_cancel(&mut self, cause: Cause, now: i64) {
+        self.is_cancelling |= cause == Cause::Group;
+        // A replay may have overridden the cancellation of an id or a tag.
+        if !self.has_lease(now) && (cause == Cause::Group || self.replays == 0) {
             self.cancel(now);
+            self.replays = if cause == Cause::Tag { PROVISIONAL } else { self.replays };
         }
     }
 
@@ -217,15 +315,18 @@ impl JobRow {
     fn add_error(&mut self, attempt: i64, text: &str, now: i64) {
         let mut errors = self.error_list();
         push_error(&mut errors, attempt.try_into().unwrap_or(0), now.try_into().unwrap_or(0), text);
-        self.errors = serde_json::to_string(&errors).unwrap_or_default();
+        self.errors = to_ascii(serde_json::to_string(&errors).unwrap_or_default());
     }
 
     fn set_expiry(&mut self, now: i64, retention: i64) {
         let open_until = self.due_at.max(now).saturating_add(OPEN_RETENTION_MS);
         if self.group.is_some() {
             self.expires_at = NEVER;
+        } else if self.is_unsettled() && self.is_cancelling {
+            self.expires_at = open_until;
         } else if self.state.is_final() {
-            self.expires_at = now + retention;
+            let is_due_later = self.state == JobState::Cancelled && self.due_at > now;
+            self.expires_at = if is_due_later { self.due_at } else { now }.saturating_add(retention);
         // The column has an index, so most changes should leave it alone.
         } else if self.expires_at < open_until - OPEN_RETENTION_MS / 2 {
             self.expires_at = open_until;

@@ -20,7 +20,11 @@ fn run(run: i64) -> Reporter {
 }
 
 fn end(by: Option<Reporter>, state: JobState) -> Change {
-    Change::End { by, state, attempt: 1, replays: 0, text: format!("{:?}", by.map(|by| by.run)) }
+    let text = format!("{:?}", by.map(|by| by.run));
+    match state {
+        JobState::Succeeded => Change::Succeed { by, answer: text, successor: String::new() },
+        _ => Change::End { by, state, attempt: 1, replays: 0, reason: text },
+    }
 }
 
 fn changes() -> Vec<Change> {
@@ -31,7 +35,8 @@ fn changes() -> Vec<Change> {
         all.extend(by.map(|by| Change::Renew { by, lease: LEASE }));
     }
     all.extend([
-        Change::Cancel { of_group: true },
+        Change::Cancel(Cause::Group),
+        Change::Waive,
         Change::Lapse { state: JobState::Cancelled, reason: "late" },
     ]);
     all
@@ -45,7 +50,11 @@ fn explore(row: &JobRow, group: &GroupRow, fired: &[FollowUp], depth: usize) {
         if row.state == JobState::Succeeded {
             assert_eq!(&next, row, "{change:?}");
         }
-        assert_eq!(next.run, row.run + i64::from(admission == Some(Admission::Run(row.run + 1))));
+        assert_eq!(
+            next.run,
+            row.run + i64::from(admission == Some(Admission::Run((Uuid::nil(), row.run + 1))))
+        );
+        assert!(!row.is_cancelling || next.run == row.run, "{change:?}");
         assert!(next.progress == row.progress || next.progress == run(next.run).progress, "{change:?}");
         if row.state.is_final() && !next.state.is_final() {
             assert!(matches!(change, Change::Start { replays, .. } if *replays > row.replays), "{change:?}");
@@ -74,17 +83,17 @@ fn group_of(members: u64) -> GroupRow {
 
 #[test]
 fn no_order_of_changes_undoes_a_success_or_miscounts_a_member() {
-    explore(&waiting(), &group_of(1), &[], 4);
+    explore(&JobRow { group: Some(Uuid::max()), ..waiting() }, &group_of(1), &[], 4);
 }
 
 #[test]
 fn a_copy_waits_for_the_lease_and_a_redelivery_takes_over() {
     let mut row = waiting();
-    assert_eq!(row.apply(&start(0, false), 1, RETENTION), Some(Admission::Run(1)));
+    assert_eq!(row.apply(&start(0, false), 1, RETENTION), Some(Admission::Run((Uuid::nil(), 1))));
     assert_eq!(row.apply(&start(0, false), LEASE, RETENTION), Some(Admission::Busy));
-    assert_eq!(row.apply(&start(0, true), LEASE, RETENTION), Some(Admission::Run(2)));
+    assert_eq!(row.apply(&start(0, true), LEASE, RETENTION), Some(Admission::Run((Uuid::nil(), 2))));
     assert_eq!(row.visible_state(2 * LEASE, 0), JobState::Interrupted);
-    assert_eq!(row.apply(&start(0, false), 2 * LEASE, RETENTION), Some(Admission::Run(3)));
+    assert_eq!(row.apply(&start(0, false), 2 * LEASE, RETENTION), Some(Admission::Run((Uuid::nil(), 3))));
     row.apply(&end(Some(run(2)), JobState::Dead), 2 * LEASE, RETENTION);
     assert_eq!(row.state, JobState::Running);
 }
@@ -92,11 +101,11 @@ fn a_copy_waits_for_the_lease_and_a_redelivery_takes_over() {
 #[test]
 fn an_end_that_may_concern_only_a_duplicate_stops_no_other_copy() {
     let lapse = Change::Lapse { state: JobState::Cancelled, reason: "late" };
-    for change in [end(None, JobState::Discarded), lapse] {
+    for change in [end(None, JobState::Discarded), lapse, Change::Cancel(Cause::Tag)] {
         let mut row = waiting();
         row.apply(&change, 1, RETENTION);
         assert_eq!((row.state.is_final(), row.expires_at), (true, 1 + RETENTION));
-        assert_eq!(row.apply(&start(0, false), 2, RETENTION), Some(Admission::Run(1)));
+        assert_eq!(row.apply(&start(0, false), 2, RETENTION), Some(Admission::Run((Uuid::nil(), 1))));
         assert!(row.expires_at > OPEN_RETENTION_MS);
     }
 }
@@ -106,7 +115,7 @@ fn an_old_cancellation_of_its_id_spares_a_replayed_job() {
     let mut row = waiting();
     row.apply(&start(1, false), 1, RETENTION);
     row.apply(&Change::Wait { by: Some(run(1)), delay: 5, error: None }, 1, RETENTION);
-    row.apply(&Change::Cancel { of_group: false }, 2, RETENTION);
+    row.apply(&Change::Cancel(Cause::Id), 2, RETENTION);
     assert_eq!((row.visible_state(9, 3), row.visible_state(10, 3)), (JobState::Waiting, JobState::Overdue));
 }
 

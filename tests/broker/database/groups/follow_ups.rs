@@ -160,10 +160,10 @@ async fn a_cancelled_group_starts_no_member_and_never_enqueues_then<DB: Db>(stor
 
     worker.end(succeeds, Ok(())).await;
     worker.end(fails, Err(JobError::retryable_msg("again"))).await;
-    site.sql("update queuey_outbox set due_at = 0 where id < 10").await;
     site.publish().await;
     site.until_idle().await;
-    assert!(worker.is_quiet() && worker.running.stats().discarded > 1);
+    until("the retry ends", || worker.running.stats().cancelled == 1).await;
+    assert!(worker.is_quiet() && site.count("queuey_outbox").await == 0);
     assert_eq!(site.counts(id).await, "cancelled of 603: 2 succeeded, 601 cancelled");
     assert_eq!(site.mails().await, ["finally", "on_failure"]);
 }

@@ -11,6 +11,7 @@ use crate::{
 
 on_each_database!(shared:
     a_running_member_adds_the_members_of_each_name_once,
+    two_members_each_add_under_the_same_name,
     only_a_member_of_an_open_group_adds_members,
     the_answers_of_one_type_are_read_over_several_pages,
 );
@@ -42,6 +43,19 @@ async fn a_running_member_adds_the_members_of_each_name_once<DB: Db>(store: Stor
     }
     assert_eq!(site.counts(id).await, "succeeded of 4: 4 succeeded");
     assert_eq!(site.mails().await, ["finally", "then"]);
+}
+
+async fn two_members_each_add_under_the_same_name<DB: Db>(store: Store<DB>) {
+    let (site, pair) = (Site::new(store).await, [Plain(1), Plain(2)]);
+    let id = site.start_group(Group::of(&[0, 1, 2].map(Export))).await;
+    let mut worker = site.worker().await;
+    let runs = worker.take::<3>().await;
+    for expected in [2, 0] {
+        for run in &runs {
+            assert_eq!(add(&site, &run.ctx, "pages", &pair).await.unwrap(), expected);
+        }
+    }
+    assert_eq!(site.counts(id).await, "running of 9: 6 waiting, 3 running");
 }
 
 async fn only_a_member_of_an_open_group_adds_members<DB: Db>(store: Store<DB>) {

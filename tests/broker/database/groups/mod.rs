@@ -3,3 +3,5 @@
 mod enqueue;
 mod follow_ups;
 mod members;
+mod cancelling;
+mod repairs;

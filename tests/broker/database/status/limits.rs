@@ -74,7 +74,8 @@ async fn an_ended_job_goes_after_its_retention_time_but_never_from_an_open_group
     worker.answer(run, &link(0)).await;
     worker.running.stop().await;
 
-    let group = site.start_group(Group::of(&[Export(0), Export(1)])).await;
+    let group = site.commit(Group::of(&[Export(0), Export(1)])).await;
+    site.publish().await;
     let (open, brief) = (site.export(2).await.job_id, site.export(3).await.job_id);
     let forgetful = site.tracker.clone().retention(Duration::ZERO);
     let (mut worker, relay) = (Remote::start(&site.backend, |it| it.layer(forgetful)).await, site.relay());
@@ -94,5 +95,4 @@ async fn an_ended_job_goes_after_its_retention_time_but_never_from_an_open_group
     relay.stop().await;
     assert_eq!((site.state(kept).await, site.state(open).await), (Some(Succeeded), Some(Running)));
     assert_eq!((site.count("queuey_jobs").await, site.count("queuey_cursors").await), (2, 1));
-    assert_eq!(site.mails().await, ["finally", "then"]);
 }

@@ -1,11 +1,17 @@
-//! Tables of version 2, and their migration to version 3.
+//! Tables of versions 2 and 3, and their migration.
+
+use std::{
+    cell::Cell,
+    time::{Duration, Instant},
+};
 
 use futures_util::future::try_join_all;
 use queuey::{outbox::OutboxTables, prelude::*};
 use queuey_broker_tests::{captured, eventually, until};
-use queuey_sqlx::{Error, Group, Tables, migrate};
+use queuey_sqlx::{Error, Group, JobFilter, Tables, migrate};
 use uuid::Uuid;
 
+use super::listing::{ids, insert_many};
 use crate::{
     jobs::MOMENT,
     migration::{check_migrated, check_restored, dump, restore, scripts},
@@ -16,10 +22,12 @@ use crate::{
 on_each_database!(without_tables:
     concurrent_migrations_from_version_2_keep_all_data_and_repeat_safely,
     version_2_serves_untracked_jobs_and_asks_for_the_migration_for_tracked_ones,
+    version_3_serves_statuses_and_groups_which_continue_after_the_migration,
+    writers_pass_a_migration_that_waits_for_an_open_status,
 );
 
 async fn concurrent_migrations_from_version_2_keep_all_data_and_repeat_safely<DB: Db>(store: Store<DB>) {
-    let ([_, _, second, third], site) = (scripts::<DB>(), Site::new(store).await);
+    let ([_, _, second, third, _], site) = (scripts::<DB>(), Site::new(store).await);
     restore(&site).await;
     site.sql(second).await;
     let (before, other) = (dump(&site).await, connect::<DB>(&site.url));
@@ -41,7 +49,7 @@ async fn concurrent_migrations_from_version_2_keep_all_data_and_repeat_safely<DB
 async fn version_2_serves_untracked_jobs_and_asks_for_the_migration_for_tracked_ones<DB: Db>(
     store: Store<DB>,
 ) {
-    let ([_, first, second, _], site, id) = (scripts::<DB>(), Site::new(store).await, Uuid::now_v7());
+    let ([_, first, second, ..], site, id) = (scripts::<DB>(), Site::new(store).await, Uuid::now_v7());
     site.sql(first).await;
     site.sql(second).await;
     let (log, _guard) = captured();
@@ -87,12 +95,121 @@ async fn version_2_serves_untracked_jobs_and_asks_for_the_migration_for_tracked_
     relay.stop().await;
 }
 
-#[test]
-fn the_scripts_of_version_3_never_change() {
+async fn with_version_3<DB: Db>(store: Store<DB>) -> Site<DB> {
+    for script in &scripts::<DB>()[1..4] {
+        store.sql(script).await;
+    }
+    Site::new(store).await
+}
+
+async fn version_3_serves_statuses_and_groups_which_continue_after_the_migration<DB: Db>(store: Store<DB>) {
+    let (site, by_tag) = (with_version_3(store).await, JobFilter::new().tag("a"));
+    let group = site
+        .start_group(Group::new().job(&Export(0)).job_with(&Export(1), EnqueueOptions::now().tag("a")))
+        .await;
+    let mut worker = site.worker().await;
+    let [ended, open] = worker.take().await;
+    let members = [open.ctx.job_id, ended.ctx.job_id];
+    worker.answer(ended, &link(0)).await;
+    open.progress.save(&7).await.unwrap();
+    assert_eq!(ids(&site.tracker, JobFilter::new()).await, members);
+    assert!(matches!(site.tracker.raw_list(by_tag.clone()).await, Err(Error::NoTagTable)));
+    let before = site.status(members[1]).await;
+
+    migrate(&site.pool).await.unwrap();
     assert_eq!(
-        queuey_sqlx::Schema::postgres_v3(),
-        include_str!("../../../wire/golden/tables_3_postgres.sql")
+        (site.status(members[1]).await, ids(&site.tracker, JobFilter::new()).await),
+        (before, members.to_vec())
     );
-    assert_eq!(queuey_sqlx::Schema::sqlite_v3(), include_str!("../../../wire/golden/tables_3_sqlite.sql"));
-    assert_eq!(queuey_sqlx::Schema::mysql_v3(), include_str!("../../../wire/golden/tables_3_mysql.sql"));
+    worker.end(open, Err(JobError::retryable_msg("again"))).await;
+    let run = worker.next().await;
+    assert_eq!(run.progress.cursor().unwrap(), Some(7));
+    worker.answer(run, &link(1)).await;
+    assert_eq!(
+        (site.counts(group).await.as_str(), site.mails().await.len()),
+        ("succeeded of 2: 2 succeeded", 2)
+    );
+    let id = site.producer.enqueue_with(&Export(2), EnqueueOptions::now().tag("a")).await.unwrap();
+    assert_eq!(ids(&site.tracker, by_tag).await, [id]);
+}
+
+async fn writers_pass_a_migration_that_waits_for_an_open_status<DB: Db>(store: Store<DB>) {
+    // SQLite has one writer at a time.
+    let (site, writers) = (with_version_3(store).await, if DB::KIND == "sqlite" { 0 } else { 5 });
+    let mut open = site.pool.begin().await.unwrap();
+    site.outbox.enqueue(&mut open, &Export(0)).await.unwrap();
+    let writing = async {
+        for _ in 0..writers {
+            tokio::time::sleep(MOMENT * 10).await;
+            site.producer.enqueue(&Export(0)).await.unwrap();
+        }
+        open.commit().await.unwrap();
+    };
+    tokio::join!(migrate(&site.pool), writing).0.unwrap();
+    check_migrated(&site).await;
+    assert_eq!(site.count("queuey_jobs").await, 1 + writers);
+}
+
+#[tokio::test]
+async fn the_grants_of_version_3_suffice_before_and_after_the_migration() {
+    let (site, user) =
+        (with_version_3(Store::<sqlx::Postgres>::without_tables().await).await, Uuid::now_v7().simple());
+    let grant = "grant select, insert, update, delete on all tables in schema public";
+    site.sql(&format!("create role user_{user} login; {grant} to user_{user}")).await;
+    let pool = connect::<sqlx::Postgres>(&site.url.replace("postgres@", &format!("user_{user}@")));
+    for _ in 0..2 {
+        let (log, _guard) = captured();
+        let store =
+            queuey_sqlx::Store::<Shop, _>::without_relay(pool.clone(), site.backend.clone()).await.unwrap();
+        assert!(log.text().contains("grant access to `queuey_tags`"), "{}", log.text());
+        let id = store.producer.enqueue_with(&Export(0), EnqueueOptions::now().tag("a")).await.unwrap();
+        assert!(store.tracker.status::<Export>(id).await.unwrap().is_some());
+        migrate(&site.pool).await.unwrap();
+    }
+}
+
+#[tokio::test]
+#[ignore = "long: scripts/test --all"]
+async fn a_million_statuses_migrate_beside_a_writer_on_each_database() {
+    migrate_a_million(Store::<sqlx::Postgres>::without_tables().await).await;
+    migrate_a_million(Store::<sqlx::MySql>::without_tables().await).await;
+    migrate_a_million(Store::<sqlx::Sqlite>::without_tables().await).await;
+}
+
+async fn migrate_a_million<DB: Db>(store: Store<DB>) {
+    let (site, writes, is_over) = (with_version_3(store).await, Cell::new(0), Cell::new(false));
+    insert_many(&site, 1..1_000_001).await;
+    let writing = async {
+        let mut longest = Duration::ZERO;
+        while !is_over.get() {
+            let started = Instant::now();
+            site.enqueue(&Export(0), EnqueueOptions::now().tag("a")).await;
+            longest = longest.max(started.elapsed());
+            writes.set(writes.get() + 1);
+            tokio::time::sleep(MOMENT).await;
+        }
+        longest
+    };
+    let migrating = async {
+        until("the writer runs", || writes.get() > 10).await;
+        migrate(&site.pool).await.unwrap();
+        is_over.set(true);
+    };
+    println!("{}: the longest write took {:?}", DB::KIND, tokio::join!(writing, migrating).0);
+    assert_eq!(site.count("queuey_jobs where owner = ''").await, 1_000_000 + writes.get());
+}
+
+#[test]
+fn the_scripts_of_versions_3_and_4_never_change() {
+    use queuey_sqlx::Schema;
+    for (script, released) in [
+        (Schema::postgres_v3(), include_str!("../../../wire/golden/tables_3_postgres.sql")),
+        (Schema::sqlite_v3(), include_str!("../../../wire/golden/tables_3_sqlite.sql")),
+        (Schema::mysql_v3(), include_str!("../../../wire/golden/tables_3_mysql.sql")),
+        (Schema::postgres_v4(), include_str!("../../../wire/golden/tables_4_postgres.sql")),
+        (Schema::sqlite_v4(), include_str!("../../../wire/golden/tables_4_sqlite.sql")),
+        (Schema::mysql_v4(), include_str!("../../../wire/golden/tables_4_mysql.sql")),
+    ] {
+        assert_eq!(script, released);
+    }
 }

@@ -3,6 +3,10 @@
 mod enqueue;
 mod states;
 mod runs;
+mod identity;
+mod misleading;
+mod neighbours;
+mod listing;
 mod limits;
 mod outages;
 mod workers;

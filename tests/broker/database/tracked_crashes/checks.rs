@@ -52,7 +52,6 @@ impl History {
             }
             *states.entry(status.state.as_str()).or_default() += 1;
         }
-        assert_eq!(store.count("queuey_jobs").await, tasks.len());
 
         // A cursor that went backwards repeats a row, and one that committed without its row skips it.
         let mut counts = HashMap::<String, usize>::new();

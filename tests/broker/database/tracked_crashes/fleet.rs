@@ -15,6 +15,7 @@ use super::{
     ledger::{Entry, Ledger},
     observer::Observer,
     program::{BETWEEN_SAVES, LEASE, RETRY_DELAY, Role, STEPS},
+    twin::Twin,
 };
 use crate::{
     jobs::{MOMENT, Work, rabbit},
@@ -146,6 +147,7 @@ impl<'a, DB: Db> Fleet<'a, DB> {
         println!("drained after {:.1?}, with {} readings", self.started.elapsed(), self.observer.readings);
         let dead_letters = admin.take_dead_letters(Work.name()).await.into_keys().collect();
         admin.delete_all(Work.name(), &[RETRY_DELAY]).await;
+        admin.delete_all(Twin.name(), &[]).await;
         Records { entries: take(&mut self.ledger.entries), dead_letters }
     }
 

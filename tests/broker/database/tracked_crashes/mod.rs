@@ -4,6 +4,7 @@
 
 mod ledger;
 mod program;
+mod twin;
 mod observer;
 mod fleet;
 mod checks;
@@ -19,6 +20,7 @@ use crate::{
 use checks::History;
 use fleet::Fleet;
 use program::{Fate, FollowUp, Task};
+use twin::Twins;
 
 on_each_database!(dedicated:
     each_status_agrees_with_the_ledger_and_no_success_or_cursor_is_undone,
@@ -32,20 +34,27 @@ async fn each_status_agrees_with_the_ledger_and_no_success_or_cursor_is_undone<D
     let mut fleet = Fleet::start(&store).await;
     let fates = [Succeed, RetryOnce, Fatal, Succeed, Discard, Succeed, Exhaust, Random, Succeed, Succeed];
     let (faults, mut tasks) = (fleet.faults(), Vec::new());
-    let each = if fleet.is_long { 10_000_usize.div_ceil(faults.len()) } else { 30 };
-    for fault in faults {
+    let (each, mut twins) =
+        (if fleet.is_long { 10_000_usize.div_ceil(faults.len()) } else { 30 }, Twins::default());
+    for (round, fault) in faults.into_iter().enumerate() {
         let numbers = tasks.len()..tasks.len() + each;
         let batch = Vec::from_iter(numbers.map(|number| Task { number, fate: fates[number % fates.len()] }));
         let enqueue = async || {
             let mut tx = store.pool.begin().await?;
-            Outbox::<Work>::new().enqueue_many(&mut tx, &batch).await?;
-            anyhow::Ok(tx.commit().await?)
+            let ids = Outbox::<Work>::new().enqueue_many(&mut tx, &batch).await?;
+            anyhow::Ok(tx.commit().await.map(|()| ids)?)
         };
-        repeat_while_busy(enqueue).await;
+        let ids = repeat_while_busy(enqueue).await;
+        repeat_while_busy(async || twins.enqueue(&store.pool, &ids).await).await;
+        // An import is cancelled before its start, and again in whatever state the fault leaves it.
+        for import in [round, round].into_iter().chain(round.checked_sub(1)) {
+            repeat_while_busy(async || twins.submit(&store.pool, import).await).await;
+        }
         tasks.extend(batch);
         fleet.strike(fault, each).await;
     }
     History::new(fleet.drain().await).check_jobs(&store, &tasks).await;
+    assert_eq!(store.count("queuey_jobs").await, tasks.len() + twins.check(&store).await);
 }
 
 async fn a_group_of_members_that_arrive_twice_has_one_follow_up_and_none_early<DB: Db>(store: Store<DB>) {
@@ -69,6 +78,7 @@ async fn a_group_of_members_that_arrive_twice_has_one_follow_up_and_none_early<D
     }
     let history = History::new(fleet.drain().await);
     history.check_jobs(&store, &Vec::from_iter(groups.values().flatten().copied())).await;
+    assert_eq!(store.count("queuey_jobs").await, groups.len() * GROUP_SIZE);
     history.check_groups(&store, &groups).await;
 }
 
@@ -81,7 +91,7 @@ fn members(group: usize) -> Vec<Task> {
 }
 
 /// Repeats a transaction that SQLite refuses because the workers keep its lock.
-async fn repeat_while_busy<T>(transaction: impl AsyncFn() -> anyhow::Result<T>) -> T {
+async fn repeat_while_busy<T>(mut transaction: impl AsyncFnMut() -> anyhow::Result<T>) -> T {
     for _ in 0..20 {
         match transaction().await {
             Err(error) if format!("{error:#}").contains("database is locked") => {}

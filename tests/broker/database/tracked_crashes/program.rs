@@ -146,6 +146,7 @@ impl Program {
         let backend = rabbit(&role.broker).await;
         let relay = Relay::new(pool.clone(), Arc::new(Doubling(backend.clone(), self)));
         let backoff = if role.delays_retries { Backoff::Fixed(RETRY_DELAY) } else { Backoff::None };
+        let twin = super::twin::worker(backend.clone(), pool.clone()).await;
         let worker = Worker::<Work>::builder(backend)
             .layer(Once::new(pool.clone()).lease(LEASE))
             .layer(tracker.clone())
@@ -157,7 +158,7 @@ impl Program {
         if role.has_relay {
             relay.poll_interval(MOMENT * 2).retry_pause(MOMENT * 5).spawn();
         }
-        worker.run().await.unwrap();
+        tokio::try_join!(worker.run(), twin.run()).unwrap();
     }
 
     async fn run<DB: Db>(self, pool: Pool<DB>, task: Task, ctx: JobContext) -> Result<u64, JobError> {

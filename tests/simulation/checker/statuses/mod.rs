@@ -27,7 +27,7 @@ pub(super) fn check(timeline: &Timeline<'_>, report: Report<'_>) {
         if is_open && timeline.is_drained() && !may_stay_open(timeline, job) {
             report(Rule::OpenStatus, end, &jobs, format!("job {id} stays open: {status:?}"));
         }
-        check_success_is_last(timeline, job, report);
+        check_success_is_last(job, report);
     }
     groups::check(timeline, end, report);
 }
@@ -48,7 +48,7 @@ fn find_disagreement(
         (!has_cause(timeline, job, status.state), "has a state without a cause"),
         (is_acknowledged && !has_succeeded, "has lost its success"),
         (status.answer != answer, "has a wrong answer"),
-        (status.runs < job.runs.len() && !has_next(timeline, job), "has uncounted runs"),
+        (status.runs < job.runs.len(), "has uncounted runs"),
     ];
     problems.into_iter().find_map(|(is_found, problem)| is_found.then_some(problem))
 }
@@ -59,11 +59,8 @@ fn has_cause(timeline: &Timeline<'_>, job: &JobLine, state: &str) -> bool {
     let has_discarded = |job: &JobLine| job.first_end(&[Ending::Discarded]) != NEVER;
     match state {
         "succeeded" => job.first_end(&[Ending::Succeeded]) != NEVER,
-        // The tracker discards a cancelled job, and with it the rest of its chain.
-        "discarded" => {
-            has_discarded(job)
-                || before.is_some_and(|before| has_discarded(before) || before.cancelling != NEVER)
-        }
+        "discarded" => has_discarded(job) || before.is_some_and(has_discarded),
+        "blocked" => before.is_some_and(|before| before.first_outcome(&["dead"]) != NEVER),
         "cancelled" => is_dropped(job) || before.is_some_and(is_dropped),
         // A fault may prevent the dead letter, and a worker may then drop the redelivery as cancelled.
         "dead" => {
@@ -84,14 +81,13 @@ fn may_stay_open(timeline: &Timeline<'_>, job: &JobLine) -> bool {
     follows_dead_job || last_dead_reason(timeline, job).is_some_and(|reason| reason.starts_with("expired"))
 }
 
-/// Checks that the tracker stops the duplicates of a success. A job runs again if its chain continues.
-fn check_success_is_last(timeline: &Timeline<'_>, job: &JobLine, report: Report<'_>) {
+/// Checks that the tracker stops the duplicates of a success.
+fn check_success_is_last(job: &JobLine, report: Report<'_>) {
     let Some((settled, ..)) = job.settlements.iter().find(|(.., outcome)| *outcome == "succeeded") else {
         return;
     };
     if let Some(run) = job.runs.iter().find(|run| run.start > *settled)
         && job.plan.is_tracked()
-        && !has_next(timeline, job)
     {
         report(Rule::Done, run.end.ms, &[job.id], format!("job {} starts after its stored success", job.id));
     }
@@ -104,10 +100,6 @@ fn last_dead_reason<'a>(timeline: &Timeline<'a>, job: &JobLine) -> Option<&'a st
         Event::Dead { job: dead, reason } if *dead == job.id => Some(reason.as_str()),
         _ => None,
     })
-}
-
-fn has_next(timeline: &Timeline<'_>, job: &JobLine) -> bool {
-    timeline.jobs.get(job.id + 1).is_some_and(|next| next.plan.after == Some(job.id))
 }
 
 fn stored(timeline: &Timeline<'_>, id: JobId) -> Option<StoredJob> {

@@ -1,0 +1,215 @@
+//! Enqueues under unique keys.
+
+use std::time::Duration;
+
+use queuey_core::{
+    EnqueueOptions, Envelope, Job, QueueSet, SameSet,
+    outbox::OutboxRow,
+    status::JobState,
+    store::{expires_after, sql_millis as millis},
+};
+use sqlx::Transaction;
+use tracing::warn;
+use uuid::Uuid;
+
+use super::{Outbox, rows};
+use crate::{
+    Database, Error, Result, Unique, UniqueJob,
+    db::{
+        LockWait,
+        Value::{Integer, Text},
+        migration::probe,
+    },
+    once::{
+        LAYER_NAME,
+        keys::{self, Key},
+        names::replaced_name,
+        owned::OwnedKey,
+        unique::{
+            DEBOUNCED_METADATA, KEY_LIFETIME_METADATA, RUNNING_JOB, UNIQUE_METADATA, UNTIL_STARTED_METADATA,
+        },
+    },
+    status::{
+        DEFAULT_RETENTION,
+        changes::{self, Request, Terms},
+        identity::Identity,
+        job_row::Change,
+        jobs,
+        sql::explain,
+        tags::NewTags,
+    },
+};
+
+/// Largest difference between the due times of a key and of its job's row. No relay is publishing a row that is due
+/// later than this.
+const DUE_MARGIN_MS: i64 = 2_000;
+
+impl<Q: QueueSet> Outbox<Q> {
+    /// Adds a job unless another job of its type holds the key. Locks the key until the transaction ends.
+    ///
+    /// The job that holds the key waits for that lock before it ends, or with [`Unique::until_started`]
+    /// before it starts. Only one such job at a time waits on a connection.
+    ///
+    /// # Errors
+    ///
+    /// See [`Outbox`], and [`Error::MissingLayer`] if this process has built a worker for `J` that would
+    /// never release the key. For the outbox of a [`Store`](crate::Store), only the workers of its backend count.
+    pub async fn enqueue_unique<J: Job<Queue: SameSet<Q>>>(
+        &self,
+        tx: &mut Transaction<'_, impl Database>,
+        job: &J,
+        unique: Unique,
+    ) -> Result<UniqueJob> {
+        self.enqueue_unique_with(tx, job, unique, EnqueueOptions::now()).await
+    }
+
+    /// Adds a job like [`enqueue_unique`](Self::enqueue_unique), with options.
+    pub async fn enqueue_unique_with<J: Job<Queue: SameSet<Q>>, DB: Database>(
+        &self,
+        tx: &mut Transaction<'_, DB>,
+        job: &J,
+        mut unique: Unique,
+        options: EnqueueOptions,
+    ) -> Result<UniqueJob> {
+        let (mut envelope, own_delay) = self.prepare(job, options)?;
+        if let Some(debounce) = unique.debounce {
+            if debounce.quiet > debounce.at_most {
+                let why = "the quiet time of its debounce is longer than the upper bound".to_owned();
+                return Err(queuey_core::Error::InvalidOption { job_type: envelope.job_type, why }.into());
+            }
+            envelope.metadata.insert(DEBOUNCED_METADATA.to_owned(), String::new());
+        }
+        if unique.period.is_none() && !self.workers.require::<J>(LAYER_NAME) {
+            return Err(Error::MissingLayer { job: J::NAME });
+        }
+        let delay_with =
+            |unique: &Unique| own_delay.max(unique.debounce.map_or(Duration::ZERO, |it| it.quiet));
+        // An invalid job must fail before it has a key.
+        OutboxRow::from_envelope(&envelope, delay_with(&unique), self.max_job_size)?;
+        let (id, lapse) = (envelope.job_id, expires_after::<J>(&envelope));
+        let (name, holder, lifetime) = loop {
+            let request = unique.request::<J>(self.scope_name(), id, delay_with(&unique), lapse);
+            let (name, holder) = match request.acquire_after::<DB>(J::ALIASES, tx).await {
+                Err(Error::NotMigrated { .. }) if unique.replaces => {
+                    Err(Error::NotMigrated { feature: "`replace`" })
+                }
+                acquired => acquired,
+            }?;
+            let Some(replaced) = holder.filter(|holder| unique.replaces && *holder != id) else {
+                break (name, holder, request.lifetime);
+            };
+            let left = retire::<DB>(tx, (&name, replaced), &envelope).await?;
+            if let Some((debounce, left)) = unique.debounce.as_mut().zip(left) {
+                (debounce.quiet, debounce.at_most) = (debounce.quiet.min(left), debounce.at_most.min(left));
+            }
+        };
+        if let Some(job_id) = holder {
+            if let Some(debounce) = unique.debounce {
+                keys::postpone::<DB>(tx, &name, debounce.quiet, lapse.is_some()).await?;
+            }
+            if RUNNING_JOB.try_with(|running| *running == job_id).unwrap_or(false) {
+                warn!(%job_id, "this job holds the unique key, so its successor is not enqueued; use `Unique::until_started`");
+            }
+        } else {
+            let mut set = |key: &str, value| envelope.metadata.insert(key.to_owned(), value);
+            if unique.period.is_none() {
+                set(UNIQUE_METADATA, name.clone());
+            }
+            if unique.ends_at_start {
+                set(UNTIL_STARTED_METADATA, String::new());
+            } else if unique.period.is_none() && lapse.is_some() {
+                set(KEY_LIFETIME_METADATA, millis(unique.expiry).to_string());
+            }
+            self.insert_holder(tx, envelope, delay_with(&unique), lifetime).await?;
+        }
+        if J::IS_TRACKED && unique.debounce.is_some() {
+            jobs::follow_key::<DB>(tx, (holder.unwrap_or(id), J::NAME), &name).await?;
+        }
+        Ok(holder.map_or(UniqueJob::Enqueued(id), UniqueJob::Exists))
+    }
+
+    /// Frees a key of job type `J`, for example after a purge. Returns `false` if the key was missing.
+    pub async fn release_unique<J: Job<Queue: SameSet<Q>>, DB: Database>(
+        &self,
+        tx: &mut Transaction<'_, DB>,
+        unique: Unique,
+    ) -> Result<bool> {
+        // On MySQL, deleting a missing row would lock its neighbours. So the key is taken first, for no time.
+        let request = unique.request::<J>(self.scope_name(), Uuid::nil(), Duration::ZERO, None);
+        let request = OwnedKey { lifetime: Duration::ZERO, debounce: None, ..request };
+        let mut was_held = false;
+        // Each name of the job type may have a holder.
+        while let (name, Some(job_id)) = request.acquire_after::<DB>(J::ALIASES, tx).await? {
+            keys::release_for_job::<DB>(tx, &name, job_id).await?;
+            was_held = true;
+        }
+        Ok(was_held)
+    }
+
+    /// Makes a job that has just got its key findable by its tags, and inserts it.
+    async fn insert_holder<DB: Database>(
+        &self,
+        tx: &mut Transaction<'_, DB>,
+        job: Envelope,
+        delay: Duration,
+        key_lifetime: Duration,
+    ) -> Result<()> {
+        // The status of a tracked job has its tags.
+        if !job.is_tracked() && job.metadata.contains_key(UNIQUE_METADATA) && job.tags().next().is_some() {
+            let (probe, mut tags) = (probe::<DB>(tx).await?, NewTags::default());
+            tags.add_job(job.job_id, &Identity::new(&job, None), probe.now, probe.now + millis(key_lifetime));
+            if probe.has_tags {
+                tags.insert::<DB>(tx).await?;
+            }
+        }
+        self.insert(tx, vec![job], delay, usize::MAX).await
+    }
+}
+
+/// Cancels the unstarted holder of a locked key in favour of the job `new`, and frees the key. Returns the time until
+/// the key's upper bound, if it has one.
+async fn retire<DB: Database>(
+    connection: &mut DB::Connection,
+    (name, holder): (&str, Uuid),
+    new: &Envelope,
+) -> Result<Option<Duration>> {
+    let sql = format!(
+        "select NOW_MS, expires_at, coalesce(due_at, 0), coalesce(latest_at, 0) from queuey_once where name = ? {}",
+        if DB::LOCKS_ROWS { "for update" } else { "" }
+    );
+    let key = DB::fetch(connection, &sql, &[Text(name)]).await?.pop().ok_or(sqlx::Error::RowNotFound)?;
+    let time = |column| DB::integer(&key, column);
+    let (now, expires_at, due_at, latest_at) = (time(0)?, time(1)?, time(2)?, time(3)?);
+    let from_now = |time: i64| Duration::from_millis(time.saturating_sub(now).try_into().unwrap_or(0));
+    let mut found = Vec::new();
+    if due_at > now + DUE_MARGIN_MS {
+        let sql =
+            "select id, envelope from queuey_outbox where due_at >= ? and due_at <= ? and envelope like ?";
+        let values = [Integer(due_at), Integer(due_at + DUE_MARGIN_MS), Text(&format!("%{holder}%"))];
+        for row in &DB::fetch(connection, sql, &values).await? {
+            let holds_key = |job: Envelope| {
+                job.job_id == holder && job.metadata.get(UNIQUE_METADATA).is_some_and(|it| it == name)
+            };
+            if rows::envelope::<DB>(row, 1).is_some_and(holds_key) {
+                found.push(DB::integer(row, 0)?);
+            }
+        }
+        rows::delete::<DB>(connection, &found).await?;
+    }
+    if found.is_empty() {
+        let lifetime = from_now(expires_at) + DEFAULT_RETENTION;
+        Key::new(replaced_name(name, holder), new.job_id, lifetime).insert::<DB>(connection).await?;
+    }
+    if new.is_tracked() {
+        let change = Change::Lapse { state: JobState::Cancelled, reason: "a newer job has replaced it" };
+        let has_tags = probe::<DB>(connection).await?.has_tags;
+        let (mut job, terms) = (
+            Identity::new(new, None),
+            Terms { has_tags, retention: DEFAULT_RETENTION, wait: LockWait::Full },
+        );
+        job.job_id = holder;
+        changes::apply_in::<DB>(connection, &[Request::new(job, change)], terms).await.map_err(explain)?;
+    }
+    keys::release_for_job::<DB>(connection, name, holder).await?;
+    Ok((latest_at > 0).then(|| from_now(latest_at)))
+}

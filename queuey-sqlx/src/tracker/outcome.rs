@@ -1,0 +1,68 @@
+//! The changes of statuses that the outcome of a delivery causes. No I/O.
+
+use std::time::Duration;
+
+use queuey_core::{
+    Envelope, Settlement, Settling,
+    observe::JobOutcome,
+    status::JobState,
+    store::{Tracking, sql_millis as millis},
+};
+
+use super::{Progress, run::Run};
+use crate::{
+    db::json::to_ascii,
+    status::{changes::Request, identity::Identity, job_row::Change},
+};
+
+/// Returns the change of the settled job, or `None` if its row stays as it is.
+pub(super) fn own_change(settling: &Settling<'_>, tracking: &Tracking, run: Option<&Run>) -> Option<Change> {
+    let (by, Settling { job, reason, .. }) = (run.map(Run::reporter), settling);
+    let (attempt, replays) = (job.attempt.into(), job.replays.into());
+    let end = |state| Change::End { by, state, attempt, replays, reason: (*reason).to_owned() };
+    let wait = |delay: &Duration, error| Change::Wait { by, delay: millis(*delay), error };
+    Some(match (settling.outcome, settling.settlement) {
+        (JobOutcome::Succeeded, _) => {
+            let answer = tracking.answer().and_then(Result::ok).map(|answer| answer.get().to_owned());
+            let answer =
+                answer.filter(|it| it.len() <= Progress::MAX_BYTES).map(to_ascii).unwrap_or_default();
+            let successor = run.map(|run| run.state.lock().successor.clone()).unwrap_or_default();
+            Change::Succeed { by, answer, successor }
+        }
+        (JobOutcome::Dead(_), _) => end(JobState::Dead),
+        (JobOutcome::Discarded, _) => end(JobState::Discarded),
+        (JobOutcome::Cancelled, _) => end(JobState::Cancelled),
+        (JobOutcome::Expired, _) => {
+            Change::Lapse { state: JobState::Cancelled, reason: "the job expired before it started" }
+        }
+        (_, Settlement::Retry { delay, .. }) => wait(delay, Some((attempt, (*reason).to_owned()))),
+        (_, Settlement::Defer { delay, .. }) => wait(delay, None),
+        _ if by.is_some() => wait(&Duration::ZERO, None),
+        _ => return None,
+    })
+}
+
+/// Returns the changes of the later tracked jobs of a chain: the next is due, or all share the end of the settled job.
+pub(super) fn later_changes(settling: &Settling<'_>) -> Vec<Request> {
+    let request =
+        |job: &Envelope, change| Request::new(Identity::in_worker(job, settling.application, None), change);
+    let lapse = |state| Change::Lapse { state, reason: "an earlier job has ended its chain" };
+    let (mut requests, mut last_changed) = (Vec::new(), settling.job);
+    let change = match (settling.outcome, settling.settlement) {
+        (_, Settlement::Continue(chain)) => {
+            let wait = Change::Wait { by: None, delay: millis(chain.delay), error: None };
+            requests.extend(chain.next.is_tracked().then(|| request(&chain.next, wait)));
+            last_changed = &chain.next;
+            (settling.job.replays > 0).then_some(Change::Block { is_blocked: false })
+        }
+        (JobOutcome::Dead(_), _) => Some(Change::Block { is_blocked: true }),
+        (JobOutcome::Discarded, _) => Some(lapse(JobState::Discarded)),
+        (JobOutcome::Cancelled | JobOutcome::Expired, _) => Some(lapse(JobState::Cancelled)),
+        _ => None,
+    };
+    if let Some(change) = change {
+        let rest = last_changed.rest_of_chain().unwrap_or_default();
+        requests.extend(rest.iter().filter(|job| job.is_tracked()).map(|job| request(job, change.clone())));
+    }
+    requests
+}

@@ -1,0 +1,124 @@
+//! The key of a unique job that ends without a run.
+
+use queuey::prelude::*;
+use queuey_broker_tests::{eventually, until};
+use queuey_sqlx::{JobState, Once, Unique, UniqueJob};
+use uuid::Uuid;
+
+use crate::{
+    jobs::{HOUR, MOMENT},
+    test_database::{Db, Store},
+    tracked_application::{Export, Plain, Remote, Shop, Site},
+};
+
+on_each_database!(shared:
+    a_cancellation_frees_the_key_before_it_returns,
+    workers_free_the_key_and_end_the_status_of_a_cancelled_tag,
+    a_key_lapses_with_its_job_unless_the_job_has_started,
+    the_newest_job_replaces_a_delayed_and_a_published_one_but_no_running_one,
+    a_replacement_keeps_the_upper_bound_of_a_debounce,
+);
+
+async fn worker<DB: Db>(site: &Site<DB>) -> Remote {
+    let once = Once::new(site.pool.clone());
+    Remote::start(&site.backend, |it| it.layer(once).layer(site.tracker.clone()).control(true)).await
+}
+
+fn later(tag: &str) -> EnqueueOptions {
+    EnqueueOptions::after(HOUR).tag(tag)
+}
+
+fn enqueued(job: UniqueJob) -> Uuid {
+    let UniqueJob::Enqueued(id) = job else { panic!("the key is held: {job:?}") };
+    id
+}
+
+async fn a_cancellation_frees_the_key_before_it_returns<DB: Db>(store: Store<DB>) {
+    let site = Site::new(store).await;
+    worker(&site).await.running.stop().await;
+    let poll = async |key, tag| site.enqueue_keyed(&Plain(0), Unique::key(key), later(tag)).await;
+    let (other, _) = (poll(1, "other").await.id(), poll(2, "poll").await);
+    site.producer.cancel_tag("poll").await.unwrap();
+    let second = enqueued(poll(2, "poll").await);
+    site.producer.cancel(second).await.unwrap();
+    enqueued(poll(2, "poll").await);
+    assert_eq!(poll(1, "other").await, UniqueJob::Exists(other));
+}
+
+async fn workers_free_the_key_and_end_the_status_of_a_cancelled_tag<DB: Db>(store: Store<DB>) {
+    let site = Site::new(store).await;
+    let first = worker(&site).await;
+    let poll = async |key| site.enqueue_keyed(&Export(0), Unique::key(key), later("poll")).await;
+    let (cancelled, without_tracker) =
+        (poll(1).await.id(), Producer::<Shop, _>::new_undeclared(site.backend.clone()));
+    without_tracker.cancel_tag("poll").await.unwrap();
+    site.until_state(cancelled, JobState::Cancelled).await;
+    eventually("the key is free", async || poll(1).await.id() != cancelled).await;
+
+    // A worker that starts later reads the cancellation again, which is older than the new job.
+    let (newer, witness) = (poll(1).await.id(), poll(2).await.id());
+    first.running.stop().await;
+    without_tracker.cancel(witness).await.unwrap();
+    let _second = worker(&site).await;
+    site.until_state(witness, JobState::Cancelled).await;
+    eventually("the other key is free", async || poll(2).await.id() != witness).await;
+    assert_eq!((poll(1).await, site.state(newer).await), (UniqueJob::Exists(newer), Some(JobState::Waiting)));
+}
+
+async fn a_key_lapses_with_its_job_unless_the_job_has_started<DB: Db>(store: Store<DB>) {
+    let site = Site::new(store).await;
+    let brief = || EnqueueOptions::now().expires_after(MOMENT);
+    for unique in [Unique::key(1), Unique::key(1).until_started(), Unique::key(2).debounce(MOMENT, HOUR)] {
+        site.enqueue_keyed(&Plain(0), unique.clone(), brief()).await;
+        tokio::time::sleep(MOMENT * 5).await;
+        enqueued(site.enqueue_keyed(&Plain(0), unique, brief()).await);
+    }
+    site.sql("delete from queuey_outbox; delete from queuey_once").await;
+
+    site.enqueue_keyed(&Plain(0), Unique::key(1), EnqueueOptions::now().expires_after(HOUR)).await;
+    site.publish().await;
+    let _running = worker(&site).await.next().await;
+    let in_two_hours = (std::time::UNIX_EPOCH.elapsed().unwrap() + HOUR * 2).as_millis();
+    assert_eq!(
+        site.count(&format!("queuey_once where name like 'unique:%' and expires_at > {in_two_hours}")).await,
+        1
+    );
+}
+
+async fn the_newest_job_replaces_a_delayed_and_a_published_one_but_no_running_one<DB: Db>(store: Store<DB>) {
+    let site = Site::new(store).await;
+    let replace =
+        async |number, options| site.enqueue_keyed(&Export(number), Unique::key(1).replace(), options).await;
+    let delayed = enqueued(replace(0, later("poll")).await);
+    let published = enqueued(replace(1, EnqueueOptions::now()).await);
+    site.publish().await;
+    assert_eq!(site.count("queuey_outbox").await, 0);
+    assert_eq!(replace(9, EnqueueOptions::now().job_id(published)).await, UniqueJob::Exists(published));
+    let newest = enqueued(replace(2, EnqueueOptions::now()).await);
+    assert_eq!([site.state(delayed).await, site.state(published).await], [Some(JobState::Cancelled); 2]);
+    site.publish().await;
+    let mut worker = worker(&site).await;
+    let run = worker.next().await;
+    until("the replaced job ends", || worker.running.stats().cancelled == 1).await;
+    assert_eq!((run.number, worker.is_quiet()), (2, true));
+
+    enqueued(replace(3, EnqueueOptions::now()).await);
+    site.publish().await;
+    assert_eq!((worker.next().await.number, site.state(newest).await), (3, Some(JobState::Running)));
+}
+
+async fn a_replacement_keeps_the_upper_bound_of_a_debounce<DB: Db>(store: Store<DB>) {
+    let (site, mut due) = (Site::new(store).await, Vec::new());
+    for (number, quiet) in [(0, HOUR), (1, HOUR * 2), (2, HOUR * 5)] {
+        let unique = Unique::key(1).debounce(quiet, quiet * 3).replace();
+        let status = site
+            .status(enqueued(site.enqueue_keyed(&Export(number), unique, EnqueueOptions::now()).await))
+            .await;
+        due.push((status.due_at_ms.unwrap() - status.updated_at_ms + 1_800_000) / 3_600_000);
+    }
+    assert_eq!(
+        (due, site.count("queuey_outbox where envelope like '%\"payload\":2%'").await),
+        (vec![1, 2, 3], 1)
+    );
+    assert_eq!(site.count("queuey_outbox").await, 1);
+}
