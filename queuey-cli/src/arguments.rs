@@ -9,6 +9,7 @@ use crate::{
     dead::arguments::DeadArgs,
     exit::EXIT_CODES_HELP,
     job::JobArgs,
+    jobs::{JobsArgs, WaiveArgs},
     options::GlobalOptions,
     outbox::OutboxArgs,
     queue::QueueCommand,
@@ -46,11 +47,22 @@ pub(crate) enum Command {
     /// Says where a job is, and why its earlier attempts failed. With `--database`, also shows the status and
     /// progress of a tracked job or of a group
     ///
-    /// The id of a group needs no broker. A group's bar counts the members that have ended, with or without
-    /// success. In `--json`, `status` and `group` are null unless the database has them, and the outer
+    /// The id of a group needs no broker. A group's bar counts the members that have succeeded or were
+    /// discarded. In `--json`, `status` and `group` are null unless the database has them, and the outer
     /// `state` describes only the search. If the broker is unreachable, the command prints a stored status
     /// and exits with 4
     Job(JobArgs),
+    /// Lists the tracked jobs and the members of groups in `--database`, the newest first
+    ///
+    /// Other jobs can't be listed, even delayed ones, because reading a queue would disturb it: add `tracked` to
+    /// their `#[job(...)]`. An index serves `--tag` and `--group`. For the other filters, the command reads up to
+    /// 50,000 jobs, and exits with 4 if it stops there. In `--json`, `next` is the value for `--after`
+    Jobs(JobsArgs),
+    /// Counts members of groups as discarded, so that `then` can follow without them. Needs `--database`
+    ///
+    /// Use it for a dead member that doesn't matter, or for one that a purge has removed. Exits with 4 if it
+    /// skips a job, or with 1 if it skips all
+    Waive(WaiveArgs),
     /// Cancels jobs by id or by tag
     Cancel(CancelArgs),
     /// Lists the workers with their queues and running jobs

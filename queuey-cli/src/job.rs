@@ -1,17 +1,17 @@
 //! `queuey job`, and the search that `queuey cancel` shares.
 
-use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
 use clap::Args;
 use queuey_core::{
     Error,
     backend::now_ms,
     control::{JobQuery, JobReport, control_names},
-    outbox::{OutboxTables, RowFilter, StoredRow},
+    outbox::{OutboxTables, StoredRow},
 };
 use queuey_ops::{
     DeadLetters, Filter, Fleet, JobSearch, StoredStatus, Whereabouts, dead_job, describe_group,
-    describe_status, parse_job_id, visit_outbox_rows,
+    describe_status, find_outbox_row, parse_job_id,
 };
 use queuey_rabbitmq::RabbitMqBackend;
 use serde_json::{Value, json};
@@ -234,16 +234,8 @@ pub(crate) async fn find_dead_letters(
     found
 }
 
-/// Reads the outbox up to the row of a job. No index has the job's id.
 async fn find_row(tables: &Tables, id: Uuid) -> Result<Option<StoredRow>, String> {
-    let mut found = None;
-    let visit = |row: StoredRow| {
-        found = Some(row).filter(|row| row.envelope.as_ref().is_some_and(|job| job.job_id == id));
-        if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    };
-    let visited = visit_outbox_rows(connected(tables)?, RowFilter::default(), visit).await;
-    visited.map_err(|error| database_failure(error).why)?;
-    Ok(found)
+    find_outbox_row(connected(tables)?, id).await.map_err(|error| database_failure(error).why)
 }
 
 fn connected(tables: &Tables) -> Result<&dyn OutboxTables, String> {

@@ -29,6 +29,7 @@ mod outbox;
 mod workers;
 mod stored_status;
 mod job;
+mod jobs;
 mod cancel;
 mod stats;
 mod topology;
@@ -98,6 +99,8 @@ async fn execute(arguments: Arguments, known: Vec<QueueConfig>, audit: &Audit) -
         Command::Queue(command) => queue::run(command, &context).await,
         Command::Outbox(args) => outbox::run(&args, &context).await,
         Command::Job(args) => unless_interrupted(job::run(&args, &context)).await,
+        Command::Jobs(args) => unless_interrupted(jobs::list(args, &context)).await,
+        Command::Waive(args) => unless_interrupted(jobs::waive(&args, &context)).await,
         Command::Cancel(args) => unless_interrupted(cancel::run(&args, &context)).await,
         Command::Workers(args) => workers::list(&args, &context).await,
         Command::Worker(command) => unless_interrupted(workers::run(command, &context)).await,

@@ -1,4 +1,4 @@
-//! Formats the stored status of a job or a group for `queuey job`.
+//! Formats the stored status of a job or a group for `queuey job` and `queuey jobs`.
 
 use queuey_core::{
     AttemptError,
@@ -14,6 +14,8 @@ pub(crate) fn status_to_json(status: &Status, payload: bool) -> Value {
         "type": status.job_type, "queue": status.queue, "state": status.state, "progress": status.progress,
         "attempt": status.attempt, "runs": status.runs, "due": status.due_at_ms.and_then(format_epoch_ms),
         "updated_at": format_epoch_ms(status.updated_at_ms), "errors": errors_to_json(&status.errors),
+        "tags": status.tags, "enqueued_at": status.enqueued_at_ms.and_then(format_epoch_ms),
+        "started_at": status.started_at_ms.and_then(format_epoch_ms),
     });
     if payload {
         // Keep the answer as a string, because parsing it could round large numbers.
@@ -42,6 +44,7 @@ pub(crate) fn group_to_json(group: &GroupStatus) -> Value {
 pub(crate) fn format_status(status: &Status, payload: bool) -> String {
     let mut object = status_to_json(status, payload);
     object["progress"] = status.progress.map(format_bar).into();
+    object["tags"] = (!status.tags.is_empty()).then(|| status.tags.join(", ")).into();
     with_prefix("status", &object)
 }
 
@@ -50,7 +53,7 @@ pub(crate) fn format_group(group: &GroupStatus) -> String {
     let members = counts(group).into_iter().filter(|(_, count)| *count > 0);
     let members = members.map(|(state, count)| format!("{} {state}", format_count(count)));
     let object = json!({
-        "id": group.id, "name": group.name, "state": group.state, "progress": format_bar(group.progress()),
+        "id": group.id, "name": group.name, "state": group.state, "progress": format_bar(group.completed()),
         "members": members.reduce(|list, next| format!("{list}, {next}")),
         "created_at": format_epoch_ms(group.created_at_ms), "deadline": format_epoch_ms(group.deadline_ms),
     });

@@ -53,6 +53,7 @@ pub(crate) fn routes() -> Router<Arc<Shared>> {
             "/job",
             get(async |app: App, uri: Uri| app.job(Params::of_query(&uri)).await.map(|view| to_json(&view))),
         )
+        .route("/jobs", get(jobs))
         .route("/groups", get(groups))
         .route("/group", get(group))
         .route("/schedules", get(async |app: App| app.schedules().await.map(|view| to_json(&*view))))
@@ -64,6 +65,7 @@ pub(crate) fn routes() -> Router<Arc<Shared>> {
         .route("/delete", post(delete))
         .route("/stop", post(stop))
         .route("/cancel", post(cancel))
+        .route("/waive", post(waive))
         .route("/pause", post(pause))
         .route("/resume", post(resume))
         .route("/drain", post(drain))
@@ -192,6 +194,14 @@ async fn drain(app: App, author: Author, form: String) -> Result<Response> {
     join(&app, &worker.log, &author).await?.drain(&id).await?;
     app.forget_overview().await;
     Ok(changed(format!("process {} on {} was asked to drain", worker.report.pid, worker.report.host)))
+}
+
+async fn jobs(app: App, uri: Uri) -> Result<Response> {
+    Ok(to_json(&app.outbox()?.jobs(Params::of_query(&uri)).await?))
+}
+
+async fn waive(app: App, form: String) -> Result<StatusCode> {
+    app.outbox()?.waive(Params::only(&form, "id")?).await.map(|()| StatusCode::NO_CONTENT)
 }
 
 async fn groups(app: App) -> Result<Response> {

@@ -124,9 +124,13 @@ impl Hidden {
 
     /// Removes the hidden parts of a stored status, and converts its answer to JSON text. The answer loses the same
     /// fields as a payload. The errors lose their texts, because no stored cause marks the errors of a parser.
+    /// Tags are hidden like keys.
     pub(crate) fn status(&self, mut status: Status) -> Status<String> {
         for error in status.errors.iter_mut().filter(|_| !self.is_empty()) {
             PLACEHOLDER.clone_into(&mut error.message);
+        }
+        if !self.is_empty() {
+            status.tags.fill(PLACEHOLDER.to_owned());
         }
         let answer = status.answer.as_deref().map(|answer| self.payload(answer).into_owned());
         status.with_answer(answer)

@@ -24,6 +24,9 @@ const MAX_RUNNING: usize = 200;
 /// Maximum number of ids whose searches are shared between requests.
 const MAX_SEARCHES: usize = 32;
 
+/// Time for which a search of the outbox is reused. It reads all rows.
+const ROW_MAX_AGE: Duration = Duration::from_secs(5);
+
 pub(crate) const JOBS_MAX_AGE: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Serialize)]
@@ -62,6 +65,8 @@ pub(crate) struct Searches(Mutex<VecDeque<(Uuid, Arc<Search>)>>);
 /// The state that all requests for one id share.
 pub(crate) struct Search {
     pub(crate) replies: Arc<Cache<JobSearch>>,
+    /// The id of the job's row in the outbox.
+    pub(crate) row: Arc<Cache<Option<i64>>>,
     /// `None` until the dead letters are needed.
     pub(crate) lookup: tokio::sync::Mutex<Option<Lookup>>,
 }
@@ -110,7 +115,8 @@ impl Searches {
         if let Some((_, search)) = searches.iter().find(|(own, _)| *own == id) {
             return search.clone();
         }
-        let search = Arc::new(Search { replies: Cache::new(JOBS_MAX_AGE), lookup: Default::default() });
+        let (replies, row) = (Cache::new(JOBS_MAX_AGE), Cache::new(ROW_MAX_AGE));
+        let search = Arc::new(Search { replies, row, lookup: Default::default() });
         searches.push_front((id, search.clone()));
         searches.truncate(MAX_SEARCHES);
         search

@@ -7,9 +7,9 @@ use queuey_core::{
         HeldKey, KeyFilter, KeyMode, OutboxSurvey, OutboxTables, QueueRows, RowFilter, RowState, StoredRow,
         TablesReply,
     },
-    status::GroupStatus,
+    status::{GroupStatus, JobFilter, PageToken, Status},
 };
-use queuey_ops::{StoredStatus, describe_database_error, parse_job_id};
+use queuey_ops::{StoredStatus, describe_database_error, find_outbox_row, parse_job_id};
 use serde::Serialize;
 use tokio::time::timeout;
 use uuid::Uuid;
@@ -38,6 +38,7 @@ const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum length of a row's error, job type and queue.
 const MAX_TEXT_CHARS: usize = 500;
 
+#[derive(Clone)]
 pub(crate) struct Outbox {
     tables: Arc<dyn OutboxTables>,
     survey: Arc<Cache<OutboxSurvey>>,
@@ -56,6 +57,16 @@ pub(crate) struct OutboxView {
 pub(crate) struct Groups {
     /// The newest groups, the newest first.
     pub(crate) groups: Vec<GroupStatus>,
+}
+
+/// A page of tracked jobs, the newest first. Their answers are JSON text.
+#[derive(Debug, Serialize)]
+pub(crate) struct JobList {
+    pub(crate) jobs: Vec<Status<String>>,
+    /// The value of `after` for the next page. `None` at the end.
+    pub(crate) next: Option<PageToken>,
+    /// `true` if the search has read too many other jobs to fill the page.
+    pub(crate) has_stopped: bool,
 }
 
 #[derive(Debug, Serialize)]
@@ -127,14 +138,53 @@ impl Outbox {
         within(STATUS_TIMEOUT, Box::pin(StoredStatus::read(&*self.tables, id))).await
     }
 
+    /// Returns the id of the outbox row that has a job, if one does.
+    pub(crate) async fn find_row(&self, id: Uuid) -> Result<Option<i64>> {
+        Ok(within(STATUS_TIMEOUT, Box::pin(find_outbox_row(&*self.tables, id))).await?.map(|row| row.row))
+    }
+
+    /// Lists the tracked jobs that match the parameters.
+    pub(crate) async fn jobs(&self, mut params: Params) -> Result<JobList> {
+        let trimmed = |texts: Vec<String>| texts.iter().map(|text| text.trim().to_owned()).collect();
+        let mut filter = JobFilter::new().after(params.take::<PageToken>("after")?);
+        (filter.tag, filter.states) = (params.take("tag")?, params.take_all("state")?);
+        (filter.job_types, filter.queues) =
+            (trimmed(params.take_all("type")?), trimmed(params.take_all("queue")?));
+        filter.group = params.take::<String>("group")?.as_deref().map(parse_group_id).transpose()?;
+        filter.limit = params.take("limit")?.unwrap_or(filter.limit);
+        if let Some((name, _)) = params.0.iter().find(|(name, _)| name != "newer_than") {
+            return Err(Failure::invalid(format!("the parameter `{name}` is unknown")));
+        }
+        if !(1..=JobFilter::MAX_LIMIT).contains(&filter.limit) {
+            return Err(Failure::invalid("the `limit` must be from 1 to 1,000"));
+        }
+        if filter.tag.is_some() && !self.hidden.is_empty() {
+            return Err(Failure::invalid(
+                "tags often come from payloads, so they are hidden and can't be searched",
+            ));
+        }
+        let page = in_time(self.tables.jobs(&filter)).await?;
+        let jobs = page.jobs.into_iter().map(|job| self.hidden.status(job)).collect();
+        Ok(JobList { jobs, next: page.next, has_stopped: page.has_stopped })
+    }
+
+    pub(crate) async fn waive(&self, id: Uuid) -> Result<()> {
+        match in_time(self.tables.waive(id)).await? {
+            true => Ok(()),
+            false => Err(Failure::invalid(format!(
+                "the job can't be waived: {}",
+                self.status(id).await?.why_not_waived()
+            ))),
+        }
+    }
+
     pub(crate) async fn groups(&self) -> Result<Groups> {
         Ok(Groups { groups: in_time(self.tables.groups(MAX_LISTED)).await? })
     }
 
     /// Reads the group with the parameter `id`.
     pub(crate) async fn group(&self, mut params: Params) -> Result<GroupStatus> {
-        let id = parse_job_id(&params.require::<String>("id")?);
-        let id = id.map_err(|_| Failure::invalid("a group id has 32 hexadecimal digits"))?;
+        let id = parse_group_id(&params.require::<String>("id")?)?;
         let unknown = || Failure::not_found(format!("there is no group {id}; its retention may have ended"));
         in_time(self.tables.group_status(id)).await?.ok_or_else(unknown)
     }
@@ -180,6 +230,10 @@ impl Outbox {
             .then_some(())
             .ok_or_else(|| Failure::not_found(format!("row {row} is missing, or is not set aside")))
     }
+}
+
+fn parse_group_id(text: &str) -> Result<Uuid> {
+    parse_job_id(text).map_err(|_| Failure::invalid("a group id has 32 hexadecimal digits"))
 }
 
 /// Selects the rows with these ids that are set aside. Without ids, selects any such rows.

@@ -158,12 +158,18 @@ impl Shared {
                     .push("Only the dead letters of the queues on the page Queues were searched.".to_owned());
             }
         }
-        if self.outbox.is_some() && stored.job.is_none() && dead.is_none() && replies.sightings.is_empty() {
-            replies
-                .gaps
-                .push("The outbox was not searched; `queuey job ID --database URL` does that.".to_owned());
-        }
         let mut job = replies.whereabouts(id, dead.as_ref(), now_ms());
+        if let Some(outbox) = self.outbox.clone().filter(|_| stored.job.is_none() && job.state == "unknown") {
+            match search.row.get(async move { outbox.find_row(id).await }).await.as_deref() {
+                Ok(Some(row)) => {
+                    (job.state, job.summary) = ("in_outbox", format!("waits in row {row} of the outbox"));
+                }
+                Ok(None) => {}
+                Err(failure) => {
+                    replies.gaps.push(format!("The outbox was not searched: {}", failure.message));
+                }
+            }
+        }
         let overview = self.overview().await?;
         if let [only] = &Vec::from_iter(overview.workers.pauses.keys())[..] {
             job.log.get_or_insert_with(|| (*only).clone());

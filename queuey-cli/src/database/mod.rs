@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use queuey_core::{
     BoxError, BoxFuture,
     outbox::{OutboxSurvey, OutboxTables},
+    status::JobFilter,
 };
 use queuey_ops::{count_outbox_rows, describe_database_error};
 use queuey_rabbitmq::RabbitMqBackend;
@@ -78,7 +79,10 @@ impl Database {
     pub(crate) async fn migrate(&self) -> Result<()> {
         let failure =
             |error: BoxError| Failure::new(Exit::Failed, format!("cannot migrate the tables: {error}"));
-        self.pool(true).await?.migrate().await.map_err(failure)
+        let pool = self.pool(true).await?;
+        pool.migrate().await.map_err(failure)?;
+        // A user who may not add the table of tags gets only a warning, because programs run without it.
+        pool.tables(None).jobs(&JobFilter::new().tag("").limit(1)).await.map(drop).map_err(failure)
     }
 
     /// Runs a relay until `stop` resolves. Without a scope, the relay takes the rows that have none.

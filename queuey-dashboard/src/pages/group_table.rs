@@ -1,16 +1,17 @@
 //! The page of the newest groups, and the page of one group.
 
 use maud::{Markup, Render, html};
-use queuey_core::status::{GroupState, GroupStatus};
+use queuey_core::status::{GroupState, GroupStatus, JobState};
 use queuey_ops::describe_group;
 
-use super::widgets::{badge, empty, muted, number, progress_bar, table, time};
+use super::widgets::{badge, empty, jobs_url, muted, progress_bar, table, time};
 use crate::{
     format::{capitalize, count},
     outbox::MAX_LISTED,
+    params::Params,
 };
 
-const COLUMNS: [&str; 7] = ["Group", "State", "Ended", ">Running", ">Retrying", ">Dead", ">Created"];
+const COLUMNS: [&str; 7] = ["Group", "State", "Completed", ">Running", ">Retrying", ">Dead", ">Created"];
 
 pub(super) fn render(groups: &[GroupStatus]) -> Markup {
     html! {
@@ -30,17 +31,18 @@ pub(super) fn render(groups: &[GroupStatus]) -> Markup {
 
 pub(super) fn render_one(group: &GroupStatus) -> Markup {
     let counts = [
-        ("Waiting", group.waiting),
-        ("Running", group.running),
-        ("Retrying", group.retrying),
-        ("Succeeded", group.succeeded),
-        ("Discarded", group.discarded),
-        ("Cancelled", group.cancelled),
+        (JobState::Waiting, group.waiting),
+        (JobState::Running, group.running),
+        (JobState::Retrying, group.retrying),
+        (JobState::Succeeded, group.succeeded),
+        (JobState::Discarded, group.discarded),
+        (JobState::Cancelled, group.cancelled),
+        (JobState::Dead, group.dead),
     ];
     html! {
         h1 { a href="groups" { "Groups" } " / " (name(group)) }
         div #group .card.details {
-            div .toolbar { div { (state(group)) p { "The group " (describe_group(group)) "." } } }
+            div .toolbar { div { (state(group)) p { "The group " (describe_group(group)) "." } } (actions(group)) }
             (bar(group))
             dl {
                 dt { "Id" } dd { (group.id) }
@@ -49,8 +51,7 @@ pub(super) fn render_one(group: &GroupStatus) -> Markup {
             }
             h3 { "Members" }
             dl {
-                @for (state, members) in counts { dt { (state) } dd { (number(Some(members))) } }
-                dt { "Dead" } dd { (dead(group)) }
+                @for (state, number) in counts { dt { (capitalize(state.as_str())) } dd { (members(group, state, number)) } }
             }
         }
     }
@@ -66,9 +67,9 @@ fn row(group: &GroupStatus) -> [Markup; 7] {
         html! { strong { (link(group)) } small { (group.id) } },
         state(group),
         bar(group),
-        number(Some(group.running)),
-        number(Some(group.retrying)),
-        dead(group),
+        members(group, JobState::Running, group.running),
+        members(group, JobState::Retrying, group.retrying),
+        members(group, JobState::Dead, group.dead),
         time(group.created_at_ms),
     ]
 }
@@ -87,11 +88,32 @@ fn state(group: &GroupStatus) -> Markup {
 }
 
 fn bar(group: &GroupStatus) -> Markup {
-    progress_bar(tone(group), group.progress())
+    progress_bar(tone(group), group.completed())
 }
 
-fn dead(group: &GroupStatus) -> Markup {
-    if group.dead == 0 { muted("0") } else { badge("bad", &count(group.dead)) }
+fn actions(group: &GroupStatus) -> Markup {
+    html! {
+        div .actions {
+            @if group.dead > 0 { a .button href=(members_url(group, &[JobState::Dead])) { "Show the dead members" } }
+            a .button href=(members_url(group, &[])) { "Show all members" }
+        }
+    }
+}
+
+/// Renders the number of members in a state as a link to them.
+fn members(group: &GroupStatus, state: JobState, number: u64) -> Markup {
+    let states = match state {
+        JobState::Waiting | JobState::Retrying => &[state, JobState::Overdue][..],
+        JobState::Running => &[state, JobState::Interrupted],
+        _ => &[state],
+    };
+    let class = (state == JobState::Dead).then_some("badge bad");
+    html! { @if number == 0 { (muted("0")) } @else { a class=[class] href=(members_url(group, states)) { (count(number)) } } }
+}
+
+fn members_url(group: &GroupStatus, states: &[JobState]) -> String {
+    let of_group = Params::default().with("group", &group.id.to_string());
+    jobs_url(&states.iter().fold(of_group, |params, state| params.with("state", state.as_str())))
 }
 
 fn tone(group: &GroupStatus) -> &'static str {

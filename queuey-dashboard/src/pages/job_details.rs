@@ -7,7 +7,9 @@ use uuid::Uuid;
 
 use super::{
     group_table,
-    widgets::{Action, attempt_errors, badge, dead_url, error_list, notice, progress_bar, sentence, time},
+    widgets::{
+        Action, attempt_errors, badge, dead_url, error_list, jobs_url, notice, progress_bar, sentence, time,
+    },
 };
 use crate::{
     access::Access,
@@ -67,6 +69,31 @@ pub(super) fn cancel(id: Uuid, job_type: Option<&str>, log: &str) -> Markup {
     .render()
 }
 
+/// Renders the button that waives a member, if the member keeps its group from succeeding.
+pub(super) fn waive(job: &Status<String>, access: Access) -> Markup {
+    let is_stuck = matches!(job.state, JobState::Dead | JobState::Overdue | JobState::Cancelled);
+    let button = Action {
+        route: "waive",
+        params: &Params::default().with("id", &job.id.to_string()),
+        label: "Waive",
+        question: &format!("Waive {} {}?", job.job_type, job.id),
+        effect: "The member counts as discarded, so its group can succeed without it. A dead letter stays until you \
+                 delete it. This can't be undone.",
+        fields: "",
+    };
+    html! { @if access == Access::Write && job.group.is_some() && is_stuck { (button) } }
+}
+
+/// Renders tags as links to their jobs.
+pub(super) fn tag_links(tags: &[String]) -> Markup {
+    html! {
+        @for (index, tag) in tags.iter().enumerate() {
+            @if index > 0 { ", " }
+            @if tag == PLACEHOLDER { (tag) } @else { a href=(jobs_url(&Params::default().with("tag", tag))) { (tag) } }
+        }
+    }
+}
+
 /// Renders a [state](Whereabouts::state).
 pub(super) fn state(state: &str) -> Markup {
     let (tone, text) = match state {
@@ -74,6 +101,7 @@ pub(super) fn state(state: &str) -> Markup {
         "dead" => ("bad", state),
         "waiting" => ("warn", "waiting in a worker"),
         "on_broker" => ("warn", "on the broker"),
+        "in_outbox" => ("warn", "in the outbox"),
         "unknown" => ("", "not found"),
         _ => ("", state),
     };
@@ -101,11 +129,11 @@ fn headline(view: &JobView, access: Access) -> Markup {
     }
 }
 
-fn stored_state(status: &Status<String>) -> Markup {
+pub(super) fn stored_state(status: &Status<String>) -> Markup {
     let tone = match status.state {
         JobState::Running | JobState::Succeeded => "good",
         JobState::Dead => "bad",
-        JobState::Retrying | JobState::Interrupted | JobState::Overdue => "warn",
+        JobState::Retrying | JobState::Interrupted | JobState::Overdue | JobState::Blocked => "warn",
         _ => "",
     };
     badge(tone, &capitalize(status.state.as_str()))
@@ -122,6 +150,7 @@ fn actions(view: &JobView, access: Access) -> Markup {
         @if let (Some(queue), "dead") = (&job.queue, job.state) {
             a .button href=(dead_url(&Params::of_queue(queue).with("id", &job.id.to_string()))) { "Show the dead letter" }
         }
+        @if let Some(status) = &view.status { (waive(status, access)) }
         @if let Some(log) = job.log.as_ref().filter(|_| can_cancel) { (cancel(job.id, job.job_type.as_deref(), log)) }
     }
 }
@@ -136,10 +165,13 @@ fn facts(view: &JobView) -> Markup {
         ("Stored state", status.filter(|_| !view.is_superseded).map(stored_state)),
         ("Job type", job.job_type.as_ref().or(status.map(|status| &status.job_type)).map(Render::render)),
         ("Queue", job.queue.as_ref().or(status.map(|status| &status.queue)).map(Render::render)),
+        ("Tags", status.filter(|status| !status.tags.is_empty()).map(|status| tag_links(&status.tags))),
         ("Order key", job.key.as_ref().map(Render::render)),
         ("Attempt", attempt.as_ref().map(Render::render)),
         ("Starts", status.map(|status| status.runs.render())),
         ("Worker", job.worker.as_ref().map(|worker| html! { a href="workers" { (worker) } })),
+        ("Enqueued", status.and_then(|status| status.enqueued_at_ms).map(time)),
+        ("Latest start", status.and_then(|status| status.started_at_ms).map(time)),
         ("Since", job.since_ms.map(time)),
         ("Last change", status.map(|status| time(status.updated_at_ms))),
         ("Due", job.due_ms.or(status.and_then(|status| status.due_at_ms)).map(time)),

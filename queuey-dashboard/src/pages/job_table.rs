@@ -24,11 +24,13 @@ const BAR_WIDTH: u64 = 4;
 const BAR_STEP: u64 = 5;
 const CHART_HEIGHT: u64 = 60;
 
-pub(super) fn render(view: &Activity, access: Access) -> Markup {
+/// Renders the page, with the list of `tracked` jobs at its top.
+pub(super) fn render(view: &Activity, tracked: &Markup, access: Access) -> Markup {
     let rows =
         view.running.iter().map(|seen| (format!("{} {}", seen.worker, seen.job.id), row(seen, access)));
     html! {
         (heading("Jobs", &view.missing))
+        (tracked)
         @if !view.has_workers {
             (empty("No worker reports", "Only workers with `WorkerBuilder::control(true)` list their jobs."))
         } @else {

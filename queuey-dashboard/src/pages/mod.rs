@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use axum::{Extension, Router, http::Uri, response::Response, routing::get};
+use maud::{Markup, html};
 
 mod widgets;
 mod layout;
@@ -10,6 +11,7 @@ mod queue_table;
 mod worker_table;
 mod group_table;
 mod job_details;
+mod job_list;
 mod job_table;
 mod schedule_table;
 mod outbox_tables;
@@ -20,6 +22,7 @@ mod dead_listing;
 
 use crate::{
     access::Access,
+    failure::Result,
     params::Params,
     state::{App, Shared},
 };
@@ -44,7 +47,7 @@ async fn queues(app: App, Extension(access): Extension<Access>) -> Response {
 async fn jobs(app: App, Extension(access): Extension<Access>, uri: Uri) -> Response {
     let params = Params::of_query(&uri);
     let content = match params.get("id") {
-        "" => app.activity().await.map(|view| job_table::render(&view, access)),
+        "" => all_jobs(&app, &params.replacing("newer_than", ""), access).await,
         text => match app.job(params.clone()).await {
             Err(failure) if failure.status.is_client_error() => {
                 Ok(job_details::render_mistake(text, &failure.message))
@@ -53,6 +56,31 @@ async fn jobs(app: App, Extension(access): Extension<Access>, uri: Uri) -> Respo
         },
     };
     respond(&app, "jobs", access, content)
+}
+
+/// Renders the tracked jobs. Without a filter, the list is short, and the running jobs follow it.
+async fn all_jobs(app: &App, params: &Params, access: Access) -> Result<Markup> {
+    let Ok(outbox) = app.outbox() else {
+        let hint = html! { p .muted { "With a database, this page also lists the jobs that are " code { "tracked" } "." } };
+        return app
+            .activity()
+            .await
+            .map(|view| html! { (job_table::render(&view, &html! {}, access)) (hint) });
+    };
+    let is_filtered = !params.0.is_empty();
+    let listing = outbox.jobs(if is_filtered { params.clone() } else { params.with("limit", "10") });
+    let (list, overview) = tokio::join!(listing, app.overview());
+    let logs = Vec::from_iter(overview.iter().flat_map(|view| view.workers.pauses.keys().cloned()));
+    let tracked = job_list::render(params, &list, &logs, access);
+    let missing = match is_filtered {
+        true => None,
+        false => match app.activity().await {
+            Ok(view) => return Ok(job_table::render(&view, &tracked, access)),
+            Err(failure) if list.is_err() => return Err(failure),
+            Err(failure) => Some(format!("The running jobs are missing: {}", failure.message)),
+        },
+    };
+    Ok(html! { (widgets::heading("Jobs", missing.as_slice())) (tracked) })
 }
 
 async fn groups(app: App, Extension(access): Extension<Access>, uri: Uri) -> Response {

@@ -149,3 +149,8 @@ pub(super) fn job_url(id: Uuid) -> String {
 pub(super) fn dead_url(params: &Params) -> String {
     format!("dead?{params}")
 }
+
+/// Returns the address of a list of tracked jobs.
+pub(super) fn jobs_url(params: &Params) -> String {
+    format!("jobs?{params}")
+}

@@ -7,6 +7,7 @@ use queuey_core::{
     backend::shard_owner,
     outbox::{OutboxTables, QueueRows, RowFilter, StoredRow},
 };
+use uuid::Uuid;
 
 /// Counts the rows whose jobs are addressed to `queue`, in all states. `queue` may be a shard.
 ///
@@ -49,6 +50,24 @@ pub async fn visit_outbox_rows(
             return Ok(());
         }
     }
+}
+
+/// Returns the outbox row that has a job, also as a later job of its chain. No index has the job's id.
+///
+/// # Errors
+///
+/// The error of the database.
+pub async fn find_outbox_row(tables: &dyn OutboxTables, id: Uuid) -> Result<Option<StoredRow>, BoxError> {
+    let (mut filter, mut found) = (RowFilter::default(), None);
+    filter.job_id = Some(id);
+    let has_id = |job: &Envelope| {
+        job.job_id == id || job.rest_of_chain().is_ok_and(|rest| rest.iter().any(|job| job.job_id == id))
+    };
+    let visit = |row: StoredRow| {
+        found = Some(row).filter(|row| row.envelope.as_ref().is_some_and(has_id));
+        if found.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    };
+    visit_outbox_rows(tables, filter, visit).await.map(|()| found)
 }
 
 /// Describes an error of [`OutboxTables`], with advice if a table is missing.

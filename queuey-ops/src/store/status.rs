@@ -34,9 +34,26 @@ impl StoredStatus {
         Ok(StoredStatus { job, group })
     }
 
+    /// A sentence about the jobs that a list of statuses lacks.
+    pub const UNLISTED: &str = "only tracked jobs and members of groups are listed; to see a delayed or waiting job \
+        here, add `tracked` to its `#[job(...)]`, because reading a queue would disturb it";
+
     /// Returns the group if the id is its own, and `None` if the id is a job's or is unknown.
     pub fn as_group(&self) -> Option<&GroupStatus> {
         self.group.as_ref().filter(|_| self.job.is_none())
+    }
+
+    /// Says why the job can't be [waived](OutboxTables::waive). The words contain no text from the job.
+    pub fn why_not_waived(&self) -> String {
+        match (&self.job, &self.group) {
+            (None, Some(_)) => "it is a group, and no member".to_owned(),
+            (None, None) => "it has no status".to_owned(),
+            (Some(_), None) => "it is no member of a group".to_owned(),
+            (Some(_), Some(group)) if group.state == GroupState::Cancelled => {
+                "its group was cancelled".to_owned()
+            }
+            (Some(job), Some(_)) => format!("its state is `{}`", job.state),
+        }
     }
 
     /// Returns `true` if the job has succeeded. That state is final, so a search of dead letters adds nothing.
@@ -74,6 +91,7 @@ pub fn describe_status(status: &Status, now_ms: u64) -> String {
         JobState::Cancelled => format!("was cancelled or expired {changed}"),
         JobState::Interrupted => "has lost its worker, and waits for a redelivery".to_owned(),
         JobState::Overdue => format!("is in a backlog or a paused queue, or was purged{due}"),
+        JobState::Blocked => "waits for the replay of an earlier job of its chain".to_owned(),
         other => format!("is {}", other.as_str()),
     }
 }

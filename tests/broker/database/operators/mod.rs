@@ -4,6 +4,7 @@ mod commands;
 mod queues;
 mod dashboard;
 mod statuses;
+mod lists;
 
 use std::process::Stdio;
 

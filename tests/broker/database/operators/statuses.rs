@@ -18,7 +18,7 @@ use crate::{
 
 /// The queue of [`Work`] in a set of its own, so that only these tests discover the handler.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-enum Shop {
+pub(super) enum Shop {
     Reports,
 }
 
@@ -42,14 +42,15 @@ impl QueueSet for Shop {
 
 #[derive(Serialize, Deserialize, Job)]
 #[job(queue = Shop::Reports, name = "export", answer = Link, tracked)]
-enum Export {
+pub(super) enum Export {
     Succeed,
     Wait,
     Fail,
+    RetryLate,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Link {
+pub(super) struct Link {
     file: String,
     pin: String,
 }
@@ -62,28 +63,34 @@ async fn export(job: Export, progress: Progress, gate: State<Arc<Semaphore>>) ->
             progress.set(3, 4);
             gate.0.acquire().await.unwrap().forget();
         }
+        Export::RetryLate => return Err(JobError::retry_after(HOUR, HOSTILE)),
         Export::Fail => return Err(JobError::retryable_msg(HOSTILE)),
     }
     Ok(Link { file: "<b>a.zip".to_owned(), pin: "s3cret".to_owned() })
 }
 
-/// A group with a succeeded, a running and a dead member. Its worker answers no search.
-struct Scene {
-    cli: Cli,
+/// A group with a succeeded, a running and a dead member. Its worker answers no search unless it `has_control`.
+pub(super) struct Scene {
+    pub(super) cli: Cli,
     admin: Admin,
-    parts: queuey_sqlx::Store<Shop, Sqlite>,
+    pub(super) parts: queuey_sqlx::Store<Shop, Sqlite>,
     worker: Option<Running>,
     /// A permit lets the running member succeed.
-    gate: Arc<Semaphore>,
-    group: Uuid,
+    pub(super) gate: Arc<Semaphore>,
+    pub(super) group: Uuid,
     succeeded: Uuid,
-    running: Uuid,
-    dead: Uuid,
+    pub(super) running: Uuid,
+    pub(super) dead: Uuid,
+    has_control: bool,
     _store: Store<Sqlite>,
 }
 
 impl Scene {
-    async fn start() -> Self {
+    pub(super) async fn start() -> Self {
+        Self::start_with(false).await
+    }
+
+    pub(super) async fn start_with(has_control: bool) -> Self {
         let store = Store::<Sqlite>::shared().await;
         let (cli, url) = Cli::with_broker(&store.url);
         let backend = queuey::connect(&url).await.unwrap();
@@ -95,8 +102,19 @@ impl Scene {
         });
         let (group, gate) = (enqueue(&store, group).await, Arc::new(Semaphore::new(0)));
         let (admin, worker) = (Admin::new(&url), None);
-        let mut scene =
-            Scene { cli, admin, parts, worker, gate, group, succeeded, running, dead, _store: store };
+        let mut scene = Scene {
+            cli,
+            admin,
+            parts,
+            worker,
+            gate,
+            group,
+            succeeded,
+            running,
+            dead,
+            has_control,
+            _store: store,
+        };
         scene.start_worker().await;
         scene.reaches(succeeded, JobState::Succeeded).await;
         scene.reaches(dead, JobState::Dead).await;
@@ -107,7 +125,8 @@ impl Scene {
     }
 
     async fn start_worker(&mut self) {
-        let builder = self.parts.worker().state(self.gate.clone()).discover_handlers();
+        let builder =
+            self.parts.worker().state(self.gate.clone()).discover_handlers().control(self.has_control);
         self.worker = Some(Running::start(builder).await);
     }
 
@@ -116,7 +135,7 @@ impl Scene {
         self.worker.take().unwrap().stop().await;
     }
 
-    async fn reaches(&self, id: Uuid, state: JobState) {
+    pub(super) async fn reaches(&self, id: Uuid, state: JobState) {
         let status = async || self.parts.tracker.raw_status(id).await.unwrap().unwrap();
         eventually(state.as_str(), async || status().await.state == state).await;
     }
@@ -127,11 +146,11 @@ impl Scene {
     }
 
     /// Starts the dashboard, and returns it with its address.
-    fn dashboard(&self, options: &str) -> (Service, String) {
+    pub(super) fn dashboard(&self, options: &str) -> (Service, String) {
         dashboard(&self.cli, options)
     }
 
-    async fn finish(mut self) {
+    pub(super) async fn finish(mut self) {
         self.stop_worker().await;
         self.parts.stop().await;
         self.admin.delete_all(Work.name(), &[MOMENT]).await;
@@ -146,14 +165,14 @@ async fn enqueue(store: &Store<Sqlite>, group: Group<'_, Shop>) -> Uuid {
     id
 }
 
-fn dashboard(cli: &Cli, options: &str) -> (Service, String) {
+pub(super) fn dashboard(cli: &Cli, options: &str) -> (Service, String) {
     let (server, report) =
         Service::start(cli, &format!("dashboard --listen 127.0.0.1:0 {}{options}", Work.name()));
     (server, report["url"].as_str().unwrap().to_owned())
 }
 
 /// Returns the body of a response, and checks its status. The worker on this thread runs meanwhile.
-async fn get(url: String, status: u16) -> String {
+pub(super) async fn get(url: String, status: u16) -> String {
     let request = move || {
         let mut response = http_client().get(&url).call().unwrap();
         let body = response.body_mut().read_to_string().unwrap();
@@ -163,11 +182,11 @@ async fn get(url: String, status: u16) -> String {
     spawn_blocking(request).await.unwrap()
 }
 
-async fn get_json(url: String) -> Value {
+pub(super) async fn get_json(url: String) -> Value {
     serde_json::from_str(&get(url, 200).await).unwrap()
 }
 
-fn assert_has(text: &str, parts: &[&str]) {
+pub(super) fn assert_has(text: &str, parts: &[&str]) {
     for part in parts {
         assert!(text.contains(part), "{part} is missing in {text}");
     }
@@ -178,7 +197,7 @@ fn assert_has(text: &str, parts: &[&str]) {
 async fn the_command_shows_the_state_progress_and_errors_of_a_job_and_the_bar_of_its_group() {
     let scene = Scene::start().await;
     let (cli, job) = (&scene.cli, |id: Uuid| format!("job {id} --queue {}", Work.name()));
-    let bar = "group.progress: [#############-------] 2 of 3 (66%)";
+    let bar = "group.progress: [######--------------] 1 of 3 (33%)";
 
     let running = cli.run(&job(scene.running), 0).await.out;
     assert_has(&running, &["runs attempt 1\n", "status.progress: [###############-----] 3 of 4 (75%)", bar]);
@@ -252,6 +271,7 @@ async fn a_job_is_found_in_an_outbox_of_version_2_which_the_command_then_migrate
     assert!(ran.out.contains("state: in_outbox") && !ran.err.contains("status"), "{ran:?}");
     let (_server, url) = dashboard(&cli, "");
     assert_has(&get(format!("{url}groups"), 200).await, &["No groups"]);
+    assert_has(&get(format!("{url}jobs?id={id}"), 200).await, &[">In the outbox<", "row 1 of the outbox"]);
 
     cli.run("outbox migrate --yes", 0).await;
     let id = store.enqueue(&Export::Succeed, EnqueueOptions::now()).await;
@@ -272,7 +292,7 @@ async fn the_routes_show_jobs_and_groups_without_their_hidden_parts() {
     );
     let link = format!("href=\"groups?id={group}\"");
     let page = get(format!("{url}jobs?id={running}"), 200).await;
-    assert_has(&page, &[">Running<", "3 of 4 (75%)", "2 of 3 (66%)", &link]);
+    assert_has(&page, &[">Running<", "3 of 4 (75%)", "1 of 3 (33%)", &link]);
     assert_has(
         &get(format!("{url}jobs?id={succeeded}"), 200).await,
         &[">Succeeded<", "&lt;b&gt;a.zip", "s3cret"],
@@ -285,7 +305,7 @@ async fn the_routes_show_jobs_and_groups_without_their_hidden_parts() {
     assert_eq!(get_json(format!("{url}api/job?id={group}")).await["group"]["total"], 3);
     for path in ["groups".to_owned(), format!("groups?id={group}"), format!("jobs?id={group}")] {
         let page = get(format!("{url}{path}"), 200).await;
-        assert_has(&page, &["&lt;img src=x", ">Failed<", "2 of 3 (66%)"]);
+        assert_has(&page, &["&lt;img src=x", ">Failed<", "1 of 3 (33%)"]);
         assert!(!page.contains("<img src=x"));
     }
     get(format!("{url}api/group?id={running}"), 404).await;
@@ -312,9 +332,9 @@ async fn the_bar_of_a_group_advances_in_the_browser() {
         browser.open(&format!("{url}jobs?id={running}"));
         browser.sees("#job .bar:has(progress[value='75'])", "3 of 4");
         browser.click("#member-of a", "<img src=x");
-        browser.sees("#group .bar:has(progress[value='66'])", "2 of 3");
+        browser.sees("#group .bar:has(progress[value='33'])", "1 of 3");
         gate.add_permits(1);
-        browser.sees("#group .bar:has(progress[value='100'])", "3 of 3");
+        browser.sees("#group .bar:has(progress[value='66'])", "2 of 3");
         browser.click("nav a", "Groups");
         browser.sees("#newest td", "<img src=x");
         assert_eq!(browser.evaluate("document.querySelectorAll('main img').length"), 0);
