@@ -111,6 +111,9 @@ mod security {}
 #[doc = include_str!("../../docs/status.md")]
 mod status {}
 
+#[doc = include_str!("../../docs/groups.md")]
+mod groups {}
+
 #[doc = include_str!("../../docs/testing.md")]
 mod testing {}
 

@@ -19,7 +19,7 @@ fn pages() -> Vec<String> {
 
 #[test]
 fn pages_are_short() {
-    let limits = pages().into_iter().map(|page| (page, 1_500));
+    let limits = pages().into_iter().map(|page| (page, 1_700));
     for (page, limit) in limits.chain([("ARCHITECTURE.md".to_owned(), 2_500)]) {
         let words = read(&page).split_whitespace().count();
         assert!(words <= limit, "{page} has {words} words");
@@ -27,10 +27,10 @@ fn pages_are_short() {
 }
 
 #[test]
-fn the_manual_has_at_most_42_pages_and_40_000_words() {
+fn the_manual_has_at_most_43_pages_and_42_000_words() {
     let manual = Vec::from_iter(pages().into_iter().filter(|page| page.starts_with("docs/")));
     let words: usize = manual.iter().map(|page| read(page).split_whitespace().count()).sum();
-    assert!(manual.len() <= 42 && words <= 40_000, "{} pages, {words} words", manual.len());
+    assert!(manual.len() <= 43 && words <= 42_000, "{} pages, {words} words", manual.len());
 }
 
 #[test]
