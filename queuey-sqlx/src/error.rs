@@ -71,6 +71,9 @@ pub enum Error {
     /// A group with this [chosen id](crate::Group::id) exists. Nothing was written, and the transaction can continue.
     #[error("group {0} exists already")]
     GroupExists(uuid::Uuid),
+    /// The [scope](crate::StoreBuilder::scope) of a store doesn't fit its column.
+    #[error("the name of a scope has at most 255 characters")]
+    ScopeTooLong,
 }
 
 pub(crate) const MIGRATION_HINT: &str = "call `queuey_sqlx::migrate`, or run `queuey outbox migrate`";

@@ -8,7 +8,10 @@ use sqlx::Pool;
 use tokio::{task::JoinSet, time::sleep};
 use tracing::warn;
 
-use crate::{Database, Once, Outbox, Relay, RelayHandle, Result, Tracker, migrate};
+use crate::{Database, Error, Once, Outbox, Relay, RelayHandle, Result, Tracker, migrate};
+
+/// Width of the column `scope` on MySQL.
+const MAX_SCOPE_CHARACTERS: usize = 255;
 
 /// Pause between two tries to declare the queues in the background.
 const DECLARE_PAUSE: Duration = Duration::from_secs(1);
@@ -162,9 +165,12 @@ impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
     ///
     /// # Errors
     ///
-    /// The errors of [`migrate`] and of [`Producer::new`].
+    /// The errors of [`migrate`] and of [`Producer::new`], and [`Error::ScopeTooLong`].
     pub async fn start(self) -> Result<Store<Q, DB>> {
         let StoreBuilder { pool, outbox, producer, once, tracker, relay, waits_for_broker } = self;
+        if outbox.scope_name().chars().count() > MAX_SCOPE_CHARACTERS {
+            return Err(Error::ScopeTooLong);
+        }
         migrate(&pool).await?;
         let (backend, mut declaring) = (producer.backend().clone(), JoinSet::new());
         if waits_for_broker {

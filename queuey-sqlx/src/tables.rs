@@ -20,7 +20,7 @@ use uuid::Uuid;
 use crate::{
     Database, Error, Result,
     db::{
-        LockWait, Step, Table,
+        Step, Table,
         Value::{Integer, Text},
         begin, list, lock_sqlite,
         migration::is_migrated,
@@ -200,7 +200,7 @@ impl<DB: Database> Tables<DB> {
             requests.push(Request::new(Identity::new(job, None), lapse.clone()));
         });
         let has_tags = is_migrated::<DB>(&mut tx, Table::Tags).await?;
-        let terms = Terms { has_tags, retention: DEFAULT_RETENTION, wait: LockWait::Full };
+        let terms = Terms { has_tags, retention: DEFAULT_RETENTION };
         changes::apply_in::<DB>(&mut tx, &requests, terms).await?;
         tx.commit().await?;
         Ok(Some(true))

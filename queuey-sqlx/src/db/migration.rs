@@ -259,7 +259,7 @@ pub(crate) fn is_lock_timeout(error: &Error) -> bool {
 
 /// Returns `true` for an error that one row of a statement can cause: a lock, a constraint, a trigger or a value.
 pub(crate) fn concerns_a_row(error: &Error) -> bool {
-    let Error::Database(cause) = error else { return false };
+    let Error::Database(cause) = error else { return matches!(error, Error::Queue(_)) };
     let Some(refusal) = cause.as_database_error() else {
         return matches!(cause, sqlx::Error::Decode(_) | sqlx::Error::ColumnDecode { .. });
     };

@@ -41,17 +41,11 @@ pub(crate) struct Details {
     pub(crate) queues: String,
     /// Mode and text of a unique key.
     pub(crate) unique: Option<(KeyMode, String)>,
-    pub(crate) debounce: Option<Debounce>,
+    pub(crate) due: Option<Due>,
 }
 
-/// The times after which a debounced job is due.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Debounce {
-    /// Time from the last enqueue.
-    pub(crate) quiet: Duration,
-    /// Time from the first enqueue.
-    pub(crate) at_most: Duration,
-}
+/// The times from now after which the holder of a key is due, at first and at the latest.
+pub(crate) type Due = (Duration, Option<Duration>);
 
 /// A job that holds a key.
 #[derive(Debug)]
@@ -89,9 +83,10 @@ impl Key {
     /// transaction that has written the key.
     pub(crate) async fn insert<DB: Database>(&self, connection: &mut DB::Connection) -> Result<u64> {
         let mut columns = vec![("token", "?", Text(&self.token)), ("job_id", "?", Text(&self.job_id))];
-        if let Some(Details { scope, job_type, queues, unique, debounce }) = &self.details {
+        if let Some(Details { scope, job_type, queues, unique, due }) = &self.details {
             let (mode, text) = unique.as_ref().map_or(("", ""), |(mode, text)| (mode.as_str(), text));
-            let (quiet, at_most) = debounce.map_or((-1, -1), |it| (millis(it.quiet), millis(it.at_most)));
+            let (quiet, at_most) =
+                due.map_or((-1, -1), |(first, latest)| (millis(first), latest.map_or(-1, millis)));
             columns.extend([
                 ("scope", "?", Text(scope)),
                 ("job_type", "?", Text(job_type)),

@@ -202,7 +202,7 @@ impl<DB: Database> Once<DB> {
         ctx: &JobContext,
     ) -> OwnedKey<'a> {
         let (job_id, lifetime) = (ctx.job_id, self.retention);
-        OwnedKey { purpose, subject, owner, job_id, lifetime, mode: None, debounce: None }
+        OwnedKey { purpose, subject, owner, job_id, lifetime, mode: None, due: None }
     }
 
     async fn admit(

@@ -23,6 +23,8 @@ pub(crate) enum Purpose {
     Unique,
     /// A unique job has yet to start. A holder in another mode could be running or finished.
     Unstarted,
+    /// A job with a chosen id has asked to replace the holder of a unique key.
+    Asked,
 }
 
 /// Returns the name and the aliases of a job type, in the order in which all releases lock their rows.
@@ -64,6 +66,7 @@ impl Subject<'_> {
             Purpose::Effect => "effect",
             Purpose::Unique => "unique",
             Purpose::Unstarted => "unstarted",
+            Purpose::Asked => "asked",
         };
         let namespace = Uuid::new_v5(&namespace, self.job_type.as_bytes());
         format!("{prefix}:{}", Uuid::new_v5(&namespace, self.key.as_bytes()))

@@ -10,7 +10,7 @@ use crate::{
     Database, Error, Result,
     db::{Table, lock_sqlite, migration::is_migrated, storable},
     once::{
-        keys::{Debounce, Details, Key},
+        keys::{Details, Due, Key},
         names::{Purpose, Subject, sorted_names},
         owner::Owner,
     },
@@ -29,7 +29,7 @@ pub(crate) struct OwnedKey<'a> {
     pub(crate) lifetime: Duration,
     /// `None` unless the key is a unique key.
     pub(crate) mode: Option<KeyMode>,
-    pub(crate) debounce: Option<Debounce>,
+    pub(crate) due: Option<Due>,
 }
 
 impl OwnedKey<'_> {
@@ -41,7 +41,7 @@ impl OwnedKey<'_> {
     ) -> Result<(String, Option<Uuid>)> {
         lock_sqlite::<DB>(connection).await?;
         let is_migrated = is_migrated::<DB>(connection, Table::Once).await?;
-        if self.debounce.is_some() && !is_migrated {
+        if self.due.is_some() && !is_migrated {
             return Err(Error::NotMigrated { feature: "a debounce" });
         }
         let first = self.key(self.subject.name(self.purpose), is_migrated);
@@ -93,7 +93,7 @@ impl OwnedKey<'_> {
             sorted_names(self.subject.job_type, aliases).into_iter().filter(|_| !aliases.is_empty())
         {
             let subject = Subject { job_type, ..self.subject };
-            let probe = OwnedKey { subject, lifetime: Duration::ZERO, debounce: None, ..self };
+            let probe = OwnedKey { subject, lifetime: Duration::ZERO, due: None, ..self };
             if let held @ (_, Some(_)) = probe.acquire::<DB>(connection).await? {
                 return Ok(held);
             }
@@ -128,7 +128,7 @@ impl OwnedKey<'_> {
             job_type: storable(self.subject.job_type, MAX_KEY_CHARACTERS),
             queues: self.owner.queues(),
             unique: self.mode.map(|mode| (mode, storable(self.subject.key, MAX_KEY_CHARACTERS))),
-            debounce: self.debounce,
+            due: self.due,
         });
         key
     }

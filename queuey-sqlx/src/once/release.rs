@@ -91,7 +91,7 @@ impl<DB: Database> Releaser<DB> {
         }
     }
 
-    /// Frees the keys of the jobs to which a page of cancellations applies. A tag counts only within its application.
+    /// Frees the keys of the jobs to which a page of cancellations applies. It counts only within its application.
     /// A key that stays locked for a second is left to a task.
     pub(crate) async fn free(
         &self,
@@ -99,10 +99,17 @@ impl<DB: Database> Releaser<DB> {
         scope: &str,
         queues: QueueNames,
     ) -> Result<()> {
-        self.free_keys_of(&Vec::from_iter(cancellations.iter().map(|it| it.key)), &|_, _| true).await?;
+        let is_own = |own: &str, queue: &str| own == scope && queues.covers(queue);
+        // The outbox may have a scope that this part doesn't know. A generated id belongs to one application.
+        let (generated, chosen): (Vec<_>, Vec<_>) = cancellations
+            .iter()
+            .map(|it| it.key)
+            .partition(|id| scope.is_empty() && id.get_version_num() == 7);
+        self.free_keys_of(&generated, &|_, _| true).await?;
+        self.free_keys_of(&chosen, &is_own).await?;
         let mut tagged = Tagged::find(&self.pool, cancellations).await?;
         while let Some(job_ids) = tagged.next(&self.pool).await? {
-            self.free_keys_of(&job_ids, &|own, queue| own == scope && queues.covers(queue)).await?;
+            self.free_keys_of(&job_ids, &is_own).await?;
         }
         Ok(())
     }
@@ -112,6 +119,9 @@ impl<DB: Database> Releaser<DB> {
         job_ids: &[Uuid],
         is_own: &(impl Fn(&str, &str) -> bool + Sync),
     ) -> Result<()> {
+        if job_ids.is_empty() {
+            return Ok(());
+        }
         let freeing = transact!(Write::begin(&self.pool), |connection| {
             let is_migrated = is_migrated::<DB>(connection, Table::Once).await?;
             if is_migrated {

@@ -6,7 +6,6 @@ use queuey_core::{Job, outbox::KeyMode};
 use uuid::Uuid;
 
 use crate::once::{
-    keys::Debounce,
     names::{Purpose, Subject},
     owned::OwnedKey,
     owner::Owner,
@@ -31,6 +30,15 @@ tokio::task_local! {
 }
 
 const DEFAULT_EXPIRY: Duration = Duration::from_secs(86_400);
+
+/// The times after which a debounced job is due.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Debounce {
+    /// Time from the last enqueue.
+    pub(crate) quiet: Duration,
+    /// Time from the first enqueue.
+    pub(crate) at_most: Duration,
+}
 
 /// The key of a unique job, for [`Outbox::enqueue_unique`](crate::Outbox::enqueue_unique).
 ///
@@ -87,8 +95,8 @@ impl Unique {
     /// [`until_started`](Self::until_started).
     ///
     /// The call returns [`UniqueJob::Enqueued`] with a new id, and the unstarted job that held the key is cancelled. With
-    /// a [`debounce`](Self::debounce), the upper bound still counts from the first enqueue. Only a repeat with the
-    /// holder's own [id](queuey_core::EnqueueOptions::job_id) returns `Exists`.
+    /// a [`debounce`](Self::debounce), the upper bound still counts from the first enqueue, and a job that has reached it is
+    /// no longer replaced. Only a repeat of a chosen [id](queuey_core::EnqueueOptions::job_id) returns `Exists`, with that id.
     pub fn replace(self) -> Self {
         Unique { replaces: true, ..self.until_started() }
     }
@@ -130,10 +138,10 @@ impl Unique {
             lifetime: self.period.unwrap_or(latest.saturating_add(self.expiry).min(lapses_after)),
             mode: Some(mode),
             // The due time in the key leads the next replacement to the job's outbox row.
-            debounce: if self.replaces {
-                Some(Debounce { quiet: delay, at_most: latest })
+            due: if self.replaces {
+                Some((delay, self.debounce.map(|_| latest)))
             } else {
-                self.debounce
+                self.debounce.map(|it| (it.quiet, Some(it.at_most)))
             },
         }
     }

@@ -6,7 +6,7 @@ use queuey_core::{
     EnqueueOptions, Envelope, Job, QueueSet, SameSet,
     outbox::OutboxRow,
     status::JobState,
-    store::{expires_after, sql_millis as millis},
+    store::{expires_after, has_own_id, sql_millis as millis},
 };
 use sqlx::Transaction;
 use tracing::warn;
@@ -16,14 +16,13 @@ use super::{Outbox, rows};
 use crate::{
     Database, Error, Result, Unique, UniqueJob,
     db::{
-        LockWait,
         Value::{Integer, Text},
         migration::probe,
     },
     once::{
         LAYER_NAME,
         keys::{self, Key},
-        names::replaced_name,
+        names::{Purpose, Subject, replaced_name},
         owned::OwnedKey,
         unique::{
             DEBOUNCED_METADATA, KEY_LIFETIME_METADATA, RUNNING_JOB, UNIQUE_METADATA, UNTIL_STARTED_METADATA,
@@ -34,7 +33,6 @@ use crate::{
         changes::{self, Request, Terms},
         identity::Identity,
         job_row::Change,
-        jobs,
         sql::explain,
         tags::NewTags,
     },
@@ -71,6 +69,7 @@ impl<Q: QueueSet> Outbox<Q> {
         mut unique: Unique,
         options: EnqueueOptions,
     ) -> Result<UniqueJob> {
+        let may_repeat = unique.replaces && has_own_id(&options);
         let (mut envelope, own_delay) = self.prepare(job, options)?;
         if let Some(debounce) = unique.debounce {
             if debounce.quiet > debounce.at_most {
@@ -87,6 +86,10 @@ impl<Q: QueueSet> Outbox<Q> {
         // An invalid job must fail before it has a key.
         OutboxRow::from_envelope(&envelope, delay_with(&unique), self.max_job_size)?;
         let (id, lapse) = (envelope.job_id, expires_after::<J>(&envelope));
+        let request = unique.request::<J>(self.scope_name(), id, delay_with(&unique), lapse);
+        if may_repeat && is_repeat::<DB>(tx, request).await? {
+            return Ok(UniqueJob::Exists(id));
+        }
         let (name, holder, lifetime) = loop {
             let request = unique.request::<J>(self.scope_name(), id, delay_with(&unique), lapse);
             let (name, holder) = match request.acquire_after::<DB>(J::ALIASES, tx).await {
@@ -103,6 +106,7 @@ impl<Q: QueueSet> Outbox<Q> {
                 (debounce.quiet, debounce.at_most) = (debounce.quiet.min(left), debounce.at_most.min(left));
             }
         };
+        let followed = (J::IS_TRACKED && unique.debounce.is_some()).then(|| Identity::new(&envelope, None));
         if let Some(job_id) = holder {
             if let Some(debounce) = unique.debounce {
                 keys::postpone::<DB>(tx, &name, debounce.quiet, lapse.is_some()).await?;
@@ -122,8 +126,10 @@ impl<Q: QueueSet> Outbox<Q> {
             }
             self.insert_holder(tx, envelope, delay_with(&unique), lifetime).await?;
         }
-        if J::IS_TRACKED && unique.debounce.is_some() {
-            jobs::follow_key::<DB>(tx, (holder.unwrap_or(id), J::NAME), &name).await?;
+        if let Some(job) = followed
+            && let Some((job_id, due_at)) = keys::postponed::<DB>(tx, &[name]).await?.pop()
+        {
+            change_status::<DB>(tx, job, job_id, Change::Postpone { due_at }).await?;
         }
         Ok(holder.map_or(UniqueJob::Enqueued(id), UniqueJob::Exists))
     }
@@ -136,7 +142,7 @@ impl<Q: QueueSet> Outbox<Q> {
     ) -> Result<bool> {
         // On MySQL, deleting a missing row would lock its neighbours. So the key is taken first, for no time.
         let request = unique.request::<J>(self.scope_name(), Uuid::nil(), Duration::ZERO, None);
-        let request = OwnedKey { lifetime: Duration::ZERO, debounce: None, ..request };
+        let request = OwnedKey { lifetime: Duration::ZERO, due: None, ..request };
         let mut was_held = false;
         // Each name of the job type may have a holder.
         while let (name, Some(job_id)) = request.acquire_after::<DB>(J::ALIASES, tx).await? {
@@ -166,8 +172,18 @@ impl<Q: QueueSet> Outbox<Q> {
     }
 }
 
-/// Cancels the unstarted holder of a locked key in favour of the job `new`, and frees the key. Returns the time until
-/// the key's upper bound, if it has one.
+/// Records that a job with a chosen id has asked for a key, and returns `true` if it has done so before. The repeat would
+/// replace a newer job, and then be dropped as a duplicate.
+async fn is_repeat<DB: Database>(connection: &mut DB::Connection, request: OwnedKey<'_>) -> Result<bool> {
+    let key = format!("{}/{}", request.job_id, request.subject.key);
+    let (subject, lifetime) =
+        (Subject { key: &key, ..request.subject }, request.lifetime.saturating_add(DEFAULT_RETENTION));
+    let record = OwnedKey { purpose: Purpose::Asked, subject, lifetime, mode: None, due: None, ..request };
+    Ok(record.acquire::<DB>(connection).await?.1.is_some())
+}
+
+/// Frees a locked key, and cancels its unstarted holder in favour of the job `new`. Returns the time until the key's
+/// upper bound, if it has one. A holder beyond that bound stays, or a backlog would keep all jobs of the key from running.
 async fn retire<DB: Database>(
     connection: &mut DB::Connection,
     (name, holder): (&str, Uuid),
@@ -181,6 +197,9 @@ async fn retire<DB: Database>(
     let time = |column| DB::integer(&key, column);
     let (now, expires_at, due_at, latest_at) = (time(0)?, time(1)?, time(2)?, time(3)?);
     let from_now = |time: i64| Duration::from_millis(time.saturating_sub(now).try_into().unwrap_or(0));
+    if (1..=now).contains(&latest_at) {
+        return keys::release_for_job::<DB>(connection, name, holder).await.map(|()| None);
+    }
     let mut found = Vec::new();
     if due_at > now + DUE_MARGIN_MS {
         let sql =
@@ -202,14 +221,21 @@ async fn retire<DB: Database>(
     }
     if new.is_tracked() {
         let change = Change::Lapse { state: JobState::Cancelled, reason: "a newer job has replaced it" };
-        let has_tags = probe::<DB>(connection).await?.has_tags;
-        let (mut job, terms) = (
-            Identity::new(new, None),
-            Terms { has_tags, retention: DEFAULT_RETENTION, wait: LockWait::Full },
-        );
-        job.job_id = holder;
-        changes::apply_in::<DB>(connection, &[Request::new(job, change)], terms).await.map_err(explain)?;
+        change_status::<DB>(connection, Identity::new(new, None), holder, change).await?;
     }
     keys::release_for_job::<DB>(connection, name, holder).await?;
     Ok((latest_at > 0).then(|| from_now(latest_at)))
+}
+
+/// Changes the status of the job with this id that is otherwise like `job`.
+async fn change_status<DB: Database>(
+    connection: &mut DB::Connection,
+    mut job: Identity,
+    job_id: Uuid,
+    change: Change,
+) -> Result<()> {
+    let has_tags = probe::<DB>(connection).await?.has_tags;
+    let terms = Terms { has_tags, retention: DEFAULT_RETENTION };
+    job.job_id = job_id;
+    changes::apply_in::<DB>(connection, &[Request::new(job, change)], terms).await.map(drop).map_err(explain)
 }

@@ -29,11 +29,23 @@ use crate::{
 const MIN_DELETED_DELAY_MS: i64 = 60_000;
 
 impl<DB: Database> Statuses<DB> {
-    /// Cancels a group and its open members. Returns `false` if the group is unknown or has succeeded.
+    /// Cancels a group and its open members. Returns `false` if the group is unknown, has succeeded or has another scope.
     pub(crate) async fn cancel_group(&self, id: Uuid) -> Result<bool> {
+        if let Some(scope) = &self.scope {
+            let sql = "select scope from queuey_groups where id = ?";
+            let row = sql::read(&self.pool, sql, &[Text(&id.to_string())]).await?.pop();
+            if row.is_none_or(|row| DB::text(&row, 0).is_ok_and(|own| own != scope)) {
+                return Ok(false);
+            }
+        }
         if self.change_group(id, GroupRow::cancel).await? != Some(GroupState::Cancelled) {
             return Ok(false);
         }
+        self.cancel_members(id).await.map(|()| true)
+    }
+
+    /// Cancels the open members of a cancelled group.
+    pub(super) async fn cancel_members(&self, id: Uuid) -> Result<()> {
         let open = members_after("and state in ('waiting', 'running', 'retrying')", MAX_ROWS);
         let (sql, group) = (format!("select id, run, due_at - NOW_MS {open}"), id.to_string());
         let (mut after, mut is_delayed) = (String::new(), false);
@@ -53,7 +65,7 @@ impl<DB: Database> Statuses<DB> {
             // The members are cancelled. Those that stay in the outbox end when they arrive.
             after = self.delete_delayed_members(id, row).await.unwrap_or(None);
         }
-        Ok(true)
+        Ok(())
     }
 
     /// Counts a member as discarded. Returns `false` if the job's row doesn't allow that.
@@ -85,7 +97,7 @@ impl<DB: Database> Statuses<DB> {
         let deleting = transact!(Write::begin(&self.pool), |connection| {
             let has_tags = self.version.is_migrated::<DB>(connection).await?;
             rows::delete::<DB>(connection, &rows).await?;
-            let terms = Terms { has_tags, retention: self.retention, wait: LockWait::Full };
+            let terms = Terms { has_tags, retention: self.retention };
             changes::apply_in::<DB>(connection, &requests, terms).await
         });
         within(TIMEOUT, deleting).await.map(|_| last)

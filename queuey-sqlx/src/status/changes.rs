@@ -13,9 +13,7 @@ use queuey_core::{
 use uuid::Uuid;
 
 use super::{
-    Statuses,
-    group_row::GroupRow,
-    groups,
+    Statuses, groups,
     identity::{Identity, is_in_scope, owner_column, precedence},
     job_row::{Admission, Cause, Change, JobRow},
     jobs::{self, Existing},
@@ -62,6 +60,10 @@ impl Request {
         Request { id, target: Target::Row, change }
     }
 
+    pub(crate) fn group(&self) -> Option<Uuid> {
+        self.job()?.group
+    }
+
     fn job(&self) -> Option<&Identity> {
         if let Target::Job(job) = &self.target { Some(job) } else { None }
     }
@@ -87,7 +89,6 @@ type Locked = BTreeMap<Uuid, (JobRow, i64)>;
 pub(crate) struct Terms {
     pub(crate) has_tags: bool,
     pub(crate) retention: Duration,
-    pub(crate) wait: LockWait,
 }
 
 impl<DB: Database> Statuses<DB> {
@@ -98,8 +99,7 @@ impl<DB: Database> Statuses<DB> {
             loop {
                 let applying = transact!(Write::begin_with(&self.pool, wait), |connection| {
                     let has_tags = self.version.is_migrated::<DB>(connection).await?;
-                    apply_in::<DB>(connection, requests, Terms { has_tags, retention: self.retention, wait })
-                        .await
+                    apply_in::<DB>(connection, requests, Terms { has_tags, retention: self.retention }).await
                 });
                 match applying.await {
                     Err(error) if is_lock_timeout(&error) && (wait == LockWait::Full || !DB::LOCKS_ROWS) => {}
@@ -122,7 +122,7 @@ pub(crate) async fn apply_in<DB: Database>(
         let (row, _) = &locked[&(*id)?];
         row.group.filter(|_| row.needs_its_group(&request.change))
     });
-    let mut cancelled = lock_groups::<DB>(connection, &Vec::from_iter(reopened), terms.wait).await?;
+    let mut cancelled = groups::lock::<DB>(connection, &Vec::from_iter(reopened)).await?;
     cancelled.retain(|(group, _)| group.status.state == GroupState::Cancelled);
     let mut rows = locked.clone();
     let apply = |(request, id): (&Request, &Option<Uuid>)| {
@@ -145,23 +145,11 @@ pub(crate) async fn apply_in<DB: Database>(
     }
     jobs::put::<DB>(connection, terms.has_tags, &changed, Existing::Replace).await?;
     let groups = Vec::from_iter(moves.keys().copied());
-    for (mut group, now) in lock_groups::<DB>(connection, &groups, terms.wait).await? {
+    for (mut group, now) in groups::lock::<DB>(connection, &groups).await? {
         moves[&group.status.id].iter().for_each(|(from, to)| group.count(*from, *to));
         groups::advance::<DB>(connection, (group, now), terms.retention).await?;
     }
     Ok(replies)
-}
-
-/// Locks groups with a full wait, because all workers of a group take turns at its row.
-async fn lock_groups<DB: Database>(
-    connection: &mut DB::Connection,
-    ids: &[Uuid],
-    wait: LockWait,
-) -> Result<Vec<(GroupRow, i64)>> {
-    if let Some(waits) = DB::LOCK_WAITS.filter(|_| wait != LockWait::Full && !ids.is_empty()) {
-        DB::script(connection, waits[LockWait::Full as usize]).await?;
-    }
-    groups::lock::<DB>(connection, ids).await
 }
 
 /// Creates the missing rows, and locks all rows that may change. Also returns the id of the row of each request.

@@ -36,7 +36,7 @@ pub(crate) fn is_in_scope(row: &JobRow, scope: &str) -> bool {
 pub(crate) struct Identity {
     pub(crate) job_id: Uuid,
     /// The group of a member or a follow-up.
-    group: Option<Uuid>,
+    pub(super) group: Option<Uuid>,
     job_type: String,
     /// Further names of the job type.
     aliases: Vec<&'static str>,

@@ -180,24 +180,6 @@ pub(super) fn deletion<DB: Database>(has_tags: bool, ids: &[Uuid]) -> String {
     tables.iter().map(|table| sql::for_ids::<DB>(&format!("delete from {table}"), ids)).collect()
 }
 
-/// Gives the status of a debounced job the due time of its key.
-pub(crate) async fn follow_key<DB: Database>(
-    connection: &mut DB::Connection,
-    (id, job_type): (Uuid, &str),
-    key: &str,
-) -> Result<()> {
-    let due = "(select due_at from queuey_once where name = ?)";
-    let sql = format!(
-        "update queuey_jobs set due_at = {due} where id = ? and job_type = ? and state = 'waiting' and run = 0 \
-         and due_at < {due}"
-    );
-    let id = id.to_string();
-    DB::execute(connection, &sql, &[key, &id, job_type, key].map(Text))
-        .await
-        .map_err(|it| explain(it.into()))?;
-    Ok(())
-}
-
 /// Returns the end of a query for up to `limit` members of the group `?` whose ids follow `?`.
 pub(crate) fn members_after(condition: &str, limit: usize) -> String {
     format!(

@@ -10,6 +10,7 @@ use queuey_core::{
     status::{JobFilter, JobPage, JobState, PageToken, Status},
     store::{key_of_tag, sql_millis as millis},
 };
+use tracing::warn;
 use uuid::Uuid;
 
 use super::{
@@ -186,7 +187,12 @@ impl<DB: Database> Statuses<DB> {
             let sql = format!("{} limit {wanted}", index.query(&columns, (lower, upper), Some(conditions)));
             for (count, row) in (1..).zip(&DB::fetch_as(connection, false, &sql, &values).await?) {
                 let place = job_id::<DB>(row, STATUS_COLUMNS)?;
-                jobs.push((place, self.read_status(row)?.1));
+                match self.read_status(row) {
+                    Ok((_, status)) => jobs.push((place, status)),
+                    Err(error) => {
+                        warn!(%error, row = DB::text(row, 0)?, "a status is malformed, and is not listed");
+                    }
+                }
                 lower = if count == wanted { place } else { lower };
             }
         }

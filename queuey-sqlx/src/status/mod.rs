@@ -20,7 +20,7 @@ pub(crate) mod changes;
 mod reading;
 mod listing;
 mod cancel;
-mod sweep;
+pub(crate) mod sweep;
 
 use crate::{
     Database,

@@ -1,7 +1,8 @@
 //! The work that no job triggers: deadlines, interrupted cancellations, and deleting old rows.
 
+use std::{collections::BTreeMap, ops::BitOr};
+
 use queuey_core::status::GroupState;
-use tracing::warn;
 use uuid::Uuid;
 
 use super::{
@@ -12,42 +13,51 @@ use super::{
     tags::delete_orphans,
 };
 use crate::{
-    Database, Result,
-    db::{Step, Value::Text, transact, within},
+    Database, Error, Result,
+    db::{Step, Value::Text, migration::concerns_a_row, transact, within},
     once::keys::job_id,
 };
 
+pub(crate) const SWEEP_FAILED: &str = "cannot apply the deadlines of groups, or delete old statuses";
+
 impl<DB: Database> Statuses<DB> {
-    /// Applies due deadlines, continues interrupted cancellations, and deletes expired rows. Logs a failure unless the
-    /// previous sweep `has_failed`, and returns `true` after one.
-    pub(crate) async fn sweep(&self, has_failed: bool) -> bool {
-        let sweeping = async {
-            let probing = transact!(Step::begin(&self.pool), |it| self.version.is_migrated::<DB>(it).await);
-            let has_tags = within(TIMEOUT, probing).await?;
-            // A large deletion must not delay the deadlines.
-            while self.check_groups().await?
-                | self.delete_jobs(has_tags).await?
-                | self.delete_group(has_tags).await?
-                | (has_tags && delete_orphans(&self.pool).await?)
-            {}
-            Ok(())
-        };
-        let Err(error): Result<()> = sweeping.await else { return false };
-        if !has_failed && !self.pool.is_closed() {
-            warn!(%error, "cannot apply the deadlines of groups, or delete old statuses; retrying");
-        }
-        true
+    /// Applies due deadlines, continues interrupted cancellations, and deletes expired rows. A faulty row stops only
+    /// its own step. Returns the first failure.
+    pub(crate) async fn sweep(&self) -> Result<(), String> {
+        let probing = transact!(Step::begin(&self.pool), |it| self.version.is_migrated::<DB>(it).await);
+        let has_tags = within(TIMEOUT, probing).await.map_err(|error| error.to_string())?;
+        let (mut faulty, mut failure) = (BTreeMap::new(), None);
+        // A large deletion must not delay the deadlines.
+        while [
+            self.check_groups(&mut faulty).await,
+            self.delete_jobs(has_tags).await,
+            self.delete_group(has_tags).await,
+            if has_tags { delete_orphans(&self.pool).await } else { Ok(false) },
+        ]
+        .into_iter()
+        .filter_map(|step| step.map_err(|error| _ = failure.get_or_insert(error.to_string())).ok())
+        .fold(false, BitOr::bitor)
+        {}
+        faulty.pop_first().map(|(id, error)| format!("group {id}: {error}")).or(failure).map_or(Ok(()), Err)
     }
 
-    /// Returns `true` if more groups may be due.
-    async fn check_groups(&self) -> Result<bool> {
-        let due = self.due_ids("queuey_groups", "check_at", MAX_ROWS).await?;
-        for id in &due {
-            if self.change_group(*id, |_| {}).await? == Some(GroupState::Cancelled) {
-                self.cancel_group(*id).await?;
+    /// Returns `true` if more groups may be due. Leaves out the `faulty` groups, and adds to them.
+    async fn check_groups(&self, faulty: &mut BTreeMap<Uuid, Error>) -> Result<bool> {
+        let limit = MAX_ROWS + faulty.len();
+        let mut due = self.due_ids("queuey_groups", "check_at", limit).await?;
+        let has_more = due.len() == limit;
+        due.retain(|id| !faulty.contains_key(id));
+        for id in due {
+            let checked = match self.change_group(id, |_| {}).await {
+                Ok(Some(GroupState::Cancelled)) => self.cancel_members(id).await,
+                changed => changed.map(drop),
+            };
+            match checked {
+                Err(error) if concerns_a_row(&error) => _ = faulty.insert(id, error),
+                checked => checked?,
             }
         }
-        Ok(due.len() == MAX_ROWS)
+        Ok(has_more)
     }
 
     /// Deletes expired jobs that belong to no group. Returns `true` if more may be left.

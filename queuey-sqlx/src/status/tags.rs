@@ -98,6 +98,24 @@ impl Tagged {
         Ok(Tagged { left, after: String::new() })
     }
 
+    /// Returns further ids like [`next`](Self::next), but only those of statuses that have the tag. A unique job of
+    /// another type may have the same id.
+    pub(crate) async fn next_statuses<DB: Database>(&mut self, pool: &Pool<DB>) -> Result<Option<Vec<Uuid>>> {
+        let key = self.left.last().map(|it| it.key);
+        let Some(ids) = self.next(pool).await? else { return Ok(None) };
+        let source = ("queuey_jobs", "id, job_id, coalesce(tags, '')");
+        let reading = transact!(Step::begin(pool), |it| sql::select::<DB>(it, source, &ids, false).await);
+        let mut statuses = Vec::new();
+        for row in &within(TIMEOUT, reading).await? {
+            let tags = serde_json::from_str::<Vec<String>>(DB::text(row, 2)?).unwrap_or_default();
+            let mut keys = tags.iter().map(|tag| key_of_tag(tag)).chain(DB::text(row, 1)?.parse());
+            if keys.any(|own| Some(own) == key) {
+                statuses.push(job_id::<DB>(row, 0)?);
+            }
+        }
+        Ok(Some(statuses))
+    }
+
     /// Returns up to [`MAX_ROWS`] further ids, or `None` after the last.
     pub(crate) async fn next<DB: Database>(&mut self, pool: &Pool<DB>) -> Result<Option<Vec<Uuid>>> {
         let Some(Cancellation { key, at_ms }) = self.left.last() else { return Ok(None) };

@@ -36,6 +36,8 @@ const MAX_NAME_CHARACTERS: usize = 255;
 /// Size of payloads from which members are written before more are serialized.
 const MAX_BUFFERED_BYTES: usize = 1 << 20;
 
+const TAKEN_ID: &str = "a member of a group needs a new id, and a job of some type or scope has this one";
+
 /// A job with its delay.
 type Prepared = queuey_core::Result<(Envelope, Duration)>;
 
@@ -142,7 +144,7 @@ impl<'a, Q: QueueSet> Group<'a, Q> {
 
     /// Sets the group's id, so that a repeated request can't start the same work twice. Default: a new UUIDv7.
     ///
-    /// The enqueue fails with [`Error::GroupExists`] until the earlier group is deleted. The follow-ups of both groups
+    /// The enqueue fails with [`Error::GroupExists`] until the earlier group is deleted, in any scope. The follow-ups of both groups
     /// have the same ids, so give [`Once`](crate::Once) no longer a retention than the tracker.
     pub fn id(self, id: Uuid) -> Self {
         Group { id: Some(id), ..self }
@@ -205,17 +207,24 @@ impl<'a, Q: QueueSet> Group<'a, Q> {
         let mut follow_ups: [String; 3] = Default::default();
         for kind in FollowUp::ALL {
             let Some(prepared) = self.follow_ups[kind as usize].take() else { continue };
-            let mut job = [join(outbox, prepared?.0, id, Some(kind.job_id(id)))?];
+            let (job, delay) = prepared?;
+            let mut job = [join(outbox, job, id, Some(kind.job_id(id)))?];
             drop(outbox.trace(&mut job));
             follow_ups[kind as usize] =
-                OutboxRow::from_envelope(&job[0], Duration::ZERO, outbox.max_job_size)?.envelope;
+                OutboxRow::from_envelope(&job[0], delay, outbox.max_job_size)?.envelope;
         }
         lock_sqlite::<DB>(connection).await?;
         if self.id.is_some() && groups::exists::<DB>(connection, id).await? {
             return Err(Error::GroupExists(id));
         }
         let mut group = GroupRow::default();
-        group.add(self.insert_members::<DB>(outbox, connection, id, None).await?);
+        match self.insert_members::<DB>(outbox, connection, id, None).await {
+            Err(error) if is_unique_violation(&error) => {
+                let (job_type, why) = (self.name.unwrap_or_default(), TAKEN_ID.to_owned());
+                return Err(queuey_core::Error::InvalidOption { job_type, why }.into());
+            }
+            count => group.add(count?),
+        }
         let (status, probe) = (&mut group.status, probe::<DB>(connection).await?);
         (status.id, status.name) = (id, storable(&self.name.unwrap_or_default(), MAX_NAME_CHARACTERS));
         [status.created_at_ms, status.deadline_ms] =

@@ -259,7 +259,7 @@ impl<DB: Database> Tracker<DB> {
         };
         cancel(cancellations.iter().map(|it| it.key).collect(), Cause::Id).await?;
         let mut tagged = Tagged::find(pool, &cancellations).await?;
-        while let Some(ids) = tagged.next(pool).await? {
+        while let Some(ids) = tagged.next_statuses(pool).await? {
             cancel(ids, Cause::Tag).await?;
         }
         Ok(())

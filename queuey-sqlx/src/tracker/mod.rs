@@ -158,7 +158,8 @@ impl<DB: Database> Tracker<DB> {
     }
 
     /// Cancels a group. No member starts after the call has returned, even in a replay, and a running member ends its
-    /// attempt. The group enqueues `on_failure`, and never `then`. Returns `false` if the group is unknown or has succeeded.
+    /// attempt. The group enqueues `on_failure`, and never `then`. Returns `false` if the group is unknown or has
+    /// succeeded, and if the tracker has another scope.
     ///
     /// # Cancel safety
     ///

@@ -12,13 +12,21 @@ use queuey_core::{
 use super::{Progress, run::Run};
 use crate::{
     db::json::to_ascii,
-    status::{changes::Request, identity::Identity, job_row::Change},
+    status::{
+        changes::Request,
+        identity::Identity,
+        job_row::{Change, PROVISIONAL},
+    },
 };
 
 /// Returns the change of the settled job, or `None` if its row stays as it is.
 pub(super) fn own_change(settling: &Settling<'_>, tracking: &Tracking, run: Option<&Run>) -> Option<Change> {
     let (by, Settling { job, reason, .. }) = (run.map(Run::reporter), settling);
-    let (attempt, replays) = (job.attempt.into(), job.replays.into());
+    // The cancellation of a tag spares a later job with the same id.
+    let may_be_by_tag =
+        settling.outcome == JobOutcome::Cancelled && job.replays == 0 && job.tags().next().is_some();
+    let (attempt, replays) =
+        (job.attempt.into(), if may_be_by_tag { PROVISIONAL } else { job.replays.into() });
     let end = |state| Change::End { by, state, attempt, replays, reason: (*reason).to_owned() };
     let wait = |delay: &Duration, error| Change::Wait { by, delay: millis(*delay), error };
     Some(match (settling.outcome, settling.settlement) {

@@ -17,6 +17,7 @@ use tokio::{
     sync::{Notify, Semaphore, oneshot},
     time::{Instant, sleep, timeout_at},
 };
+use tracing::warn;
 use uuid::Uuid;
 
 use super::run::Run;
@@ -33,6 +34,7 @@ use crate::{
         job_row::{Admission, RunKey},
         jobs::MAX_ROWS,
         sql::TIMEOUT,
+        sweep::SWEEP_FAILED,
     },
 };
 
@@ -76,7 +78,11 @@ impl<DB: Database> Storage for Statuses<DB> {
     }
 
     fn tidy(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async { _ = self.sweep(false).await })
+        Box::pin(async {
+            if let Some(error) = self.sweep().await.err().filter(|_| !self.pool.is_closed()) {
+                warn!(error, "{SWEEP_FAILED}; retrying");
+            }
+        })
     }
 }
 
@@ -200,7 +206,16 @@ impl Writer {
             let Some((mut part, error)) = self.try_write(part, LockWait::Minimal).await else { continue };
             drop(turn);
             if part.len() > 1 {
-                let second = part.split_off(part.len() / 2);
+                // The members of a group share its row.
+                part.sort_by_key(|(request, _)| request.group());
+                let middle = part[part.len() / 2].0.group();
+                let ends = [
+                    part.partition_point(|it| it.0.group() < middle),
+                    part.partition_point(|it| it.0.group() <= middle),
+                ];
+                let second = part.split_off(
+                    ends.into_iter().find(|end| (1..part.len()).contains(end)).unwrap_or(part.len() / 2),
+                );
                 parts.extend([part, second]);
             } else if is_lock_timeout(&error) && Instant::now() < deadline {
                 sleep(LOCKED_PAUSE / (1 + parts.len() as u32)).await;

@@ -17,6 +17,10 @@ on_each_database!(shared:
     a_key_lapses_with_its_job_unless_the_job_has_started,
     the_newest_job_replaces_a_delayed_and_a_published_one_but_no_running_one,
     a_replacement_keeps_the_upper_bound_of_a_debounce,
+    a_job_beyond_the_upper_bound_of_its_debounce_is_not_replaced,
+    a_repeated_id_replaces_no_newer_job,
+    a_tracked_job_runs_under_the_id_of_a_job_whose_tag_was_cancelled,
+    the_tag_of_a_unique_job_spares_a_status_with_the_same_id,
 );
 
 async fn worker<DB: Db>(site: &Site<DB>) -> Remote {
@@ -121,4 +125,68 @@ async fn a_replacement_keeps_the_upper_bound_of_a_debounce<DB: Db>(store: Store<
         (vec![1, 2, 3], 1)
     );
     assert_eq!(site.count("queuey_outbox").await, 1);
+}
+
+async fn a_job_beyond_the_upper_bound_of_its_debounce_is_not_replaced<DB: Db>(store: Store<DB>) {
+    let site = Site::new(store).await;
+    let enqueue = async |number, unique: Unique| {
+        enqueued(site.enqueue_keyed(&Export(number), unique.replace(), EnqueueOptions::now()).await)
+    };
+    let (plain, debounced) = (Unique::key(1), Unique::key(1).debounce(HOUR, HOUR));
+    // A job without a debounce has no bound to pass on.
+    let (first, second) = (enqueue(0, plain).await, enqueue(1, debounced.clone()).await);
+    site.sql("update queuey_once set latest_at = 1").await;
+    let third = enqueue(2, debounced).await;
+    assert_eq!(site.state(first).await, Some(JobState::Cancelled));
+    for status in [site.status(second).await, site.status(third).await] {
+        assert_eq!(status.state, JobState::Waiting);
+        assert!(status.due_at_ms.unwrap() > status.updated_at_ms + 1_800_000);
+    }
+}
+
+async fn a_repeated_id_replaces_no_newer_job<DB: Db>(store: Store<DB>) {
+    let site = Site::new(store).await;
+    let replace = async |number: u64| {
+        let options = EnqueueOptions::now().job_id(Uuid::from_u128(number.into()));
+        site.enqueue_keyed(&Plain(number), Unique::key(1).replace(), options).await
+    };
+    let (replaced, finished) = (enqueued(replace(1).await), enqueued(replace(2).await));
+    assert_eq!(replace(1).await, UniqueJob::Exists(replaced));
+    site.publish().await;
+    let mut worker = worker(&site).await;
+    let run = worker.next().await;
+    assert_eq!(run.number, 2);
+    run.end(Ok(()));
+    site.until_idle().await;
+    enqueued(replace(3).await);
+    assert_eq!(replace(2).await, UniqueJob::Exists(finished));
+    site.publish().await;
+    assert_eq!(worker.next().await.number, 3);
+}
+
+async fn a_tracked_job_runs_under_the_id_of_a_job_whose_tag_was_cancelled<DB: Db>(store: Store<DB>) {
+    let (site, options) =
+        (Site::new(store).await, EnqueueOptions::now().job_id(Uuid::from_u128(1)).tag("poll"));
+    worker(&site).await.running.stop().await;
+    site.producer.enqueue_with(&Export(0), options.clone()).await.unwrap();
+    site.producer.cancel_tag("poll").await.unwrap();
+    let mut worker = worker(&site).await;
+    until("the first job ends", || worker.running.stats().cancelled == 1).await;
+    tokio::time::sleep(MOMENT).await;
+    site.producer.enqueue_with(&Export(1), options).await.unwrap();
+    until("the second job starts or ends", || !worker.is_quiet() || worker.running.stats().cancelled > 1)
+        .await;
+    assert!(!worker.is_quiet());
+    assert_eq!(worker.next().await.number, 1);
+}
+
+async fn the_tag_of_a_unique_job_spares_a_status_with_the_same_id<DB: Db>(store: Store<DB>) {
+    let (site, id) = (Site::new(store).await, Uuid::from_u128(1));
+    let _worker = worker(&site).await;
+    site.enqueue(&Export(0), EnqueueOptions::after(HOUR).job_id(id)).await;
+    site.enqueue_keyed(&Plain(1), Unique::key(1), later("poll").job_id(id)).await;
+    let witness = site.enqueue(&Export(2), later("poll")).await;
+    site.producer.cancel_tag("poll").await.unwrap();
+    site.until_state(witness, JobState::Cancelled).await;
+    assert_eq!(site.state(id).await, Some(JobState::Waiting));
 }

@@ -96,6 +96,10 @@ impl Feature for UniqueKeys {
                 stage.jobs.excuse(holder);
             }
             self.enqueue(stage, SECOND, Poll, EnqueueOptions::now()).await;
+            if self.end == End::Replaced {
+                // A late repeat of the first request must leave the second job alone.
+                self.send(stage, holder, Poll, EnqueueOptions::now()).await;
+            }
             stage
                 .wait_for_each(&[HOLDER, SECOND, FOREIGN], |job| {
                     let is_replaced = self.end == End::Replaced && job.role == HOLDER;
@@ -136,18 +140,30 @@ impl UniqueKeys {
         wrap: fn(Payload) -> J,
         options: EnqueueOptions,
     ) -> Payload {
-        let mut tx = stage.pool().begin().await.unwrap();
-        let (job, key) = (stage.add(role, Queue::Left, 0), Unique::key("poll"));
+        let job = stage.add(role, Queue::Left, 0);
+        if let (UniqueJob::Exists(_), at) = self.send(stage, job, wrap, options).await {
+            stage.jobs.note(job, EXISTS, at);
+            stage.jobs.excuse(job);
+        }
+        job
+    }
+
+    /// Returns the result of an enqueue, and its time before the commit.
+    async fn send<J: Job>(
+        &self,
+        stage: &Stage,
+        job: Payload,
+        wrap: fn(Payload) -> J,
+        options: EnqueueOptions,
+    ) -> (UniqueJob, u64) {
+        let (mut tx, key) = (stage.pool().begin().await.unwrap(), Unique::key("poll"));
         let (outbox, unique) =
             (Outbox::<J::Queue>::new(), if self.is_until_started { key.until_started() } else { key });
         let unique = if self.end == End::Replaced { unique.replace() } else { unique };
         let result = outbox.enqueue_unique_with(&mut tx, &wrap(job), unique, job.with_id(options)).await;
-        if let UniqueJob::Exists(_) = result.unwrap() {
-            stage.jobs.note(job, EXISTS, stage.now());
-            stage.jobs.excuse(job);
-        }
+        let at = stage.now();
         tx.commit().await.unwrap();
-        job
+        (result.unwrap(), at)
     }
 }
 

@@ -38,7 +38,7 @@ use crate::{
     },
     once::keys::delete_expired,
     outbox::rows::{self, Selection, label},
-    status::Statuses,
+    status::{Statuses, sweep::SWEEP_FAILED},
 };
 use lanes::{Lanes, Place, Task};
 
@@ -91,6 +91,8 @@ struct State {
     failed: Notify,
     /// The database's error in the last batch, if any.
     failure: Mutex<Option<String>>,
+    /// The first failure of the last sweep, if any.
+    sweep_failure: Mutex<Option<String>>,
     /// True if the relay of another virtual host takes the same rows.
     is_contested: AtomicBool,
 }
@@ -310,11 +312,14 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
 
     /// Applies the deadlines of groups, and deletes old statuses.
     async fn sweep_statuses(&self) {
-        let (statuses, mut has_failed) = (Statuses::new(self.pool.clone()), false);
+        let statuses = Statuses::new(self.pool.clone());
         loop {
             sleep(MAINTENANCE_INTERVAL.min(self.poll_interval.saturating_mul(10))).await;
             if matches!(within(TRANSACTION_TIMEOUT, has_status_tables(&self.pool)).await, Ok(true)) {
-                has_failed = statuses.sweep(has_failed).await;
+                let failure = statuses.sweep().await.err().map(|error| format!("{SWEEP_FAILED}: {error}"));
+                if std::mem::replace(&mut *self.state.sweep_failure.lock(), failure.clone()) != failure {
+                    self.state.failed.notify_one();
+                }
             }
         }
     }

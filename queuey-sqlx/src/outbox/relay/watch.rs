@@ -50,7 +50,10 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
                             );
                         }
                         self.publish_survey(&mut survey, &mut reported);
-                        describe(&survey, self.state.failure.lock().as_deref())
+                        let batch = self.state.failure.lock().clone();
+                        let batch =
+                            batch.map(|error| format!("the relay cannot use the outbox table: {error}"));
+                        describe(&survey, [batch, self.state.sweep_failure.lock().clone()])
                     }
                     Err(error) => (true, format!("the relay cannot read the tables: {error}")),
                 };
@@ -96,14 +99,14 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     }
 }
 
-/// Returns `true` if the outbox needs attention, and the detail of its check. `failure` is the error of the last batch.
-fn describe(survey: &OutboxSurvey, failure: Option<&str>) -> (bool, String) {
+/// Returns `true` if the outbox needs attention, and the detail of its check. `failures` are those of the last batch and sweep.
+fn describe(survey: &OutboxSurvey, failures: [Option<String>; 2]) -> (bool, String) {
     let is_troubled = |rows: &QueueRows| rows.late + rows.set_aside > 0 || rows.error.is_some();
     let mut queues =
         Vec::from_iter(survey.queues.iter().filter(|rows| rows.waiting > 0 || is_troubled(rows)));
     queues.sort_by_key(|rows| !is_troubled(rows));
     let mut parts = Vec::from_iter(survey.is_contested.then(|| CONTESTED.to_owned()));
-    parts.extend(failure.map(|error| format!("the relay cannot use the outbox table: {error}")));
+    parts.extend(failures.into_iter().flatten());
     let is_degraded = !parts.is_empty() || queues.iter().any(|rows| is_troubled(rows));
     parts.extend(queues.iter().take(MAX_DESCRIBED_QUEUES).map(|rows| {
         let QueueRows { queue, waiting, late, set_aside, error, .. } = rows;

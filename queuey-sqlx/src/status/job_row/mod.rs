@@ -16,7 +16,7 @@ pub(crate) const NEVER: i64 = i64::MAX;
 pub(super) const OPEN_RETENTION_MS: i64 = 90 * 86_400_000;
 
 /// Value of `replays` after an end that may not concern every copy of the job. Any start reopens such a row.
-const PROVISIONAL: i64 = -1;
+pub(crate) const PROVISIONAL: i64 = -1;
 
 /// Value of `due_at` while an earlier job of the chain is a dead letter.
 pub(super) const BLOCKED: i64 = -1;
@@ -85,6 +85,8 @@ pub(crate) enum Change {
     End { by: Option<Reporter>, state: JobState, attempt: i64, replays: i64, reason: String },
     /// A job that never started has expired, was removed, or has lost the earlier job of its chain.
     Lapse { state: JobState, reason: &'static str },
+    /// An enqueue has moved the due time of a debounced job.
+    Postpone { due_at: i64 },
     /// An earlier job of the chain has become a dead letter, or its replay has succeeded.
     Block { is_blocked: bool },
     /// The job was cancelled, wherever its delivery is.
@@ -185,6 +187,9 @@ impl JobRow {
             Change::Lapse { state, reason } if self.run == 0 && !self.state.is_final() => {
                 (self.state, self.replays, self.due_at) = (*state, PROVISIONAL, 0);
                 self.add_error(0, reason, now);
+            }
+            Change::Postpone { due_at } if self.state == JobState::Waiting && self.run == 0 => {
+                self.due_at = self.due_at.max(*due_at);
             }
             Change::Block { is_blocked } if self.state == JobState::Waiting && self.due_at <= 0 => {
                 self.due_at = if *is_blocked { BLOCKED } else { 0 };

@@ -2,9 +2,10 @@
 
 use queuey::{Chain, Envelope, prelude::*};
 use queuey_broker_tests::{Running, until};
-use queuey_sqlx::{Begun, JobState::*, Once, Progress, Tracker};
+use queuey_sqlx::{Begun, Group, JobState::*, Once, Progress, Tracker, Unique, UniqueJob};
 use uuid::Uuid;
 
+use crate::jobs::HOUR;
 use crate::{
     test_database::{Db, Store},
     tracked_application::{Export, PATIENCE, Plain, Remote, Shop, Site, Summary, broker, link},
@@ -15,6 +16,7 @@ on_each_database!(shared:
     two_scopes_each_run_a_job_with_the_same_id_and_keep_their_cursors_apart,
     two_job_types_each_have_a_status_under_the_same_id,
     a_cancellation_spares_the_job_of_another_scope,
+    keys_due_times_and_groups_of_another_scope_stay_as_they_are,
     the_duplicate_of_a_succeeded_job_continues_its_chain_without_a_run,
     a_repeated_question_gets_the_stored_answer,
 );
@@ -136,6 +138,45 @@ async fn a_cancellation_spares_the_job_of_another_scope<DB: Db>(store: Store<DB>
     Producer::<Shop, _>::new_undeclared(staging).cancel(ID).await.unwrap();
     site.until_state(ID, Cancelled).await;
     assert!(has_started(&site.worker().await).await);
+}
+
+async fn keys_due_times_and_groups_of_another_scope_stay_as_they_are<DB: Db>(store: Store<DB>) {
+    let start = async |scope: &str| {
+        let builder = queuey_sqlx::Store::<Shop, DB>::builder(store.pool.clone(), broker().await);
+        builder.scope(scope).without_relay().start().await
+    };
+    assert!(start(&"x".repeat(256)).await.is_err_and(|error| error.to_string().contains("255")));
+    let (eu, us) = (start("eu").await.unwrap(), start("us").await.unwrap());
+    let debounce = async |app: &queuey_sqlx::Store<Shop, DB>, quiet, options| {
+        let (mut tx, unique) = (store.pool.begin().await.unwrap(), Unique::key(1).debounce(quiet, HOUR * 9));
+        let job = app.outbox.enqueue_unique_with(&mut tx, &Export(0), unique, options).await.unwrap();
+        tx.commit().await.map(|()| job).unwrap()
+    };
+    let due_in_hours = async |app: &queuey_sqlx::Store<Shop, DB>| {
+        let status = app.tracker.status::<Export>(ID).await.unwrap().unwrap();
+        (status.due_at_ms.unwrap() - status.updated_at_ms + 1_800_000) / 3_600_000
+    };
+    for (app, quiet) in [(&eu, HOUR), (&us, HOUR), (&us, HOUR * 5)] {
+        debounce(app, quiet, with_id()).await;
+    }
+    assert_eq!((due_in_hours(&eu).await, due_in_hours(&us).await), (1, 5));
+
+    let _worker = Running::start(eu.worker().queues(&[Shop::Work]).control(true).handler(FnHandler::<
+        Plain,
+        _,
+    >::new(
+        async |_, _| Ok(()),
+    )))
+    .await;
+    eu.producer.cancel(ID).await.unwrap();
+    assert_eq!(debounce(&us, HOUR, EnqueueOptions::now()).await, UniqueJob::Exists(ID));
+
+    let mut tx = store.pool.begin().await.unwrap();
+    let group = Group::of(&[Plain(0)]).enqueue(&eu.outbox, &mut tx).await.unwrap();
+    let taken = Group::new().job_with(&Plain(0), with_id()).enqueue(&us.outbox, &mut tx).await;
+    assert!(taken.unwrap_err().to_string().contains("new id"));
+    tx.commit().await.unwrap();
+    assert!(!us.tracker.cancel_group(group).await.unwrap() && eu.tracker.cancel_group(group).await.unwrap());
 }
 
 async fn the_duplicate_of_a_succeeded_job_continues_its_chain_without_a_run<DB: Db>(store: Store<DB>) {

@@ -1,13 +1,17 @@
 //! One locked or faulty row leaves the other rows of its batch, and the application's statements, alone.
 
+use std::time::Duration;
+
 use queuey::prelude::*;
-use queuey_sqlx::{JobState::*, Outbox, Progress, migrate};
+use queuey_broker_tests::{eventually, until};
+use queuey_sqlx::{Group, GroupState, JobFilter, JobState::*, Outbox, Progress, migrate};
 use sqlx::{Connection, MySql, Postgres, pool::PoolOptions};
 use uuid::Uuid;
 
+use crate::jobs::MOMENT;
 use crate::{
     test_database::{Db, Store, connect},
-    tracked_application::{Export, Link, Shop, Site, link},
+    tracked_application::{Export, Link, Plain, Remote, Shop, Site, link},
 };
 
 #[tokio::test]
@@ -35,6 +39,53 @@ async fn check_locked_row<DB: Db>(store: Store<DB>) {
     };
     let _ = tokio::join!(site.producer.enqueue_with(&Export(99), options), others);
     assert_eq!(worker.next().await.ctx.job_id, id);
+}
+
+on_each_database!(shared: a_faulty_row_leaves_deadlines_deletions_and_lists_alone);
+
+async fn a_faulty_row_leaves_deadlines_deletions_and_lists_alone<DB: Db>(store: Store<DB>) {
+    let (site, members) = (Site::new(store).await, [Plain(0)]);
+    let never = Group::of(&members).then_with(&Plain(1), EnqueueOptions::after(Duration::MAX));
+    let refused = never.enqueue(&site.outbox, &mut site.pool.begin().await.unwrap()).await;
+    assert!(refused.unwrap_err().to_string().contains("100 years"));
+
+    let faulty = site.commit(Group::of(&members)).await;
+    site.sql(
+        "update queuey_groups set state = 'faulty', check_at = 0; update queuey_jobs set state = 'faulty'",
+    )
+    .await;
+    let (healthy, old) =
+        (site.commit(Group::of(&members).deadline(MOMENT)).await, site.export(0).await.job_id);
+    assert_eq!(site.tracker.raw_list(JobFilter::new()).await.unwrap().jobs.len(), 2);
+    site.sql(&format!("update queuey_jobs set expires_at = 0 where id = '{old}'")).await;
+    let relay = site.relay();
+    eventually("the deadline applies", async || site.group(healthy).await.state == GroupState::Failed).await;
+    eventually("the old status is deleted", async || site.state(old).await.is_none()).await;
+    let worker =
+        Remote::start(&site.backend, |it| it.layer(site.tracker.clone()).health_check(relay.health_check()))
+            .await;
+    let names_group =
+        || worker.running.handle.health().checks.iter().any(|it| it.detail.contains(&faulty.to_string()));
+    until("health names the group", names_group).await;
+}
+
+#[tokio::test]
+async fn a_locked_group_holds_up_only_its_members() {
+    let site = Site::new(Store::<Postgres>::shared().await).await;
+    site.start_group(Group::of(&[Plain(0), Plain(1), Plain(2), Plain(3)])).await;
+    let mut open = site.pool.begin().await.unwrap();
+    Postgres::run(&mut open, "select id from queuey_groups for update").await.unwrap();
+    let (mut worker, mut longest) = (site.worker().await, 0);
+    let waits = "select coalesce(max(extract(epoch from clock_timestamp() - waitstart)), 0)::int::text from pg_locks \
+        join pg_stat_activity using (pid) where datname = current_database()";
+    // The server's own measure of a wait doesn't depend on the speed of the worker.
+    for _ in 0..40 {
+        longest = longest.max(site.sql(waits).await[0].parse().unwrap());
+        tokio::time::sleep(MOMENT * 10).await;
+    }
+    site.producer.enqueue(&Export(9)).await.unwrap();
+    assert_eq!(worker.next().await.number, 9);
+    assert!(longest < 3, "a batch has waited {longest} s");
 }
 
 #[tokio::test]
