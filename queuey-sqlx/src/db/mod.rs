@@ -180,7 +180,7 @@ pub trait Driver: sqlx::Database {
 pub(crate) type Reply<'a, T> = BoxFuture<'a, sqlx::Result<T>>;
 
 /// A parameter of a statement.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Value<'a> {
     /// A 64-bit integer.
     Integer(i64),

@@ -239,63 +239,8 @@ impl<DB: Database> Once<DB> {
         step.finish(Ok((decide(&facts), marks))).await
     }
 
-    /// Writes the `marks`, releases the job's unique key, and returns `result`. Retries
-    /// until the job is cancelled. A unique job is then requeued, because an ack would leave its key taken.
-    async fn finish(&self, ctx: &JobContext, marks: &[Key], result: JobResult) -> JobResult {
-        let unique = ctx.metadata.get(UNIQUE_METADATA).filter(|_| key_until_start(ctx).is_none());
-        let is_cancelled = async || timeout(self.pause(), ctx.cancelled()).await.is_ok();
-        while !marks.is_empty()
-            && let Err(error) = within(STORE_TIMEOUT, self.mark(marks)).await
-        {
-            count_once(ctx.job_type, "error");
-            warn!(%error, "cannot record that the job is done; retrying");
-            if is_cancelled().await {
-                return if unique.is_some() { Err(JobError::requeue()) } else { result };
-            }
-        }
-        while let Some(name) = unique
-            && !self.release(name, ctx).await
-        {
-            if is_cancelled().await {
-                return Err(JobError::requeue());
-            }
-        }
-        result
-    }
-
-    async fn mark(&self, marks: &[Key]) -> Result<()> {
-        let mut step = Step::begin(&self.pool).await?;
-        for done in marks {
-            done.insert::<DB>(step.connection()).await?;
-        }
-        step.finish(Ok(())).await
-    }
-
-    /// Tries to release the unique key of a running job, and counts a failure. Returns `true` on success.
-    async fn release(&self, name: &str, ctx: &JobContext) -> bool {
-        let released = self.releaser.try_release(name, ctx.job_id).await;
-        released.inspect_err(|event| count_once(ctx.job_type, event)).is_ok()
-    }
-
-    /// Releases the unique key of a dead letter, or of a cancelled or expired job, if the job has one.
-    async fn release_unique(&self, job: &Envelope) {
-        if let Some(name) = job.metadata.get(UNIQUE_METADATA) {
-            let _ = self.releaser.spawn_release(name.clone(), job.job_id).await;
-        }
-    }
-
-    fn pause(&self) -> Duration {
-        self.lease.map_or(MAX_PAUSE, |lease| MAX_PAUSE.min(lease / 10))
-    }
-}
-
-impl<DB: Database> Layer for Once<DB> {
-    async fn call(&self, ctx: JobContext, next: Next) -> JobResult {
-        let identity = self.identify(&ctx, || format!("{}/{}", ctx.job_id, ctx.replays))?;
-        // The tracker recognizes the duplicates of an id, in batches.
-        if tracking(&ctx).is_some() && identity.is_by_id && !ctx.metadata.contains_key(UNIQUE_METADATA) {
-            return next.run(ctx).await;
-        }
+    /// Runs a job under a claim, unless it is a duplicate.
+    async fn guard(&self, identity: Identity, ctx: JobContext, next: Next) -> JobResult {
         // Each transaction that got `Exists` has locked the key, so the run follows its commit.
         if let Some(name) = key_until_start(&ctx)
             && !self.release(name, &ctx).await
@@ -355,6 +300,66 @@ impl<DB: Database> Layer for Once<DB> {
             }
         }
         Err(requeue_after(self.pause()))
+    }
+
+    /// Writes the `marks`, releases the job's unique key, and returns `result`. Retries
+    /// until the job is cancelled. A unique job is then requeued, because an ack would leave its key taken.
+    async fn finish(&self, ctx: &JobContext, marks: &[Key], result: JobResult) -> JobResult {
+        let unique = ctx.metadata.get(UNIQUE_METADATA).filter(|_| key_until_start(ctx).is_none());
+        let is_cancelled = async || timeout(self.pause(), ctx.cancelled()).await.is_ok();
+        while !marks.is_empty()
+            && let Err(error) = within(STORE_TIMEOUT, self.mark(marks)).await
+        {
+            count_once(ctx.job_type, "error");
+            warn!(%error, "cannot record that the job is done; retrying");
+            if is_cancelled().await {
+                return if unique.is_some() { Err(JobError::requeue()) } else { result };
+            }
+        }
+        while let Some(name) = unique
+            && !self.release(name, ctx).await
+        {
+            if is_cancelled().await {
+                return Err(JobError::requeue());
+            }
+        }
+        result
+    }
+
+    async fn mark(&self, marks: &[Key]) -> Result<()> {
+        let mut step = Step::begin(&self.pool).await?;
+        for done in marks {
+            done.insert::<DB>(step.connection()).await?;
+        }
+        step.finish(Ok(())).await
+    }
+
+    /// Tries to release the unique key of a running job, and counts a failure. Returns `true` on success.
+    async fn release(&self, name: &str, ctx: &JobContext) -> bool {
+        let released = self.releaser.try_release(name, ctx.job_id).await;
+        released.inspect_err(|event| count_once(ctx.job_type, event)).is_ok()
+    }
+
+    /// Releases the unique key of a dead letter, or of a cancelled or expired job, if the job has one.
+    async fn release_unique(&self, job: &Envelope) {
+        if let Some(name) = job.metadata.get(UNIQUE_METADATA) {
+            let _ = self.releaser.spawn_release(name.clone(), job.job_id).await;
+        }
+    }
+
+    fn pause(&self) -> Duration {
+        self.lease.map_or(MAX_PAUSE, |lease| MAX_PAUSE.min(lease / 10))
+    }
+}
+
+impl<DB: Database> Layer for Once<DB> {
+    async fn call(&self, ctx: JobContext, next: Next) -> JobResult {
+        let identity = self.identify(&ctx, || format!("{}/{}", ctx.job_id, ctx.replays))?;
+        // The tracker recognizes the duplicates of an id, in batches.
+        if tracking(&ctx).is_some() && identity.is_by_id && !ctx.metadata.contains_key(UNIQUE_METADATA) {
+            return next.run(ctx).await;
+        }
+        Box::pin(self.guard(identity, ctx, next)).await
     }
 
     async fn before_dead_letter(&self, dead: &DeadLetter) {

@@ -108,20 +108,29 @@ pub(super) async fn insert<DB: Database>(
     values: &[Value<'_>],
     (verb, on_conflict): (&str, &str),
 ) -> Result<u64> {
-    let (start, count) =
-        (format!("{verb} into {table} ({})", columns.join(", ")), values.len() / columns.len());
+    let (names, count) = (columns.join(", "), values.len() / columns.len());
+    let start = format!("{verb} into {table} ({names})");
     if !DB::HAS_ARRAYS || count == 1 {
         let rows = vec![format!("({})", vec!["?"; columns.len()].join(", ")); count].join(", ");
         let sql = format!("{start} values {rows} {on_conflict}");
         return Ok(DB::execute_as(connection, count.is_power_of_two(), &sql, values).await?);
     }
-    let array = |column| array(values.iter().skip(column).step_by(columns.len()));
-    let arrays = Vec::from_iter((0..columns.len()).map(array));
+    // Most columns have the same value in all rows. Their array is empty, which `unnest` pads with nulls.
+    let (first, column) =
+        (&values[..columns.len()], |index| values.iter().skip(index).step_by(columns.len()));
+    let arrays = Vec::from_iter(first.iter().enumerate().map(|(index, first)| {
+        if index > 0 && column(index).all(|value| value == first) {
+            "{}".to_owned()
+        } else {
+            array(column(index))
+        }
+    }));
     let place = |value: &Value<'_>| if let Value::Text(_) = value { "?::text[]" } else { "?::bigint[]" };
-    let places = Vec::from_iter(values.iter().take(columns.len()).map(place)).join(", ");
-    let sql = format!("{start} select * from unnest({places}) {on_conflict}");
-    let arrays = Vec::from_iter(arrays.iter().map(|array| Value::Text(array)));
-    Ok(DB::execute(connection, &sql, &arrays).await?)
+    let places = Vec::from_iter(first.iter().map(place)).join(", ");
+    let chosen = Vec::from_iter(columns.iter().map(|column| format!("coalesce({column}, ?)"))).join(", ");
+    let sql = format!("{start} select {chosen} from unnest({places}) as new ({names}) {on_conflict}");
+    let values = Vec::from_iter(first.iter().copied().chain(arrays.iter().map(|array| Value::Text(array))));
+    Ok(DB::execute(connection, &sql, &values).await?)
 }
 
 /// Returns the text of an array for PostgreSQL.
@@ -129,11 +138,13 @@ fn array<'a>(values: impl Iterator<Item = &'a Value<'a>>) -> String {
     use std::fmt::Write;
     let mut array = String::from("{");
     for value in values {
-        let _ = match value {
-            Value::Integer(integer) => write!(array, "{integer},"),
-            Value::Text(text) if !text.contains(['"', '\\']) => write!(array, "\"{text}\","),
-            Value::Text(text) => write!(array, "\"{}\",", text.replace('\\', "\\\\").replace('"', "\\\"")),
-        };
+        match value {
+            Value::Integer(integer) => _ = write!(array, "{integer},"),
+            Value::Text(text) if !text.contains(['"', '\\']) => array.extend(["\"", text, "\","]),
+            Value::Text(text) => {
+                array.extend(["\"", &text.replace('\\', "\\\\").replace('"', "\\\""), "\","])
+            }
+        }
     }
     array.pop();
     array + "}"

@@ -123,7 +123,7 @@ impl<DB: Database> Tracker<DB> {
         let (key, is_repeat) = match self.writer.request(request).await? {
             Some(Admission::Run(key)) => (key, false),
             Some(Admission::Succeeded(key)) => {
-                match self.repeat(ctx, key).await.map_err(|it| it.to_string())? {
+                match Box::pin(self.repeat(ctx, key)).await.map_err(|it| it.to_string())? {
                     Some(result) => return Ok(Start::Ended(JobState::Succeeded, result)),
                     None => (key, true),
                 }
@@ -232,7 +232,7 @@ impl<DB: Database> Tracker<DB> {
         if let Some(group) = group_of(job)
             && let Some(follow_up) = FollowUp::of(group, job.job_id)
             && let Err(error) =
-                self.statuses.change_group(group, |it| it.set_unfinished(follow_up, false)).await
+                Box::pin(self.statuses.change_group(group, |it| it.set_unfinished(follow_up, false))).await
         {
             warn!(%error, %group, "cannot record the end of a follow-up; its group is kept for 90 days");
         }
