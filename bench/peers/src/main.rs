@@ -9,16 +9,27 @@ mod work;
 mod ours;
 mod river;
 mod groups;
+mod store;
 mod bull;
 
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use riverqueue::sqlx::postgres::PgPoolOptions;
 
 use servers::Servers;
 use work::{COLUMNS, Figures, Plan};
 
-const USAGE: &str = "usage: queuey-bench-peers [tracked | groups] [--rounds N] [--round-trip MS] [--job MS]";
+const USAGE: &str = "usage: queuey-bench-peers [store [--only TEXT]... | tracked | groups] [--rounds N] [--round-trip MS] [--job MS]";
+
+struct Arguments {
+    rounds: u64,
+    round_trip: Duration,
+    /// Length of a job.
+    job: Duration,
+    /// Texts of which the name of a turn must contain one. Empty for all turns.
+    only: Vec<String>,
+}
 
 /// A framework with its settings.
 #[derive(Clone, Copy)]
@@ -47,10 +58,13 @@ const CONTENDERS: [(Contender, &str, &str); 8] = [
 
 fn main() -> Result<()> {
     let mut words = std::env::args().skip(1).peekable();
-    let part = words.next_if(|word| ["tracked", "groups"].contains(&word.as_str()));
-    let [rounds, round_trip_ms, job_ms] = arguments(words)?;
-    let servers = Servers::start(Duration::from_millis(round_trip_ms))?;
-    let runtime = || tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
+    let part = words.next_if(|word| ["store", "tracked", "groups"].contains(&word.as_str()));
+    let arguments = arguments(words)?;
+    let Arguments { rounds, round_trip, job, .. } = arguments;
+    let servers = Servers::start(round_trip)?;
+    if part.as_deref() == Some("store") {
+        return store::compare(&servers.urls, &arguments);
+    }
     if part.as_deref() == Some("groups") {
         return runtime()?.block_on(groups::compare(servers.urls.clone(), rounds));
     }
@@ -61,14 +75,14 @@ fn main() -> Result<()> {
     for round in 0..=rounds {
         for ((contender, name, _), results) in contenders.iter().zip(&mut measured) {
             let runtime = runtime()?;
-            let turn = turn(*contender, servers.urls.clone(), Duration::from_millis(job_ms));
+            let turn = turn(*contender, servers.urls.clone(), job);
             let figures = runtime.block_on(runtime.spawn(turn))?.context(*name)?;
             eprintln!("round {round}, {name}: {figures:.1?}");
             // The first round is a warm-up.
             results.extend((round > 0).then_some(figures));
         }
     }
-    println!("Medians of {rounds} rounds; round trip {round_trip_ms} ms, jobs of {job_ms} ms.");
+    println!("Medians of {rounds} rounds; round trip {round_trip:?}, jobs of {job:?}.");
     println!("In brackets: the figure of the first row divided by this figure.\n");
     println!("| | {} | A crash can lose |\n|{}", COLUMNS.join(" | "), "---|".repeat(COLUMNS.len() + 2));
     for ((_, name, loses), results) in contenders.iter().zip(&measured) {
@@ -82,19 +96,29 @@ fn main() -> Result<()> {
     Ok(())
 }
 
+fn runtime() -> std::io::Result<tokio::runtime::Runtime> {
+    tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()
+}
+
 async fn turn(contender: Contender, urls: servers::Urls, job: Duration) -> Result<Figures> {
     // Each backlog lasts a few seconds.
     let plan = |slots, backlog| Plan { slots, backlog, job };
     match contender {
         Contender::QueueyAuto => {
-            work::measure(ours::Queuey::<ours::Auto>::new(&urls.rabbitmq).await?, plan(200, 100_000)).await
+            work::measure(ours::Queuey::<ours::Auto>::new(&urls.rabbitmq, None).await?, plan(200, 100_000))
+                .await
         }
         Contender::QueueyDefaults => {
-            work::measure(ours::Queuey::<ours::Plain>::new(&urls.rabbitmq).await?, plan(16, 40_000)).await
+            work::measure(ours::Queuey::<ours::Plain>::new(&urls.rabbitmq, None).await?, plan(16, 40_000))
+                .await
         }
         Contender::QueueyTracked => {
-            let queuey = ours::Queuey::<ours::Tracked>::new(&urls.rabbitmq).await?;
-            work::measure(queuey.tracking(&urls.postgres).await?, plan(2_000, 50_000)).await
+            let pool = PgPoolOptions::new()
+                .max_connections(river::TUNED_CONNECTIONS)
+                .connect(&urls.postgres)
+                .await?;
+            let queuey = ours::Queuey::<ours::Tracked>::new(&urls.rabbitmq, Some(pool)).await?;
+            work::measure(queuey, plan(2_000, 50_000)).await
         }
         Contender::RiverTuned => {
             work::measure(river::River::new(&urls.postgres, true).await?, plan(2_000, 50_000)).await
@@ -115,19 +139,24 @@ async fn turn(contender: Contender, urls: servers::Urls, job: Duration) -> Resul
     }
 }
 
-/// Returns the rounds, the round trip and the length of a job.
-fn arguments(mut words: impl Iterator<Item = String>) -> Result<[u64; 3]> {
-    let mut values = [5, 0, 0];
+fn arguments(mut words: impl Iterator<Item = String>) -> Result<Arguments> {
+    let mut arguments =
+        Arguments { rounds: 5, round_trip: Duration::ZERO, job: Duration::ZERO, only: Vec::new() };
     while let Some(word) = words.next() {
-        let known = ["--rounds", "--round-trip", "--job"].iter().position(|option| *option == word);
-        let Some(index) = known else { bail!("unknown option `{word}`\n{USAGE}") };
-        let value = words.next().and_then(|value| value.parse().ok());
-        values[index] = value.with_context(|| format!("`{word}` needs a whole number\n{USAGE}"))?;
+        let value = words.next().unwrap_or_default();
+        let number = || value.parse().with_context(|| format!("`{word}` needs a whole number\n{USAGE}"));
+        match word.as_str() {
+            "--rounds" => arguments.rounds = number()?,
+            "--round-trip" => arguments.round_trip = Duration::from_millis(number()?),
+            "--job" => arguments.job = Duration::from_millis(number()?),
+            "--only" => arguments.only.push(value),
+            _ => bail!("unknown option `{word}`\n{USAGE}"),
+        }
     }
-    if values[0] == 0 {
+    if arguments.rounds == 0 {
         bail!("`--rounds` must be at least 1");
     }
-    Ok(values)
+    Ok(arguments)
 }
 
 fn median(values: impl Iterator<Item = f64>) -> f64 {

@@ -3,14 +3,11 @@
 use std::{marker::PhantomData, sync::Arc, time::Duration};
 
 use anyhow::Result;
-use queuey::{backend::Operate, prelude::*};
-use queuey_sqlx::{Tracker, migrate};
-use riverqueue::sqlx::{self, PgPool, postgres::PgPoolOptions};
+use queuey::{WorkerBuilder, backend::Operate, metrics::Metrics, prelude::*};
+use queuey_sqlx::Store;
+use riverqueue::sqlx::{self, PgPool, Postgres};
 
-use crate::{
-    river::TUNED_CONNECTIONS,
-    work::{Framework, Handler, Noop},
-};
+use crate::work::{Framework, Handler, Noop};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 pub(crate) enum Bench {
@@ -56,27 +53,20 @@ impl Wrapper for Tracked {
 
 pub(crate) struct Queuey<J> {
     url: String,
-    /// `None` unless the jobs are tracked.
-    pool: Option<PgPool>,
-    producer: Producer<Bench, RabbitMqBackend>,
+    store: Option<Store<Bench, Postgres>>,
+    producer: Producer<Bench>,
     job: PhantomData<J>,
 }
 
 impl<J> Queuey<J> {
-    pub(crate) async fn new(url: &str) -> Result<Self> {
-        let backend = Arc::new(RabbitMqBackend::connect(url).await?);
-        Ok(Queuey { url: url.into(), pool: None, producer: Producer::new(backend).await?, job: PhantomData })
-    }
-
-    /// Adds a tracker, with as many connections as River has.
-    pub(crate) async fn tracking(self, postgres: &str) -> Result<Self> {
-        let pool = PgPoolOptions::new().max_connections(TUNED_CONNECTIONS).connect(postgres).await?;
-        migrate(&pool).await?;
-        Ok(Queuey {
-            producer: self.producer.with_tracker(Tracker::new(pool.clone())),
-            pool: Some(pool),
-            ..self
-        })
+    /// With a pool, the producer and the worker are those of a `Store`.
+    pub(crate) async fn new(url: &str, pool: Option<PgPool>) -> Result<Self> {
+        let backend = queuey::connect(url).await?;
+        let (producer, store) = match pool {
+            Some(pool) => Store::start(pool, backend).await.map(|it| (it.producer.clone(), Some(it)))?,
+            None => (Producer::new(backend).await?, None),
+        };
+        Ok(Queuey { url: url.into(), store, producer, job: PhantomData })
     }
 }
 
@@ -103,33 +93,96 @@ impl<J: Wrapper> Framework for Queuey<J> {
             handler.run(J::UNWRAP(job)).await;
             Ok(())
         });
-        let mut builder = Worker::<Bench, _>::builder(Arc::new(RabbitMqBackend::connect(&self.url).await?));
-        if let Some(pool) = &self.pool {
-            sqlx::query("ANALYZE queuey_jobs").execute(pool).await?;
-            builder = builder.layer(Tracker::new(pool.clone()));
-        }
-        let worker = builder
-            .queues(&[J::QUEUE])
-            .handler(handler)
-            .concurrency(slots)
-            .close_backend_on_shutdown(true)
-            .build()
-            .await?;
-        let (handle, running) = (worker.handle(), tokio::spawn(worker.run()));
-        until.await;
-        handle.shutdown();
-        running.await??;
-        Ok(())
+        let backend = queuey::connect(&self.url).await?;
+        let builder = match &self.store {
+            Some(store) => {
+                sqlx::query("ANALYZE queuey_jobs").execute(&store.pool).await?;
+                store.worker_on(backend)
+            }
+            None => Worker::builder(backend),
+        };
+        let builder = builder.queues(&[J::QUEUE]).handler(handler).close_backend_on_shutdown(true);
+        run(builder.concurrency(slots), until).await
     }
 
     async fn clear(&self) -> Result<()> {
-        // The jobs of a stopped worker may return after the first purge.
-        while self.producer.backend().purge(J::QUEUE.name()).await? > 0 {
-            tokio::time::sleep(Duration::from_millis(200)).await;
-        }
-        if let Some(pool) = &self.pool {
-            sqlx::query("TRUNCATE queuey_jobs").execute(pool).await?;
+        purge(&self.url, J::QUEUE).await?;
+        if let Some(store) = &self.store {
+            sqlx::query("TRUNCATE queuey_jobs, queuey_once").execute(&store.pool).await?;
         }
         Ok(())
     }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[queues(prefix = "shop", defaults = "production")]
+enum Shop {
+    Orders,
+}
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Orders, name = "order")]
+struct Order(Noop);
+
+/// A program that follows the checklist for production, and enqueues through the outbox.
+pub(crate) struct Checked(Store<Shop, Postgres>, String);
+
+impl Checked {
+    pub(crate) async fn new(url: &str, pool: PgPool) -> Result<Self> {
+        let options = RabbitMqOptions::default().observer(Metrics::new());
+        Ok(Checked(
+            Store::start(pool, Arc::new(RabbitMqBackend::with_options(url, options).await?)).await?,
+            url.into(),
+        ))
+    }
+}
+
+impl Framework for Checked {
+    async fn enqueue(&self, job: Noop) -> Result<()> {
+        self.enqueue_many(vec![job]).await
+    }
+
+    async fn enqueue_many(&self, jobs: Vec<Noop>) -> Result<()> {
+        let mut tx = self.0.pool.begin().await?;
+        self.0.outbox.enqueue_many(&mut tx, &Vec::from_iter(jobs.into_iter().map(Order))).await?;
+        Ok(tx.commit().await?)
+    }
+
+    async fn work(
+        &self,
+        slots: usize,
+        handler: Arc<Handler>,
+        until: impl Future<Output = ()> + Send,
+    ) -> Result<()> {
+        let handler =
+            FnHandler::<Order, _>::with(handler, |handler: Arc<Handler>, job: Order, _| async move {
+                handler.run(job.0).await;
+                Ok(())
+            });
+        run(self.0.worker().handler(handler).control(true).observer(Metrics::new()).concurrency(slots), until)
+            .await
+    }
+
+    async fn clear(&self) -> Result<()> {
+        self.0.stop().await;
+        purge(&self.1, Shop::Orders).await
+    }
+}
+
+async fn run<Q: QueueSet>(builder: WorkerBuilder<Q>, until: impl Future<Output = ()>) -> Result<()> {
+    let worker = builder.build().await?;
+    let (handle, running) = (worker.handle(), tokio::spawn(worker.run()));
+    until.await;
+    handle.shutdown();
+    running.await??;
+    Ok(())
+}
+
+async fn purge(url: &str, queue: impl QueueSet) -> Result<()> {
+    let backend = RabbitMqBackend::connect(url).await?;
+    // The jobs of a stopped worker may return after the first purge.
+    while backend.purge(queue.name()).await? > 0 {
+        tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    Ok(())
 }

@@ -19,6 +19,8 @@ pub(crate) struct River {
     pool: PgPool,
     client: Client,
     is_tuned: bool,
+    /// True if each enqueue is a transaction of the caller.
+    has_transactions: bool,
 }
 
 impl River {
@@ -26,20 +28,38 @@ impl River {
         let options = PgPoolOptions::new();
         let pool =
             if is_tuned { options.max_connections(TUNED_CONNECTIONS) } else { options }.connect(url).await?;
+        Self::on(pool, is_tuned).await
+    }
+
+    pub(crate) async fn on(pool: PgPool, is_tuned: bool) -> Result<Self> {
         PostgresMigrator::new(pool.clone()).migrate_up().await?;
         let client = Client::builder(pool.clone());
         let client = if is_tuned { client.fetch_cooldown(TUNED_COOLDOWN) } else { client }.build()?;
-        Ok(River { pool, client, is_tuned })
+        Ok(River { pool, client, is_tuned, has_transactions: false })
+    }
+
+    pub(crate) fn in_transactions(self) -> Self {
+        River { has_transactions: true, ..self }
     }
 }
 
 impl Framework for River {
     async fn enqueue(&self, job: Noop) -> Result<()> {
+        if self.has_transactions {
+            let mut tx = self.pool.begin().await?;
+            self.client.insert(job).tx(&mut tx).await?;
+            return Ok(tx.commit().await?);
+        }
         self.client.insert(job).await?;
         Ok(())
     }
 
     async fn enqueue_many(&self, jobs: Vec<Noop>) -> Result<()> {
+        if self.has_transactions {
+            let mut tx = self.pool.begin().await?;
+            self.client.insert_many::<Noop, _>(jobs).tx(&mut tx).await?;
+            return Ok(tx.commit().await?);
+        }
         self.client.insert_many::<Noop, _>(jobs).await?;
         Ok(())
     }

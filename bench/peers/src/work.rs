@@ -29,6 +29,13 @@ const ENQUEUE_TIME: Duration = Duration::from_secs(1);
 const JOBS_PER_CALL: u64 = 1_000;
 const LATENCY_JOBS: u64 = 21;
 
+/// Number of tasks that commit jobs while a worker runs, and the time for which they do so.
+const COMMITTERS: usize = 32;
+const COMMIT_TIME: Duration = Duration::from_secs(2);
+
+/// Time in which the worker must finish the committed jobs.
+const DRAIN_TIME: Duration = Duration::from_secs(120);
+
 /// A payload with 200 bytes of JSON, like the one in `bench/src`.
 #[derive(Debug, Clone, Serialize, Deserialize, riverqueue::JobArgs)]
 #[river(kind = "bench_noop")]
@@ -98,34 +105,84 @@ impl Handler {
 pub(crate) async fn measure(framework: impl Framework, plan: Plan) -> Result<Figures> {
     let framework = Arc::new(framework);
     let latency = latency(&*framework, plan.slots).await?;
-    let (single, concurrent) = (enqueue(&framework, 1).await?, enqueue(&framework, 64).await?);
+    let (single, concurrent) = (enqueue_rate(&framework, 1).await?, enqueue_rate(&framework, 64).await?);
     framework.clear().await?;
-    let began = Instant::now();
-    for first in (0..plan.backlog).step_by(JOBS_PER_CALL as usize) {
-        framework.enqueue_many((first..first + JOBS_PER_CALL).map(noop).collect()).await?;
-    }
-    let many = plan.backlog as f64 / began.elapsed().as_secs_f64();
+    let many = fill(&*framework, plan.backlog).await?;
     let consumed = consume(&*framework, plan).await?;
     framework.clear().await?;
     Ok([consumed, single, concurrent, many, latency])
 }
 
+/// Returns the jobs per second of a worker with a backlog, and the latency.
+pub(crate) async fn backlog(framework: impl Framework, plan: Plan) -> Result<[f64; 2]> {
+    let latency = latency(&framework, plan.slots).await?;
+    fill(&framework, plan.backlog).await?;
+    let consumed = consume(&framework, plan).await?;
+    framework.clear().await?;
+    Ok([consumed, latency])
+}
+
+/// Returns the jobs per second from the first enqueue to the end of the last handler, and the latency.
+pub(crate) async fn end_to_end(
+    framework: impl Framework,
+    plan: Plan,
+    jobs_per_call: u64,
+) -> Result<[f64; 2]> {
+    let framework = Arc::new(framework);
+    let latency = latency(&*framework, plan.slots).await?;
+    let (handler, mut rate) = (Arc::new(Handler { length: plan.job, ..Handler::default() }), Ok(0.0));
+    let measured = async {
+        // The first job shows that the worker has started.
+        framework.enqueue(noop(0)).await?;
+        timeout(DRAIN_TIME, handler.until(1)).await.context("the first job didn't run")?;
+        let began = Instant::now();
+        let jobs = enqueue(&framework, COMMITTERS, jobs_per_call, COMMIT_TIME).await?;
+        timeout(DRAIN_TIME, handler.until(1 + jobs)).await.context("a job didn't run")?;
+        anyhow::Ok(jobs as f64 / began.elapsed().as_secs_f64())
+    };
+    framework.work(plan.slots, handler.clone(), async { rate = measured.await }).await?;
+    framework.clear().await?;
+    Ok([rate?, latency])
+}
+
+/// Enqueues a backlog, and returns the jobs per second.
+async fn fill(framework: &impl Framework, backlog: u64) -> Result<f64> {
+    let began = Instant::now();
+    for first in (0..backlog).step_by(JOBS_PER_CALL as usize) {
+        framework.enqueue_many((first..first + JOBS_PER_CALL).map(noop).collect()).await?;
+    }
+    Ok(backlog as f64 / began.elapsed().as_secs_f64())
+}
+
 /// Returns the jobs per second of `tasks` tasks, each of which awaits every job.
-async fn enqueue(framework: &Arc<impl Framework>, tasks: usize) -> Result<f64> {
+async fn enqueue_rate(framework: &Arc<impl Framework>, tasks: usize) -> Result<f64> {
+    let began = Instant::now();
+    Ok(enqueue(framework, tasks, 1, ENQUEUE_TIME).await? as f64 / began.elapsed().as_secs_f64())
+}
+
+/// Enqueues from several tasks for some time, and returns the number of jobs.
+async fn enqueue(
+    framework: &Arc<impl Framework>,
+    tasks: usize,
+    jobs_per_call: u64,
+    time: Duration,
+) -> Result<u64> {
     let began = Instant::now();
     let tasks = JoinSet::from_iter((0..tasks).map(|_| {
         let framework = framework.clone();
         async move {
             let mut jobs = 0;
-            while began.elapsed() < ENQUEUE_TIME {
-                framework.enqueue(noop(jobs)).await?;
-                jobs += 1;
+            while began.elapsed() < time {
+                match jobs_per_call {
+                    1 => framework.enqueue(noop(jobs)).await?,
+                    _ => framework.enqueue_many((jobs..jobs + jobs_per_call).map(noop).collect()).await?,
+                }
+                jobs += jobs_per_call;
             }
             anyhow::Ok(jobs)
         }
     }));
-    let jobs = tasks.join_all().await.into_iter().sum::<Result<u64>>()?;
-    Ok(jobs as f64 / began.elapsed().as_secs_f64())
+    tasks.join_all().await.into_iter().sum()
 }
 
 /// Returns the jobs per second of a new worker, from its first job on.
