@@ -31,8 +31,17 @@ const IMPOSSIBLE: &[[&str; 2]] = &[
 ];
 
 /// Features that only a scenario with a database has, and those that it lacks.
-const WITH_DATABASE: &[&str] =
-    &["cursors", "groups", "imports", "outbox", "replayed holder", "tracked", "unique", "unique keys"];
+const WITH_DATABASE: &[&str] = &[
+    "cursors",
+    "excepted job",
+    "groups",
+    "imports",
+    "outbox",
+    "replayed holder",
+    "tracked",
+    "unique",
+    "unique keys",
+];
 const WITHOUT_DATABASE: &[&str] = &["late calls", "question"];
 
 fn features(Application { scenario, features }: &Application) -> BTreeSet<&'static str> {

@@ -14,8 +14,16 @@ pub(crate) mod schema;
 mod drivers;
 pub(crate) mod migration;
 pub(crate) mod json;
+pub(crate) mod write;
+pub(crate) mod batcher;
 
-use crate::Result;
+use crate::{Error, Result};
+
+/// Time limit of one transaction of a worker. It exceeds the time for which a stopped process can keep a lock.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Maximum number of rows in one statement. MariaDB turns a longer list of ids into a join.
+pub(crate) const MAX_ROWS: usize = 512;
 
 /// A supported database: sqlx's `Postgres`, `Sqlite` or `MySql`. This trait is sealed.
 #[diagnostic::on_unimplemented(
@@ -36,7 +44,7 @@ pub enum Table {
     Tags,
 }
 
-/// The time for which a transaction on statuses waits for a locked row.
+/// The time for which a transaction on statuses or keys waits for a locked row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum LockWait {
     /// The least that the database allows.
@@ -190,10 +198,10 @@ pub enum Value<'a> {
 
 /// Appends texts to `values`, and returns their placeholders for an `in`. The last text is repeated up to a power
 /// of two, because each length takes a place in the connection's cache of statements.
-pub(crate) fn list<'a>(values: &mut Vec<Value<'a>>, texts: &'a [String]) -> String {
+pub(crate) fn list<'a>(values: &mut Vec<Value<'a>>, texts: &'a [impl AsRef<str>]) -> String {
     let count = texts.len().next_power_of_two();
-    let padding = std::iter::repeat(texts.last().map_or("", String::as_str));
-    values.extend(texts.iter().map(String::as_str).chain(padding).take(count).map(Value::Text));
+    let padding = std::iter::repeat(texts.last().map_or("", AsRef::as_ref));
+    values.extend(texts.iter().map(AsRef::as_ref).chain(padding).take(count).map(Value::Text));
     format!("({})", vec!["?"; count].join(", "))
 }
 
@@ -238,9 +246,10 @@ pub(crate) enum Step<DB: Database> {
 
 impl<DB: Database> Step<DB> {
     pub(crate) async fn begin(pool: &Pool<DB>) -> sqlx::Result<Self> {
+        // The futures of the pool have several kilobytes, which each caller would otherwise contain.
         match DB::BEGIN_STEP {
-            Some(script) => pool.begin_with(script).await.map(Step::Transaction),
-            None => pool.acquire().await.map(Step::Autocommit),
+            Some(script) => Box::pin(pool.begin_with(script)).await.map(Step::Transaction),
+            None => Box::pin(pool.acquire()).await.map(Step::Autocommit),
         }
     }
 
@@ -269,6 +278,12 @@ impl<DB: Database> Step<DB> {
 pub(crate) async fn within<T>(limit: Duration, work: impl Future<Output = Result<T>>) -> Result<T> {
     let timed_out = |_| sqlx::Error::Io(io::ErrorKind::TimedOut.into());
     tokio::time::timeout(limit, work).await.map_err(timed_out)?
+}
+
+/// Returns `true` if the database or the pool has not replied in time.
+pub(crate) fn is_timeout(error: &Error) -> bool {
+    matches!(error, Error::Database(sqlx::Error::Io(error)) if error.kind() == io::ErrorKind::TimedOut)
+        || matches!(error, Error::Database(sqlx::Error::PoolTimedOut))
 }
 
 /// Takes the right to write on SQLite, where a transaction that has only read so far can't wait for it.

@@ -14,9 +14,6 @@ use crate::{
     once::names::UNIQUE_NAMES,
 };
 
-/// Time limit of a worker's access to the table.
-pub(crate) const STORE_TIMEOUT: Duration = Duration::from_secs(10);
-
 const DELETE: &str = "delete from queuey_once where name = ?";
 
 /// One contender for a key.
@@ -28,8 +25,8 @@ pub(crate) struct Key {
     /// `None` to write only the columns of version 1.
     pub(crate) details: Option<Details>,
     /// Random value that distinguishes contenders with the same job id.
-    token: String,
-    job_id: String,
+    pub(super) token: String,
+    pub(super) job_id: String,
 }
 
 /// The columns of version 2.
@@ -48,11 +45,44 @@ pub(crate) struct Details {
 pub(crate) type Due = (Duration, Option<Duration>);
 
 /// A job that holds a key.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Holder {
     pub(crate) job_id: Uuid,
     /// See [`Details::queues`]. Empty if the holder or the reader has no details.
     pub(crate) queues: String,
+}
+
+/// A change of a unique key, which applies only while its job holds it.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) struct UniqueChange {
+    pub(super) name: String,
+    pub(super) job_id: Uuid,
+    /// The time for which the key lasts at least. `None` to release it.
+    pub(super) lifetime_ms: Option<i64>,
+}
+
+impl UniqueChange {
+    /// Returns `None` for a name that no key has. The name comes from a message, and becomes part of a script.
+    pub(crate) fn new(name: &str, job_id: Uuid, lifetime_ms: Option<i64>) -> Option<Self> {
+        let is_plain = name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b':' | b'-'));
+        let lifetime_ms = lifetime_ms.map(|ms| ms.clamp(0, millis(Duration::MAX)));
+        (is_plain && name.starts_with("un")).then(|| UniqueChange {
+            name: name.to_owned(),
+            job_id,
+            lifetime_ms,
+        })
+    }
+
+    /// Applies the change, and waits for any open transaction that has locked the key.
+    pub(super) async fn apply<DB: Database>(&self, connection: &mut DB::Connection) -> Result<()> {
+        let Some(lifetime) = self.lifetime_ms.map(Integer) else {
+            return release_for_job::<DB>(connection, &self.name, self.job_id).await;
+        };
+        let sql = "update queuey_once set expires_at = NOW_MS + ? where name = ? and job_id = ? and expires_at < NOW_MS + ?";
+        DB::execute(connection, sql, &[lifetime, Text(&self.name), Text(&self.job_id.to_string()), lifetime])
+            .await?;
+        Ok(())
+    }
 }
 
 impl Key {
@@ -126,13 +156,6 @@ impl Key {
         if self.details.is_some() { "job_id, coalesce(queues, '')" } else { "job_id, ''" }
     }
 
-    /// Restarts the lifetime. Returns `false` if this contender has lost the key.
-    pub(crate) async fn renew<DB: Database>(&self, connection: &mut DB::Connection) -> Result<bool> {
-        let sql = "update queuey_once set expires_at = NOW_MS + ? where name = ? and token = ?";
-        let values = [Integer(millis(self.lifetime)), Text(&self.name), Text(&self.token)];
-        Ok(DB::execute(connection, sql, &values).await? > 0)
-    }
-
     /// Keeps the key of any holder for at least this contender's lifetime.
     pub(crate) async fn outlast<DB: Database>(&self, connection: &mut DB::Connection) -> Result<()> {
         let sql = "update queuey_once set expires_at = NOW_MS + ? where name = ? and expires_at < NOW_MS + ?";
@@ -168,18 +191,6 @@ pub(crate) async fn postpone<DB: Database>(
         )
         .await?;
     }
-    Ok(())
-}
-
-/// Restarts the lifetime of a key if this job holds it.
-pub(crate) async fn renew_for_job<DB: Database>(
-    connection: &mut DB::Connection,
-    (name, job_id): (&str, Uuid),
-    lifetime_ms: i64,
-) -> Result<()> {
-    let sql = "update queuey_once set expires_at = NOW_MS + ? where name = ? and job_id = ? and expires_at < NOW_MS + ?";
-    let values = [Integer(lifetime_ms), Text(name), Text(&job_id.to_string()), Integer(lifetime_ms)];
-    DB::execute(connection, sql, &values).await?;
     Ok(())
 }
 

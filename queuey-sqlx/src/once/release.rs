@@ -15,10 +15,11 @@ use tokio::{
 use tracing::{Instrument, warn};
 use uuid::Uuid;
 
+use super::batch::{Reply, Request, batcher};
 use crate::{
     Database, Result,
-    db::{Step, Table, migration::is_migrated, transact, within},
-    once::keys::{STORE_TIMEOUT, release_for_job, release_held, release_unless_locked},
+    db::{Step, TIMEOUT, Table, batcher::Batcher, migration::is_migrated, transact, within},
+    once::keys::{UniqueChange, release_held},
     status::{ending::Pending, sql::Write, tags::Tagged},
 };
 
@@ -32,35 +33,44 @@ const PATIENCE: Duration = Duration::from_secs(1);
 #[derive_where::derive_where(Clone)]
 pub(crate) struct Releaser<DB: Database> {
     pool: Pool<DB>,
+    pub(super) batches: Arc<Batcher<Request>>,
     turn: Arc<Semaphore>,
     cancelled: Pending,
 }
 
 impl<DB: Database> Releaser<DB> {
     pub(crate) fn new(pool: Pool<DB>) -> Self {
-        Releaser { pool, turn: Arc::new(Semaphore::new(1)), cancelled: Pending::default() }
+        Self::for_claims(pool, Duration::MAX)
     }
 
-    /// Deletes a key if this job holds it. Logs a failure, and returns its event.
-    pub(crate) async fn try_release(&self, name: &str, job_id: Uuid) -> Result<(), &'static str> {
-        match self.release(name, job_id).await {
+    /// Creates a releaser whose batches also carry claims that last at least `lease`.
+    pub(super) fn for_claims(pool: Pool<DB>, lease: Duration) -> Self {
+        let (batches, turn) = (batcher(&pool, lease), Arc::new(Semaphore::new(1)));
+        Releaser { pool, batches, turn, cancelled: Pending::default() }
+    }
+
+    /// Changes a key if this job holds it. Logs a failure, and returns its event.
+    pub(super) async fn try_change(&self, change: &UniqueChange) -> Result<(), &'static str> {
+        let job_id = change.job_id;
+        match self.change(change).await {
             Ok(true) => Ok(()),
             Ok(false) => {
                 warn!(%job_id, "an open transaction has locked the job's unique key; retrying until it ends");
                 Err("locked")
             }
             Err(error) => {
-                warn!(%job_id, %error, "cannot release the job's unique key; retrying");
+                warn!(%job_id, error, "cannot release the job's unique key; retrying");
                 Err("error")
             }
         }
     }
 
     /// Releases a key in a task, because an open transaction can outlast the time limit of a hook.
-    pub(crate) fn spawn_release(&self, name: String, job_id: Uuid) -> JoinHandle<()> {
-        let releaser = self.clone();
+    pub(crate) fn spawn_release(&self, name: &str, job_id: Uuid) -> JoinHandle<()> {
+        let (releaser, change) = (self.clone(), UniqueChange::new(name, job_id, None));
         let releasing = async move {
-            while releaser.try_release(&name, job_id).await.is_err() && !releaser.pool.is_closed() {
+            let Some(change) = change else { return };
+            while releaser.try_change(&change).await.is_err() && !releaser.pool.is_closed() {
                 sleep(PATIENCE).await;
             }
         };
@@ -130,20 +140,21 @@ impl<DB: Database> Releaser<DB> {
                 Ok(Default::default())
             }
         });
-        for (name, job_id) in within(STORE_TIMEOUT, freeing).await? {
-            let _ = timeout(PATIENCE, self.spawn_release(name, job_id)).await;
+        for (name, job_id) in within(TIMEOUT, freeing).await? {
+            let _ = timeout(PATIENCE, self.spawn_release(&name, job_id)).await;
         }
         Ok(())
     }
 
-    /// Deletes a key if this job holds it. Returns `false` if the key stays locked.
-    pub(crate) async fn release(&self, name: &str, job_id: Uuid) -> Result<bool> {
-        let pool = &self.pool;
-        let at_once = transact!(Step::begin(pool), |it| release_unless_locked::<DB>(it, name, job_id).await);
-        if within(STORE_TIMEOUT, at_once).await? {
-            return Ok(true);
-        }
-        let (pool, name) = (pool.clone(), name.to_owned());
+    /// Changes a key if this job holds it. Returns `false` if the key stays locked.
+    async fn change(&self, change: &UniqueChange) -> Result<bool, String> {
+        let request = Request { unique: Some(change.clone()), ..Request::default() };
+        Ok(!commit(&self.batches, request).await?.is_locked || self.wait_for(change.clone()).await)
+    }
+
+    /// Changes a locked key, and waits a moment for that. Returns `true` on success.
+    async fn wait_for(&self, change: UniqueChange) -> bool {
+        let pool = self.pool.clone();
         let waiting = async {
             let turn = self.turn.clone().acquire_owned().await;
             let releasing = within(MAX_TURN, async move {
@@ -152,7 +163,7 @@ impl<DB: Database> Releaser<DB> {
                 if let Some(limit) = limit {
                     DB::script(step.connection(), limit).await?;
                 }
-                let released = release_for_job::<DB>(step.connection(), &name, job_id).await;
+                let released = change.apply::<DB>(step.connection()).await;
                 if let Some(restore) = restore {
                     DB::script(step.connection(), restore).await?;
                 }
@@ -161,6 +172,11 @@ impl<DB: Database> Releaser<DB> {
             // A failure is usually the server's lock timeout. The next try reports any other cause.
             matches!(tokio::spawn(releasing).await, Ok(Ok(())))
         };
-        Ok(timeout(PATIENCE, waiting).await.unwrap_or(false))
+        timeout(PATIENCE, waiting).await.unwrap_or(false)
     }
+}
+
+/// Waits for the commit of a request, but no longer than for one transaction.
+pub(super) async fn commit(batches: &Arc<Batcher<Request>>, request: Request) -> Result<Reply, String> {
+    timeout(TIMEOUT, batches.request(request)).await.map_err(|_| "the database has not replied in time")?
 }

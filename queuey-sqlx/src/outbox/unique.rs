@@ -237,5 +237,8 @@ async fn change_status<DB: Database>(
     let has_tags = probe::<DB>(connection).await?.has_tags;
     let terms = Terms { has_tags, retention: DEFAULT_RETENTION };
     job.job_id = job_id;
-    changes::apply_in::<DB>(connection, &[Request::new(job, change)], terms).await.map(drop).map_err(explain)
+    Box::pin(changes::apply_in::<DB>(connection, &[Request::new(job, change)], terms))
+        .await
+        .map(drop)
+        .map_err(explain)
 }

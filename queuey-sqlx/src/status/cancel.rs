@@ -11,13 +11,13 @@ use super::{
     changes::{self, Request, Terms},
     group_row::{FollowUp, GroupRow},
     job_row::{Admission, Cause, Change, NEVER},
-    jobs::{MAX_ROWS, members_after},
-    sql::{self, TIMEOUT, Write},
+    jobs::members_after,
+    sql::{self, Write},
 };
 use crate::{
     Database, Result,
     db::{
-        LockWait,
+        LockWait, MAX_ROWS, TIMEOUT,
         Value::{Integer, Text},
         transact, within,
     },

@@ -17,14 +17,15 @@ use super::{
     identity::{Identity, is_in_scope, owner_column, precedence},
     job_row::{Admission, Cause, Change, JobRow},
     jobs::{self, Existing},
-    sql::{TIMEOUT, Write},
+    sql::explain,
 };
 use crate::{
     Database, Result,
     db::{
-        LockWait,
-        migration::{Probe, is_lock_timeout},
-        now, transact, within,
+        LockWait, batcher,
+        migration::Probe,
+        now, transact,
+        write::{Write, repeat_while_locked},
     },
 };
 
@@ -60,10 +61,6 @@ impl Request {
         Request { id, target: Target::Row, change }
     }
 
-    pub(crate) fn group(&self) -> Option<Uuid> {
-        self.job()?.group
-    }
-
     fn job(&self) -> Option<&Identity> {
         if let Target::Job(job) = &self.target { Some(job) } else { None }
     }
@@ -75,6 +72,18 @@ impl Request {
             (Target::RowOf(application), Change::Cancel(Cause::Id)) => Some(&application.scope),
             _ => None,
         }
+    }
+}
+
+impl batcher::Request for Request {
+    type Reply = Option<Admission>;
+
+    fn lane(&self) -> u8 {
+        self.id.as_bytes()[15]
+    }
+
+    fn shared_row(&self) -> Option<Uuid> {
+        self.job()?.group
     }
 }
 
@@ -92,22 +101,15 @@ pub(crate) struct Terms {
 }
 
 impl<DB: Database> Statuses<DB> {
-    /// Applies up to [`MAX_ROWS`](jobs::MAX_ROWS) requests in their order. With a full `wait`, and on a database that
-    /// is locked as a whole, repeats the transaction after a lock timeout or a deadlock.
+    /// Applies up to [`MAX_ROWS`](crate::db::MAX_ROWS) requests in their order.
     pub(crate) async fn apply(&self, requests: &[Request], wait: LockWait) -> Result<Replies> {
-        let writing = async {
-            loop {
-                let applying = transact!(Write::begin_with(&self.pool, wait), |connection| {
-                    let has_tags = self.version.is_migrated::<DB>(connection).await?;
-                    apply_in::<DB>(connection, requests, Terms { has_tags, retention: self.retention }).await
-                });
-                match applying.await {
-                    Err(error) if is_lock_timeout(&error) && (wait == LockWait::Full || !DB::LOCKS_ROWS) => {}
-                    result => return result,
-                }
-            }
+        let applying = || {
+            transact!(Write::begin(&self.pool, wait), |connection| {
+                let has_tags = self.version.is_migrated::<DB>(connection).await?;
+                apply_in::<DB>(connection, requests, Terms { has_tags, retention: self.retention }).await
+            })
         };
-        within(TIMEOUT, writing).await
+        repeat_while_locked::<DB, _, _>(wait, applying).await.map_err(explain)
     }
 }
 

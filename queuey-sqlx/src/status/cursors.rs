@@ -8,13 +8,14 @@ use uuid::Uuid;
 
 use super::{
     job_row::RunKey,
-    sql::{self, TIMEOUT, Write, explain},
+    sql::{self, Write, explain},
 };
 use crate::{
     Database, Error, Result,
     db::{
+        TIMEOUT,
         Value::{Integer, Text},
-        transact, within,
+        transact, within, write,
     },
 };
 
@@ -36,7 +37,7 @@ pub(crate) async fn save_in<DB: Database>(
 ) -> Result<()> {
     let (id, table) = (id.to_string(), ("queuey_cursors", &["id", "run", "saved"][..]));
     let keep = DB::replace_columns(&["id"], &[]);
-    sql::insert::<DB>(connection, table, &[Text(&id), Integer(run), Text("")], ("insert", &keep))
+    write::insert::<DB>(connection, table, &[Text(&id), Integer(run), Text("")], ("insert", &keep))
         .await
         .map_err(explain)?;
     let mut is_rolled_back = false;

@@ -13,7 +13,7 @@ use queuey_core::{
 };
 use uuid::Uuid;
 
-use super::jobs::MAX_ROWS;
+use crate::db::MAX_ROWS;
 
 /// Maximum number of cancellations that wait for a layer. Further jobs end when they arrive.
 const MAX_PENDING: usize = 1 << 20;

@@ -16,16 +16,16 @@ use super::{
     group_row::{FollowUp, GroupRow},
     identity::{end_of_timed_ids, orders_by_time},
     jobs,
-    sql::{self, TIMEOUT, Write, signed},
+    sql::{self, Write, signed},
     tags::{NewTags, UNTIMED_GROUP},
 };
 use crate::{
     Database, Error, Result,
     db::{
-        Step, Value,
+        Step, TIMEOUT, Value,
         Value::{Integer, Text},
         migration::{Probe, is_unique_violation, probe},
-        transact, within,
+        transact, within, write,
     },
     once::keys::job_id,
     outbox::rows::{self, envelope, unsigned},
@@ -59,7 +59,7 @@ pub(crate) async fn create<DB: Database>(
     let mut values = vec![Text(&id), Text(&status.name), Text(scope)];
     values.extend([status.created_at_ms, status.deadline_ms].map(signed));
     values.extend(follow_ups.iter().map(|job| Text(job)).chain(changing(&group)));
-    sql::insert::<DB>(connection, ("queuey_groups", &columns), &values, ("insert", "")).await.map_err(
+    write::insert::<DB>(connection, ("queuey_groups", &columns), &values, ("insert", "")).await.map_err(
         |error| {
             if is_unique_violation(&error) { Error::GroupExists(status.id) } else { error }
         },

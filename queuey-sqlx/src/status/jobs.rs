@@ -18,14 +18,13 @@ use super::{
 use crate::{
     Database, Result,
     db::{
+        MAX_ROWS,
         Value::{Integer, Text},
         migration::{Probe, probe},
+        write,
     },
     once::keys::job_id,
 };
-
-/// Maximum number of rows in one statement. MariaDB turns a longer list of ids into a join.
-pub(crate) const MAX_ROWS: usize = 512;
 
 /// Size of texts from which a statement takes no further row. MySQL limits the size of a statement.
 const MAX_BYTES: usize = 1 << 20;
@@ -157,7 +156,7 @@ pub(super) async fn put<DB: Database>(
                 values.extend([row.enqueued_at, row.started_at].map(Integer));
             }
         }
-        count += sql::insert::<DB>(connection, ("queuey_jobs", &columns), &values, form).await?;
+        count += write::insert::<DB>(connection, ("queuey_jobs", &columns), &values, form).await?;
         rows = rest;
     }
     Ok(count)

@@ -18,13 +18,13 @@ use super::{
     identity::{end_of_timed_ids, owner_column},
     job_row::BLOCKED,
     reading::{STATUS_COLUMNS, status_columns},
-    sql::{TIMEOUT, explain},
+    sql::explain,
     tags::UNTIMED_JOB,
 };
 use crate::{
     Database, Error, Result,
     db::{
-        Step,
+        Step, TIMEOUT,
         Value::Text,
         migration::{Probe, probe},
         storable, transact, within,

@@ -13,11 +13,11 @@ use super::{
     identity::{Identity, is_in_scope, precedence},
     job_row::JobRow,
     jobs::{READ_COLUMNS, read_columns, read_row},
-    sql::{self, TIMEOUT, explain},
+    sql::{self, explain},
 };
 use crate::{
     Database, Result,
-    db::{Step, Value::Text, json::from_ascii, transact, within},
+    db::{Step, TIMEOUT, Value::Text, json::from_ascii, transact, within},
     once::keys::job_id,
 };
 

@@ -8,13 +8,13 @@ use uuid::Uuid;
 use super::{
     Statuses, groups,
     job_row::OPEN_RETENTION_MS,
-    jobs::{self, MAX_ROWS, members_after},
-    sql::{self, TIMEOUT, Write},
+    jobs::{self, members_after},
+    sql::{self, Write},
     tags::delete_orphans,
 };
 use crate::{
     Database, Error, Result,
-    db::{Step, Value::Text, migration::concerns_a_row, transact, within},
+    db::{MAX_ROWS, Step, TIMEOUT, Value::Text, migration::concerns_a_row, transact, within},
     once::keys::job_id,
 };
 

@@ -12,17 +12,16 @@ use uuid::Uuid;
 use super::{
     identity::{Identity, place},
     job_row::JobRow,
-    jobs::MAX_ROWS,
-    sql::{self, TIMEOUT, Write, signed},
+    sql::{self, Write, signed},
 };
 use crate::{
     Database, Result,
     db::{
-        Step, Table,
+        MAX_ROWS, Step, TIMEOUT, Table,
         Value::{Integer, Text},
         list,
         migration::is_migrated,
-        transact, within,
+        transact, within, write,
     },
     once::keys::job_id,
 };
@@ -67,7 +66,7 @@ impl NewTags {
             let values = rows.iter().flat_map(|(ids, times)| ids.iter().map(|id| Text(id)).chain(*times));
             let replace = DB::replace_columns(&columns[..2], &columns[2..]);
             let (table, values) = (("queuey_tags", &columns[..]), Vec::from_iter(values));
-            sql::insert::<DB>(connection, table, &values, ("insert", &replace)).await?;
+            write::insert::<DB>(connection, table, &values, ("insert", &replace)).await?;
         }
         Ok(())
     }

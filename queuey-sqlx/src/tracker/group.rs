@@ -14,7 +14,7 @@ use uuid::Uuid;
 use crate::{
     Database, Error, Outbox, Result, Tracker,
     db::{
-        lock_sqlite,
+        MAX_ROWS, lock_sqlite,
         migration::{is_unique_violation, probe},
         storable, transact,
     },
@@ -243,7 +243,7 @@ impl<'a, Q: QueueSet> Group<'a, Q> {
         let (mut count, mut chunk, mut bytes, mut chunk_delay) = (0_u64, Vec::new(), 0, Duration::ZERO);
         loop {
             let next = self.next_member().transpose()?;
-            let is_full = chunk.len() >= jobs::MAX_ROWS || bytes >= MAX_BUFFERED_BYTES;
+            let is_full = chunk.len() >= MAX_ROWS || bytes >= MAX_BUFFERED_BYTES;
             if !chunk.is_empty() && (is_full || next.as_ref().is_none_or(|(_, delay)| *delay != chunk_delay))
             {
                 outbox.insert_rows::<DB>(connection, &mut chunk, chunk_delay, outbox.max_job_size).await?;

@@ -25,7 +25,7 @@ use super::{
 };
 use crate::{
     Database, Error,
-    db::json::to_ascii,
+    db::{batcher::Request as _, json::to_ascii},
     status::{
         changes::{Request, Target},
         ending::{Cancelled, Duplicate, of_ids},
@@ -120,7 +120,9 @@ impl<DB: Database> Tracker<DB> {
             lease: millis(self.writer.lease),
         };
         let request = Request { id: job.job_id, target: Target::Job(job.clone()), change };
-        let (key, is_repeat) = match self.writer.request(request).await? {
+        let lane = request.lane();
+        self.writer.batches.check_outage()?;
+        let (key, is_repeat) = match self.writer.batches.request(request).await? {
             Some(Admission::Run(key)) => (key, false),
             Some(Admission::Succeeded(key)) => {
                 match Box::pin(self.repeat(ctx, key)).await.map_err(|it| it.to_string())? {
@@ -140,9 +142,9 @@ impl<DB: Database> Tracker<DB> {
             Some(Admission::Busy | Admission::Waived) | None => return Ok(Start::Busy),
         };
         let run = Arc::new(Run::new(self.writer.clone(), job, key, is_repeat));
-        self.writer.keep(&run);
+        self.writer.batches.keep(lane, &run);
         if key.1 > 1 || is_repeat {
-            let cursor = match self.writer.storage.save(key, None).await {
+            let cursor = match self.writer.cursors.save(key, None).await {
                 Err(Error::Superseded) => return Ok(Start::Busy),
                 cursor => cursor.map_err(|error| error.to_string())?,
             };
@@ -175,7 +177,7 @@ impl<DB: Database> Tracker<DB> {
             (state.certainty, state.failed_save)
         };
         if result.is_ok() && certainty == Certainty::Followed {
-            let committed = self.writer.storage.cursor(run.key.0).await.map_err(|error| error.to_string())?;
+            let committed = self.writer.cursors.read(run.key.0).await.map_err(|error| error.to_string())?;
             certainty = if committed == run.state.lock().cursor { certainty } else { Certainty::Misled };
         }
         let is_retryable = |error: &JobError| error.kind() == JobErrorKind::Retryable;
@@ -199,7 +201,7 @@ impl<DB: Database> Tracker<DB> {
                 Ok(Err(JobError::deferred_msg(MAX_PAUSE, "a newer run of the job has started")))
             }
             // The handler has blocked its own save, and would do so again.
-            Some(FailedSave::TimedOut) if self.writer.storage.save(run.key, None).await.is_ok() => {
+            Some(FailedSave::TimedOut) if self.writer.cursors.save(run.key, None).await.is_ok() => {
                 Ok(Err(error))
             }
             Some(_) => Err(error.to_string()),
@@ -217,11 +219,12 @@ impl<DB: Database> Tracker<DB> {
             Some(run) => Request { id: run.key.0, target: Target::Job(run.job.clone()), change },
             None => Request::new(Identity::in_worker(settling.job, settling.application, own), change),
         });
-        let reply = if let Some(request) = request { self.writer.request(request).await? } else { None };
+        let reply =
+            if let Some(request) = request { self.writer.batches.request(request).await? } else { None };
         if reply == Some(Admission::Busy) {
             settling.tracking.inspect(|tracking| tracking.mark_superseded());
         } else if ended_as != Some(JobState::Succeeded) {
-            self.writer.request_all(later_changes(settling)).await?;
+            self.writer.batches.request_all(later_changes(settling)).await?;
         }
         run.inspect(|run| run.has_ended.store(true, Relaxed));
         Ok(())
@@ -255,7 +258,7 @@ impl<DB: Database> Tracker<DB> {
         let (target, pool) = (application.map_or(Target::Row, Target::RowOf), &self.statuses.pool);
         let cancel = |ids: Vec<Uuid>, cause| {
             let request = |id| Request { id, target: target.clone(), change: Change::Cancel(cause) };
-            self.writer.request_all(ids.into_iter().map(request).collect())
+            self.writer.batches.request_all(ids.into_iter().map(request).collect())
         };
         cancel(cancellations.iter().map(|it| it.key).collect(), Cause::Id).await?;
         let mut tagged = Tagged::find(pool, &cancellations).await?;

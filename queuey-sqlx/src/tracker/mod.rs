@@ -25,6 +25,7 @@ pub use progress::Progress;
 
 use crate::{
     Database, Result,
+    db::MAX_ROWS,
     once::{owner::Owner, release::Releaser},
     status::{
         Statuses, changes::Request, ending::Pending, groups, identity::Identity, job_row::Change, jobs,
@@ -196,7 +197,7 @@ impl<DB: Database> Track for Tracker<DB> {
                 Change::Enqueue { delay },
             ));
         });
-        Box::pin(async { Ok(self.writer.request_all(requests).await?) })
+        Box::pin(async { Ok(self.writer.batches.request_all(requests).await?) })
     }
 
     fn record_cancelled<'a>(
@@ -205,7 +206,7 @@ impl<DB: Database> Track for Tracker<DB> {
         cancellations: &'a [Cancellation],
     ) -> BoxFuture<'a, Result<(), BoxError>> {
         Box::pin(async move {
-            for cancellations in cancellations.chunks(jobs::MAX_ROWS) {
+            for cancellations in cancellations.chunks(MAX_ROWS) {
                 self.releaser.free(cancellations, self.scope_name(), queues).await?;
             }
             Ok(())

@@ -78,7 +78,7 @@ impl Progress {
     /// [`Error::Database`], or [`Error::Json`] if the cursor doesn't fit `T`.
     pub async fn committed_cursor<T: DeserializeOwned>(&self) -> Result<Option<T>> {
         if let Some(run) = &self.run {
-            let cursor = run.writer.storage.cursor(run.key.0).await?;
+            let cursor = run.writer.cursors.read(run.key.0).await?;
             let mut state = run.state.lock();
             (state.cursor, state.certainty) = (cursor, Certainty::Committed);
         }
@@ -97,7 +97,7 @@ impl Progress {
         if let Some(run) = &self.run {
             let follows = followed(run, &cursor)?;
             let save = Save { cursor: &cursor, follows: follows.as_deref() };
-            note_failure(run, run.writer.storage.save(run.key, Some(save)).await)?;
+            note_failure(run, run.writer.cursors.save(run.key, Some(save)).await)?;
         }
         self.remember(cursor, Certainty::Committed);
         Ok(())

@@ -6,14 +6,17 @@ use std::sync::{
 };
 
 use parking_lot::Mutex;
-use queuey_core::status::Fraction;
+use queuey_core::{status::Fraction, store::sql_millis as millis};
 use tokio::time::Instant;
 
 use super::writer::Writer;
-use crate::status::{
-    changes::Request,
-    identity::Identity,
-    job_row::{Change, Reporter, RunKey},
+use crate::{
+    db::batcher::{Entry, Lease},
+    status::{
+        changes::Request,
+        identity::Identity,
+        job_row::{Change, Reporter, RunKey},
+    },
 };
 
 /// One run of a job. It keeps its lease until it is dropped or has reported its outcome.
@@ -74,7 +77,7 @@ impl Run {
     }
 
     /// Returns `true`, and records a renewal, if the lease is due for one or the progress has changed.
-    pub(super) fn take_renewal(&self) -> bool {
+    fn take_renewal(&self) -> bool {
         let mut state = self.state.lock();
         let is_due = state.renewed.is_none_or(|(at, progress)| {
             let age = at.elapsed();
@@ -86,8 +89,15 @@ impl Run {
         is_due
     }
 
-    pub(super) fn renewal(&self, lease: i64) -> Request {
+    fn renew(&self, lease: i64) -> Request {
         Request::of_row(self.key.0, Change::Renew { by: self.reporter(), lease })
+    }
+}
+
+impl Lease<Request> for Run {
+    fn renewal(self: Arc<Self>) -> Option<Entry<Request>> {
+        (!self.has_ended.load(Relaxed) && self.take_renewal())
+            .then(|| (self.renew(millis(self.writer.lease)), None))
     }
 }
 
@@ -95,7 +105,7 @@ impl Drop for Run {
     /// Ends the lease of a run that was aborted or has lost its delivery.
     fn drop(&mut self) {
         if !self.has_ended.load(Relaxed) {
-            self.writer.send(self.renewal(0));
+            self.writer.batches.send(self.renew(0));
         }
     }
 }

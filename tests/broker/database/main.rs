@@ -69,6 +69,7 @@ mod tracked_application;
 
 mod outbox;
 mod once;
+mod once_batches;
 mod renames;
 mod unique;
 mod unique_endings;

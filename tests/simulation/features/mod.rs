@@ -15,6 +15,7 @@ use crate::{
 };
 
 mod cursors;
+mod exceptions;
 mod expiry;
 mod full_queue;
 mod hooks;
@@ -34,8 +35,9 @@ mod unique_keys;
 /// Function that chooses the plan of a feature.
 pub(crate) type Generator = fn(&mut Rng, &Scenario) -> Rc<dyn Feature>;
 
-pub(crate) const GENERATORS: [Generator; 16] = [
+pub(crate) const GENERATORS: [Generator; 17] = [
     cursors::generate,
+    exceptions::generate,
     expiry::generate,
     full_queue::generate,
     hooks::generate,
@@ -74,7 +76,7 @@ pub(crate) trait Feature: Debug {
         builder
     }
 
-    /// Adds the key functions of a release to the layer of a worker.
+    /// Adds the key functions and the exceptions of a release to the layer of a worker.
     fn add_keys(&self, once: Once<Sqlite>, _: Release) -> Once<Sqlite> {
         once
     }

@@ -1,0 +1,225 @@
+//! `Once` as a layer: claims a job, runs it unless it is a duplicate, and marks it.
+
+use std::{sync::Arc, time::Duration};
+
+use queuey_core::{
+    DeadLetter, Envelope, JobContext, JobError, JobResult, Layer, Next,
+    store::{Application, Cancellation, CancelledWith, StoreLayer, cancelled, requeue_after, tracking},
+};
+use tokio::time::timeout;
+use tracing::warn;
+use uuid::Uuid;
+
+use super::{
+    DEFAULT_LEASE, Identity, LAYER_NAME, ORDERED_LEASE, Once,
+    claim::Claim,
+    decide::{Admission, Facts, decide},
+    keys::{Key, UniqueChange},
+    names::{Purpose, Subject, replaced_name},
+    unique::{KEY_LIFETIME_METADATA, RUNNING_JOB, UNIQUE_METADATA, UNTIL_STARTED_METADATA},
+};
+use crate::{
+    Database,
+    counters::count_once,
+    status::ending::{Ending, of_ids},
+};
+
+/// Longest pause before a requeue, or before another try of a statement.
+const MAX_PAUSE: Duration = Duration::from_secs(1);
+
+impl<DB: Database> Layer for Once<DB> {
+    async fn call(&self, ctx: JobContext, next: Next) -> JobResult {
+        if !self.needs_claim(&ctx) {
+            return next.run(ctx).await;
+        }
+        let identity = self.identify(&ctx, || format!("{}/{}", ctx.job_id, ctx.replays))?;
+        let subjects = self.subjects(&identity, &ctx);
+        let lease = self
+            .lease
+            .unwrap_or_else(|| if ctx.order_key().is_some() { ORDERED_LEASE } else { DEFAULT_LEASE });
+        // Equal keys of two queue sets share their claim, which only makes their jobs take turns.
+        let keys = subjects.iter().map(|subject| Key::new(subject.name(Purpose::Claim), ctx.job_id, lease));
+        let mut claim = Claim::new(&self.releaser.batches, keys.collect(), ctx.job_type);
+        let result = match self.admit(&mut claim, (&identity, &subjects), &ctx).await {
+            Ok(Some((Admission::Claimed, marks))) => {
+                count_once(ctx.job_type, "claimed");
+                let result = RUNNING_JOB.scope(ctx.job_id, async { next.run(ctx.clone()).await }).await;
+                // The duplicate of a marked job continues its chain unchanged, so only that outcome is marked.
+                let may_skip = !ctx.has_next_job() || (result.is_ok() && !ctx.has_changed_next_job());
+                match Ending::of(&result, &ctx) {
+                    Ending::Open => result,
+                    Ending::Handled if may_skip => self.finish(&ctx, &mut claim, marks, result).await,
+                    _ => self.finish(&ctx, &mut claim, Arc::default(), result).await,
+                }
+            }
+            Ok(Some((Admission::Done(finished), _))) => {
+                count_once(ctx.job_type, "duplicate");
+                // The first run may have crashed before it published the next job of its chain.
+                let continues = ctx.has_next_job() && finished == ctx.job_id;
+                if ctx.has_next_job() && !continues {
+                    warn!(%finished, "another job with the same key has finished, so the rest of this chain is discarded");
+                }
+                let discard = JobError::discard_msg("duplicate of a finished job");
+                self.finish(&ctx, &mut claim, Arc::default(), if continues { Ok(()) } else { Err(discard) })
+                    .await
+            }
+            Ok(Some((Admission::Replaced, _))) => Err(cancelled(CancelledWith::Nothing)),
+            Ok(Some((Admission::Busy, _))) => {
+                count_once(ctx.job_type, "busy");
+                Err(requeue_after(self.pause()))
+            }
+            Ok(None) => Err(requeue_after(self.pause())),
+            Err(error) => {
+                count_once(ctx.job_type, "error");
+                warn!(error, "cannot claim the job in the database; requeuing the job without running it");
+                Err(requeue_after(self.pause()))
+            }
+        };
+        claim.release().await;
+        result
+    }
+
+    async fn before_dead_letter(&self, dead: &DeadLetter) {
+        self.release_unique(&dead.envelope).await;
+    }
+
+    async fn before_cancel(&self, job: &Envelope) {
+        self.release_unique(job).await;
+    }
+
+    fn on_cancellations(&self, job_ids: &[Uuid]) {
+        self.releaser.release_cancelled(&self.scope, None, &of_ids(job_ids));
+    }
+
+    fn layer_name(&self) -> Option<&'static str> {
+        Some(LAYER_NAME)
+    }
+
+    fn as_store(&self) -> Option<&dyn StoreLayer> {
+        Some(self)
+    }
+}
+
+impl<DB: Database> StoreLayer for Once<DB> {
+    fn scope(&self) -> Option<&str> {
+        Some(&*self.scope).filter(|scope| !scope.is_empty())
+    }
+
+    fn on_cancelled(&self, application: &Arc<Application>, cancellations: &[Cancellation]) {
+        self.releaser.release_cancelled(&self.scope, Some(application), cancellations);
+    }
+}
+
+impl<DB: Database> Once<DB> {
+    /// Returns `false` for a job that is excepted, or whose duplicates the tracker recognizes.
+    fn needs_claim(&self, ctx: &JobContext) -> bool {
+        let is_excepted = self.excepted.iter().any(|(job_type, owner)| match job_type {
+            Some(job_type) => *job_type == ctx.job_type && owner.owns(ctx.queue),
+            None => owner.queue == ctx.queue,
+        });
+        let has_key = self.keys.contains_key(ctx.job_type) || ctx.metadata.contains_key(UNIQUE_METADATA);
+        has_key || !(is_excepted || tracking(ctx).is_some())
+    }
+
+    /// Tries to claim a job. Returns the decision with the marks for a success, or `None` if its unique key stays locked.
+    async fn admit(
+        &self,
+        claim: &mut Claim<'_>,
+        (identity, subjects): (&Identity, &[Subject<'_>]),
+        ctx: &JobContext,
+    ) -> Result<Option<(Admission, Arc<[Key]>)>, String> {
+        let marks =
+            || subjects.iter().map(|subject| self.owned(Purpose::Done, *subject, identity.owner, ctx));
+        let replaced = key_until_start(ctx).map(|name| replaced_name(name, ctx.job_id));
+        let names = Vec::from_iter(marks().flat_map(|mark| mark.names()).chain(replaced));
+        // Each transaction that got `Exists` has locked the key, so the run follows its commit.
+        let unique = change_at_start(ctx);
+        let mut reply = claim.take(unique.clone(), names.clone()).await?;
+        if let Some(change) = unique.filter(|_| reply.is_locked) {
+            if !Box::pin(self.change_locked(&change, ctx)).await {
+                return Ok(None);
+            }
+            reply = claim.take(None, names.clone()).await?;
+        }
+        let rows = names.chunks(2).zip(reply.holders.chunks(2));
+        let (marks, finishers): (Vec<_>, Vec<_>) =
+            marks().zip(rows).map(|(mark, (names, holders))| mark.choose(names, holders)).unzip();
+        let facts = Facts {
+            job_id: ctx.job_id,
+            is_tracked: tracking(ctx).is_some(),
+            is_busy: !reply.has_claim,
+            is_replaced: reply.holders.get(2 * subjects.len()).is_some_and(Option::is_some),
+            finishers: finishers.into_iter().flatten().collect(),
+        };
+        // A mark without a lifetime could be revived by a clock that is set back.
+        Ok(Some((decide(&facts), if self.retention.is_zero() { Arc::default() } else { marks.into() })))
+    }
+
+    /// Writes the `marks`, releases the job's unique key and its claim, and returns `result`. Retries until the job is
+    /// cancelled. A unique job is then requeued, because an ack would leave its key taken.
+    async fn finish(
+        &self,
+        ctx: &JobContext,
+        claim: &mut Claim<'_>,
+        marks: Arc<[Key]>,
+        result: JobResult,
+    ) -> JobResult {
+        let name = ctx.metadata.get(UNIQUE_METADATA).filter(|_| key_until_start(ctx).is_none());
+        let unique = name.and_then(|name| UniqueChange::new(name, ctx.job_id, None));
+        let is_cancelled = async || timeout(self.pause(), ctx.cancelled()).await.is_ok();
+        if marks.is_empty() && unique.is_none() {
+            return result;
+        }
+        loop {
+            match claim.end(marks.clone(), unique.clone()).await {
+                Ok(true) => return result,
+                Ok(false) => break,
+                Err(error) => {
+                    count_once(ctx.job_type, "error");
+                    warn!(error, "cannot record that the job is done; retrying");
+                }
+            }
+            if is_cancelled().await {
+                return if unique.is_some() { Err(JobError::requeue()) } else { result };
+            }
+        }
+        while let Some(change) = &unique
+            && !Box::pin(self.change_locked(change, ctx)).await
+        {
+            if is_cancelled().await {
+                return Err(JobError::requeue());
+            }
+        }
+        result
+    }
+
+    /// Tries to change the locked unique key of a job, and counts a failure. Returns `true` on success.
+    async fn change_locked(&self, change: &UniqueChange, ctx: &JobContext) -> bool {
+        self.releaser.try_change(change).await.inspect_err(|event| count_once(ctx.job_type, event)).is_ok()
+    }
+
+    /// Releases the unique key of a dead letter, or of a cancelled or expired job, if the job has one.
+    async fn release_unique(&self, job: &Envelope) {
+        if let Some(name) = job.metadata.get(UNIQUE_METADATA) {
+            let _ = self.releaser.spawn_release(name, job.job_id).await;
+        }
+    }
+
+    fn pause(&self) -> Duration {
+        self.lease.map_or(MAX_PAUSE, |lease| MAX_PAUSE.min(lease / 10))
+    }
+}
+
+/// Returns the name of the job's unique key if the job's start releases it.
+fn key_until_start(ctx: &JobContext) -> Option<&String> {
+    ctx.metadata.get(UNIQUE_METADATA).filter(|_| ctx.metadata.contains_key(UNTIL_STARTED_METADATA))
+}
+
+/// Returns what the start of a job does to its unique key: it releases the key, or keeps it from lapsing.
+fn change_at_start(ctx: &JobContext) -> Option<UniqueChange> {
+    let lifetime_ms = match key_until_start(ctx) {
+        Some(_) => None,
+        None => Some(ctx.metadata.get(KEY_LIFETIME_METADATA)?.parse().ok()?),
+    };
+    UniqueChange::new(ctx.metadata.get(UNIQUE_METADATA)?, ctx.job_id, lifetime_ms)
+}
