@@ -33,7 +33,7 @@
 //!
 //! | method | task |
 //! |---|---|
-//! | [`call`](Layer::call) | Claim the job under its name and its [`aliases`], run it, and then mark it as done. [`read_payload`] decodes [`JobContext::raw_payload`] for a key. Return [`requeue_after`] while another worker has the claim, or while the database is down. |
+//! | [`call`](Layer::call) | Claim the job under its name and its [`aliases`], run it, and then mark it as done, for which you may [`free_slot`]. [`read_payload`] decodes [`JobContext::raw_payload`] for a key. Return [`requeue_after`] while another worker has the claim, or while the database is down. |
 //! | [`before_dead_letter`](Layer::before_dead_letter), [`before_cancel`](Layer::before_cancel) | Free the job's unique key. These jobs may never reach `call`. |
 //! | [`as_store`](Layer::as_store) | Return a [`StoreLayer`]. It frees the keys of cancelled jobs that are still delayed, by their ids and by the [`key_of_tag`]. [`Track::record_cancelled`] does the same for a producer. |
 //! | [`layer_name`](Layer::layer_name) | Name the layer, so that the enqueue of a unique job can [require](LayerRequirement) it. |
@@ -69,7 +69,7 @@ use serde_json::value::RawValue;
 
 #[cfg(doc)]
 use crate::{Backend, Layer, WorkerBuilder};
-use crate::{EnqueueOptions, Envelope, Job, JobContext, handler::context::RunOutput};
+use crate::{EnqueueOptions, Envelope, Job, JobContext, Next, handler::context::RunOutput};
 pub use crate::{
     clock::{now_ms, paused_now_ms},
     envelope::{
@@ -108,6 +108,17 @@ pub fn application(ctx: &JobContext) -> Option<&Application> {
 /// Returns the former names of a running job's type.
 pub fn aliases(ctx: &JobContext) -> &'static [&'static str] {
     ctx.aliases
+}
+
+/// Returns `true` if the layer that got `next` is the first of its worker.
+pub fn is_outermost(next: &Next) -> bool {
+    next.index == 1
+}
+
+/// Lets the next job start while a layer records that this job has finished. Call it only in the
+/// [outermost](is_outermost) layer, because the work of other layers belongs to the slot.
+pub fn free_slot(ctx: &JobContext) {
+    ctx.free_slot();
 }
 
 /// Calls `read` with the message of a running job, and returns `None` after the run. `read` must not use `ctx`.

@@ -119,6 +119,9 @@ pub(crate) trait CancelSource: Send + Sync {
 
     /// Calls `access` with the envelope and the output of the run with this number, unless the run has ended.
     fn access_output(&self, run: u64, access: &mut OutputAccess<'_>);
+
+    /// Frees the slot of the run with this number, unless the run has ended.
+    fn free_slot(&self, _run: u64) {}
 }
 
 /// A value that a handler leaves for the settlement of its job.
@@ -246,6 +249,10 @@ impl JobContext {
         source
             .access_output(*run, &mut |job, output| result = access.take().map(|access| access(job, output)));
         result
+    }
+
+    pub(crate) fn free_slot(&self) {
+        self.signals.source.iter().for_each(|(source, run)| source.free_slot(*run));
     }
 
     /// Replaces the output of this run, unless the run has ended.

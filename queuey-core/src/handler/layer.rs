@@ -138,7 +138,7 @@ pub(crate) type HandlerCall = Box<dyn FnOnce(JobContext) -> BoxFuture<'static, J
 pub struct Next {
     layers: Layers,
     /// Index of the next layer to run.
-    index: usize,
+    pub(crate) index: usize,
     handler: HandlerCall,
 }
 

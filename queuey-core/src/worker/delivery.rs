@@ -72,6 +72,8 @@ pub(crate) struct InFlight {
     ended: AtomicU64,
     /// Wakes the tasks that wait for the attempt to end.
     end: Notify,
+    /// Tells the executor that the job needs its slot no longer.
+    free_slot: Box<dyn Fn() + Send + Sync>,
 }
 
 /// Delivery of a job whose handler runs.
@@ -84,7 +86,11 @@ pub(crate) struct RunningAttempt {
 }
 
 impl InFlight {
-    pub(crate) fn new(shutdown: Arc<Signal>, cancellations: Option<Arc<Cancellations>>) -> Self {
+    pub(crate) fn new(
+        shutdown: Arc<Signal>,
+        cancellations: Option<Arc<Cancellations>>,
+        free_slot: impl Fn() + Send + Sync + 'static,
+    ) -> Self {
         InFlight {
             shutdown,
             cancellations,
@@ -92,6 +98,7 @@ impl InFlight {
             batch_permit: Mutex::new(None),
             ended: AtomicU64::new(0),
             end: Notify::new(),
+            free_slot: Box::new(free_slot),
         }
     }
 
@@ -136,6 +143,12 @@ impl CancelSource for InFlight {
     fn access_output(&self, run: u64, access: &mut OutputAccess<'_>) {
         if let Some(attempt) = self.attempt().as_mut().filter(|_| self.ended.load(SeqCst) == run) {
             access(attempt.delivery.envelope(), &mut attempt.output);
+        }
+    }
+
+    fn free_slot(&self, run: u64) {
+        if self.ended.load(SeqCst) == run {
+            (self.free_slot)();
         }
     }
 

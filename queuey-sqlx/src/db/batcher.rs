@@ -23,6 +23,7 @@ use uuid::Uuid;
 use super::{
     LockWait, MAX_ROWS, TIMEOUT, is_timeout,
     migration::{concerns_a_row, is_lock_timeout},
+    write::is_large,
 };
 use crate::{Database, Error, Result};
 
@@ -35,8 +36,8 @@ pub(crate) const MAX_TICK: Duration = Duration::from_secs(1);
 /// Time for which a timeout counts as an outage. A probe that times out too renews it.
 const OUTAGE_TIME: Duration = TIMEOUT.saturating_add(Duration::from_secs(2));
 
-/// Size of a pool from which a second lane may take a connection.
-const MIN_CONNECTIONS_FOR_TWO_LANES: u32 = 8;
+/// Time without a request after which a lane gives its connection back.
+const REST_AFTER: Duration = Duration::from_millis(5);
 
 /// A change that a batch can carry.
 pub(crate) trait Request: Send + Sync + 'static {
@@ -55,6 +56,9 @@ pub(crate) trait Request: Send + Sync + 'static {
 pub(crate) trait Storage<R: Request>: Send + Sync + 'static {
     /// Commits the requests, which may be none, and returns a reply for each.
     fn write<'a>(&'a self, requests: &'a [R], wait: LockWait) -> BoxFuture<'a, Result<Vec<R::Reply>>>;
+
+    /// Returns the connections that batches have kept to the pool.
+    fn rest(&self);
 
     /// Is called at each tick of a busy lane.
     fn tick(&self) {}
@@ -102,11 +106,10 @@ struct Work<R: Request> {
 impl<R: Request> Batcher<R> {
     /// Creates a batcher whose leases last at least `lease`.
     pub(crate) fn new<DB: Database>(pool: &Pool<DB>, storage: impl Storage<R>, lease: Duration) -> Arc<Self> {
-        let has_two = DB::LOCKS_ROWS && pool.options().get_max_connections() >= MIN_CONNECTIONS_FOR_TWO_LANES;
         Arc::new(Batcher {
             storage: Box::new(storage),
             tick: MAX_TICK.min(lease / 3),
-            lanes: Vec::from_iter((0..=usize::from(has_two)).map(|_| Lane::default())),
+            lanes: Vec::from_iter((0..=usize::from(is_large(pool))).map(|_| Lane::default())),
             side: Semaphore::new(1),
             outage: Mutex::default(),
         })
@@ -250,15 +253,18 @@ impl<R: Request> Task<R> {
     async fn run(mut self) {
         let Some(batcher) = self.batcher.clone() else { return };
         let (lane, mut next_tick) = (&batcher.lanes[self.lane], Instant::now() + batcher.tick);
+        let mut is_resting = true;
         loop {
             if Instant::now() >= next_tick {
                 lane.renew();
                 batcher.storage.tick();
+                // The pool retires old connections.
+                batcher.storage.rest();
                 next_tick = Instant::now() + batcher.tick;
             }
             let (mut batch, needs_probe) = {
                 let mut work = lane.work.lock();
-                if work.requests.is_empty() && work.leases.is_empty() && !work.needs_probe {
+                if work.requests.is_empty() && work.leases.is_empty() && !work.needs_probe && is_resting {
                     (work.has_task, self.batcher) = (false, None);
                     return;
                 }
@@ -266,8 +272,14 @@ impl<R: Request> Task<R> {
                 (Vec::from_iter(work.requests.drain(..count)), std::mem::take(&mut work.needs_probe))
             };
             if batch.is_empty() && !needs_probe {
-                let _ = timeout_at(next_tick, lane.wake.notified()).await;
+                let end = if is_resting { next_tick } else { Instant::now() + REST_AFTER };
+                if timeout_at(end, lane.wake.notified()).await.is_err() {
+                    batcher.storage.rest();
+                    is_resting = true;
+                }
+                continue;
             }
+            is_resting = false;
             batch.retain(is_wanted);
             if (needs_probe || !batch.is_empty())
                 && let Some((batch, _)) = batcher.try_write(batch, LockWait::Brief).await
@@ -286,6 +298,7 @@ impl<R: Request> Drop for Task<R> {
             let mut work = batcher.lanes[self.lane].work.lock();
             work.has_task = false;
             work.requests.clear();
+            batcher.storage.rest();
         }
     }
 }

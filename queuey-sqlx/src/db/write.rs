@@ -1,5 +1,6 @@
 //! The transactions and statements that write many rows.
 
+use parking_lot::Mutex;
 use sqlx::{Pool, pool::PoolConnection};
 
 use super::{LockWait, TIMEOUT, Value, list, migration::is_lock_timeout, within};
@@ -7,41 +8,68 @@ use crate::{Database, Result};
 
 const FROM_NOW: &str = "NOW_MS + ";
 
+/// Size of a pool from which the batches of a layer may keep two connections busy.
+const MIN_CONNECTIONS_OF_LARGE_POOL: u32 = 8;
+
+pub(super) fn is_large<DB: Database>(pool: &Pool<DB>) -> bool {
+    DB::LOCKS_ROWS && pool.options().get_max_connections() >= MIN_CONNECTIONS_OF_LARGE_POOL
+}
+
+/// The connections between two batches. The pool would ping each twice, and let the application's tasks go first.
+#[derive_where::derive_where(Default)]
+pub(crate) struct Kept<DB: Database>(Mutex<Vec<PoolConnection<DB>>>);
+
+impl<DB: Database> Kept<DB> {
+    /// Returns the connections to their pool.
+    pub(crate) fn clear(&self) {
+        self.0.lock().clear();
+    }
+}
+
 /// A transaction that changes statuses or keys. Dropping it closes its connection, which rolls it back.
-pub(crate) struct Write<DB: Database> {
-    connection: PoolConnection<DB>,
+pub(crate) struct Write<'a, DB: Database> {
+    /// `None` after a commit has kept it.
+    connection: Option<PoolConnection<DB>>,
+    kept: Option<&'a Kept<DB>>,
     is_open: bool,
 }
 
-impl<DB: Database> Write<DB> {
-    pub(crate) async fn begin(pool: &Pool<DB>, wait: LockWait) -> Result<Self> {
-        let mut write = Write { connection: Box::pin(pool.acquire()).await?, is_open: true };
+impl<'a, DB: Database> Write<'a, DB> {
+    /// Begins a transaction. A batch of a lane, which has a brief `wait`, takes and leaves its connection in `kept`.
+    pub(crate) async fn begin(pool: &Pool<DB>, wait: LockWait, kept: Option<&'a Kept<DB>>) -> Result<Self> {
+        let kept = kept.filter(|_| wait == LockWait::Brief && is_large(pool) && !pool.is_closed());
+        let ready = kept.and_then(|kept| kept.0.lock().pop());
+        let connection = if let Some(ready) = ready { ready } else { Box::pin(pool.acquire()).await? };
+        let mut write = Write { connection: Some(connection), kept, is_open: true };
         let script =
             format!("{}; {}", DB::BEGIN_WRITE, DB::LOCK_WAITS.map_or("", |waits| waits[wait as usize]));
-        let begun = DB::script(&mut *write.connection, &script).await;
+        let begun = DB::script(write.connection(), &script).await;
         // A busy SQLite begins nothing. Closing could end a database that exists only in memory.
         write.is_open = begun.is_ok() || DB::LOCKS_ROWS;
         Ok(begun.map(|()| write)?)
     }
 
     pub(crate) fn connection(&mut self) -> &mut DB::Connection {
-        &mut self.connection
+        self.connection.as_mut().expect("only the end of a transaction takes its connection")
     }
 
     /// Commits after `Ok`, and otherwise rolls back.
     pub(crate) async fn finish<T>(mut self, result: Result<T>) -> Result<T> {
         let script = format!("{}{}", if result.is_ok() { "commit" } else { "rollback" }, DB::AFTER_WRITE);
-        let ended = DB::script(&mut *self.connection, &script).await;
+        let ended = DB::script(self.connection(), &script).await;
         self.is_open = ended.is_err();
+        if let Some(kept) = self.kept.filter(|_| !self.is_open) {
+            kept.0.lock().extend(self.connection.take());
+        }
         let value = result?;
         Ok(ended.map(|()| value)?)
     }
 }
 
-impl<DB: Database> Drop for Write<DB> {
+impl<DB: Database> Drop for Write<'_, DB> {
     fn drop(&mut self) {
-        if self.is_open {
-            self.connection.close_on_drop();
+        if let Some(connection) = self.connection.as_mut().filter(|_| self.is_open) {
+            connection.close_on_drop();
         }
     }
 }

@@ -3,17 +3,16 @@
 //! Its steps have an order in which two batches can't wait for each other, and in which none waits for the
 //! application: lock the unique keys that are free, insert by name, read, and only then change the own rows.
 
-use std::{
-    collections::{BTreeMap, HashMap, HashSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use queuey_core::{BoxFuture, store::sql_millis as millis};
 use sqlx::Pool;
 use uuid::Uuid;
 
-use super::keys::{Holder, Key, UniqueChange};
+use super::{
+    keys::{Holder, UniqueChange},
+    names::Short,
+};
 use crate::{
     Database, Result,
     db::{
@@ -22,7 +21,7 @@ use crate::{
         batcher::{self, Batcher, Storage},
         migration::Version,
         transact,
-        write::{self, Write, repeat_while_locked, select_by_key},
+        write::{self, Kept, Write, repeat_while_locked, select_by_key},
     },
 };
 
@@ -33,12 +32,11 @@ const MAX_INSERTS: usize = 3;
 #[derive(Default)]
 pub(super) struct Request {
     pub(super) unique: Option<UniqueChange>,
-    /// The keys of the claim, one for each name of the job's type.
-    pub(super) claim: Option<(Action, Arc<[Key]>)>,
-    /// The marks to write, unless they exist.
-    pub(super) marks: Arc<[Key]>,
+    pub(super) claim: Option<(Action, Arc<Contender>)>,
+    /// The marks that the contender writes, unless they exist.
+    pub(super) marks: Option<Marks>,
     /// The names of the rows to read once the claim is taken.
-    pub(super) reads: Vec<String>,
+    pub(super) reads: Vec<Short>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -48,18 +46,54 @@ pub(super) enum Action {
     Release,
 }
 
+/// One delivery's try to run its job.
+pub(super) struct Contender {
+    /// The rows of the claim, one for each name of the job's type.
+    pub(super) names: Vec<Short>,
+    /// Random value that distinguishes contenders with the same job id.
+    pub(super) token: Short,
+    pub(super) job_id: Short,
+    pub(super) lease: Duration,
+}
+
+#[derive(Clone)]
+pub(super) struct Marks {
+    /// The rows, each with the name of the job's type.
+    pub(super) rows: Vec<(Short, &'static str)>,
+    pub(super) scope: Arc<str>,
+    /// See [`Details::queues`](super::keys::Details::queues).
+    pub(super) queues: Arc<str>,
+    pub(super) retention: Duration,
+}
+
 pub(super) struct Reply {
     /// True if an open transaction has locked the job's unique key.
     pub(super) is_locked: bool,
-    /// True if all keys of the claim were taken or renewed.
+    /// True if all rows of the claim were taken or renewed.
     pub(super) has_claim: bool,
-    /// The holder of each row that was read, unless that is missing or has expired.
-    pub(super) holders: Vec<Option<Holder>>,
+    /// The rows that were read, unless they are missing or have expired.
+    pub(super) holders: Vec<(Short, Holder)>,
+}
+
+/// A row of a contender.
+#[derive(Clone, Copy)]
+struct Own<'a> {
+    name: &'a str,
+    by: &'a Contender,
+    /// `None` for a claim.
+    mark: Option<(&'a Marks, &'a str)>,
 }
 
 impl Request {
-    fn claim_keys(&self, wanted: Action) -> &[Key] {
-        self.claim.as_ref().filter(|(action, _)| *action == wanted).map_or(&[], |(_, keys)| keys)
+    fn claims(&self, wanted: Action) -> impl Iterator<Item = Own<'_>> {
+        let claim = self.claim.iter().filter(move |(action, _)| *action == wanted);
+        claim.flat_map(|(_, by)| by.names.iter().map(|name| Own { name, by, mark: None }))
+    }
+
+    fn marks(&self) -> impl Iterator<Item = Own<'_>> {
+        self.claim.iter().zip(&self.marks).flat_map(|((_, by), marks)| {
+            marks.rows.iter().map(move |(name, job_type)| Own { name, by, mark: Some((marks, job_type)) })
+        })
     }
 }
 
@@ -67,19 +101,23 @@ impl batcher::Request for Request {
     type Reply = Reply;
 
     fn lane(&self) -> u8 {
-        let name =
-            self.claim.as_ref().map(|(_, keys)| &keys[0].name).or(self.unique.as_ref().map(|it| &it.name));
+        let name = self.claim.as_ref().map(|(_, by)| by.names[0]).or(self.unique.map(|it| it.name));
         name.and_then(|name| name.bytes().last()).unwrap_or(0)
     }
 }
 
 /// Returns the batches of claims that last at least `lease`.
 pub(super) fn batcher<DB: Database>(pool: &Pool<DB>, lease: Duration) -> Arc<Batcher<Request>> {
-    Batcher::new(pool, Keys { pool: pool.clone(), version: Version::new(Table::Once) }, lease)
+    Batcher::new(
+        pool,
+        Keys { pool: pool.clone(), kept: Kept::default(), version: Version::new(Table::Once) },
+        lease,
+    )
 }
 
 struct Keys<DB: Database> {
     pool: Pool<DB>,
+    kept: Kept<DB>,
     version: Version,
 }
 
@@ -87,11 +125,15 @@ impl<DB: Database> Storage<Request> for Keys<DB> {
     fn write<'a>(&'a self, requests: &'a [Request], wait: LockWait) -> BoxFuture<'a, Result<Vec<Reply>>> {
         Box::pin(repeat_while_locked::<DB, _, _>(wait, move || self.commit(requests, wait)))
     }
+
+    fn rest(&self) {
+        self.kept.clear();
+    }
 }
 
 impl<DB: Database> Keys<DB> {
     async fn commit(&self, requests: &[Request], wait: LockWait) -> Result<Vec<Reply>> {
-        transact!(Write::begin(&self.pool, wait), |connection| {
+        transact!(Write::begin(&self.pool, wait, Some(&self.kept)), |connection| {
             let is_migrated = self.version.is_migrated::<DB>(connection).await?;
             apply::<DB>(connection, requests, is_migrated).await
         })
@@ -112,35 +154,29 @@ async fn apply<DB: Database>(
     is_migrated: bool,
 ) -> Result<Vec<Reply>> {
     let (own, locked) = lock_unique_keys::<DB>(connection, requests, is_migrated).await?;
-    let is_locked = |request: &Request| request.unique.as_ref().is_some_and(|it| locked.contains(it));
+    let is_locked = |request: &Request| request.unique.is_some_and(|it| locked.contains(&it));
     let claims =
-        |action| requests.iter().filter(|it| !is_locked(it)).flat_map(move |it| it.claim_keys(action));
+        |action| Vec::from_iter(requests.iter().filter(|it| !is_locked(it)).flat_map(|it| it.claims(action)));
+    let (mut new, mut renewed, released) =
+        (claims(Action::Take), claims(Action::Renew), claims(Action::Release));
 
-    let new = claims(Action::Take).chain(requests.iter().flat_map(|request| &*request.marks));
-    // Of two contenders, the earlier one stays.
-    let new = BTreeMap::from_iter(new.rev().map(|key| (&*key.name, key)));
-    let reads =
-        requests.iter().flat_map(|request| &request.reads).chain(claims(Action::Renew).map(|key| &key.name));
-    let reads = Vec::from_iter(reads.map(String::as_str));
-    let (inserted, rows) =
-        insert_and_read::<DB>(connection, new.into_values().collect(), &reads, is_migrated).await?;
-    let is_held = |key: &Key| match rows.get(&key.name) {
-        Some(row) => row.token == key.token,
-        None => inserted.contains(&*key.token),
-    };
+    new.extend(requests.iter().flat_map(Request::marks));
+    new.sort_by_key(|own| own.name);
+    let reads = requests.iter().flat_map(|request| &request.reads).map(|name| &**name);
+    let reads = Vec::from_iter(reads.chain(renewed.iter().map(|own| own.name)));
+    let (rows, is_complete) = insert_and_read::<DB>(connection, new, &reads, is_migrated).await?;
 
-    let mut script = for_keys::<DB>("delete from queuey_once", &Vec::from_iter(claims(Action::Release)));
-    let mut renewed = Vec::from_iter(claims(Action::Renew));
-    renewed.sort_by_key(|key| key.lifetime);
-    for keys in renewed.chunk_by(|one, other| one.lifetime == other.lifetime) {
-        let statement = format!("update queuey_once set expires_at = NOW_MS + {}", millis(keys[0].lifetime));
-        script += &for_keys::<DB>(&statement, keys);
+    let mut script = for_claims::<DB>("delete from queuey_once", &released);
+    renewed.sort_by_key(|own| own.by.lease);
+    for claims in renewed.chunk_by(|one, other| one.by.lease == other.by.lease) {
+        let statement =
+            format!("update queuey_once set expires_at = NOW_MS + {}", millis(claims[0].by.lease));
+        script += &for_claims::<DB>(&statement, claims);
     }
-    let (freed, extended): (Vec<_>, Vec<_>) = own.into_iter().partition(|it| it.lifetime_ms.is_none());
-    script +=
-        &for_names::<DB>("delete from queuey_once where", &Vec::from_iter(freed.iter().map(|it| &*it.name)));
-    for UniqueChange { name, lifetime_ms, .. } in extended {
-        let end = format!("NOW_MS + {}", lifetime_ms.unwrap_or(0));
+    let freed = Vec::from_iter(own.iter().filter(|it| it.lifetime_ms.is_none()).map(|it| &*it.name));
+    script += &for_names::<DB>("delete from queuey_once where", &freed);
+    for (name, lifetime_ms) in own.iter().filter_map(|it| Some((&*it.name, it.lifetime_ms?))) {
+        let end = format!("NOW_MS + {lifetime_ms}");
         script += &for_names::<DB>(
             &format!("update queuey_once set expires_at = {end} where expires_at < {end} and"),
             &[name],
@@ -150,57 +186,63 @@ async fn apply<DB: Database>(
         DB::script(connection, &script).await?;
     }
 
-    let holder = |name: &String| rows.get(name).filter(|row| row.is_live).map(|row| row.holder.clone());
-    let reply = |request: &Request| Reply {
-        is_locked: is_locked(request),
-        has_claim: request.claim.as_ref().is_some_and(|(_, keys)| keys.iter().all(is_held)),
-        holders: request.reads.iter().map(holder).collect(),
+    let holder = |name: &Short| Some((*name, rows.get(&**name).filter(|row| row.is_live)?.holder.clone()));
+    let reply = |request: &Request| {
+        let has_claim = request.claim.as_ref().is_some_and(|(action, by)| {
+            let is_read_as_own = |name: &Short| rows.get(&**name).is_some_and(|row| row.token == *by.token);
+            (is_complete && *action == Action::Take) || by.names.iter().all(is_read_as_own)
+        });
+        let (is_locked, holders) = (is_locked(request), request.reads.iter().filter_map(holder).collect());
+        Reply { is_locked, has_claim: has_claim && !is_locked, holders }
     };
     Ok(requests.iter().map(reply).collect())
 }
 
 /// Locks the unique keys that the jobs hold, without waiting. Returns the changes of those keys, and of the keys that
 /// another transaction has locked.
-async fn lock_unique_keys<'a, DB: Database>(
+async fn lock_unique_keys<DB: Database>(
     connection: &mut DB::Connection,
-    requests: &'a [Request],
+    requests: &[Request],
     is_migrated: bool,
-) -> Result<(Vec<&'a UniqueChange>, HashSet<&'a UniqueChange>)> {
-    let mut changes = Vec::from_iter(requests.iter().filter_map(|request| request.unique.as_ref()));
+) -> Result<(Vec<UniqueChange>, Vec<UniqueChange>)> {
+    fn names(changes: &[UniqueChange]) -> Vec<&str> {
+        changes.iter().map(|it| &*it.name).collect()
+    }
     let is_in = |rows: &HashMap<String, Row>, it: &UniqueChange| {
-        rows.get(&it.name).is_some_and(|row| row.holder.job_id == it.job_id)
+        rows.get(&*it.name).is_some_and(|row| row.holder.job_id == it.job_id)
     };
-    let names = |changes: &[&'a UniqueChange]| Vec::from_iter(changes.iter().map(|it| &*it.name));
+    let mut changes = Vec::from_iter(requests.iter().filter_map(|request| request.unique));
     let lock = if DB::LOCKS_ROWS { "for update skip locked" } else { "" };
     let rows = read::<DB>(connection, &names(&changes), lock, is_migrated).await?;
     let own = Vec::from_iter(changes.extract_if(.., |it| is_in(&rows, it)));
-    changes.retain(|it| !rows.contains_key(&it.name));
+    changes.retain(|it| !rows.contains_key(&*it.name));
     let rows = read::<DB>(connection, &names(&changes), "", is_migrated).await?;
-    Ok((own, changes.into_iter().filter(|it| is_in(&rows, it)).collect()))
+    changes.retain(|it| is_in(&rows, it));
+    Ok((own, changes))
 }
 
-/// Inserts the sorted keys that are free or have expired. Then reads rows, because the previous holder of a claim writes
-/// its marks before its release. Returns the tokens of inserted keys, and rows that include all other keys.
-async fn insert_and_read<'a, DB: Database>(
+/// Inserts the sorted rows that are free or have expired. Then reads rows, because the previous holder of a claim writes
+/// its marks before its release. Returns `true` if all were inserted at once, and otherwise reads them too.
+async fn insert_and_read<DB: Database>(
     connection: &mut DB::Connection,
-    mut new: Vec<&'a Key>,
+    mut new: Vec<Own<'_>>,
     reads: &[&str],
     is_migrated: bool,
-) -> Result<(HashSet<&'a str>, HashMap<String, Row>)> {
+) -> Result<(HashMap<String, Row>, bool)> {
     let mut rows = HashMap::new();
-    for _ in 0..MAX_INSERTS {
-        let is_complete = insert::<DB>(connection, &new, is_migrated).await? == new.len() as u64;
-        let unsure = new.iter().filter(|_| !is_complete).map(|key| &*key.name);
+    for round in 0..MAX_INSERTS {
+        let is_complete =
+            insert::<DB>(connection, &new, is_migrated).await? == new.len() as u64 && round == 0;
+        let unsure = new.iter().filter(|_| !is_complete).map(|own| own.name);
         let names = Vec::from_iter(unsure.chain(reads.iter().copied()));
         rows.extend(read::<DB>(connection, &names, "", is_migrated).await?);
-        if is_complete {
-            return Ok((new.iter().map(|key| &*key.token).collect(), rows));
-        }
-        new.retain(|key| rows.get(&key.name).is_none_or(|row| !row.is_live && row.token != key.token));
+        new.retain(|own| {
+            !is_complete && rows.get(own.name).is_none_or(|row| !row.is_live && row.token != *own.by.token)
+        });
         if new.is_empty() {
-            break;
+            return Ok((rows, is_complete));
         }
-        let names = Vec::from_iter(new.iter().map(|key| &*key.name));
+        let names = Vec::from_iter(new.iter().map(|own| own.name));
         rows.retain(|name, _| names.binary_search(&&**name).is_err());
         DB::script(
             connection,
@@ -209,26 +251,31 @@ async fn insert_and_read<'a, DB: Database>(
         .await?;
     }
     // Only a claim vanishes by itself. MySQL also skips a row that it refuses.
-    match new.iter().any(|key| key.details.is_some()) {
+    match new.iter().any(|own| own.mark.is_some()) {
         true => Err(sqlx::Error::Decode("the database has skipped a mark".into()).into()),
-        false => Ok((HashSet::new(), rows)),
+        false => Ok((rows, false)),
     }
 }
 
-/// Inserts the keys whose rows are missing, and returns their number. It locks no other row on PostgreSQL.
+/// Inserts the rows that are missing, and returns their number. It locks no other row on PostgreSQL.
 async fn insert<DB: Database>(
     connection: &mut DB::Connection,
-    keys: &[&Key],
+    new: &[Own<'_>],
     is_migrated: bool,
 ) -> Result<u64> {
     let columns = ["name", "token", "job_id", "NOW_MS + expires_at", "scope", "job_type", "queues"];
     let (columns, mut count) = (&columns[..if is_migrated { 7 } else { 4 }], 0);
-    for keys in keys.chunks(MAX_ROWS) {
-        let values = Vec::from_iter(keys.iter().flat_map(|key| {
-            let details = key.details.as_ref().map_or([""; 3], |it| [&it.scope, &it.job_type, &it.queues]);
-            let first = [Text(&key.name), Text(&key.token), Text(&key.job_id), Integer(millis(key.lifetime))];
-            first.into_iter().chain(details.map(Text)).take(columns.len())
-        }));
+    for new in new.chunks(MAX_ROWS) {
+        let mut values = Vec::with_capacity(new.len() * columns.len());
+        for Own { name, by, mark } in new {
+            let lifetime = mark.map_or(by.lease, |(marks, _)| marks.retention);
+            values.extend([Text(name), Text(&by.token), Text(&by.job_id), Integer(millis(lifetime))]);
+            if is_migrated {
+                let details =
+                    mark.map_or([""; 3], |(marks, job_type)| [&marks.scope, job_type, &marks.queues]);
+                values.extend(details.map(Text));
+            }
+        }
         count += write::insert::<DB>(connection, ("queuey_once", columns), &values, DB::INSERT_NEW).await?;
     }
     Ok(count)
@@ -255,13 +302,13 @@ async fn read<DB: Database>(
         .collect()
 }
 
-/// Returns a script that runs a statement for the rows that these contenders hold.
-fn for_keys<DB: Database>(statement: &str, keys: &[&Key]) -> String {
-    let of_chunk = |keys: &[&Key]| {
-        let (names, tokens) = (keys.iter().map(|key| &*key.name), keys.iter().map(|key| &*key.token));
+/// Returns a script that runs a statement for those of these rows that their contenders hold.
+fn for_claims<DB: Database>(statement: &str, claims: &[Own<'_>]) -> String {
+    let of_chunk = |claims: &[Own<'_>]| {
+        let (names, tokens) = (claims.iter().map(|own| own.name), claims.iter().map(|own| &*own.by.token));
         format!("{statement} where name {} and token {};", one_of::<DB>(names), one_of::<DB>(tokens))
     };
-    keys.chunks(DB::MAX_IDS_PER_STATEMENT).map(of_chunk).collect()
+    claims.chunks(DB::MAX_IDS_PER_STATEMENT).map(of_chunk).collect()
 }
 
 /// Returns a script that runs a statement for these rows. The statement ends before its last condition.
@@ -270,7 +317,7 @@ fn for_names<DB: Database>(statement: &str, names: &[&str]) -> String {
     names.chunks(DB::MAX_IDS_PER_STATEMENT).map(of_chunk).collect()
 }
 
-/// Returns the comparison with any of these names or tokens, which need no escapes.
+/// Returns the comparison with any of these [`Short`] texts.
 fn one_of<'a, DB: Database>(texts: impl Iterator<Item = &'a str>) -> String {
     match DB::HAS_ARRAYS {
         true => format!("= any('{{{}}}')", Vec::from_iter(texts).join(",")),

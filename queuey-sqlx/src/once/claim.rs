@@ -1,11 +1,8 @@
 //! A worker's claim on a running job.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
-    time::Duration,
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering::Relaxed},
 };
 
 use parking_lot::Mutex;
@@ -13,8 +10,9 @@ use tokio::{sync::oneshot, time::Instant};
 use tracing::{Instrument, Span, warn};
 
 use super::{
-    batch::{Action, Reply, Request},
-    keys::{Key, UniqueChange},
+    batch::{Action, Contender, Marks, Reply, Request},
+    keys::UniqueChange,
+    names::Short,
     release::commit,
 };
 use crate::{
@@ -31,8 +29,7 @@ pub(super) struct Claim<'a> {
 
 /// The part of a claim that its renewals need.
 struct Renewed {
-    /// One key for each name of the job's type.
-    keys: Arc<[Key]>,
+    contender: Arc<Contender>,
     job_type: &'static str,
     span: Span,
     /// Time of the last renewal. `None` once the claim is lost.
@@ -42,9 +39,19 @@ struct Renewed {
 }
 
 impl<'a> Claim<'a> {
-    pub(super) fn new(batches: &'a Arc<Batcher<Request>>, keys: Arc<[Key]>, job_type: &'static str) -> Self {
+    pub(super) fn new(
+        batches: &'a Arc<Batcher<Request>>,
+        contender: Contender,
+        job_type: &'static str,
+    ) -> Self {
         let (at, is_ending) = (Mutex::new(Some(Instant::now())), AtomicBool::new(false));
-        let lease = Arc::new(Renewed { keys, job_type, span: Span::current(), at, is_ending });
+        let lease = Arc::new(Renewed {
+            contender: Arc::new(contender),
+            job_type,
+            span: Span::current(),
+            at,
+            is_ending,
+        });
         Claim { batches, lease, needs_release: false }
     }
 
@@ -52,7 +59,7 @@ impl<'a> Claim<'a> {
     pub(super) async fn take(
         &mut self,
         unique: Option<UniqueChange>,
-        reads: Vec<String>,
+        reads: Vec<Short>,
     ) -> Result<Reply, String> {
         self.batches.check_outage()?;
         let request = Request { unique, reads, ..self.lease.request(Action::Take) };
@@ -61,7 +68,7 @@ impl<'a> Claim<'a> {
         self.needs_release = true;
         let reply = commit(self.batches, request).await?;
         // The key under another name may have been taken.
-        self.needs_release = reply.has_claim || self.lease.keys.len() > 1;
+        self.needs_release = reply.has_claim || self.lease.contender.names.len() > 1;
         if reply.has_claim {
             self.batches.keep(lane, &self.lease);
         }
@@ -72,7 +79,7 @@ impl<'a> Claim<'a> {
     /// which case only the marks are written.
     pub(super) async fn end(
         &mut self,
-        marks: Arc<[Key]>,
+        marks: Option<Marks>,
         unique: Option<UniqueChange>,
     ) -> Result<bool, String> {
         self.lease.is_ending.store(true, Relaxed);
@@ -86,7 +93,7 @@ impl<'a> Claim<'a> {
     pub(super) async fn release(mut self) {
         if self.needs_release {
             let released = match self.batches.check_outage() {
-                Ok(()) => self.end(Arc::default(), None).await.map(drop),
+                Ok(()) => self.end(None, None).await.map(drop),
                 outage => outage,
             };
             self.needs_release = false;
@@ -108,14 +115,14 @@ impl Drop for Claim<'_> {
 
 impl Renewed {
     fn request(&self, action: Action) -> Request {
-        Request { claim: Some((action, self.keys.clone())), ..Request::default() }
+        Request { claim: Some((action, self.contender.clone())), ..Request::default() }
     }
 }
 
 impl Lease<Request> for Renewed {
     fn renewal(self: Arc<Self>) -> Option<Entry<Request>> {
         // The next tick would come after a third of the lease.
-        let interval: Duration = (self.keys[0].lifetime / 3).saturating_sub(MAX_TICK);
+        let interval = (self.contender.lease / 3).saturating_sub(MAX_TICK);
         *self.at.lock().as_mut().filter(|at| at.elapsed() >= interval)? = Instant::now();
         let (sender, reply) = oneshot::channel::<Result<Reply, String>>();
         let (lease, span) = (Arc::downgrade(&self), self.span.clone());

@@ -11,7 +11,7 @@ use crate::{
         Value::{Integer, Text},
         list,
     },
-    once::names::UNIQUE_NAMES,
+    once::names::{Short, UNIQUE_NAMES},
 };
 
 const DELETE: &str = "delete from queuey_once where name = ?";
@@ -25,8 +25,8 @@ pub(crate) struct Key {
     /// `None` to write only the columns of version 1.
     pub(crate) details: Option<Details>,
     /// Random value that distinguishes contenders with the same job id.
-    pub(super) token: String,
-    pub(super) job_id: String,
+    token: String,
+    job_id: String,
 }
 
 /// The columns of version 2.
@@ -53,24 +53,19 @@ pub(crate) struct Holder {
 }
 
 /// A change of a unique key, which applies only while its job holds it.
-#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, Copy)]
 pub(crate) struct UniqueChange {
-    pub(super) name: String,
+    pub(super) name: Short,
     pub(super) job_id: Uuid,
     /// The time for which the key lasts at least. `None` to release it.
     pub(super) lifetime_ms: Option<i64>,
 }
 
 impl UniqueChange {
-    /// Returns `None` for a name that no key has. The name comes from a message, and becomes part of a script.
+    /// Returns `None` for a name that no key has.
     pub(crate) fn new(name: &str, job_id: Uuid, lifetime_ms: Option<i64>) -> Option<Self> {
-        let is_plain = name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b':' | b'-'));
         let lifetime_ms = lifetime_ms.map(|ms| ms.clamp(0, millis(Duration::MAX)));
-        (is_plain && name.starts_with("un")).then(|| UniqueChange {
-            name: name.to_owned(),
-            job_id,
-            lifetime_ms,
-        })
+        Some(UniqueChange { name: Short::unique(name)?, job_id, lifetime_ms })
     }
 
     /// Applies the change, and waits for any open transaction that has locked the key.

@@ -4,18 +4,23 @@ use std::{sync::Arc, time::Duration};
 
 use queuey_core::{
     DeadLetter, Envelope, JobContext, JobError, JobResult, Layer, Next,
-    store::{Application, Cancellation, CancelledWith, StoreLayer, cancelled, requeue_after, tracking},
+    store::{
+        Application, Cancellation, CancelledWith, StoreLayer, aliases, cancelled, free_slot, is_outermost,
+        requeue_after, tracking,
+    },
 };
 use tokio::time::timeout;
 use tracing::warn;
 use uuid::Uuid;
 
 use super::{
-    DEFAULT_LEASE, Identity, LAYER_NAME, ORDERED_LEASE, Once,
+    DEFAULT_LEASE, LAYER_NAME, ORDERED_LEASE, Once,
+    batch::{Contender, Marks},
     claim::Claim,
     decide::{Admission, Facts, decide},
-    keys::{Key, UniqueChange},
-    names::{Purpose, Subject, replaced_name},
+    keys::UniqueChange,
+    names::{Purpose, Short, replaced_name, sorted_names},
+    owner::Owner,
     unique::{KEY_LIFETIME_METADATA, RUNNING_JOB, UNIQUE_METADATA, UNTIL_STARTED_METADATA},
 };
 use crate::{
@@ -38,18 +43,29 @@ impl<DB: Database> Layer for Once<DB> {
             .lease
             .unwrap_or_else(|| if ctx.order_key().is_some() { ORDERED_LEASE } else { DEFAULT_LEASE });
         // Equal keys of two queue sets share their claim, which only makes their jobs take turns.
-        let keys = subjects.iter().map(|subject| Key::new(subject.name(Purpose::Claim), ctx.job_id, lease));
-        let mut claim = Claim::new(&self.releaser.batches, keys.collect(), ctx.job_type);
-        let result = match self.admit(&mut claim, (&identity, &subjects), &ctx).await {
+        let hashes = Vec::from_iter(subjects.iter().map(|subject| subject.hash()));
+        let names = hashes.iter().map(|hash| Short::name(Purpose::Claim, *hash)).collect();
+        let contender =
+            Contender { names, token: Short::id(Uuid::now_v7()), job_id: Short::id(ctx.job_id), lease };
+        let mut claim = Claim::new(&self.releaser.batches, contender, ctx.job_type);
+        let marks = Vec::from_iter(subjects.iter().zip(hashes).map(|(subject, hash)| {
+            [hash, subject.spare_hash(identity.owner)].map(|hash| Short::name(Purpose::Done, hash))
+        }));
+        let result = match self.admit(&mut claim, identity.owner, &marks, &ctx).await {
             Ok(Some((Admission::Claimed, marks))) => {
                 count_once(ctx.job_type, "claimed");
+                let is_outermost = is_outermost(&next);
                 let result = RUNNING_JOB.scope(ctx.job_id, async { next.run(ctx.clone()).await }).await;
                 // The duplicate of a marked job continues its chain unchanged, so only that outcome is marked.
                 let may_skip = !ctx.has_next_job() || (result.is_ok() && !ctx.has_changed_next_job());
-                match Ending::of(&result, &ctx) {
+                let ending = Ending::of(&result, &ctx);
+                if is_outermost && ending != Ending::Open {
+                    free_slot(&ctx);
+                }
+                match ending {
                     Ending::Open => result,
                     Ending::Handled if may_skip => self.finish(&ctx, &mut claim, marks, result).await,
-                    _ => self.finish(&ctx, &mut claim, Arc::default(), result).await,
+                    _ => self.finish(&ctx, &mut claim, None, result).await,
                 }
             }
             Ok(Some((Admission::Done(finished), _))) => {
@@ -60,8 +76,7 @@ impl<DB: Database> Layer for Once<DB> {
                     warn!(%finished, "another job with the same key has finished, so the rest of this chain is discarded");
                 }
                 let discard = JobError::discard_msg("duplicate of a finished job");
-                self.finish(&ctx, &mut claim, Arc::default(), if continues { Ok(()) } else { Err(discard) })
-                    .await
+                self.finish(&ctx, &mut claim, None, if continues { Ok(()) } else { Err(discard) }).await
             }
             Ok(Some((Admission::Replaced, _))) => Err(cancelled(CancelledWith::Nothing)),
             Ok(Some((Admission::Busy, _))) => {
@@ -121,38 +136,49 @@ impl<DB: Database> Once<DB> {
         has_key || !(is_excepted || tracking(ctx).is_some())
     }
 
-    /// Tries to claim a job. Returns the decision with the marks for a success, or `None` if its unique key stays locked.
+    /// Tries to claim a job. `marks` has the first and the spare row for each name of its type. Returns the decision with
+    /// the marks for a success, or `None` if the job's unique key stays locked.
     async fn admit(
         &self,
         claim: &mut Claim<'_>,
-        (identity, subjects): (&Identity, &[Subject<'_>]),
+        owner: Owner<'static>,
+        marks: &[[Short; 2]],
         ctx: &JobContext,
-    ) -> Result<Option<(Admission, Arc<[Key]>)>, String> {
-        let marks =
-            || subjects.iter().map(|subject| self.owned(Purpose::Done, *subject, identity.owner, ctx));
+    ) -> Result<Option<(Admission, Option<Marks>)>, String> {
         let replaced = key_until_start(ctx).map(|name| replaced_name(name, ctx.job_id));
-        let names = Vec::from_iter(marks().flat_map(|mark| mark.names()).chain(replaced));
+        let names = || Vec::from_iter(marks.as_flattened().iter().copied().chain(replaced));
         // Each transaction that got `Exists` has locked the key, so the run follows its commit.
         let unique = change_at_start(ctx);
-        let mut reply = claim.take(unique.clone(), names.clone()).await?;
+        let mut reply = claim.take(unique, names()).await?;
         if let Some(change) = unique.filter(|_| reply.is_locked) {
             if !Box::pin(self.change_locked(&change, ctx)).await {
                 return Ok(None);
             }
-            reply = claim.take(None, names.clone()).await?;
+            reply = claim.take(None, names()).await?;
         }
-        let rows = names.chunks(2).zip(reply.holders.chunks(2));
-        let (marks, finishers): (Vec<_>, Vec<_>) =
-            marks().zip(rows).map(|(mark, (names, holders))| mark.choose(names, holders)).unzip();
-        let facts = Facts {
-            job_id: ctx.job_id,
-            is_tracked: tracking(ctx).is_some(),
-            is_busy: !reply.has_claim,
-            is_replaced: reply.holders.get(2 * subjects.len()).is_some_and(Option::is_some),
-            finishers: finishers.into_iter().flatten().collect(),
+        let holder = |name: Short| reply.holders.iter().find(|it| it.0 == name).map(|it| &it.1);
+        let (mut rows, mut finishers) = (Vec::with_capacity(marks.len()), Vec::new());
+        for (&[first, spare], job_type) in marks.iter().zip(sorted_names(ctx.job_type, aliases(ctx))) {
+            let own = if holder(first).is_some_and(|it| !owner.owns(&it.queues)) { spare } else { first };
+            finishers.extend(holder(own).or(holder(spare)).map(|it| it.job_id));
+            rows.push((own, job_type));
+        }
+        let (is_tracked, is_replaced) = (tracking(ctx).is_some(), replaced.and_then(holder).is_some());
+        let facts =
+            Facts { job_id: ctx.job_id, is_tracked, is_busy: !reply.has_claim, is_replaced, finishers };
+        let marks = Marks {
+            rows,
+            scope: self.scope.clone(),
+            queues: self.queues_of(owner),
+            retention: self.retention,
         };
         // A mark without a lifetime could be revived by a clock that is set back.
-        Ok(Some((decide(&facts), if self.retention.is_zero() { Arc::default() } else { marks.into() })))
+        Ok(Some((decide(&facts), Some(marks).filter(|_| !self.retention.is_zero()))))
+    }
+
+    /// Returns the [queues](Owner::queues) of a mark, which take long to derive.
+    fn queues_of(&self, owner: Owner<'static>) -> Arc<str> {
+        self.queues.lock().entry(owner.queue).or_insert_with(|| owner.queues().into()).clone()
     }
 
     /// Writes the `marks`, releases the job's unique key and its claim, and returns `result`. Retries until the job is
@@ -161,17 +187,17 @@ impl<DB: Database> Once<DB> {
         &self,
         ctx: &JobContext,
         claim: &mut Claim<'_>,
-        marks: Arc<[Key]>,
+        marks: Option<Marks>,
         result: JobResult,
     ) -> JobResult {
         let name = ctx.metadata.get(UNIQUE_METADATA).filter(|_| key_until_start(ctx).is_none());
         let unique = name.and_then(|name| UniqueChange::new(name, ctx.job_id, None));
         let is_cancelled = async || timeout(self.pause(), ctx.cancelled()).await.is_ok();
-        if marks.is_empty() && unique.is_none() {
+        if marks.is_none() && unique.is_none() {
             return result;
         }
         loop {
-            match claim.end(marks.clone(), unique.clone()).await {
+            match claim.end(marks.clone(), unique).await {
                 Ok(true) => return result,
                 Ok(false) => break,
                 Err(error) => {

@@ -1,7 +1,13 @@
 //! Idempotent handlers: the options of the layer, and the mark inside a handler's transaction.
 
-use std::{collections::HashMap, fmt, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, HashMap},
+    fmt,
+    sync::Arc,
+    time::Duration,
+};
 
+use parking_lot::Mutex;
 use queuey_core::{
     Job, JobContext, QueueSet,
     events::BODY_HASH_KEY,
@@ -70,6 +76,8 @@ pub struct Once<DB: Database> {
     keys: Arc<HashMap<&'static str, Vec<(Owner<'static>, KeyFn)>>>,
     /// The job types that do without the layer, and the queues that do.
     excepted: Arc<Vec<(Option<&'static str>, Owner<'static>)>>,
+    /// The queues that the marks of each queue record.
+    queues: Arc<Mutex<BTreeMap<&'static str, Arc<str>>>>,
     version: Version,
     releaser: Releaser<DB>,
 }
@@ -104,6 +112,7 @@ impl<DB: Database> Once<DB> {
             retention: DEFAULT_RETENTION,
             keys: Arc::default(),
             excepted: Arc::default(),
+            queues: Arc::default(),
             version: Version::new(Table::Once),
         }
     }

@@ -3,6 +3,8 @@
 //! Each [`Purpose`] has its own row. So a leftover claim can't be read as a success, and renewing a claim
 //! doesn't conflict with the handler's transaction.
 
+use std::ops::Deref;
+
 use uuid::Uuid;
 
 use super::owner::Owner;
@@ -25,6 +27,8 @@ pub(crate) enum Purpose {
     Unstarted,
     /// A job with a chosen id has asked to replace the holder of a unique key.
     Asked,
+    /// A newer job has replaced a holder of a unique key.
+    Replaced,
 }
 
 /// Returns the name and the aliases of a job type, in the order in which all releases lock their rows.
@@ -44,38 +48,87 @@ pub(crate) struct Subject<'a> {
 }
 
 impl Subject<'_> {
-    /// Returns the name of the key's row. A hash makes it independent of length limits and collations.
+    /// Returns the name of the key's row.
     pub(crate) fn name(self, purpose: Purpose) -> String {
-        self.name_within(self.namespace(), purpose)
+        Short::name(purpose, self.hash()).to_string()
     }
 
     /// Returns the name of the row that `owner` uses while another queue set holds the first row.
     pub(crate) fn spare_name(self, purpose: Purpose, owner: Owner<'_>) -> String {
-        let set = format!("\0{}", owner.set_name());
-        self.name_within(Uuid::new_v5(&self.namespace(), set.as_bytes()), purpose)
+        Short::name(purpose, self.spare_hash(owner)).to_string()
+    }
+
+    /// Returns the end of the key's names. A hash makes them independent of length limits and collations.
+    pub(super) fn hash(self) -> Uuid {
+        self.hash_within(self.namespace())
+    }
+
+    pub(super) fn spare_hash(self, owner: Owner<'_>) -> Uuid {
+        self.hash_within(Uuid::new_v5(&self.namespace(), ["\0", owner.set_name()].concat().as_bytes()))
     }
 
     fn namespace(self) -> Uuid {
         if self.scope.is_empty() { Uuid::nil() } else { Uuid::new_v5(&Uuid::max(), self.scope.as_bytes()) }
     }
 
-    fn name_within(self, namespace: Uuid, purpose: Purpose) -> String {
+    fn hash_within(self, namespace: Uuid) -> Uuid {
+        Uuid::new_v5(&Uuid::new_v5(&namespace, self.job_type.as_bytes()), self.key.as_bytes())
+    }
+}
+
+/// The name of a row, or an id, as a text that needs neither an allocation nor escapes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Short {
+    bytes: [u8; 47],
+    length: u8,
+}
+
+impl Short {
+    pub(super) fn name(purpose: Purpose, hash: Uuid) -> Self {
         let prefix = match purpose {
-            Purpose::Claim => "claim",
-            Purpose::Done => "done",
-            Purpose::Effect => "effect",
-            Purpose::Unique => "unique",
-            Purpose::Unstarted => "unstarted",
-            Purpose::Asked => "asked",
+            Purpose::Claim => "claim:",
+            Purpose::Done => "done:",
+            Purpose::Effect => "effect:",
+            Purpose::Unique => "unique:",
+            Purpose::Unstarted => "unstarted:",
+            Purpose::Asked => "asked:",
+            Purpose::Replaced => "replaced:",
         };
-        let namespace = Uuid::new_v5(&namespace, self.job_type.as_bytes());
-        format!("{prefix}:{}", Uuid::new_v5(&namespace, self.key.as_bytes()))
+        Self::new(prefix, hash)
+    }
+
+    pub(super) fn id(id: Uuid) -> Self {
+        Self::new("", id)
+    }
+
+    /// Reads the name of a unique key from a message. Returns `None` for a text that names no such key.
+    pub(super) fn unique(name: &str) -> Option<Self> {
+        let hash = name.split_once(':')?.1.parse().ok()?;
+        [Purpose::Unique, Purpose::Unstarted]
+            .map(|it| Self::name(it, hash))
+            .into_iter()
+            .find(|it| **it == *name)
+    }
+
+    fn new(prefix: &str, id: Uuid) -> Self {
+        let mut bytes = [0; 47];
+        bytes[..prefix.len()].copy_from_slice(prefix.as_bytes());
+        let length = prefix.len() + id.hyphenated().encode_lower(&mut bytes[prefix.len()..]).len();
+        Short { bytes, length: length as u8 }
+    }
+}
+
+impl Deref for Short {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        str::from_utf8(&self.bytes[..self.length.into()]).unwrap_or_default()
     }
 }
 
 /// Returns the name of the row which says that a newer job has replaced this holder of a unique key.
-pub(crate) fn replaced_name(key_name: &str, job_id: Uuid) -> String {
-    format!("replaced:{}", Uuid::new_v5(&job_id, key_name.as_bytes()))
+pub(crate) fn replaced_name(key_name: &str, job_id: Uuid) -> Short {
+    Short::name(Purpose::Replaced, Uuid::new_v5(&job_id, key_name.as_bytes()))
 }
 
 #[cfg(test)]

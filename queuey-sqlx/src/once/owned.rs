@@ -10,7 +10,7 @@ use crate::{
     Database, Error, Result,
     db::{Table, lock_sqlite, migration::is_migrated, storable},
     once::{
-        keys::{Details, Due, Holder, Key},
+        keys::{Details, Due, Key},
         names::{Purpose, Subject, sorted_names},
         owner::Owner,
     },
@@ -99,19 +99,6 @@ impl OwnedKey<'_> {
             }
         }
         self.acquire::<DB>(connection).await
-    }
-
-    /// Returns the names of the first and of the spare row.
-    pub(super) fn names(self) -> [String; 2] {
-        [self.subject.name(self.purpose), self.spare_name()]
-    }
-
-    /// Returns the row that the job would take, and the id of the job that holds the key, if any. `holders` are those of
-    /// the rows with these [names](Self::names).
-    pub(super) fn choose(self, names: &[String], holders: &[Option<Holder>]) -> (Key, Option<Uuid>) {
-        let row = usize::from(holders[0].as_ref().is_some_and(|first| !self.owner.owns(&first.queues)));
-        let holder = holders[row].as_ref().or(holders[1].as_ref());
-        (self.key(names[row].clone(), true), holder.map(|holder| holder.job_id))
     }
 
     fn spare_name(self) -> String {

@@ -148,8 +148,8 @@ impl<DB: Database> Releaser<DB> {
 
     /// Changes a key if this job holds it. Returns `false` if the key stays locked.
     async fn change(&self, change: &UniqueChange) -> Result<bool, String> {
-        let request = Request { unique: Some(change.clone()), ..Request::default() };
-        Ok(!commit(&self.batches, request).await?.is_locked || self.wait_for(change.clone()).await)
+        let request = Request { unique: Some(*change), ..Request::default() };
+        Ok(!commit(&self.batches, request).await?.is_locked || self.wait_for(*change).await)
     }
 
     /// Changes a locked key, and waits a moment for that. Returns `true` on success.

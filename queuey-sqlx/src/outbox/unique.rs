@@ -217,7 +217,9 @@ async fn retire<DB: Database>(
     }
     if found.is_empty() {
         let lifetime = from_now(expires_at) + DEFAULT_RETENTION;
-        Key::new(replaced_name(name, holder), new.job_id, lifetime).insert::<DB>(connection).await?;
+        Key::new(replaced_name(name, holder).to_string(), new.job_id, lifetime)
+            .insert::<DB>(connection)
+            .await?;
     }
     if new.is_tracked() {
         let change = Change::Lapse { state: JobState::Cancelled, reason: "a newer job has replaced it" };

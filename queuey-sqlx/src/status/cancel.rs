@@ -57,7 +57,7 @@ impl<DB: Database> Statuses<DB> {
             }
             let Some(last) = requests.last() else { break };
             after = last.id.to_string();
-            self.apply(&requests, LockWait::Full).await?;
+            self.apply(&requests, LockWait::Full, None).await?;
         }
         self.change_group(id, |group| group.check_at = NEVER).await?;
         let mut after = is_delayed.then_some(i64::MIN);
@@ -70,7 +70,7 @@ impl<DB: Database> Statuses<DB> {
 
     /// Counts a member as discarded. Returns `false` if the job's row doesn't allow that.
     pub(crate) async fn waive(&self, member: Uuid) -> Result<bool> {
-        let replies = self.apply(&[Request::of_row(member, Change::Waive)], LockWait::Full).await?;
+        let replies = self.apply(&[Request::of_row(member, Change::Waive)], LockWait::Full, None).await?;
         Ok(replies == [Some(Admission::Waived)])
     }
 

@@ -25,7 +25,7 @@ use crate::{
         LockWait, batcher,
         migration::Probe,
         now, transact,
-        write::{Write, repeat_while_locked},
+        write::{Kept, Write, repeat_while_locked},
     },
 };
 
@@ -102,9 +102,14 @@ pub(crate) struct Terms {
 
 impl<DB: Database> Statuses<DB> {
     /// Applies up to [`MAX_ROWS`](crate::db::MAX_ROWS) requests in their order.
-    pub(crate) async fn apply(&self, requests: &[Request], wait: LockWait) -> Result<Replies> {
+    pub(crate) async fn apply(
+        &self,
+        requests: &[Request],
+        wait: LockWait,
+        kept: Option<&Kept<DB>>,
+    ) -> Result<Replies> {
         let applying = || {
-            transact!(Write::begin(&self.pool, wait), |connection| {
+            transact!(Write::begin(&self.pool, wait, kept), |connection| {
                 let has_tags = self.version.is_migrated::<DB>(connection).await?;
                 apply_in::<DB>(connection, requests, Terms { has_tags, retention: self.retention }).await
             })

@@ -15,11 +15,11 @@ use crate::{
 };
 
 /// A [transaction](write::Write) whose errors are [explained](explain).
-pub(crate) struct Write<DB: Database>(write::Write<DB>);
+pub(crate) struct Write<DB: Database>(write::Write<'static, DB>);
 
 impl<DB: Database> Write<DB> {
     pub(crate) async fn begin(pool: &Pool<DB>) -> Result<Self> {
-        write::Write::begin(pool, LockWait::Full).await.map(Write)
+        write::Write::begin(pool, LockWait::Full, None).await.map(Write)
     }
 
     pub(crate) fn connection(&mut self) -> &mut DB::Connection {

@@ -12,6 +12,7 @@ use crate::{
     db::{
         LockWait,
         batcher::{Batcher, Storage},
+        write::Kept,
     },
     status::{
         Statuses,
@@ -34,7 +35,7 @@ pub(super) struct Writer {
 
 impl Writer {
     pub(super) fn new<DB: Database>(statuses: Statuses<DB>, lease: Duration) -> Arc<Self> {
-        let storage = Swept { statuses: statuses.clone(), swept_at: Arc::default() };
+        let storage = Swept { statuses: statuses.clone(), kept: Kept::default(), swept_at: Arc::default() };
         Arc::new(Writer {
             batches: Batcher::new(&statuses.pool, storage, lease),
             cursors: Box::new(statuses),
@@ -61,13 +62,18 @@ impl<DB: Database> Cursors for Statuses<DB> {
 /// Statuses that are swept while they are written.
 struct Swept<DB: Database> {
     statuses: Statuses<DB>,
+    kept: Kept<DB>,
     /// End of the last sweep. A running sweep holds the lock.
     swept_at: Arc<Mutex<Option<Instant>>>,
 }
 
 impl<DB: Database> Storage<Request> for Swept<DB> {
     fn write<'a>(&'a self, requests: &'a [Request], wait: LockWait) -> BoxFuture<'a, Result<Replies>> {
-        Box::pin(self.statuses.apply(requests, wait))
+        Box::pin(self.statuses.apply(requests, wait, Some(&self.kept)))
+    }
+
+    fn rest(&self) {
+        self.kept.clear();
     }
 
     fn tick(&self) {

@@ -13,13 +13,14 @@ use sqlx::{MySql, Postgres, pool::PoolOptions};
 use crate::{
     jobs::{HOUR, MOMENT, Order, envelope, memory, worker},
     test_database::{Db, Store, connect},
-    tracked_application::{Mail, Plain, Remote, Shop, Site, broker},
+    tracked_application::{Export, Mail, Plain, Remote, Shop, Site, broker},
 };
 
 on_each_database!(shared:
     workers_that_get_all_jobs_twice_run_each_once,
     an_expired_claim_and_an_expired_mark_are_replaced,
     the_name_of_a_unique_key_stays_text,
+    a_job_that_waits_for_its_mark_has_no_slot,
     excepted_jobs_run_without_the_table_unless_they_have_a_key,
 );
 
@@ -178,6 +179,21 @@ async fn excepted_jobs_run_without_the_table_unless_they_have_a_key<DB: Db>(stor
     worker.next().await.end(Ok(()));
     worker.running.until_ended(3).await;
     assert_eq!(site.count("queuey_once where name like 'unique:%' and expires_at > 0").await, 0);
+}
+
+async fn a_job_that_waits_for_its_mark_has_no_slot<DB: Db>(store: Store<DB>) {
+    let site = Site::new(store).await;
+    let once = Once::new(site.pool.clone());
+    let mut worker =
+        Remote::start(&site.backend, |it| it.concurrency(1).layer(once).layer(site.tracker.clone())).await;
+    site.producer.enqueue(&Plain(0)).await.unwrap();
+    let unmarked = worker.next().await;
+    site.hide_keys(true).await;
+    site.producer.enqueue(&Export(1)).await.unwrap();
+    unmarked.end(Ok(()));
+    assert_eq!((worker.next().await.number, worker.running.ended()), (1, 0));
+    site.hide_keys(false).await;
+    worker.running.until_ended(1).await;
 }
 
 #[tokio::test]

@@ -45,14 +45,14 @@ pub(super) struct Pipeline {
     pub(super) progress: Arc<Mailbox<(usize, Progress)>>,
 }
 
-/// Event that a runner reports to the executor. A job causes at most three, and ends with `Done` or `Died`.
+/// Event that a runner reports to the executor. A job causes at most four, and ends with `Done` or `Died`.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Progress {
     /// A copy has replaced the redelivery.
     Republished,
     /// Republishing failed, so the redelivery itself runs.
     NotRepublished,
-    /// Only the settlement is left, so the slot is free.
+    /// Only the settlement is left, so the slot is free. A store may report this before the pipeline does.
     Settling,
     /// The slot is free, and no other job may wait for the settlement, because a pause precedes it.
     Pausing,

@@ -65,7 +65,10 @@ impl Runner {
         runner: usize,
         progress: Arc<Mailbox<(usize, Progress)>>,
     ) -> Self {
-        let in_flight = Arc::new(InFlight::new(shared.shutdown.clone(), shared.cancellations.clone()));
+        let reports = progress.clone();
+        let free_slot = move || reports.send((runner, Progress::Settling));
+        let in_flight =
+            Arc::new(InFlight::new(shared.shutdown.clone(), shared.cancellations.clone(), free_slot));
         let pipeline = Pipeline { shared, in_flight: in_flight.clone(), runner, progress };
         let mailbox = Arc::new(Mailbox::new());
         Runner { task: tokio::spawn(run_jobs(pipeline, mailbox.clone())), mailbox, in_flight, job: None }
