@@ -30,6 +30,7 @@ impl Dialect for sqlx::Postgres {
         set local enable_seqscan = off; set local jit = off; \
         set local idle_in_transaction_session_timeout = '5s'";
     const HAS_ARRAYS: bool = true;
+    const POLLED_INSERT: Option<&str> = Some("/* polled */ ");
     // `substr` avoids unpacking a large envelope, but is slow because it counts characters.
     const LABEL: &str = r#"split_part(split_part(
         case when octet_length(envelope) < 2000 then envelope else substr(envelope, 1, 2000) end,

@@ -82,6 +82,8 @@ pub trait Dialect: sqlx::Database {
     /// Expression for the *label* of an outbox row: the name of its queue as it stands in the JSON, or an empty
     /// text. A column would be missing from the rows of earlier versions.
     const LABEL: &str;
+    /// Start of an insert into the outbox whose commit notifies no relay. `None` if no commit does.
+    const POLLED_INSERT: Option<&str> = None;
     /// Expression for the milliseconds since the Unix epoch. It is constant within a statement.
     const NOW_MS: &str;
     /// True if the database runs inside this process. Like the memory backend, it then follows tokio's paused clock.

@@ -22,6 +22,7 @@ use uuid::Uuid;
 pub(crate) mod rows;
 pub(crate) mod peers;
 pub(crate) mod relay;
+pub(crate) mod stream;
 mod unique;
 
 use crate::{
@@ -51,6 +52,8 @@ pub struct Outbox<Q> {
     pub(crate) max_job_size: usize,
     /// The workers that must release the keys of unique jobs.
     pub(crate) workers: LayerRequirement,
+    /// `None` unless a relay of this process may poll for the rows.
+    pub(crate) stream: Option<Arc<stream::Stream>>,
     set: PhantomData<fn() -> Q>,
 }
 
@@ -63,6 +66,7 @@ impl<Q: QueueSet> Outbox<Q> {
             scope: None,
             max_job_size: OutboxRow::MAX_JOB_SIZE,
             workers: LayerRequirement::ALL_WORKERS,
+            stream: None,
             set: PhantomData,
         }
     }
@@ -81,7 +85,7 @@ impl<Q: QueueSet> Outbox<Q> {
                 Ok(())
             });
         }
-        Outbox { scope: Some(name.into()), ..self }
+        Outbox { scope: Some(name.into()), stream: None, ..self }
     }
 
     /// Sets the size in bytes above which an enqueue fails. Match the broker's `max_message_size`. Default: 16 MiB.
@@ -222,7 +226,9 @@ impl<Q: QueueSet> Outbox<Q> {
         let span = self.trace(envelopes);
         let rows = envelopes.iter().map(|envelope| OutboxRow::from_envelope(envelope, delay, max_size));
         let rows = rows.collect::<Result<Vec<_>, _>>()?;
-        rows::insert::<DB>(connection, &rows, self.scope_name()).instrument(span).await
+        let is_polled =
+            DB::POLLED_INSERT.is_some() && self.stream.as_ref().is_some_and(|stream| stream.join());
+        rows::insert::<DB>(connection, &rows, self.scope_name(), is_polled).instrument(span).await
     }
 
     /// Stores the caller's trace context in jobs, and returns the span of their enqueue.

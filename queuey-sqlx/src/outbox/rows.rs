@@ -114,12 +114,15 @@ pub(crate) fn label(queue: &str) -> String {
     serde_json::Value::from(queue).to_string().split('"').nth(1).unwrap_or_default().to_owned()
 }
 
-/// Inserts rows. Without a scope, the statement also works on tables of version 1.
+/// Inserts rows. Without a scope, the statement also works on tables of version 1. If a relay polls for the rows,
+/// their commit notifies none.
 pub(crate) async fn insert<DB: Database>(
     connection: &mut DB::Connection,
     mut rows: &[OutboxRow],
     scope: &str,
+    is_polled: bool,
 ) -> Result<()> {
+    let start = DB::POLLED_INSERT.filter(|_| is_polled).unwrap_or_default();
     let scope = (!scope.is_empty()).then_some(Text(scope));
     let (column, place) = if scope.is_some() { (", scope", ", ?") } else { ("", "") };
     while !rows.is_empty() {
@@ -131,7 +134,7 @@ pub(crate) async fn insert<DB: Database>(
         };
         let count = rows.iter().take(MAX_INSERTED_ROWS).take_while(fits).count();
         let places = vec![format!("(NOW_MS + ?, ?{place})"); count].join(", ");
-        let sql = format!("insert into queuey_outbox (due_at, envelope{column}) values {places}");
+        let sql = format!("{start}insert into queuey_outbox (due_at, envelope{column}) values {places}");
         let values = rows[..count].iter().map(|row| [Integer(row.delay_ms), Text(&row.envelope)]);
         let values = Vec::from_iter(values.flat_map(|values| values.into_iter().chain(scope)));
         DB::execute_as(connection, count.is_power_of_two(), &sql, &values).await.map_err(|error| {

@@ -166,7 +166,7 @@ async fn enqueue<DB: Database>(connection: &mut DB::Connection, group: &str, due
             remove_tags(&mut job);
         }
         let outbox_row = OutboxRow::from_envelope(&job, Duration::from_millis(delay), usize::MAX)?;
-        rows::insert::<DB>(connection, &[outbox_row], &scope).await?;
+        rows::insert::<DB>(connection, &[outbox_row], &scope, false).await?;
         jobs::record_enqueued::<DB>(connection, &[&job], None).await?;
     }
     Ok(())

@@ -1,13 +1,15 @@
 //! A store passes its layers and its health to its own workers, and leaves other stores alone.
 
+use futures_util::future::try_join_all;
 use queuey::{BuildError, CheckState, WorkerHandle, prelude::*};
 use queuey_broker_tests::{Admin, Proxy, Running, eventually, shared_broker, until};
 use queuey_sqlx::{Error, JobFilter, Relay, Result, Unique, UniqueJob};
+use sqlx::{Postgres, postgres::PgListener};
 
 use crate::{
-    jobs::{MOMENT, Order, Work, memory, worker},
+    jobs::{HOUR, MOMENT, Order, Work, memory, worker},
     test_database::{Db, Store, connect},
-    tracked_application::{Export, Shop, broker, link},
+    tracked_application::{Export, Plain, Shop, broker, link},
 };
 
 on_each_database!(shared:
@@ -121,4 +123,50 @@ async fn a_store_behind_a_pooler_leaves_no_listener_on_its_connections() {
         );
     }
     store.stop().await;
+}
+
+#[tokio::test]
+async fn a_stream_of_enqueues_notifies_seldom_and_its_late_commits_are_published() {
+    let (tables, backend) = (Store::<Postgres>::shared().await, broker().await);
+    let builder = queuey_sqlx::Store::<Shop, _>::builder(tables.pool.clone(), backend.clone());
+    let store = builder.relay(|relay| relay.poll_interval(HOUR)).start().await.unwrap();
+    let mut listener = PgListener::connect(&tables.url).await.unwrap();
+    listener.listen_all(["queuey_outbox", "end"]).await.unwrap();
+    let (mut jobs, mut silent) = (0, 0);
+    // A stall of the machine can end a stream.
+    while silent == 0 {
+        assert!(jobs < 200, "each commit notifies");
+        let [mut early, mut late] = [tables.pool.begin().await.unwrap(), tables.pool.begin().await.unwrap()];
+        tokio::try_join!(
+            store.outbox.enqueue(&mut early, &Plain(0)),
+            store.outbox.enqueue(&mut late, &Plain(1))
+        )
+        .unwrap();
+        for tx in [early, late] {
+            tx.commit().await.unwrap();
+            jobs += 1;
+            until("the job is published", || backend.pending(Shop::Work).len() == jobs).await;
+        }
+        tables.sql(r#"notify "end""#).await;
+        silent = 2;
+        while listener.recv().await.unwrap().channel() != "end" {
+            silent -= 1;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_relay_that_stops_after_a_stream_wakes_the_other_relays() {
+    let tables = Store::<Postgres>::shared().await;
+    let store = queuey_sqlx::Store::<Shop, _>::start(tables.pool.clone(), broker().await).await.unwrap();
+    let mut open = Vec::new();
+    for _ in 0..6 {
+        open.push(tables.pool.begin().await.unwrap());
+    }
+    try_join_all(open.iter_mut().map(|tx| store.outbox.enqueue(tx, &Plain(0)))).await.unwrap();
+    let mut listener = PgListener::connect(&tables.url).await.unwrap();
+    listener.listen_all(["queuey_outbox", "end"]).await.unwrap();
+    store.stop().await;
+    tables.sql(r#"notify "end""#).await;
+    assert_eq!(listener.recv().await.unwrap().channel(), "queuey_outbox");
 }

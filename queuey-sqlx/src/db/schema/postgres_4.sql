@@ -58,6 +58,17 @@ begin
         );
         create index queuey_tags_place on queuey_tags (tag, place);
         create index queuey_tags_check on queuey_tags (check_at);
+
+        -- A notification makes commits take turns, so an insert for which a relay polls sends none.
+        begin
+            create or replace function queuey_outbox_notify() returns trigger language plpgsql as
+                $$begin
+                    if coalesce(current_query(), '') not like '/* polled */%' then notify queuey_outbox; end if;
+                    return null;
+                end$$;
+        exception when insufficient_privilege then
+            raise warning 'another user owns the function queuey_outbox_notify, so each enqueue still notifies';
+        end;
     end if;
     insert into queuey_schema values (4) on conflict do nothing;
 end

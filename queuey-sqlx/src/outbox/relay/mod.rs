@@ -37,7 +37,10 @@ use crate::{
         transact, within,
     },
     once::keys::delete_expired,
-    outbox::rows::{self, Selection, label},
+    outbox::{
+        rows::{self, Selection, label},
+        stream::{STREAM_INTERVAL, Stream},
+    },
     status::{Statuses, sweep::SWEEP_FAILED},
 };
 use lanes::{Lanes, Place, Task};
@@ -50,6 +53,9 @@ const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Pause after a batch in which rows failed and none was confirmed. It limits the load from such a backlog.
 const FAILED_BATCH_PAUSE: Duration = Duration::from_millis(50);
+
+/// Time limit of the notification with which a relay that stops hands over to the others.
+const LAST_NOTIFY_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Interval of surveying the rows, deleting expired keys, and restoring a failed listener.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(10);
@@ -78,6 +84,7 @@ pub struct Relay<DB: Database, B: Backend + ?Sized = dyn Backend> {
     /// The queue sets whose rows the relay takes. Empty for all rows.
     sets: Vec<Vec<QueueConfig>>,
     version: Version,
+    stream: Arc<Stream>,
     state: Arc<State>,
 }
 
@@ -122,6 +129,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             scope: Arc::default(),
             sets: Vec::new(),
             version: Version::new(Table::Outbox),
+            stream: Arc::default(),
             state: Arc::default(),
         }
     }
@@ -225,6 +233,13 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         transact!(Step::of_relay(&self.pool), |tx| rows::put_back::<DB>(tx, row).await).await
     }
 
+    /// Returns the stream for an outbox whose rows of the set `Q` and this scope the relay takes, if it does.
+    pub(crate) fn stream_of<Q: QueueSet>(&self, scope: &str) -> Option<Arc<Stream>> {
+        let takes_queues =
+            self.own_labels().is_none_or(|own| Q::all().iter().all(|it| own.contains(&label(it.name()))));
+        (self.listens && takes_queues && *self.scope == *scope).then(|| self.stream.clone())
+    }
+
     /// Selects the rows that belong to this relay.
     async fn selection(&self, connection: &mut DB::Connection) -> Result<Selection> {
         let scope =
@@ -244,15 +259,28 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     }
 
     async fn run_main(&self, stop: &CancellationToken) {
-        let [main, sides @ ..] = &self.state.wake;
+        let ([main, sides @ ..], follower) = (&self.state.wake, self.stream.follow());
         while !stop.is_cancelled() {
             let has_more = self.run_batch(&Task::Main, stop).await;
             sides.iter().for_each(Notify::notify_one);
             if !has_more {
                 let next = self.state.lanes.lock().next(Place::Main);
                 let pause = next.map_or(Duration::MAX, |(_, until)| until - Instant::now());
-                stop.run_until_cancelled(timeout(self.poll_interval.min(pause), main.notified())).await;
+                let woken = async {
+                    tokio::select! {
+                        () = main.notified() => {}
+                        () = self.stream.wake.notified() => {}
+                    }
+                };
+                stop.run_until_cancelled(timeout(self.poll_interval.min(pause).min(follower.pause()), woken))
+                    .await;
             }
+        }
+        // The other relays have not heard of the latest commits.
+        if follower.leave() {
+            let notifying =
+                transact!(Step::of_relay(&self.pool), |it| Ok(DB::script(it, "notify queuey_outbox").await?));
+            let _ = within(LAST_NOTIFY_TIMEOUT, notifying).await;
         }
     }
 
@@ -284,6 +312,9 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             Ok(batch) => {
                 if batch.confirmed.is_empty() && !batch.failed.is_empty() {
                     sleep(FAILED_BATCH_PAUSE).await;
+                } else if batch.confirmed.len() > 1 && !batch.flows.has_more && *task == Task::Main {
+                    // Under a stream of commits, fewer batches leave the database more time.
+                    sleep(STREAM_INTERVAL).await;
                 }
                 return batch.flows.has_more;
             }
