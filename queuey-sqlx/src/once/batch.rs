@@ -69,7 +69,7 @@ pub(super) struct Marks {
 pub(super) struct Reply {
     /// True if an open transaction has locked the job's unique key.
     pub(super) is_locked: bool,
-    /// True if all rows of the claim were taken or renewed.
+    /// True if all rows of the claim were taken, or are still held.
     pub(super) has_claim: bool,
     /// The rows that were read, unless they are missing or have expired.
     pub(super) holders: Vec<(Short, Holder)>,
@@ -167,6 +167,10 @@ async fn apply<DB: Database>(
     let (rows, is_complete) = insert_and_read::<DB>(connection, new, &reads, is_migrated).await?;
 
     let mut script = for_claims::<DB>("delete from queuey_once", &released);
+    // A renewal that waited for its row would let the other leases of its lane expire.
+    let names = Vec::from_iter(renewed.iter().map(|own| own.name));
+    let unlocked = read::<DB>(connection, &names, skip_locked::<DB>(), is_migrated).await?;
+    renewed.retain(|own| unlocked.contains_key(own.name));
     renewed.sort_by_key(|own| own.by.lease);
     for claims in renewed.chunk_by(|one, other| one.by.lease == other.by.lease) {
         let statement =
@@ -212,8 +216,7 @@ async fn lock_unique_keys<DB: Database>(
         rows.get(&*it.name).is_some_and(|row| row.holder.job_id == it.job_id)
     };
     let mut changes = Vec::from_iter(requests.iter().filter_map(|request| request.unique));
-    let lock = if DB::LOCKS_ROWS { "for update skip locked" } else { "" };
-    let rows = read::<DB>(connection, &names(&changes), lock, is_migrated).await?;
+    let rows = read::<DB>(connection, &names(&changes), skip_locked::<DB>(), is_migrated).await?;
     let own = Vec::from_iter(changes.extract_if(.., |it| is_in(&rows, it)));
     changes.retain(|it| !rows.contains_key(&*it.name));
     let rows = read::<DB>(connection, &names(&changes), "", is_migrated).await?;
@@ -279,6 +282,10 @@ async fn insert<DB: Database>(
         count += write::insert::<DB>(connection, ("queuey_once", columns), &values, DB::INSERT_NEW).await?;
     }
     Ok(count)
+}
+
+fn skip_locked<DB: Database>() -> &'static str {
+    if DB::LOCKS_ROWS { "for update skip locked" } else { "" }
 }
 
 async fn read<DB: Database>(

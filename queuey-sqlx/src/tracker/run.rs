@@ -7,11 +7,14 @@ use std::sync::{
 
 use parking_lot::Mutex;
 use queuey_core::{status::Fraction, store::sql_millis as millis};
-use tokio::time::Instant;
+use tokio::{
+    sync::oneshot::{self, error::TryRecvError},
+    time::Instant,
+};
 
 use super::writer::Writer;
 use crate::{
-    db::batcher::{Entry, Lease},
+    db::batcher::{Entry, Lease, Reply},
     status::{
         changes::Request,
         identity::Identity,
@@ -42,6 +45,8 @@ pub(super) struct RunState {
     pub(super) failed_save: Option<FailedSave>,
     /// Time and progress of the last renewal.
     renewed: Option<(Instant, Option<Fraction>)>,
+    /// The reply to that renewal.
+    reply: Option<oneshot::Receiver<Reply<Request>>>,
 }
 
 /// The knowledge whether the cursor in memory is the stored one. The tracker doesn't see a handler's commits.
@@ -96,8 +101,19 @@ impl Run {
 
 impl Lease<Request> for Run {
     fn renewal(self: Arc<Self>) -> Option<Entry<Request>> {
-        (!self.has_ended.load(Relaxed) && self.take_renewal())
-            .then(|| (self.renew(millis(self.writer.lease)), None))
+        // The renewal of a locked row would otherwise hold up its lane at each tick.
+        let is_pending = self
+            .state
+            .lock()
+            .reply
+            .as_mut()
+            .is_some_and(|it| matches!(it.try_recv(), Err(TryRecvError::Empty)));
+        if is_pending || self.has_ended.load(Relaxed) || !self.take_renewal() {
+            return None;
+        }
+        let (sender, reply) = oneshot::channel();
+        self.state.lock().reply = Some(reply);
+        Some((self.renew(millis(self.writer.lease)), Some(sender)))
     }
 }
 

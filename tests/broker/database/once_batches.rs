@@ -88,6 +88,27 @@ async fn check_locked_claim<DB: Db>(store: Store<DB>) {
 }
 
 #[tokio::test]
+async fn renewals_skip_a_locked_claim() {
+    let (site, jobs) =
+        (Site::new(Store::<Postgres>::shared().await).await, Vec::from_iter((0..8).map(plain)));
+    let once = Once::new(site.pool.clone()).lease(Duration::from_secs(3));
+    let mut worker = Remote::start(&site.backend, |it| it.layer(once).layer(site.tracker.clone())).await;
+    site.backend.publish_many(&jobs).await;
+    let (_runs, mut open) = (worker.take::<8>().await, site.pool.begin().await.unwrap());
+    let lock = format!("select name from queuey_once where job_id = '{}' for update", jobs[0].job_id);
+    Postgres::run(&mut open, &lock).await.unwrap();
+    let waits = "pg_stat_activity where datname = current_database() and wait_event = 'transactionid'";
+    for _ in 0..2 {
+        let latest = site.sql("select max(expires_at)::text from queuey_once").await.remove(0);
+        eventually("the other claims are renewed", async || {
+            assert_eq!(site.count(waits).await, 0);
+            site.count(&format!("queuey_once where expires_at > {latest}")).await == 7
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
 async fn a_claim_that_the_database_refuses_fails_alone() {
     let (store, backend, jobs) =
         (Store::<Postgres>::shared().await, memory().await, Vec::from_iter((0..12).map(envelope)));
