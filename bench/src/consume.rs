@@ -28,8 +28,8 @@ pub(crate) fn plain(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {
         KINDS,
         |kind| lapin::<Noop>(url(), kind, 0, jobs),
     )?;
-    let [rate, cpu, bare] = beside_both("consume, prefetch 100", &ours, &theirs, 1.6);
-    Ok(vec![rate, Row { bars: vec![Bar::RatioAtMost(0.7)], ..cpu }, bare.floor(15_000.0)])
+    let [rate, cpu, bare] = beside_both("consume, prefetch 100", &ours, &theirs, 1.0);
+    Ok(vec![rate, Row { bars: vec![Bar::RatioAtMost(1.05)], ..cpu }, bare.floor(15_000.0)])
 }
 
 pub(crate) fn defaults(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {

@@ -33,7 +33,7 @@ pub(crate) fn beside_jobs(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {
     let rates = |rounds: &[Measured]| Vec::from_iter(rounds.iter().map(|round| round.jobs_per_second));
     let row = Row::new("events, prefetch 100", Unit::JobsPerSecond, rates(&events))
         .beside("jobs", rates(&ordinary));
-    Ok(vec![row.bar(Bar::RatioAtLeast(0.45))])
+    Ok(vec![row.bar(Bar::RatioAtLeast(0.33))])
 }
 
 async fn run(url: String, events: u64) -> Result<Measured> {

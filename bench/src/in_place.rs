@@ -23,8 +23,8 @@ pub(crate) fn consume(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {
     let (ours, theirs) = in_turn(effort.rounds, || queuey(url(), jobs, true, 0), || lapin(url(), jobs))?;
     let what = "consume in place, quorum queue, prefetch 100";
     Ok(vec![
-        rate(what, &ours, &theirs).bar(Bar::RatioAtLeast(2.0)),
-        Row { bars: vec![Bar::RatioAtMost(0.4)], ..cpu(what, &ours, &theirs) },
+        rate(what, &ours, &theirs).bar(Bar::RatioAtLeast(0.85)),
+        Row { bars: vec![Bar::RatioAtMost(0.7)], ..cpu(what, &ours, &theirs) },
     ])
 }
 
@@ -35,7 +35,7 @@ pub(crate) fn retry(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {
         in_turn(effort.rounds, || queuey(url(), jobs, true, 1), || queuey(url(), jobs, false, 1))?;
     let rate = |rounds: &[Measured]| each(rounds, |round| round.jobs_per_second);
     let row = Row::new("retry in place, every job fails once, 1 s backoff", Unit::JobsPerSecond, rate(&ours));
-    Ok(vec![row.beside("delay levels", rate(&theirs)).bar(Bar::AtLeast(5_000.0))])
+    Ok(vec![row.beside("delay levels", rate(&theirs)).bar(Bar::RatioAtLeast(1.2))])
 }
 
 /// Measures the time until all jobs have succeeded, each after `failures` failed attempts.

@@ -42,6 +42,7 @@ pub(crate) enum Unit {
 pub(crate) enum Bar {
     RatioAtLeast(f64),
     RatioAtMost(f64),
+    #[cfg_attr(not(feature = "outbox"), allow(dead_code, reason = "only the relay has such a bar"))]
     AtLeast(f64),
     AtMost(f64),
 }

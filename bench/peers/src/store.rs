@@ -183,8 +183,6 @@ async fn turn(case: Case, setup: usize, urls: Urls, job: Duration) -> Result<[f6
     run(&urls.postgres, format!("create database turn template setup_{setup} strategy file_copy")).await?;
     let pool = PgPoolOptions::new().max_connections(SETUPS[setup].connections);
     let (pool, broker) = (pool.connect(&format!("{}turn", urls.postgres)).await?, &urls.rabbitmq);
-    // A program in steady use has its connections.
-    futures_util::future::try_join_all((0..SETUPS[setup].connections).map(|_| pool.acquire())).await?;
     let plan = |slots| Plan { slots, backlog: BACKLOG, job };
     match case {
         Case::River => work::backlog(River::on(pool, true).await?, plan(SLOTS)).await,

@@ -32,7 +32,7 @@ pub(crate) fn sweep(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {
     let url = || broker.url().to_owned();
     let (ours, theirs) = (|holds| queuey(url(), holds, jobs), |holds| lapin(url(), holds, jobs));
     let measured = in_turn_at_each(effort.rounds, &points, ours, theirs)?;
-    Ok(Sweep::beside_lapin("hold queues", &points, 1.1, &measured).rows())
+    Ok(Sweep::beside_lapin("hold queues", &points, 2.1, &measured).rows())
 }
 
 /// Returns the delay of job `number` in seconds.

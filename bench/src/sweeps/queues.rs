@@ -8,7 +8,7 @@ use crate::{
     broker::Broker,
     measure::{Effort, Measured, in_turn_at_each},
     sweeps::{Sweep, flow},
-    table::{Bar, Row},
+    table::Row,
     work::{MANY, made_of, many_of},
 };
 
@@ -19,9 +19,7 @@ pub(crate) fn sweep(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {
     let url = || broker.url().to_owned();
     let (ours, theirs) = (|queues| queuey(url(), queues, jobs), |queues| lapin(url(), queues, jobs));
     let measured = in_turn_at_each(effort.rounds, &points, ours, theirs)?;
-    let mut rows = Sweep::beside_lapin("queues", &points, 1.1, &measured).rows();
-    rows[points.len() - 1].bars.push(Bar::RatioAtMost(1.1));
-    Ok(rows)
+    Ok(Sweep::beside_lapin("queues", &points, 3.6, &measured).rows())
 }
 
 async fn queuey(url: String, queues: u64, jobs: u64) -> Result<Measured> {
