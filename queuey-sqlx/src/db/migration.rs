@@ -209,7 +209,8 @@ pub(crate) async fn probe<DB: Database>(connection: &mut DB::Connection) -> Resu
 }
 
 pub(crate) fn lacks_column(error: &sqlx::Error, column: &str) -> bool {
-    has_code(error, &["42703", "42S22", "1"]) && has_text(error, column)
+    // SQLite has the code 17 if another connection has changed any table since the statement was prepared.
+    has_code(error, &["42703", "42S22", "1", "17"]) && has_text(error, column)
 }
 
 async fn is_updated<DB: Database>(pool: &Pool<DB>, table: Table) -> Result<bool> {
