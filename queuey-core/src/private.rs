@@ -33,6 +33,7 @@ pub use crate::{
     job::{
         Job, JobRegistration, Question,
         binding::{Binding, Event, ExchangeKind},
+        concurrency::Concurrency,
         on_queue::{OnQueue, on_queue},
         queues_of,
         unraw::Unraw,
@@ -73,9 +74,9 @@ pub fn schedules<const COUNT: usize>(schedules: [Schedule; COUNT]) -> Vec<Schedu
     schedules.into()
 }
 
-/// A type that the field in `key` or `rate_by` can have.
+/// A type that the field in `key`, `rate_by` or `concurrency_by` can have.
 #[diagnostic::on_unimplemented(
-    message = "the field in `key` or `rate_by` has the type `{Self}`, which lacks `Display`",
+    message = "the field of a key has the type `{Self}`, which lacks `Display`",
     label = "expected a field such as a `String`, a number or a `Uuid`",
     note = "for an optional or compound key, give the field a type of your own that implements `Display`"
 )]

@@ -52,6 +52,8 @@
 //!    settles the delivery only after that call has succeeded, so a status never misses an end.
 //! 4. Implement [`HandlerArg`] for a type through which handlers report their progress.
 //! 5. Check with [`is_name_of`] that a stored status has the job type that its reader expects.
+//! 6. Start a job with a [`key_limit`](Tracking::key_limit) only while its key has room. Otherwise store its envelope,
+//!    return [`held`], and publish the job when a run of the key has ended. A relay may hold such jobs in advance.
 //!
 //! # Operators
 //!
@@ -74,15 +76,16 @@ pub use crate::{
     clock::{now_ms, paused_now_ms},
     envelope::{
         attempt_errors::push_error,
+        key_limit::KeyLimit,
         tags::{Cancellation, key_of_tag, remove_tags},
         tracked::mark_tracked,
     },
     handler::{
         extract::{HandlerArg, Source, States},
-        job_error::{CancelledWith, cancelled, requeue_after},
+        job_error::{CancelledWith, cancelled, held, requeue_after},
         layer::StoreLayer,
         required_layers::LayerRequirement,
-        tracking::{TRACKER_SUFFIX, Tracking},
+        tracking::{ProblemReporter, TRACKER_SUFFIX, Tracking},
     },
     job::{is_name_of, payload::read_payload},
     monitoring::health::{CheckReporter, HealthCheck},

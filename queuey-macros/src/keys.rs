@@ -387,10 +387,12 @@ fn owning_attribute(word: &str) -> Option<&'static str> {
             "`retry(…)`"
         }
         "timeout" => "`#[job(…)]` or `#[handler(…)]`",
-        "concurrency" => "`#[handler(…)]` or `#[queue(…)]`",
+        "concurrency" => "`#[job(…)]`, `#[handler(…)]` or `#[queue(…)]`",
         "batch" | "within" => "`#[handler(…)]`",
         "queue" | "alias" | "expires_after" | "overlap" | "every" | "cron" | "zone" | "missed"
-        | "catch_up" | "schedule" | "rate_by" | "on" | "tracked" => "`#[job(…)]`",
+        | "catch_up" | "schedule" | "rate_by" | "concurrency_by" | "concurrency_group" | "on" | "tracked" => {
+            "`#[job(…)]`"
+        }
         "exchange" => "`#[job(on(…))]` or `#[event(…)]`",
         "declare" => "`#[job(on(…))]`",
         "allow_no_subscriber" => "`#[event(…)]`",

@@ -170,6 +170,9 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 /// | `max_deferrals = 10` | the queue's | maximum deferrals before the job is dead-lettered |
 /// | `rate = "10/m"` | no limit | limit on starts of this job type, over all workers |
 /// | `rate_by = customer` | none | field with `Display`; `rate` applies to each of its values |
+/// | `concurrency = 2` | no limit | jobs of this type that run at once over all workers, 1 to 10000; implies `tracked` |
+/// | `concurrency_by = customer` | none | field with `Display`; `concurrency` applies to each of its values |
+/// | `concurrency_group = "account"` | the job's name | job types with the same group share their keys |
 /// | `key = customer` | none | field with `Display`; jobs with equal keys run in order on a queue with `shards` |
 /// | `answer = Quote` | none | type that the handler returns to `Producer::ask` |
 /// | `tracked` | off | store each job's status, with `queuey_sqlx::Tracker` |

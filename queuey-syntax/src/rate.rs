@@ -2,6 +2,9 @@
 
 use std::num::NonZeroU32;
 
+/// Largest limit on the jobs of one key that run at once. One row of the database lists them all.
+pub const MAX_CONCURRENCY: u32 = 10_000;
+
 /// Units with their lengths in seconds, longest first. The first name of a length is the usual one.
 const UNITS: [(&str, u64); 5] = [("d", 86_400), ("h", 3_600), ("m", 60), ("min", 60), ("s", 1)];
 

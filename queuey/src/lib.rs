@@ -39,7 +39,7 @@
 //!
 //! | topic | items |
 //! |---|---|
-//! | Queues | [`Queues`](macro@Queues), [`QueueSet`], [`QueueConfig`], [`QueueKind`], [`QueueName`], [`QueueSets`], [`Prefetch`], [`Rate`], [`RateOver`], [`OnRetry`], [`DEFAULT_MAX_PRIORITY`] |
+//! | Queues | [`Queues`](macro@Queues), [`QueueSet`], [`QueueConfig`], [`QueueKind`], [`QueueName`], [`QueueSets`], [`Prefetch`], [`Rate`], [`RateOver`], [`Concurrency`], [`OnRetry`], [`DEFAULT_MAX_PRIORITY`] |
 //! | Jobs | [`Job`](macro@Job), [`OnQueue`], [`SameSet`] |
 //! | Enqueueing | [`Producer`], [`EnqueueOptions`], [`NewJob`], [`Batch`], [`MAX_DELAY`] |
 //! | Handlers | [`handler`](macro@handler), [`JobResult`], [`JobError`], [`JobContext`], [`State`], [`Fatal`], [`Cancelled`], [`JobErrorKind`], [`JobHandler`], [`FnHandler`] |
@@ -93,14 +93,14 @@ pub mod testing;
 pub use queuey_core::__private;
 pub use queuey_core::{
     AckKind, AttemptError, Backend, BackendProbe, Backoff, Batch, BatchHandler, BatchResult, Body, BoxError,
-    BoxFuture, BuildError, Cancelled, Chain, Check, CheckState, Counts, DEFAULT_MAX_PRIORITY, DeadLetter,
-    DeadLetterCause, DeadLetterHook, Delivery, DeliveryStream, EnqueueOptions, Envelope, EnvelopeError,
-    Error, Fatal, FnBatchHandler, FnDeadLetterHook, FnHandler, Health, Jitter, Job, JobBatch, JobContext,
-    JobError, JobErrorKind, JobHandler, JobResult, Layer, MAX_DELAY, Malformed, MemoryBackend, NewJob, Next,
-    NextJob, OnQueue, OnRetry, Origin, Pause, Place, Prefetch, Producer, Question, QueueConfig, QueueKind,
-    QueueName, QueueSet, QueueSets, Rate, RateOver, Reconnecting, Result, RetryDecision, RetryPolicy,
-    RunReport, SameSet, SettleError, Settlement, Settling, State, Stats, TraceContext, Unanswered, Worker,
-    WorkerBuilder, WorkerHandle, WorkerHealth,
+    BoxFuture, BuildError, Cancelled, Chain, Check, CheckState, Concurrency, Counts, DEFAULT_MAX_PRIORITY,
+    DeadLetter, DeadLetterCause, DeadLetterHook, Delivery, DeliveryStream, EnqueueOptions, Envelope,
+    EnvelopeError, Error, Fatal, FnBatchHandler, FnDeadLetterHook, FnHandler, Health, Jitter, Job, JobBatch,
+    JobContext, JobError, JobErrorKind, JobHandler, JobResult, Layer, MAX_DELAY, Malformed, MemoryBackend,
+    NewJob, Next, NextJob, OnQueue, OnRetry, Origin, Pause, Place, Prefetch, Producer, Question, QueueConfig,
+    QueueKind, QueueName, QueueSet, QueueSets, Rate, RateOver, Reconnecting, Result, RetryDecision,
+    RetryPolicy, RunReport, SameSet, SettleError, Settlement, Settling, State, Stats, TraceContext,
+    Unanswered, Worker, WorkerBuilder, WorkerHandle, WorkerHealth,
     backend::{Continuation, Inbox, ShardTransport},
     cancel, control, events,
     events::{Event, Source},

@@ -260,7 +260,7 @@ fn describe_breaks(breaks: &[Break]) -> String {
     let mut names: Vec<&str> = breaks.iter().map(|found| &*found.name).collect();
     names.dedup();
     format!(
-        "this release would harm the waiting jobs of an earlier release:{lines}\nOnce no such job waits, also as a retry, a dead letter or a row of the outbox, run this test with `{VARIABLE}=accept:{}`.",
+        "this release would harm the waiting jobs of an earlier release:{lines}\nOnce no such job waits, also as a retry, a dead letter, a held job or another row of the outbox, run this test with `{VARIABLE}=accept:{}`.",
         names.join(",")
     )
 }

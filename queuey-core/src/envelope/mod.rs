@@ -17,6 +17,7 @@ pub(crate) mod event;
 mod order_key;
 mod link;
 pub(crate) mod tracked;
+pub(crate) mod key_limit;
 pub(crate) mod tags;
 pub(crate) mod attempt_errors;
 
@@ -81,6 +82,8 @@ pub struct Envelope {
     pub(crate) link: Option<Link>,
     /// True if the job's status is stored. Its field is in `unknown`.
     is_tracked: bool,
+    /// True if the job has a [`key_limit`](Self::key_limit). Its field is in `unknown`.
+    is_limited: bool,
     /// Fields that this version doesn't know, in their original order.
     unknown: Vec<(String, Box<RawValue>)>,
 }
@@ -128,9 +131,7 @@ impl Envelope {
         }
         let mut envelope = Self::raw(J::NAME, queue.name(), round_trip::serialize(job)?);
         envelope.set_order_key_of(job)?;
-        if J::IS_TRACKED {
-            tracked::mark_tracked(&mut envelope);
-        }
+        envelope.set_marks_of(job);
         Ok(envelope)
     }
 
@@ -154,6 +155,7 @@ impl Envelope {
             payload,
             link: None,
             is_tracked: false,
+            is_limited: false,
             unknown: Vec::new(),
         }
     }

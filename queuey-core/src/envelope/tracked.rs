@@ -28,6 +28,7 @@ impl Envelope {
         if self.job_type.starts_with(PREFIX) && self.field(FIELD) == Some(true) {
             self.job_type.drain(..PREFIX.len());
             self.is_tracked = true;
+            self.read_key_limit();
         }
     }
 }

@@ -22,10 +22,13 @@ impl Serialize for Envelope {
         let mut map = serializer.serialize_map(None)?;
         map.serialize_entry("job_id", &self.job_id)?;
         let (name, mark) = (&self.job_type, if self.is_tracked { super::tracked::PREFIX } else { "" });
+        let limit = self.limit_prefix();
         match self.link {
             None if mark.is_empty() => map.serialize_entry("job_type", name)?,
-            None => map.serialize_entry("job_type", &format_args!("{mark}{name}"))?,
-            Some(link) => map.serialize_entry("job_type", &format_args!("{}:{mark}{name}", link.field()))?,
+            None => map.serialize_entry("job_type", &format_args!("{mark}{limit}{name}"))?,
+            Some(link) => {
+                map.serialize_entry("job_type", &format_args!("{}:{mark}{limit}{name}", link.field()))?;
+            }
         }
         map.serialize_entry("queue", &self.queue)?;
         map.serialize_entry("attempt", &self.attempt)?;
@@ -162,6 +165,7 @@ impl PartialEnvelope {
             payload: self.payload.ok_or_else(|| E::missing_field("payload"))?,
             link: None,
             is_tracked: false,
+            is_limited: false,
             unknown: self.unknown,
         };
         envelope.read_link();

@@ -359,6 +359,14 @@ pub enum BuildError {
         /// The problem and its fix.
         why: String,
     },
+    /// The [`Concurrency`](crate::Concurrency) of a job conflicts with its handler or with another job.
+    #[error("the concurrency of job `{job}` can't be used: {why}")]
+    InvalidConcurrency {
+        /// The job's name.
+        job: &'static str,
+        /// The problem and its fix.
+        why: String,
+    },
     /// The schedule of a recurring job is invalid, or this worker can't run it.
     #[error("the schedule of job `{job}` ({place}) can't be used: {why}")]
     Schedule {

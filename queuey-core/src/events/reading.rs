@@ -96,9 +96,7 @@ impl JobReaders {
                     read_payload(payload.get()).map_err(|error| describe_mismatch(J::NAME, &error))?;
                 let mut envelope = Envelope::raw(J::NAME, J::queue_of(&job).name(), payload);
                 envelope.set_order_key_of(&job).map_err(|error| error.to_string())?;
-                if J::IS_TRACKED {
-                    crate::envelope::tracked::mark_tracked(&mut envelope);
-                }
+                envelope.set_marks_of(&job);
                 Ok(Decoded(envelope, J::job_event_id(&job)))
             },
             arguments: |arguments| {

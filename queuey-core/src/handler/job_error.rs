@@ -232,6 +232,11 @@ impl JobError {
         found?.downcast_ref().copied()
     }
 
+    /// Returns `true` for an error from [`held`].
+    pub(crate) fn is_held(&self) -> bool {
+        self.kind == JobErrorKind::Requeue && self.source().is_some_and(|source| source.is::<Held>())
+    }
+
     /// Returns the underlying error. `None` for [`deferred`](Self::deferred) and [`requeue`](Self::requeue).
     pub fn source(&self) -> Option<&(dyn StdError + 'static)> {
         self.source.as_deref().map(|error| error as &(dyn StdError + 'static))
@@ -277,6 +282,12 @@ pub fn requeue_after(pause: Duration) -> JobError {
 /// Ends a job that a layer has found cancelled. The worker discards it with the outcome `cancelled`.
 pub fn cancelled(with: CancelledWith) -> JobError {
     JobError::with_source(JobErrorKind::Discard, with)
+}
+
+/// Ends a delivery whose job a layer has stored, and is going to publish again. The worker acknowledges the delivery
+/// with the outcome `requeued`, and outer layers see a requeue.
+pub fn held() -> JobError {
+    JobError::with_source(JobErrorKind::Requeue, Held)
 }
 
 /// The jobs that share a [cancellation](cancelled).
@@ -394,6 +405,10 @@ impl StdError for SharedSource {
 #[derive(Debug, thiserror::Error)]
 #[error("a layer can't run the job yet")]
 struct RequeuePause(Duration);
+
+#[derive(Debug, thiserror::Error)]
+#[error("its key is at its concurrency, so it is held in the database")]
+pub(crate) struct Held;
 
 /// A handler panicked with this message.
 #[derive(Debug, thiserror::Error)]

@@ -3,7 +3,7 @@
 use std::{
     any::Any,
     sync::{
-        Arc, OnceLock,
+        Arc, OnceLock, Weak,
         atomic::{AtomicBool, Ordering::Relaxed},
     },
     time::{Duration, SystemTime},
@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use serde_json::value::RawValue;
 use tokio::time::Instant;
 
-use crate::{Check, CheckState, clock};
+use crate::{Check, CheckState, Envelope, clock, envelope::key_limit::KeyLimit};
 
 /// End of the [name](crate::Layer::layer_name) of each layer that records tracked jobs.
 pub const TRACKER_SUFFIX: &str = "::Tracker";
@@ -24,33 +24,47 @@ const PROBLEM_LIFETIME: Duration = Duration::from_secs(15);
 /// An answer, or the description of a value that JSON would change.
 pub(crate) type Answer = Result<Box<RawValue>, String>;
 
+/// Function that returns the limit of a payload, or `None` if its job type has no limit.
+pub(crate) type ReadKeyLimit = fn(&RawValue) -> Option<KeyLimit>;
+
+/// The name, the aliases and the limit of a handler's job type.
+type HandledType = (&'static str, &'static [&'static str], ReadKeyLimit);
+
 /// State that lasts from the start of a tracked job to its settlement.
 pub struct Tracking {
     run: OnceLock<Arc<dyn Any + Send + Sync>>,
     pub(crate) answer: Mutex<Option<Answer>>,
     pub(crate) is_superseded: AtomicBool,
     health: Arc<TrackerHealth>,
-    /// Name and aliases of the handler's job type. `None` if the job has no handler.
-    names: Option<(&'static str, &'static [&'static str])>,
+    /// `None` if the job has no handler.
+    job_type: Option<HandledType>,
 }
 
 impl Tracking {
-    pub(crate) fn new(
-        health: &Arc<TrackerHealth>,
-        names: Option<(&'static str, &'static [&'static str])>,
-    ) -> Arc<Self> {
+    pub(crate) fn new(health: &Arc<TrackerHealth>, job_type: Option<HandledType>) -> Arc<Self> {
         Arc::new(Tracking {
             run: OnceLock::new(),
             answer: Mutex::default(),
             is_superseded: AtomicBool::new(false),
             health: health.clone(),
-            names,
+            job_type,
         })
     }
 
     /// Returns the name and the aliases of the job's type, or nothing if this worker has no handler for it.
     pub fn job_names(&self) -> impl Iterator<Item = &'static str> + use<> {
-        self.names.into_iter().flat_map(|(name, aliases)| [name].into_iter().chain(aliases.iter().copied()))
+        self.job_type
+            .into_iter()
+            .flat_map(|(name, aliases, _)| [name].into_iter().chain(aliases.iter().copied()))
+    }
+
+    /// Returns the limit that applies to the job, if any: that of its type in this worker, or otherwise that of its enqueue.
+    pub fn key_limit(&self, job: &Envelope) -> Option<KeyLimit> {
+        let enqueued = job.key_limit();
+        let Some(mut own) = self.job_type.and_then(|(.., read)| read(&job.payload)) else { return enqueued };
+        own.is_admitted =
+            enqueued.is_some_and(|it| it.is_admitted && (&it.group, &it.key) == (&own.group, &own.key));
+        Some(own)
     }
 
     /// Keeps the tracker's record of this run until the delivery is settled, lost or aborted.
@@ -78,6 +92,31 @@ impl Tracking {
     pub fn report(&self, problem: String) {
         self.health.report(problem);
     }
+
+    /// Returns the access to the worker's health for a task that outlasts this delivery.
+    pub fn reporter(&self) -> ProblemReporter {
+        ProblemReporter(Arc::downgrade(&self.health))
+    }
+}
+
+/// Shows a lasting problem of a tracker in the health of a worker.
+#[derive(Debug, Clone)]
+pub struct ProblemReporter(Weak<TrackerHealth>);
+
+impl ProblemReporter {
+    /// Sets the problem, or ends it with `None`. Returns `true` if a problem has begun.
+    pub fn set(&self, problem: Option<String>) -> bool {
+        let Some(health) = self.0.upgrade() else { return false };
+        let mut lasting = health.lasting.lock();
+        let since = lasting.take().map(|(since, _)| since);
+        *lasting = problem.map(|problem| (since.unwrap_or_else(clock::now), problem));
+        since.is_none() && lasting.is_some()
+    }
+
+    /// Returns `true` if the worker is gone.
+    pub fn is_closed(&self) -> bool {
+        self.0.strong_count() == 0
+    }
 }
 
 impl std::fmt::Debug for Tracking {
@@ -86,14 +125,19 @@ impl std::fmt::Debug for Tracking {
     }
 }
 
-/// The latest reason for which a worker can't record jobs, with the times of its first and its last report.
+/// The problems of a worker's tracker.
 #[derive(Default)]
-pub(crate) struct TrackerHealth(Mutex<Option<(SystemTime, Instant, String)>>);
+pub(crate) struct TrackerHealth {
+    /// The latest reason for which the worker can't record jobs, with the times of its first and its last report.
+    latest: Mutex<Option<(SystemTime, Instant, String)>>,
+    /// The problem of a [`ProblemReporter`], with the time of its first report.
+    lasting: Mutex<Option<(SystemTime, String)>>,
+}
 
 impl TrackerHealth {
     /// Returns `true` if the problem is the first of an outage.
     pub(crate) fn report(&self, problem: String) -> bool {
-        let mut latest = self.0.lock();
+        let mut latest = self.latest.lock();
         let since =
             latest.take().filter(|(_, at, _)| at.elapsed() < PROBLEM_LIFETIME).map(|(since, ..)| since);
         *latest = Some((since.unwrap_or_else(clock::now), Instant::now(), problem));
@@ -101,13 +145,14 @@ impl TrackerHealth {
     }
 
     pub(crate) fn clear(&self) {
-        *self.0.lock() = None;
+        *self.latest.lock() = None;
     }
 
     /// Returns the degraded check, or `None` without a recent problem.
     pub(crate) fn check(&self) -> Option<Check> {
-        let (since, _, detail) =
-            self.0.lock().clone().filter(|(_, at, _)| at.elapsed() < PROBLEM_LIFETIME)?;
+        let latest = self.latest.lock().clone().filter(|(_, at, _)| at.elapsed() < PROBLEM_LIFETIME);
+        let (since, detail) =
+            latest.map(|(since, _, detail)| (since, detail)).or_else(|| self.lasting.lock().clone())?;
         Some(Check { name: "tracker".to_owned(), state: CheckState::Degraded, since: Some(since), detail })
     }
 }

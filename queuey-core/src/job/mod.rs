@@ -10,9 +10,11 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{Place, QueueConfig, QueueSet, Rate, RetryPolicy};
 use binding::Binding;
+use concurrency::Concurrency;
 
 pub(crate) mod arguments;
 pub(crate) mod binding;
+pub(crate) mod concurrency;
 pub(crate) mod payload;
 #[cfg(feature = "contract")]
 pub(crate) mod payload_type;
@@ -108,6 +110,10 @@ pub trait Job: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// Default: `false`.
     const IS_TRACKED: bool = false;
 
+    /// The limit on the jobs of this type that run at once, over all workers. Such a job is tracked, whatever
+    /// [`IS_TRACKED`](Self::IS_TRACKED) says. Default: `None`, no limit.
+    const JOB_CONCURRENCY: Option<Concurrency> = None;
+
     /// The events of other services that become this job. Their body is its JSON. Default: none.
     const BINDINGS: &'static [Binding] = &[];
 
@@ -156,6 +162,13 @@ pub trait Job: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// Returns the key under which a job counts towards [`job_rate`](Self::job_rate), such as its customer.
     /// Default: `None`. All jobs without a key share one limit.
     fn job_rate_key(job: &Self) -> Option<String> {
+        let _ = job;
+        None
+    }
+
+    /// Returns the key under which a job counts towards a [`JOB_CONCURRENCY`](Self::JOB_CONCURRENCY) that applies
+    /// [by key](Concurrency::by_key). Default: `None`. All jobs without a key share one limit.
+    fn job_concurrency_key(job: &Self) -> Option<String> {
         let _ = job;
         None
     }

@@ -52,6 +52,7 @@ impl<J: Job> Job for OnQueue<J> {
     const OTHER_QUEUES: &'static [J::Queue] = J::OTHER_QUEUES;
     const HAS_ORDER_KEY: bool = J::HAS_ORDER_KEY;
     const IS_TRACKED: bool = J::IS_TRACKED;
+    const JOB_CONCURRENCY: Option<super::Concurrency> = J::JOB_CONCURRENCY;
     const BINDINGS: &'static [super::Binding] = J::BINDINGS;
 
     fn job_event_id(job: &Self) -> Option<String> {
@@ -84,6 +85,10 @@ impl<J: Job> Job for OnQueue<J> {
 
     fn job_rate_key(job: &Self) -> Option<String> {
         J::job_rate_key(job)
+    }
+
+    fn job_concurrency_key(job: &Self) -> Option<String> {
+        J::job_concurrency_key(job)
     }
 
     fn order_key(job: &Self) -> Option<String> {

@@ -66,6 +66,13 @@ pub trait OutboxTables: Send + Sync + 'static {
         let _ = member;
         Box::pin(async { Ok(false) })
     }
+
+    /// Sets the own limit of a key from a survey. Zero pauses the key, and `None` restores the limit of its jobs. Returns
+    /// `false` if the key no longer has jobs or an own limit.
+    fn set_concurrency<'a>(&'a self, key: &'a LimitedKey, limit: Option<u32>) -> TablesReply<'a, bool> {
+        let _ = (key, limit);
+        Box::pin(async { Ok(false) })
+    }
 }
 
 /// The state of an outbox.
@@ -78,6 +85,37 @@ pub struct OutboxSurvey {
     pub needs_migration: bool,
     /// True if the relays of several virtual hosts take the same rows.
     pub is_contested: bool,
+    /// The keys that hold the most jobs, the fullest first, and the keys that have their own limit.
+    pub keys: Vec<LimitedKey>,
+}
+
+impl OutboxSurvey {
+    /// Maximum number of the [`keys`](Self::keys) of each kind.
+    pub const MAX_KEYS: usize = 1_000;
+}
+
+/// A key of the jobs with a [`Concurrency`](crate::Concurrency).
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LimitedKey {
+    /// Id of the key's row.
+    pub id: String,
+    /// Scope of the key. Empty if it has none.
+    pub scope: String,
+    /// The prefix that the queues of the key's set share. Empty if they share none.
+    pub set: String,
+    /// The concurrency group, or otherwise the name of the job type.
+    pub group: String,
+    /// The key, which is empty if all jobs share the limit. A long key ends with a hash.
+    pub key: String,
+    /// Number of jobs that may run at once. Zero if the key is paused.
+    pub limit: u32,
+    /// True if that limit replaces the one of the job type.
+    pub has_own_limit: bool,
+    /// Number of jobs that run.
+    pub running: u64,
+    /// Number of jobs that wait for a place.
+    pub held: u64,
 }
 
 /// The numbers of rows of one queue.
@@ -94,6 +132,8 @@ pub struct QueueRows {
     pub late: u64,
     /// Rows that are due later.
     pub delayed: u64,
+    /// Rows that wait for a place of their key.
+    pub held: u64,
     /// Rows that wait for an operator.
     pub set_aside: u64,
     /// Time for which the oldest waiting row has been due.
@@ -108,7 +148,7 @@ impl QueueRows {
 
     /// Returns the number of all rows.
     pub fn total(&self) -> u64 {
-        self.waiting + self.delayed + self.set_aside
+        self.waiting + self.delayed + self.held + self.set_aside
     }
 }
 
@@ -123,6 +163,8 @@ pub enum RowState {
     Delayed,
     /// Relays no longer try the row, after repeated permanent failures.
     SetAside,
+    /// The row waits for a place of its key.
+    Held,
 }
 
 /// Selects rows. The default selects all.
@@ -153,7 +195,7 @@ pub struct StoredRow {
     pub scope: String,
     /// State of the row.
     pub state: RowState,
-    /// Time of the next try by the database's clock. `None` if the row is set aside.
+    /// Time of the next try by the database's clock. `None` if the row is set aside or held.
     pub due: Option<SystemTime>,
     /// Number of permanent failures.
     pub tries: u64,

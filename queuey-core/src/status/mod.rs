@@ -75,6 +75,8 @@ pub enum JobState {
     Overdue,
     /// An earlier job of the job's chain is a dead letter. The job follows only after a replay.
     Blocked,
+    /// The job waits for a place, because its key is at its [concurrency](crate::Concurrency).
+    Held,
 }
 
 impl JobState {
@@ -86,6 +88,7 @@ impl JobState {
         Self::Interrupted,
         Self::Overdue,
         Self::Blocked,
+        Self::Held,
         Self::Succeeded,
         Self::Dead,
         Self::Discarded,
@@ -105,6 +108,7 @@ impl JobState {
             Self::Interrupted => "interrupted",
             Self::Overdue => "overdue",
             Self::Blocked => "blocked",
+            Self::Held => "held",
         }
     }
 

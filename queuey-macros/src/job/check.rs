@@ -24,6 +24,7 @@ impl Job<'_> {
         if self.rate.is_absent() && !self.unknown.may_be_misspelled("rate") {
             errors.push_if(self.rate_by.span_if(|_| true), "`rate_by` needs a rate: add `rate = \"10/m\"`");
         }
+        self.check_concurrency(errors);
         self.check_bindings(errors);
         self.schedules.iter().for_each(|schedule| schedule.check(errors));
         if let Some(retry) = self.retry.given() {
@@ -46,6 +47,33 @@ impl Job<'_> {
             errors.push_spanned(
                 params,
                 "a job must have no generic parameters, because its name identifies exactly one type",
+            );
+        }
+    }
+
+    /// Reports the keys that need `concurrency`, and those that conflict with it.
+    fn check_concurrency(&self, errors: &mut Errors) {
+        self.check_field("concurrency_by", &self.concurrency_by, errors);
+        if self.concurrency.is_absent() {
+            let spans = [self.concurrency_by.key_span(), self.concurrency_group.key_span()];
+            let span =
+                spans.into_iter().flatten().next().filter(|_| !self.unknown.may_be_misspelled("concurrency"));
+            return errors.push_if(span, "this key needs a limit: add `concurrency = 2`");
+        }
+        errors.push_if(
+            self.key.key_span(),
+            "a job with `concurrency` has no order: leave out `key`, or `concurrency`, because an order key already \
+             runs one job at a time",
+        );
+        errors.push_if(
+            self.tracked.span_if(|is_tracked| !is_tracked),
+            "a job with `concurrency` is always tracked: leave out `tracked`",
+        );
+        if self.concurrency_group.is_absent() && !self.unknown.may_be_misspelled("concurrency_group") {
+            errors.push_if(
+                self.aliases.key_span(),
+                "the keys of `concurrency` are stored under the job's name, so a renamed job needs a fixed name for \
+                 them: add `concurrency_group = \"…\"`, with the name under which it first had its limit",
             );
         }
     }

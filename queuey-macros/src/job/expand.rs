@@ -77,7 +77,22 @@ impl Job<'_> {
     }
 
     fn is_tracked(&self) -> bool {
-        self.tracked.value() == Some(&true)
+        self.tracked.value() == Some(&true) || !self.concurrency.is_absent()
+    }
+
+    /// Generates the items of `Job` for `concurrency`, if the job has that key.
+    fn expand_concurrency(&self, rt: &RuntimePath) -> Option<TokenStream> {
+        let limit = self.concurrency.value()?;
+        let key = self.concurrency_by.given().map(|field| expand_key(field, rt));
+        let by_key = key.as_ref().map(|_| quote!(.by_key()));
+        let group = self.concurrency_group.value().map(|name| quote!(.group(#name)));
+        let key =
+            key.map(|key| quote!(fn job_concurrency_key(__job: &Self) -> #rt::Option<#rt::String> { #key }));
+        Some(quote! {
+            const JOB_CONCURRENCY: #rt::Option<#rt::Concurrency> =
+                #rt::Option::Some(#rt::Concurrency::of(#limit) #by_key #group);
+            #key
+        })
     }
 
     fn expand_name(&self, rt: &RuntimePath) -> TokenStream {
@@ -137,7 +152,7 @@ impl Job<'_> {
             .find_map(|on| on.id.given())
             .map(read)
             .map(|id| quote!(fn job_event_id(__job: &Self) -> #rt::Option<#rt::String> { #id }));
-        methods.chain(key).chain(rate_key).chain(event_id).collect()
+        methods.chain(key).chain(rate_key).chain(event_id).chain(self.expand_concurrency(rt)).collect()
     }
 
     /// Returns `errors` with an implementation of `Job`, so that the compiler reports no further error at

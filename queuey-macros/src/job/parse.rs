@@ -1,6 +1,7 @@
 //! Parsing of `#[job(…)]` attributes.
 
 use proc_macro2::{Span, TokenStream};
+use queuey_syntax::rate::MAX_CONCURRENCY;
 use syn::{DeriveInput, Member, Path};
 
 use super::{
@@ -31,6 +32,9 @@ pub(super) struct Job<'a> {
     pub(super) max_deferrals: Key<u32>,
     pub(super) rate: Key<String>,
     pub(super) rate_by: Key<Member>,
+    pub(super) concurrency: Key<u32>,
+    pub(super) concurrency_by: Key<Member>,
+    pub(super) concurrency_group: Key<String>,
     pub(super) key: Key<Member>,
     pub(super) bindings: Vec<Bindings>,
     pub(super) schedules: Vec<Schedule>,
@@ -54,6 +58,9 @@ impl<'a> Job<'a> {
             max_deferrals: keys.take("max_deferrals", |value| value.integer_in(0..=u32::MAX)),
             rate: keys.take("rate", |value| value.rate()),
             rate_by: keys.take("rate_by", |value| value.member()),
+            concurrency: keys.take("concurrency", |value| value.integer_in(1..=MAX_CONCURRENCY)),
+            concurrency_by: keys.take("concurrency_by", |value| value.member()),
+            concurrency_group: keys.take("concurrency_group", read_group),
             key: keys.take("key", |value| value.member()),
             bindings: keys.take_lists("on", "exchange = \"events\", key = \"user.created\"", Bindings::parse),
             schedules: keys.take_repeated(Schedule::parse),
@@ -61,6 +68,11 @@ impl<'a> Job<'a> {
             unknown: keys.finish(),
         }
     }
+}
+
+fn read_group(value: &Value<'_>) -> syn::Result<String> {
+    let is_name = |name: &String| !name.trim().is_empty() && !name.contains(char::is_control);
+    value.text("a name such as \"account\"", |name| Some(name).filter(is_name))
 }
 
 /// Reads one name or a list of names, each with its span.

@@ -20,6 +20,7 @@ use crate::{
 mod warnings;
 mod bounds;
 mod batches;
+mod concurrency;
 mod rates;
 mod prepare;
 mod sources;

@@ -11,6 +11,7 @@ use std::{
 use tokio::task::spawn_blocking;
 use tracing::warn;
 
+use crate::worker::builder::concurrency::check_concurrency;
 use crate::{
     Backend, BackendProbe, BoxFuture, BuildError, Error, Origin, QueueConfig, QueueSet, Result, RetryPolicy,
     control::control_name,
@@ -164,6 +165,7 @@ impl WorkerOptions {
             check_retry_delays(&queues, &registry, &mut errors);
             check_nonzero_limits(&registry, self.concurrency, self.job_timeout, &mut errors);
             check_batches(&queues, &registry, &mut errors);
+            check_concurrency(&registry, &mut errors);
             errors.extend(check_heartbeat_file(self.heartbeat_file.clone()).await);
             if !errors.is_empty() {
                 return Err(Error::Build(errors));

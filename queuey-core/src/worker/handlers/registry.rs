@@ -5,6 +5,9 @@ use std::{any::Any, collections::BTreeMap, iter, sync::Arc, time::Duration};
 use serde_json::value::RawValue;
 use tracing::warn;
 
+use crate::Concurrency;
+use crate::envelope::key_limit::KeyLimit;
+use crate::handler::tracking::ReadKeyLimit;
 use crate::{
     BoxFuture, BuildError, Job, JobBatch, JobContext, JobHandler, JobResult, Origin, QueueConfig, QueueSet,
     Rate, RetryPolicy,
@@ -43,6 +46,9 @@ pub(crate) struct RegisteredHandler {
     pub(crate) job_type: JobType,
     pub(crate) has_order_key: bool,
     pub(crate) is_tracked: bool,
+    /// The job type's limit over all workers, if it has one.
+    pub(crate) job_concurrency: Option<Concurrency>,
+    pub(crate) read_key_limit: ReadKeyLimit,
     pub(crate) bindings: &'static [Binding],
     pub(crate) readers: JobReaders,
     /// Retry policy, unless the handler returns one for an individual job.
@@ -167,7 +173,11 @@ impl RegisteredHandler {
             origin,
             job_type: JobType::of::<H::Job>(),
             has_order_key: H::Job::HAS_ORDER_KEY,
-            is_tracked: H::Job::IS_TRACKED,
+            is_tracked: H::Job::IS_TRACKED || H::Job::JOB_CONCURRENCY.is_some(),
+            job_concurrency: H::Job::JOB_CONCURRENCY,
+            read_key_limit: |payload| {
+                KeyLimit::of::<H::Job>(|| H::Job::job_concurrency_key(&read_payload(payload.get()).ok()?))
+            },
             bindings: H::Job::BINDINGS,
             readers: JobReaders::of::<H::Job>(),
             policy,

@@ -79,13 +79,16 @@ pub(super) async fn run_attempt(
     if !observer.context.shared.settings.layers.is_empty()
         && matches!(
             outcome,
-            Outcome::Succeeded | Outcome::Cancelled(_) | Outcome::Failed { kind: JobErrorKind::Discard, .. }
+            Outcome::Succeeded
+                | Outcome::Cancelled(_)
+                | Outcome::Held
+                | Outcome::Failed { kind: JobErrorKind::Discard, .. }
         )
     {
         observer.context.state.waits.record_progress();
     }
     let RunningAttempt { delivery, output, .. } = in_flight.attempt().take()?;
-    let outcome = output.filter(|_| outcome.failure().is_none()).map_or(outcome, Outcome::Produced);
+    let outcome = output.filter(|_| matches!(outcome, Outcome::Succeeded)).map_or(outcome, Outcome::Produced);
     Some(Attempt { delivery, outcome, own_policy })
 }
 
@@ -232,6 +235,7 @@ fn undecodable(error: &serde_json::Error) -> Outcome {
 fn outcome_of(result: JobResult) -> Outcome {
     match result {
         Ok(()) => Outcome::Succeeded,
+        Err(error) if error.is_held() => Outcome::Held,
         Err(error) => {
             if let Some(with) = error.cancellation() {
                 return Outcome::Cancelled(with);

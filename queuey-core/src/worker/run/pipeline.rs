@@ -128,6 +128,7 @@ impl Pipeline {
                     shared.cancelled_groups.add(attempt.delivery.envelope(), clock::now_ms());
                 }
             }
+            Outcome::Held => context.discard_outcome = JobOutcome::Requeued,
             _ => {}
         }
 

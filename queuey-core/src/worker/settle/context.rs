@@ -40,7 +40,7 @@ pub(crate) struct DeliveryContext<'a> {
     pub(crate) ran: Option<Duration>,
     /// Kind of failure, if the attempt failed.
     pub(crate) failure: Option<Failure>,
-    /// Outcome of a discard: `Cancelled` or `Expired` unless the job has discarded itself.
+    /// Outcome of a discard: `Cancelled`, `Expired` or, for a held job, `Requeued`, unless the job has discarded itself.
     pub(crate) discard_outcome: JobOutcome,
     /// True for a question that is skipped for lack of time. Its asker gets no reply, and times out.
     pub(crate) is_too_late: bool,
@@ -95,7 +95,10 @@ impl<'a> DeliveryContext<'a> {
             discard_outcome: JobOutcome::Discarded,
             is_too_late: false,
             tracking: is_tracked.then(|| {
-                Tracking::new(&shared.settings.tracker_health, registered.map(|it| (it.job, it.aliases)))
+                Tracking::new(
+                    &shared.settings.tracker_health,
+                    registered.map(|it| (it.job, it.aliases, it.read_key_limit)),
+                )
             }),
         }
     }

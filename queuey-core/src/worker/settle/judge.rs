@@ -5,7 +5,10 @@ use std::time::Duration;
 use crate::{
     DeadLetterCause, Envelope, JobErrorKind, RetryDecision, RetryPolicy, Settlement,
     duration::format_short,
-    handler::{context::RunOutput, job_error::CancelledWith},
+    handler::{
+        context::RunOutput,
+        job_error::{CancelledWith, Held},
+    },
     observe::Failure,
 };
 
@@ -25,6 +28,8 @@ pub(crate) enum Outcome {
     },
     /// A layer has found the job cancelled.
     Cancelled(CancelledWith),
+    /// A layer has stored the job for a later run.
+    Held,
     /// The payload can't be decoded as the job. `reason` may quote the payload, so only `location` is logged.
     Undecodable {
         reason: String,
@@ -36,7 +41,7 @@ impl Outcome {
     /// Returns the kind of failure, or `None` if the attempt succeeded.
     pub(crate) fn failure(&self) -> Option<Failure> {
         match self {
-            Outcome::Succeeded | Outcome::Produced(_) => None,
+            Outcome::Succeeded | Outcome::Produced(_) | Outcome::Held => None,
             Outcome::Failed { failure, .. } => Some(*failure),
             Outcome::Cancelled(_) => Some(Failure::Error),
             Outcome::Undecodable { .. } => Some(Failure::Decode),
@@ -90,6 +95,7 @@ pub(crate) fn judge<'a>(outcome: Outcome, case: impl FnOnce() -> Case<'a>) -> Ve
             return Verdict { settlement, reason: location };
         }
         Outcome::Cancelled(with) => return Verdict::discard(with.to_string()),
+        Outcome::Held => return Verdict::discard(Held.to_string()),
         Outcome::Failed { kind, reason, pause, .. } => (kind, reason, pause),
     };
     let case = &case();

@@ -243,7 +243,7 @@ pub(crate) async fn try_settle(
     if !is_recorded && !check_not_lost(context, &*delivery) {
         return None;
     }
-    log_verdict(context.job, &verdict);
+    log_verdict(context.job, &verdict, outcome);
     let mut settling = context.begin_settling(&*delivery, outcome, operation);
     if !context.shared.settings.layers.is_empty() || matches!(outcome, JobOutcome::Dead(_)) {
         let (Verdict { settlement, reason }, tracking) = (&verdict, context.tracking.as_deref());
@@ -263,7 +263,7 @@ pub(crate) async fn try_settle(
     }
     settling.finish(&settled);
     // The asker learns of a failure only after the settlement has made the failure final.
-    if let Some(reply) = reply.filter(|_| settled.is_ok() && !context.is_too_late) {
+    if let Some(reply) = reply.filter(|_| settled.is_ok() && outcome.is_final() && !context.is_too_late) {
         Box::pin(reply_to(context, &reply.0, &reply.1)).await;
     }
     into_retriable(context, settled)
@@ -339,13 +339,14 @@ fn outcome_and_operation(settlement: &Settlement) -> (JobOutcome, Option<Operati
     }
 }
 
-fn log_verdict(subject: Subject<'_>, Verdict { settlement, reason }: &Verdict) {
+fn log_verdict(subject: Subject<'_>, Verdict { settlement, reason }: &Verdict, outcome: JobOutcome) {
     let reason = truncate_for_log(reason);
     let reason = Some(&*reason).filter(|reason| !reason.is_empty());
     match settlement {
         Settlement::Ack => info!("job succeeded"),
         Settlement::Continue(next) if next.is_move() => info!(reason, "job requeued"),
         Settlement::Continue(chain) => info!(next_job_id = %chain.next.job_id, "job succeeded"),
+        Settlement::Discard if outcome == JobOutcome::Requeued => info!(reason, "job requeued"),
         Settlement::Discard => info!(reason, "job discarded"),
         Settlement::Retry { delay, .. } => {
             log!(warn, subject, reason, ?delay, "attempt failed, job will be retried");

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::Pause;
+use crate::queue::application::common_prefix;
 
 /// Prefix of the log's name if the queues have no common prefix.
 const DEFAULT_PREFIX: &str = "queuey";
@@ -126,13 +127,7 @@ impl ControlState {
 /// assert_eq!(control_name(["emails", "reports"]), "queuey.control");
 /// ```
 pub fn control_name<'a>(queues: impl IntoIterator<Item = &'a str>) -> String {
-    let mut queues = queues.into_iter();
-    let mut common = queues.next().unwrap_or_default().rsplit_once('.').map_or("", |(prefix, _)| prefix);
-    for queue in queues {
-        while !queue.strip_prefix(common).is_some_and(|rest| rest.starts_with('.')) && !common.is_empty() {
-            common = common.rsplit_once('.').map_or("", |(shorter, _)| shorter);
-        }
-    }
+    let common = common_prefix(queues);
     Auxiliary::ControlLog.name(if common.is_empty() { DEFAULT_PREFIX } else { common })
 }
 

@@ -1,0 +1,107 @@
+//! The envelope field of a job with a [`Concurrency`](crate::Concurrency).
+//!
+//! As with a link, the message has a prefix before its job name. A worker that predates the field therefore finds no
+//! handler, instead of running the job without its limit.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+use super::{Envelope, tracked::mark_tracked};
+use crate::{Job, QueueSet, clock, queue::application::common_prefix};
+
+const FIELD: &str = "concurrency";
+
+/// Prefix of the job name in a message. It follows the prefix of a tracked job.
+const PREFIX: &str = "limited:";
+
+/// Number of characters from which the rest of a key is replaced by a hash.
+const MAX_KEY_CHARACTERS: usize = 200;
+
+/// The key under which a job counts towards a [`Concurrency`](crate::Concurrency), with its limit.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct KeyLimit {
+    /// The prefix that the queues of the job's set share, or an empty text.
+    pub set: String,
+    /// The job's concurrency group, or otherwise its name.
+    pub group: String,
+    /// The key, which is empty if all jobs share the limit. A long key ends with a hash.
+    pub key: String,
+    /// The limit of the job's type.
+    pub limit: u32,
+    /// The `expires_after` of the job's type, for a program that lacks the type.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_after_ms: Option<u64>,
+    /// True if the job has had its turn among the jobs of its key.
+    #[serde(default, rename = "admitted", skip_serializing_if = "std::ops::Not::not")]
+    pub is_admitted: bool,
+}
+
+impl KeyLimit {
+    /// Returns the limit of a key of type `J`, or `None` if the type has no limit.
+    pub fn of<J: Job>(key: impl FnOnce() -> Option<String>) -> Option<Self> {
+        let concurrency = J::JOB_CONCURRENCY?;
+        Some(KeyLimit {
+            set: common_prefix(J::Queue::all().iter().map(|queue| queue.name())).to_owned(),
+            group: concurrency.group.unwrap_or(J::NAME).to_owned(),
+            key: shorten(concurrency.has_key.then(key).flatten().unwrap_or_default()),
+            limit: concurrency.limit,
+            expires_after_ms: J::expires_after().map(clock::millis),
+            is_admitted: false,
+        })
+    }
+
+    /// Stores the limit in a job, which becomes tracked.
+    pub fn apply_to(&self, job: &mut Envelope) {
+        mark_tracked(job);
+        job.set_field(FIELD, self);
+        job.is_limited = true;
+    }
+
+    /// Returns `true` if a worker would drop the job unstarted: it has expired, or its asker has stopped waiting.
+    pub fn has_lapsed(&self, job: &Envelope) -> bool {
+        let expiry = job.expires_after(self.expires_after_ms.map(Duration::from_millis));
+        let is_unstarted = !job.has_started() && job.redeliveries == 0;
+        expiry.is_some_and(|expiry| is_unstarted && job.age() > expiry)
+            || job.asker().is_some_and(|asker| asker.time_left(clock::now_ms()).is_none())
+    }
+}
+
+impl Envelope {
+    /// Returns the key and the limit of a job that was enqueued with a [`Concurrency`](crate::Concurrency).
+    #[inline]
+    pub fn key_limit(&self) -> Option<KeyLimit> {
+        self.is_limited.then(|| self.field(FIELD)).flatten()
+    }
+
+    /// Adds the marks that follow from the job's type: tracked, and limited.
+    pub(crate) fn set_marks_of<J: Job>(&mut self, job: &J) {
+        match KeyLimit::of::<J>(|| J::job_concurrency_key(job)) {
+            Some(limit) => limit.apply_to(self),
+            None if J::IS_TRACKED => mark_tracked(self),
+            None => {}
+        }
+    }
+
+    /// Recognizes the limit of a parsed, tracked message, and removes the prefix from its job name.
+    pub(super) fn read_key_limit(&mut self) {
+        if self.job_type.starts_with(PREFIX) && self.field::<KeyLimit>(FIELD).is_some() {
+            self.job_type.drain(..PREFIX.len());
+            self.is_limited = true;
+        }
+    }
+
+    /// Returns the prefix of the job name for the limit, or an empty text.
+    pub(super) fn limit_prefix(&self) -> &'static str {
+        if self.is_limited { PREFIX } else { "" }
+    }
+}
+
+fn shorten(key: String) -> String {
+    match key.char_indices().nth(MAX_KEY_CHARACTERS) {
+        Some((end, _)) => format!("{}#{}", &key[..end], Uuid::new_v5(&Uuid::nil(), key.as_bytes()).simple()),
+        None => key,
+    }
+}

@@ -1,0 +1,49 @@
+//! The limit on the jobs that run at once, over all workers.
+
+/// The limit on the jobs of one key that run at once, over all workers. Usually set with
+/// `#[job(concurrency = 2, concurrency_by = customer)]`.
+///
+/// ```
+/// # extern crate queuey_core as queuey;
+/// use queuey::Concurrency;
+///
+/// const ONE_PER_ACCOUNT: Concurrency = Concurrency::of(1).by_key().group("account");
+/// assert_eq!(ONE_PER_ACCOUNT.limit, 1);
+/// ```
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Concurrency {
+    /// Number of jobs.
+    pub limit: u32,
+    /// True if the limit applies to each [key](crate::Job::job_concurrency_key), and false if all jobs share it.
+    pub has_key: bool,
+    /// The name under which job types share their keys. `None` stands for the job's name.
+    pub group: Option<&'static str>,
+}
+
+impl Concurrency {
+    /// The largest limit.
+    pub const MAX: u32 = queuey_syntax::rate::MAX_CONCURRENCY;
+
+    /// Creates a limit that all jobs of a type share.
+    ///
+    /// # Panics
+    ///
+    /// Panics unless `limit` is from 1 to 10,000.
+    pub const fn of(limit: u32) -> Self {
+        assert!(1 <= limit && limit <= Self::MAX, "a job's concurrency must be from 1 to 10000");
+        Concurrency { limit, has_key: false, group: None }
+    }
+
+    /// Applies the limit to each [key](crate::Job::job_concurrency_key).
+    #[must_use]
+    pub const fn by_key(self) -> Self {
+        Concurrency { has_key: true, ..self }
+    }
+
+    /// Shares the keys with the job types of the same queue set that name this group.
+    #[must_use]
+    pub const fn group(self, name: &'static str) -> Self {
+        Concurrency { group: Some(name), ..self }
+    }
+}

@@ -1,0 +1,38 @@
+//! Checks of the limits on the jobs that run at once over all workers.
+
+use crate::{
+    BuildError,
+    worker::handlers::registry::{RegisteredHandler, Registry},
+};
+
+/// Adds an error for each job type whose limit can't work.
+pub(super) fn check_concurrency(registry: &Registry, errors: &mut Vec<BuildError>) {
+    let is_first_entry =
+        |handler: &&RegisteredHandler| registry.find(handler.job).is_some_and(|it| it.queue == handler.queue);
+    errors.extend(registry.iter().filter(is_first_entry).filter_map(|handler| {
+        Some(BuildError::InvalidConcurrency { job: handler.job, why: find_conflict(handler, registry)? })
+    }));
+}
+
+fn find_conflict(handler: &RegisteredHandler, registry: &Registry) -> Option<String> {
+    let of = |handler: &RegisteredHandler| {
+        handler.job_concurrency.map(|it| (it.group.unwrap_or(handler.job), (it.limit, it.has_key)))
+    };
+    let (group, limit) = of(handler)?;
+    if handler.batch.is_some() {
+        return Some("a batch runs many jobs at once; use a handler of single jobs".to_owned());
+    }
+    if handler.has_order_key {
+        return Some(
+            "a held job would lose its place in the order; leave out its `key` or its concurrency".to_owned(),
+        );
+    }
+    let first = registry.iter().find(|other| of(other).is_some_and(|other| other.0 == group))?;
+    (of(first) != Some((group, limit))).then(|| {
+        format!(
+            "job `{}` is in the same group `{group}`; give both the same `concurrency`, and `concurrency_by` to both or \
+             to neither",
+            first.job
+        )
+    })
+}
