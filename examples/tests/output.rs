@@ -140,6 +140,17 @@ fn status_resumes_at_the_cursor_and_sums_the_answers_of_a_group() {
 }
 
 #[test]
+fn concurrency_runs_one_export_of_each_customer_at_a_time() {
+    let lines = run("concurrency");
+    let at = |line: &str| position(&lines, line);
+    assert!(
+        at("Ada ends export 1") < at("Ada starts export 2")
+            && at("Ada ends export 2") < at("Ada starts export 3")
+    );
+    assert!(at("Bob starts export 1") < at("Ada starts export 3"));
+}
+
+#[test]
 fn batches_are_full_except_the_last() {
     assert_eq!(
         run("batches"),

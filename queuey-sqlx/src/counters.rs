@@ -35,9 +35,9 @@ pub(crate) fn set_gauges(scope: &str, lag: Duration, set_aside: u64) {
 }
 
 pub(crate) fn set_rows(scope: &str, queue: &str, rows: &QueueRows) {
-    let QueueRows { waiting, late, delayed, set_aside, .. } = *rows;
+    let QueueRows { waiting, late, delayed, held, set_aside, .. } = *rows;
     for (state, count) in
-        [("waiting", waiting), ("late", late), ("delayed", delayed), ("set_aside", set_aside)]
+        [("waiting", waiting), ("late", late), ("delayed", delayed), ("held", held), ("set_aside", set_aside)]
     {
         let mut labels = scope_label(scope);
         labels.extend([Label::new("queue", queue.to_owned()), Label::new("state", state)]);

@@ -37,9 +37,10 @@ pub enum Error {
     /// The tables of tracked jobs are missing. Roll the transaction back.
     #[error("tracked jobs and groups need version 3 of queuey's tables: {MIGRATION_HINT}")]
     NoStatusTables,
-    /// The table of tags is missing, or this user may not use it.
+    /// The tables of tags and of limits are missing, or this user may not use them.
     #[error(
-        "queuey's tables lack version 4: run `queuey outbox migrate` as their owner, and grant access to `queuey_tags`"
+        "queuey's tables lack version 4: run `queuey outbox migrate` as their owner, and grant access to \
+         `queuey_tags` and `queuey_limits`"
     )]
     NoTagTable,
     /// The handler has continued from a [cursor](crate::Progress::cursor) whose transaction was rolled back. Roll the
@@ -74,6 +75,9 @@ pub enum Error {
     /// The [scope](crate::StoreBuilder::scope) of a store doesn't fit its column.
     #[error("the name of a scope has at most 255 characters")]
     ScopeTooLong,
+    /// The limit in [`set_concurrency`](crate::Tracker::set_concurrency) is too large.
+    #[error("the concurrency of a key is at most 10000")]
+    ConcurrencyTooLarge,
 }
 
 pub(crate) const MIGRATION_HINT: &str = "call `queuey_sqlx::migrate`, or run `queuey outbox migrate`";

@@ -8,7 +8,8 @@
 //! - [`migrate`] or the SQL of [`Schema`] creates the tables.
 //! - [`Tables`] gives operator tools access to them.
 //!
-//! The manual's pages `docs/transactions.md`, `docs/status.md` and `docs/groups.md` have examples and the guarantees.
+//! The manual's pages `docs/transactions.md`, `docs/status.md`, `docs/groups.md` and `docs/concurrency.md` have examples
+//! and the guarantees.
 //! The tests use PostgreSQL 15 and MariaDB 10.11.
 
 mod error;

@@ -8,8 +8,8 @@ use std::{
 use queuey_core::{
     BoxError, Envelope,
     outbox::{
-        HeldKey, KeyFilter, KeyMode, OutboxSurvey, OutboxTables, QueueRows, RowFilter, RowState, StoredRow,
-        TablesReply,
+        HeldKey, KeyFilter, KeyMode, LimitedKey, OutboxSurvey, OutboxTables, QueueRows, RowFilter, RowState,
+        StoredRow, TablesReply,
     },
     status::{GroupStatus, JobFilter, JobPage, JobState, Status},
     store::{readdress, sql_millis as millis},
@@ -33,6 +33,7 @@ use crate::{
         unique::UNIQUE_METADATA,
     },
     outbox::{
+        held::{HELD, KeyId},
         peers,
         rows::{self, Selection, envelope, label, unsigned},
     },
@@ -43,6 +44,7 @@ use crate::{
         identity::Identity,
         job_row::Change,
         jobs,
+        limits::fullest_keys,
     },
 };
 
@@ -115,6 +117,10 @@ impl<DB: Database> Tables<DB> {
         }
         survey.needs_migration = !is_migrated::<DB>(step.connection(), Table::Once).await?;
         survey.is_contested = peers::is_contested::<DB>(step.connection(), self.scope.as_deref()).await?;
+        if is_migrated::<DB>(step.connection(), Table::Tags).await? {
+            let has_held = survey.queues.iter().any(|rows| rows.held > 0);
+            survey.keys = fullest_keys::<DB>(step.connection(), &selection, has_held).await?;
+        }
         step.finish(Ok(survey)).await
     }
 
@@ -128,7 +134,8 @@ impl<DB: Database> Tables<DB> {
         let mut conditions = selection.conditions::<DB>(&mut values);
         match filter.state {
             Some(RowState::Waiting) => conditions += &format!(" and due_at <= {now}"),
-            Some(RowState::Delayed) => conditions += &format!(" and due_at > {now}"),
+            Some(RowState::Delayed) => conditions += &format!(" and due_at > {now} and due_at < {HELD}"),
+            Some(RowState::Held) => conditions += &format!(" and due_at >= {HELD}"),
             Some(_) => conditions += " and due_at is null",
             None => {}
         }
@@ -200,7 +207,7 @@ impl<DB: Database> Tables<DB> {
             requests.push(Request::new(Identity::new(job, None), lapse.clone()));
         });
         let has_tags = is_migrated::<DB>(&mut tx, Table::Tags).await?;
-        let terms = Terms { has_tags, retention: DEFAULT_RETENTION };
+        let terms = Terms { has_tags, retention: DEFAULT_RETENTION, locks_keys: false };
         changes::apply_in::<DB>(&mut tx, &requests, terms).await?;
         tx.commit().await?;
         Ok(Some(true))
@@ -307,6 +314,13 @@ impl<DB: Database> OutboxTables for Tables<DB> {
     fn waive(&self, member: Uuid) -> TablesReply<'_, bool> {
         reply(or_nothing(async move { self.statuses().waive(member).await }))
     }
+
+    fn set_concurrency<'a>(&'a self, key: &'a LimitedKey, limit: Option<u32>) -> TablesReply<'a, bool> {
+        reply(async move {
+            let Some(id) = KeyId::parse(&key.id) else { return Ok(false) };
+            self.statuses().set_limit(id, None, limit).await
+        })
+    }
 }
 
 /// Returns an empty result for tables that store no status.
@@ -334,7 +348,8 @@ async fn count_range<DB: Database>(
         (scope_column(has_scopes), DB::LABEL, selection.conditions::<DB>(&mut values));
     let sql = format!(
         "select {scope}, {label}, count(case when due_at <= ? then 1 end), count(case when due_at <= ? then 1 end), \
-         count(case when due_at > ? then 1 end), count(*) - count(due_at), coalesce(min(due_at), {}), \
+         count(case when due_at > ? and due_at < {HELD} then 1 end), count(case when due_at >= {HELD} then 1 end), \
+         count(*) - count(due_at), coalesce(min(due_at), {}), \
          coalesce(max(substr(error, 1, 500)), '') from queuey_outbox where id > ? and id <= ?{conditions} group by 1, 2",
         i64::MAX
     );
@@ -343,13 +358,13 @@ async fn count_range<DB: Database>(
 
 fn add_counts<DB: Database>(rows: &mut QueueRows, counts: &DB::Row, now: i64) -> Result<()> {
     for (column, sum) in
-        (2..).zip([&mut rows.waiting, &mut rows.late, &mut rows.delayed, &mut rows.set_aside])
+        (2..).zip([&mut rows.waiting, &mut rows.late, &mut rows.delayed, &mut rows.held, &mut rows.set_aside])
     {
         *sum += unsigned::<DB>(counts, column)?;
     }
-    let lag = now.saturating_sub(DB::integer(counts, 6)?).try_into().unwrap_or(0);
+    let lag = now.saturating_sub(DB::integer(counts, 7)?).try_into().unwrap_or(0);
     rows.lag = rows.lag.max(Duration::from_millis(lag));
-    rows.error = rows.error.take().or(optional::<DB>(counts, 7)?);
+    rows.error = rows.error.take().or(optional::<DB>(counts, 8)?);
     Ok(())
 }
 
@@ -366,11 +381,12 @@ fn stored_row<DB: Database>(row: &DB::Row, now: i64) -> Result<StoredRow> {
     (stored.row, stored.scope) = (DB::integer(row, 0)?, DB::text(row, 1)?.to_owned());
     stored.state = match due_at {
         i64::MAX => RowState::SetAside,
+        HELD.. => RowState::Held,
         due_at if due_at > now => RowState::Delayed,
         _ => RowState::Waiting,
     };
     let due = UNIX_EPOCH.checked_add(Duration::from_millis(unsigned::<DB>(row, 2)?));
-    stored.due = due.filter(|_| stored.state != RowState::SetAside);
+    stored.due = due.filter(|_| due_at < HELD);
     (stored.tries, stored.envelope) = (unsigned::<DB>(row, 3)?, envelope::<DB>(row, 4));
     stored.error = optional::<DB>(row, 5)?;
     Ok(stored)

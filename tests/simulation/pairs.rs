@@ -32,6 +32,7 @@ const IMPOSSIBLE: &[[&str; 2]] = &[
 
 /// Features that only a scenario with a database has, and those that it lacks.
 const WITH_DATABASE: &[&str] = &[
+    "concurrency per key",
     "cursors",
     "excepted job",
     "groups",

@@ -19,7 +19,8 @@ impl Dialect for sqlx::Postgres {
     const STATUS_TABLES: &str = Schema::postgres_v3();
     const STATUS_UPDATES: &[(Table, &str)] = &[(Table::Tags, Schema::postgres_v4())];
     // A failed statement would abort the caller's transaction.
-    const HAS_TAGS: &str = "has_table_privilege(to_regclass('queuey_tags'), 'insert')";
+    const HAS_TAGS: &str = "has_table_privilege(to_regclass('queuey_tags'), 'insert') \
+        and has_table_privilege(to_regclass('queuey_limits'), 'insert')";
     const LOCK_WAITS: Option<[&str; 3]> = Some([
         "set local lock_timeout = '10ms'",
         "set local lock_timeout = '250ms'",
@@ -27,7 +28,7 @@ impl Dialect for sqlx::Postgres {
     ]);
     // A plan that was cached for an empty table would otherwise scan it.
     const BEGIN_WRITE: &str = "begin isolation level read committed; \
-        set local enable_seqscan = off; set local jit = off; \
+        set local enable_seqscan = off; set local enable_bitmapscan = off; set local jit = off; \
         set local idle_in_transaction_session_timeout = '5s'";
     const HAS_ARRAYS: bool = true;
     const POLLED_INSERT: Option<&str> = Some("/* polled */ ");

@@ -54,7 +54,7 @@ pub async fn migrate<DB: Database>(pool: &Pool<DB>) -> Result<()> {
         Ok(()) if is_updated(pool, Table::Tags).await? => {}
         Ok(()) | Err(Error::MigrationDenied(_)) => {
             warn!(
-                "{}; until then, jobs can't be listed by tag, and scopes share statuses",
+                "{}; until then, jobs can't have a concurrency or be listed by tag, and scopes share statuses",
                 Error::NoTagTable
             );
         }
@@ -260,12 +260,14 @@ pub(crate) fn is_lock_timeout(error: &Error) -> bool {
 
 /// Returns `true` for an error that one row of a statement can cause: a lock, a constraint, a trigger or a value.
 pub(crate) fn concerns_a_row(error: &Error) -> bool {
-    let Error::Database(cause) = error else { return matches!(error, Error::Queue(_)) };
+    let Error::Database(cause) = error else { return matches!(error, Error::Queue(_) | Error::NoTagTable) };
     let Some(refusal) = cause.as_database_error() else {
         return matches!(cause, sqlx::Error::Decode(_) | sqlx::Error::ColumnDecode { .. });
     };
     let is_of_class = |code: &str| code.len() == 5 && ["22", "23", "45", "54", "P0"].contains(&&code[..2]);
+    // SQLite's code for a trigger that refuses a row.
     is_lock_timeout(error)
+        || has_code(cause, &["1811"])
         || refusal.kind() != sqlx::error::ErrorKind::Other
         || refusal.code().is_some_and(|code| code.is_ascii() && is_of_class(&code))
 }

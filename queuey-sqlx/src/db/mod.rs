@@ -40,7 +40,8 @@ pub enum Table {
     Once,
     /// `queuey_jobs`.
     Jobs,
-    /// `queuey_tags`, the last step of version 4. It counts as missing for a user who may not use it.
+    /// `queuey_tags`, the last step of version 4. It counts as missing for a user who may not use it, or
+    /// `queuey_limits`.
     Tags,
 }
 
@@ -65,8 +66,8 @@ pub trait Dialect: sqlx::Database {
     const STATUS_TABLES: &str;
     /// Scripts that lead to version 4, like [`UPDATES`](Self::UPDATES).
     const STATUS_UPDATES: &[(Table, &str)];
-    /// Condition that is true if the user may use `queuey_tags`, and otherwise false or an error.
-    const HAS_TAGS: &str = "not exists (select 1 from queuey_tags where 1 = 0)";
+    /// Condition that is true if the user may use the tables of version 4, and otherwise false or an error.
+    const HAS_TAGS: &str = "not exists (select 1 from queuey_tags, queuey_limits where 1 = 0)";
     /// Statements that set each [`LockWait`] for the rest of a transaction on those tables.
     const LOCK_WAITS: Option<[&str; 3]> = None;
     /// Start and end of an insert that skips existing rows, and counts only the others.

@@ -158,7 +158,7 @@ pub(crate) async fn insert<DB: Database>(
 }
 
 /// Returns the text of an array for PostgreSQL.
-fn array<'a>(values: impl Iterator<Item = Value<'a>>) -> String {
+pub(crate) fn array<'a>(values: impl Iterator<Item = Value<'a>>) -> String {
     use std::fmt::Write;
     let mut array = String::from("{");
     for value in values {

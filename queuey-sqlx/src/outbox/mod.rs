@@ -20,6 +20,7 @@ use tracing::{Instrument, Span, error};
 use uuid::Uuid;
 
 pub(crate) mod rows;
+pub(crate) mod held;
 pub(crate) mod peers;
 pub(crate) mod relay;
 pub(crate) mod stream;

@@ -25,7 +25,7 @@ const MAX_ERROR_CHARACTERS: usize = 2_000;
 const MAX_INSERTED_ROWS: usize = 1_000;
 
 /// Size from which an insert takes no further row. MySQL limits the size of a statement.
-const MAX_INSERTED_BYTES: usize = 1 << 20;
+pub(super) const MAX_INSERTED_BYTES: usize = 1 << 20;
 
 /// An outbox row that the relay has stopped publishing after ten permanent failures.
 #[derive(Debug, Clone)]
@@ -53,7 +53,7 @@ pub struct OutboxStats {
 #[derive(Debug)]
 pub(crate) struct DueRow {
     pub(crate) id: i64,
-    /// Number of permanent failures so far.
+    /// Number of permanent failures so far, or [`ADMITTED`](super::held::ADMITTED).
     pub(crate) tries: i64,
     pub(crate) due_at: i64,
     /// See [`Dialect::LABEL`](crate::db::Dialect::LABEL).
@@ -151,25 +151,39 @@ pub(crate) async fn insert<DB: Database>(
 /// A due row with its job, which is `None` if the row is malformed.
 pub(crate) type Taken = (DueRow, Option<Envelope>);
 
-/// Reads the oldest due rows, and locks them if the database can. Also returns `true` if further rows may be due.
+/// The end of the due rows at which a batch begins.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum End {
+    #[default]
+    Oldest,
+    Newest,
+}
+
+/// Reads due rows, the oldest first, and locks them if the database can. Also returns `true` if further rows may be due.
 pub(crate) async fn take_due<DB: Database>(
     connection: &mut DB::Connection,
     selection: &Selection,
-    limit: usize,
+    (end, limit): (End, usize),
 ) -> Result<(Vec<Taken>, bool)> {
+    let (direction, beyond, start) =
+        if end == End::Oldest { ("", '>', i64::MIN) } else { ("desc", '<', i64::MAX) };
     let (mut values, lock) = (Vec::new(), if DB::LOCKS_ROWS { "for update skip locked" } else { "" });
     let (table, conditions) = (DB::OUTBOX_BY_DUE, selection.conditions::<DB>(&mut values));
     let columns = "id, tries, due_at, envelope";
-    let (due, order) =
-        (format!("{table} where due_at <= NOW_MS{conditions}"), format!("order by due_at, id limit {limit}"));
+    let (due, order) = (
+        format!("{table} where due_at <= NOW_MS{conditions}"),
+        format!("order by due_at {direction}, id {direction} limit {limit}"),
+    );
     let Some(by_id) = DB::OUTBOX_BY_ID else {
         let rows =
             DB::fetch(connection, &format!("select {columns} from {due} {order} {lock}"), &values).await?;
         return Ok((read_taken::<DB>(&rows)?, rows.len() == limit));
     };
-    let (mut last_due, mut last_id) = (i64::MIN, 0);
+    let (mut last_due, mut last_id) = (start, 0);
     loop {
-        let sql = format!("select id, due_at from {due} and (due_at > ? or (due_at = ? and id > ?)) {order}");
+        let sql = format!(
+            "select id, due_at from {due} and (due_at {beyond} ? or (due_at = ? and id {beyond} ?)) {order}"
+        );
         let after = [&values[..], &[last_due, last_due, last_id].map(Integer)].concat();
         let page = DB::fetch(connection, &sql, &after).await?;
         let Some(last) = page.last() else { return Ok((Vec::new(), false)) };
@@ -179,9 +193,8 @@ pub(crate) async fn take_due<DB: Database>(
         ids.resize(ids.len().next_power_of_two(), Integer(last_id));
         let places = vec!["?"; ids.len()].join(", ");
         let sql = format!("select {columns} from {by_id} where id in ({places}) and due_at <= NOW_MS {lock}");
-        let mut rows = read_taken::<DB>(&DB::fetch(connection, &sql, &ids).await?)?;
+        let rows = read_taken::<DB>(&DB::fetch(connection, &sql, &ids).await?)?;
         if !rows.is_empty() || page.len() < limit {
-            rows.sort_unstable_by_key(|(row, _)| (row.due_at, row.id));
             return Ok((rows, page.len() == limit));
         }
     }
@@ -194,7 +207,9 @@ fn read_taken<DB: Database>(rows: &[DB::Row]) -> Result<Vec<Taken>> {
         let label = after_name.and_then(|(_, rest)| rest.split('"').next()).unwrap_or_default().to_owned();
         Ok((DueRow { id, tries, due_at, label }, envelope::<DB>(row, 3)))
     };
-    rows.iter().map(read).collect()
+    let mut taken = rows.iter().map(read).collect::<Result<Vec<Taken>>>()?;
+    taken.sort_unstable_by_key(|(row, _)| (row.due_at, row.id));
+    Ok(taken)
 }
 
 /// Returns the ids of the oldest rows that are due up to `due_at` or now, including the rows of other relays.
@@ -263,11 +278,12 @@ pub(crate) async fn record_failure<DB: Database>(
     error: &str,
     penalty: Penalty,
 ) -> Result<()> {
+    let tries = ", tries = case when tries < 0 then 1 else tries + 1 end";
     let changes = match penalty {
         Penalty::None => String::new(),
-        Penalty::Try => ", tries = tries + 1".to_owned(),
-        Penalty::Pause(pause) => format!(", tries = tries + 1, due_at = NOW_MS + {}", millis(pause)),
-        Penalty::SetAside => ", tries = tries + 1, due_at = null".to_owned(),
+        Penalty::Try => tries.to_owned(),
+        Penalty::Pause(pause) => format!("{tries}, due_at = NOW_MS + {}", millis(pause)),
+        Penalty::SetAside => format!("{tries}, due_at = null"),
     };
     let sql = format!("update queuey_outbox set error = ?{changes} where id = ?");
     DB::execute(connection, &sql, &[Text(&storable(error, MAX_ERROR_CHARACTERS)), Integer(id)]).await?;

@@ -237,7 +237,7 @@ async fn change_status<DB: Database>(
     change: Change,
 ) -> Result<()> {
     let has_tags = probe::<DB>(connection).await?.has_tags;
-    let terms = Terms { has_tags, retention: DEFAULT_RETENTION };
+    let terms = Terms { has_tags, retention: DEFAULT_RETENTION, locks_keys: false };
     job.job_id = job_id;
     Box::pin(changes::apply_in::<DB>(connection, &[Request::new(job, change)], terms))
         .await

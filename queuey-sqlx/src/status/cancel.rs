@@ -97,7 +97,7 @@ impl<DB: Database> Statuses<DB> {
         let deleting = transact!(Write::begin(&self.pool), |connection| {
             let has_tags = self.version.is_migrated::<DB>(connection).await?;
             rows::delete::<DB>(connection, &rows).await?;
-            let terms = Terms { has_tags, retention: self.retention };
+            let terms = Terms { has_tags, retention: self.retention, locks_keys: true };
             changes::apply_in::<DB>(connection, &requests, terms).await
         });
         within(TIMEOUT, deleting).await.map(|_| last)

@@ -17,16 +17,18 @@ use super::{
     identity::{Identity, is_in_scope, owner_column, precedence},
     job_row::{Admission, Cause, Change, JobRow},
     jobs::{self, Existing},
+    limits::Keys,
     sql::explain,
 };
 use crate::{
-    Database, Result,
+    Database, Error, Result,
     db::{
         LockWait, batcher,
         migration::Probe,
         now, transact,
         write::{Kept, Write, repeat_while_locked},
     },
+    outbox::held,
 };
 
 /// Number of times that a transaction adds missing rows. A sweep may delete a row before it is locked.
@@ -83,7 +85,8 @@ impl batcher::Request for Request {
     }
 
     fn shared_row(&self) -> Option<Uuid> {
-        self.job()?.group
+        let job = self.job()?;
+        job.limit.as_ref().map(|limited| limited.id.as_uuid()).or(job.group)
     }
 }
 
@@ -98,6 +101,9 @@ type Locked = BTreeMap<Uuid, (JobRow, i64)>;
 pub(crate) struct Terms {
     pub(crate) has_tags: bool,
     pub(crate) retention: Duration,
+    /// False in a transaction that may stay open, where the lock of a key would stop all its jobs. A job that such a
+    /// transaction ends keeps its reservation until it arrives.
+    pub(crate) locks_keys: bool,
 }
 
 impl<DB: Database> Statuses<DB> {
@@ -111,7 +117,12 @@ impl<DB: Database> Statuses<DB> {
         let applying = || {
             transact!(Write::begin(&self.pool, wait, kept), |connection| {
                 let has_tags = self.version.is_migrated::<DB>(connection).await?;
-                apply_in::<DB>(connection, requests, Terms { has_tags, retention: self.retention }).await
+                apply_in::<DB>(
+                    connection,
+                    requests,
+                    Terms { has_tags, retention: self.retention, locks_keys: true },
+                )
+                .await
             })
         };
         repeat_while_locked::<DB, _, _>(wait, applying).await.map_err(explain)
@@ -125,6 +136,7 @@ pub(crate) async fn apply_in<DB: Database>(
     terms: Terms,
 ) -> Result<Replies> {
     let (locked, ids) = lock_or_create::<DB>(connection, requests, terms.has_tags).await?;
+    let mut keys = lock_keys::<DB>(connection, requests, (&locked, &ids), terms).await?;
     let reopened = requests.iter().zip(&ids).filter_map(|(request, id)| {
         let (row, _) = &locked[&(*id)?];
         row.group.filter(|_| row.needs_its_group(&request.change))
@@ -136,7 +148,7 @@ pub(crate) async fn apply_in<DB: Database>(
         let ((row, now), (before, _)) = (rows.get_mut(&(*id)?)?, &locked[&(*id)?]);
         row.is_cancelling |= row.needs_its_group(&request.change)
             && cancelled.iter().any(|(group, _)| row.group == Some(group.status.id));
-        let reply = row.apply(&request.change, *now, millis(terms.retention));
+        let reply = keys.apply((row, request.job()), &request.change, *now, millis(terms.retention));
         if let Some(scope) = request.claimant().filter(|_| row.owner.is_empty() && row != before) {
             row.owner = owner_column(scope);
         }
@@ -151,12 +163,41 @@ pub(crate) async fn apply_in<DB: Database>(
         changed.push(row);
     }
     jobs::put::<DB>(connection, terms.has_tags, &changed, Existing::Replace).await?;
+    if !keys.rows.is_empty() {
+        let held = requests
+            .iter()
+            .filter_map(|it| if let Change::Hold(job) = &it.change { Some(&**job) } else { None });
+        held::insert::<DB>(connection, &Vec::from_iter(held)).await?;
+        Box::pin(keys.finish::<DB>(connection, false)).await?;
+    }
     let groups = Vec::from_iter(moves.keys().copied());
     for (mut group, now) in groups::lock::<DB>(connection, &groups).await? {
         moves[&group.status.id].iter().for_each(|(from, to)| group.count(*from, *to));
         groups::advance::<DB>(connection, (group, now), terms.retention).await?;
     }
     Ok(replies)
+}
+
+/// Locks the keys that the requests may change. A start and a hold create theirs.
+async fn lock_keys<DB: Database>(
+    connection: &mut DB::Connection,
+    requests: &[Request],
+    (locked, ids): (&Locked, &[Option<Uuid>]),
+    terms: Terms,
+) -> Result<Keys> {
+    let (mut needed, mut others) = (Vec::new(), BTreeSet::new());
+    for (request, id) in requests.iter().zip(ids).filter(|_| terms.locks_keys) {
+        let Some(id) = id else { continue };
+        let limited = request.job().and_then(|job| job.limit.as_deref());
+        needed.extend(limited.filter(|_| matches!(request.change, Change::Start { .. } | Change::Hold(_))));
+        let enqueued = request.job().and_then(|job| job.enqueued_key);
+        others.extend([locked[id].0.limit, enqueued, limited.map(|it| it.id)].into_iter().flatten());
+    }
+    match (others.is_empty(), terms.has_tags) {
+        (true, _) => Ok(Keys::default()),
+        (false, false) => Err(Error::NoTagTable),
+        (false, true) => Box::pin(Keys::lock::<DB>(connection, &needed, others)).await,
+    }
 }
 
 /// Creates the missing rows, and locks all rows that may change. Also returns the id of the row of each request.

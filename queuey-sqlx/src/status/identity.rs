@@ -2,7 +2,7 @@
 
 use queuey_core::{
     Envelope, Job, QueueSet,
-    store::{Application, QueueNames, Tracking, group_of},
+    store::{Application, KeyLimit, QueueNames, Tracking, group_of},
 };
 use uuid::Uuid;
 
@@ -10,6 +10,7 @@ use super::job_row::JobRow;
 use crate::{
     db::{json::to_ascii, storable},
     once::owner::Owner,
+    outbox::held::KeyId,
 };
 
 /// Metadata entry of a tracked job with the scope of its outbox. A worker may know no scope.
@@ -31,6 +32,21 @@ pub(crate) fn is_in_scope(row: &JobRow, scope: &str) -> bool {
     row.owner.strip_prefix('=').is_none_or(|owner| owner == scope)
 }
 
+/// The key of a job with a concurrency, in its scope.
+#[derive(Debug, Clone)]
+pub(crate) struct Limited {
+    pub(crate) id: KeyId,
+    pub(crate) scope: String,
+    pub(crate) limit: KeyLimit,
+}
+
+impl Limited {
+    pub(crate) fn new(scope: Option<&str>, limit: KeyLimit) -> Self {
+        let scope = scope.unwrap_or_default().to_owned();
+        Limited { id: KeyId::new(&scope, &limit), scope, limit }
+    }
+}
+
 /// A tracked job, as its status knows it.
 #[derive(Debug, Clone)]
 pub(crate) struct Identity {
@@ -47,11 +63,16 @@ pub(crate) struct Identity {
     pub(crate) tags: Vec<String>,
     /// Time of the enqueue by the producer's clock, with which the cancellation of a tag compares.
     pub(crate) enqueued_at_ms: u64,
+    /// The key in the job's message, if it has one.
+    pub(crate) enqueued_key: Option<KeyId>,
+    /// The key under which a worker starts the job. `None` for a job without a concurrency, and before its start.
+    pub(crate) limit: Option<Box<Limited>>,
 }
 
 impl Identity {
     /// Describes a job outside a worker. `scope` applies unless the job has its own.
     pub(crate) fn new(job: &Envelope, scope: Option<&str>) -> Self {
+        let scope = Self::scope_of(job, scope);
         Identity {
             job_id: job.job_id,
             group: group_of(job),
@@ -59,10 +80,17 @@ impl Identity {
             aliases: Vec::new(),
             queue: storable(&job.queue, MAX_NAME_CHARACTERS),
             set: QueueNames::UNKNOWN,
-            scope: job.metadata.get(SCOPE_METADATA).map(String::as_str).or(scope).map(str::to_owned),
+            scope: scope.map(str::to_owned),
             tags: job.tags().map(str::to_owned).collect(),
             enqueued_at_ms: job.enqueued_at_ms,
+            enqueued_key: job.key_limit().map(|limit| KeyId::new(scope.unwrap_or_default(), &limit)),
+            limit: None,
         }
+    }
+
+    /// Returns the scope of a job's outbox, or otherwise `scope`.
+    pub(crate) fn scope_of<'a>(job: &'a Envelope, scope: Option<&'a str>) -> Option<&'a str> {
+        job.metadata.get(SCOPE_METADATA).map(String::as_str).or(scope)
     }
 
     /// Describes a job in a worker. A later job of a chain has no `tracking`.
@@ -122,6 +150,7 @@ impl Identity {
             job_type: self.job_type.clone(),
             queue: self.queue.clone(),
             tags: tags.unwrap_or_default(),
+            limit: self.enqueued_key,
             ..JobRow::waiting(id, group, delay, now)
         }
     }

@@ -16,7 +16,7 @@ use super::{
     tags::NewTags,
 };
 use crate::{
-    Database, Result,
+    Database, Error, Result,
     db::{
         MAX_ROWS,
         Value::{Integer, Text},
@@ -24,6 +24,7 @@ use crate::{
         write,
     },
     once::keys::job_id,
+    outbox::held::KeyId,
 };
 
 /// Size of texts from which a statement takes no further row. MySQL limits the size of a statement.
@@ -31,15 +32,15 @@ const MAX_BYTES: usize = 1 << 20;
 
 /// The columns that [`put`] writes. The last [`LATER_COLUMNS`] are those of version 4.
 const COLUMNS: &str = "id, group_id, job_type, queue, answer, state, errors, run, attempt, replays, cancelling, \
-    due_at, done, total, updated_at, expires_at, owner, job_id, tags, successor, enqueued_at, started_at";
+    due_at, done, total, updated_at, expires_at, owner, job_id, tags, successor, limit_id, enqueued_at, started_at";
 
-const LATER_COLUMNS: usize = 6;
+const LATER_COLUMNS: usize = 7;
 
 /// The columns that never change.
 const FIXED: [&str; 7] = ["id", "group_id", "job_type", "queue", "job_id", "tags", "enqueued_at"];
 
 /// Number of the columns that [`read_row`] reads.
-pub(super) const READ_COLUMNS: usize = 18;
+pub(super) const READ_COLUMNS: usize = 19;
 
 /// The effect of an insert on an existing row.
 #[derive(Clone, Copy)]
@@ -126,6 +127,9 @@ pub(super) async fn put<DB: Database>(
     mut rows: &[JobRow],
     existing: Existing,
 ) -> Result<u64> {
+    if !has_tags && rows.iter().any(|row| row.limit.is_some()) {
+        return Err(Error::NoTagTable);
+    }
     let (mut columns, mut count) = (Vec::from_iter(COLUMNS.split(", ")), 0);
     columns.truncate(columns.len() - if has_tags { 0 } else { LATER_COLUMNS });
     let changing = Vec::from_iter(columns.iter().copied().filter(|column| !FIXED.contains(column)));
@@ -142,8 +146,9 @@ pub(super) async fn put<DB: Database>(
             rows.split_at(sizes.take(MAX_ROWS).take_while(|bytes| *bytes < MAX_BYTES).count());
         let text = |id: Option<Uuid>| id.as_ref().map(Uuid::to_string).unwrap_or_default();
         let ids = Vec::from_iter(chunk.iter().map(|row| [Some(row.id), row.group, row.job_id].map(text)));
+        let limits = Vec::from_iter(chunk.iter().map(|row| row.limit.map(KeyId::text).unwrap_or_default()));
         let mut values = Vec::with_capacity(chunk.len() * columns.len());
-        for (row, [id, group, job_id]) in chunk.iter().zip(&ids) {
+        for ((row, [id, group, job_id]), limit) in chunk.iter().zip(&ids).zip(&limits) {
             let texts = [id, group, &row.job_type, &row.queue, &row.answer, row.state.as_str(), &row.errors];
             values.extend(texts.map(Text));
             values.extend(
@@ -152,7 +157,7 @@ pub(super) async fn put<DB: Database>(
             values.extend(row.progress.map_or([Integer(-1); 2], |it| [it.done, it.total].map(signed)));
             values.extend([row.updated_at, row.expires_at].map(Integer));
             if has_tags {
-                values.extend([&row.owner, job_id, &row.tags, &row.successor].map(|text| Text(text)));
+                values.extend([&row.owner, job_id, &row.tags, &row.successor, limit].map(|text| Text(text)));
                 values.extend([row.enqueued_at, row.started_at].map(Integer));
             }
         }
@@ -191,7 +196,7 @@ pub(super) fn read_columns(has_tags: bool) -> String {
     format!(
         "id, group_id, state, errors, run, attempt, replays, cancelling, due_at, done, total, updated_at, \
          expires_at, NOW_MS, job_type, queue, {}",
-        if has_tags { "owner, started_at" } else { "'', run - run" }
+        if has_tags { "owner, started_at, limit_id" } else { "'', run - run, ''" }
     )
 }
 
@@ -217,6 +222,7 @@ pub(super) fn read_row<DB: Database>(row: &DB::Row) -> Result<(JobRow, i64)> {
         queue: text(15)?,
         owner: text(16)?,
         started_at: integer(17)?,
+        limit: KeyId::parse(DB::text(row, 18)?),
         ..JobRow::default()
     };
     Ok((job, integer(13)?))

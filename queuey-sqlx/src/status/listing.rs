@@ -17,7 +17,7 @@ use super::{
     Statuses,
     identity::{end_of_timed_ids, owner_column},
     job_row::BLOCKED,
-    reading::{STATUS_COLUMNS, status_columns},
+    reading::{STATUS_COLUMNS, is_held, status_columns},
     sql::explain,
     tags::UNTIMED_JOB,
 };
@@ -110,8 +110,7 @@ impl<DB: Database> Statuses<DB> {
         }
         if !filter.states.is_empty() {
             let overdue = probe.now.saturating_sub(millis(self.overdue_after)).max(0);
-            let states =
-                Vec::from_iter(filter.states.iter().map(|state| condition(*state, probe.now, overdue)));
+            let states = Vec::from_iter(filter.states.iter().map(|state| condition(*state, probe, overdue)));
             conditions += &format!(" and ({})", states.join(" or "));
         }
         let indexes = match (&filter.tag, filter.group) {
@@ -203,12 +202,16 @@ impl<DB: Database> Statuses<DB> {
 }
 
 /// Returns the condition for the rows that a reader sees in a state. A job that was due before `overdue` is overdue.
-fn condition(state: JobState, now: i64, overdue: i64) -> String {
+fn condition(state: JobState, Probe { now, has_tags }: Probe, overdue: i64) -> String {
     let is_overdue = format!("(due_at > 0 and due_at < {overdue})");
+    let is_held = is_held(has_tags);
     match state {
-        JobState::Waiting => format!("state = 'waiting' and due_at <> {BLOCKED} and not {is_overdue}"),
-        JobState::Retrying => format!("state = 'retrying' and not {is_overdue}"),
-        JobState::Overdue => format!("state in ('waiting', 'retrying') and {is_overdue}"),
+        JobState::Held => is_held.to_owned(),
+        JobState::Waiting => {
+            format!("state = 'waiting' and due_at <> {BLOCKED} and not {is_overdue} and not {is_held}")
+        }
+        JobState::Retrying => format!("state = 'retrying' and not {is_overdue} and not {is_held}"),
+        JobState::Overdue => format!("state in ('waiting', 'retrying') and {is_overdue} and not {is_held}"),
         JobState::Blocked => format!("state = 'waiting' and due_at = {BLOCKED}"),
         JobState::Running => format!("state = 'running' and due_at > {now}"),
         JobState::Interrupted => format!("state = 'running' and due_at <= {now}"),

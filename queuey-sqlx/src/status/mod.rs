@@ -1,7 +1,7 @@
-//! The tables `queuey_jobs`, `queuey_groups`, `queuey_cursors` and `queuey_tags`.
+//! The tables `queuey_jobs`, `queuey_groups`, `queuey_cursors`, `queuey_tags` and `queuey_limits`.
 //!
 //! A change locks its rows, decides in [`job_row`] and [`group_row`], and writes the result. Jobs are locked before
-//! groups, and each in the order of their ids. All times are milliseconds of the database's clock.
+//! keys, keys before groups, and each in the order of their ids. All times are milliseconds of the database's clock.
 
 use std::time::Duration;
 
@@ -16,6 +16,7 @@ pub(crate) mod tags;
 pub(crate) mod jobs;
 pub(crate) mod groups;
 pub(crate) mod cursors;
+pub(crate) mod limits;
 pub(crate) mod changes;
 mod reading;
 mod listing;

@@ -13,6 +13,7 @@ use super::{
     identity::{Identity, is_in_scope, precedence},
     job_row::JobRow,
     jobs::{READ_COLUMNS, read_columns, read_row},
+    limits::IS_HELD,
     sql::{self, explain},
 };
 use crate::{
@@ -25,12 +26,21 @@ use crate::{
 const MAX_SPARE_ROWS: usize = 100;
 
 /// Number of the columns that [`Statuses::read_status`] reads.
-pub(super) const STATUS_COLUMNS: usize = READ_COLUMNS + 4;
+pub(super) const STATUS_COLUMNS: usize = READ_COLUMNS + 5;
 
 /// Returns the columns that [`Statuses::read_status`] reads.
 pub(super) fn status_columns(has_tags: bool) -> String {
     let later = if has_tags { "job_id, coalesce(tags, ''), enqueued_at" } else { "'', '', run - run" };
-    format!("{}, answer, {later}", read_columns(has_tags))
+    format!(
+        "{}, answer, {later}, case when {} then state else '' end",
+        read_columns(has_tags),
+        is_held(has_tags)
+    )
+}
+
+/// Returns the condition for the rows that a reader sees as held.
+pub(super) fn is_held(has_tags: bool) -> &'static str {
+    if has_tags { IS_HELD } else { "(1 = 0)" }
 }
 
 impl<DB: Database> Statuses<DB> {
@@ -109,6 +119,9 @@ impl<DB: Database> Statuses<DB> {
         status.tags = serde_json::from_str(DB::text(found, READ_COLUMNS + 2)?).unwrap_or_default();
         status.enqueued_at_ms = time(DB::integer(found, READ_COLUMNS + 3)?);
         status.started_at_ms = time(row.started_at);
+        if !DB::text(found, READ_COLUMNS + 4)?.is_empty() {
+            status.state = JobState::Held;
+        }
         Ok((row, status))
     }
 }

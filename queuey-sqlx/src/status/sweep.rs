@@ -1,4 +1,4 @@
-//! The work that no job triggers: deadlines, interrupted cancellations, and deleting old rows.
+//! The work that no job triggers: deadlines, interrupted cancellations, expired places, and deleting old rows.
 
 use std::{collections::BTreeMap, ops::BitOr};
 
@@ -18,10 +18,11 @@ use crate::{
     once::keys::job_id,
 };
 
-pub(crate) const SWEEP_FAILED: &str = "cannot apply the deadlines of groups, or delete old statuses";
+pub(crate) const SWEEP_FAILED: &str =
+    "cannot apply the deadlines of groups, release held jobs, or delete old statuses";
 
 impl<DB: Database> Statuses<DB> {
-    /// Applies due deadlines, continues interrupted cancellations, and deletes expired rows. A faulty row stops only
+    /// Applies due deadlines, continues interrupted cancellations, refills keys, and deletes expired rows. A faulty row stops only
     /// its own step. Returns the first failure.
     pub(crate) async fn sweep(&self) -> Result<(), String> {
         let probing = transact!(Step::begin(&self.pool), |it| self.version.is_migrated::<DB>(it).await);
@@ -30,6 +31,7 @@ impl<DB: Database> Statuses<DB> {
         // A large deletion must not delay the deadlines.
         while [
             self.check_groups(&mut faulty).await,
+            if has_tags { self.check_keys().await } else { Ok(false) },
             self.delete_jobs(has_tags).await,
             self.delete_group(has_tags).await,
             if has_tags { delete_orphans(&self.pool).await } else { Ok(false) },

@@ -11,7 +11,7 @@ use queuey_core::{
     status::JobState,
     store::{
         Application, Cancellation, CancelledWith, StoreLayer, Tracking, application, cancelled,
-        changed_next_job, group_of, has_asker, read_envelope, repeat_success, requeue_after,
+        changed_next_job, group_of, has_asker, held, read_envelope, repeat_success, requeue_after,
         sql_millis as millis, tracking,
     },
 };
@@ -26,11 +26,12 @@ use super::{
 use crate::{
     Database, Error,
     db::{batcher::Request as _, json::to_ascii},
+    outbox::held::HeldJob,
     status::{
         changes::{Request, Target},
         ending::{Cancelled, Duplicate, of_ids},
         group_row::FollowUp,
-        identity::Identity,
+        identity::{Identity, Limited},
         job_row::{Admission, Cause, Change, RunKey},
         tags::Tagged,
     },
@@ -48,6 +49,7 @@ impl<DB: Database> Layer for Tracker<DB> {
         let outcome = match self.start(&ctx, tracking).await {
             Ok(Start::Run(run)) => self.judge(&run, &ctx, next.run(ctx.clone()).await).await,
             Ok(Start::Busy) => Ok(Err(self.requeue())),
+            Ok(Start::Held) => Ok(Err(held())),
             Ok(Start::Ended(state, result)) => {
                 tracking.attach(Arc::new(Duplicate(state)));
                 Ok(result)
@@ -101,6 +103,8 @@ impl<DB: Database> StoreLayer for Tracker<DB> {
 enum Start {
     Run(Arc<Run>),
     Busy,
+    /// The job is stored until its key has a place.
+    Held,
     /// The job had ended in this state, so this delivery has this result.
     Ended(JobState, JobResult),
 }
@@ -111,8 +115,16 @@ impl<DB: Database> Tracker<DB> {
     }
 
     async fn start(&self, ctx: &JobContext, tracking: &Tracking) -> Result<Start, String> {
-        let identify = |job: &Envelope| Some(Identity::in_worker(job, application(ctx)?, Some(tracking)));
+        let identify = |message: &Envelope| {
+            let mut job = Identity::in_worker(message, application(ctx)?, Some(tracking));
+            job.limit =
+                tracking.key_limit(message).map(|limit| Box::new(Limited::new(job.scope.as_deref(), limit)));
+            Some(job)
+        };
         let Some(job) = read_envelope(ctx, identify).flatten().map(Arc::new) else { return Ok(Start::Busy) };
+        if let Some(limited) = &job.limit {
+            self.watch.start(&self.statuses, &limited.scope, tracking);
+        }
         let change = Change::Start {
             attempt: ctx.attempt.into(),
             replays: ctx.replays.into(),
@@ -139,6 +151,7 @@ impl<DB: Database> Tracker<DB> {
                 return Ok(Start::Ended(JobState::Dead, Err(JobError::fatal_msg(error))));
             }
             Some(Admission::Ended(state, _)) => return Ok(Start::Ended(state, discard(state))),
+            Some(Admission::Full) => return Box::pin(self.hold(ctx, job)).await,
             Some(Admission::Busy | Admission::Waived) | None => return Ok(Start::Busy),
         };
         let run = Arc::new(Run::new(self.writer.clone(), job, key, is_repeat));
@@ -152,6 +165,26 @@ impl<DB: Database> Tracker<DB> {
         }
         tracking.attach(run.clone());
         Ok(Start::Run(run))
+    }
+
+    /// Moves a job whose key has no place for it from the broker into the outbox.
+    async fn hold(&self, ctx: &JobContext, job: Arc<Identity>) -> Result<Start, String> {
+        let (Some(limited), Some(mut message)) = (&job.limit, read_envelope(ctx, Envelope::clone)) else {
+            return Ok(Start::Busy);
+        };
+        // The job's former queue may be gone when its turn comes.
+        (message.queue, message.redeliveries) = (ctx.queue.to_owned(), ctx.redeliveries);
+        limited.limit.apply_to(&mut message);
+        let has_had_turn =
+            limited.limit.is_admitted || ctx.attempt > 1 || ctx.deferrals > 0 || ctx.redeliveries > 0;
+        let change = Change::Hold(Arc::new(HeldJob {
+            due_at: limited.id.due_time(&message, has_had_turn),
+            scope: limited.scope.clone(),
+            envelope: String::from_utf8_lossy(&message.to_bytes()).into_owned(),
+        }));
+        let request = Request { id: job.job_id, target: Target::Job(job), change };
+        let is_held = self.writer.batches.request(request).await? == Some(Admission::Full);
+        Ok(if is_held { Start::Held } else { Start::Busy })
     }
 
     /// Returns the result for the duplicate of a succeeded job. The first run may have crashed before it published its

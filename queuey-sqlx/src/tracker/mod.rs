@@ -5,7 +5,7 @@ use std::{fmt, sync::Arc, time::Duration};
 use queuey_core::{
     BoxError, BoxFuture, Envelope, Job, Question,
     status::{GroupStatus, JobFilter, JobPage, Status, Track, Tracked},
-    store::{Cancellation, QueueNames},
+    store::{Cancellation, KeyLimit, QueueNames},
 };
 use serde::de::DeserializeOwned;
 use sqlx::Pool;
@@ -17,6 +17,7 @@ mod run;
 mod progress;
 mod answers;
 mod outcome;
+mod watch;
 mod layer;
 pub(crate) mod group;
 
@@ -28,9 +29,16 @@ use crate::{
     db::MAX_ROWS,
     once::{owner::Owner, release::Releaser},
     status::{
-        Statuses, changes::Request, ending::Pending, groups, identity::Identity, job_row::Change, jobs,
+        Statuses,
+        changes::Request,
+        ending::Pending,
+        groups,
+        identity::{Identity, Limited},
+        job_row::Change,
+        jobs,
     },
 };
+use watch::Watch;
 use writer::Writer;
 
 const DEFAULT_LEASE: Duration = Duration::from_secs(30);
@@ -57,6 +65,7 @@ pub struct Tracker<DB: Database> {
     writer: Arc<Writer>,
     cancelled: Pending,
     releaser: Releaser<DB>,
+    watch: Watch,
 }
 
 impl<DB: Database> Tracker<DB> {
@@ -67,7 +76,7 @@ impl<DB: Database> Tracker<DB> {
 
     fn with(statuses: Statuses<DB>, lease: Duration) -> Self {
         let (writer, releaser) = (Writer::new(statuses.clone(), lease), Releaser::new(statuses.pool.clone()));
-        Tracker { statuses, writer, cancelled: Pending::default(), releaser }
+        Tracker { statuses, writer, cancelled: Pending::default(), releaser, watch: Watch::new() }
     }
 
     /// Keeps the statuses of this application apart, like [`Outbox::scope`](crate::Outbox::scope). Default: none. A
@@ -175,6 +184,35 @@ impl<DB: Database> Tracker<DB> {
     /// Returns `false` for a job that is no member, that runs, has succeeded or was discarded, and in a cancelled group.
     pub async fn waive(&self, member: Uuid) -> Result<bool> {
         self.statuses.waive(member).await
+    }
+
+    /// Sets the number of jobs of a key that run at once, in place of the `concurrency` of `J`. Zero pauses the key, and
+    /// `None` restores the job's limit. The setting stays until it is changed, and applies to the whole
+    /// `concurrency_group`. Running jobs continue. Without `concurrency_by`, `key` is ignored.
+    ///
+    /// A job type without `concurrency` fails to compile.
+    ///
+    /// # Errors
+    ///
+    /// See [`Tracker`], [`Error::ConcurrencyTooLarge`](crate::Error::ConcurrencyTooLarge) above 10,000, and
+    /// [`Error::NoTagTable`](crate::Error::NoTagTable) before the migration.
+    pub fn set_concurrency<J: Job>(
+        &self,
+        key: impl fmt::Display,
+        limit: Option<u32>,
+    ) -> impl Future<Output = Result<()>> + Send {
+        const {
+            assert!(
+                J::JOB_CONCURRENCY.is_some(),
+                "`set_concurrency` needs a job with `#[job(concurrency = ...)]`"
+            )
+        };
+        let key = KeyLimit::of::<J>(|| Some(key.to_string()))
+            .map(|key| Limited::new(self.statuses.scope.as_deref(), key));
+        async move {
+            let Some(key) = key else { return Ok(()) };
+            self.statuses.set_limit(key.id, Some(&key), limit).await.map(drop)
+        }
     }
 
     async fn list_of<J: Job>(&self, mut filter: JobFilter) -> Result<JobPage> {

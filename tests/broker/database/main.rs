@@ -81,6 +81,7 @@ mod rows_and_keys;
 mod contention;
 mod status;
 mod groups;
+mod concurrency;
 mod operators;
 mod crashes;
 mod tracked_crashes;

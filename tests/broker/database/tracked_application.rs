@@ -223,12 +223,21 @@ pub(crate) struct Run {
 
 impl Remote {
     pub(crate) async fn start(backend: &Arc<MemoryBackend>, add: impl FnOnce(Builder) -> Builder) -> Self {
+        Self::of(|sender| {
+            add(Worker::builder(backend.clone())
+                .queues(&[Shop::Work])
+                .handler(FnHandler::<Export, _>::with(sender.clone(), |to, job, ctx| pass(to, job.0, ctx)))
+                .handler(FnHandler::<Plain, _>::with(sender, |to, job, ctx| pass(to, job.0, ctx))))
+        })
+        .await
+    }
+
+    /// Starts a worker whose handlers call [`pass`] with the sender.
+    pub(crate) async fn of<Q: QueueSet, B: Backend + ?Sized>(
+        build: impl FnOnce(mpsc::UnboundedSender<Run>) -> WorkerBuilder<Q, B>,
+    ) -> Self {
         let (sender, runs) = mpsc::unbounded_channel();
-        let worker = Worker::builder(backend.clone())
-            .queues(&[Shop::Work])
-            .handler(FnHandler::<Export, _>::with(sender.clone(), |to, job, ctx| pass(to, job.0, ctx)))
-            .handler(FnHandler::<Plain, _>::with(sender, |to, job, ctx| pass(to, job.0, ctx)));
-        Remote { running: Running::start(add(worker)).await, runs }
+        Remote { running: Running::start(build(sender)).await, runs }
     }
 
     pub(crate) async fn next(&mut self) -> Run {
@@ -277,7 +286,7 @@ impl Run {
     }
 }
 
-async fn pass(test: mpsc::UnboundedSender<Run>, number: u64, ctx: JobContext) -> JobResult {
+pub(crate) async fn pass(test: mpsc::UnboundedSender<Run>, number: u64, ctx: JobContext) -> JobResult {
     let (result, reply) = oneshot::channel();
     let _ = test.send(Run { number, progress: Progress::of(&ctx), ctx, result });
     match reply.await {

@@ -74,6 +74,50 @@ async fn a_run_of_one_release_holds_back_the_other_in_a_schedule_without_overlap
     with_fleet_of(&PROGRAM, SCHEDULED, async |fleet| share_a_schedule(fleet).await).await;
 }
 
+#[tokio::test]
+async fn the_earlier_release_runs_no_job_with_a_concurrency_and_leaves_the_held_jobs() {
+    with_fleet_of(&PROGRAM, &format!("held.{TRACKED}"), async |fleet| keep_limited_jobs(fleet).await).await;
+}
+
+async fn keep_limited_jobs(fleet: &Fleet) {
+    let url = format!("sqlite://{}/data?mode=rwc", fleet.folder.display());
+    let pool = sqlx::SqlitePool::connect(&url).await.unwrap();
+    let sql = async |sql: &str| sqlx::Sqlite::run(&mut pool.acquire().await.unwrap(), sql).await.unwrap();
+    sql("pragma journal_mode = wal").await;
+    queuey_sqlx::migrate(&pool).await.unwrap();
+    fleet.database.replace(Some(url));
+    let enqueue = async || {
+        let limit = r#"{"set":"","group":"report","key":"","limit":1}"#;
+        let payload =
+            serde_json::value::to_raw_value(&serde_json::json!({ "NotBefore": std::time::UNIX_EPOCH }))
+                .unwrap();
+        let mut job = queuey::Envelope::raw(TRACKED, &fleet.queue, payload);
+        serde_json::from_str::<queuey::store::KeyLimit>(limit).unwrap().apply_to(&mut job);
+        let job = String::from_utf8(job.to_bytes()).unwrap();
+        sql(&format!("insert into queuey_outbox (due_at, envelope) values (1, '{job}')")).await;
+    };
+    // A relay of this release admits one job, which it can't publish, and holds the other.
+    tokio::join!(enqueue(), enqueue());
+    queuey_sqlx::Relay::new(pool.clone(), std::sync::Arc::new(queuey::MemoryBackend::new()))
+        .run_once()
+        .await
+        .unwrap();
+    enqueue().await;
+    let old = fleet.spawn(Old, None);
+    eventually("the relay publishes two jobs", async || {
+        sql("select 'row' from queuey_outbox").await.len() == 1
+    })
+    .await;
+    let log = fleet.folder.join(format!("{}.log", old.name));
+    until("the worker finds no handler", || fs::read_to_string(&log).unwrap().contains("limited:report"))
+        .await;
+    fleet.stop(old).await;
+    assert_eq!(lines(fleet, "", "ran").len(), 0);
+    let new = fleet.spawn(New, None);
+    until("all jobs run", || lines(fleet, "", "ran").len() == 3).await;
+    fleet.stop(new).await;
+}
+
 async fn run_events(fleet: &Fleet, job: &str) {
     let (admin, intake) = (Admin::new(&shared_broker()), format!("{}.intake.{job}", fleet.queue));
     let (exchange, is_done) = (format!("test.releases.{job}"), Cell::new(false));

@@ -14,6 +14,7 @@ use crate::{
     side::{Host, OtherQueue, Stage, View},
 };
 
+mod concurrency;
 mod cursors;
 mod exceptions;
 mod expiry;
@@ -35,7 +36,7 @@ mod unique_keys;
 /// Function that chooses the plan of a feature.
 pub(crate) type Generator = fn(&mut Rng, &Scenario) -> Rc<dyn Feature>;
 
-pub(crate) const GENERATORS: [Generator; 17] = [
+pub(crate) const GENERATORS: [Generator; 18] = [
     cursors::generate,
     exceptions::generate,
     expiry::generate,
@@ -53,6 +54,7 @@ pub(crate) const GENERATORS: [Generator; 17] = [
     subscriptions::generate,
     timed_chains::generate,
     unique_keys::generate,
+    concurrency::generate,
 ];
 
 /// Name of each plan that needs the worker of the second application.

@@ -7,7 +7,7 @@
 /// that table has its rows.
 ///
 /// The tables are `queuey_outbox`, `queuey_once` and `queuey_schema`. Version 3 adds `queuey_jobs`, `queuey_groups`
-/// and `queuey_cursors`, and version 4 adds `queuey_tags`.
+/// and `queuey_cursors`, and version 4 adds `queuey_tags` and `queuey_limits`.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Schema;

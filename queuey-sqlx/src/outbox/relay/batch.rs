@@ -32,7 +32,7 @@ use crate::{
         keys,
         unique::{DEBOUNCED_METADATA, UNIQUE_METADATA},
     },
-    outbox::rows::{self, DueRow, Penalty, Selection, Taken},
+    outbox::rows::{self, DueRow, End, Penalty, Selection, Taken},
 };
 
 /// Time after which a running relay leaves the further jobs of a key to a later batch.
@@ -56,6 +56,8 @@ pub(super) struct Outcomes {
     /// Debounced rows with their new due times.
     postponed: Vec<(i64, i64)>,
     pub(super) flows: Flows,
+    /// True if rows have been admitted or held instead of being published.
+    pub(super) has_gated: bool,
     /// The error of a backend that will never publish again.
     closed: Option<QueueError>,
 }
@@ -92,10 +94,15 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         if let Task::Side(lane) = task {
             selection = selection.within(routes.labels(lane));
         }
-        let (due, has_more) = rows::take_due::<DB>(&mut tx, &selection, self.batch_size).await?;
-        let flows = Flows { closed, has_more, ..Flows::default() };
+        let end = if *task == Task::Main { take(&mut self.state.gate.lock().end) } else { End::Oldest };
+        if end == End::Newest {
+            selection.except.extend(routes.ordered_labels());
+        }
+        let (due, has_more) = rows::take_due::<DB>(&mut tx, &selection, (end, self.batch_size)).await?;
+        let flows = Flows { closed, has_more: has_more || end == End::Newest, ..Flows::default() };
         let mut outcomes = Outcomes { flows, ..Outcomes::default() };
         let mut entries = self.sort_out(due, &routes, &mut outcomes);
+        entries.retain(|entry| end == End::Oldest || entry.key.is_none());
         // SQLite has one relay.
         if DB::LOCKS_ROWS {
             if let Task::Side(lane) = task
@@ -107,6 +114,8 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             leave_overtaking::<DB>(&mut tx, &mut entries, &selection, &routes, &mut outcomes).await?;
         }
         leave_debounced::<DB>(&mut tx, &mut entries, &mut outcomes).await?;
+        let mut applicants = Vec::new();
+        entries.retain_mut(|it| self.applicant(&it.row, &mut it.job).map(|it| applicants.push(it)).is_none());
         // An open transaction on SQLite could block all writers while the relay waits for the broker.
         let tx = if DB::LOCKS_ROWS { Some(tx) } else { tx.commit().await.map(|()| None)? };
         self.publish(entries, task, &mut outcomes).await;
@@ -123,6 +132,13 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             return Err(error);
         }
         self.state.lanes.lock().update(task, &outcomes.flows, self.retry_pause, Instant::now());
+        if !applicants.is_empty() {
+            let held = self.pass_gate(applicants).await?;
+            if held > 0 && has_more && end == End::Oldest && *task == Task::Main {
+                self.state.gate.lock().end = End::Newest;
+            }
+            (outcomes.has_gated, outcomes.flows.has_more) = (true, true);
+        }
         outcomes.closed.take().map_or(Ok(outcomes), |error| Err(error.into()))
     }
 

@@ -25,6 +25,7 @@ use uuid::Uuid;
 mod routes;
 mod lanes;
 mod judge;
+mod gate;
 mod batch;
 mod watch;
 
@@ -43,6 +44,7 @@ use crate::{
     },
     status::{Statuses, sweep::SWEEP_FAILED},
 };
+use gate::Gate;
 use lanes::{Lanes, Place, Task};
 
 /// Largest batch that the RabbitMQ backend publishes within one publish timeout.
@@ -84,6 +86,7 @@ pub struct Relay<DB: Database, B: Backend + ?Sized = dyn Backend> {
     /// The queue sets whose rows the relay takes. Empty for all rows.
     sets: Vec<Vec<QueueConfig>>,
     version: Version,
+    statuses: Statuses<DB>,
     stream: Arc<Stream>,
     state: Arc<State>,
 }
@@ -92,6 +95,7 @@ pub struct Relay<DB: Database, B: Backend + ?Sized = dyn Backend> {
 #[derive(Default)]
 struct State {
     lanes: Mutex<Lanes>,
+    gate: Mutex<Gate>,
     /// Wakes the task of each [`Place`] when it gets a lane, and the main task after a commit.
     wake: [Notify; 3],
     /// Brings the next survey forward.
@@ -119,6 +123,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         describe();
         let second = Duration::from_secs(1);
         Relay {
+            statuses: Statuses::new(pool.clone()),
             pool,
             backend,
             batch_size: 500,
@@ -207,7 +212,12 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     ///
     /// See [`Relay`], and [`Error::Queue`] if the backend is closed.
     pub async fn run_once(&self) -> Result<usize> {
-        Ok(self.move_batch(&Task::Once).await?.confirmed.len())
+        loop {
+            let batch = self.move_batch(&Task::Once).await?;
+            if !batch.has_gated || !batch.confirmed.is_empty() {
+                return Ok(batch.confirmed.len());
+            }
+        }
     }
 
     /// Returns the lag of the outbox, and the number of rows that are set aside.
@@ -266,6 +276,8 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             if !has_more {
                 let next = self.state.lanes.lock().next(Place::Main);
                 let pause = next.map_or(Duration::MAX, |(_, until)| until - Instant::now());
+                let is_notified = self.listens && DB::POLLED_INSERT.is_some();
+                let pause = if is_notified { pause } else { pause.min(self.state.gate.lock().pause()) };
                 let woken = async {
                     tokio::select! {
                         () = main.notified() => {}
@@ -341,13 +353,13 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         }
     }
 
-    /// Applies the deadlines of groups, and deletes old statuses.
+    /// Applies the deadlines of groups, refills keys, and deletes old statuses.
     async fn sweep_statuses(&self) {
-        let statuses = Statuses::new(self.pool.clone());
         loop {
             sleep(MAINTENANCE_INTERVAL.min(self.poll_interval.saturating_mul(10))).await;
             if matches!(within(TRANSACTION_TIMEOUT, has_status_tables(&self.pool)).await, Ok(true)) {
-                let failure = statuses.sweep().await.err().map(|error| format!("{SWEEP_FAILED}: {error}"));
+                let failure =
+                    self.statuses.sweep().await.err().map(|error| format!("{SWEEP_FAILED}: {error}"));
                 if std::mem::replace(&mut *self.state.sweep_failure.lock(), failure.clone()) != failure {
                     self.state.failed.notify_one();
                 }

@@ -33,6 +33,14 @@ impl Routes {
         [lane.to_owned()].into_iter().chain(former.filter(|former| self.lane(former) == lane)).collect()
     }
 
+    /// Returns the labels of the rows whose queues have shards.
+    pub(super) fn ordered_labels(&self) -> impl Iterator<Item = String> {
+        self.0
+            .iter()
+            .filter(|config| config.shards.is_some())
+            .flat_map(|config| self.labels(&label(&config.name)))
+    }
+
     /// Returns the queue that replaces the named queue, or otherwise that queue itself. After a rollback, two queues
     /// may drain each other, and then each keeps its jobs.
     fn find(&self, is_named: impl Fn(&str) -> bool) -> Option<&QueueConfig> {

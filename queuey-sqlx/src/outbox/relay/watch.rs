@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::atomic::Ordering::Relaxed, time::Duration
 
 use queuey_core::{
     Backend,
-    outbox::{OutboxSurvey, QueueRows},
+    outbox::{LimitedKey, OutboxSurvey, QueueRows},
     store::CheckReporter,
 };
 use tokio::time::{Instant, sleep, timeout};
@@ -27,6 +27,9 @@ const SURVEY_PAUSE_FACTOR: u32 = 20;
 
 /// Maximum number of queues that the check describes.
 const MAX_DESCRIBED_QUEUES: usize = 10;
+
+/// Number of the fullest keys that the check describes.
+const MAX_DESCRIBED_KEYS: usize = 3;
 
 const CONTESTED: &str = "relays of several virtual hosts take the same rows, so jobs may run in the wrong \
     application: give each application its own `scope`, or each relay its `queues`";
@@ -103,21 +106,26 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
 fn describe(survey: &OutboxSurvey, failures: [Option<String>; 2]) -> (bool, String) {
     let is_troubled = |rows: &QueueRows| rows.late + rows.set_aside > 0 || rows.error.is_some();
     let mut queues =
-        Vec::from_iter(survey.queues.iter().filter(|rows| rows.waiting > 0 || is_troubled(rows)));
+        Vec::from_iter(survey.queues.iter().filter(|rows| rows.waiting + rows.held > 0 || is_troubled(rows)));
     queues.sort_by_key(|rows| !is_troubled(rows));
     let mut parts = Vec::from_iter(survey.is_contested.then(|| CONTESTED.to_owned()));
     parts.extend(failures.into_iter().flatten());
     let is_degraded = !parts.is_empty() || queues.iter().any(|rows| is_troubled(rows));
     parts.extend(queues.iter().take(MAX_DESCRIBED_QUEUES).map(|rows| {
-        let QueueRows { queue, waiting, late, set_aside, error, .. } = rows;
+        let QueueRows { queue, waiting, late, held, set_aside, error, .. } = rows;
+        let held = if *held > 0 { format!(", {held} held") } else { String::new() };
         let error = error
             .as_ref()
             .map_or(String::new(), |error| format!(" ({})", error.replace(char::is_control, " ")));
         let queue =
             if queue.is_empty() { "no queue".to_owned() } else { queue.replace(char::is_control, " ") };
-        format!("{queue}: {waiting} waiting, {late} late, {set_aside} set aside{error}")
+        format!("{queue}: {waiting} waiting, {late} late, {set_aside} set aside{held}{error}")
     }));
     let more = queues.len().saturating_sub(MAX_DESCRIBED_QUEUES);
     parts.extend((more > 0).then(|| format!("{more} more queues")));
+    parts.extend(survey.keys.iter().filter(|key| key.held > 0).take(MAX_DESCRIBED_KEYS).map(|key| {
+        let LimitedKey { group, key, limit, held, .. } = key;
+        format!("key {key:?} of {}: {held} held, limit {limit}", group.escape_debug())
+    }));
     (is_degraded, parts.join("; "))
 }

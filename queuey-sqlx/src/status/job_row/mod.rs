@@ -1,5 +1,7 @@
 //! The rules by which the row of a tracked job changes. Pure: the time is an argument.
 
+use std::sync::Arc;
+
 use queuey_core::{
     AttemptError,
     status::{Fraction, JobState},
@@ -7,7 +9,10 @@ use queuey_core::{
 };
 use uuid::Uuid;
 
-use crate::db::json::to_ascii;
+use crate::{
+    db::json::to_ascii,
+    outbox::held::{HeldJob, KeyId},
+};
 
 /// A time that never comes.
 pub(crate) const NEVER: i64 = i64::MAX;
@@ -35,7 +40,9 @@ pub(crate) struct JobRow {
     pub(crate) tags: String,
     pub(crate) job_type: String,
     pub(crate) queue: String,
-    /// Never `Interrupted`, `Overdue` or `Blocked`, which only a reader derives.
+    /// The key of a job with a concurrency.
+    pub(crate) limit: Option<KeyId>,
+    /// Never `Interrupted`, `Overdue`, `Blocked` or `Held`, which only a reader derives.
     pub(crate) state: JobState,
     /// A list of [`AttemptError`] as JSON, or empty.
     pub(crate) errors: String,
@@ -75,6 +82,10 @@ pub(crate) enum Change {
     Enqueue { delay: Option<i64> },
     /// A delivery asks to run. A redelivery replaces a running job, whose delivery is lost.
     Start { attempt: i64, replays: i64, is_redelivery: bool, lease: i64 },
+    /// A delivery may not start, because its key has no place for it.
+    Yield { replays: i64 },
+    /// That delivery leaves the broker. Only its key changes.
+    Hold(Arc<HeldJob>),
     /// A run extends its lease, or ends it with zero.
     Renew { by: Reporter, lease: i64 },
     /// The job runs again after `delay`. A retry has the attempt that failed, and its error.
@@ -115,13 +126,15 @@ impl Change {
     }
 }
 
-/// The reply to [`Change::Start`] or [`Change::Waive`].
+/// The reply to [`Change::Start`], [`Change::Hold`] or [`Change::Waive`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Admission {
     /// The job runs with this row and this number.
     Run(RunKey),
     /// Another copy of the job runs.
     Busy,
+    /// The job must be held, or has just been held.
+    Full,
     /// The job has succeeded in this row, whose newest run has this number.
     Succeeded(RunKey),
     /// The job is cancelled, and so are the other members if `is_of_group`.
@@ -156,6 +169,12 @@ impl JobRow {
                     (self.state, self.due_at, self.started_at) = (JobState::Running, now + lease, now);
                     (self.run, self.attempt, self.replays) = (run, attempt, replays);
                 }
+            }
+            Change::Yield { .. } if self.has_lease(now) => admission = Some(Admission::Busy),
+            Change::Yield { replays } => {
+                let is_retry = self.state == JobState::Retrying;
+                self.state = if is_retry { JobState::Retrying } else { JobState::Waiting };
+                (self.replays, self.due_at, admission) = (*replays, now, Some(Admission::Full));
             }
             Change::Renew { by, lease } if self.state == JobState::Running && self.accept(Some(by), now) => {
                 self.due_at = now + lease;
@@ -218,6 +237,10 @@ impl JobRow {
             JobState::Waiting | JobState::Retrying if is_overdue => JobState::Overdue,
             state => state,
         }
+    }
+
+    pub(crate) fn is_run_by(&self, by: &Reporter) -> bool {
+        self.state == JobState::Running && self.run == by.run
     }
 
     pub(crate) fn error_list(&self) -> Vec<AttemptError> {
@@ -325,9 +348,10 @@ impl JobRow {
 
     fn set_expiry(&mut self, now: i64, retention: i64) {
         let open_until = self.due_at.max(now).saturating_add(OPEN_RETENTION_MS);
+        let may_be_held = self.limit.is_some() && self.state == JobState::Cancelled;
         if self.group.is_some() {
             self.expires_at = NEVER;
-        } else if self.is_unsettled() && self.is_cancelling {
+        } else if self.is_unsettled() && (self.is_cancelling || may_be_held) {
             self.expires_at = open_until;
         } else if self.state.is_final() {
             let is_due_later = self.state == JobState::Cancelled && self.due_at > now;

@@ -105,7 +105,7 @@ async fn each_state_lists_the_jobs_that_read_as_it<DB: Db>(store: Store<DB>) {
     site.tracker.cancel_group(site.commit(Group::of(&[Plain(0)])).await).await.unwrap();
     tokio::time::sleep(MOMENT * 3).await;
     let all = tracker.raw_list(JobFilter::new()).await.unwrap().jobs;
-    for state in JobState::ALL {
+    for state in JobState::ALL.iter().filter(|state| **state != JobState::Held) {
         let expected = Vec::from_iter(all.iter().filter(|job| job.state == *state).map(|job| job.id));
         assert!(!expected.is_empty(), "{state}");
         assert_eq!(ids(&tracker, JobFilter::new().state(*state)).await, expected, "{state}");

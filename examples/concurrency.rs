@@ -1,0 +1,52 @@
+//! At most one export for each customer at a time: `cargo run --example concurrency --features sqlite`.
+
+use std::time::Duration;
+
+use queuey::prelude::*;
+use queuey_sqlx::Store;
+use sqlx::sqlite::SqlitePoolOptions;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[queues(prefix = "concurrency")]
+enum Shop {
+    Exports,
+}
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Exports, name = "export", concurrency = 1, concurrency_by = customer)]
+struct Export {
+    customer: String,
+    number: u32,
+}
+
+#[handler]
+async fn export(job: Export) -> JobResult {
+    println!("{} starts export {}", job.customer, job.number);
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    println!("{} ends export {}", job.customer, job.number);
+    Ok(())
+}
+
+#[tokio::main]
+async fn main() -> anyhow::Result<()> {
+    let pool = SqlitePoolOptions::new().max_connections(1).connect("sqlite::memory:").await?;
+    let url = std::env::var("AMQP_URL").unwrap_or_else(|_| "memory://concurrency".to_owned());
+    let store = Store::<Shop, _>::start(pool, queuey::connect(&url).await?).await?;
+    let worker = store.worker().discover_handlers().build().await?;
+    let (handle, running) = (worker.handle(), tokio::spawn(worker.run()));
+
+    // Bob's export is the last one, but doesn't wait for those of Ada.
+    let mut tx = store.pool.begin().await?;
+    for (customer, number) in [("Ada", 1), ("Ada", 2), ("Ada", 3), ("Bob", 1)] {
+        store.outbox.enqueue(&mut tx, &Export { customer: customer.to_owned(), number }).await?;
+    }
+    tx.commit().await?;
+    while handle.stats().succeeded < 4 {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+
+    handle.shutdown();
+    running.await??;
+    store.stop().await;
+    Ok(())
+}

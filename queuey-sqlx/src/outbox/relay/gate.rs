@@ -1,0 +1,107 @@
+//! Keeps the surplus of each key off the broker.
+//!
+//! A batch leaves out the jobs that need a place. A transaction of their own then admits or holds them, so that no key
+//! stays locked while the relay waits for the broker. The next batch publishes the admitted jobs.
+
+use std::time::Duration;
+
+use queuey_core::{Backend, Envelope, store::sql_millis as millis};
+use tokio::time::Instant;
+use tracing::warn;
+
+use super::Relay;
+use crate::{
+    Database, Result,
+    counters::count_error,
+    db::{LockWait, Step, migration::concerns_a_row, now, transact},
+    outbox::{
+        rows::{self, DueRow, End, Penalty},
+        stream::STREAM_INTERVAL,
+    },
+    status::{
+        identity::{Identity, Limited},
+        limits::Applicant,
+    },
+};
+
+/// Pause of a row whose key is locked or faulty.
+const FAULTY_KEY_PAUSE: Duration = Duration::from_secs(2);
+
+/// Multiple of a relay's pause that has passed since it last published a job with a concurrency.
+const PAUSES_PER_RUN: u32 = 20;
+
+/// The state of a relay's jobs with a concurrency.
+#[derive(Default)]
+pub(super) struct Gate {
+    /// The end at which the next batch of the main task begins. While the relay holds a backlog, every second batch takes
+    /// the newest rows, which would otherwise wait for all of it.
+    pub(super) end: End,
+    pub(super) published_at: Option<Instant>,
+}
+
+impl Gate {
+    /// Returns the longest pause of a relay that gets no notifications. The end of a published job releases the next.
+    pub(super) fn pause(&self) -> Duration {
+        self.published_at.map_or(Duration::MAX, |at| (at.elapsed() / PAUSES_PER_RUN).max(STREAM_INTERVAL / 2))
+    }
+}
+
+impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
+    /// Returns the request for a place, or `None` if the row is to be published. Marks an admitted job for the workers.
+    pub(super) fn applicant(&self, row: &DueRow, job: &mut Envelope) -> Option<Applicant> {
+        let mut limit = job.key_limit()?;
+        if row.tries != 0 {
+            limit.is_admitted = true;
+            limit.apply_to(job);
+            self.state.gate.lock().published_at = Some(Instant::now());
+            return None;
+        }
+        let key = Limited::new(Identity::scope_of(job, Some(&self.scope)), limit);
+        Some(Applicant {
+            row: row.id,
+            job_id: job.job_id,
+            due_times: [row.due_at, key.id.due_time(job, false)],
+            key,
+        })
+    }
+
+    /// Admits or holds rows, and returns the number of held rows. A failure postpones only the rows of its key.
+    pub(super) async fn pass_gate(&self, mut applicants: Vec<Applicant>) -> Result<usize> {
+        applicants.sort_by_key(|it| it.key.id);
+        let (mut parts, mut wait, mut held) = (vec![&applicants[..]], LockWait::Brief, 0);
+        while let Some(part) = parts.pop() {
+            match self.statuses.admit(part, wait).await {
+                Ok(count) => held += count,
+                Err(error) => {
+                    let key = part[part.len() / 2].key.id;
+                    let ends = [
+                        part.partition_point(|it| it.key.id < key),
+                        part.partition_point(|it| it.key.id <= key),
+                    ];
+                    match ends.into_iter().find(|end| (1..part.len()).contains(end) && concerns_a_row(&error))
+                    {
+                        Some(end) => parts.extend([&part[..end], &part[end..]]),
+                        None => self.postpone(part, &error.to_string()).await?,
+                    }
+                    wait = LockWait::Minimal;
+                }
+            }
+        }
+        Ok(held)
+    }
+
+    async fn postpone(&self, applicants: &[Applicant], error: &str) -> Result<()> {
+        count_error("database");
+        warn!(error, "the relay cannot check the concurrency of some jobs; they stay in the outbox");
+        transact!(Step::of_relay(&self.pool), |connection| {
+            let due_at = now::<DB>(connection).await? + millis(FAULTY_KEY_PAUSE);
+            let ids = Vec::from_iter(applicants.iter().map(|it| it.row));
+            for row in crate::outbox::held::lock_unadmitted::<DB>(connection, &ids).await? {
+                rows::postpone::<DB>(connection, row, due_at).await?;
+                rows::record_failure::<DB>(connection, row, error, Penalty::None).await?;
+            }
+            Ok(())
+        })
+        .await
+    }
+}

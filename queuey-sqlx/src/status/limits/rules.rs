@@ -1,0 +1,59 @@
+//! The effect of a job's change on its key. Pure.
+
+use super::Keys;
+use crate::status::{
+    identity::Identity,
+    job_row::{Admission, Change, JobRow},
+};
+
+impl Keys {
+    /// Applies a change to a row like [`JobRow::apply`], and to its key. `job` is `None` if the request names only the row.
+    pub(crate) fn apply(
+        &mut self,
+        (row, job): (&mut JobRow, Option<&Identity>),
+        change: &Change,
+        now: i64,
+        retention: i64,
+    ) -> Option<Admission> {
+        let (job_id, former) = (job.map_or(row.id, |job| job.job_id), row.limit);
+        let limited = job.and_then(|job| job.limit.as_deref());
+        let before = limited.map(|_| row.clone());
+        let mut reply = row.apply(change, now, retention);
+        if let (&Change::Start { replays, is_redelivery, lease, .. }, Some(Admission::Run(run))) =
+            (change, &reply)
+        {
+            if let Some((limited, before)) = limited.zip(before) {
+                let has_had_turn = limited.limit.is_admitted || is_redelivery;
+                let key = self.rows.get_mut(&limited.id)?;
+                key.job_limit = limited.limit.limit;
+                if !key.start(job_id, *run, lease, has_had_turn) {
+                    *row = before;
+                    reply = row.apply(&Change::Yield { replays }, now, retention);
+                }
+            }
+            row.limit = limited.map(|limited| limited.id);
+        }
+        // A release may have changed the key of the job since its reservation.
+        let (enqueued, own) = (job.and_then(|job| job.enqueued_key), limited.map(|limited| limited.id));
+        for id in [former, enqueued, own].into_iter().flatten() {
+            let Some(key) = self.rows.get_mut(&id) else { continue };
+            match change {
+                Change::Renew { by, lease } => {
+                    key.renew((row.id, by.run), *lease, row.is_run_by(by));
+                }
+                Change::Wait { by: None, delay, error: None } if !row.state.is_final() => {
+                    key.postpone(job_id, *delay)
+                }
+                Change::Wait { by, .. } | Change::Succeed { by, .. } | Change::End { by, .. } => {
+                    by.inspect(|by| key.renew((row.id, by.run), 0, false));
+                    key.unreserve(job_id);
+                }
+                Change::Start { .. } => key.unreserve(job_id),
+                Change::Hold(_) if own == Some(id) => (key.has_held, reply) = (true, Some(Admission::Full)),
+                _ if row.state.is_final() => key.unreserve(job_id),
+                _ => {}
+            }
+        }
+        reply
+    }
+}

@@ -1,0 +1,52 @@
+//! The keys as operators see them.
+
+use std::{cmp::Reverse, collections::BTreeMap};
+
+use queuey_core::outbox::{LimitedKey, OutboxSurvey};
+
+use super::{READ_COLUMNS, read_row};
+use crate::{
+    Database, Result,
+    db::write::select_by_key,
+    outbox::{
+        held::{HELD, KeyId, RANKS},
+        rows::{Selection, unsigned},
+    },
+};
+
+/// Returns the keys that hold the most jobs, and those that have their own limit.
+pub(crate) async fn fullest_keys<DB: Database>(
+    connection: &mut DB::Connection,
+    selection: &Selection,
+    has_held: bool,
+) -> Result<Vec<LimitedKey>> {
+    let (mut values, mut held, limit) = (Vec::new(), BTreeMap::new(), OutboxSurvey::MAX_KEYS);
+    let scope = selection.conditions::<DB>(&mut values);
+    let sql = format!("select id from queuey_limits where own_limit >= 0{scope} order by id limit {limit}");
+    for row in &DB::fetch(connection, &sql, &values).await? {
+        held.insert(DB::text(row, 0)?.to_owned(), 0);
+    }
+    let sql = format!(
+        "select due_at - due_at % {RANKS}, count(*) from queuey_outbox where due_at >= {HELD}{scope} \
+         group by 1 order by 2 desc limit {limit}"
+    );
+    for row in &if has_held { DB::fetch(connection, &sql, &values).await? } else { Vec::new() } {
+        held.insert(KeyId::of_due_time(DB::integer(row, 0)?).text(), unsigned::<DB>(row, 1)?);
+    }
+    let (columns, mut keys) = (format!("{READ_COLUMNS}, scope, queue_set, name, key_text"), Vec::new());
+    for row in
+        &select_by_key::<DB>(connection, ("queuey_limits", "id", &columns), &Vec::from_iter(held.keys()), "")
+            .await?
+    {
+        let Some((id, mut stored)) = read_row::<DB>(row)? else { continue };
+        let (mut key, text) = (LimitedKey::default(), |column| DB::text(row, column).map(str::to_owned));
+        stored.expire();
+        (key.id, key.scope, key.set, key.group, key.key) =
+            (id.text(), text(8)?, text(9)?, text(10)?, text(11)?);
+        (key.limit, key.has_own_limit) = (stored.limit(), stored.own_limit.is_some());
+        (key.running, key.held) = (stored.running() as u64, held.get(&key.id).copied().unwrap_or(0));
+        keys.push(key);
+    }
+    keys.sort_by(|a, b| (Reverse(a.held), &a.group, &a.key).cmp(&(Reverse(b.held), &b.group, &b.key)));
+    Ok(keys)
+}

@@ -1,0 +1,115 @@
+//! Held jobs that end without a run, and runs that end without their worker.
+
+use std::time::Duration;
+
+use queuey::{Chain, Envelope, prelude::*};
+use queuey_broker_tests::{eventually, until};
+use queuey_sqlx::{Group, JobState, Unique};
+
+use super::{App, Bill, Sync, Tenants, run_all, sync};
+use crate::{
+    jobs::MOMENT,
+    test_database::{Db, Store},
+};
+
+on_each_database!(shared:
+    the_members_of_a_cancelled_group_leave_a_paused_key,
+    an_expired_job_takes_no_place_and_ends_its_chain,
+    a_held_unique_job_keeps_its_key_and_can_be_replaced,
+    a_redelivery_takes_the_place_of_its_crashed_run,
+    the_place_of_a_crashed_run_is_free_when_its_lease_ends,
+);
+
+async fn the_members_of_a_cancelled_group_leave_a_paused_key<DB: Db>(store: Store<DB>) {
+    let app = App::new(store).await;
+    let (mut worker, _relay, tracker) = (app.worker().await, app.relay(), &app.store.tracker);
+    tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
+    let (group, mut tx) =
+        (Group::new().jobs_from((0..50).map(|number| sync("a", number))), app.pool.begin().await.unwrap());
+    let group = group.enqueue(&app.store.outbox, &mut tx).await.unwrap();
+    tx.commit().await.unwrap();
+    app.commit([sync("a", 50)]).await;
+    app.until_held(51).await;
+    tracker.cancel_group(group).await.unwrap();
+    app.sql("update queuey_limits set check_at = 1").await;
+    until("the members have ended", || worker.running.stats().cancelled == 50).await;
+    app.until_held(1).await;
+    tracker.set_concurrency::<Sync>("a", None).await.unwrap();
+    assert_eq!(run_all(&mut worker, 1).await, [50]);
+}
+
+async fn an_expired_job_takes_no_place_and_ends_its_chain<DB: Db>(store: Store<DB>) {
+    let app = App::new(store).await;
+    app.commit([sync("a", 0)]).await;
+    let mut tx = app.pool.begin().await.unwrap();
+    let chain =
+        Chain::of_with(&sync("a", 1), EnqueueOptions::now().expires_after(MOMENT)).then(&sync("b", 2));
+    let ids = app.store.outbox.enqueue_chain(&mut tx, chain).await.unwrap();
+    tx.commit().await.unwrap();
+    app.commit([sync("a", 3), sync("a", 4)]).await;
+    app.publish().await;
+    let mut worker = app.worker().await;
+    tokio::time::sleep(MOMENT * 2).await;
+    run_all(&mut worker, 1).await;
+    assert_eq!(app.held().await, 1, "the expired job and the next one are released together");
+    let _relay = app.relay();
+    assert_eq!(run_all(&mut worker, 2).await, [3, 4]);
+    eventually("the chain has ended", async || app.state(ids[1]).await == JobState::Cancelled).await;
+}
+
+async fn a_held_unique_job_keeps_its_key_and_can_be_replaced<DB: Db>(store: Store<DB>) {
+    let app = App::new(store).await;
+    let (mut worker, _relay) = (app.worker().await, app.relay());
+    app.commit([sync("a", 0)]).await;
+    let first = worker.next().await;
+    let enqueue = async |number, unique| {
+        let mut tx = app.pool.begin().await.unwrap();
+        let job =
+            app.store.outbox.enqueue_unique(&mut tx, &Bill("a".to_owned(), number), unique).await.unwrap();
+        tx.commit().await.unwrap();
+        job.id()
+    };
+    let held = enqueue(1, Unique::key("a").until_started()).await;
+    app.until_held(1).await;
+    assert_eq!(enqueue(2, Unique::key("a").until_started()).await, held);
+    enqueue(3, Unique::key("a").replace()).await;
+    worker.end(first, Ok(())).await;
+    assert_eq!((run_all(&mut worker, 1).await, app.state(held).await), (vec![3], JobState::Cancelled));
+}
+
+/// Enqueues two jobs of a key, and returns the message of the first, which has started on a broker that is then lost.
+async fn crash<DB: Db>(app: &App<DB>) -> Envelope {
+    app.commit([sync("a", 0), sync("a", 1)]).await;
+    app.publish().await;
+    let message = app.backend.pending(Tenants::Work).pop().unwrap();
+    queuey::backend::Operate::purge(&*app.backend, Tenants::Work.name()).await.unwrap();
+    let id = message.job_id;
+    app.sql("update queuey_jobs set state = 'running', run = 1, due_at = 9000000000000 where id in (select id from (select min(id) id from queuey_jobs) first)").await;
+    app.sql(&format!("update queuey_limits set places = '{id}:1:0:9000000000000'")).await;
+    message
+}
+
+async fn a_redelivery_takes_the_place_of_its_crashed_run<DB: Db>(store: Store<DB>) {
+    let app = App::new(store).await;
+    let message = crash(&app).await;
+    let (mut worker, _relay) = (app.worker().await, app.relay());
+    app.backend.publish(&message.redelivered(), None).await.unwrap();
+    assert_eq!(run_all(&mut worker, 1).await, [0]);
+    assert_eq!(app.held().await, 1, "the first run may still be alive");
+}
+
+async fn the_place_of_a_crashed_run_is_free_when_its_lease_ends<DB: Db>(store: Store<DB>) {
+    let app = App::with_lease(store, Duration::from_secs(3)).await;
+    app.commit([sync("a", 0), sync("a", 1)]).await;
+    app.publish().await;
+    // A worker whose pool is closed renews nothing, and frees nothing.
+    let pool = crate::test_database::connect::<DB>(&app.url);
+    let tracker = queuey_sqlx::Tracker::new(pool.clone()).lease(Duration::from_secs(3));
+    let mut crashed =
+        App::<DB>::worker_of(Worker::builder(app.backend.clone() as Arc<dyn Backend>).layer(tracker)).await;
+    let _first = crashed.next().await;
+    crashed.running.handle.pause(Tenants::Work).unwrap();
+    pool.close().await;
+    let (mut worker, _relay) = (app.worker().await, app.relay());
+    assert_eq!(run_all(&mut worker, 1).await, [1]);
+}
