@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use clap::Args;
+use queuey_core::outbox::RowState;
 use queuey_core::{
     Error,
     backend::now_ms,
@@ -130,8 +131,9 @@ impl Findings {
             self.found = search.whereabouts(args.id, None, now_ms());
         }
         if let Some(row) = &row {
+            let reason = if row.state == RowState::Held { ", and waits for a place of its key" } else { "" };
             (self.found.state, self.found.summary) =
-                ("in_outbox", format!("is in the outbox; see `queuey outbox show {}`", row.row));
+                ("in_outbox", format!("is in the outbox{reason}; see `queuey outbox show {}`", row.row));
         }
         self.gaps = search.gaps;
     }

@@ -43,7 +43,8 @@ const COLUMNS: [&str; 12] = [
 ];
 
 /// The further columns with `--database`.
-const OUTBOX_COLUMNS: [&str; 4] = ["outbox_waiting", "outbox_late", "outbox_delayed", "outbox_set_aside"];
+const OUTBOX_COLUMNS: [&str; 5] =
+    ["outbox_waiting", "outbox_late", "outbox_delayed", "outbox_set_aside", "outbox_held"];
 
 #[derive(Debug, Args)]
 pub(crate) struct StatsArgs {
@@ -301,7 +302,7 @@ fn unknown_row(queue: &str) -> Value {
 
 /// Adds the [`OUTBOX_COLUMNS`] to the statistics of a queue, as the sums over all scopes.
 fn add_outbox_counts(row: &mut Value, survey: Option<&OutboxSurvey>) {
-    let counts = |rows: &QueueRows| [rows.waiting, rows.late, rows.delayed, rows.set_aside];
+    let counts = |rows: &QueueRows| [rows.waiting, rows.late, rows.delayed, rows.set_aside, rows.held];
     for (index, column) in OUTBOX_COLUMNS.into_iter().enumerate() {
         let own = survey.map(|survey| survey.queues.iter().filter(|rows| row["queue"] == rows.queue));
         let sum = own.map(|own| own.map(|rows| counts(rows)[index]).sum::<u64>());

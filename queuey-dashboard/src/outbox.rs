@@ -4,8 +4,8 @@ use std::{sync::Arc, time::Duration};
 
 use queuey_core::{
     outbox::{
-        HeldKey, KeyFilter, KeyMode, OutboxSurvey, OutboxTables, QueueRows, RowFilter, RowState, StoredRow,
-        TablesReply,
+        HeldKey, KeyFilter, KeyMode, LimitedKey, OutboxSurvey, OutboxTables, QueueRows, RowFilter, RowState,
+        StoredRow, TablesReply,
     },
     status::{GroupStatus, JobFilter, PageToken, Status},
 };
@@ -51,6 +51,21 @@ pub(crate) struct OutboxView {
     /// The oldest rows that are set aside.
     pub(crate) set_aside: Vec<Row>,
     pub(crate) keys: Vec<Key>,
+    /// The keys that hold the most jobs, and those that have their own limit.
+    pub(crate) limits: Vec<Limit>,
+}
+
+/// A key of the jobs with a concurrency.
+#[derive(Debug, Serialize)]
+pub(crate) struct Limit {
+    pub(crate) scope: String,
+    pub(crate) set: String,
+    pub(crate) group: String,
+    pub(crate) key: String,
+    pub(crate) limit: u32,
+    pub(crate) has_own_limit: bool,
+    pub(crate) running: u64,
+    pub(crate) held: u64,
 }
 
 #[derive(Debug, Serialize)]
@@ -76,6 +91,7 @@ pub(crate) struct Counts {
     pub(crate) waiting: u64,
     pub(crate) late: u64,
     pub(crate) delayed: u64,
+    pub(crate) held: u64,
     pub(crate) set_aside: u64,
     pub(crate) lag_ms: u64,
     pub(crate) error: Option<String>,
@@ -130,6 +146,7 @@ impl Outbox {
             queues: survey.queues.iter().map(to_counts).collect(),
             set_aside: rows.into_iter().map(to_row).collect(),
             keys: keys.into_iter().map(|key| to_key(self.shown(key))).collect(),
+            limits: survey.keys.iter().take(MAX_LISTED as usize).map(|key| self.to_limit(key)).collect(),
         })
     }
 
@@ -224,6 +241,13 @@ impl Outbox {
         key
     }
 
+    /// Keys come from payloads, so they are hidden if any field is.
+    fn to_limit(&self, key: &LimitedKey) -> Limit {
+        let LimitedKey { scope, set, group, key, limit, has_own_limit, running, held, .. } = key.clone();
+        let key = if self.hidden.is_empty() || key.is_empty() { key } else { PLACEHOLDER.to_owned() };
+        Limit { scope, set, group, key, limit, has_own_limit, running, held }
+    }
+
     async fn finish_change(&self, row: i64, is_changed: bool) -> Result<()> {
         self.survey.clear().await;
         is_changed
@@ -254,8 +278,8 @@ async fn within<T>(limit: Duration, request: TablesReply<'_, T>) -> Result<T> {
 }
 
 fn to_counts(rows: &QueueRows) -> Counts {
-    let QueueRows { queue, scope, waiting, late, delayed, set_aside, lag, error, .. } = rows.clone();
-    Counts { queue, scope, waiting, late, delayed, set_aside, lag_ms: lag.as_millis() as u64, error }
+    let QueueRows { queue, scope, waiting, late, delayed, held, set_aside, lag, error, .. } = rows.clone();
+    Counts { queue, scope, waiting, late, delayed, held, set_aside, lag_ms: lag.as_millis() as u64, error }
 }
 
 fn to_row(row: StoredRow) -> Row {

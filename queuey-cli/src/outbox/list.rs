@@ -15,8 +15,8 @@ use crate::{
     time::format_time,
 };
 
-const COUNT_COLUMNS: [&str; 8] =
-    ["queue", "scope", "waiting", "late", "delayed", "set_aside", "lag_s", "error"];
+const COUNT_COLUMNS: [&str; 9] =
+    ["queue", "scope", "waiting", "late", "delayed", "set_aside", "held", "lag_s", "error"];
 const ROW_COLUMNS: [&str; 9] = ["row", "queue", "scope", "state", "type", "id", "due_at", "tries", "error"];
 
 #[derive(Debug, Args)]
@@ -41,7 +41,7 @@ pub(super) async fn count(database: &Database, context: &Context) -> Result<Exit
         json!({
             "queue": unless_empty(&rows.queue), "scope": unless_empty(&rows.scope), "waiting": rows.waiting,
             "late": rows.late, "delayed": rows.delayed, "set_aside": rows.set_aside, "lag_s": rows.lag.as_secs(),
-            "error": rows.error,
+            "held": rows.held, "error": rows.error,
         })
     };
     context.output.list(&COUNT_COLUMNS, survey.queues.iter().map(to_json))?;
@@ -96,6 +96,7 @@ fn row_to_json(row: &StoredRow) -> Value {
     let state = match row.state {
         RowState::Delayed => "delayed",
         RowState::SetAside => "set_aside",
+        RowState::Held => "held",
         _ => "waiting",
     };
     json!({

@@ -8,6 +8,7 @@ mod select;
 mod list;
 mod change;
 mod keys;
+mod limits;
 
 pub(crate) use keys::release_cancelled;
 
@@ -59,6 +60,12 @@ enum OutboxCommand {
     Keys(keys::KeysArgs),
     /// Frees a unique key, so that the next enqueue creates a job
     Release(keys::ReleaseArgs),
+    /// Lists the keys of `concurrency` that hold the most jobs, and those that have their own limit
+    ///
+    /// Lists at most 1,000 keys of each kind
+    Limits,
+    /// Sets the number of jobs that run at once for one of those keys
+    Limit(limits::LimitArgs),
     /// Creates or updates the tables
     ///
     /// No other command creates a SQLite file. `doctor` doesn't report missing tables for tracked jobs and
@@ -85,6 +92,8 @@ pub(crate) async fn run(args: &OutboxArgs, context: &Context) -> Result<Exit> {
         Some(OutboxCommand::Release(args)) => {
             unless_interrupted(keys::release(args, database, context)).await
         }
+        Some(OutboxCommand::Limits) => limits::list(database, context).await,
+        Some(OutboxCommand::Limit(args)) => unless_interrupted(limits::set(args, database, context)).await,
         Some(OutboxCommand::Migrate) => unless_interrupted(migrate(database, context)).await,
         Some(OutboxCommand::Relay) => relay(database, context).await,
     }

@@ -33,6 +33,7 @@ pub(super) enum State {
     Delayed,
     #[value(alias = "set_aside")]
     SetAside,
+    Held,
 }
 
 impl From<State> for RowState {
@@ -41,6 +42,7 @@ impl From<State> for RowState {
             State::Waiting => RowState::Waiting,
             State::Delayed => RowState::Delayed,
             State::SetAside => RowState::SetAside,
+            State::Held => RowState::Held,
         }
     }
 }

@@ -103,7 +103,7 @@ fn actions(group: &GroupStatus) -> Markup {
 /// Renders the number of members in a state as a link to them.
 fn members(group: &GroupStatus, state: JobState, number: u64) -> Markup {
     let states = match state {
-        JobState::Waiting | JobState::Retrying => &[state, JobState::Overdue][..],
+        JobState::Waiting | JobState::Retrying => &[state, JobState::Overdue, JobState::Held][..],
         JobState::Running => &[state, JobState::Interrupted],
         _ => &[state],
     };

@@ -6,12 +6,14 @@ use super::widgets::{Action, badge, empty, muted, notice, number, table, unknown
 use crate::{
     access::Access,
     format::{count, duration},
-    outbox::{Counts, Key, MAX_LISTED, OutboxView, Row},
+    outbox::{Counts, Key, Limit, MAX_LISTED, OutboxView, Row},
     params::Params,
 };
 
-const QUEUE_COLUMNS: [&str; 7] = ["Queue", ">Waiting", ">Late", ">Delayed", ">Set aside", ">Lag", "Error"];
+const QUEUE_COLUMNS: [&str; 8] =
+    ["Queue", ">Waiting", ">Late", ">Delayed", ">Held", ">Set aside", ">Lag", "Error"];
 const ROW_COLUMNS: [&str; 5] = ["Row", "Queue", "Job", "Error", ">"];
+const LIMIT_COLUMNS: [&str; 5] = ["Key", "Job or group", ">Held", ">Running", ">Limit"];
 const KEY_COLUMNS: [&str; 5] = ["Key", "Job", "Held", ">Expires in", ">"];
 
 /// Renders the page. `search` is the text of the key that the view has selected, or is empty.
@@ -39,6 +41,13 @@ pub(super) fn render(view: &OutboxView, search: &str, access: Access) -> Markup 
                 (table(ROW_COLUMNS, rows))
             }
         }
+        div #limits {
+            @if !view.limits.is_empty() {
+                h2 { "Concurrency" }
+                (limit_notice(view.limits.len(), "`queuey outbox limits` lists more keys."))
+                (table(LIMIT_COLUMNS, view.limits.iter().enumerate().map(|(index, key)| (index.to_string(), limit(key)))))
+            }
+        }
         h2 { "Unique keys" }
         form .actions.search action="outbox" {
             input name="key" aria-label="Key" placeholder="Key" value=(search);
@@ -52,16 +61,30 @@ fn limit_notice(listed: usize, advice: &str) -> Markup {
     html! { @if listed == MAX_LISTED as usize { (notice("warn", &format!("The list ends after {MAX_LISTED}. {advice}"))) } }
 }
 
-fn counts(rows: &Counts) -> [Markup; 7] {
+fn counts(rows: &Counts) -> [Markup; 8] {
     let alarming = |rows| if rows == 0 { muted("0") } else { badge("bad", &count(rows)) };
     [
         in_scope(Some(&*rows.queue).filter(|queue| !queue.is_empty()), &rows.scope),
         number(Some(rows.waiting)),
         alarming(rows.late),
         number(Some(rows.delayed)),
+        number(Some(rows.held)),
         alarming(rows.set_aside),
         if rows.waiting == 0 { muted("–") } else { duration(rows.lag_ms).render() },
         rows.error.as_deref().unwrap_or_default().render(),
+    ]
+}
+
+fn limit(key: &Limit) -> [Markup; 5] {
+    [
+        in_scope(Some(if key.key.is_empty() { "all jobs" } else { &key.key }), &key.scope),
+        html! { (key.group) small { (key.set) } },
+        number(Some(key.held)),
+        number(Some(key.running)),
+        match (key.limit, key.has_own_limit) {
+            (0, _) => badge("warn", "paused"),
+            (limit, is_own) => html! { (count(limit.into())) @if is_own { small { "set for this key" } } },
+        },
     ]
 }
 

@@ -73,6 +73,13 @@ fn check(survey: &OutboxSurvey, missing: &BTreeSet<&str>) -> Vec<Finding> {
     if findings.is_empty() {
         findings.push(finding(Severity::Fine, ABOUT, "no row is late, failing or set aside"));
     }
+    let paused = survey.keys.iter().filter(|key| key.limit == 0 && key.held > 0);
+    let (keys, held) = paused.fold((0, 0), |(keys, held), key| (keys + 1, held + key.held));
+    findings.extend((keys > 0).then(|| {
+        let detail =
+            format!("jobs wait for paused keys (keys: {keys}, jobs: {held}); run `queuey outbox limits`");
+        finding(Severity::Warning, ABOUT, detail)
+    }));
     let outdated = "the tables have an earlier version: run `queuey outbox migrate`";
     findings.extend(survey.needs_migration.then(|| finding(Severity::Warning, ABOUT, outdated)));
     findings

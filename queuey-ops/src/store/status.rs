@@ -92,6 +92,7 @@ pub fn describe_status(status: &Status, now_ms: u64) -> String {
         JobState::Interrupted => "has lost its worker, and waits for a redelivery".to_owned(),
         JobState::Overdue => format!("is in a backlog or a paused queue, or was purged{due}"),
         JobState::Blocked => "waits for the replay of an earlier job of its chain".to_owned(),
+        JobState::Held => format!("waits for a place, because its key is at its concurrency{due}"),
         other => format!("is {}", other.as_str()),
     }
 }

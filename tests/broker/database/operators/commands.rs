@@ -27,7 +27,7 @@ async fn rows_and_keys_are_shown_and_changed_without_a_broker<DB: Db>(store: Sto
     set_all_aside(&store).await;
     store.enqueue(&Order(7), EnqueueOptions::after(HOUR)).await;
     let counts = json!({
-        "v": 1, "queue": queue, "scope": null, "waiting": 0, "late": 0, "delayed": 1, "set_aside": 1, "lag_s": 0,
+        "v": 1, "queue": queue, "scope": null, "waiting": 0, "late": 0, "delayed": 1, "set_aside": 1, "held": 0, "lag_s": 0,
         "error": HOSTILE,
     });
     assert_eq!(cli.json("outbox", 0).await, [counts]);

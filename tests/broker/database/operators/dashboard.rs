@@ -12,13 +12,13 @@ use crate::{
 };
 
 /// Starts the dashboard, and returns it with its address.
-fn start(cli: &Cli, options: &str) -> (Service, String) {
+pub(super) fn start(cli: &Cli, options: &str) -> (Service, String) {
     let (server, report) =
         Service::start(cli, &format!("dashboard --listen 127.0.0.1:0 {}{options}", Work.name()));
     (server, report["url"].as_str().unwrap().to_owned())
 }
 
-fn get(url: &str) -> String {
+pub(super) fn get(url: &str) -> String {
     http_client().get(url).call().unwrap().body_mut().read_to_string().unwrap()
 }
 

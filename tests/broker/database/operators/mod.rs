@@ -5,6 +5,7 @@ mod queues;
 mod dashboard;
 mod statuses;
 mod lists;
+mod limits;
 
 use std::process::Stdio;
 

@@ -1,0 +1,83 @@
+//! `queuey outbox limits` and `outbox limit`.
+
+use clap::Args;
+use queuey_core::{Concurrency, outbox::LimitedKey};
+use serde_json::{Value, json};
+
+use super::{list::unless_empty, select::ensure_one_scope};
+use crate::{
+    Context, Exit, Failure, Result,
+    database::{Database, database_failure},
+    output::sanitize_line,
+};
+
+const COLUMNS: [&str; 8] = ["group", "set", "scope", "limit", "own_limit", "running", "held", "key"];
+
+#[derive(Debug, Args)]
+pub(super) struct LimitArgs {
+    /// The concurrency group, or otherwise the name of the job type
+    #[arg(value_name = "GROUP")]
+    group: String,
+    /// The key. Leave it out for a job type without `concurrency_by`
+    #[arg(value_name = "KEY", allow_negative_numbers = true)]
+    key: Option<String>,
+    /// The new limit; 0 pauses the key
+    #[arg(long, value_name = "N", required_unless_present = "reset", value_parser = clap::value_parser!(u32).range(..=i64::from(Concurrency::MAX)))]
+    to: Option<u32>,
+    /// Restore the limit of the job type
+    #[arg(long, conflicts_with = "to")]
+    reset: bool,
+    /// The prefix of the queues, if several queue sets have this key
+    #[arg(long, value_name = "PREFIX")]
+    set: Option<String>,
+}
+
+pub(super) async fn list(database: &Database, context: &Context) -> Result<Exit> {
+    let keys = database.survey().await?.keys;
+    if keys.is_empty() {
+        message!("no key holds a job or has its own limit");
+    }
+    context.output.list(&COLUMNS, keys.iter().map(to_json))?;
+    Ok(Exit::Done)
+}
+
+pub(super) async fn set(args: &LimitArgs, database: &Database, context: &Context) -> Result<Exit> {
+    context.ensure_confirmable("changing a limit")?;
+    let (mut keys, text) = (database.survey().await?.keys, args.key.as_deref().unwrap_or_default());
+    keys.retain(|key| {
+        key.group == args.group && key.key == text && args.set.as_ref().is_none_or(|set| *set == key.set)
+    });
+    ensure_one_scope(&keys.iter().map(|key| key.scope.clone()).collect())?;
+    let name = sanitize_line(&format!("the key '{text}' of {}", args.group));
+    let unknown = || {
+        Failure::new(
+            Exit::Failed,
+            format!("{name} holds no job and has no own limit; see `queuey outbox limits`"),
+        )
+    };
+    let key = match &keys[..] {
+        [] => return Err(unknown()),
+        [key] => key,
+        _ => {
+            return Err(Failure::new(
+                Exit::Usage,
+                "several queue sets have this key; choose one with `--set`",
+            ));
+        }
+    };
+    let limit = args.to.map_or("that of its job type".to_owned(), |limit| limit.to_string());
+    context.confirm(&format!("Set the limit of {name} to {limit}?")).await?;
+    if !database.tables().await?.set_concurrency(key, args.to).await.map_err(database_failure)? {
+        return Err(unknown());
+    }
+    let object = json!({ "group": key.group, "key": key.key, "own_limit": args.to });
+    context.output.report(&format!("the limit of {name} is {limit}"), &object)?;
+    Ok(Exit::Done)
+}
+
+fn to_json(key: &LimitedKey) -> Value {
+    json!({
+        "group": key.group, "set": unless_empty(&key.set), "scope": unless_empty(&key.scope), "limit": key.limit,
+        "own_limit": key.has_own_limit.then_some(key.limit), "running": key.running, "held": key.held, "key": key.key,
+    })
+}
