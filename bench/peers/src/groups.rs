@@ -68,7 +68,7 @@ pub(crate) async fn compare(urls: Urls, rounds: u64) -> Result<()> {
     Ok(())
 }
 
-fn peak_memory() -> String {
+pub(crate) fn peak_memory() -> String {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     status.lines().find_map(|line| line.strip_prefix("VmHWM:")).unwrap_or("unknown").trim().to_owned()
 }

@@ -9,6 +9,7 @@ mod work;
 mod ours;
 mod river;
 mod groups;
+mod limits;
 mod store;
 mod bull;
 
@@ -20,7 +21,7 @@ use riverqueue::sqlx::postgres::PgPoolOptions;
 use servers::Servers;
 use work::{COLUMNS, Figures, Plan};
 
-const USAGE: &str = "usage: queuey-bench-peers [store [--only TEXT]... | tracked | groups] [--rounds N] [--round-trip MS] [--job MS]";
+const USAGE: &str = "usage: queuey-bench-peers [store [--only TEXT]... | tracked | groups | limits | fairness] [--rounds N] [--round-trip MS] [--job MS]";
 
 struct Arguments {
     rounds: u64,
@@ -58,15 +59,17 @@ const CONTENDERS: [(Contender, &str, &str); 8] = [
 
 fn main() -> Result<()> {
     let mut words = std::env::args().skip(1).peekable();
-    let part = words.next_if(|word| ["store", "tracked", "groups"].contains(&word.as_str()));
+    let part =
+        words.next_if(|word| ["store", "tracked", "groups", "limits", "fairness"].contains(&word.as_str()));
     let arguments = arguments(words)?;
     let Arguments { rounds, round_trip, job, .. } = arguments;
     let servers = Servers::start(round_trip)?;
-    if part.as_deref() == Some("store") {
-        return store::compare(&servers.urls, &arguments);
-    }
-    if part.as_deref() == Some("groups") {
-        return runtime()?.block_on(groups::compare(servers.urls.clone(), rounds));
+    match part.as_deref() {
+        Some("store") => return store::compare(&servers.urls, &arguments),
+        Some("groups") => return runtime()?.block_on(groups::compare(servers.urls.clone(), rounds)),
+        Some("limits") => return runtime()?.block_on(limits::compare(servers.urls.clone(), rounds)),
+        Some("fairness") => return runtime()?.block_on(limits::wait_behind(servers.urls.clone())),
+        _ => {}
     }
     let mut contenders = CONTENDERS.to_vec();
     contenders

@@ -178,7 +178,7 @@ async fn run<Q: QueueSet>(builder: WorkerBuilder<Q>, until: impl Future<Output =
     Ok(())
 }
 
-async fn purge(url: &str, queue: impl QueueSet) -> Result<()> {
+pub(crate) async fn purge(url: &str, queue: impl QueueSet) -> Result<()> {
     let backend = RabbitMqBackend::connect(url).await?;
     // The jobs of a stopped worker may return after the first purge.
     while backend.purge(queue.name()).await? > 0 {
