@@ -114,6 +114,9 @@ mod status {}
 #[doc = include_str!("../../docs/groups.md")]
 mod groups {}
 
+#[doc = include_str!("../../docs/concurrency.md")]
+mod concurrency {}
+
 #[doc = include_str!("../../docs/testing.md")]
 mod testing {}
 

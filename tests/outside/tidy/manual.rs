@@ -27,10 +27,10 @@ fn pages_are_short() {
 }
 
 #[test]
-fn the_manual_has_at_most_43_pages_and_42_000_words() {
+fn the_manual_has_at_most_44_pages_and_43_000_words() {
     let manual = Vec::from_iter(pages().into_iter().filter(|page| page.starts_with("docs/")));
     let words: usize = manual.iter().map(|page| read(page).split_whitespace().count()).sum();
-    assert!(manual.len() <= 43 && words <= 42_000, "{} pages, {words} words", manual.len());
+    assert!(manual.len() <= 44 && words <= 43_000, "{} pages, {words} words", manual.len());
 }
 
 #[test]
