@@ -7,7 +7,7 @@ use std::{fmt, future::Future, sync::Arc};
 
 use uuid::Uuid;
 
-use super::tracking::Tracking;
+use super::tracking::{ProblemReporter, Tracking};
 use crate::{
     BoxError, BoxFuture, DeadLetter, Envelope, JobContext, JobResult, Settlement,
     envelope::tags::Cancellation, observe::JobOutcome, queue::application::Application,
@@ -96,6 +96,12 @@ pub trait StoreLayer {
 
     /// Receives the cancellations of ids and of tags, in place of [`Layer::on_cancellations`].
     fn on_cancelled(&self, application: &Arc<Application>, cancellations: &[Cancellation]);
+
+    /// Is called when a worker is built that runs jobs with a [`Concurrency`](crate::Concurrency). While jobs are held,
+    /// no delivery may arrive that could report a problem. Does nothing by default.
+    fn watch_held_jobs(&self, application: &Application, health: ProblemReporter) {
+        let _ = (application, health);
+    }
 }
 
 /// The outcome that a worker is about to carry out, for [`Layer::before_settle`].
@@ -170,7 +176,7 @@ pub(crate) trait ErasedLayer: Send + Sync {
     fn dead_letter<'a>(&'a self, dead: &'a DeadLetter) -> BoxFuture<'a, ()>;
     fn cancel<'a>(&'a self, job: &'a Envelope) -> BoxFuture<'a, ()>;
     fn cancellations(&self, application: &Arc<Application>, cancellations: &[Cancellation]);
-    fn scope(&self) -> Option<&str>;
+    fn store(&self) -> Option<&dyn StoreLayer>;
     fn name(&self) -> Option<&'static str>;
 }
 
@@ -198,8 +204,8 @@ impl<L: Layer> ErasedLayer for L {
         }
     }
 
-    fn scope(&self) -> Option<&str> {
-        self.as_store()?.scope()
+    fn store(&self) -> Option<&dyn StoreLayer> {
+        self.as_store()
     }
 
     fn name(&self) -> Option<&'static str> {

@@ -27,8 +27,8 @@ pub(crate) type Answer = Result<Box<RawValue>, String>;
 /// Function that returns the limit of a payload, or `None` if its job type has no limit.
 pub(crate) type ReadKeyLimit = fn(&RawValue) -> Option<KeyLimit>;
 
-/// The name, the aliases and the limit of a handler's job type.
-type HandledType = (&'static str, &'static [&'static str], ReadKeyLimit);
+/// The name, the aliases, the limit and the `expires_after` of a handler's job type.
+type HandledType = (&'static str, &'static [&'static str], ReadKeyLimit, Option<Duration>);
 
 /// State that lasts from the start of a tracked job to its settlement.
 pub struct Tracking {
@@ -55,13 +55,15 @@ impl Tracking {
     pub fn job_names(&self) -> impl Iterator<Item = &'static str> + use<> {
         self.job_type
             .into_iter()
-            .flat_map(|(name, aliases, _)| [name].into_iter().chain(aliases.iter().copied()))
+            .flat_map(|(name, aliases, ..)| [name].into_iter().chain(aliases.iter().copied()))
     }
 
     /// Returns the limit that applies to the job, if any: that of its type in this worker, or otherwise that of its enqueue.
     pub fn key_limit(&self, job: &Envelope) -> Option<KeyLimit> {
         let enqueued = job.key_limit();
-        let Some(mut own) = self.job_type.and_then(|(.., read)| read(&job.payload)) else { return enqueued };
+        let Some((.., read, expires_after)) = self.job_type else { return enqueued };
+        let mut own = read(&job.payload).or_else(|| enqueued.clone())?;
+        own.expires_after_ms = expires_after.map(clock::millis);
         own.is_admitted =
             enqueued.is_some_and(|it| it.is_admitted && (&it.group, &it.key) == (&own.group, &own.key));
         Some(own)
@@ -92,16 +94,11 @@ impl Tracking {
     pub fn report(&self, problem: String) {
         self.health.report(problem);
     }
-
-    /// Returns the access to the worker's health for a task that outlasts this delivery.
-    pub fn reporter(&self) -> ProblemReporter {
-        ProblemReporter(Arc::downgrade(&self.health))
-    }
 }
 
 /// Shows a lasting problem of a tracker in the health of a worker.
 #[derive(Debug, Clone)]
-pub struct ProblemReporter(Weak<TrackerHealth>);
+pub struct ProblemReporter(pub(crate) Weak<TrackerHealth>);
 
 impl ProblemReporter {
     /// Sets the problem, or ends it with `None`. Returns `true` if a problem has begun.

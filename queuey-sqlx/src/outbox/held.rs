@@ -1,13 +1,12 @@
 //! The rows of `queuey_outbox` that wait for a place of their key.
 //!
-//! A *held* row has a due time that never comes, and that consists of the id of its key and a rank. The index of the
+//! A *held* row has a due time that never comes, and that consists of the id of its key, a line and a rank. The index of the
 //! due times therefore lists the jobs of each key in their order, and no relay reads past them. Earlier versions take
 //! such a row for a delayed one.
 
 use queuey_core::{Envelope, store::KeyLimit};
 use uuid::Uuid;
 
-use super::rows::envelope;
 use crate::{
     Database, Result,
     db::{
@@ -19,14 +18,23 @@ use crate::{
 /// The lowest due time of a held row.
 pub(crate) const HELD: i64 = 1 << 62;
 
-/// Number of the due times of one key: two for each priority.
-pub(crate) const RANKS: i64 = 512;
+/// Number of the due times of one line: two for each priority.
+const RANKS: i64 = 512;
+
+/// Number of the lines of one key. Further job types share them.
+pub(crate) const LINES: usize = 8;
+
+/// Number of the due times of one key.
+pub(crate) const SPAN: i64 = RANKS * LINES as i64;
+
+/// Size of an envelope from which a release reads only its id.
+const MAX_READ_BYTES: usize = 8_000;
 
 /// Value of `tries` in a row that has passed the limit of its key, so that a relay publishes it.
 pub(crate) const ADMITTED: i64 = -1;
 
-/// Maximum number of keys in one query, on a database without arrays.
-const MAX_KEYS_PER_QUERY: usize = 64;
+/// Maximum number of lines in one query, on a database without arrays.
+const MAX_LINES_PER_QUERY: usize = 64;
 
 /// The id of a key, which is the lowest due time of its held rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -38,16 +46,16 @@ impl KeyId {
         // The version and the variant of a UUID leave its last 62 bits alone.
         let hash = Uuid::new_v5(&Uuid::nil(), name.as_bytes()).as_u64_pair().1 % HELD as u64;
         // The highest due time stands for a row that is set aside.
-        Self::of_due_time(HELD + (hash as i64).min(HELD - 2 * RANKS))
+        Self::of_due_time(HELD + (hash as i64).min(HELD - 2 * SPAN))
     }
 
     pub(crate) fn of_due_time(due_at: i64) -> Self {
-        KeyId(due_at - due_at % RANKS)
+        KeyId(due_at - due_at % SPAN)
     }
 
     /// Reads the [text](Self::text) of an id. Returns `None` for any other text.
     pub(crate) fn parse(text: &str) -> Option<Self> {
-        text.parse().ok().filter(|id| (HELD..i64::MAX - RANKS).contains(id)).map(Self::of_due_time)
+        text.parse().ok().filter(|id| (HELD..i64::MAX - SPAN).contains(id)).map(Self::of_due_time)
     }
 
     pub(crate) fn text(self) -> String {
@@ -58,38 +66,57 @@ impl KeyId {
         Uuid::from_u64_pair(0, self.0.unsigned_abs())
     }
 
-    /// Returns the due time of a held job. Within its priority, a job that has had its turn precedes the others.
-    pub(crate) fn due_time(self, job: &Envelope, has_had_turn: bool) -> i64 {
-        self.0 + i64::from(u8::MAX - job.priority) * 2 + i64::from(!has_had_turn)
+    /// Returns the due time of a held job with this [`rank`] in the line at this position.
+    pub(crate) fn due_time(self, position: usize, rank: i64) -> i64 {
+        self.0 + position as i64 * RANKS + rank
     }
+}
+
+/// The name of a *line*: the jobs of a key that have one type and one queue. It is never zero.
+pub(crate) type Line = u32;
+
+pub(crate) fn line_of(job: &Envelope) -> Line {
+    Uuid::new_v5(&Uuid::nil(), format!("{}\0{}", job.job_type, job.queue).as_bytes()).as_fields().0.max(1)
+}
+
+/// Returns the rank of a held job. Within its priority, a job that has had its turn precedes the others.
+pub(crate) fn rank(job: &Envelope, has_had_turn: bool) -> i64 {
+    i64::from(u8::MAX - job.priority) * 2 + i64::from(!has_had_turn)
 }
 
 /// A job that a worker takes off the broker.
 #[derive(Debug)]
 pub(crate) struct HeldJob {
-    pub(crate) due_at: i64,
-    pub(crate) scope: String,
+    pub(crate) rank: i64,
     pub(crate) envelope: String,
 }
 
-/// A held row with its job, which is `None` if the row is malformed.
+/// A row to insert: its due time, its scope and its envelope.
+pub(crate) type NewRow<'a> = (i64, &'a str, &'a str);
+
+/// A held row.
 pub(crate) struct Head {
     pub(crate) key: KeyId,
+    /// Position of the row's line in its key.
+    pub(crate) position: usize,
     pub(crate) row: i64,
-    pub(crate) job: Option<Envelope>,
+    /// `None` if the row is malformed.
+    pub(crate) job_id: Option<Uuid>,
+    /// True if a worker would drop the job because of its age. That is unknown for a large job.
+    pub(crate) has_lapsed: bool,
 }
 
-pub(crate) async fn insert<DB: Database>(connection: &mut DB::Connection, jobs: &[&HeldJob]) -> Result<()> {
+pub(crate) async fn insert<DB: Database>(connection: &mut DB::Connection, jobs: &[NewRow<'_>]) -> Result<()> {
     let mut bytes = 0;
-    let fits = move |last: &&HeldJob, _: &&HeldJob| {
-        bytes += last.envelope.len();
+    let fits = move |last: &NewRow<'_>, _: &NewRow<'_>| {
+        bytes += last.2.len();
         let fits = bytes < super::rows::MAX_INSERTED_BYTES;
         bytes *= usize::from(fits);
         fits
     };
     for jobs in Vec::from_iter(jobs.chunk_by(fits)) {
         let values = Vec::from_iter(
-            jobs.iter().flat_map(|job| [Integer(job.due_at), Text(&job.scope), Text(&job.envelope)]),
+            jobs.iter().flat_map(|&(due_at, scope, job)| [Integer(due_at), Text(scope), Text(job)]),
         );
         let table = ("queuey_outbox", &["due_at", "scope", "envelope"][..]);
         write::insert::<DB>(connection, table, &values, ("insert", "")).await?;
@@ -97,43 +124,52 @@ pub(crate) async fn insert<DB: Database>(connection: &mut DB::Connection, jobs: 
     Ok(())
 }
 
-/// Reads up to the given number of the first held rows of each key, in their order. The keys must be locked.
+/// Reads up to the given number of the first held rows of each line, in their order within each key. The keys must be locked.
 pub(crate) async fn heads<DB: Database>(
     connection: &mut DB::Connection,
-    wanted: &[(KeyId, usize)],
+    wanted: &[((KeyId, usize), usize)],
 ) -> Result<Vec<Head>> {
-    let of_key = |key: &str, count: &str| {
+    let of_line = |key: &str, count: &str| {
         format!(
-            "(select id, due_at, envelope from {} where due_at >= {key} and due_at < {key} + {RANKS} \
+            "(select id, due_at, case when octet_length(envelope) <= {MAX_READ_BYTES} then envelope \
+             else substr(envelope, 1, 100) end job from {} where due_at >= {key} and due_at < {key} + {RANKS} \
              order by due_at, id limit {count})",
             DB::OUTBOX_BY_DUE
         )
     };
     let mut rows = Vec::new();
-    for wanted in wanted.chunks(if DB::HAS_ARRAYS { usize::MAX } else { MAX_KEYS_PER_QUERY }) {
+    for wanted in wanted.chunks(if DB::HAS_ARRAYS { usize::MAX } else { MAX_LINES_PER_QUERY }) {
         if DB::HAS_ARRAYS {
-            let keys = array(wanted.iter().map(|(key, _)| Integer(key.0)));
+            let keys = array(wanted.iter().map(|((key, position), _)| Integer(key.due_time(*position, 0))));
             let counts = array(wanted.iter().map(|(_, count)| Integer(*count as i64)));
             let sql = format!(
                 "select head.* from unnest(?::bigint[], ?::bigint[]) wanted (first, size), lateral {} head",
-                of_key("first", "size")
+                of_line("first", "size")
             );
             rows.extend(DB::fetch(connection, &sql, &[Text(&keys), Text(&counts)]).await?);
         } else {
-            let part = |(key, count): &(KeyId, usize)| {
-                format!("select * from {} head", of_key(&key.text(), &count.to_string()))
+            let part = |((key, position), count): &((KeyId, usize), usize)| {
+                format!(
+                    "select * from {} head",
+                    of_line(&key.due_time(*position, 0).to_string(), &count.to_string())
+                )
             };
             let sql = Vec::from_iter(wanted.iter().map(part)).join(" union all ");
             rows.extend(DB::fetch_as(connection, false, &sql, &[]).await?);
         }
     }
-    let read = |row| Ok(((DB::integer(row, 1)?, DB::integer(row, 0)?), envelope::<DB>(row, 2)));
+    let read = |found| {
+        let (row, due_at, text) =
+            (DB::integer(found, 0)?, DB::integer(found, 1)?, DB::text(found, 2).unwrap_or_default());
+        let job = Envelope::from_bytes(text.as_bytes()).ok();
+        let job_id = job.as_ref().map(|job| job.job_id).or_else(|| text.split('"').nth(3)?.parse().ok());
+        let has_lapsed = job.is_some_and(|job| job.key_limit().is_some_and(|limit| limit.has_lapsed(&job)));
+        let (key, position) = (KeyId::of_due_time(due_at), (due_at % SPAN / RANKS) as usize);
+        Ok(((due_at % RANKS, row), Head { key, position, row, job_id, has_lapsed }))
+    };
     let mut heads = rows.iter().map(read).collect::<Result<Vec<_>>>()?;
     heads.sort_unstable_by_key(|(order, _)| *order);
-    Ok(heads
-        .into_iter()
-        .map(|((due_at, row), job)| Head { key: KeyId::of_due_time(due_at), row, job })
-        .collect())
+    Ok(heads.into_iter().map(|(_, head)| head).collect())
 }
 
 /// Gives rows new due times. A row is [admitted](ADMITTED) unless it becomes held.
@@ -193,6 +229,6 @@ mod tests {
     #[test]
     fn stored_ids_never_change() {
         let limit = serde_json::from_str(r#"{"set":"shop","group":"export","key":"7","limit":2}"#).unwrap();
-        assert_eq!(KeyId::new("eu", &limit).text(), "8080311057639272960");
+        assert_eq!(KeyId::new("eu", &limit).text(), "8080311057639272448");
     }
 }

@@ -249,13 +249,14 @@ pub(crate) async fn delete_jobs<DB: Database>(
     Ok(())
 }
 
-/// Makes a row due at a time of the database.
+/// Makes a row due at a time of the database. An admitted row then needs a place again.
 pub(crate) async fn postpone<DB: Database>(
     connection: &mut DB::Connection,
     id: i64,
     due_at: i64,
 ) -> Result<()> {
-    let sql = "update queuey_outbox set due_at = ? where id = ?";
+    let sql =
+        "update queuey_outbox set due_at = ?, tries = case when tries < 0 then 0 else tries end where id = ?";
     DB::execute(connection, sql, &[Integer(due_at), Integer(id)]).await?;
     Ok(())
 }

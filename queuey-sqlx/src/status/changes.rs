@@ -164,10 +164,11 @@ pub(crate) async fn apply_in<DB: Database>(
     }
     jobs::put::<DB>(connection, terms.has_tags, &changed, Existing::Replace).await?;
     if !keys.rows.is_empty() {
-        let held = requests
-            .iter()
-            .filter_map(|it| if let Change::Hold(job) = &it.change { Some(&**job) } else { None });
-        held::insert::<DB>(connection, &Vec::from_iter(held)).await?;
+        let held = Vec::from_iter(requests.iter().filter_map(|request| match &request.change {
+            Change::Hold(held) => keys.hold(request.job()?, held),
+            _ => None,
+        }));
+        held::insert::<DB>(connection, &held).await?;
         Box::pin(keys.finish::<DB>(connection, false)).await?;
     }
     let groups = Vec::from_iter(moves.keys().copied());

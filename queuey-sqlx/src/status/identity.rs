@@ -10,7 +10,7 @@ use super::job_row::JobRow;
 use crate::{
     db::{json::to_ascii, storable},
     once::owner::Owner,
-    outbox::held::KeyId,
+    outbox::held::{KeyId, Line, line_of},
 };
 
 /// Metadata entry of a tracked job with the scope of its outbox. A worker may know no scope.
@@ -38,12 +38,14 @@ pub(crate) struct Limited {
     pub(crate) id: KeyId,
     pub(crate) scope: String,
     pub(crate) limit: KeyLimit,
+    /// The job's line within the key. Zero for a key without a job.
+    pub(crate) line: Line,
 }
 
 impl Limited {
-    pub(crate) fn new(scope: Option<&str>, limit: KeyLimit) -> Self {
+    pub(crate) fn new(scope: Option<&str>, limit: KeyLimit, job: Option<&Envelope>) -> Self {
         let scope = scope.unwrap_or_default().to_owned();
-        Limited { id: KeyId::new(&scope, &limit), scope, limit }
+        Limited { id: KeyId::new(&scope, &limit), scope, limit, line: job.map_or(0, line_of) }
     }
 }
 

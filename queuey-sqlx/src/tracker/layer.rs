@@ -10,8 +10,8 @@ use queuey_core::{
     observe::JobOutcome,
     status::JobState,
     store::{
-        Application, Cancellation, CancelledWith, StoreLayer, Tracking, application, cancelled,
-        changed_next_job, group_of, has_asker, held, read_envelope, repeat_success, requeue_after,
+        Application, Cancellation, CancelledWith, ProblemReporter, StoreLayer, Tracking, application,
+        cancelled, changed_next_job, group_of, has_asker, held, read_envelope, repeat_success, requeue_after,
         sql_millis as millis, tracking,
     },
 };
@@ -22,11 +22,12 @@ use super::{
     Progress, Tracker,
     outcome::{later_changes, own_change},
     run::{Certainty, FailedSave, Run},
+    watch::watch,
 };
 use crate::{
     Database, Error,
     db::{batcher::Request as _, json::to_ascii},
-    outbox::held::HeldJob,
+    outbox::held::{HeldJob, rank},
     status::{
         changes::{Request, Target},
         ending::{Cancelled, Duplicate, of_ids},
@@ -97,6 +98,10 @@ impl<DB: Database> StoreLayer for Tracker<DB> {
     fn on_cancelled(&self, application: &Arc<Application>, cancellations: &[Cancellation]) {
         self.end_cancelled(Some(application), cancellations);
     }
+
+    fn watch_held_jobs(&self, application: &Application, health: ProblemReporter) {
+        tokio::spawn(watch(self.statuses.clone(), application.scope.clone(), health));
+    }
 }
 
 /// An [`Admission`] with its run.
@@ -117,14 +122,12 @@ impl<DB: Database> Tracker<DB> {
     async fn start(&self, ctx: &JobContext, tracking: &Tracking) -> Result<Start, String> {
         let identify = |message: &Envelope| {
             let mut job = Identity::in_worker(message, application(ctx)?, Some(tracking));
-            job.limit =
-                tracking.key_limit(message).map(|limit| Box::new(Limited::new(job.scope.as_deref(), limit)));
+            job.limit = tracking
+                .key_limit(message)
+                .map(|limit| Box::new(Limited::new(job.scope.as_deref(), limit, Some(message))));
             Some(job)
         };
         let Some(job) = read_envelope(ctx, identify).flatten().map(Arc::new) else { return Ok(Start::Busy) };
-        if let Some(limited) = &job.limit {
-            self.watch.start(&self.statuses, &limited.scope, tracking);
-        }
         let change = Change::Start {
             attempt: ctx.attempt.into(),
             replays: ctx.replays.into(),
@@ -178,8 +181,7 @@ impl<DB: Database> Tracker<DB> {
         let has_had_turn =
             limited.limit.is_admitted || ctx.attempt > 1 || ctx.deferrals > 0 || ctx.redeliveries > 0;
         let change = Change::Hold(Arc::new(HeldJob {
-            due_at: limited.id.due_time(&message, has_had_turn),
-            scope: limited.scope.clone(),
+            rank: rank(&message, has_had_turn),
             envelope: String::from_utf8_lossy(&message.to_bytes()).into_owned(),
         }));
         let request = Request { id: job.job_id, target: Target::Job(job), change };

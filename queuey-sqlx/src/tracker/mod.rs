@@ -38,7 +38,6 @@ use crate::{
         jobs,
     },
 };
-use watch::Watch;
 use writer::Writer;
 
 const DEFAULT_LEASE: Duration = Duration::from_secs(30);
@@ -65,7 +64,6 @@ pub struct Tracker<DB: Database> {
     writer: Arc<Writer>,
     cancelled: Pending,
     releaser: Releaser<DB>,
-    watch: Watch,
 }
 
 impl<DB: Database> Tracker<DB> {
@@ -76,7 +74,7 @@ impl<DB: Database> Tracker<DB> {
 
     fn with(statuses: Statuses<DB>, lease: Duration) -> Self {
         let (writer, releaser) = (Writer::new(statuses.clone(), lease), Releaser::new(statuses.pool.clone()));
-        Tracker { statuses, writer, cancelled: Pending::default(), releaser, watch: Watch::new() }
+        Tracker { statuses, writer, cancelled: Pending::default(), releaser }
     }
 
     /// Keeps the statuses of this application apart, like [`Outbox::scope`](crate::Outbox::scope). Default: none. A
@@ -205,10 +203,10 @@ impl<DB: Database> Tracker<DB> {
             assert!(
                 J::JOB_CONCURRENCY.is_some(),
                 "`set_concurrency` needs a job with `#[job(concurrency = ...)]`"
-            )
+            );
         };
         let key = KeyLimit::of::<J>(|| Some(key.to_string()))
-            .map(|key| Limited::new(self.statuses.scope.as_deref(), key));
+            .map(|key| Limited::new(self.statuses.scope.as_deref(), key, None));
         async move {
             let Some(key) = key else { return Ok(()) };
             self.statuses.set_limit(key.id, Some(&key), limit).await.map(drop)

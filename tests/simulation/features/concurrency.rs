@@ -15,6 +15,7 @@ const FREE: &str = "waiting for a place uses no attempt";
 const PAUSED: &str = "no job of a paused key starts";
 
 const ROLE: &str = "limited job";
+const CALL: &str = "limited job with a rate";
 
 /// Note with the time until which the job's key is paused.
 const PAUSED_UNTIL: &str = "paused until";
@@ -49,6 +50,8 @@ enum Course {
     BehindCancelledGroup,
     /// Each job is enqueued twice.
     Repeated,
+    /// Jobs of that key which wait for their rate are ahead of the backlog.
+    BehindRate,
 }
 
 const CONCURRENCY: Concurrency = Concurrency::of(PLACES as u32).by_key().group("tenant");
@@ -73,6 +76,20 @@ side_job!(Export in Queue {
     }
 });
 
+side_job!(Call in Queue {
+    const NAME: &'static str = "tenant.call";
+    const QUEUE: Queue = Queue::Left;
+    const JOB_CONCURRENCY: Option<Concurrency> = Some(CONCURRENCY);
+
+    fn job_concurrency_key(job: &Self) -> Option<String> {
+        Some(job.0.key.to_string())
+    }
+
+    fn job_rate() -> Option<queuey::Rate> {
+        "1/m".parse().ok()
+    }
+});
+
 pub(super) fn generate(random: &mut Rng, _: &Scenario) -> Rc<dyn Feature> {
     Rc::new(Limits {
         at_ms: start_time(random),
@@ -81,7 +98,13 @@ pub(super) fn generate(random: &mut Rng, _: &Scenario) -> Rc<dyn Feature> {
         has_retries: random.u8(..3) == 0,
         course: pick(
             random,
-            &[Course::Plain, Course::Paused, Course::BehindCancelledGroup, Course::Repeated],
+            &[
+                Course::Plain,
+                Course::Paused,
+                Course::BehindCancelledGroup,
+                Course::Repeated,
+                Course::BehindRate,
+            ],
         ),
     })
 }
@@ -96,6 +119,8 @@ impl Feature for Limits {
     }
 
     fn equip(&self, builder: WorkerBuilder<Queue>, host: &Host) -> WorkerBuilder<Queue> {
+        let builder =
+            if self.course == Course::BehindRate { builder.handler(host.handler::<Call>()) } else { builder };
         builder.handler(host.handler::<Import>()).handler(host.handler::<Export>())
     }
 
@@ -111,6 +136,9 @@ impl Feature for Limits {
             } else {
                 None
             };
+            for _ in (0..=PLACES).filter(|_| self.course == Course::BehindRate) {
+                self.enqueue(stage, Call(stage.add(CALL, Queue::Left, 0))).await;
+            }
             let jobs = Vec::from_iter((0..=BACKLOG).map(|number| self.add(stage, number)));
             for job in
                 jobs.iter().cycle().take(jobs.len() * (1 + usize::from(self.course == Course::Repeated)))
@@ -129,12 +157,12 @@ impl Feature for Limits {
                 jobs[..BACKLOG].iter().for_each(|job| stage.jobs.note(*job, PAUSED_UNTIL, stage.now()));
                 tracker.set_concurrency::<Export>(0, None).await.unwrap();
             }
-            stage.wait_for_jobs(&[ROLE]).await;
+            stage.wait_for_jobs(&[ROLE, CALL]).await;
         })
     }
 
     fn check(&self, view: &View<'_>) {
-        view.check_promises(ROLE);
+        [ROLE, CALL].into_iter().for_each(|role| view.check_promises(role));
         let jobs = view.jobs(ROLE);
         for &job in &jobs {
             let others = Vec::from_iter(

@@ -1,8 +1,14 @@
 //! Checks of the limits on the jobs that run at once over all workers.
 
+use std::sync::Arc;
+
 use crate::{
     BuildError,
-    worker::handlers::registry::{RegisteredHandler, Registry},
+    handler::tracking::ProblemReporter,
+    worker::{
+        handlers::registry::{RegisteredHandler, Registry},
+        settings::Settings,
+    },
 };
 
 /// Adds an error for each job type whose limit can't work.
@@ -12,6 +18,17 @@ pub(super) fn check_concurrency(registry: &Registry, errors: &mut Vec<BuildError
     errors.extend(registry.iter().filter(is_first_entry).filter_map(|handler| {
         Some(BuildError::InvalidConcurrency { job: handler.job, why: find_conflict(handler, registry)? })
     }));
+}
+
+/// Lets the stores watch the held jobs, if a job type has a limit.
+pub(super) fn watch_held_jobs(settings: &Settings) {
+    let has_limit = settings.registry.iter().any(|handler| handler.job_concurrency.is_some());
+    for store in settings.layers.iter().filter_map(|layer| layer.store()).filter(|_| has_limit) {
+        store.watch_held_jobs(
+            &settings.application,
+            ProblemReporter(Arc::downgrade(&settings.tracker_health)),
+        );
+    }
 }
 
 fn find_conflict(handler: &RegisteredHandler, registry: &Registry) -> Option<String> {

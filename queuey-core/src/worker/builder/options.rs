@@ -11,7 +11,6 @@ use std::{
 use tokio::task::spawn_blocking;
 use tracing::warn;
 
-use crate::worker::builder::concurrency::check_concurrency;
 use crate::{
     Backend, BackendProbe, BoxFuture, BuildError, Error, Origin, QueueConfig, QueueSet, Result, RetryPolicy,
     control::control_name,
@@ -31,6 +30,7 @@ use crate::{
         builder::{
             batches::{check_batches, raise_prefetches},
             bounds::{check_nonzero_limits, check_retry_delays},
+            concurrency::{check_concurrency, watch_held_jobs},
             prefetches::{apply_overrides, resolve_auto, resolve_slots},
             prepare::prepare_broker,
             sources::{collect_sources, prepare_sources},
@@ -186,8 +186,13 @@ impl WorkerOptions {
                 Some(log) => Some(ControlLog::prepare(&*backend, log).await),
                 None => None,
             };
-            let scope =
-                self.layers.iter().rev().find_map(|layer| layer.scope()).unwrap_or_default().to_owned();
+            let scope = self
+                .layers
+                .iter()
+                .rev()
+                .find_map(|layer| layer.store()?.scope())
+                .unwrap_or_default()
+                .to_owned();
             let (application, layers) =
                 (Arc::new(Application { scope, queues: set.queue_names }), self.layers.into());
             let cancellations = match control.as_ref().and_then(|log| log.name.as_deref()) {
@@ -220,6 +225,7 @@ impl WorkerOptions {
             apply_default_timeouts(&mut settings);
             // The default concurrency and the warnings count slots, so they use the declared prefetch.
             raise_prefetches(&mut settings);
+            watch_held_jobs(&settings);
             probe.given = self.checks;
             Ok(WorkerShared::new(settings, schedules, control, cancellations, probe))
         })

@@ -97,7 +97,7 @@ impl<'a> DeliveryContext<'a> {
             tracking: is_tracked.then(|| {
                 Tracking::new(
                     &shared.settings.tracker_health,
-                    registered.map(|it| (it.job, it.aliases, it.read_key_limit)),
+                    registered.map(|it| (it.job, it.aliases, it.read_key_limit, it.expires_after)),
                 )
             }),
         }

@@ -32,7 +32,11 @@ use crate::{
         keys,
         unique::{DEBOUNCED_METADATA, UNIQUE_METADATA},
     },
-    outbox::rows::{self, DueRow, End, Penalty, Selection, Taken},
+    outbox::{
+        held::{ADMITTED, KeyId},
+        rows::{self, DueRow, End, Penalty, Selection, Taken},
+    },
+    status::identity::Identity,
 };
 
 /// Time after which a running relay leaves the further jobs of a key to a later batch.
@@ -55,6 +59,8 @@ pub(super) struct Outcomes {
     pub(super) failed: Vec<(i64, String, Penalty)>,
     /// Debounced rows with their new due times.
     postponed: Vec<(i64, i64)>,
+    /// The keys and the ids of those among them that have a reservation.
+    withdrawn: Vec<(KeyId, Uuid)>,
     pub(super) flows: Flows,
     /// True if rows have been admitted or held instead of being published.
     pub(super) has_gated: bool,
@@ -113,7 +119,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             }
             leave_overtaking::<DB>(&mut tx, &mut entries, &selection, &routes, &mut outcomes).await?;
         }
-        leave_debounced::<DB>(&mut tx, &mut entries, &mut outcomes).await?;
+        leave_debounced::<DB>(&mut tx, &mut entries, &self.scope, &mut outcomes).await?;
         let mut applicants = Vec::new();
         entries.retain_mut(|it| self.applicant(&it.row, &mut it.job).map(|it| applicants.push(it)).is_none());
         // An open transaction on SQLite could block all writers while the relay waits for the broker.
@@ -132,6 +138,10 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             return Err(error);
         }
         self.state.lanes.lock().update(task, &outcomes.flows, self.retry_pause, Instant::now());
+        // After a failure, the reservations expire.
+        if !outcomes.withdrawn.is_empty() && self.statuses.withdraw(&outcomes.withdrawn).await.is_ok() {
+            (outcomes.has_gated, outcomes.flows.has_more) = (true, true);
+        }
         if !applicants.is_empty() {
             let held = self.pass_gate(applicants).await?;
             if held > 0 && has_more && end == End::Oldest && *task == Task::Main {
@@ -262,6 +272,7 @@ async fn leave_overtaking<DB: Database>(
 async fn leave_debounced<DB: Database>(
     connection: &mut DB::Connection,
     entries: &mut Vec<Entry>,
+    scope: &str,
     outcomes: &mut Outcomes,
 ) -> Result<()> {
     let mut names = Vec::new();
@@ -274,8 +285,11 @@ async fn leave_debounced<DB: Database>(
     }
     if !names.is_empty() {
         for (job_id, due_at) in keys::postponed::<DB>(connection, &names).await? {
-            let postponed = entries.extract_if(.., |entry| entry.job.job_id == job_id);
-            outcomes.postponed.extend(postponed.map(|entry| (entry.row.id, due_at)));
+            for Entry { row, job, .. } in entries.extract_if(.., |entry| entry.job.job_id == job_id) {
+                outcomes.postponed.push((row.id, due_at));
+                let key = Identity::new(&job, Some(scope)).enqueued_key.filter(|_| row.tries == ADMITTED);
+                outcomes.withdrawn.extend(key.map(|key| (key, job_id)));
+            }
         }
     }
     Ok(())

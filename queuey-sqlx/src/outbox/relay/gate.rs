@@ -15,6 +15,7 @@ use crate::{
     counters::count_error,
     db::{LockWait, Step, migration::concerns_a_row, now, transact},
     outbox::{
+        held,
         rows::{self, DueRow, End, Penalty},
         stream::STREAM_INTERVAL,
     },
@@ -56,11 +57,12 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             self.state.gate.lock().published_at = Some(Instant::now());
             return None;
         }
-        let key = Limited::new(Identity::scope_of(job, Some(&self.scope)), limit);
+        let key = Limited::new(Identity::scope_of(job, Some(&self.scope)), limit, Some(job));
         Some(Applicant {
             row: row.id,
             job_id: job.job_id,
-            due_times: [row.due_at, key.id.due_time(job, false)],
+            due_at: row.due_at,
+            rank: held::rank(job, false),
             key,
         })
     }
@@ -96,7 +98,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         transact!(Step::of_relay(&self.pool), |connection| {
             let due_at = now::<DB>(connection).await? + millis(FAULTY_KEY_PAUSE);
             let ids = Vec::from_iter(applicants.iter().map(|it| it.row));
-            for row in crate::outbox::held::lock_unadmitted::<DB>(connection, &ids).await? {
+            for row in held::lock_unadmitted::<DB>(connection, &ids).await? {
                 rows::postpone::<DB>(connection, row, due_at).await?;
                 rows::record_failure::<DB>(connection, row, error, Penalty::None).await?;
             }

@@ -124,8 +124,8 @@ fn describe(survey: &OutboxSurvey, failures: [Option<String>; 2]) -> (bool, Stri
     let more = queues.len().saturating_sub(MAX_DESCRIBED_QUEUES);
     parts.extend((more > 0).then(|| format!("{more} more queues")));
     parts.extend(survey.keys.iter().filter(|key| key.held > 0).take(MAX_DESCRIBED_KEYS).map(|key| {
-        let LimitedKey { group, key, limit, held, .. } = key;
-        format!("key {key:?} of {}: {held} held, limit {limit}", group.escape_debug())
+        let LimitedKey { group, key, limit, running, held, .. } = key;
+        format!("key {key:?} of {}: {held} held, {running} of {limit} running", group.escape_debug())
     }));
     (is_degraded, parts.join("; "))
 }

@@ -3,21 +3,42 @@
 //! A key lists its *places*, and keeps no counter, so freeing a place twice changes nothing. A run has a place for as
 //! long as its lease. A job on the broker has a *reservation*, which only keeps the held jobs back. The limit depends
 //! on the runs alone.
+//!
+//! A reserved job may be unable to start, because its queue is paused or its rate is used up. It then keeps back only
+//! the jobs of its own [`Line`].
 
 use std::{collections::BTreeMap, fmt::Write};
 
 use uuid::Uuid;
 
-use crate::status::job_row::{NEVER, RunKey};
+use crate::{
+    outbox::held::{LINES, Line},
+    status::job_row::{NEVER, RunKey},
+};
 
 /// Shortest and longest time for which a reservation waits for its job, which a purge may have removed.
 const PATIENCE_MS: (i64, i64) = (30_000, 3_600_000);
 
-/// Longest time between two checks of a key that has jobs.
-const CHECK_INTERVAL_MS: i64 = 60_000;
+/// Time for which a reservation also keeps the other lines back.
+const FRESH_MS: i64 = 2_000;
 
-/// The number of a run in a reservation.
+/// Shortest and longest time between two checks of a key that has jobs.
+const CHECK_INTERVAL_MS: (i64, i64) = (1_000, 60_000);
+
+/// Maximum number of a key's ended jobs that are on the broker. A cancelled backlog would otherwise fill the queue.
+pub(super) const MAX_LEAVING: usize = 64;
+
+/// The numbers in place of a run: of a reservation, and of an ended job on its way to a worker.
 const RESERVED: i64 = 0;
+const LEAVING: i64 = -1;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Place {
+    since: i64,
+    until: i64,
+    /// Zero unless the place is a reservation.
+    line: Line,
+}
 
 /// A locked row of `queuey_limits`, without its names.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -26,73 +47,90 @@ pub(crate) struct KeyRow {
     pub(crate) job_limit: u32,
     /// The limit that replaces it, if any.
     pub(crate) own_limit: Option<u32>,
-    /// False only if the key has no held row.
-    pub(crate) has_held: bool,
+    /// The line at each position, or zero if the position has no held row.
+    pub(crate) lines: [Line; LINES],
     /// Lifetime of new reservations. It follows the wait on the broker, or a slow queue would draw in the held jobs.
     pub(crate) patience: i64,
-    /// The start and the end of each place, by the job's id and the number of its run.
-    pub(crate) places: BTreeMap<RunKey, (i64, i64)>,
+    /// The places, by the job's id and the number of its run.
+    pub(crate) places: BTreeMap<RunKey, Place>,
     /// Time at which a sweep visits the key.
     pub(crate) check_at: i64,
     pub(crate) now: i64,
 }
 
 impl KeyRow {
-    /// Reads the column `places`.
-    pub(crate) fn parse_places(text: &str) -> BTreeMap<RunKey, (i64, i64)> {
+    /// Reads the columns `held_lines` and `places`.
+    pub(crate) fn with_texts(mut self, [lines, places]: [&str; 2]) -> Self {
         let parse = |place: &str| {
             let (id, numbers) = place.split_once(':')?;
-            let mut numbers = numbers.split(':').map_while(|number| number.parse().ok());
-            Some(((id.parse().ok()?, numbers.next()?), (numbers.next()?, numbers.next()?)))
+            let mut numbers = numbers.split(':').map_while(|number| number.parse::<i64>().ok());
+            let [run, since, until, line] = [(); 4].map(|()| numbers.next());
+            Some((
+                (id.parse().ok()?, run?),
+                Place { since: since?, until: until?, line: line?.try_into().ok()? },
+            ))
         };
-        text.split(' ').filter_map(parse).collect()
+        self.places = places.split(' ').filter_map(parse).collect();
+        let mut lines = lines.split(' ').map(|line| line.parse().unwrap_or(0));
+        KeyRow { lines: [(); LINES].map(|()| lines.next().unwrap_or(0)), ..self }
     }
 
-    pub(crate) fn format_places(&self) -> String {
-        let mut text = String::new();
-        for ((id, run), (since, until)) in &self.places {
-            let _ = write!(text, "{id}:{run}:{since}:{until} ");
+    /// Returns those columns. The first is empty if no job is held.
+    pub(crate) fn texts(&self) -> [String; 2] {
+        let mut places = String::new();
+        for ((id, run), Place { since, until, line }) in &self.places {
+            let _ = write!(places, "{id}:{run}:{since}:{until}:{line} ");
         }
-        text
+        let lines = self.lines.iter().filter(|_| self.has_held()).map(Line::to_string);
+        [Vec::from_iter(lines).join(" "), places]
     }
 
     /// Frees the places whose time is over. Call this before the other rules.
     pub(crate) fn expire(&mut self) {
-        let (now, mut patience) = (self.now, self.patience);
-        self.places.retain(|(_, run), (since, until)| {
-            if *until <= now && *run == RESERVED {
-                patience = patience.max(until.saturating_sub(*since).saturating_mul(2));
-            }
-            *until > now
-        });
-        self.patience = patience.clamp(PATIENCE_MS.0, PATIENCE_MS.1);
+        let now = self.now;
+        let expired = self.places.iter().filter(|((_, run), place)| place.until <= now && *run <= RESERVED);
+        let waits = expired.map(|(_, place)| place.until.saturating_sub(place.since).saturating_mul(2));
+        self.patience = waits.fold(self.patience, i64::max).clamp(PATIENCE_MS.0, PATIENCE_MS.1);
+        self.places.retain(|_, place| place.until > now);
     }
 
     pub(crate) fn limit(&self) -> u32 {
         self.own_limit.unwrap_or(self.job_limit)
     }
 
-    /// Returns the number of further jobs that may go to the broker.
-    pub(crate) fn room(&self) -> usize {
-        (self.limit() as usize).saturating_sub(self.count(|_| true))
+    pub(crate) fn has_held(&self) -> bool {
+        self.lines != [0; LINES]
+    }
+
+    /// Returns the number of further jobs of a line that may go to the broker.
+    pub(crate) fn room(&self, line: Line) -> usize {
+        let is_fresh = |place: &Place| (0..FRESH_MS).contains(&(self.now - place.since));
+        let taken = self.count(|(_, run), place| {
+            run > RESERVED || (run == RESERVED && (place.line == line || is_fresh(place)))
+        });
+        (self.limit() as usize).saturating_sub(taken)
     }
 
     pub(crate) fn running(&self) -> usize {
-        self.count(|(_, run)| run != RESERVED)
+        self.count(|(_, run), _| run > RESERVED)
+    }
+
+    pub(crate) fn leaving(&self) -> usize {
+        self.count(|(_, run), _| run == LEAVING)
     }
 
     /// Gives a run its place if fewer other jobs run than the limit allows, and returns `true` then. A job that has not
-    /// had its turn must also leave the places to the reserved and the held jobs.
-    pub(crate) fn start(&mut self, job_id: Uuid, run: RunKey, lease: i64, has_had_turn: bool) -> bool {
+    /// had its turn names its line as `newcomer`, and must also leave the places to the reserved and the held jobs.
+    pub(crate) fn start(&mut self, job_id: Uuid, run: RunKey, lease: i64, newcomer: Option<Line>) -> bool {
         let reservation = self.places.remove(&(job_id, RESERVED));
-        if let Some((since, _)) = reservation {
+        if let Some(Place { since, .. }) = reservation {
             self.patience = (self.now - since).saturating_mul(2).clamp(PATIENCE_MS.0, PATIENCE_MS.1);
         }
-        let has_turn = has_had_turn || reservation.is_some() || (!self.has_held && self.room() > 0);
+        let has_turn = reservation.is_some() || newcomer.is_none_or(|line| self.is_open_to(line));
         let may_start =
-            has_turn && self.count(|(id, other)| id != run.0 && other != RESERVED) < self.limit() as usize;
+            has_turn && self.count(|(id, other), _| id != run.0 && other > RESERVED) < self.limit() as usize;
         if may_start {
-            self.places.insert(run, (self.now, self.now + lease));
+            self.take(run, lease, 0);
         }
         may_start
     }
@@ -100,58 +138,99 @@ impl KeyRow {
     /// Extends the place of a run, or frees it with a `lease` of zero. The newest run of a job regains an expired place.
     pub(crate) fn renew(&mut self, run: RunKey, lease: i64, is_newest: bool) {
         if (self.places.remove(&run).is_some() || is_newest) && lease > 0 {
-            self.places.insert(run, (self.now, self.now + lease));
+            self.take(run, lease, 0);
         }
     }
 
-    /// Reserves a place for a job that has come due, unless it must be held. Returns `true` if the job has a place.
-    pub(crate) fn admit(&mut self, job_id: Uuid) -> bool {
-        let has_place = self.places.range((job_id, 0)..=(job_id, i64::MAX)).next().is_some();
-        if !has_place && (self.has_held || self.room() == 0) {
-            self.has_held = true;
-            return false;
+    /// Reserves a place for a job that has come due, and returns `true`, unless the job must be held.
+    pub(crate) fn admit(&mut self, job_id: Uuid, line: Line) -> bool {
+        let has_place = self.places.range((job_id, RESERVED)..=(job_id, i64::MAX)).next().is_some();
+        let is_admitted = has_place || self.is_open_to(line);
+        if is_admitted {
+            self.take((job_id, RESERVED), self.patience, line);
         }
-        self.reserve(job_id);
-        true
+        is_admitted
     }
 
-    pub(crate) fn reserve(&mut self, job_id: Uuid) {
-        self.places.insert((job_id, RESERVED), (self.now, self.now + self.patience));
+    /// Records that a job of a line is held, and returns the position of that line.
+    pub(crate) fn hold(&mut self, line: Line) -> usize {
+        let find = |wanted| self.lines.iter().position(|own| *own == wanted);
+        let Some(position) = find(line).or_else(|| find(0)) else { return line as usize % LINES };
+        self.lines[position] = line;
+        position
+    }
+
+    /// Lets a held job go to the broker if it has room there, and returns `true` then. An ended job takes no place.
+    pub(crate) fn release(&mut self, job_id: Uuid, line: Line, has_ended: bool) -> bool {
+        let has_room = match has_ended {
+            true => self.leaving() < MAX_LEAVING,
+            false => self.room(line) > 0,
+        };
+        if has_room {
+            self.take((job_id, if has_ended { LEAVING } else { RESERVED }), self.patience, line);
+        }
+        has_room
     }
 
     /// Keeps the reservation of a job, if it has one, until the job returns after `delay`.
     pub(crate) fn postpone(&mut self, job_id: Uuid, delay: i64) {
-        if let Some(times) = self.places.get_mut(&(job_id, RESERVED)) {
-            *times = (self.now + delay, self.now + delay + self.patience);
+        if let Some(place) = self.places.get_mut(&(job_id, RESERVED)) {
+            (place.since, place.until) = (self.now + delay, self.now + delay + self.patience);
         }
     }
 
+    /// Records that a job no longer waits on the broker.
     pub(crate) fn unreserve(&mut self, job_id: Uuid) {
         self.places.remove(&(job_id, RESERVED));
+        self.places.remove(&(job_id, LEAVING));
     }
 
     /// Returns `true` if the row says nothing that a new row wouldn't.
     pub(crate) fn is_idle(&self) -> bool {
-        self.places.is_empty() && !self.has_held && self.own_limit.is_none()
+        self.places.is_empty() && !self.has_held() && self.own_limit.is_none()
     }
 
     /// Chooses the time of the next check. The column has an index, so most changes should leave it alone.
     pub(crate) fn schedule(&mut self) {
-        let ends = self.places.values().map(|(_, until)| *until).filter(|_| self.has_held);
-        let needed = match self.has_held {
-            true if self.room() > 0 => self.now,
-            false if self.places.is_empty() && self.own_limit.is_some() => NEVER,
-            _ => ends.fold(self.now + CHECK_INTERVAL_MS, i64::min),
+        let blocks_others =
+            |place: &Place| place.line != 0 && self.held_lines().any(|line| line != place.line);
+        let end = |place: &Place| match place.since + FRESH_MS {
+            stale if stale > self.now && blocks_others(place) => stale.min(place.until),
+            _ => place.until,
+        };
+        let ends = self.places.values().map(end).filter(|_| self.has_held());
+        let needed = if self.held_lines().any(|line| self.room(line) > 0) {
+            self.now + CHECK_INTERVAL_MS.0
+        } else if !self.has_held() && self.places.is_empty() && self.own_limit.is_some() {
+            NEVER
+        } else {
+            ends.fold(self.now + CHECK_INTERVAL_MS.1, i64::min)
         };
         if self.check_at <= self.now || needed < self.check_at {
             self.check_at = needed;
         }
     }
 
+    fn held_lines(&self) -> impl Iterator<Item = Line> {
+        self.lines.into_iter().filter(|line| *line != 0)
+    }
+
+    /// Returns `true` if a line has room, and no held job could use it.
+    fn is_open_to(&self, line: Line) -> bool {
+        self.held_lines().all(|held| held != line && self.room(held) == 0) && self.room(line) > 0
+    }
+
+    fn take(&mut self, run: RunKey, lifetime: i64, line: Line) {
+        self.places.insert(run, Place { since: self.now, until: self.now + lifetime, line });
+    }
+
     /// Counts the jobs that have a place which `matches`.
-    fn count(&self, matches: impl Fn(RunKey) -> bool) -> usize {
+    fn count(&self, matches: impl Fn(RunKey, &Place) -> bool) -> usize {
         let mut last = None;
-        self.places.keys().filter(|place| matches(**place) && last.replace(place.0) != Some(place.0)).count()
+        self.places
+            .iter()
+            .filter(|(run, place)| matches(**run, place) && last.replace(run.0) != Some(run.0))
+            .count()
     }
 }
 
@@ -163,18 +242,18 @@ mod tests {
     const JOBS: [Uuid; 3] = [Uuid::from_u128(1), Uuid::from_u128(2), Uuid::from_u128(3)];
 
     fn key(job_limit: u32) -> KeyRow {
-        at(KeyRow { job_limit, ..KeyRow::default() }, 0)
+        at(&KeyRow { job_limit, ..KeyRow::default() }, 0)
     }
 
     /// Returns the row as a later transaction reads it.
-    fn at(key: KeyRow, now: i64) -> KeyRow {
-        let mut key = KeyRow { now, places: KeyRow::parse_places(&key.format_places()), ..key };
+    fn at(key: &KeyRow, now: i64) -> KeyRow {
+        let mut key = KeyRow { now, ..key.clone() }.with_texts(key.texts().each_ref().map(String::as_str));
         key.expire();
         key
     }
 
     fn start(key: &mut KeyRow, job: usize, run: i64) -> bool {
-        key.start(JOBS[job], (JOBS[job], run), LEASE, true)
+        key.start(JOBS[job], (JOBS[job], run), LEASE, None)
     }
 
     #[test]
@@ -192,33 +271,40 @@ mod tests {
         let mut key = key(1);
         assert!(start(&mut key, 0, 1) && start(&mut key, 0, 2));
         key.renew((JOBS[0], 2), 0, true);
-        key = at(key, LEASE - 1);
+        key = at(&key, LEASE - 1);
         key.renew((JOBS[0], 1), LEASE, false);
-        assert!(!start(&mut at(key.clone(), LEASE), 1, 1));
-        assert!(start(&mut at(key, 2 * LEASE), 1, 1));
+        assert!(!start(&mut at(&key, LEASE), 1, 1));
+        assert!(start(&mut at(&key, 2 * LEASE), 1, 1));
     }
 
     #[test]
     fn a_new_job_takes_no_place_from_a_reserved_or_a_held_job() {
-        let may_start = |key: &KeyRow| key.clone().start(JOBS[2], (JOBS[2], 1), LEASE, false);
+        let may_start = |key: &KeyRow, line| key.clone().start(JOBS[2], (JOBS[2], 1), LEASE, Some(line));
         let mut key = key(1);
-        assert!(may_start(&key) && key.admit(JOBS[0]) && !may_start(&key) && !key.admit(JOBS[1]));
+        assert!(may_start(&key, 1) && key.admit(JOBS[0], 1) && !may_start(&key, 2) && !key.admit(JOBS[1], 1));
+        key.hold(1);
+        assert!(!may_start(&at(&key, FRESH_MS), 1) && may_start(&at(&key, FRESH_MS), 2));
         key.unreserve(JOBS[0]);
-        assert!(!may_start(&key) && start(&mut key, 2, 1));
+        assert!(!may_start(&key, 1) && !may_start(&key, 2) && start(&mut key, 2, 1));
+    }
+
+    #[test]
+    fn further_job_types_share_the_lines() {
+        let mut key = key(1);
+        assert_eq!(
+            Vec::from_iter((1..=10).chain([3]).map(|line| key.hold(line))),
+            [0, 1, 2, 3, 4, 5, 6, 7, 1, 2, 2]
+        );
     }
 
     #[test]
     fn a_day_without_a_worker_draws_few_jobs_onto_the_broker() {
-        let (mut key, mut released) = (KeyRow { has_held: true, ..key(1) }, 0);
+        let (mut key, mut released) = (key(1), 0);
         for now in (0..86_400_000).step_by(10_000) {
-            key = at(key, now);
-            if key.room() > 0 {
-                released += 1;
-                key.reserve(Uuid::from_u128(released));
-            }
+            key = at(&key, now);
+            released += u128::from(key.release(Uuid::from_u128(100 + released), 1, false));
         }
         assert_eq!(released, 30);
-        key.reserve(JOBS[0]);
-        assert!(start(&mut key, 0, 1) && key.patience == PATIENCE_MS.0);
+        assert!(key.admit(JOBS[0], 2) && start(&mut key, 0, 1) && key.patience == PATIENCE_MS.0);
     }
 }

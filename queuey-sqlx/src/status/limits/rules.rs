@@ -1,12 +1,22 @@
 //! The effect of a job's change on its key. Pure.
 
 use super::Keys;
-use crate::status::{
-    identity::Identity,
-    job_row::{Admission, Change, JobRow},
+use crate::{
+    outbox::held::{HeldJob, NewRow},
+    status::{
+        identity::Identity,
+        job_row::{Admission, Change, JobRow},
+    },
 };
 
 impl Keys {
+    /// Records a job that a worker holds in its key, and returns its row.
+    pub(crate) fn hold<'a>(&mut self, job: &'a Identity, held: &'a HeldJob) -> Option<NewRow<'a>> {
+        let limited = job.limit.as_ref()?;
+        let position = self.rows.get_mut(&limited.id)?.hold(limited.line);
+        Some((limited.id.due_time(position, held.rank), &limited.scope, &held.envelope))
+    }
+
     /// Applies a change to a row like [`JobRow::apply`], and to its key. `job` is `None` if the request names only the row.
     pub(crate) fn apply(
         &mut self,
@@ -18,15 +28,16 @@ impl Keys {
         let (job_id, former) = (job.map_or(row.id, |job| job.job_id), row.limit);
         let limited = job.and_then(|job| job.limit.as_deref());
         let before = limited.map(|_| row.clone());
+        let was_final = row.state.is_final();
         let mut reply = row.apply(change, now, retention);
         if let (&Change::Start { replays, is_redelivery, lease, .. }, Some(Admission::Run(run))) =
             (change, &reply)
         {
             if let Some((limited, before)) = limited.zip(before) {
-                let has_had_turn = limited.limit.is_admitted || is_redelivery;
+                let newcomer = (!limited.limit.is_admitted && !is_redelivery).then_some(limited.line);
                 let key = self.rows.get_mut(&limited.id)?;
                 key.job_limit = limited.limit.limit;
-                if !key.start(job_id, *run, lease, has_had_turn) {
+                if !key.start(job_id, *run, lease, newcomer) {
                     *row = before;
                     reply = row.apply(&Change::Yield { replays }, now, retention);
                 }
@@ -42,14 +53,16 @@ impl Keys {
                     key.renew((row.id, by.run), *lease, row.is_run_by(by));
                 }
                 Change::Wait { by: None, delay, error: None } if !row.state.is_final() => {
-                    key.postpone(job_id, *delay)
+                    key.postpone(job_id, *delay);
                 }
                 Change::Wait { by, .. } | Change::Succeed { by, .. } | Change::End { by, .. } => {
                     by.inspect(|by| key.renew((row.id, by.run), 0, false));
                     key.unreserve(job_id);
                 }
                 Change::Start { .. } => key.unreserve(job_id),
-                Change::Hold(_) if own == Some(id) => (key.has_held, reply) = (true, Some(Admission::Full)),
+                Change::Hold(_) if own == Some(id) => reply = Some(Admission::Full),
+                // A repeated cancellation says nothing about a job that is leaving.
+                Change::Cancel(_) if was_final => {}
                 _ if row.state.is_final() => key.unreserve(job_id),
                 _ => {}
             }

@@ -9,7 +9,7 @@ use crate::{
     Database, Result,
     db::write::select_by_key,
     outbox::{
-        held::{HELD, KeyId, RANKS},
+        held::{HELD, KeyId, SPAN},
         rows::{Selection, unsigned},
     },
 };
@@ -27,7 +27,7 @@ pub(crate) async fn fullest_keys<DB: Database>(
         held.insert(DB::text(row, 0)?.to_owned(), 0);
     }
     let sql = format!(
-        "select due_at - due_at % {RANKS}, count(*) from queuey_outbox where due_at >= {HELD}{scope} \
+        "select due_at - due_at % {SPAN}, count(*) from queuey_outbox where due_at >= {HELD}{scope} \
          group by 1 order by 2 desc limit {limit}"
     );
     for row in &if has_held { DB::fetch(connection, &sql, &values).await? } else { Vec::new() } {

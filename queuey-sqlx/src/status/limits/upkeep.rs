@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use queuey_core::Concurrency;
+use queuey_core::{Concurrency, outbox::QueueRows, store::sql_millis as millis};
 use uuid::Uuid;
 
 use super::Keys;
 use crate::{
     Database, Error, Result,
     db::{
-        LockWait, MAX_ROWS, TIMEOUT,
+        LockWait, MAX_ROWS, Step, TIMEOUT,
         Value::Text,
         transact, within,
         write::{Write, repeat_while_locked},
@@ -23,8 +23,9 @@ pub(crate) struct Applicant {
     pub(crate) row: i64,
     pub(crate) job_id: Uuid,
     pub(crate) key: Limited,
-    /// Due times of the row if it is admitted, and if it is held.
-    pub(crate) due_times: [i64; 2],
+    pub(crate) due_at: i64,
+    /// The row's [rank](held::rank) if it is held.
+    pub(crate) rank: i64,
 }
 
 impl<DB: Database> Statuses<DB> {
@@ -37,9 +38,16 @@ impl<DB: Database> Statuses<DB> {
                 let applicants = Vec::from_iter(applicants.iter().filter(|it| locked.contains(&it.row)));
                 let needed = Vec::from_iter(applicants.iter().map(|it| &it.key));
                 let mut keys = Keys::lock::<DB>(connection, &needed, BTreeSet::new()).await?;
-                let rows = Vec::from_iter(applicants.iter().map(|it| {
-                    let is_admitted = keys.rows.get_mut(&it.key.id).is_some_and(|key| key.admit(it.job_id));
-                    (it.row, it.due_times[usize::from(!is_admitted)])
+                let rows = Vec::from_iter(applicants.iter().filter_map(|it| {
+                    let (id, line, key) = (it.key.id, it.key.line, keys.rows.get_mut(&it.key.id)?);
+                    Some((
+                        it.row,
+                        if key.admit(it.job_id, line) {
+                            it.due_at
+                        } else {
+                            id.due_time(key.hold(line), it.rank)
+                        },
+                    ))
                 }));
                 held::set_due::<DB>(connection, &rows).await?;
                 keys.finish::<DB>(connection, false).await?;
@@ -105,22 +113,29 @@ impl<DB: Database> Statuses<DB> {
         within(TIMEOUT, checking).await
     }
 
-    /// Returns the time for which the oldest released job of a scope has waited for a relay, in milliseconds. Returns
-    /// `None` if no job is released or held.
-    pub(crate) async fn release_lag(&self, scope: &str) -> Result<Option<i64>> {
+    /// Returns `true` if a job with a concurrency is among the oldest rows of the outbox, and is late.
+    pub(crate) async fn has_late_releases(&self, scope: &str) -> Result<bool> {
         let sql = format!(
-            "select NOW_MS - due_at from (select due_at, tries, scope from {0} where due_at <= NOW_MS order by due_at \
-             limit {MAX_ROWS}) oldest where tries = {1} and scope = ? \
-             union all select due_at - due_at from (select due_at from {0} where due_at >= {2} order by due_at limit 1) held",
+            "select id from (select id, scope, substr(envelope, 1, 200) head from {} where due_at <= NOW_MS - {} \
+             order by due_at limit {MAX_ROWS}) oldest where scope = ? and head like '%tracked:limited:%' limit 1",
             DB::OUTBOX_BY_DUE,
-            held::ADMITTED,
-            held::HELD
+            millis(QueueRows::LATE_AFTER)
         );
         let reading =
-            transact!(crate::db::Step::of_relay(&self.pool), |it| Ok(
-                DB::fetch(it, &sql, &[Text(scope)]).await?
-            ));
-        let rows = within(TIMEOUT, reading).await?;
-        Ok(rows.iter().map(|row| DB::integer(row, 0)).collect::<Result<Vec<_>, _>>()?.into_iter().max())
+            transact!(Step::of_relay(&self.pool), |it| Ok(DB::fetch(it, &sql, &[Text(scope)]).await?));
+        Ok(!within(TIMEOUT, reading).await?.is_empty())
+    }
+
+    /// Frees the reservations of jobs that stay in the outbox after all.
+    pub(crate) async fn withdraw(&self, jobs: &[(KeyId, Uuid)]) -> Result<()> {
+        let withdrawing = transact!(Write::begin(&self.pool, LockWait::Brief, None), |connection| {
+            let mut keys =
+                Keys::lock::<DB>(connection, &[], jobs.iter().map(|(id, _)| *id).collect()).await?;
+            for (id, job_id) in jobs {
+                keys.rows.entry(*id).and_modify(|key| key.unreserve(*job_id));
+            }
+            keys.finish::<DB>(connection, false).await.map(drop)
+        });
+        within(TIMEOUT, withdrawing).await
     }
 }

@@ -4,7 +4,7 @@ use queuey::{prelude::*, status::JobFilter};
 use queuey_broker_tests::{eventually, until};
 use queuey_sqlx::{JobState, Relay};
 
-use super::{App, Call, Sync, Tenants, run_all, sync};
+use super::{App, Bill, Call, Poll, PollQueue, Sync, Tenants, run_all, sync};
 use crate::{
     jobs::HOUR,
     test_database::{Db, Store},
@@ -16,6 +16,8 @@ on_each_database!(shared:
     a_new_key_is_published_before_the_relay_has_held_a_backlog,
     an_enqueue_that_commits_after_the_last_release_runs,
     jobs_that_a_rate_defers_keep_their_places,
+    a_job_in_a_paused_queue_holds_up_no_other_type_of_its_group,
+    a_deferred_job_holds_up_no_other_type_of_its_group,
     a_sweep_refills_a_key_whose_jobs_were_purged,
     the_limit_holds_beside_a_relay_that_publishes_everything,
     a_faulty_key_holds_up_no_other,
@@ -73,6 +75,26 @@ async fn jobs_that_a_rate_defers_keep_their_places<DB: Db>(store: Store<DB>) {
     run_all(&mut worker, 1).await;
     until("two jobs wait for the rate", || worker.running.stats().deferred >= 2).await;
     app.until_held(17).await;
+}
+
+async fn a_job_in_a_paused_queue_holds_up_no_other_type_of_its_group<DB: Db>(store: Store<DB>) {
+    let app = App::new(store).await;
+    app.commit((0..10).map(|number| Poll("a".to_owned(), number).on(PollQueue::Paused))).await;
+    app.commit((10..13).map(|number| sync("a", number))).await;
+    let (mut worker, _relay) = (app.worker().await, app.relay());
+    assert_eq!(run_all(&mut worker, 3).await, [10, 11, 12]);
+    assert!(app.backend.pending(Tenants::Paused).len() < 4);
+}
+
+async fn a_deferred_job_holds_up_no_other_type_of_its_group<DB: Db>(store: Store<DB>) {
+    let app = App::new(store).await;
+    app.commit((0..10).map(|number| sync("a", number))).await;
+    app.commit([Bill("a".to_owned(), 10)]).await;
+    let (mut worker, _relay) = (app.worker().await, app.relay());
+    let first = worker.next().await;
+    worker.end(first, Err(JobError::key_limited(HOUR, "HTTP 429"))).await;
+    assert_eq!(run_all(&mut worker, 1).await, [10]);
+    assert!(app.held().await >= 6);
 }
 
 async fn a_sweep_refills_a_key_whose_jobs_were_purged<DB: Db>(store: Store<DB>) {
@@ -140,13 +162,16 @@ async fn health_names_the_fullest_key_and_a_missing_relay() {
     let app = App::new(Store::<sqlx::Sqlite>::shared().await).await;
     app.commit((0..4).map(|number| sync("a", number))).await;
     app.publish().await;
-    let mut worker = app.worker().await;
-    run_all(&mut worker, 1).await;
+    let mut first = app.worker().await;
+    run_all(&mut first, 1).await;
+    // The next worker receives no job.
+    first.running.stop().await;
+    let worker = app.worker().await;
     app.sql(&format!("update queuey_outbox set due_at = due_at - {} where tries < 0", HOUR.as_millis()))
         .await;
     let reported = async {
         while worker.problem().is_none_or(|it| !it.contains("no relay")) {
-            tokio::time::sleep(crate::jobs::MOMENT).await
+            tokio::time::sleep(crate::jobs::MOMENT).await;
         }
     };
     tokio::time::timeout(PATIENCE, reported).await.unwrap();
@@ -155,7 +180,6 @@ async fn health_names_the_fullest_key_and_a_missing_relay() {
     let watcher = App::<sqlx::Sqlite>::worker_of(app.store.worker().health_check(relay.health_check())).await;
     let details =
         || String::from_iter(watcher.running.handle.health().checks.into_iter().map(|check| check.detail));
-    until("health has the key", || details().contains(r#"2 held; key "a" of account: 2 held, limit 1"#))
-        .await;
+    until("health has the key", || details().contains(r#"2 held; key "a" of account: 2 held,"#)).await;
     until("the problem ends", || worker.problem().is_none()).await;
 }

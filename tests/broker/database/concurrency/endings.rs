@@ -8,13 +8,17 @@ use queuey_sqlx::{Group, JobState, Unique};
 
 use super::{App, Bill, Sync, Tenants, run_all, sync};
 use crate::{
-    jobs::MOMENT,
+    jobs::{HOUR, MOMENT},
     test_database::{Db, Store},
+    tracked_application::{Remote, pass},
 };
 
 on_each_database!(shared:
     the_members_of_a_cancelled_group_leave_a_paused_key,
+    a_cancelled_backlog_of_large_jobs_leaves_in_small_steps,
     an_expired_job_takes_no_place_and_ends_its_chain,
+    an_expiry_that_a_release_has_removed_releases_no_job,
+    a_debounced_job_frees_its_place_when_it_is_postponed,
     a_held_unique_job_keeps_its_key_and_can_be_replaced,
     a_redelivery_takes_the_place_of_its_crashed_run,
     the_place_of_a_crashed_run_is_free_when_its_lease_ends,
@@ -36,6 +40,75 @@ async fn the_members_of_a_cancelled_group_leave_a_paused_key<DB: Db>(store: Stor
     app.until_held(1).await;
     tracker.set_concurrency::<Sync>("a", None).await.unwrap();
     assert_eq!(run_all(&mut worker, 1).await, [50]);
+}
+
+async fn a_cancelled_backlog_of_large_jobs_leaves_in_small_steps<DB: Db>(store: Store<DB>) {
+    let (app, large) = (App::new(store).await, EnqueueOptions::now().metadata("text", "x".repeat(10_000)));
+    let members =
+        (0..200).fold(Group::new(), |group, number| group.job_with(&sync("a", number), large.clone()));
+    let mut tx = app.pool.begin().await.unwrap();
+    let group = members.enqueue(&app.store.outbox, &mut tx).await.unwrap();
+    tx.commit().await.unwrap();
+    app.enqueue(&sync("a", 200), large).await;
+    app.publish().await;
+    app.store.tracker.cancel_group(group).await.unwrap();
+    app.store.tracker.set_concurrency::<Sync>("a", None).await.unwrap();
+    app.publish().await;
+    assert!((2..100).contains(&app.on_broker().len()), "{}", app.on_broker().len());
+    let (mut worker, _relay) = (app.worker().await, app.relay());
+    assert_eq!(run_all(&mut worker, 1).await, [200]);
+}
+
+async fn an_expiry_that_a_release_has_removed_releases_no_job<DB: Db>(store: Store<DB>) {
+    #[derive(Serialize, Deserialize)]
+    struct Freed(String, u64);
+
+    impl Job for Freed {
+        type Queue = Tenants;
+        const NAME: &'static str = "freed";
+        const QUEUE: Tenants = Tenants::Work;
+    }
+
+    let app = App::new(store).await;
+    app.commit((0..8).map(|number| sync("a", number))).await;
+    app.sql(r#"update queuey_outbox set envelope = replace(envelope, '"limit":1', '"limit":1,"expires_after_ms":0')"#).await;
+    for table in [
+        "queuey_outbox set envelope = replace(envelope, ':sync', ':freed')",
+        "queuey_jobs set job_type = 'freed'",
+    ] {
+        app.sql(&format!("update {table}")).await;
+    }
+    let builder =
+        Worker::builder(app.backend.clone()).layer(app.store.tracker.clone()).queues(&[Tenants::Work]);
+    let handler = |sender| FnHandler::<Freed, _>::with(sender, |to, job, ctx| pass(to, job.1, ctx));
+    let (mut worker, _relay) = (Remote::of(|sender| builder.handler(handler(sender))).await, app.relay());
+    for left in (0..8).rev() {
+        let run = worker.next().await;
+        app.until_held(left).await;
+        worker.end(run, Ok(())).await;
+    }
+    assert!(worker.running.stats().requeued < 8, "{}", worker.running.stats().requeued);
+}
+
+async fn a_debounced_job_frees_its_place_when_it_is_postponed<DB: Db>(store: Store<DB>) {
+    let app = App::new(store).await;
+    let enqueue = async |quiet| {
+        let (mut tx, unique) = (app.pool.begin().await.unwrap(), Unique::key("a").debounce(quiet, HOUR * 2));
+        app.store.outbox.enqueue_unique(&mut tx, &sync("a", 1), unique).await.unwrap();
+        tx.commit().await.unwrap();
+    };
+    app.store.tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
+    enqueue(MOMENT).await;
+    eventually("the job is held", async || {
+        app.publish().await;
+        app.held().await == 1
+    })
+    .await;
+    enqueue(HOUR).await;
+    app.commit([sync("a", 2)]).await;
+    app.store.tracker.set_concurrency::<Sync>("a", None).await.unwrap();
+    app.publish().await;
+    assert_eq!((app.on_broker(), app.count("queuey_outbox where tries = 0").await), (vec![2], 1));
 }
 
 async fn an_expired_job_takes_no_place_and_ends_its_chain<DB: Db>(store: Store<DB>) {
@@ -85,7 +158,7 @@ async fn crash<DB: Db>(app: &App<DB>) -> Envelope {
     queuey::backend::Operate::purge(&*app.backend, Tenants::Work.name()).await.unwrap();
     let id = message.job_id;
     app.sql("update queuey_jobs set state = 'running', run = 1, due_at = 9000000000000 where id in (select id from (select min(id) id from queuey_jobs) first)").await;
-    app.sql(&format!("update queuey_limits set places = '{id}:1:0:9000000000000'")).await;
+    app.sql(&format!("update queuey_limits set places = '{id}:1:0:9000000000000:0'")).await;
     message
 }
 

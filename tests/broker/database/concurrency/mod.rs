@@ -26,6 +26,8 @@ use crate::{
 pub(crate) enum Tenants {
     #[queue(prefetch = 100, max_priority = 5, retry(max_attempts = 2, backoff = "fixed", delay = "10ms"))]
     Work,
+    /// A queue that no worker consumes.
+    Paused,
 }
 
 #[derive(Serialize, Deserialize, Job)]
@@ -43,6 +45,10 @@ struct Render(u64);
 #[derive(Serialize, Deserialize, Job)]
 #[job(queue = Tenants::Work, name = "call", concurrency = 2, rate = "1/h")]
 struct Call(u64);
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = [Tenants::Work, Tenants::Paused], name = "poll", concurrency = 1, concurrency_by = 0, concurrency_group = "account")]
+struct Poll(String, u64);
 
 pub(crate) fn sync(key: &str, number: u64) -> Sync {
     Sync(key.to_owned(), number)
@@ -74,6 +80,8 @@ impl<DB: Db> App<DB> {
     async fn worker_of(builder: WorkerBuilder<Tenants>) -> Remote {
         Remote::of(|sender| {
             builder
+                .queues(&[Tenants::Work])
+                .handler(FnHandler::<Poll, _>::with(sender.clone(), |to, job, ctx| pass(to, job.1, ctx)))
                 .handler(FnHandler::<Sync, _>::with(sender.clone(), |to, job, ctx| pass(to, job.1, ctx)))
                 .handler(FnHandler::<Bill, _>::with(sender.clone(), |to, job, ctx| pass(to, job.1, ctx)))
                 .handler(FnHandler::<Render, _>::with(sender.clone(), |to, job, ctx| pass(to, job.0, ctx)))

@@ -1,0 +1,95 @@
+//! Makes the held jobs due that have room.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{Keys, key_row::MAX_LEAVING};
+use crate::{
+    Database, Result,
+    db::MAX_ROWS,
+    outbox::held::{self, Head, KeyId},
+    status::{jobs, sql},
+};
+
+/// Maximum number of held rows that a transaction reads at once. The next start or sweep continues.
+const MAX_READ: usize = 2 * MAX_ROWS;
+
+/// The number of rows to read from each line, which is named by its key and its position.
+type Wanted = BTreeMap<(KeyId, usize), usize>;
+
+impl Keys {
+    /// Releases the held jobs that have room, and returns their number. Also schedules the next check of each key.
+    pub(super) async fn release<DB: Database>(
+        &mut self,
+        connection: &mut DB::Connection,
+        is_sweep: bool,
+    ) -> Result<usize> {
+        let (mut wanted, mut unfinished) = (Wanted::new(), BTreeSet::new());
+        for (id, key) in &self.rows {
+            // A sweep also finds the cancelled jobs of a key that is paused or busy.
+            let least = usize::from(is_sweep || self.stored[id].leaving() > 0);
+            let lines = key.lines.into_iter().enumerate().filter(|(_, line)| *line != 0);
+            wanted.extend(lines.map(|(position, line)| ((*id, position), key.room(line).max(least))));
+        }
+        let (first, mut behind_ended) = self.release_heads::<DB>(connection, wanted, &mut unfinished).await?;
+        for ((id, position), count) in &mut behind_ended {
+            let key = &self.rows[id];
+            *count = key.room(key.lines[*position]) + MAX_LEAVING.saturating_sub(key.leaving());
+        }
+        let (second, _) = self.release_heads::<DB>(connection, behind_ended, &mut unfinished).await?;
+        for (id, key) in &mut self.rows {
+            key.schedule();
+            key.check_at = if unfinished.contains(id) { key.now } else { key.check_at };
+        }
+        Ok(first + second)
+    }
+
+    /// Reads the first rows of lines, and makes those due that have room. A job that has ended passes through a worker like
+    /// any other. Returns the number of jobs, and the lines with such jobs. Adds the keys that need more to `unfinished`.
+    async fn release_heads<DB: Database>(
+        &mut self,
+        connection: &mut DB::Connection,
+        mut wanted: Wanted,
+        unfinished: &mut BTreeSet<KeyId>,
+    ) -> Result<(usize, Wanted)> {
+        let mut left = MAX_READ;
+        wanted.retain(|(id, _), count| {
+            unfinished.extend((*count > left).then_some(*id));
+            *count = left.min(*count);
+            left -= *count;
+            *count > 0
+        });
+        let heads = held::heads::<DB>(connection, &Vec::from_iter(wanted.clone())).await?;
+        let (mut released, mut behind_ended, mut kept) = (Vec::new(), Wanted::new(), BTreeSet::new());
+        for (head, has_ended) in heads.iter().zip(find_ended::<DB>(connection, &heads).await?) {
+            let (Some(key), line) = (self.rows.get_mut(&head.key), (head.key, head.position)) else {
+                continue;
+            };
+            wanted.entry(line).and_modify(|unread| *unread -= 1);
+            if head.job_id.is_some_and(|id| !key.release(id, key.lines[head.position], has_ended)) {
+                kept.insert(line);
+                continue;
+            }
+            behind_ended.extend(has_ended.then_some((line, 0)));
+            released.push((head.row, key.now));
+        }
+        for ((id, position), _) in
+            wanted.into_iter().filter(|(line, unread)| *unread > 0 && !kept.contains(line))
+        {
+            self.rows.entry(id).and_modify(|key| key.lines[position] = 0);
+            behind_ended.remove(&(id, position));
+        }
+        held::set_due::<DB>(connection, &released).await?;
+        Ok((released.len(), behind_ended))
+    }
+}
+
+/// Returns for each row whether a worker would drop its job without a run.
+async fn find_ended<DB: Database>(connection: &mut DB::Connection, heads: &[Head]) -> Result<Vec<bool>> {
+    let ids = Vec::from_iter(heads.iter().filter_map(|head| head.job_id));
+    let rows = sql::select::<DB>(connection, ("queuey_jobs", &jobs::read_columns(true)), &ids, false).await?;
+    // A malformed status concerns only its own job.
+    let rows =
+        rows.iter().filter_map(|row| jobs::read_row::<DB>(row).ok()).filter(|(row, _)| row.state.is_final());
+    let ended = BTreeSet::from_iter(rows.map(|(row, _)| (Some(row.id), row.limit)));
+    Ok(heads.iter().map(|head| head.has_lapsed || ended.contains(&(head.job_id, Some(head.key)))).collect())
+}
