@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{Envelope, tracked::mark_tracked};
-use crate::{Job, QueueSet, clock, queue::application::common_prefix};
+use crate::{Job, QueueSet, clock};
 
 const FIELD: &str = "concurrency";
 
@@ -23,7 +23,7 @@ const MAX_KEY_CHARACTERS: usize = 200;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct KeyLimit {
-    /// The prefix that the queues of the job's set share, or an empty text.
+    /// The [prefix](QueueSet::QUEUE_PREFIX) of the job's queue set.
     pub set: String,
     /// The job's concurrency group, or otherwise its name.
     pub group: String,
@@ -44,7 +44,7 @@ impl KeyLimit {
     pub fn of<J: Job>(key: impl FnOnce() -> Option<String>) -> Option<Self> {
         let concurrency = J::JOB_CONCURRENCY?;
         Some(KeyLimit {
-            set: common_prefix(J::Queue::all().iter().map(|queue| queue.name())).to_owned(),
+            set: J::Queue::QUEUE_PREFIX.to_owned(),
             group: concurrency.group.unwrap_or(J::NAME).to_owned(),
             key: shorten(concurrency.has_key.then(key).flatten().unwrap_or_default()),
             limit: concurrency.limit,

@@ -102,7 +102,7 @@ pub struct LimitedKey {
     pub id: String,
     /// Scope of the key. Empty if it has none.
     pub scope: String,
-    /// The prefix that the queues of the key's set share. Empty if they share none.
+    /// The prefix of the key's queue set. Empty if it has none.
     pub set: String,
     /// The concurrency group, or otherwise the name of the job type.
     pub group: String,

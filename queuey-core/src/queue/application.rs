@@ -52,18 +52,6 @@ impl QueueNames {
     }
 }
 
-/// Returns the words before a dot with which all queues begin, or an empty text.
-pub(crate) fn common_prefix<'a>(queues: impl IntoIterator<Item = &'a str>) -> &'a str {
-    let mut queues = queues.into_iter();
-    let mut common = queues.next().and_then(QueueNames::prefix_of).unwrap_or_default();
-    for queue in queues {
-        while !queue.strip_prefix(common).is_some_and(|rest| rest.starts_with('.')) && !common.is_empty() {
-            common = QueueNames::prefix_of(common).unwrap_or_default();
-        }
-    }
-    common
-}
-
 impl fmt::Debug for QueueNames {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("QueueNames").field("first", &(self.first)()).finish_non_exhaustive()

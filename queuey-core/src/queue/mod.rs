@@ -44,6 +44,10 @@ pub trait QueueSet: Copy + Eq + Hash + Debug + Send + Sync + 'static {
     /// `true` if `#[derive(Job)]` must reject a job of this set without a `name`. Default: `false`.
     const REQUIRES_JOB_NAMES: bool = false;
 
+    /// The set's `prefix`, which keeps the keys of its [`Concurrency`](crate::Concurrency) limits apart from those of
+    /// other sets in the same database. Default: empty.
+    const QUEUE_PREFIX: &'static str = "";
+
     /// Returns all queues of the set, in declaration order.
     fn all() -> &'static [Self];
 

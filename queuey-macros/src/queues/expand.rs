@@ -17,6 +17,8 @@ impl QueueSet<'_> {
         let constructor = if self.is_production() { quote!(production) } else { quote!(new) };
         let requires_names =
             self.is_production().then(|| quote!(const REQUIRES_JOB_NAMES: #rt::bool = true;));
+        let prefix =
+            self.prefix.value().map(|prefix| quote!(const QUEUE_PREFIX: &'static #rt::str = #prefix;));
         let configs = self.queues.iter().zip(&names).map(|(queue, name)| {
             let config = queue.expand(&quote!(#rt::QueueConfig::#constructor(#name)), rt);
             let drains = self.drained_name(queue).map(|old| quote!(.drains(#old)));
@@ -27,6 +29,7 @@ impl QueueSet<'_> {
             #[automatically_derived]
             impl #rt::QueueSet for #ident #where_clause {
                 #requires_names
+                #prefix
                 fn all() -> &'static [Self] {
                     &[#(Self::#variants),*]
                 }

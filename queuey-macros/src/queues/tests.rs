@@ -309,6 +309,7 @@ fn the_expansion_contains_only_the_given_keys() {
         )] A }",
         &expect![[r##"
             #[automatically_derived] impl q::__private::QueueSet for Set {
+                const QUEUE_PREFIX: &'static q::__private::str = "p";
                 fn all() -> &'static[Self] {
                     &[Self::A]
                 }

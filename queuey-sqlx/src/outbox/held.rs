@@ -18,8 +18,9 @@ use crate::{
 /// The lowest due time of a held row.
 pub(crate) const HELD: i64 = 1 << 62;
 
-/// Number of the due times of one line: two for each priority.
-const RANKS: i64 = 512;
+/// Number of the due times of one line: those of each [`Turn`] for each priority.
+const RANKS: i64 = 256 * TURNS;
+const TURNS: i64 = 4;
 
 /// Number of the lines of one key. Further job types share them.
 pub(crate) const LINES: usize = 8;
@@ -79,9 +80,19 @@ pub(crate) fn line_of(job: &Envelope) -> Line {
     Uuid::new_v5(&Uuid::nil(), format!("{}\0{}", job.job_type, job.queue).as_bytes()).as_fields().0.max(1)
 }
 
-/// Returns the rank of a held job. Within its priority, a job that has had its turn precedes the others.
-pub(crate) fn rank(job: &Envelope, has_had_turn: bool) -> i64 {
-    i64::from(u8::MAX - job.priority) * 2 + i64::from(!has_had_turn)
+/// The claim of a held job to the next place, from the strongest to the weakest.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Turn {
+    /// Another job has taken the place that was reserved for the job.
+    Lost,
+    /// The job returns after a run or a release.
+    Again,
+    First,
+}
+
+/// Returns the rank of a held job, which follows its priority and then its turn.
+pub(crate) fn rank(job: &Envelope, turn: Turn) -> i64 {
+    i64::from(u8::MAX - job.priority) * TURNS + turn as i64
 }
 
 /// A job that a worker takes off the broker.
@@ -104,6 +115,8 @@ pub(crate) struct Head {
     pub(crate) job_id: Option<Uuid>,
     /// True if a worker would drop the job because of its age. That is unknown for a large job.
     pub(crate) has_lapsed: bool,
+    /// True for [`Turn::Lost`].
+    pub(crate) has_lost: bool,
 }
 
 pub(crate) async fn insert<DB: Database>(connection: &mut DB::Connection, jobs: &[NewRow<'_>]) -> Result<()> {
@@ -165,7 +178,10 @@ pub(crate) async fn heads<DB: Database>(
         let job_id = job.as_ref().map(|job| job.job_id).or_else(|| text.split('"').nth(3)?.parse().ok());
         let has_lapsed = job.is_some_and(|job| job.key_limit().is_some_and(|limit| limit.has_lapsed(&job)));
         let (key, position) = (KeyId::of_due_time(due_at), (due_at % SPAN / RANKS) as usize);
-        Ok(((due_at % RANKS, row), Head { key, position, row, job_id, has_lapsed }))
+        Ok((
+            (due_at % RANKS, row),
+            Head { key, position, row, job_id, has_lapsed, has_lost: due_at % TURNS == Turn::Lost as i64 },
+        ))
     };
     let mut heads = rows.iter().map(read).collect::<Result<Vec<_>>>()?;
     heads.sort_unstable_by_key(|(order, _)| *order);
@@ -229,6 +245,6 @@ mod tests {
     #[test]
     fn stored_ids_never_change() {
         let limit = serde_json::from_str(r#"{"set":"shop","group":"export","key":"7","limit":2}"#).unwrap();
-        assert_eq!(KeyId::new("eu", &limit).text(), "8080311057639272448");
+        assert_eq!(KeyId::new("eu", &limit).text(), "8080311057639268352");
     }
 }

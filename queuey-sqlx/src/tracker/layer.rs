@@ -27,7 +27,7 @@ use super::{
 use crate::{
     Database, Error,
     db::{batcher::Request as _, json::to_ascii},
-    outbox::held::{HeldJob, rank},
+    outbox::held::{HeldJob, Turn, rank},
     status::{
         changes::{Request, Target},
         ending::{Cancelled, Duplicate, of_ids},
@@ -154,7 +154,9 @@ impl<DB: Database> Tracker<DB> {
                 return Ok(Start::Ended(JobState::Dead, Err(JobError::fatal_msg(error))));
             }
             Some(Admission::Ended(state, _)) => return Ok(Start::Ended(state, discard(state))),
-            Some(Admission::Full) => return Box::pin(self.hold(ctx, job)).await,
+            Some(Admission::Full { was_reserved }) => {
+                return Box::pin(self.hold(ctx, job, was_reserved)).await;
+            }
             Some(Admission::Busy | Admission::Waived) | None => return Ok(Start::Busy),
         };
         let run = Arc::new(Run::new(self.writer.clone(), job, key, is_repeat));
@@ -171,7 +173,7 @@ impl<DB: Database> Tracker<DB> {
     }
 
     /// Moves a job whose key has no place for it from the broker into the outbox.
-    async fn hold(&self, ctx: &JobContext, job: Arc<Identity>) -> Result<Start, String> {
+    async fn hold(&self, ctx: &JobContext, job: Arc<Identity>, was_reserved: bool) -> Result<Start, String> {
         let (Some(limited), Some(mut message)) = (&job.limit, read_envelope(ctx, Envelope::clone)) else {
             return Ok(Start::Busy);
         };
@@ -180,12 +182,17 @@ impl<DB: Database> Tracker<DB> {
         limited.limit.apply_to(&mut message);
         let has_had_turn =
             limited.limit.is_admitted || ctx.attempt > 1 || ctx.deferrals > 0 || ctx.redeliveries > 0;
+        let turn = match (was_reserved, has_had_turn) {
+            (true, _) => Turn::Lost,
+            (_, true) => Turn::Again,
+            _ => Turn::First,
+        };
         let change = Change::Hold(Arc::new(HeldJob {
-            rank: rank(&message, has_had_turn),
+            rank: rank(&message, turn),
             envelope: String::from_utf8_lossy(&message.to_bytes()).into_owned(),
         }));
         let request = Request { id: job.job_id, target: Target::Job(job), change };
-        let is_held = self.writer.batches.request(request).await? == Some(Admission::Full);
+        let is_held = matches!(self.writer.batches.request(request).await?, Some(Admission::Full { .. }));
         Ok(if is_held { Start::Held } else { Start::Busy })
     }
 

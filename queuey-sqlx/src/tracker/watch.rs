@@ -8,7 +8,7 @@ use tracing::warn;
 
 use crate::{Database, status::Statuses};
 
-const INTERVAL: Duration = Duration::from_secs(10);
+const INTERVAL: Duration = Duration::from_secs(2);
 
 const NO_RELAY: &str = "jobs with a `concurrency` wait in the outbox, and no relay publishes them: run a relay with \
     this worker's scope, or check the health of the one that runs";
@@ -20,7 +20,7 @@ pub(super) async fn watch<DB: Database>(statuses: Statuses<DB>, scope: String, h
         if health.is_closed() || statuses.pool.is_closed() {
             return;
         }
-        // A relay of an earlier version refills no key. The jobs themselves report an outage.
+        // A relay checks the keys less often, and an earlier version never. The jobs themselves report an outage.
         while statuses.check_keys().await.unwrap_or(false) {}
         if let Ok(is_late) = statuses.has_late_releases(&scope).await
             && health.set(is_late.then(|| NO_RELAY.to_owned()))

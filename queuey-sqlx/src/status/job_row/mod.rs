@@ -83,7 +83,7 @@ pub(crate) enum Change {
     /// A delivery asks to run. A redelivery replaces a running job, whose delivery is lost.
     Start { attempt: i64, replays: i64, is_redelivery: bool, lease: i64 },
     /// A delivery may not start, because its key has no place for it.
-    Yield { replays: i64 },
+    Yield { replays: i64, was_reserved: bool },
     /// That delivery leaves the broker. Only its key changes.
     Hold(Arc<HeldJob>),
     /// A run extends its lease, or ends it with zero.
@@ -134,7 +134,9 @@ pub(crate) enum Admission {
     /// Another copy of the job runs.
     Busy,
     /// The job must be held, or has just been held.
-    Full,
+    Full {
+        was_reserved: bool,
+    },
     /// The job has succeeded in this row, whose newest run has this number.
     Succeeded(RunKey),
     /// The job is cancelled, and so are the other members if `is_of_group`.
@@ -171,10 +173,11 @@ impl JobRow {
                 }
             }
             Change::Yield { .. } if self.has_lease(now) => admission = Some(Admission::Busy),
-            Change::Yield { replays } => {
+            &Change::Yield { replays, was_reserved } => {
                 let is_retry = self.state == JobState::Retrying;
                 self.state = if is_retry { JobState::Retrying } else { JobState::Waiting };
-                (self.replays, self.due_at, admission) = (*replays, now, Some(Admission::Full));
+                (self.replays, self.due_at, admission) =
+                    (replays, now, Some(Admission::Full { was_reserved }));
             }
             Change::Renew { by, lease } if self.state == JobState::Running && self.accept(Some(by), now) => {
                 self.due_at = now + lease;

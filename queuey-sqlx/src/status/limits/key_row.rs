@@ -5,7 +5,8 @@
 //! on the runs alone.
 //!
 //! A reserved job may be unable to start, because its queue is paused or its rate is used up. It then keeps back only
-//! the jobs of its own [`Line`].
+//! the jobs of its own [`Line`]. If it arrives after another job has taken its place, its next reservation keeps all
+//! lines back, because it could otherwise lose each place.
 
 use std::{collections::BTreeMap, fmt::Write};
 
@@ -25,7 +26,7 @@ const FRESH_MS: i64 = 2_000;
 /// Shortest and longest time between two checks of a key that has jobs.
 const CHECK_INTERVAL_MS: (i64, i64) = (1_000, 60_000);
 
-/// Maximum number of a key's ended jobs that are on the broker. A cancelled backlog would otherwise fill the queue.
+/// Maximum number of a line's ended jobs that are on the broker. A cancelled backlog would otherwise fill the queue.
 pub(super) const MAX_LEAVING: usize = 64;
 
 /// The numbers in place of a run: of a reservation, and of an ended job on its way to a worker.
@@ -36,7 +37,7 @@ const LEAVING: i64 = -1;
 pub(crate) struct Place {
     since: i64,
     until: i64,
-    /// Zero unless the place is a reservation.
+    /// Zero for a run, and for a reservation that keeps all lines back.
     line: Line,
 }
 
@@ -106,7 +107,7 @@ impl KeyRow {
     pub(crate) fn room(&self, line: Line) -> usize {
         let is_fresh = |place: &Place| (0..FRESH_MS).contains(&(self.now - place.since));
         let taken = self.count(|(_, run), place| {
-            run > RESERVED || (run == RESERVED && (place.line == line || is_fresh(place)))
+            run > RESERVED || (run == RESERVED && ([0, line].contains(&place.line) || is_fresh(place)))
         });
         (self.limit() as usize).saturating_sub(taken)
     }
@@ -115,8 +116,12 @@ impl KeyRow {
         self.count(|(_, run), _| run > RESERVED)
     }
 
-    pub(crate) fn leaving(&self) -> usize {
-        self.count(|(_, run), _| run == LEAVING)
+    pub(crate) fn leaving(&self, line: Line) -> usize {
+        self.count(|(_, run), place| run == LEAVING && place.line == line)
+    }
+
+    pub(crate) fn is_reserved_for(&self, job_id: Uuid) -> bool {
+        self.places.contains_key(&(job_id, RESERVED))
     }
 
     /// Gives a run its place if fewer other jobs run than the limit allows, and returns `true` then. A job that has not
@@ -161,15 +166,15 @@ impl KeyRow {
     }
 
     /// Lets a held job go to the broker if it has room there, and returns `true` then. An ended job takes no place.
-    pub(crate) fn release(&mut self, job_id: Uuid, line: Line, has_ended: bool) -> bool {
-        let has_room = match has_ended {
-            true => self.leaving() < MAX_LEAVING,
-            false => self.room(line) > 0,
-        };
-        if has_room {
-            self.take((job_id, if has_ended { LEAVING } else { RESERVED }), self.patience, line);
+    pub(crate) fn release(&mut self, job_id: Uuid, line: Line, has_ended: bool, has_lost: bool) -> bool {
+        if has_ended && self.leaving(line) < MAX_LEAVING {
+            self.take((job_id, LEAVING), self.patience, line);
+        } else if !has_ended && self.room(line) > 0 {
+            self.take((job_id, RESERVED), self.patience, if has_lost { 0 } else { line });
+        } else {
+            return false;
         }
-        has_room
+        true
     }
 
     /// Keeps the reservation of a job, if it has one, until the job returns after `delay`.
@@ -302,7 +307,7 @@ mod tests {
         let (mut key, mut released) = (key(1), 0);
         for now in (0..86_400_000).step_by(10_000) {
             key = at(&key, now);
-            released += u128::from(key.release(Uuid::from_u128(100 + released), 1, false));
+            released += u128::from(key.release(Uuid::from_u128(100 + released), 1, false, false));
         }
         assert_eq!(released, 30);
         assert!(key.admit(JOBS[0], 2) && start(&mut key, 0, 1) && key.patience == PATIENCE_MS.0);

@@ -26,14 +26,14 @@ impl Keys {
         let (mut wanted, mut unfinished) = (Wanted::new(), BTreeSet::new());
         for (id, key) in &self.rows {
             // A sweep also finds the cancelled jobs of a key that is paused or busy.
-            let least = usize::from(is_sweep || self.stored[id].leaving() > 0);
+            let least = |line| usize::from(is_sweep || self.stored[id].leaving(line) > 0);
             let lines = key.lines.into_iter().enumerate().filter(|(_, line)| *line != 0);
-            wanted.extend(lines.map(|(position, line)| ((*id, position), key.room(line).max(least))));
+            wanted.extend(lines.map(|(position, line)| ((*id, position), key.room(line).max(least(line)))));
         }
         let (first, mut behind_ended) = self.release_heads::<DB>(connection, wanted, &mut unfinished).await?;
         for ((id, position), count) in &mut behind_ended {
-            let key = &self.rows[id];
-            *count = key.room(key.lines[*position]) + MAX_LEAVING.saturating_sub(key.leaving());
+            let (key, line) = (&self.rows[id], self.rows[id].lines[*position]);
+            *count = key.room(line) + MAX_LEAVING.saturating_sub(key.leaving(line));
         }
         let (second, _) = self.release_heads::<DB>(connection, behind_ended, &mut unfinished).await?;
         for (id, key) in &mut self.rows {
@@ -65,7 +65,10 @@ impl Keys {
                 continue;
             };
             wanted.entry(line).and_modify(|unread| *unread -= 1);
-            if head.job_id.is_some_and(|id| !key.release(id, key.lines[head.position], has_ended)) {
+            if head
+                .job_id
+                .is_some_and(|id| !key.release(id, key.lines[head.position], has_ended, head.has_lost))
+            {
                 kept.insert(line);
                 continue;
             }

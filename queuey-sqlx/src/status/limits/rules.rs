@@ -37,9 +37,10 @@ impl Keys {
                 let newcomer = (!limited.limit.is_admitted && !is_redelivery).then_some(limited.line);
                 let key = self.rows.get_mut(&limited.id)?;
                 key.job_limit = limited.limit.limit;
+                let was_reserved = key.is_reserved_for(job_id);
                 if !key.start(job_id, *run, lease, newcomer) {
                     *row = before;
-                    reply = row.apply(&Change::Yield { replays }, now, retention);
+                    reply = row.apply(&Change::Yield { replays, was_reserved }, now, retention);
                 }
             }
             row.limit = limited.map(|limited| limited.id);
@@ -60,7 +61,7 @@ impl Keys {
                     key.unreserve(job_id);
                 }
                 Change::Start { .. } => key.unreserve(job_id),
-                Change::Hold(_) if own == Some(id) => reply = Some(Admission::Full),
+                Change::Hold(_) if own == Some(id) => reply = Some(Admission::Full { was_reserved: false }),
                 // A repeated cancellation says nothing about a job that is leaving.
                 Change::Cancel(_) if was_final => {}
                 _ if row.state.is_final() => key.unreserve(job_id),

@@ -6,7 +6,7 @@ use queuey::{Chain, Envelope, prelude::*};
 use queuey_broker_tests::{eventually, until};
 use queuey_sqlx::{Group, JobState, Unique};
 
-use super::{App, Bill, Sync, Tenants, run_all, sync};
+use super::{App, Bill, Poll, PollQueue, Sync, Tenants, run_all, sync};
 use crate::{
     jobs::{HOUR, MOMENT},
     test_database::{Db, Store},
@@ -16,6 +16,7 @@ use crate::{
 on_each_database!(shared:
     the_members_of_a_cancelled_group_leave_a_paused_key,
     a_cancelled_backlog_of_large_jobs_leaves_in_small_steps,
+    expired_jobs_in_a_paused_queue_hold_up_no_other_type,
     an_expired_job_takes_no_place_and_ends_its_chain,
     an_expiry_that_a_release_has_removed_releases_no_job,
     a_debounced_job_frees_its_place_when_it_is_postponed,
@@ -109,6 +110,26 @@ async fn a_debounced_job_frees_its_place_when_it_is_postponed<DB: Db>(store: Sto
     app.store.tracker.set_concurrency::<Sync>("a", None).await.unwrap();
     app.publish().await;
     assert_eq!((app.on_broker(), app.count("queuey_outbox where tries = 0").await), (vec![2], 1));
+}
+
+async fn expired_jobs_in_a_paused_queue_hold_up_no_other_type<DB: Db>(store: Store<DB>) {
+    let (app, brief) = (App::new(store).await, EnqueueOptions::now().expires_after(MOMENT));
+    app.store.tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
+    let polls = Vec::from_iter((0..200).map(|number| Poll("a".to_owned(), number).on(PollQueue::Paused)));
+    let mut tx = app.pool.begin().await.unwrap();
+    app.store.outbox.enqueue_many_with(&mut tx, &polls, brief.clone()).await.unwrap();
+    tx.commit().await.unwrap();
+    app.publish().await;
+    tokio::time::sleep(MOMENT * 2).await;
+    app.store.tracker.set_concurrency::<Sync>("a", None).await.unwrap();
+    app.store.tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
+    app.enqueue(&sync("a", 1), brief).await;
+    app.commit([sync("a", 2)]).await;
+    app.publish().await;
+    tokio::time::sleep(MOMENT * 2).await;
+    app.store.tracker.set_concurrency::<Sync>("a", None).await.unwrap();
+    app.publish().await;
+    assert_eq!(app.on_broker(), [1, 2]);
 }
 
 async fn an_expired_job_takes_no_place_and_ends_its_chain<DB: Db>(store: Store<DB>) {

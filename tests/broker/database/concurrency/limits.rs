@@ -210,3 +210,19 @@ async fn a_build_refuses_a_missing_tracker_a_batch_and_a_group_with_two_limits()
         assert!(errors.len() == 1 && errors[0].contains(expected), "{errors:?}");
     }
 }
+
+#[test]
+fn a_key_outlasts_the_names_of_the_queues() {
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+    #[queues(prefix = "tenants")]
+    enum Renamed {
+        #[queue(name = "work.v2", drains = "work")]
+        Work,
+    }
+
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Renamed::Work, name = "render", concurrency = 2)]
+    struct Later;
+
+    assert_eq!(Envelope::new(&Later).unwrap().key_limit(), Envelope::new(&Render(0)).unwrap().key_limit());
+}

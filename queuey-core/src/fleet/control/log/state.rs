@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::Pause;
-use crate::queue::application::common_prefix;
 
 /// Prefix of the log's name if the queues have no common prefix.
 const DEFAULT_PREFIX: &str = "queuey";
@@ -127,7 +126,13 @@ impl ControlState {
 /// assert_eq!(control_name(["emails", "reports"]), "queuey.control");
 /// ```
 pub fn control_name<'a>(queues: impl IntoIterator<Item = &'a str>) -> String {
-    let common = common_prefix(queues);
+    let mut queues = queues.into_iter();
+    let mut common = queues.next().unwrap_or_default().rsplit_once('.').map_or("", |(prefix, _)| prefix);
+    for queue in queues {
+        while !queue.strip_prefix(common).is_some_and(|rest| rest.starts_with('.')) && !common.is_empty() {
+            common = common.rsplit_once('.').map_or("", |(shorter, _)| shorter);
+        }
+    }
     Auxiliary::ControlLog.name(if common.is_empty() { DEFAULT_PREFIX } else { common })
 }
 
