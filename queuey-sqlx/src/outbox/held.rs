@@ -18,9 +18,12 @@ use crate::{
 /// The lowest due time of a held row.
 pub(crate) const HELD: i64 = 1 << 62;
 
-/// Number of the due times of one line: those of each [`Turn`] for each priority.
+/// Number of the due times of one line. Each priority has one for each length of a claim, and one for jobs without a claim.
 const RANKS: i64 = 256 * TURNS;
-const TURNS: i64 = 4;
+const TURNS: i64 = 8;
+
+/// The shortest *claim*: the time for which a returning job keeps its next place from the other lines.
+pub(crate) const MIN_CLAIM_MS: i64 = 30_000;
 
 /// Number of the lines of one key. Further job types share them.
 pub(crate) const LINES: usize = 8;
@@ -80,19 +83,16 @@ pub(crate) fn line_of(job: &Envelope) -> Line {
     Uuid::new_v5(&Uuid::nil(), format!("{}\0{}", job.job_type, job.queue).as_bytes()).as_fields().0.max(1)
 }
 
-/// The claim of a held job to the next place, from the strongest to the weakest.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Turn {
-    /// Another job has taken the place that was reserved for the job.
-    Lost,
-    /// The job returns after a run or a release.
-    Again,
-    First,
+/// Returns the rank of a held job. Within its priority, a job that has had its turn precedes the others. Such a job
+/// passes the time of its latest trip over the broker, and its claim lasts about twice as long.
+pub(crate) fn rank(job: &Envelope, trip_ms: Option<i64>) -> i64 {
+    let covers = |turn: &i64| claim_ms(*turn) >= trip_ms.map(|trip| trip.saturating_mul(2));
+    i64::from(u8::MAX - job.priority) * TURNS + (0..TURNS).rev().find(covers).unwrap_or(0)
 }
 
-/// Returns the rank of a held job, which follows its priority and then its turn.
-pub(crate) fn rank(job: &Envelope, turn: Turn) -> i64 {
-    i64::from(u8::MAX - job.priority) * TURNS + turn as i64
+/// Returns the claim in a rank or a due time, if it has one.
+fn claim_ms(rank: i64) -> Option<i64> {
+    (rank % TURNS < TURNS - 1).then(|| MIN_CLAIM_MS << (TURNS - 2 - rank % TURNS))
 }
 
 /// A job that a worker takes off the broker.
@@ -115,8 +115,8 @@ pub(crate) struct Head {
     pub(crate) job_id: Option<Uuid>,
     /// True if a worker would drop the job because of its age. That is unknown for a large job.
     pub(crate) has_lapsed: bool,
-    /// True for [`Turn::Lost`].
-    pub(crate) has_lost: bool,
+    /// `None` unless the job has had its turn.
+    pub(crate) claim_ms: Option<i64>,
 }
 
 pub(crate) async fn insert<DB: Database>(connection: &mut DB::Connection, jobs: &[NewRow<'_>]) -> Result<()> {
@@ -180,7 +180,7 @@ pub(crate) async fn heads<DB: Database>(
         let (key, position) = (KeyId::of_due_time(due_at), (due_at % SPAN / RANKS) as usize);
         Ok((
             (due_at % RANKS, row),
-            Head { key, position, row, job_id, has_lapsed, has_lost: due_at % TURNS == Turn::Lost as i64 },
+            Head { key, position, row, job_id, has_lapsed, claim_ms: claim_ms(due_at) },
         ))
     };
     let mut heads = rows.iter().map(read).collect::<Result<Vec<_>>>()?;
@@ -245,6 +245,14 @@ mod tests {
     #[test]
     fn stored_ids_never_change() {
         let limit = serde_json::from_str(r#"{"set":"shop","group":"export","key":"7","limit":2}"#).unwrap();
-        assert_eq!(KeyId::new("eu", &limit).text(), "8080311057639268352");
+        assert_eq!(KeyId::new("eu", &limit).text(), "8080311057639260160");
+    }
+
+    #[test]
+    fn a_claim_covers_two_trips_up_to_32_minutes() {
+        let job = Envelope::raw("export", "shop.exports", Box::default());
+        let claims = [None, Some(0), Some(15_000), Some(35_000), Some(i64::MAX)]
+            .map(|trip| claim_ms(rank(&job, trip)));
+        assert_eq!(claims, [None, Some(30_000), Some(30_000), Some(120_000), Some(1_920_000)]);
     }
 }

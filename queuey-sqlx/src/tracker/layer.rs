@@ -27,7 +27,7 @@ use super::{
 use crate::{
     Database, Error,
     db::{batcher::Request as _, json::to_ascii},
-    outbox::held::{HeldJob, Turn, rank},
+    outbox::held::{HeldJob, rank},
     status::{
         changes::{Request, Target},
         ending::{Cancelled, Duplicate, of_ids},
@@ -154,8 +154,8 @@ impl<DB: Database> Tracker<DB> {
                 return Ok(Start::Ended(JobState::Dead, Err(JobError::fatal_msg(error))));
             }
             Some(Admission::Ended(state, _)) => return Ok(Start::Ended(state, discard(state))),
-            Some(Admission::Full { was_reserved }) => {
-                return Box::pin(self.hold(ctx, job, was_reserved)).await;
+            Some(Admission::Full { trip_ms }) => {
+                return Box::pin(self.hold(ctx, job, trip_ms)).await;
             }
             Some(Admission::Busy | Admission::Waived) | None => return Ok(Start::Busy),
         };
@@ -173,7 +173,12 @@ impl<DB: Database> Tracker<DB> {
     }
 
     /// Moves a job whose key has no place for it from the broker into the outbox.
-    async fn hold(&self, ctx: &JobContext, job: Arc<Identity>, was_reserved: bool) -> Result<Start, String> {
+    async fn hold(
+        &self,
+        ctx: &JobContext,
+        job: Arc<Identity>,
+        trip_ms: Option<i64>,
+    ) -> Result<Start, String> {
         let (Some(limited), Some(mut message)) = (&job.limit, read_envelope(ctx, Envelope::clone)) else {
             return Ok(Start::Busy);
         };
@@ -182,13 +187,8 @@ impl<DB: Database> Tracker<DB> {
         limited.limit.apply_to(&mut message);
         let has_had_turn =
             limited.limit.is_admitted || ctx.attempt > 1 || ctx.deferrals > 0 || ctx.redeliveries > 0;
-        let turn = match (was_reserved, has_had_turn) {
-            (true, _) => Turn::Lost,
-            (_, true) => Turn::Again,
-            _ => Turn::First,
-        };
         let change = Change::Hold(Arc::new(HeldJob {
-            rank: rank(&message, turn),
+            rank: rank(&message, trip_ms.or(has_had_turn.then_some(0))),
             envelope: String::from_utf8_lossy(&message.to_bytes()).into_owned(),
         }));
         let request = Request { id: job.job_id, target: Target::Job(job), change };

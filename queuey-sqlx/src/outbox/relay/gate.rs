@@ -62,7 +62,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             row: row.id,
             job_id: job.job_id,
             due_at: row.due_at,
-            rank: held::rank(job, held::Turn::First),
+            rank: held::rank(job, None),
             key,
         })
     }

@@ -82,8 +82,8 @@ pub(crate) enum Change {
     Enqueue { delay: Option<i64> },
     /// A delivery asks to run. A redelivery replaces a running job, whose delivery is lost.
     Start { attempt: i64, replays: i64, is_redelivery: bool, lease: i64 },
-    /// A delivery may not start, because its key has no place for it.
-    Yield { replays: i64, was_reserved: bool },
+    /// A delivery may not start, because its key has no place for it. `trip_ms` is the age of its reservation, if any.
+    Yield { replays: i64, trip_ms: Option<i64> },
     /// That delivery leaves the broker. Only its key changes.
     Hold(Arc<HeldJob>),
     /// A run extends its lease, or ends it with zero.
@@ -135,7 +135,7 @@ pub(crate) enum Admission {
     Busy,
     /// The job must be held, or has just been held.
     Full {
-        was_reserved: bool,
+        trip_ms: Option<i64>,
     },
     /// The job has succeeded in this row, whose newest run has this number.
     Succeeded(RunKey),
@@ -173,11 +173,10 @@ impl JobRow {
                 }
             }
             Change::Yield { .. } if self.has_lease(now) => admission = Some(Admission::Busy),
-            &Change::Yield { replays, was_reserved } => {
+            &Change::Yield { replays, trip_ms } => {
                 let is_retry = self.state == JobState::Retrying;
                 self.state = if is_retry { JobState::Retrying } else { JobState::Waiting };
-                (self.replays, self.due_at, admission) =
-                    (replays, now, Some(Admission::Full { was_reserved }));
+                (self.replays, self.due_at, admission) = (replays, now, Some(Admission::Full { trip_ms }));
             }
             Change::Renew { by, lease } if self.state == JobState::Running && self.accept(Some(by), now) => {
                 self.due_at = now + lease;

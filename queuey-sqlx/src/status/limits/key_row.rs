@@ -5,15 +5,18 @@
 //! on the runs alone.
 //!
 //! A reserved job may be unable to start, because its queue is paused or its rate is used up. It then keeps back only
-//! the jobs of its own [`Line`]. If it arrives after another job has taken its place, its next reservation keeps all
-//! lines back, because it could otherwise lose each place.
+//! the jobs of its own [`Line`]. If it arrives after another job has taken its place, its next reservation is *firm*:
+//! it keeps all lines back, because the job could otherwise lose each place.
+//!
+//! An expired reservation remains as a *late* one, which keeps nothing back. It measures the trip of its job. A line
+//! that is late for a firm reservation gets no further one, so a paused queue stops the other lines only once.
 
 use std::{collections::BTreeMap, fmt::Write};
 
 use uuid::Uuid;
 
 use crate::{
-    outbox::held::{LINES, Line},
+    outbox::held::{LINES, Line, MIN_CLAIM_MS},
     status::job_row::{NEVER, RunKey},
 };
 
@@ -29,16 +32,31 @@ const CHECK_INTERVAL_MS: (i64, i64) = (1_000, 60_000);
 /// Maximum number of a line's ended jobs that are on the broker. A cancelled backlog would otherwise fill the queue.
 pub(super) const MAX_LEAVING: usize = 64;
 
-/// The numbers in place of a run: of a reservation, and of an ended job on its way to a worker.
+/// Maximum number of a key's late reservations, besides firm ones.
+const MAX_LATE: usize = 64;
+
+/// The numbers in place of a run: of a reservation, of an ended job on its way to a worker, and of a late reservation.
 const RESERVED: i64 = 0;
 const LEAVING: i64 = -1;
+const LATE: i64 = -2;
+
+/// The way in which a delivery has reached its worker.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Arrival {
+    /// The job has not had its turn, so it leaves the places to the reserved and the held jobs.
+    First(Line),
+    /// The job has had its turn, so it leaves only the firm reservations of other lines alone.
+    Return(Line),
+    Redelivery,
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Place {
     since: i64,
     until: i64,
-    /// Zero for a run, and for a reservation that keeps all lines back.
+    /// Zero for a run.
     line: Line,
+    is_firm: bool,
 }
 
 /// A locked row of `queuey_limits`, without its names.
@@ -65,10 +83,15 @@ impl KeyRow {
         let parse = |place: &str| {
             let (id, numbers) = place.split_once(':')?;
             let mut numbers = numbers.split(':').map_while(|number| number.parse::<i64>().ok());
-            let [run, since, until, line] = [(); 4].map(|()| numbers.next());
+            let [run, since, until, line, firm] = [(); 5].map(|()| numbers.next());
             Some((
                 (id.parse().ok()?, run?),
-                Place { since: since?, until: until?, line: line?.try_into().ok()? },
+                Place {
+                    since: since?,
+                    until: until?,
+                    line: line?.try_into().ok()?,
+                    is_firm: firm == Some(1),
+                },
             ))
         };
         self.places = places.split(' ').filter_map(parse).collect();
@@ -79,8 +102,8 @@ impl KeyRow {
     /// Returns those columns. The first is empty if no job is held.
     pub(crate) fn texts(&self) -> [String; 2] {
         let mut places = String::new();
-        for ((id, run), Place { since, until, line }) in &self.places {
-            let _ = write!(places, "{id}:{run}:{since}:{until}:{line} ");
+        for ((id, run), Place { since, until, line, is_firm }) in &self.places {
+            let _ = write!(places, "{id}:{run}:{since}:{until}:{line}:{} ", u8::from(*is_firm));
         }
         let lines = self.lines.iter().filter(|_| self.has_held()).map(Line::to_string);
         [Vec::from_iter(lines).join(" "), places]
@@ -89,10 +112,20 @@ impl KeyRow {
     /// Frees the places whose time is over. Call this before the other rules.
     pub(crate) fn expire(&mut self) {
         let now = self.now;
-        let expired = self.places.iter().filter(|((_, run), place)| place.until <= now && *run <= RESERVED);
-        let waits = expired.map(|(_, place)| place.until.saturating_sub(place.since).saturating_mul(2));
-        self.patience = waits.fold(self.patience, i64::max).clamp(PATIENCE_MS.0, PATIENCE_MS.1);
+        let expired =
+            Vec::from_iter(self.places.iter().filter(|(_, it)| it.until <= now).map(|(run, it)| (*run, *it)));
         self.places.retain(|_, place| place.until > now);
+        let mut room = MAX_LATE.saturating_sub(self.count(|(_, run), _| run == LATE));
+        for ((id, run), place) in
+            expired.into_iter().filter(|((_, run), _)| [RESERVED, LEAVING].contains(run))
+        {
+            self.patience = self.patience.max(place.until.saturating_sub(place.since).saturating_mul(2));
+            if run == RESERVED && (place.is_firm || room > 0) {
+                self.places.insert((id, LATE), Place { until: now + PATIENCE_MS.1, ..place });
+                room = room.saturating_sub(1);
+            }
+        }
+        self.patience = self.patience.clamp(PATIENCE_MS.0, PATIENCE_MS.1);
     }
 
     pub(crate) fn limit(&self) -> u32 {
@@ -107,7 +140,8 @@ impl KeyRow {
     pub(crate) fn room(&self, line: Line) -> usize {
         let is_fresh = |place: &Place| (0..FRESH_MS).contains(&(self.now - place.since));
         let taken = self.count(|(_, run), place| {
-            run > RESERVED || (run == RESERVED && ([0, line].contains(&place.line) || is_fresh(place)))
+            run > RESERVED
+                || (run == RESERVED && (place.line == line || self.is_firm(place) || is_fresh(place)))
         });
         (self.limit() as usize).saturating_sub(taken)
     }
@@ -120,20 +154,27 @@ impl KeyRow {
         self.count(|(_, run), place| run == LEAVING && place.line == line)
     }
 
-    pub(crate) fn is_reserved_for(&self, job_id: Uuid) -> bool {
-        self.places.contains_key(&(job_id, RESERVED))
+    /// Returns the time since the job went to the broker, or `None` if it has no reservation.
+    pub(crate) fn trip_ms(&self, job_id: Uuid) -> Option<i64> {
+        [RESERVED, LATE].iter().find_map(|kind| Some(self.now - self.places.get(&(job_id, *kind))?.since))
     }
 
-    /// Gives a run its place if fewer other jobs run than the limit allows, and returns `true` then. A job that has not
-    /// had its turn names its line as `newcomer`, and must also leave the places to the reserved and the held jobs.
-    pub(crate) fn start(&mut self, job_id: Uuid, run: RunKey, lease: i64, newcomer: Option<Line>) -> bool {
+    /// Gives a run its place if fewer other jobs run than the limit allows, and returns `true` then.
+    pub(crate) fn start(&mut self, job_id: Uuid, run: RunKey, lease: i64, arrival: Arrival) -> bool {
         let reservation = self.places.remove(&(job_id, RESERVED));
         if let Some(Place { since, .. }) = reservation {
             self.patience = (self.now - since).saturating_mul(2).clamp(PATIENCE_MS.0, PATIENCE_MS.1);
         }
-        let has_turn = reservation.is_some() || newcomer.is_none_or(|line| self.is_open_to(line));
-        let may_start =
-            has_turn && self.count(|(id, other), _| id != run.0 && other > RESERVED) < self.limit() as usize;
+        let (has_turn, line) = match arrival {
+            Arrival::First(line) if reservation.is_none() => (self.is_open_to(line), None),
+            Arrival::Return(line) if reservation.is_none() => (true, Some(line)),
+            _ => (true, None),
+        };
+        let is_kept = |place: &Place| self.is_firm(place) && line.is_some_and(|line| line != place.line);
+        let taken = self.count(|(id, other), place| {
+            id != run.0 && (other > RESERVED || other == RESERVED && is_kept(place))
+        });
+        let may_start = has_turn && taken < self.limit() as usize;
         if may_start {
             self.take(run, lease, 0);
         }
@@ -166,11 +207,24 @@ impl KeyRow {
     }
 
     /// Lets a held job go to the broker if it has room there, and returns `true` then. An ended job takes no place.
-    pub(crate) fn release(&mut self, job_id: Uuid, line: Line, has_ended: bool, has_lost: bool) -> bool {
+    pub(crate) fn release(
+        &mut self,
+        job_id: Uuid,
+        line: Line,
+        has_ended: bool,
+        claim_ms: Option<i64>,
+    ) -> bool {
         if has_ended && self.leaving(line) < MAX_LEAVING {
             self.take((job_id, LEAVING), self.patience, line);
         } else if !has_ended && self.room(line) > 0 {
-            self.take((job_id, RESERVED), self.patience, if has_lost { 0 } else { line });
+            let is_late =
+                self.count(|(_, run), place| run == LATE && place.is_firm && place.line == line) > 0;
+            let claim_ms = claim_ms.filter(|_| !is_late);
+            let until = self.now + self.patience.max(claim_ms.unwrap_or(0));
+            self.places.insert(
+                (job_id, RESERVED),
+                Place { since: self.now, until, line, is_firm: claim_ms.is_some() },
+            );
         } else {
             return false;
         }
@@ -179,15 +233,19 @@ impl KeyRow {
 
     /// Keeps the reservation of a job, if it has one, until the job returns after `delay`.
     pub(crate) fn postpone(&mut self, job_id: Uuid, delay: i64) {
-        if let Some(place) = self.places.get_mut(&(job_id, RESERVED)) {
-            (place.since, place.until) = (self.now + delay, self.now + delay + self.patience);
+        for (_, place) in
+            self.places.range_mut((job_id, LATE)..=(job_id, RESERVED)).filter(|(run, _)| run.1 != LEAVING)
+        {
+            let lifetime = self.patience.max(place.until - place.since.max(self.now));
+            (place.since, place.until) = (self.now + delay, self.now + delay + lifetime);
         }
     }
 
     /// Records that a job no longer waits on the broker.
     pub(crate) fn unreserve(&mut self, job_id: Uuid) {
-        self.places.remove(&(job_id, RESERVED));
-        self.places.remove(&(job_id, LEAVING));
+        for kind in [RESERVED, LEAVING, LATE] {
+            self.places.remove(&(job_id, kind));
+        }
     }
 
     /// Returns `true` if the row says nothing that a new row wouldn't.
@@ -216,6 +274,11 @@ impl KeyRow {
         }
     }
 
+    /// Returns `true` if a reservation keeps all lines back. A job that a rate has deferred does so only shortly before it returns.
+    fn is_firm(&self, place: &Place) -> bool {
+        place.is_firm && place.since - self.now <= MIN_CLAIM_MS
+    }
+
     fn held_lines(&self) -> impl Iterator<Item = Line> {
         self.lines.into_iter().filter(|line| *line != 0)
     }
@@ -226,7 +289,7 @@ impl KeyRow {
     }
 
     fn take(&mut self, run: RunKey, lifetime: i64, line: Line) {
-        self.places.insert(run, Place { since: self.now, until: self.now + lifetime, line });
+        self.places.insert(run, Place { since: self.now, until: self.now + lifetime, line, is_firm: false });
     }
 
     /// Counts the jobs that have a place which `matches`.
@@ -258,7 +321,7 @@ mod tests {
     }
 
     fn start(key: &mut KeyRow, job: usize, run: i64) -> bool {
-        key.start(JOBS[job], (JOBS[job], run), LEASE, None)
+        key.start(JOBS[job], (JOBS[job], run), LEASE, Arrival::Redelivery)
     }
 
     #[test]
@@ -284,13 +347,23 @@ mod tests {
 
     #[test]
     fn a_new_job_takes_no_place_from_a_reserved_or_a_held_job() {
-        let may_start = |key: &KeyRow, line| key.clone().start(JOBS[2], (JOBS[2], 1), LEASE, Some(line));
+        let may_start =
+            |key: &KeyRow, line| key.clone().start(JOBS[2], (JOBS[2], 1), LEASE, Arrival::First(line));
         let mut key = key(1);
         assert!(may_start(&key, 1) && key.admit(JOBS[0], 1) && !may_start(&key, 2) && !key.admit(JOBS[1], 1));
         key.hold(1);
         assert!(!may_start(&at(&key, FRESH_MS), 1) && may_start(&at(&key, FRESH_MS), 2));
         key.unreserve(JOBS[0]);
         assert!(!may_start(&key, 1) && !may_start(&key, 2) && start(&mut key, 2, 1));
+    }
+
+    #[test]
+    fn a_firm_reservation_that_a_rate_defers_keeps_other_lines_back_only_before_its_return() {
+        let mut key = key(1);
+        assert!(key.release(JOBS[0], 1, false, Some(MIN_CLAIM_MS)) && key.room(2) == 0);
+        key.postpone(JOBS[0], 200_000);
+        assert_eq!([0, 169_000, 171_000].map(|now| at(&key, now).room(2)), [1, 1, 0]);
+        assert_eq!(key.room(1), 0);
     }
 
     #[test]
@@ -307,7 +380,7 @@ mod tests {
         let (mut key, mut released) = (key(1), 0);
         for now in (0..86_400_000).step_by(10_000) {
             key = at(&key, now);
-            released += u128::from(key.release(Uuid::from_u128(100 + released), 1, false, false));
+            released += u128::from(key.release(Uuid::from_u128(100 + released), 1, false, None));
         }
         assert_eq!(released, 30);
         assert!(key.admit(JOBS[0], 2) && start(&mut key, 0, 1) && key.patience == PATIENCE_MS.0);

@@ -67,7 +67,7 @@ impl Keys {
             wanted.entry(line).and_modify(|unread| *unread -= 1);
             if head
                 .job_id
-                .is_some_and(|id| !key.release(id, key.lines[head.position], has_ended, head.has_lost))
+                .is_some_and(|id| !key.release(id, key.lines[head.position], has_ended, head.claim_ms))
             {
                 kept.insert(line);
                 continue;

@@ -1,6 +1,6 @@
 //! The effect of a job's change on its key. Pure.
 
-use super::Keys;
+use super::{Keys, key_row::Arrival};
 use crate::{
     outbox::held::{HeldJob, NewRow},
     status::{
@@ -34,13 +34,17 @@ impl Keys {
             (change, &reply)
         {
             if let Some((limited, before)) = limited.zip(before) {
-                let newcomer = (!limited.limit.is_admitted && !is_redelivery).then_some(limited.line);
+                let arrival = match (is_redelivery, limited.limit.is_admitted) {
+                    (true, _) => Arrival::Redelivery,
+                    (_, true) => Arrival::Return(limited.line),
+                    _ => Arrival::First(limited.line),
+                };
                 let key = self.rows.get_mut(&limited.id)?;
                 key.job_limit = limited.limit.limit;
-                let was_reserved = key.is_reserved_for(job_id);
-                if !key.start(job_id, *run, lease, newcomer) {
+                let trip_ms = key.trip_ms(job_id);
+                if !key.start(job_id, *run, lease, arrival) {
                     *row = before;
-                    reply = row.apply(&Change::Yield { replays, was_reserved }, now, retention);
+                    reply = row.apply(&Change::Yield { replays, trip_ms }, now, retention);
                 }
             }
             row.limit = limited.map(|limited| limited.id);
@@ -61,7 +65,7 @@ impl Keys {
                     key.unreserve(job_id);
                 }
                 Change::Start { .. } => key.unreserve(job_id),
-                Change::Hold(_) if own == Some(id) => reply = Some(Admission::Full { was_reserved: false }),
+                Change::Hold(_) if own == Some(id) => reply = Some(Admission::Full { trip_ms: None }),
                 // A repeated cancellation says nothing about a job that is leaving.
                 Change::Cancel(_) if was_final => {}
                 _ if row.state.is_final() => key.unreserve(job_id),

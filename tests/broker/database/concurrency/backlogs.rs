@@ -8,7 +8,7 @@ use super::{App, Bill, Call, Poll, PollQueue, Sync, Tenants, run_all, sync};
 use crate::{
     jobs::HOUR,
     test_database::{Db, Store},
-    tracked_application::{PATIENCE, Remote, pass},
+    tracked_application::PATIENCE,
 };
 
 on_each_database!(shared:
@@ -18,7 +18,6 @@ on_each_database!(shared:
     jobs_that_a_rate_defers_keep_their_places,
     a_job_in_a_paused_queue_holds_up_no_other_type_of_its_group,
     a_deferred_job_holds_up_no_other_type_of_its_group,
-    a_job_that_has_lost_its_place_in_a_slow_queue_keeps_the_next,
     a_sweep_refills_a_key_whose_jobs_were_purged,
     the_limit_holds_beside_a_relay_that_publishes_everything,
     a_faulty_key_holds_up_no_other,
@@ -96,26 +95,6 @@ async fn a_deferred_job_holds_up_no_other_type_of_its_group<DB: Db>(store: Store
     worker.end(first, Err(JobError::key_limited(HOUR, "HTTP 429"))).await;
     assert_eq!(run_all(&mut worker, 1).await, [10]);
     assert!(app.held().await >= 6);
-}
-
-async fn a_job_that_has_lost_its_place_in_a_slow_queue_keeps_the_next<DB: Db>(store: Store<DB>) {
-    let app = App::new(store).await;
-    app.commit([Poll("a".to_owned(), 0).on(PollQueue::Paused)]).await;
-    app.commit((1..3).map(|number| sync("a", number))).await;
-    let (mut worker, _relay) = (app.worker().await, app.relay());
-    let overtaking = worker.next().await;
-    let mut slow = Remote::of(|sender| {
-        let handler = FnHandler::<Poll, _>::with(sender, |to, job, ctx| pass(to, job.1, ctx));
-        app.store.worker().queues(&[Tenants::Paused]).handler(handler)
-    })
-    .await;
-    app.until_held(2).await;
-    slow.running.handle.pause(Tenants::Paused).unwrap();
-    worker.end(overtaking, Ok(())).await;
-    tokio::time::sleep(std::time::Duration::from_secs(5)).await;
-    assert!(worker.is_quiet());
-    slow.running.handle.resume(Tenants::Paused).unwrap();
-    assert_eq!([run_all(&mut slow, 1).await, run_all(&mut worker, 1).await], [[0], [2]]);
 }
 
 async fn a_sweep_refills_a_key_whose_jobs_were_purged<DB: Db>(store: Store<DB>) {

@@ -2,6 +2,7 @@
 
 mod limits;
 mod backlogs;
+mod turns;
 mod endings;
 mod crashes;
 

@@ -1,0 +1,114 @@
+//! Job types that share a key take turns, also if the queue of one is slow or paused.
+
+use std::time::Duration;
+
+use queuey::prelude::*;
+use queuey_sqlx::{JobState, RelayHandle};
+
+use super::{App, Poll, PollQueue, Sync, Tenants, run_all, sync};
+use crate::{
+    test_database::{Db, Store},
+    tracked_application::{Remote, Run, pass},
+};
+
+on_each_database!(shared:
+    a_job_that_has_lost_its_place_keeps_the_next,
+    a_job_that_has_lost_its_place_may_take_as_long_again,
+    a_retry_leaves_the_place_to_a_job_that_has_lost_its_own,
+    a_paused_queue_keeps_other_types_back_only_once,
+    a_job_that_is_late_on_the_broker_reads_as_waiting,
+);
+
+/// Jobs of the type [`Poll`] have lost their places to a run of [`Sync`], and their queue has been paused since.
+struct Scene<DB: Db> {
+    app: App<DB>,
+    worker: Remote,
+    slow: Remote,
+    _relay: RelayHandle,
+}
+
+impl<DB: Db> Scene<DB> {
+    /// Returns the scene and that run. `count` jobs have waited for `trip_ms` on the broker.
+    async fn new(store: Store<DB>, count: u32, trip_ms: i64) -> (Self, Run) {
+        let app = App::new(store).await;
+        app.store.tracker.set_concurrency::<Sync>("a", Some(count)).await.unwrap();
+        app.commit((0..count).map(|_| Poll("a".to_owned(), 0).on(PollQueue::Paused))).await;
+        app.publish().await;
+        app.store.tracker.set_concurrency::<Sync>("a", None).await.unwrap();
+        app.commit((1..3).map(|number| sync("a", number))).await;
+        age_places(&app, trip_ms).await;
+        let (mut worker, _relay) = (app.worker().await, app.relay());
+        let overtaking = worker.next().await;
+        let slow = Remote::of(|sender| {
+            let handler = FnHandler::<Poll, _>::with(sender, |to, job, ctx| pass(to, job.1, ctx));
+            app.store.worker().queues(&[Tenants::Paused]).handler(handler)
+        })
+        .await;
+        app.until_held(u64::from(count) + 1).await;
+        slow.running.handle.pause(Tenants::Paused).unwrap();
+        (Scene { app, worker, slow, _relay }, overtaking)
+    }
+
+    /// Checks that no other job starts until the queue resumes, and that its job runs then.
+    async fn assert_the_place_is_kept(&mut self) {
+        tokio::time::sleep(Duration::from_secs(3)).await;
+        assert!(self.worker.is_quiet());
+        self.slow.running.handle.resume(Tenants::Paused).unwrap();
+        assert_eq!(run_all(&mut self.slow, 1).await, [0]);
+    }
+}
+
+/// Makes the places of the only key older, as if that time had passed.
+async fn age_places<DB: Db>(app: &App<DB>, by_ms: i64) {
+    let age = |place: &str| {
+        let fields = place.split(':').enumerate().map(|(index, field)| match index {
+            2 | 3 => (field.parse::<i64>().unwrap() - by_ms).to_string(),
+            _ => field.to_owned(),
+        });
+        Vec::from_iter(fields).join(":") + " "
+    };
+    let places = app.sql("select places from queuey_limits").await.concat();
+    let places = String::from_iter(places.split_whitespace().map(age));
+    app.sql(&format!("update queuey_limits set places = '{places}', check_at = 1")).await;
+}
+
+async fn a_job_that_has_lost_its_place_keeps_the_next<DB: Db>(store: Store<DB>) {
+    let (mut scene, overtaking) = Scene::new(store, 1, 2_000).await;
+    scene.worker.end(overtaking, Ok(())).await;
+    scene.assert_the_place_is_kept().await;
+    assert_eq!(run_all(&mut scene.worker, 1).await, [2]);
+}
+
+async fn a_job_that_has_lost_its_place_may_take_as_long_again<DB: Db>(store: Store<DB>) {
+    let (mut scene, overtaking) = Scene::new(store, 1, 300_000).await;
+    scene.worker.end(overtaking, Ok(())).await;
+    scene.app.until_held(1).await;
+    age_places(&scene.app, 300_000).await;
+    scene.assert_the_place_is_kept().await;
+}
+
+async fn a_retry_leaves_the_place_to_a_job_that_has_lost_its_own<DB: Db>(store: Store<DB>) {
+    let (mut scene, overtaking) = Scene::new(store, 1, 2_000).await;
+    scene.worker.end(overtaking, Err(JobError::retryable_msg("later"))).await;
+    scene.assert_the_place_is_kept().await;
+    assert_eq!(run_all(&mut scene.worker, 2).await, [1, 2]);
+}
+
+async fn a_paused_queue_keeps_other_types_back_only_once<DB: Db>(store: Store<DB>) {
+    let (mut scene, overtaking) = Scene::new(store, 5, 2_000).await;
+    scene.worker.end(overtaking, Ok(())).await;
+    scene.app.until_held(5).await;
+    age_places(&scene.app, 60_000).await;
+    assert_eq!(run_all(&mut scene.worker, 1).await, [2]);
+}
+
+async fn a_job_that_is_late_on_the_broker_reads_as_waiting<DB: Db>(store: Store<DB>) {
+    let app = App::new(store).await;
+    let late = app.commit([Poll("a".to_owned(), 0).on(PollQueue::Paused)]).await[0];
+    let others = app.commit((1..3).map(|number| sync("a", number))).await;
+    app.publish().await;
+    age_places(&app, 60_000).await;
+    let _relay = app.relay();
+    app.until_held(1).await;
+    assert_eq!([app.state(late).await, app.state(others[1]).await], [JobState::Waiting, JobState::Held]);
+}
