@@ -23,7 +23,7 @@ const RANKS: i64 = 256 * TURNS;
 const TURNS: i64 = 8;
 
 /// The shortest *claim*: the time for which a returning job keeps its next place from the other lines.
-pub(crate) const MIN_CLAIM_MS: i64 = 30_000;
+const MIN_CLAIM_MS: i64 = 30_000;
 
 /// Number of the lines of one key. Further job types share them.
 pub(crate) const LINES: usize = 8;

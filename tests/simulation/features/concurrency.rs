@@ -50,7 +50,7 @@ enum Course {
     BehindCancelledGroup,
     /// Each job is enqueued twice.
     Repeated,
-    /// Jobs of that key which wait for their rate are ahead of the backlog.
+    /// Limited jobs which wait for their rate are ahead of the backlog.
     BehindRate,
 }
 
@@ -79,7 +79,7 @@ side_job!(Export in Queue {
 side_job!(Call in Queue {
     const NAME: &'static str = "tenant.call";
     const QUEUE: Queue = Queue::Left;
-    const JOB_CONCURRENCY: Option<Concurrency> = Some(CONCURRENCY);
+    const JOB_CONCURRENCY: Option<Concurrency> = Some(CONCURRENCY.group("calls"));
 
     fn job_concurrency_key(job: &Self) -> Option<String> {
         Some(job.0.key.to_string())

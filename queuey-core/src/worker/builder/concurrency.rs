@@ -44,7 +44,15 @@ fn find_conflict(handler: &RegisteredHandler, registry: &Registry) -> Option<Str
             "a held job would lose its place in the order; leave out its `key` or its concurrency".to_owned(),
         );
     }
-    let first = registry.iter().find(|other| of(other).is_some_and(|other| other.0 == group))?;
+    let members = || registry.iter().filter(|other| of(other).is_some_and(|other| other.0 == group));
+    if let Some(other) = members().find(|other| handler.rate.is_some() && other.job != handler.job) {
+        return Some(format!(
+            "job `{}` of its group `{group}` could take its place whenever it waits for its `rate`; set the rate on its \
+             queue, or give it a group of its own",
+            other.job
+        ));
+    }
+    let first = members().next()?;
     (of(first) != Some((group, limit))).then(|| {
         format!(
             "job `{}` is in the same group `{group}`; give both the same `concurrency`, and `concurrency_by` to both or \

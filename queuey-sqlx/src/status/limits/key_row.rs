@@ -9,14 +9,15 @@
 //! it keeps all lines back, because the job could otherwise lose each place.
 //!
 //! An expired reservation remains as a *late* one, which keeps nothing back. It measures the trip of its job. A line
-//! that is late for a firm reservation gets no further one, so a paused queue stops the other lines only once.
+//! that is late for a firm reservation gets no further one until one of its jobs arrives, so a paused queue stops the
+//! other lines only once.
 
 use std::{collections::BTreeMap, fmt::Write};
 
 use uuid::Uuid;
 
 use crate::{
-    outbox::held::{LINES, Line, MIN_CLAIM_MS},
+    outbox::held::{LINES, Line},
     status::job_row::{NEVER, RunKey},
 };
 
@@ -140,8 +141,7 @@ impl KeyRow {
     pub(crate) fn room(&self, line: Line) -> usize {
         let is_fresh = |place: &Place| (0..FRESH_MS).contains(&(self.now - place.since));
         let taken = self.count(|(_, run), place| {
-            run > RESERVED
-                || (run == RESERVED && (place.line == line || self.is_firm(place) || is_fresh(place)))
+            run > RESERVED || (run == RESERVED && (place.line == line || place.is_firm || is_fresh(place)))
         });
         (self.limit() as usize).saturating_sub(taken)
     }
@@ -165,12 +165,17 @@ impl KeyRow {
         if let Some(Place { since, .. }) = reservation {
             self.patience = (self.now - since).saturating_mul(2).clamp(PATIENCE_MS.0, PATIENCE_MS.1);
         }
+        if let Arrival::Return(line) = arrival {
+            // The line's queue moves, so its late jobs may have been purged.
+            let late = self.places.iter_mut().filter(|((_, run), place)| *run == LATE && place.line == line);
+            late.for_each(|(_, place)| place.is_firm = false);
+        }
         let (has_turn, line) = match arrival {
             Arrival::First(line) if reservation.is_none() => (self.is_open_to(line), None),
             Arrival::Return(line) if reservation.is_none() => (true, Some(line)),
             _ => (true, None),
         };
-        let is_kept = |place: &Place| self.is_firm(place) && line.is_some_and(|line| line != place.line);
+        let is_kept = |place: &Place| place.is_firm && line.is_some_and(|line| line != place.line);
         let taken = self.count(|(id, other), place| {
             id != run.0 && (other > RESERVED || other == RESERVED && is_kept(place))
         });
@@ -231,13 +236,17 @@ impl KeyRow {
         true
     }
 
-    /// Keeps the reservation of a job, if it has one, until the job returns after `delay`.
+    /// Keeps the reservation of a job, if it has one, until the job returns after `delay`. It is no longer firm.
     pub(crate) fn postpone(&mut self, job_id: Uuid, delay: i64) {
         for (_, place) in
             self.places.range_mut((job_id, LATE)..=(job_id, RESERVED)).filter(|(run, _)| run.1 != LEAVING)
         {
-            let lifetime = self.patience.max(place.until - place.since.max(self.now));
-            (place.since, place.until) = (self.now + delay, self.now + delay + lifetime);
+            *place = Place {
+                since: self.now + delay,
+                until: self.now + delay + self.patience,
+                is_firm: false,
+                ..*place
+            };
         }
     }
 
@@ -272,11 +281,6 @@ impl KeyRow {
         if self.check_at <= self.now || needed < self.check_at {
             self.check_at = needed;
         }
-    }
-
-    /// Returns `true` if a reservation keeps all lines back. A job that a rate has deferred does so only shortly before it returns.
-    fn is_firm(&self, place: &Place) -> bool {
-        place.is_firm && place.since - self.now <= MIN_CLAIM_MS
     }
 
     fn held_lines(&self) -> impl Iterator<Item = Line> {
@@ -358,12 +362,24 @@ mod tests {
     }
 
     #[test]
-    fn a_firm_reservation_that_a_rate_defers_keeps_other_lines_back_only_before_its_return() {
+    fn a_postponed_reservation_keeps_only_its_own_line_back() {
         let mut key = key(1);
-        assert!(key.release(JOBS[0], 1, false, Some(MIN_CLAIM_MS)) && key.room(2) == 0);
-        key.postpone(JOBS[0], 200_000);
-        assert_eq!([0, 169_000, 171_000].map(|now| at(&key, now).room(2)), [1, 1, 0]);
-        assert_eq!(key.room(1), 0);
+        assert!(key.release(JOBS[0], 1, false, Some(30_000)) && at(&key, FRESH_MS).room(2) == 0);
+        key.postpone(JOBS[0], 8_000);
+        assert_eq!([1, 2].map(|line| at(&key, FRESH_MS).room(line)), [0, 1]);
+    }
+
+    #[test]
+    fn a_line_whose_job_was_purged_gets_firm_reservations_once_another_has_arrived() {
+        let is_firm = |key: &KeyRow| {
+            let mut key = key.clone();
+            key.release(JOBS[2], 1, false, Some(30_000)) && at(&key, key.now + FRESH_MS).room(2) == 0
+        };
+        let mut key = key(1);
+        key.release(JOBS[0], 1, false, Some(30_000));
+        key = at(&key, 30_000);
+        assert!(!is_firm(&key) && key.start(JOBS[1], (JOBS[1], 1), LEASE, Arrival::Return(1)));
+        assert!(is_firm(&at(&key, 30_000 + LEASE)));
     }
 
     #[test]

@@ -181,7 +181,7 @@ async fn a_held_question_gets_its_answer<DB: Db>(store: Store<DB>) {
 }
 
 #[tokio::test]
-async fn a_build_refuses_a_missing_tracker_a_batch_and_a_group_with_two_limits() {
+async fn a_build_refuses_a_missing_tracker_a_batch_and_a_group_with_two_limits_or_a_rate() {
     #[derive(Serialize, Deserialize)]
     struct Audit;
 
@@ -191,6 +191,11 @@ async fn a_build_refuses_a_missing_tracker_a_batch_and_a_group_with_two_limits()
         const QUEUE: Tenants = Tenants::Work;
         const JOB_CONCURRENCY: Option<Concurrency> = Some(Concurrency::of(3).by_key().group("account"));
     }
+
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Tenants::Work, name = "ping", rate = "1/m")]
+    #[job(concurrency = 3, concurrency_by = 0, concurrency_group = "account")]
+    struct Ping(u64);
 
     let store = Store::<sqlx::Sqlite>::shared().await;
     let builder = || Worker::<Tenants>::builder(Arc::new(MemoryBackend::new()) as Arc<dyn Backend>);
@@ -203,6 +208,10 @@ async fn a_build_refuses_a_missing_tracker_a_batch_and_a_group_with_two_limits()
         (
             tracked().handler(FnHandler::<Bill, _>::new(async |_, _| Ok(()))).handler(audit()),
             "job `bill` is in the same group",
+        ),
+        (
+            tracked().handler(FnHandler::<Ping, _>::new(async |_, _| Ok(()))).handler(audit()),
+            "set the rate on its queue",
         ),
     ] {
         let Err(queuey::Error::Build(errors)) = builder.build().await else { panic!("{expected}") };
