@@ -27,12 +27,16 @@ async fn worker_crashes_neither_skip_nor_duplicate_scheduled_runs() {
         // A new schedule starts only after a leader has lived for two seconds.
         scene.until_fired(1).await;
         let (runs, mut next_kill) = (if is_long() { 300 } else { 100 }, 1);
-        while scene.admin.queue(&scene.queue).await.is_none_or(|queue| queue.ready < runs) {
-            killed += fill(&scene, &mut keepers, &["never", "leading", "firing", "fired"]);
+        let (first_run, mut ready) = (Instant::now(), 0);
+        while ready < runs {
+            // Workers catch up on at most 100 missed runs, so none dies while a busy machine is far behind.
+            let is_behind = first_run.elapsed() > Duration::from_millis(200) * (ready + 30);
+            let points = ["never", "leading", "firing", "fired"];
+            killed += fill(&scene, &mut keepers, if is_behind { &points[..1] } else { &points });
             tokio::time::sleep(Duration::from_millis(20)).await;
-            // Kill the leader only after some progress, because workers catch up on at most 100 missed runs.
-            let ready = scene.admin.ready(&scene.queue).await;
-            if let Some(leader) = keepers.iter().find(|keeper| keeper.leads()).filter(|_| ready >= next_kill)
+            ready = scene.admin.ready(&scene.queue).await;
+            if let Some(leader) =
+                keepers.iter().find(|keeper| keeper.leads()).filter(|_| ready >= next_kill && !is_behind)
             {
                 leader.signal("-9");
                 next_kill = ready + fastrand::u32(1..10);
