@@ -34,6 +34,9 @@ IGNORED = {"id", "impls", "has_body", "value", "const", "provided_trait_methods"
 # Auto traits that stable Rust can't name.
 UNSTABLE = {"Freeze", "UnsafeUnpin", "StructuralPartialEq"}
 
+# The former name of each renamed type. The checkout must still have that name as an alias.
+RENAMED = {"BulkEnqueue": "Batch", "DeadLetterMode": "DeadLetters", "OperationProgress": "Progress"}
+
 Json = Any
 
 
@@ -47,7 +50,8 @@ def shape(node: Json) -> Json:
         key: value for key, value in node.items() if key not in IGNORED and value not in (None, [], False)
     }
     if "path" in node:
-        node["path"] = node["path"].rpartition("::")[2]
+        name = node["path"].rpartition("::")[2]
+        node["path"] = RENAMED.get(name, name)
     if "is_c_variadic" in node or "output" in node or "inputs" in node:
         node["inputs"] = [one[1] if isinstance(one, list) else one for one in node.get("inputs", [])]
     return {key: shape(value) for key, value in node.items()}
@@ -73,6 +77,8 @@ class Crate:
             yield from self.all_facts(inner["items"], path)
         elif kind in ("struct", "enum", "variant"):
             yield from self.type_facts(item, inner, path)
+        elif kind == "type_alias" and inner["type"].get("resolved_path", {}).get("path") in RENAMED:
+            yield from self.facts(inner["type"]["resolved_path"]["id"], parent, name or item["name"])
         elif kind == "trait":
             required = [one for one in inner["items"] if is_required(self.items[one])]
             rest = shape({**inner, "items": sorted(self.items[one]["name"] for one in required)})

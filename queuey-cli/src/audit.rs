@@ -12,7 +12,7 @@ use std::{
 
 use clap::{ArgMatches, Command, parser::ValueSource};
 use queuey_core::__private::hostname;
-use queuey_ops::{AUDIT_TARGET, Progress, log_change};
+use queuey_ops::{AUDIT_TARGET, OperationProgress, log_change};
 use tracing::{Level, Metadata, Subscriber};
 use tracing_subscriber::{
     field::MakeExt,
@@ -51,7 +51,7 @@ struct Change {
     /// Number of outcomes beyond [`MAX_OUTCOMES`].
     omitted: u64,
     /// The latest long operation, and its count at the start.
-    progress: Option<(Progress, u64)>,
+    progress: Option<(OperationProgress, u64)>,
 }
 
 impl Audit {
@@ -87,7 +87,7 @@ impl Audit {
     }
 
     /// Remembers an operation that is about to start. Its count replaces a missing report.
-    pub(crate) fn watch(&self, progress: &Progress) {
+    pub(crate) fn watch(&self, progress: &OperationProgress) {
         if let Some(change) = &mut *self.change() {
             change.progress = Some((progress.clone(), progress.done()));
         }

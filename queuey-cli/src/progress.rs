@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressStyle};
-use queuey_ops::Progress;
+use queuey_ops::OperationProgress;
 
 use crate::{Context, Exit, audit::Audit, signal::shutdown_signal};
 
@@ -20,7 +20,11 @@ const REDRAW_INTERVAL: Duration = Duration::from_millis(100);
 impl Context {
     /// Runs `work` with a progress bar. The first signal stops it gracefully, which requeues unprocessed
     /// messages. Another signal, at least a second later, exits the process immediately.
-    pub(crate) async fn with_progress<T>(&self, progress: &Progress, work: impl Future<Output = T>) -> T {
+    pub(crate) async fn with_progress<T>(
+        &self,
+        progress: &OperationProgress,
+        work: impl Future<Output = T>,
+    ) -> T {
         self.audit.watch(progress);
         tokio::pin!(work);
         let started = tokio::time::Instant::now();
@@ -57,7 +61,11 @@ impl Context {
     }
 
     /// Runs `work`, which may block its thread. A signal exits the process immediately.
-    pub(crate) async fn abort_on_signal<T>(&self, progress: &Progress, work: impl Future<Output = T>) -> T {
+    pub(crate) async fn abort_on_signal<T>(
+        &self,
+        progress: &OperationProgress,
+        work: impl Future<Output = T>,
+    ) -> T {
         self.audit.watch(progress);
         let (audit, (_running, ended)) = (self.audit.clone(), tokio::sync::oneshot::channel::<()>());
         std::thread::spawn(move || {
@@ -82,7 +90,7 @@ fn abort(audit: &Audit, why: &str) -> ! {
     std::process::exit(Exit::Interrupted as i32)
 }
 
-fn draw_bar(bar: &ProgressBar, progress: &Progress) {
+fn draw_bar(bar: &ProgressBar, progress: &OperationProgress) {
     if bar.is_hidden() {
         bar.set_draw_target(indicatif::ProgressDrawTarget::stderr());
         let style = ProgressStyle::with_template("{bar:30} {pos}/{len} scanned, {msg}, {elapsed}");

@@ -63,7 +63,9 @@ pub use monitoring::health::{BackendProbe, Check, CheckState, WorkerHealth};
 #[doc(hidden)]
 pub use monitoring::metrics;
 pub use monitoring::{observe, propagator};
-pub use producer::{Batch, Chain, EnqueueOptions, NewJob, Producer};
+#[allow(deprecated, reason = "programs may still use the former name")]
+pub use producer::Batch;
+pub use producer::{BulkEnqueue, Chain, EnqueueOptions, NewJob, Producer};
 pub use queue::pause::Pause;
 pub use queue::rate::{Rate, RateOver};
 pub use queue::{

@@ -38,6 +38,8 @@ pub use broker::shards::{Shard, existing_shards};
 pub use dead::edit::{Edit, EditWarning, check_edit};
 pub use dead::filter::Filter;
 pub use dead::letter::{DeadLetterInfo, Letter};
+pub use dead::progress::OperationProgress;
+#[allow(deprecated, reason = "programs may still use the former name")]
 pub use dead::progress::Progress;
 pub use dead::search::Search;
 pub use dead::{
@@ -50,9 +52,11 @@ pub use fleet::{Fleet, Reached};
 pub use queue::{Move, MoveReport, Retired, peek, relocate, retire};
 pub use queuey_core::Rate;
 pub use store::status::StoredStatus;
+#[allow(deprecated, reason = "programs may still use the former name")]
+pub use topology::prune;
 pub use topology::{
     CleanUp, Plan, Planned, Standing, clean_up, clean_up_only, declare, declare_with_jobs, plan,
-    plan_with_jobs, prune,
+    plan_with_jobs,
 };
 
 // Helpers of the command line and the dashboard.

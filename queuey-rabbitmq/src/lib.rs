@@ -30,5 +30,9 @@ mod backend;
 pub use backend::RabbitMqBackend;
 pub use credentials::Credentials;
 pub use event::ConnectionEvent;
-pub use options::{DeadLetters, Holds, RabbitMqOptions, TopologyMode};
+pub use options::{DeadLetterMode, Holds, RabbitMqOptions, TopologyMode};
 pub use reconnect::{Attempt, BackoffPolicy, Rebuilding, ReconnectPolicy};
+
+// The former name. A deprecated type alias would break programs that import a variant.
+#[doc(hidden)]
+pub use options::DeadLetterMode as DeadLetters;

@@ -35,7 +35,7 @@ pub enum TopologyMode {
 /// Destination of dead letters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 #[non_exhaustive]
-pub enum DeadLetters {
+pub enum DeadLetterMode {
     /// The backend declares the queue `{name}.dead` and publishes dead letters to it. This is the default.
     #[default]
     Declare,
@@ -89,7 +89,7 @@ pub struct RabbitMqOptions {
     pub(crate) addresses: Vec<String>,
     pub(crate) credentials: Option<CredentialsSource>,
     pub(crate) dead_suffix: String,
-    pub(crate) dead_letters: DeadLetters,
+    pub(crate) dead_letters: DeadLetterMode,
     pub(crate) deferred_suffix: String,
     pub(crate) holds: Holds,
     pub(crate) replicated_permits: bool,
@@ -115,7 +115,7 @@ impl Default for RabbitMqOptions {
             addresses: Vec::new(),
             credentials: None,
             dead_suffix: QueueSuffixes::DEFAULT.dead.to_owned(),
-            dead_letters: DeadLetters::Declare,
+            dead_letters: DeadLetterMode::Declare,
             deferred_suffix: QueueSuffixes::DEFAULT.hold.to_owned(),
             holds: Holds::AsQueue,
             replicated_permits: false,
@@ -187,16 +187,17 @@ impl RabbitMqOptions {
         Self { dead_suffix: suffix.into(), ..self }
     }
 
-    /// Sets the destination of dead letters. Default: [`DeadLetters::Declare`].
+    /// Sets the destination of dead letters. Default: [`DeadLetterMode::Declare`].
     #[must_use]
-    pub fn dead_letters(self, dead_letters: DeadLetters) -> Self {
+    pub fn dead_letters(self, dead_letters: DeadLetterMode) -> Self {
         Self { dead_letters, ..self }
     }
 
-    /// Selects [`DeadLetters::Declare`] if `true`, and [`DeadLetters::Publish`] if `false`. Default: `true`.
+    /// Selects [`DeadLetterMode::Declare`] if `true`, and [`DeadLetterMode::Publish`] if `false`. Default: `true`.
     #[must_use]
+    #[deprecated(note = "use `dead_letters`")]
     pub fn declare_dead_letter_queues(self, declare: bool) -> Self {
-        self.dead_letters(if declare { DeadLetters::Declare } else { DeadLetters::Publish })
+        self.dead_letters(if declare { DeadLetterMode::Declare } else { DeadLetterMode::Publish })
     }
 
     /// Sets the suffix in the names of hold queues, `{queue}{suffix}.{milliseconds}`. Default: `.deferred`.
@@ -230,7 +231,7 @@ impl RabbitMqOptions {
     ///
     /// The worker consumes these queues over a connection whose name ends in `(in place)`, and opens more at
     /// the broker's limit of sessions. If the broker delivers a job up to 250 ms too soon, the worker waits
-    /// itself. If more time remains, it uses the delay queues. With [`DeadLetters::Reject`], the worker adds
+    /// itself. If more time remains, it uses the delay queues. With [`DeadLetterMode::Reject`], the worker adds
     /// the cause, the reason, the attempts and the time to a rejected job.
     #[must_use]
     pub fn retry_in_place(self, enabled: bool) -> Self {
@@ -437,7 +438,7 @@ mod tests {
         let options = RabbitMqOptions::default()
             .connection_name("mailer")
             .dead_suffix(".buried")
-            .dead_letters(DeadLetters::Publish)
+            .dead_letters(DeadLetterMode::Publish)
             .deferred_suffix(".later")
             .retry_granularity(Duration::from_secs(2))
             .deferred_granularity(Duration::from_secs(3))

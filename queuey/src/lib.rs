@@ -41,7 +41,7 @@
 //! |---|---|
 //! | Queues | [`Queues`](macro@Queues), [`QueueSet`], [`QueueConfig`], [`QueueKind`], [`QueueName`], [`QueueSets`], [`Prefetch`], [`Rate`], [`RateOver`], [`Concurrency`], [`OnRetry`], [`DEFAULT_MAX_PRIORITY`] |
 //! | Jobs | [`Job`](macro@Job), [`OnQueue`], [`SameSet`] |
-//! | Enqueueing | [`Producer`], [`EnqueueOptions`], [`NewJob`], [`Batch`], [`MAX_DELAY`] |
+//! | Enqueueing | [`Producer`], [`EnqueueOptions`], [`NewJob`], [`BulkEnqueue`], [`MAX_DELAY`] |
 //! | Handlers | [`handler`](macro@handler), [`JobResult`], [`JobError`], [`JobContext`], [`State`], [`Fatal`], [`Cancelled`], [`JobErrorKind`], [`JobHandler`], [`FnHandler`] |
 //! | Batch handlers | [`JobBatch`], [`BatchResult`], [`BatchHandler`], [`FnBatchHandler`] |
 //! | Layers | [`Layer`], [`Next`], [`Settling`] |
@@ -61,7 +61,7 @@
 #![cfg_attr(
     feature = "rabbitmq",
     doc = "| RabbitMQ | [`RabbitMqBackend`], [`RabbitMqOptions`], [`Credentials`], [`TopologyMode`], [`Holds`], \
-           [`DeadLetters`], [`topology`] |",
+           [`DeadLetterMode`], [`topology`] |",
     doc = "| Reconnecting | [`ReconnectPolicy`], [`BackoffPolicy`], [`Attempt`], [`ConnectionEvent`], [`Rebuilding`] |"
 )]
 //!
@@ -92,15 +92,15 @@ pub mod testing;
 #[doc(hidden)]
 pub use queuey_core::__private;
 pub use queuey_core::{
-    AckKind, AttemptError, Backend, BackendProbe, Backoff, Batch, BatchHandler, BatchResult, Body, BoxError,
-    BoxFuture, BuildError, Cancelled, Chain, Check, CheckState, Concurrency, Counts, DEFAULT_MAX_PRIORITY,
-    DeadLetter, DeadLetterCause, DeadLetterHook, Delivery, DeliveryStream, EnqueueOptions, Envelope,
-    EnvelopeError, Error, Fatal, FnBatchHandler, FnDeadLetterHook, FnHandler, Health, Jitter, Job, JobBatch,
-    JobContext, JobError, JobErrorKind, JobHandler, JobResult, Layer, MAX_DELAY, Malformed, MemoryBackend,
-    NewJob, Next, NextJob, OnQueue, OnRetry, Origin, Pause, Place, Prefetch, Producer, Question, QueueConfig,
-    QueueKind, QueueName, QueueSet, QueueSets, Rate, RateOver, Reconnecting, Result, RetryDecision,
-    RetryPolicy, RunReport, SameSet, SettleError, Settlement, Settling, State, Stats, TraceContext,
-    Unanswered, Worker, WorkerBuilder, WorkerHandle, WorkerHealth,
+    AckKind, AttemptError, Backend, BackendProbe, Backoff, BatchHandler, BatchResult, Body, BoxError,
+    BoxFuture, BuildError, BulkEnqueue, Cancelled, Chain, Check, CheckState, Concurrency, Counts,
+    DEFAULT_MAX_PRIORITY, DeadLetter, DeadLetterCause, DeadLetterHook, Delivery, DeliveryStream,
+    EnqueueOptions, Envelope, EnvelopeError, Error, Fatal, FnBatchHandler, FnDeadLetterHook, FnHandler,
+    Health, Jitter, Job, JobBatch, JobContext, JobError, JobErrorKind, JobHandler, JobResult, Layer,
+    MAX_DELAY, Malformed, MemoryBackend, NewJob, Next, NextJob, OnQueue, OnRetry, Origin, Pause, Place,
+    Prefetch, Producer, Question, QueueConfig, QueueKind, QueueName, QueueSet, QueueSets, Rate, RateOver,
+    Reconnecting, Result, RetryDecision, RetryPolicy, RunReport, SameSet, SettleError, Settlement, Settling,
+    State, Stats, TraceContext, Unanswered, Worker, WorkerBuilder, WorkerHandle, WorkerHealth,
     backend::{Continuation, Inbox, ShardTransport},
     cancel, control, events,
     events::{Event, Source},
@@ -111,8 +111,16 @@ pub use queuey_dashboard::dashboard;
 pub use queuey_macros::{Event, Job, Queues, handler};
 #[cfg(feature = "rabbitmq")]
 pub use queuey_rabbitmq::{
-    Attempt, BackoffPolicy, ConnectionEvent, Credentials, DeadLetters, Holds, RabbitMqBackend,
+    Attempt, BackoffPolicy, ConnectionEvent, Credentials, DeadLetterMode, Holds, RabbitMqBackend,
     RabbitMqOptions, Rebuilding, ReconnectPolicy, TopologyMode, topology,
 };
+
+// The former names.
+#[doc(hidden)]
+#[allow(deprecated, reason = "programs may still use the former name")]
+pub use queuey_core::Batch;
+#[cfg(feature = "rabbitmq")]
+#[doc(hidden)]
+pub use queuey_rabbitmq::DeadLetters;
 
 pub use connect::connect;

@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-use queuey_ops::{Import, ImportReport, Progress, import};
+use queuey_ops::{Import, ImportReport, OperationProgress, import};
 use serde_json::json;
 
 use super::arguments::ImportArgs;
@@ -29,7 +29,7 @@ pub(super) async fn run(args: &ImportArgs, context: &Context) -> Result<Exit> {
     let mut reader = open(&args.file)?;
     let backend = context.connect_to_publish().await?;
     let read = async |reader, options: Import| {
-        let progress = Progress::default();
+        let progress = OperationProgress::default();
         let importing = import(&backend, reader, options.progress(&progress));
         let report = match is_stdin {
             // A read of standard input can't be cancelled.

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::SystemTime};
 
 use clap::Args;
 use queuey_core::{QueueConfig, Rate, operate::Operate};
-use queuey_ops::{Move, Progress, delayed_in_place, held_for, is_shard, relocate};
+use queuey_ops::{Move, OperationProgress, delayed_in_place, held_for, is_shard, relocate};
 use serde_json::json;
 
 use crate::{Context, Exit, Failure, Result, output::format_count, shards};
@@ -85,7 +85,7 @@ pub(crate) async fn run(args: MoveArgs, context: &Context) -> Result<Exit> {
             request = request.limit(ready + held.unwrap_or_default());
         }
     }
-    let progress = Progress::default();
+    let progress = OperationProgress::default();
     let moved = relocate(&backend, management.as_ref(), &request, &progress);
     let report = context.with_progress(&progress, moved).await?;
     let sentence = format!(

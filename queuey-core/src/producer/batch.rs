@@ -13,15 +13,19 @@ use crate::{
 /// Jobs of a queue set that are enqueued together. Their types may differ. Created by
 /// [`Producer::batch`](crate::Producer::batch).
 #[must_use = "a batch is enqueued by `enqueue()`"]
-pub struct Batch<Q> {
+pub struct BulkEnqueue<Q> {
     publisher: Arc<Publisher>,
     jobs: Vec<(Prepared, PublishMode)>,
     set: PhantomData<fn() -> Q>,
 }
 
-impl<Q: 'static> Batch<Q> {
+/// Former name of [`BulkEnqueue`].
+#[deprecated(note = "use `BulkEnqueue`")]
+pub type Batch<Q> = BulkEnqueue<Q>;
+
+impl<Q: 'static> BulkEnqueue<Q> {
     pub(super) fn new(publisher: Arc<Publisher>) -> Self {
-        Batch { publisher, jobs: Vec::new(), set: PhantomData }
+        BulkEnqueue { publisher, jobs: Vec::new(), set: PhantomData }
     }
 
     /// Adds a job without a delay.
@@ -79,8 +83,8 @@ impl<Q: 'static> Batch<Q> {
     }
 }
 
-impl<Q> fmt::Debug for Batch<Q> {
+impl<Q> fmt::Debug for BulkEnqueue<Q> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Batch").field("jobs", &self.jobs.len()).finish_non_exhaustive()
+        f.debug_struct("BulkEnqueue").field("jobs", &self.jobs.len()).finish_non_exhaustive()
     }
 }

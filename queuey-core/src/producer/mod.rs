@@ -23,7 +23,9 @@ mod chain;
 mod ask;
 mod schedule;
 
+#[allow(deprecated, reason = "programs may still use the former name")]
 pub use batch::Batch;
+pub use batch::BulkEnqueue;
 pub use chain::Chain;
 pub use hooks::{Hooks, NewJob};
 pub use options::EnqueueOptions;
@@ -293,8 +295,8 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     /// # Ok(())
     /// # }
     /// ```
-    pub fn batch(&self) -> Batch<Q> {
-        Batch::new(self.publisher.clone())
+    pub fn batch(&self) -> BulkEnqueue<Q> {
+        BulkEnqueue::new(self.publisher.clone())
     }
 
     /// Returns the producer's backend.

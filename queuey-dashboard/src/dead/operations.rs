@@ -7,7 +7,7 @@ use std::sync::{
 
 use parking_lot::Mutex;
 use queuey_core::backend::now_ms;
-use queuey_ops::Progress;
+use queuey_ops::OperationProgress;
 use serde::Serialize;
 use tokio::sync::watch;
 
@@ -69,7 +69,7 @@ pub(crate) struct Operation {
 }
 
 struct Record {
-    progress: Progress,
+    progress: OperationProgress,
     view: watch::Sender<Operation>,
     /// `None` once the operation is finished and logged.
     change: Mutex<Option<Change>>,
@@ -103,7 +103,7 @@ impl Operations {
         Ok(started)
     }
 
-    fn register(&self, author: &Operator, task: &Task, progress: &Progress) -> Result<Arc<Record>> {
+    fn register(&self, author: &Operator, task: &Task, progress: &OperationProgress) -> Result<Arc<Record>> {
         let mut recent = self.recent.lock();
         let id = recent.last().map_or(1, |record| record.view.borrow().id + 1);
         if recent.len() >= MAX_OPERATIONS {

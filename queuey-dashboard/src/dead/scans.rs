@@ -14,7 +14,7 @@ use std::{
 
 use parking_lot::Mutex;
 use queuey_core::backend::{format_error_chain, now_ms};
-use queuey_ops::{Filter, Fingerprint, Progress};
+use queuey_ops::{Filter, Fingerprint, OperationProgress};
 use serde::Serialize;
 use tokio::{
     sync::watch,
@@ -102,7 +102,7 @@ struct Scan {
     /// Number of matches before the kept dead letters.
     skip: u64,
     selection: Selection,
-    progress: Progress,
+    progress: OperationProgress,
     requested_at: Mutex<Instant>,
     found: Mutex<(Summary, Vec<Entry>)>,
     snapshot: OnceLock<String>,

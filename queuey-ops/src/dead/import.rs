@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use super::{PublishFailure, publish_with_retry, sweep::MAX_BATCH_SIZE};
 use crate::{
-    Letter, Progress,
+    Letter, OperationProgress,
     dead::{encoding, export_record, rate::Throttle},
 };
 
@@ -34,7 +34,7 @@ pub struct Import {
     to: Option<String>,
     is_edited: bool,
     is_dry_run: bool,
-    progress: Progress,
+    progress: OperationProgress,
 }
 
 impl Import {
@@ -76,8 +76,8 @@ impl Import {
         Import { is_dry_run: true, ..self }
     }
 
-    /// Reports progress to `progress`, and lets [`Progress::stop`] end the import early.
-    pub fn progress(self, progress: &Progress) -> Self {
+    /// Reports progress to `progress`, and lets [`OperationProgress::stop`] end the import early.
+    pub fn progress(self, progress: &OperationProgress) -> Self {
         Import { progress: progress.clone(), ..self }
     }
 
@@ -312,7 +312,7 @@ async fn publish_batch(
 /// line.
 async fn publish_dead_letters(
     backend: &(impl Operate + ?Sized),
-    progress: &Progress,
+    progress: &OperationProgress,
     batch: &[(u64, Letter)],
 ) -> Vec<Result<(), PublishFailure>> {
     let mut results = Vec::with_capacity(batch.len());
@@ -327,7 +327,7 @@ async fn publish_dead_letters(
 
 async fn publish_jobs(
     backend: &(impl Operate + ?Sized),
-    progress: &Progress,
+    progress: &OperationProgress,
     batch: &[(u64, Letter)],
 ) -> Vec<Result<(), PublishFailure>> {
     let publish = |jobs: Vec<Replayed>| async move { backend.replay(&jobs).await };

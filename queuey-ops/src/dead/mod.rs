@@ -40,9 +40,9 @@ pub(crate) use sweep::{History, LetterProcessor, MAX_BATCH_SIZE, Selection, swee
 
 use fingerprint::Fingerprints;
 
-use crate::{Filter, Letter, Progress};
+use crate::{Filter, Letter, OperationProgress};
 
-/// Handle to the dead letters of one queue. Clones share the [`Progress`]. See the [crate
+/// Handle to the dead letters of one queue. Clones share the [`OperationProgress`]. See the [crate
 /// documentation](crate) for an example.
 ///
 /// Reading leaves dead letters on the queue in their order, even if the process crashes. Only one reader is
@@ -77,14 +77,14 @@ impl DeadLetters {
     pub async fn of(backend: Arc<dyn Operate>, queue: &str) -> Result<Self> {
         let dead_queue = backend.dead_letter_queue(queue);
         backend.level(&dead_queue).await?;
-        let source = SourceQueue::new(backend, dead_queue, Progress::default());
+        let source = SourceQueue::new(backend, dead_queue, OperationProgress::default());
         Ok(DeadLetters { source, queue: queue.to_owned() })
     }
 
     /// Returns a handle that reads and changes only the dead letters with these fingerprints, one for each
     /// occurrence. Use it to act on exactly the dead letters that a user has confirmed.
     ///
-    /// Reports count the missing dead letters as `gone`. The handle shares the [`Progress`], and its counts
+    /// Reports count the missing dead letters as `gone`. The handle shares the [`OperationProgress`], and its counts
     /// still cover the whole queue.
     #[must_use]
     pub fn only(&self, fingerprints: impl IntoIterator<Item = Fingerprint>) -> Self {
@@ -100,7 +100,7 @@ impl DeadLetters {
     }
 
     /// Returns the handle for observing and stopping the running operation.
-    pub fn progress(&self) -> &Progress {
+    pub fn progress(&self) -> &OperationProgress {
         &self.source.progress
     }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use queuey_core::{Result, operate::Reading};
 use tokio::time::Instant;
 
-use crate::{Letter, Progress};
+use crate::{Letter, OperationProgress};
 
 /// Time limit for one pass.
 const MAX_PASS_DURATION: Duration = Duration::from_secs(600);
@@ -17,7 +17,7 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 /// A single read through a queue, limited to the messages that were ready when the read began.
 pub(super) struct Pass {
     reading: Box<dyn Reading>,
-    pub(super) progress: Progress,
+    pub(super) progress: OperationProgress,
     deadline: Instant,
     unread: u64,
     started: Instant,
@@ -27,7 +27,7 @@ pub(super) struct Pass {
 
 impl Pass {
     /// Starts a pass over the ready messages of `reading`, and reports their number to `progress`.
-    pub(super) fn new(reading: Box<dyn Reading>, progress: Progress) -> Self {
+    pub(super) fn new(reading: Box<dyn Reading>, progress: OperationProgress) -> Self {
         let unread = reading.ready();
         progress.start_pass(unread);
         let started = Instant::now();

@@ -9,7 +9,11 @@ use tokio_util::sync::CancellationToken;
 
 /// Handle for observing and stopping an operation such as a scan, replay or move. Clones share their state.
 #[derive(Debug, Clone, Default)]
-pub struct Progress(Arc<Shared>);
+pub struct OperationProgress(Arc<Shared>);
+
+/// Former name of [`OperationProgress`].
+#[deprecated(note = "use `OperationProgress`")]
+pub type Progress = OperationProgress;
 
 #[derive(Debug, Default)]
 struct Shared {
@@ -19,7 +23,7 @@ struct Shared {
     stop: CancellationToken,
 }
 
-impl Progress {
+impl OperationProgress {
     /// Returns the number of messages read in the current pass over the queue.
     pub fn seen(&self) -> u64 {
         self.0.seen.load(Relaxed)
@@ -37,7 +41,7 @@ impl Progress {
 
     /// Stops the operation. The current batch is finished, and the other messages are requeued.
     ///
-    /// A stop is permanent. To continue, open the dead letters again or use a new `Progress`.
+    /// A stop is permanent. To continue, open the dead letters again or use a new `OperationProgress`.
     pub fn stop(&self) {
         self.0.stop.cancel();
     }

@@ -4,7 +4,7 @@ use std::{future::Future, time::Duration};
 
 use queuey_core::{Error, Result};
 
-use crate::Progress;
+use crate::OperationProgress;
 
 /// Pause before a message is published again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -48,7 +48,7 @@ fn needs_publish(result: Option<&Result<()>>) -> bool {
 /// Publishes messages and returns a result for each. Retries unsent messages while the broker is disconnected
 /// or blocks publishers, until `progress` is stopped.
 pub(crate) async fn publish_with_retry<T: Clone + Sync, F>(
-    progress: &Progress,
+    progress: &OperationProgress,
     messages: &[T],
     publish: impl Fn(Vec<T>) -> F + Sync,
 ) -> Vec<Result<(), PublishFailure>>
@@ -98,7 +98,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_publish_unconfirmed_at_a_stop_may_still_arrive() {
-        let progress = Progress::default();
+        let progress = OperationProgress::default();
         let publish = |jobs: Vec<u8>| async move {
             if jobs.len() == 1 {
                 // The broker blocks publishers. It reads the message when it stops blocking them.
@@ -117,7 +117,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_unsent_messages_are_retried() {
-        let (progress, tries) = (Progress::default(), std::sync::atomic::AtomicU32::new(0));
+        let (progress, tries) = (OperationProgress::default(), std::sync::atomic::AtomicU32::new(0));
         let publish = |jobs: Vec<u8>| {
             let results = match tries.fetch_add(1, std::sync::atomic::Ordering::Relaxed) {
                 0 => vec![Err(Error::Unconfirmed { job_id: Uuid::nil() }), Err(Error::NotConnected)],

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use queuey_core::{Result, operate::Operate};
 
 use super::{fingerprint::Fingerprints, pass::Pass, scan::Scan};
-use crate::{Filter, Progress};
+use crate::{Filter, OperationProgress};
 
 /// Maximum number of polls for a stable message count.
 const MAX_COUNT_POLLS: u32 = 50;
@@ -17,13 +17,13 @@ const COUNT_POLL_INTERVAL: Duration = Duration::from_millis(100);
 pub(crate) struct SourceQueue {
     pub(super) backend: Arc<dyn Operate>,
     pub(super) name: String,
-    pub(super) progress: Progress,
+    pub(super) progress: OperationProgress,
     /// The only messages that scans and sweeps may select. `None` allows all.
     pub(super) only: Option<Fingerprints>,
 }
 
 impl SourceQueue {
-    pub(crate) fn new(backend: Arc<dyn Operate>, name: String, progress: Progress) -> Self {
+    pub(crate) fn new(backend: Arc<dyn Operate>, name: String, progress: OperationProgress) -> Self {
         SourceQueue { backend, name, progress, only: None }
     }
 

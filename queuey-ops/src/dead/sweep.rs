@@ -337,7 +337,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::dead::{filter::Filter, progress::Progress, remove::remove};
+    use crate::dead::{filter::Filter, progress::OperationProgress, remove::remove};
 
     #[tokio::test(start_paused = true)]
     async fn each_fingerprint_allows_one_of_several_identical_dead_letters() {
@@ -390,7 +390,7 @@ mod tests {
         backend.declare(&[QueueConfig::new("mails")]).await.unwrap();
         backend.publish(&Envelope::raw("job", "mails", Default::default()), None).await.unwrap();
         // The memory backend fails each read of a work queue.
-        let source = SourceQueue::new(backend, "mails".to_owned(), Progress::default());
+        let source = SourceQueue::new(backend, "mails".to_owned(), OperationProgress::default());
         let (start, delay) = (Instant::now(), RETRY_INTERVAL * 5 / 2);
         let stop = async {
             tokio::time::sleep(delay).await;

@@ -14,7 +14,7 @@ use queuey_core::{
 };
 
 use crate::{
-    Letter, Progress,
+    Letter, OperationProgress,
     broker::{
         management::{Management, ManagementError},
         shards::{existing_shards, total_ready},
@@ -144,7 +144,7 @@ pub async fn relocate(
     backend: &Arc<dyn Operate>,
     holds: Option<&Management>,
     request: &Move,
-    progress: &Progress,
+    progress: &OperationProgress,
 ) -> Result<MoveReport> {
     if request.from == request.to.name {
         return Err(Error::backend(format!("`{}` can't be moved to itself", request.from)));
@@ -272,7 +272,7 @@ struct Mover<'a> {
     backend: &'a Arc<dyn Operate>,
     request: &'a Move,
     to: QueueConfig,
-    progress: &'a Progress,
+    progress: &'a OperationProgress,
     throttle: Throttle,
     /// `true` while jobs are read from delay queues and must be published with their remaining delay.
     from_delay_queue: bool,

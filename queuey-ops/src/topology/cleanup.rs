@@ -26,16 +26,12 @@ pub struct CleanUp {
     pub left: Vec<(String, String)>,
 }
 
-/// Removes the delay levels and schedule queues of deleted queues, and returns the names of those deleted
-/// queues.
-///
-/// Queues that contain jobs are kept, even if the jobs are due and their destination is missing. A deletion
-/// takes 12 s or [longer](Management::refreshed), because the broker's statistics lag. [`clean_up`] also
-/// reports failed deletions.
+/// Calls [`clean_up`], and returns only the names of the deleted queues.
 ///
 /// # Errors
 ///
 /// [`Error::Backend`] if the management API can't list the queues or has no fresh statistics.
+#[deprecated(note = "use `clean_up`")]
 pub async fn prune(
     backend: &(impl Operate + ?Sized),
     management: &Management,
@@ -44,7 +40,10 @@ pub async fn prune(
     Ok(clean_up(backend, management, dry_run).await?.deleted)
 }
 
-/// Removes leftover queues like [`prune`], and also reports failed deletions. Continues after such a failure.
+/// Removes the delay levels and schedule queues of deleted queues. Reports a failed deletion, and continues.
+///
+/// Queues that contain jobs are kept, even if the jobs are due and their destination is missing. A deletion
+/// takes 12 s or [longer](Management::refreshed), because the broker's statistics lag.
 ///
 /// # Errors
 ///

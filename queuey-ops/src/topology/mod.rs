@@ -9,7 +9,9 @@ mod stranded;
 mod cleanup;
 
 pub(crate) use cleanup::delete_companions;
-pub use cleanup::{CleanUp, clean_up, clean_up_only, prune};
+#[allow(deprecated, reason = "programs may still use the former name")]
+pub use cleanup::prune;
+pub use cleanup::{CleanUp, clean_up, clean_up_only};
 use judge::BrokerListing;
 pub use judge::is_stream;
 pub use report::{Plan, Planned, Standing};

@@ -23,7 +23,7 @@ const MAX_REPORTED_BYTES: usize = 64 * 1024;
 /// Pause before requeuing a message that can't be dead-lettered. It prevents a tight redelivery loop.
 const REQUEUE_DELAY: Duration = Duration::from_secs(5);
 
-/// Dead-letters a malformed message, or rejects it with `DeadLetters::Reject`. Returns the error to report to
+/// Dead-letters a malformed message, or rejects it with `DeadLetterMode::Reject`. Returns the error to report to
 /// the worker, or `None` if settling failed and the broker redelivers the message.
 pub(crate) async fn dead_letter_malformed(
     ack_handle: AckHandle,

@@ -136,7 +136,7 @@ impl RabbitMqDelivery {
         self.ack_handle.publish_then_ack(Successor::Delayed(message, request)).await
     }
 
-    /// Moves the job to its dead-letter queue, or rejects it with `DeadLetters::Reject`.
+    /// Moves the job to its dead-letter queue, or rejects it with `DeadLetterMode::Reject`.
     async fn publish_dead_letter(&self, cause: &str, reason: &str) -> Result<(), SettleFailure> {
         let source = self.ack_handle.source();
         let route = &source.services.dead_route(&source.config);

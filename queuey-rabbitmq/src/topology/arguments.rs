@@ -19,7 +19,7 @@ use super::names::{
 };
 use crate::{
     amqp::message::short_name,
-    options::{DeadLetters, RabbitMqOptions},
+    options::{DeadLetterMode, RabbitMqOptions},
 };
 
 /// Queue argument for the queue type: `classic`, `quorum` or `stream`.
@@ -81,7 +81,7 @@ pub(crate) struct QueueSpec {
     pub(crate) dead_queue: Option<Box<QueueSpec>>,
 }
 
-/// Warning for a work queue that an older version declared with `DeadLetters::Reject`.
+/// Warning for a work queue that an older version declared with `DeadLetterMode::Reject`.
 const KEEPS_OLD_ROUTE: &str = "an older version declared this queue with a route for dead letters, which overrides your dead-letter policy: rejected jobs go to the dead-letter queue of this queue. Give the queue a new name to make your policy apply";
 
 /// Warning for a quorum queue whose dead-letter queue is classic.
@@ -225,7 +225,7 @@ pub(crate) fn work_queue_spec(config: &QueueConfig, options: &RabbitMqOptions) -
         return Ok(spec.dead_lettering_to(key).with(ARG_DEAD_LETTER_EXCHANGE, text(exchange)));
     }
     let routed = spec.clone().dead_lettering_to(&dead_queue_name(&config.name, &options.dead_suffix));
-    if options.dead_letters != DeadLetters::Reject {
+    if options.dead_letters != DeadLetterMode::Reject {
         return Ok(routed);
     }
     // The argument of a queue overrides the operator's policy, so new queues are declared without it.
@@ -462,7 +462,7 @@ mod tests {
 
     #[test]
     fn reject_mode_declares_no_dead_letter_route() {
-        let options = RabbitMqOptions::default().dead_letters(DeadLetters::Reject);
+        let options = RabbitMqOptions::default().dead_letters(DeadLetterMode::Reject);
         let config = QueueConfig::new("q").kind(QueueKind::Quorum).dead_letter_expired(true);
         let spec = work_queue_spec(&config, &options);
         let old = spec.as_ref().expect("a shape").fallback.clone().expect("an older version has made others");

@@ -16,7 +16,7 @@ use crate::{
         channels::{Channel, Channels},
         message::short_name,
     },
-    options::{DeadLetters, RabbitMqOptions},
+    options::{DeadLetterMode, RabbitMqOptions},
 };
 
 /// The address to which dead letters are published.
@@ -38,7 +38,7 @@ impl DeadRoute {
             None => DeadRoute {
                 exchange: String::new(),
                 key: dead_queue_name(&config.name, &options.dead_suffix),
-                is_rejected: options.dead_letters == DeadLetters::Reject,
+                is_rejected: options.dead_letters == DeadLetterMode::Reject,
             },
         }
     }

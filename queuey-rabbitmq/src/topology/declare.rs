@@ -20,7 +20,7 @@ use crate::{
         connection::Redeclare,
     },
     error::{RefusalDuration, failure, format_error_chain},
-    options::{DeadLetters, TopologyMode},
+    options::{DeadLetterMode, TopologyMode},
 };
 
 /// Maximum number of concurrent declares. They run concurrently because one may take a minute.
@@ -118,8 +118,8 @@ impl Topology {
         let mut specs = match (self.options.topology, self.options.dead_letters) {
             (TopologyMode::Assume, _) => return Ok(vec![]),
             _ if config.dead_letter_queue.is_some() => vec![work],
-            (TopologyMode::Declare, DeadLetters::Declare) => vec![dead, work],
-            (TopologyMode::Declare, _) | (TopologyMode::Verify, DeadLetters::Reject) => vec![work],
+            (TopologyMode::Declare, DeadLetterMode::Declare) => vec![dead, work],
+            (TopologyMode::Declare, _) | (TopologyMode::Verify, DeadLetterMode::Reject) => vec![work],
             (TopologyMode::Verify, _) => vec![dead, work],
         };
         specs.extend(shard_specs(config, &self.options)?);
@@ -148,7 +148,7 @@ impl Topology {
 
     /// Declares the dead-letter queue of `queue`. Does nothing if the settings leave that to an operator.
     pub(crate) async fn declare_dead(&self, channels: &Channels, queue: &str) -> Result<(), DeclareError> {
-        let may_declare = self.options.dead_letters == DeadLetters::Declare
+        let may_declare = self.options.dead_letters == DeadLetterMode::Declare
             && self.options.topology == TopologyMode::Declare;
         if !may_declare || self.named_dead_queues.lock().contains_key(queue) {
             return Ok(());

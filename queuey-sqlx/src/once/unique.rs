@@ -111,8 +111,14 @@ impl Unique {
     /// The expiry frees the key of a job that ends outside a worker, for example in a purge. It has no effect
     /// together with [`for_`](Self::for_). The key of an unstarted job also lapses with the job's
     /// [`expires_after`](queuey_core::EnqueueOptions::expires_after).
-    pub fn expire_after(self, expiry: Duration) -> Self {
+    pub fn free_after(self, expiry: Duration) -> Self {
         Unique { expiry, ..self }
+    }
+
+    /// Calls [`free_after`](Self::free_after).
+    #[deprecated(note = "use `free_after`")]
+    pub fn expire_after(self, expiry: Duration) -> Self {
+        self.free_after(expiry)
     }
 
     /// Returns the request for the key by a job with this delay, which expires unless it starts within `lapse`.

@@ -84,12 +84,15 @@ pub use queuey_dashboard::{Access, Dashboard, Operator, Server as DashboardServe
 #[cfg(feature = "ops")]
 pub use queuey_ops::{
     Activity, CleanUp, DeadLetterInfo, DeadLetters, Durable, Edit, EditWarning, Filter, Finding, Fingerprint,
-    Fleet, Import, ImportReport, JobSearch, Letter, Management, ManagementError, Move, MoveReport, Plan,
-    Planned, Progress, QueueSeen, QueueWorkers, Rate, Rates, Reached, Replay, ReplayReport, Retired, Scan,
-    Search, Severity, Sighting, Standing, SweepReport, Whereabouts, check_edit, clean_up, declare,
-    declare_with_jobs, examine, examine_outbox, examine_with, import, peek, plan, plan_with_jobs, prune,
+    Fleet, Import, ImportReport, JobSearch, Letter, Management, ManagementError, Move, MoveReport,
+    OperationProgress, Plan, Planned, QueueSeen, QueueWorkers, Rate, Rates, Reached, Replay, ReplayReport,
+    Retired, Scan, Search, Severity, Sighting, Standing, SweepReport, Whereabouts, check_edit, clean_up,
+    declare, declare_with_jobs, examine, examine_outbox, examine_with, import, peek, plan, plan_with_jobs,
     relocate, retire,
 };
+#[cfg(feature = "ops")]
+#[allow(deprecated, reason = "programs may still use the former names")]
+pub use queuey_ops::{Progress, prune};
 #[cfg(feature = "http")]
 pub use routes::router;
 #[cfg(feature = "http")]

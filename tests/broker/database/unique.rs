@@ -132,7 +132,7 @@ async fn a_key_ends_by_rollback_time_or_request<DB: Db>(store: Store<DB>) {
 
     let mut tx = store.pool.begin().await.unwrap();
     assert!(outbox.release_unique::<Order, _>(&mut tx, hourly.clone()).await.unwrap());
-    let delayed = Unique::key("delayed").expire_after(Duration::ZERO);
+    let delayed = Unique::key("delayed").free_after(Duration::ZERO);
     outbox
         .enqueue_unique_with(&mut tx, &Order(1), delayed.clone(), EnqueueOptions::after(HOUR))
         .await
@@ -140,7 +140,7 @@ async fn a_key_ends_by_rollback_time_or_request<DB: Db>(store: Store<DB>) {
     tx.commit().await.unwrap();
     assert!(is_free(&hourly).await && !is_free(&delayed).await);
 
-    for key in [Unique::key("b").for_(MOMENT * 20), Unique::key("c").expire_after(MOMENT * 20)] {
+    for key in [Unique::key("b").for_(MOMENT * 20), Unique::key("c").free_after(MOMENT * 20)] {
         let start = Instant::now();
         assert!(is_free(&key).await);
         eventually("the key expires", || is_free(&key)).await;

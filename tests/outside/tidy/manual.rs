@@ -41,7 +41,10 @@ fn the_api_reference_gives_each_item_of_the_root_a_topic() {
     let mut names = Vec::new();
     for item in syn::parse_file(&source).unwrap().items {
         match item {
-            Item::Use(item) if matches!(item.vis, Visibility::Public(_)) => {
+            Item::Use(item)
+                if matches!(item.vis, Visibility::Public(_))
+                    && !item.attrs.iter().any(|it| it.path().is_ident("doc")) =>
+            {
                 names.extend(imported(&item.tree));
             }
             Item::Mod(item) if matches!(item.vis, Visibility::Public(_)) => {

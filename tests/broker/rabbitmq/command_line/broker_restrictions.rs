@@ -6,7 +6,7 @@ use queuey::{
     Backend, Envelope, Error, QueueConfig, QueueKind,
     control::control_names,
     operate::Operate,
-    ops::{Fleet, Management, Move, Progress, plan, relocate, retire},
+    ops::{Fleet, Management, Move, OperationProgress, plan, relocate, retire},
 };
 use queuey_broker_tests::{Graveyard, Node, eventually, shared_broker, unique};
 use serde_json::Value;
@@ -192,7 +192,7 @@ async fn a_move_counts_unread_delayed_jobs_as_remaining() {
     backend.declare(&[from.clone(), to.clone()]).await.unwrap();
     let job = Envelope::raw("job", &from.name, Default::default());
     backend.publish(&job, Some(Duration::from_secs(600))).await.unwrap();
-    let progress = Progress::default();
+    let progress = OperationProgress::default();
     progress.stop();
     let report = relocate(&backend, Some(&api), &Move::new(&from.name, to), &progress).await.unwrap();
     assert_eq!((report.held, report.remaining), (0, 1));

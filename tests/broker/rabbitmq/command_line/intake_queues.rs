@@ -7,7 +7,7 @@ use queuey::{
     Backend, Job, QueueConfig, QueueSet, Queues, RabbitMqBackend,
     backend::Intake,
     events::{Binding, ExchangeKind},
-    ops::{Management, Retired, Standing, plan_with_jobs, prune, retire},
+    ops::{Management, Retired, Standing, clean_up, plan_with_jobs, retire},
 };
 use queuey_broker_tests::{Admin, ClosedPort, Node, Running, Starts, eventually, shared_broker, unique};
 use serde::{Deserialize, Serialize};
@@ -144,7 +144,7 @@ async fn prune_keeps_intake_queues_that_are_named_like_schedule_queues() {
         api.queues().await.unwrap().iter().all(|queue| queue.messages_unacknowledged.is_some())
     })
     .await;
-    assert_eq!(prune(&backend, &api, true).await.unwrap(), ["gone.intake.orders"]);
+    assert_eq!(clean_up(&backend, &api, true).await.unwrap().deleted, ["gone.intake.orders"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -5,7 +5,7 @@ use std::{future::poll_fn, pin::Pin, sync::Arc, task::Poll};
 use queuey::{
     QueueConfig, QueueKind, RabbitMqBackend,
     operate::{Message, Operate},
-    ops::{DeadLetters, Filter, Move, Progress, Replay, relocate},
+    ops::{DeadLetters, Filter, Move, OperationProgress, Replay, relocate},
 };
 use queuey_broker_tests::{Graveyard, Node, Proxy, eventually, shared_broker};
 
@@ -32,7 +32,11 @@ impl Scene {
     }
 
     /// Runs `work`. After two batches, cuts its connections and restores all dead letters.
-    async fn crash_during<T>(&self, progress: &Progress, mut work: Pin<Box<impl Future<Output = T>>>) -> T {
+    async fn crash_during<T>(
+        &self,
+        progress: &OperationProgress,
+        mut work: Pin<Box<impl Future<Output = T>>>,
+    ) -> T {
         let (Scene { yard, proxy, .. }, mut messages) = (self, Vec::new());
         let direct = yard.letters().await;
         let mut scan = direct.scan(Filter::new(), u64::MAX).await.unwrap();
@@ -60,7 +64,7 @@ impl Scene {
 
     async fn move_through_a_crash(&self) -> queuey::ops::MoveReport {
         let request = Move::new(self.yard.dead_queue(), QueueConfig::new(&self.yard.queue));
-        let progress = Progress::default();
+        let progress = OperationProgress::default();
         let moving = Box::pin(relocate(&self.backend, None, &request, &progress));
         self.crash_during(&progress, moving).await.unwrap()
     }

@@ -8,7 +8,7 @@ use lapin::{
     options::BasicGetOptions,
     types::{AMQPValue, FieldTable},
 };
-use queuey::ops::{Management, Plan, Retired, Standing, declare, examine, plan, prune, retire};
+use queuey::ops::{Management, Plan, Retired, Standing, clean_up, declare, examine, plan, retire};
 use queuey::{QueueConfig, QueueKind, RabbitMqBackend, operate::Operate, prelude::*};
 use queuey_broker_tests::{Admin, Ledger, Node, Running, eventually, queue_set, until};
 use tokio::task::spawn_blocking;
@@ -214,7 +214,7 @@ async fn a_queue_in_use_is_not_retired() {
     // Deleting the queue manually orphans its delay levels.
     admin.delete("retire.quorum").await;
     let api = api.unwrap();
-    assert_eq!(prune(&backend, api, true).await.unwrap(), [""; 0], "a job still waits there");
+    assert_eq!(clean_up(&backend, api, true).await.unwrap().deleted, [""; 0], "a job still waits there");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -357,7 +357,7 @@ async fn jobs_that_wait_for_quorum_queues_are_moved_to_levels_and_never_pruned()
 
     // The job for `gone` is due but unroutable.
     eventually("only what holds no job is pruned", async || {
-        prune(&backend, &api, false).await.unwrap().contains(&passed.name)
+        clean_up(&backend, &api, false).await.unwrap().deleted.contains(&passed.name)
     })
     .await;
     assert!(node.queues().await.iter().any(|name| name.starts_with("waits.gone.delay.")));
