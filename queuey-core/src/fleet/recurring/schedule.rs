@@ -9,6 +9,7 @@ use super::{
     missed::{CatchUp, Missed},
     recurrence::Recurrence,
 };
+use crate::clock;
 use crate::{Error, Result};
 
 /// Maximum length of a schedule's name, which is sent with every firing.
@@ -133,6 +134,23 @@ impl Schedule {
         Schedule { overlap, ..self }
     }
 
+    /// Returns the first due time after `time`, for schedules that you store and fire yourself.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::InvalidSchedule`] if the zone is unknown, the options conflict, or the schedule is never due again.
+    pub fn next_after(&self, time: SystemTime) -> Result<SystemTime> {
+        let schedule = match &self.when {
+            Trigger::Cron(expression) => expression.clone(),
+            Trigger::Every(interval) => format!("every {interval:?}"),
+        };
+        let after = clock::millis(time.duration_since(UNIX_EPOCH).unwrap_or_default());
+        let next = self
+            .resolve("", 0)
+            .and_then(|rule| rule.recurrence.next_after(after).ok_or("it is never due again".to_owned()));
+        next.map(|ms| Tick(ms).at()).map_err(|why| Error::InvalidSchedule { schedule, why })
+    }
+
     pub(crate) fn with_conflict(self, conflict: Option<String>) -> Self {
         Schedule { conflict, ..self }
     }
@@ -201,5 +219,23 @@ impl Tick {
     /// Returns the due time in milliseconds since the Unix epoch.
     pub fn at_ms(self) -> u64 {
         self.0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_next_run_follows_the_zone_and_an_unknown_zone_is_an_error() {
+        let (at, daily) = (
+            |hours: u64| UNIX_EPOCH + Duration::from_secs(hours * 3_600),
+            Schedule::cron("0 9 * * *").unwrap(),
+        );
+        let berlin = daily.clone().zone("Europe/Berlin");
+        assert_eq!([0, 8].map(|hours| berlin.next_after(at(hours)).unwrap()), [at(8), at(32)]);
+        assert!(
+            daily.zone("Mars").next_after(at(0)).unwrap_err().to_string().contains("no time zone `Mars`")
+        );
     }
 }
