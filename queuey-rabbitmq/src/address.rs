@@ -96,6 +96,9 @@ impl Address {
         let files = self.parameters.files.clone();
         let read = tokio::task::spawn_blocking(move || files.read()).await;
         let read = read.unwrap_or_else(|error| Err(error.to_string())).map_err(failure)?;
+        if let Some((_, key)) = read.identity.as_ref().filter(|_| cfg!(not(feature = "rustls"))) {
+            require_pkcs8(key).map_err(failure)?;
+        }
         let identity =
             read.identity.map(|(pem, key)| OwnedIdentity::PKCS8 { pem: pem.into(), key: key.into() });
         Ok(OwnedTLSConfig { identity, cert_chain: read.authority })
@@ -123,6 +126,12 @@ impl Address {
             },
         }
     }
+}
+
+/// Refuses the formats of keys that the system's TLS library can't read.
+fn require_pkcs8(key: &str) -> Result<(), String> {
+    let advice = "cannot use the `keyfile`: `native-tls` needs a key in PKCS#8; convert it with `openssl pkey -in old.key -out new.key`";
+    key.starts_with("-----BEGIN PRIVATE KEY-----").then_some(()).ok_or_else(|| advice.to_owned())
 }
 
 /// Components of an address, still percent-encoded.
@@ -379,5 +388,11 @@ mod tests {
             let address = address.expect("an address");
             prop_assert_eq!((address.user, address.password), (user, password));
         }
+    }
+
+    #[test]
+    fn a_key_that_native_tls_refuses_gets_the_command_that_converts_it() {
+        assert_eq!(require_pkcs8("-----BEGIN PRIVATE KEY-----\n"), Ok(()));
+        assert!(require_pkcs8("-----BEGIN RSA PRIVATE KEY-----\n").unwrap_err().contains("openssl pkey"));
     }
 }
