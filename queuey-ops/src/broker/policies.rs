@@ -164,11 +164,20 @@ fn find_harms(scope: &PolicyScope<'_>, (kind, queues, harmful): QueueGroup<'_>) 
         for Policy { name, pattern, definition, .. } in scope.applying(queue) {
             // A full queue that refuses jobs loses none.
             let overflow = definition.get("overflow").and_then(Value::as_str).unwrap_or_default();
-            let refuses = overflow.starts_with("reject-publish")
-                && !["hold queues", "permit queues", "intake queues"].contains(&kind);
+            // Delay levels keep a job until the next queue accepts it, unlike classic hold queues.
+            let is_level =
+                matches!(Auxiliary::parse(queue), Some((_, Auxiliary::Level(_) | Auxiliary::KeyedLevel)));
+            let refuses = match is_level {
+                true => overflow == "reject-publish",
+                false => {
+                    overflow.starts_with("reject-publish")
+                        && !["hold queues", "permit queues", "intake queues"].contains(&kind)
+                }
+            };
             let delays = definition.contains_key("delayed-retry-min") && !scope.is_classic(queue);
             for (index, &(key, harm)) in harmful.iter().enumerate() {
-                let is_inert = refuses && key.starts_with("max-length") || key == DELAYED_RETRY && !delays;
+                let is_inert = refuses && (key.starts_with("max-length") || key == "overflow")
+                    || key == DELAYED_RETRY && !delays;
                 if let Some(value) =
                     definition.get(key).filter(|value| !is_inert && is_harmful(key, value, queue))
                 {

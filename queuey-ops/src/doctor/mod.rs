@@ -352,6 +352,19 @@ mod tests {
     }
 
     #[test]
+    fn a_length_limit_that_refuses_jobs_harms_no_delay_level() {
+        let there = queues(&["app.mails", "app.mails.dead", "app.mails.deferred.5000"]);
+        let severity = |pattern, overflow: &str| {
+            let mut full = policy(pattern, "max-length");
+            full.definition.insert("overflow".into(), overflow.into());
+            check_policies(&[full], &there)[0].severity
+        };
+        assert_eq!(severity(r"\.delay\.", "reject-publish"), Severity::Fine);
+        assert_eq!(severity(r"\.delay\.", "drop-head"), Severity::Problem);
+        assert_eq!(severity(r"\.deferred\.", "reject-publish"), Severity::Problem);
+    }
+
+    #[test]
     fn harmful_policies_are_reported() {
         let there = queues(&["app.mails", "app.mails.dead", "app.mails.deferred.5000", "other"]);
         let look = |pattern, key| check_policies(&[policy(pattern, key)], &there);
