@@ -90,7 +90,7 @@ impl Output {
             return Ok(());
         }
         let width = Table::new().width().map_or(usize::MAX, usize::from);
-        writeln!(io::stdout(), "{}", layout_table(column_titles(columns), rows, width))
+        writeln!(io::stdout(), "{}", layout_table(terminal_titles(columns), rows, width))
     }
 
     /// Prints all objects and finishes the table. Ignores a closed pipe, so the command keeps its exit code.
@@ -114,7 +114,18 @@ impl Output {
     }
 }
 
-/// Returns the column names as a terminal shows them.
+/// Returns the titles for a terminal, in the words of the dashboard. Scripts rely on the former words in a pipe.
+fn terminal_titles(columns: &[&str]) -> Vec<String> {
+    let rename = |column| match column {
+        "in_hand" => "in_flight",
+        // Beside that column, the key counts delayed jobs. Elsewhere it counts those that wait for their key.
+        "held" if columns.contains(&"in_hand") => "delayed",
+        _ => column,
+    };
+    column_titles(&Vec::from_iter(columns.iter().copied().map(rename)))
+}
+
+/// Returns the column names in capitals.
 fn column_titles(columns: &[&str]) -> Vec<String> {
     columns.iter().map(|column| column.replace('_', " ").to_uppercase()).collect()
 }
@@ -253,5 +264,14 @@ mod tests {
     fn the_version_is_the_first_json_key() {
         assert_eq!(with_version(&serde_json::json!({"a": 1})), r#"{"v":1,"a":1}"#);
         assert_eq!(with_version(&serde_json::json!({})), r#"{"v":1}"#);
+    }
+
+    #[test]
+    fn a_terminal_has_the_words_of_the_dashboard() {
+        assert_eq!(
+            terminal_titles(&["in_hand", "held", "outbox_held"]),
+            ["IN FLIGHT", "DELAYED", "OUTBOX HELD"]
+        );
+        assert_eq!(terminal_titles(&["running", "held"]), ["RUNNING", "HELD"]);
     }
 }
