@@ -14,6 +14,7 @@ use queuey_core::{
 };
 use queuey_ops::{JobSearch, Sighting, StoredStatus, Whereabouts, describe_group, describe_status};
 use serde::Serialize;
+use serde_json::value::RawValue;
 use uuid::Uuid;
 
 use crate::{cache::Cache, dead::lookup::Lookup, hidden::Hidden};
@@ -123,10 +124,12 @@ impl Searches {
     }
 }
 
-/// Removes the texts of the workers' replies that may have hidden values: keys, and the errors of parsers.
-pub(crate) fn hide(search: &mut JobSearch) {
+/// Removes the hidden values from the workers' replies, and the texts that may have them: keys, and the errors of parsers.
+pub(crate) fn hide(search: &mut JobSearch, hidden: &Hidden) {
     for Sighting { job, .. } in &mut search.sightings {
         job.key = None;
+        let payload = job.payload.take().and_then(|text| RawValue::from_string(text).ok());
+        job.payload = payload.map(|payload| hidden.payload(&payload).into_owned());
         if job.stage == JobStage::Settled {
             job.detail.clear();
         }

@@ -44,6 +44,9 @@ pub(crate) struct Queue {
     pub(crate) workers: Option<u64>,
     /// Time that the most recently started job had waited.
     pub(crate) latency_ms: Option<u64>,
+    /// Time since that job was due.
+    #[serde(skip)]
+    pub(crate) last_started_age_ms: Option<u64>,
     /// The pause for all workers.
     pub(crate) paused: Option<Pause>,
     /// Number of workers that report a pause, including their own pauses.
@@ -190,6 +193,7 @@ impl Sources<'_> {
             name: name.to_owned(),
             workers: (workers.answered > 0 || has_none).then_some(workers.answered),
             latency_ms: workers.latency_ms,
+            last_started_age_ms: workers.last_started_age_ms,
             paused: log.as_ref().and_then(|log| self.workers.pauses.get(log)?.get(name).cloned()),
             paused_workers: workers.paused,
             silent_workers: workers.silent,

@@ -136,8 +136,10 @@ impl Shared {
         stored: &StoredStatus,
     ) -> Result<JobView> {
         let (shared, search) = (self.clone(), self.searches.of(id));
-        let replies =
-            search.replies.get(async move { shared.ask_workers(&JobQuery::of(&[id], &[])).await }).await?;
+        let replies = search
+            .replies
+            .get(async move { shared.ask_workers(&JobQuery::of(&[id], &[]).with_payloads()).await })
+            .await?;
         let mut replies = JobSearch::clone(&replies);
         let (mut dead, mut is_searching) = (None, false);
         if !stored.has_succeeded() && replies.sightings.iter().all(|seen| seen.job.stage == JobStage::Settled)
@@ -193,7 +195,7 @@ impl Shared {
             unasked.map(|names| format!("The workers of {names} list no jobs: they lack `control(true)`.")),
         );
         if !self.hidden.is_empty() {
-            jobs::hide(&mut search);
+            jobs::hide(&mut search, &self.hidden);
         }
         Ok(search)
     }

@@ -120,6 +120,7 @@ impl Inquiry {
             due_ms: position.due_ms,
             is_cancelled: self.cancellations.as_ref().is_some_and(|known| known.contains(job)),
             tags,
+            payload: self.query.payload_of(job),
             ..JobReport::of(job, queue, position.stage)
         });
     }

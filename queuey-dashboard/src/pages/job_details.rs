@@ -34,6 +34,7 @@ pub(super) fn render(view: &JobView, access: Access) -> Markup {
                 (progress_bar("", progress))
             }
             dl { (facts(view)) }
+            @if let Some(payload) = &job.payload { h3 { "Payload" } pre #payload { (indent(payload)) } }
             @if let Some(answer) = status.and_then(|status| status.answer.as_ref()) { h3 { "Answer" } pre { (indent(answer)) } }
             @if let Some(error) = &job.error { h3 { "Last error" } pre { (error) } }
             @if shows_stored_errors || job.earlier_errors.is_empty() {

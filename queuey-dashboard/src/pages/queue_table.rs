@@ -158,11 +158,11 @@ fn dead_count(queue: &Queue) -> Markup {
 }
 
 fn oldest(queue: &Queue) -> Markup {
-    match (queue.figures.oldest_ms, queue.latency_ms) {
+    match (queue.figures.oldest_ms, queue.last_started_age_ms) {
         _ if queue.figures.ready == Some(0) && queue.blocked.is_none() => muted("–"),
         (Some(age), _) => duration(age).render(),
-        (None, Some(waited)) if queue.paused_workers == 0 && queue.stall.is_none() => {
-            html! { span title="The wait of the job that started last" { "≈ " (duration(waited)) } }
+        (None, Some(age)) if queue.paused_workers == 0 && queue.stall.is_none() => {
+            html! { span title="The age of the job that started last. A job with a lower priority can be older." { "up to " (duration(age)) } }
         }
         _ => html! {
             span .muted title="RabbitMQ reports this only for classic queues, through its management API" { "unknown" }

@@ -101,7 +101,12 @@ fn judge(queues: &BTreeMap<String, Controlled>, now_ms: u64) -> Vec<Finding> {
         if let Some(stall) = &workers.stall {
             // The dashboard shows findings to users from whom it may hide keys.
             let blocked = workers.describe_blocked(false, now_ms).map(|text| format!(", and {text}"));
-            let detail = format!("`{name}` stands still in a worker: {stall}{}", blocked.unwrap_or_default());
+            let advice = workers.stall_reason.as_deref().and_then(remedy).map(|remedy| format!("; {remedy}"));
+            let detail = format!(
+                "`{name}` stands still in a worker: {stall}{}{}",
+                blocked.unwrap_or_default(),
+                advice.unwrap_or_default()
+            );
             findings.push(finding(Severity::Problem, ABOUT, detail));
         }
         if *is_paused && workers.silent > 0 {
@@ -118,4 +123,32 @@ fn judge(queues: &BTreeMap<String, Controlled>, now_ms: u64) -> Vec<Finding> {
         .map(|(name, queue)| (&**name, queue.workers.silent));
     findings.extend(describe_silent(silent).map(|detail| finding(Severity::Warning, ABOUT, detail)));
     findings
+}
+
+/// Returns the action for the label of a stall, or `None` if the worker's text has one.
+fn remedy(reason: &str) -> Option<&'static str> {
+    Some(match reason {
+        "no_leader" => return None,
+        "cancel_log" => "check the nodes that host the stream",
+        "layer" => "check the database, and the log of the worker's layers",
+        "shard" => "check the first job of the key, and fix or cancel it",
+        "isolation" => "check for a long job, and for the cause of the crashes",
+        "handover" => "check for a long job or an alarm",
+        "shard_lease" => "check the network",
+        "other_shards" => "check that the deploy has finished",
+        _ => "check the health and the log of that worker",
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stall_ends_with_its_remedy() {
+        let (stall, stall_reason) = (Some("it waits".to_owned()), Some("shard_lease".to_owned()));
+        let workers = QueueWorkers { stall, stall_reason, ..QueueWorkers::default() };
+        let findings = judge(&[("mails".to_owned(), Controlled { workers, is_paused: false })].into(), 0);
+        assert_eq!(findings[0].detail, "`mails` stands still in a worker: it waits; check the network");
+    }
 }

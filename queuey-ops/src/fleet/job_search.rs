@@ -63,6 +63,9 @@ pub struct Whereabouts {
     pub attempt: Option<u32>,
     /// Order key, if known.
     pub key: Option<String>,
+    /// Payload as JSON text, if the search has asked for it and a worker has the job.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub payload: Option<String>,
     /// Id of the worker that has the job, or had it last.
     pub worker: Option<String>,
     /// Control log of that worker.
@@ -287,6 +290,7 @@ impl Whereabouts {
             queue: Some(job.queue.clone()),
             attempt: Some(job.attempt).filter(|attempt| *attempt > 0),
             key: job.key.clone(),
+            payload: job.payload.clone(),
             since_ms: job.since_ms,
             due_ms: job.due_ms,
             earlier_errors: job.errors.clone(),

@@ -23,12 +23,16 @@ pub struct QueueWorkers {
     pub delayed: u64,
     /// Time that the most recently started job had waited, in milliseconds.
     pub latency_ms: Option<u64>,
+    /// Milliseconds since that job was due. No ready job of its priority is older.
+    pub last_started_age_ms: Option<u64>,
     /// Milliseconds since the oldest job that waits in a worker for its key was due.
     pub oldest_waiting_ms: Option<u64>,
     /// `true` if jobs wait for the queue's rate.
     pub is_at_rate: bool,
     /// The reason why the queue or a shard stands still in a worker. `None` if only the rate holds jobs back.
     pub stall: Option<String>,
+    /// The metric label of that reason.
+    pub stall_reason: Option<String>,
     /// The key with the most jobs behind a delayed job.
     pub blocked: Option<BlockedKey>,
 }
@@ -52,6 +56,8 @@ impl QueueWorkers {
             running: own().map(|report| report.running).sum(),
             delayed: own().filter_map(|report| report.delayed).sum(),
             latency_ms: own().filter_map(|report| report.latency_ms).max(),
+            last_started_age_ms: own().filter_map(|report| report.last_started_age_ms).min(),
+            stall_reason: own().filter(|report| !is_at_rate(report)).find_map(|report| report.stall.clone()),
             oldest_waiting_ms: own().filter_map(|report| report.oldest_waiting_ms).max(),
             is_at_rate: own().any(is_at_rate),
             stall: own().filter(|report| !is_at_rate(report)).find_map(|report| report.stall_detail.clone()),

@@ -106,6 +106,19 @@ async fn a_job_is_followed_from_its_first_run_over_the_broker_to_its_success() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_long_job_reports_its_growing_age_and_on_request_its_payload() {
+    tasks!(|queue| queue.prefetch(1));
+    let mut it = Fixture::<Set>::start(|builder| builder.handler(handler())).await;
+    let id = it.producer.enqueue(&Task { seconds: 100, ..Task::default() }).await.unwrap();
+    sleep(60 * SECOND).await;
+    let workers = QueueWorkers::of(Set::Work.name(), &it.fleet.workers().await.unwrap(), 1);
+    assert!(workers.latency_ms < Some(1_000) && workers.last_started_age_ms >= Some(60_000), "{workers:?}");
+    assert_eq!(it.find(id).await.payload, None);
+    let search = it.search(&JobQuery::of(&[id], &[]).with_payloads()).await;
+    assert!(search.whereabouts(id, None, now_ms()).payload.unwrap().contains(r#""seconds":100"#));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_waiting_job_names_the_slot_the_pause_or_the_rate() {
     tasks!(|queue| queue.rate("1/m".parse::<Rate>().unwrap()));
     let mut it = Fixture::<Set>::start(|builder| builder.handler(handler()).concurrency(1)).await;

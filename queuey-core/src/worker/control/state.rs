@@ -85,6 +85,7 @@ impl Control {
                 succeeded: counts.succeeded,
                 failed: counts.retried + counts.dead_total(),
                 latency_ms: counts.latency.map(clock::millis),
+                last_started_age_ms: self.states[index].counters.last_started_age_ms(),
                 paused: paused.remove(queue.name),
                 shards: queue.config.shards,
             };

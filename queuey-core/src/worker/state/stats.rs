@@ -117,6 +117,8 @@ pub(crate) struct Counters {
     settle_failures: AtomicU64,
     /// Last measured latency in milliseconds, plus one. Zero means that none was measured.
     latency_ms_plus_one: AtomicU64,
+    /// Time at which the job of that latency was due, or zero.
+    last_due_ms: AtomicU64,
     dead: [AtomicU64; DeadLetterCause::ALL.len()],
 }
 
@@ -129,6 +131,7 @@ impl Counters {
                 increment(&self.started);
                 if let Some(waited) = waited {
                     self.latency_ms_plus_one.store(clock::millis(*waited).saturating_add(1), Relaxed);
+                    self.last_due_ms.store(clock::now_ms().saturating_sub(clock::millis(*waited)), Relaxed);
                 }
             }
             Observation::Finished { .. } => increment(&self.ended),
@@ -136,6 +139,13 @@ impl Counters {
             Observation::Settled { outcome, .. } => increment(self.counter_for(*outcome)),
             _ => {}
         }
+    }
+
+    /// Returns the milliseconds since the job that started last was due, if any has started.
+    pub(crate) fn last_started_age_ms(&self) -> Option<u64> {
+        Some(self.last_due_ms.load(Relaxed))
+            .filter(|due| *due > 0)
+            .map(|due| clock::now_ms().saturating_sub(due))
     }
 
     fn counter_for(&self, outcome: JobOutcome) -> &AtomicU64 {

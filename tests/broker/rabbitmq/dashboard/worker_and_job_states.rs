@@ -68,6 +68,7 @@ async fn a_blocked_key_leads_to_its_job_and_a_schedule_shows_its_outcome() {
     browser.click("td small a", &first.to_string());
     browser.sees("#job .badge", "Waiting in a worker");
     browser.sees("#job dd", "<b>locked");
+    browser.sees("#payload", r#""account": "<i>acme""#);
     browser.click("nav a", "Schedules");
     browser.click("[data-label=Outcome] a", "Dead");
     browser.sees("#job pre", "doomed");

@@ -7,6 +7,9 @@ use uuid::Uuid;
 
 use crate::{AttemptError, Envelope, envelope::tags::TAG_PREFIX};
 
+/// Maximum size of a payload in a reply.
+const MAX_PAYLOAD_BYTES: usize = 32 << 10;
+
 /// Selection of the jobs in a [`JobsReport`]. The default selects nothing.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -18,6 +21,9 @@ pub struct JobQuery {
     pub tags: Vec<String>,
     /// `true` selects all running jobs, and the [history](JobsReport::history) of each queue.
     pub activity: bool,
+    /// `true` asks for the payloads of the unsettled jobs among `ids`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub payloads: bool,
 }
 
 /// A worker's reply to [`Request::Jobs`](super::Request::Jobs).
@@ -39,7 +45,7 @@ pub struct JobsReport {
     pub history: BTreeMap<String, Vec<Minute>>,
 }
 
-/// One job in a worker. The payload stays in the worker.
+/// One job in a worker.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 #[non_exhaustive]
@@ -72,6 +78,9 @@ pub struct JobReport {
     pub tags: Vec<String>,
     /// The errors of the retried attempts.
     pub errors: Vec<AttemptError>,
+    /// The payload as JSON text, if the query [asks](JobQuery::with_payloads) for it and it has at most 32 KiB.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub payload: Option<String>,
 }
 
 /// Step of a job in a worker.
@@ -112,7 +121,19 @@ impl JobQuery {
 
     /// Selects jobs by id and by tag.
     pub fn of(ids: &[Uuid], tags: &[String]) -> Self {
-        JobQuery { ids: ids.to_vec(), tags: tags.to_vec(), activity: false }
+        JobQuery { ids: ids.to_vec(), tags: tags.to_vec(), ..JobQuery::default() }
+    }
+
+    /// Also asks for the payloads of the jobs that are selected by id.
+    #[must_use]
+    pub fn with_payloads(self) -> Self {
+        JobQuery { payloads: true, ..self }
+    }
+
+    /// Returns the payload of `job` if the query asks for it.
+    pub(crate) fn payload_of(&self, job: &Envelope) -> Option<String> {
+        let is_wanted = self.payloads && self.ids.contains(&job.job_id);
+        Some(job.payload.get()).filter(|text| is_wanted && text.len() <= MAX_PAYLOAD_BYTES).map(str::to_owned)
     }
 
     /// Selects all running jobs, and the history of each queue.

@@ -133,6 +133,9 @@ pub struct QueueReport {
     /// Milliseconds that the most recently started job waited after it was due. `None` if unknown.
     #[serde(default)]
     pub latency_ms: Option<u64>,
+    /// Milliseconds since that job was due. No ready job of its priority is older. `None` if unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_started_age_ms: Option<u64>,
     /// The active pause. `None` if the queue isn't paused.
     #[serde(default)]
     pub paused: Option<Pause>,
