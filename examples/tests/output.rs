@@ -61,7 +61,7 @@ fn quickstart_prints_its_error_without_lines_of_the_client_library() {
 
 #[test]
 fn the_program_of_the_tutorial_filters_the_client_library() {
-    let tutorial = include_str!("../../docs/getting-started.md");
+    let tutorial = include_str!("../../docs/guide/getting-started.md");
     assert!(tutorial.contains(r#".with_env_filter("info,lapin=off")"#));
 }
 
@@ -278,11 +278,11 @@ fn shutdown_ends_the_process_before_its_blocking_work() {
 #[test]
 fn documented_workers_end_their_process() {
     for text in [
-        include_str!("../../docs/getting-started.md"),
-        include_str!("../../docs/from-lapin.md"),
-        include_str!("../../docs/health.md"),
-        include_str!("../../docs/status.md"),
-        include_str!("../../docs/deployment.md"),
+        include_str!("../../docs/guide/getting-started.md"),
+        include_str!("../../docs/recipes/from-lapin.md"),
+        include_str!("../../docs/operating/health.md"),
+        include_str!("../../docs/reference/status.md"),
+        include_str!("../../docs/operating/deployment.md"),
         include_str!("../service/src/bin/service-worker.rs"),
     ] {
         let (_, rest) = text.split_once("run_until_signal().await?;").unwrap();

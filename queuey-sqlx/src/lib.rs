@@ -8,7 +8,7 @@
 //! - [`migrate`] or the SQL of [`Schema`] creates the tables.
 //! - [`Tables`] gives operator tools access to them.
 //!
-//! The manual's pages `docs/transactions.md`, `docs/status.md`, `docs/groups.md` and `docs/concurrency.md` have examples
+//! The manual introduces them in `docs/guide/database.md`, and its reference has examples
 //! and the guarantees.
 //! The tests use PostgreSQL 15 and MariaDB 10.11.
 

@@ -30,7 +30,7 @@
 //! ```
 //!
 //! The address `memory://shop` runs the same program without a broker. The manual is the repository's folder
-//! `docs`, and begins with `getting-started.md`. The crate `queuey-sqlx` adds the outbox, unique jobs, job status
+//! `docs`, and begins with `guide/getting-started.md`. The crate `queuey-sqlx` adds the outbox, unique jobs, job status
 //! and groups.
 //!
 //! # Items by topic

@@ -48,7 +48,7 @@ fn alerts_and_dashboard_name_metrics_that_exist() {
 #[test]
 fn the_dashboard_shows_every_metric_and_the_guide_explains_it() {
     for (file, text) in
-        [("grafana.json", read("ops/grafana.json")), ("observing.md", read("docs/observing.md"))]
+        [("grafana.json", read("ops/grafana.json")), ("observing.md", read("docs/operating/observing.md"))]
     {
         let named = named(&text);
         let missing: Vec<_> = emitted().into_iter().filter(|name| !named.contains(&**name)).collect();
@@ -58,7 +58,7 @@ fn the_dashboard_shows_every_metric_and_the_guide_explains_it() {
 
 #[test]
 fn every_alert_leads_to_a_section_that_says_what_to_do() {
-    let (alerts, guide) = (read("ops/alerts.yml"), read("docs/operating.md"));
+    let (alerts, guide) = (read("ops/alerts.yml"), read("docs/operating/runbook.md"));
     let sections: BTreeSet<String> = guide
         .lines()
         .filter_map(|line| line.strip_prefix("### "))
@@ -66,7 +66,7 @@ fn every_alert_leads_to_a_section_that_says_what_to_do() {
         .collect();
     let led: Vec<&str> = alerts
         .lines()
-        .filter_map(|line| line.split_once("operating.md#"))
+        .filter_map(|line| line.split_once("runbook.md#"))
         .map(|(_, section)| section)
         .collect();
     assert_eq!(led.len(), alerts.matches("- alert:").count());

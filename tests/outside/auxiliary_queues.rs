@@ -39,7 +39,7 @@ fn uncovered(patterns: &[Regex]) -> Vec<Auxiliary<'static>> {
 
 #[test]
 fn the_table_of_queues_has_each_kind_and_no_other() {
-    let names = quoted("docs/message-format.md", "| `q` | jobs |", "\n\n");
+    let names = quoted("docs/reference/message-format.md", "| `q` | jobs |", "\n\n");
     let names = names.iter().filter(|name| name.starts_with("q.") || name.starts_with("{prefix}."));
     let patterns = Vec::from_iter(names.map(|name| as_pattern(name)));
     assert_eq!(uncovered(&patterns), []);
@@ -50,21 +50,24 @@ fn the_table_of_queues_has_each_kind_and_no_other() {
 
 #[test]
 fn the_permissions_cover_each_kind_that_workers_declare() {
-    let names = quoted("docs/security.md", "| Permission | Resource |", "| configure | the exchange |");
+    let names =
+        quoted("docs/operating/security.md", "| Permission | Resource |", "| configure | the exchange |");
     let patterns = Vec::from_iter(names.iter().map(|name| as_pattern(name)));
     assert_eq!(uncovered(&patterns), [PauseMarker, NextScan, Scan]);
 }
 
 #[test]
 fn policies_are_advised_to_exclude_each_kind_that_has_messages() {
-    let patterns = quoted("docs/rabbitmq.md", "from such policies:", "\n\n");
+    let patterns = quoted("docs/operating/rabbitmq.md", "from such policies:", "\n\n");
     let patterns = Vec::from_iter(patterns.iter().map(|pattern| Regex::new(pattern).unwrap()));
     assert_eq!(uncovered(&patterns), [PauseMarker, NextScan, Scan, RunLock("*")]);
 }
 
 #[test]
 fn the_failover_policy_covers_exactly_the_queues_with_a_single_consumer() {
-    assert!(read("docs/rabbitmq.md").contains(&format!("queuey-failover '{SINGLE_CONSUMER_PATTERN}'")));
+    assert!(
+        read("docs/operating/rabbitmq.md").contains(&format!("queuey-failover '{SINGLE_CONSUMER_PATTERN}'"))
+    );
     let [single, shards] =
         [SINGLE_CONSUMER_PATTERN, &format!("{SHARD_PATTERN}$")].map(|it| Regex::new(it).unwrap());
     for kind in Auxiliary::KINDS {

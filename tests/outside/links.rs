@@ -56,9 +56,9 @@ fn root() -> &'static Path {
 
 /// Returns all documents of the repository.
 fn documents() -> Vec<PathBuf> {
-    let folders = ["", "docs", "bench", "examples/service"].map(|folder| root().join(folder));
-    let files =
-        folders.iter().flat_map(|folder| fs::read_dir(folder).unwrap()).map(|file| file.unwrap().path());
+    let parts = fs::read_dir(root().join("docs")).unwrap().map(|part| part.unwrap().path());
+    let folders = parts.chain(["", "bench", "examples/service"].map(|folder| root().join(folder)));
+    let files = folders.flat_map(|folder| fs::read_dir(folder).unwrap()).map(|file| file.unwrap().path());
     files.filter(|file| file.extension().is_some_and(|extension| extension == "md")).collect()
 }
 
@@ -90,10 +90,8 @@ fn no_link_of_the_documents_is_broken() {
 #[test]
 fn the_readme_leads_to_every_page() {
     let led = read(&root().join("README.md")).links;
-    let pages = fs::read_dir(root().join("docs")).unwrap().map(|page| page.unwrap().file_name());
-    let pages = pages
-        .map(|page| format!("docs/{}", page.into_string().unwrap()))
-        .filter(|page| page.ends_with(".md"));
+    let pages = documents().into_iter().map(|page| page.strip_prefix(root()).unwrap().display().to_string());
+    let pages = pages.filter(|page| page.starts_with("docs/"));
     let missing: Vec<_> =
         pages.filter(|page| !led.iter().any(|link| link.starts_with(page.as_str()))).collect();
     assert!(missing.is_empty(), "{missing:?}");

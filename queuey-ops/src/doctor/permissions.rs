@@ -1,4 +1,4 @@
-//! Compares the permissions of a user with the table in `docs/security.md`.
+//! Compares the permissions of a user with the table in `docs/operating/security.md`.
 
 use std::collections::{BTreeSet, HashSet};
 

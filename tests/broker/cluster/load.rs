@@ -224,7 +224,7 @@ impl Scene {
                 node.kill9().await;
                 let had = self.open();
                 self.go_on(away).await;
-                // Before 4.3, a delay level may stall for minutes; see docs/clusters.md.
+                // Before 4.3, a delay level may stall for minutes; see docs/operating/clusters.md.
                 if away >= LONG_OUTAGE && node_release() == "4.3" {
                     assert_eq!(self.until_ended(&had).await, 0, "jobs wait for the node");
                 }

@@ -136,7 +136,7 @@ async fn many_malformed_messages_do_not_block_the_worker() {
     worker.stop().await;
 }
 
-/// `docs/deployment.md` promises that another signal a second later stops the worker at once. Here the signal
+/// `docs/operating/deployment.md` promises that another signal a second later stops the worker at once. Here the signal
 /// arrives while the broker does not answer the flush of an idle worker.
 #[tokio::test]
 async fn a_second_signal_stops_at_once_in_the_flush_too() {

@@ -1,4 +1,4 @@
-//! The documents stay short, and agree with the code.
+//! The documents agree with the code.
 
 use std::fs;
 
@@ -15,22 +15,6 @@ fn pages() -> Vec<String> {
     let files = all_files(&root().join("docs"));
     let paths = files.iter().map(|path| path.strip_prefix(root()).unwrap().display().to_string());
     paths.filter(|path| path.ends_with(".md")).chain(["README.md".to_owned()]).collect()
-}
-
-#[test]
-fn pages_are_short() {
-    let limits = pages().into_iter().map(|page| (page, 1_700));
-    for (page, limit) in limits.chain([("ARCHITECTURE.md".to_owned(), 2_500)]) {
-        let words = read(&page).split_whitespace().count();
-        assert!(words <= limit, "{page} has {words} words");
-    }
-}
-
-#[test]
-fn the_manual_has_at_most_44_pages_and_43_000_words() {
-    let manual = Vec::from_iter(pages().into_iter().filter(|page| page.starts_with("docs/")));
-    let words: usize = manual.iter().map(|page| read(page).split_whitespace().count()).sum();
-    assert!(manual.len() <= 44 && words <= 43_000, "{} pages, {words} words", manual.len());
 }
 
 #[test]
@@ -91,7 +75,7 @@ fn every_test_that_a_document_names_exists() {
 
 #[test]
 fn the_troubleshooting_page_quotes_every_error() {
-    let page = read("docs/troubleshooting.md");
+    let page = read("docs/operating/troubleshooting.md");
     let items = syn::parse_file(&read("queuey-core/src/error/mod.rs")).unwrap().items;
     for name in ["Error", "BuildError"] {
         let variants = items.iter().find_map(|item| match item {

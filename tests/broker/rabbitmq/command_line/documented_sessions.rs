@@ -110,7 +110,7 @@ async fn every_session_of_the_documents_prints_what_they_show() {
     let node_urls = (node.url().to_owned(), node.management_url());
     let (shown, seen) = spawn_blocking(move || {
         let (mut shown, mut seen) = (String::new(), String::new());
-        for name in ["dead-letters.md", "cli.md"] {
+        for name in ["operating/dead-letters.md", "reference/cli.md"] {
             let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs").join(name);
             for session in sessions(&fs::read_to_string(path).unwrap()) {
                 shown += &format!("{session}\n");

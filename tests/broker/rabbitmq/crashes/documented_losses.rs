@@ -1,4 +1,4 @@
-//! Reproduces the job losses listed in docs/guarantees.md. The broker's own moves between queues are
+//! Reproduces the job losses listed in docs/reference/guarantees.md. The broker's own moves between queues are
 //! at-most-once and unconfirmed.
 
 use std::time::Duration;

@@ -1,5 +1,5 @@
 //! Tests of health probes during broker failures: the status codes and their timing for each row of the table
-//! in `docs/health.md`.
+//! in `docs/operating/health.md`.
 
 use std::{
     net::SocketAddr,

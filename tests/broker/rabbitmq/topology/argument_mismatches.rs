@@ -234,7 +234,7 @@ mod migration {
         Worker::<Set, _>::builder(backend.clone()).handler(handler)
     }
 
-    /// Follows the migration steps in docs/operating.md.
+    /// Follows the migration steps in docs/operating/runbook.md.
     #[tokio::test(flavor = "multi_thread")]
     async fn the_documented_migration_loses_nothing() {
         let url = shared_broker();

@@ -1,4 +1,4 @@
-//! Tests that broker policies affect queuey's queues as docs/rabbitmq.md describes.
+//! Tests that broker policies affect queuey's queues as docs/operating/rabbitmq.md describes.
 
 use std::time::{Duration, Instant};
 
