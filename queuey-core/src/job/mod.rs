@@ -215,6 +215,7 @@ pub struct JobRegistration {
     pub(crate) queues: fn() -> Vec<NamedQueue>,
     pub(crate) job_type: JobType,
     pub(crate) has_order_key: bool,
+    pub(crate) concurrency: Option<Concurrency>,
     pub(crate) bindings: &'static [Binding],
     pub(crate) place: Place,
     #[cfg(feature = "contract")]
@@ -255,6 +256,7 @@ impl JobRegistration {
             queues: named_queues::<J>,
             job_type: JobType::of::<J>(),
             has_order_key: J::HAS_ORDER_KEY,
+            concurrency: J::JOB_CONCURRENCY,
             bindings: J::BINDINGS,
             place: Place { file, line },
             #[cfg(feature = "contract")]

@@ -1,10 +1,11 @@
 //! Checks of the limits on the jobs that run at once over all workers.
 
-use std::sync::Arc;
+use std::{any::TypeId, sync::Arc};
 
 use crate::{
     BuildError,
     handler::tracking::ProblemReporter,
+    job::JobRegistration,
     worker::{
         handlers::registry::{RegisteredHandler, Registry},
         settings::Settings,
@@ -12,11 +13,11 @@ use crate::{
 };
 
 /// Adds an error for each job type whose limit can't work.
-pub(super) fn check_concurrency(registry: &Registry, errors: &mut Vec<BuildError>) {
+pub(super) fn check_concurrency(registry: &Registry, set: TypeId, errors: &mut Vec<BuildError>) {
     let is_first_entry =
         |handler: &&RegisteredHandler| registry.find(handler.job).is_some_and(|it| it.queue == handler.queue);
     errors.extend(registry.iter().filter(is_first_entry).filter_map(|handler| {
-        Some(BuildError::InvalidConcurrency { job: handler.job, why: find_conflict(handler, registry)? })
+        Some(BuildError::InvalidConcurrency { job: handler.job, why: find_conflict(handler, registry, set)? })
     }));
 }
 
@@ -31,7 +32,7 @@ pub(super) fn watch_held_jobs(settings: &Settings) {
     }
 }
 
-fn find_conflict(handler: &RegisteredHandler, registry: &Registry) -> Option<String> {
+fn find_conflict(handler: &RegisteredHandler, registry: &Registry, set: TypeId) -> Option<String> {
     let of = |handler: &RegisteredHandler| {
         handler.job_concurrency.map(|it| (it.group.unwrap_or(handler.job), (it.limit, it.has_key)))
     };
@@ -45,11 +46,14 @@ fn find_conflict(handler: &RegisteredHandler, registry: &Registry) -> Option<Str
         );
     }
     let members = || registry.iter().filter(|other| of(other).is_some_and(|other| other.0 == group));
-    if let Some(other) = members().find(|other| handler.rate.is_some() && other.job != handler.job) {
+    // Another worker may have the handlers of the group's other types.
+    let declared = JobRegistration::all(set)
+        .filter(|job| job.concurrency.is_some_and(|it| it.group.unwrap_or(job.name) == group));
+    let mut names = members().map(|other| other.job).chain(declared.map(|job| job.name));
+    if let Some(other) = names.find(|name| handler.rate.is_some() && *name != handler.job) {
         return Some(format!(
-            "job `{}` of its group `{group}` could take its place whenever it waits for its `rate`; set the rate on its \
-             queue, or give it a group of its own",
-            other.job
+            "job `{other}` of its group `{group}` could take its place whenever it waits for its `rate`; put the whole \
+             group on a queue with that rate, or give the job a group of its own"
         ));
     }
     let first = members().next()?;

@@ -165,7 +165,7 @@ impl WorkerOptions {
             check_retry_delays(&queues, &registry, &mut errors);
             check_nonzero_limits(&registry, self.concurrency, self.job_timeout, &mut errors);
             check_batches(&queues, &registry, &mut errors);
-            check_concurrency(&registry, &mut errors);
+            check_concurrency(&registry, set.id, &mut errors);
             errors.extend(check_heartbeat_file(self.heartbeat_file.clone()).await);
             if !errors.is_empty() {
                 return Err(Error::Build(errors));

@@ -209,10 +209,7 @@ async fn a_build_refuses_a_missing_tracker_a_batch_and_a_group_with_two_limits_o
             tracked().handler(FnHandler::<Bill, _>::new(async |_, _| Ok(()))).handler(audit()),
             "job `bill` is in the same group",
         ),
-        (
-            tracked().handler(FnHandler::<Ping, _>::new(async |_, _| Ok(()))).handler(audit()),
-            "set the rate on its queue",
-        ),
+        (tracked().handler(FnHandler::<Ping, _>::new(async |_, _| Ok(()))), "a queue with that rate"),
     ] {
         let Err(queuey::Error::Build(errors)) = builder.build().await else { panic!("{expected}") };
         let errors = Vec::from_iter(errors.iter().map(BuildError::to_string));
