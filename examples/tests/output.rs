@@ -279,10 +279,8 @@ fn shutdown_ends_the_process_before_its_blocking_work() {
 fn documented_workers_end_their_process() {
     for text in [
         include_str!("../../docs/guide/getting-started.md"),
-        include_str!("../../docs/recipes/from-lapin.md"),
         include_str!("../../docs/operating/health.md"),
-        include_str!("../../docs/reference/status.md"),
-        include_str!("../../docs/operating/deployment.md"),
+        include_str!("../../docs/guide/database.md"),
         include_str!("../service/src/bin/service-worker.rs"),
     ] {
         let (_, rest) = text.split_once("run_until_signal().await?;").unwrap();

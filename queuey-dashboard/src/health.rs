@@ -8,8 +8,18 @@ use serde::Serialize;
 use crate::{broker::Broker, outbox::Outbox, queues::Queue};
 
 /// First words of the advice with which the text of a finding ends.
-const ADVICE_OPENERS: [&str; 9] =
-    ["check ", "declare ", "free ", "grant ", "narrow ", "run ", "set ", "upgrade ", "`upgrading.md` "];
+const ADVICE_OPENERS: [&str; 10] = [
+    "check ",
+    "declare ",
+    "free ",
+    "grant ",
+    "narrow ",
+    "run ",
+    "set ",
+    "upgrade ",
+    "`runbook.md` ",
+    "`retry-in-place.md` ",
+];
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Health {

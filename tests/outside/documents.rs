@@ -3,14 +3,23 @@
 #[doc = include_str!("../../README.md")]
 mod readme {}
 
+#[doc = include_str!("../../docs/guide/database.md")]
+mod database {}
+
 #[doc = include_str!("../../docs/guide/getting-started.md")]
 mod getting_started {}
 
 #[doc = include_str!("../../docs/guide/life-of-a-job.md")]
 mod life_of_a_job {}
 
+#[doc = include_str!("../../docs/guide/production.md")]
+mod production {}
+
 #[doc = include_str!("../../docs/guide/testing.md")]
 mod testing {}
+
+#[doc = include_str!("../../docs/guide/writing-jobs.md")]
+mod writing_jobs {}
 
 #[doc = include_str!("../../docs/operating/clusters.md")]
 mod clusters {}
@@ -48,11 +57,35 @@ mod troubleshooting {}
 #[doc = include_str!("../../docs/operating/upgrading.md")]
 mod upgrading {}
 
+#[doc = include_str!("../../docs/recipes/fair-imports.md")]
+mod fair_imports {}
+
 #[doc = include_str!("../../docs/recipes/from-celery.md")]
 mod from_celery {}
 
 #[doc = include_str!("../../docs/recipes/from-lapin.md")]
 mod from_lapin {}
+
+#[doc = include_str!("../../docs/recipes/large-file.md")]
+mod large_file {}
+
+#[doc = include_str!("../../docs/recipes/long-job.md")]
+mod long_job {}
+
+#[doc = include_str!("../../docs/recipes/move-a-delayed-job.md")]
+mod move_a_delayed_job {}
+
+#[doc = include_str!("../../docs/recipes/one-job-per-account.md")]
+mod one_job_per_account {}
+
+#[doc = include_str!("../../docs/recipes/secret-field.md")]
+mod secret_field {}
+
+#[doc = include_str!("../../docs/recipes/user-schedules.md")]
+mod user_schedules {}
+
+#[doc = include_str!("../../docs/recipes/webhooks.md")]
+mod webhooks {}
 
 #[doc = include_str!("../../docs/reference/answers.md")]
 mod answers {}
@@ -69,6 +102,9 @@ mod chains {}
 #[doc = include_str!("../../docs/reference/cli.md")]
 mod cli {}
 
+#[doc = include_str!("../../docs/reference/combinations.md")]
+mod combinations {}
+
 #[doc = include_str!("../../docs/reference/concurrency.md")]
 mod concurrency {}
 
@@ -83,6 +119,9 @@ mod enqueueing {}
 
 #[doc = include_str!("../../docs/reference/events.md")]
 mod events {}
+
+#[doc = include_str!("../../docs/reference/glossary.md")]
+mod glossary {}
 
 #[doc = include_str!("../../docs/reference/groups.md")]
 mod groups {}
@@ -126,11 +165,17 @@ mod recurring {}
 #[doc = include_str!("../../docs/reference/retries.md")]
 mod retries {}
 
+#[doc = include_str!("../../docs/reference/retry-in-place.md")]
+mod retry_in_place {}
+
 #[doc = include_str!("../../docs/reference/status.md")]
 mod status {}
 
 #[doc = include_str!("../../docs/reference/transactions.md")]
 mod transactions {}
+
+#[doc = include_str!("../../docs/reference/unique-jobs.md")]
+mod unique_jobs {}
 
 #[doc = include_str!("../../docs/reference/worker.md")]
 mod worker {}

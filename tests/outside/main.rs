@@ -4,6 +4,7 @@
 
 mod alerts;
 mod auxiliary_queues;
+mod combinations;
 mod links;
 mod otel;
 mod test_runner;

@@ -23,6 +23,36 @@ fn assert_expands(source: &str, expected: &Expect) {
 }
 
 #[test]
+fn the_table_of_combinations_has_the_compile_errors() {
+    let page = std::fs::read_to_string("../docs/reference/combinations.md").expect("the manual");
+    let keys = |title: &str| match title.split("](").next().unwrap_or_default().trim_matches([' ', '[', '`'])
+    {
+        "key" => "key = id",
+        "rate" => r#"rate = "1/s""#,
+        "concurrency" => "concurrency = 1",
+        "tracked" => "tracked",
+        "answer" => "answer = u8",
+        "on" => r#"on(exchange = "events", key = "a", declare = "topic")"#,
+        "schedule" => r#"every = "1h""#,
+        "several queues" => "queue = [Q::A, Q::B]",
+        "batch handler" => r#"timeout = "1s""#,
+        other => panic!("no keys for {other}"),
+    };
+    let rows = Vec::from_iter(
+        page.lines().filter_map(|line| Some(Vec::from_iter(line.strip_prefix("| ")?.split('|')))),
+    );
+    assert!(rows.len() > 8);
+    for row in &rows[1..] {
+        for (cell, column) in row.iter().zip(&rows[0]).skip(1).filter(|(cell, _)| !cell.trim().is_empty()) {
+            let pair = format!("{}, {}", keys(row[0]), keys(column));
+            let queue = if pair.contains("queue =") { "" } else { "queue = Q::A," };
+            let errors = errors(&format!(r#"#[job(name = "j", {queue} {pair})] struct J {{ id: u8 }}"#));
+            assert_eq!(!errors.is_empty(), cell.trim() == "compile error", "{pair}: {errors:?}");
+        }
+    }
+}
+
+#[test]
 fn each_mistake_is_one_error() {
     for (source, wanted) in [
         ("struct J;", "job `J` has no queue: add `#[job(queue = AppQueues::Emails)]`"),

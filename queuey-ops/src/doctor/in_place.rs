@@ -144,7 +144,7 @@ fn advise(queues: &[&Candidate<'_>]) -> Option<Finding> {
         let advice = "the check needs all of them running with `control(true)`";
         (Severity::Unseen, format!("the workers of {names} may be too old for it: {advice}"))
     } else {
-        let advice = "`upgrading.md` says how to turn on `RabbitMqOptions::retry_in_place`";
+        let advice = "`retry-in-place.md` says how to turn on `RabbitMqOptions::retry_in_place`";
         (Severity::Fine, format!("available for {all}, but {COSTS}; {advice}"))
     };
     Some(finding(severity, ABOUT, detail))

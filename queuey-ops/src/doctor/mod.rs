@@ -188,7 +188,7 @@ fn check_dead_letter_replication(queues: &[QueueSeen], dead_suffix: &str) -> Opt
     };
     let names = quoted(queues.iter().filter(is_weaker).map(|queue| &*queue.name))?;
     let detail = format!(
-        "{names} belong to quorum queues but are classic queues, which are not replicated: `upgrading.md` says how to replace them"
+        "{names} belong to quorum queues but are classic queues, which are not replicated: `runbook.md` says how to replace them"
     );
     Some(finding(Severity::Problem, "dead letters", detail))
 }

@@ -86,7 +86,7 @@ const KEEPS_OLD_ROUTE: &str = "an older version declared this queue with a route
 
 /// Warning for a quorum queue whose dead-letter queue is classic.
 const DEAD_LETTERS_ON_ONE_NODE: &str =
-    "its dead letters are in a classic queue, which is on one node and is not replicated: see `upgrading.md`";
+    "its dead letters are in a classic queue, which is on one node and is not replicated: see `runbook.md`";
 
 impl QueueSpec {
     fn new(name: &str, durable: bool, kind: QueueKind) -> Result<Self> {

@@ -1,0 +1,98 @@
+//! `build()` accepts and refuses what the table of combinations says. The macros' own tests check its compile errors.
+
+use std::collections::BTreeMap;
+
+use queuey::{FnBatchHandler, prelude::*};
+use queuey_sqlx::Store;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[queues(prefix = "combinations")]
+enum Set {
+    Plain,
+    AlsoPlain,
+    #[queue(kind = "quorum", shards = 1)]
+    Ordered,
+    #[queue(kind = "quorum", shards = 1)]
+    AlsoOrdered,
+}
+
+/// Returns the cells of the table, by the titles of their row and their column.
+fn table() -> BTreeMap<String, String> {
+    let page = include_str!("../../docs/reference/combinations.md");
+    let title = |cell: &str| cell.split("](").next().unwrap().trim_matches([' ', '[', '`']).to_owned();
+    let rows = Vec::from_iter(
+        page.lines().filter_map(|line| Some(Vec::from_iter(line.strip_prefix("| ")?.split('|')))),
+    );
+    let cells = rows[1..]
+        .iter()
+        .flat_map(|row| row.iter().zip(&rows[0]).skip(1).map(|(cell, column)| (row[0], column, cell.trim())));
+    let cells = cells.filter(|(.., cell)| !cell.is_empty());
+    cells.map(|(row, column, cell)| (format!("{}, {}", title(row), title(column)), cell.to_owned())).collect()
+}
+
+/// Returns the name of a job type with these keys, and a function that adds its handler. The name is that of its cell.
+macro_rules! job {
+    ($name:tt, $($keys:tt)*) => {{
+        #[derive(Default, Serialize, Deserialize, Job)]
+        #[job(name = $name, $($keys)*)]
+        struct Probe {
+            id: u8,
+        }
+        let add: fn(WorkerBuilder<Set>) -> WorkerBuilder<Set> = |builder| match $name.starts_with("batch") {
+            true => builder.batch_handler(FnBatchHandler::<Probe, _>::new(2, async |_: JobBatch<Probe>| Ok(()))),
+            false => builder.handler(FnHandler::<Probe, _>::new(async |_, _| Ok(()))),
+        };
+        ($name, add)
+    }};
+}
+
+#[tokio::test]
+async fn a_worker_is_built_exactly_for_the_pairs_that_the_table_allows() {
+    #[rustfmt::skip]
+    let jobs = [
+        job!("rate, key", queue = Set::Ordered, rate = "1/s", key = id),
+        job!("concurrency, rate", queue = Set::Plain, concurrency = 1, rate = "1/s"),
+        job!("tracked, key", queue = Set::Ordered, tracked, key = id),
+        job!("tracked, rate", queue = Set::Plain, tracked, rate = "1/s"),
+        job!("tracked, concurrency", queue = Set::Plain, tracked, concurrency = 1),
+        job!("answer, key", queue = Set::Ordered, answer = u8, key = id),
+        job!("answer, rate", queue = Set::Plain, answer = u8, rate = "1/s"),
+        job!("answer, concurrency", queue = Set::Plain, answer = u8, concurrency = 1),
+        job!("answer, tracked", queue = Set::Plain, answer = u8, tracked),
+        job!("on, key", queue = Set::Ordered, on(exchange = "events", key = "a", declare = "topic"), key = id),
+        job!("on, rate", queue = Set::Plain, on(exchange = "events", key = "a", declare = "topic"), rate = "1/s"),
+        job!("on, concurrency", queue = Set::Plain, on(exchange = "events", key = "a", declare = "topic"), concurrency = 1),
+        job!("on, tracked", queue = Set::Plain, on(exchange = "events", key = "a", declare = "topic"), tracked),
+        job!("schedule, key", queue = Set::Ordered, every = "1h", key = id),
+        job!("schedule, rate", queue = Set::Plain, every = "1h", rate = "1/s"),
+        job!("schedule, concurrency", queue = Set::Plain, every = "1h", concurrency = 1),
+        job!("schedule, tracked", queue = Set::Plain, every = "1h", tracked),
+        job!("schedule, answer", queue = Set::Plain, every = "1h", answer = u8),
+        job!("schedule, on", queue = Set::Plain, every = "1h", on(exchange = "events", key = "a", declare = "topic")),
+        job!("several queues, key", queue = [Set::Ordered, Set::AlsoOrdered], key = id),
+        job!("several queues, concurrency", queue = [Set::Plain, Set::AlsoPlain], concurrency = 1),
+        job!("several queues, tracked", queue = [Set::Plain, Set::AlsoPlain], tracked),
+        job!("several queues, answer", queue = [Set::Plain, Set::AlsoPlain], answer = u8),
+        job!("several queues, on", queue = [Set::Plain, Set::AlsoPlain], on(exchange = "events", key = "a", declare = "topic")),
+        job!("several queues, schedule", queue = [Set::Plain, Set::AlsoPlain], every = "1h"),
+        job!("batch handler, key", queue = Set::Ordered, key = id),
+        job!("batch handler, rate", queue = Set::Plain, rate = "1/s"),
+        job!("batch handler, concurrency", queue = Set::Plain, concurrency = 1),
+        job!("batch handler, tracked", queue = Set::Plain, tracked),
+        job!("batch handler, answer", queue = Set::Plain, answer = u8),
+        job!("batch handler, on", queue = Set::Plain, on(exchange = "events", key = "a", declare = "topic")),
+        job!("batch handler, schedule", queue = Set::Plain, every = "1h"),
+        job!("batch handler, several queues", queue = [Set::Plain, Set::AlsoPlain]),
+    ];
+    let pool =
+        sqlx::sqlite::SqlitePoolOptions::new().max_connections(1).connect("sqlite::memory:").await.unwrap();
+    let mut found = BTreeMap::new();
+    for (name, add) in jobs {
+        let store =
+            Store::<Set, _>::without_relay(pool.clone(), Arc::new(MemoryBackend::new())).await.unwrap();
+        let is_built =
+            add(store.worker()).build().await.inspect_err(|error| println!("{name}: {error}")).is_ok();
+        found.insert(name.to_owned(), if is_built { "yes" } else { "`build()` fails" }.to_owned());
+    }
+    assert_eq!(found, table().into_iter().filter(|(_, cell)| cell != "compile error").collect());
+}
