@@ -60,6 +60,9 @@ mod upgrading {}
 #[doc = include_str!("../../docs/recipes/fair-imports.md")]
 mod fair_imports {}
 
+#[doc = include_str!("../../docs/recipes/fan-out.md")]
+mod fan_out {}
+
 #[doc = include_str!("../../docs/recipes/from-celery.md")]
 mod from_celery {}
 
