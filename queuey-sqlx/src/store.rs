@@ -5,7 +5,10 @@ use std::{fmt, sync::Arc, time::Duration};
 use parking_lot::Mutex;
 use queuey_core::{Backend, Producer, QueueSet, Worker, WorkerBuilder, store::LayerRequirement};
 use sqlx::Pool;
-use tokio::{task::JoinSet, time::sleep};
+use tokio::{
+    task::JoinSet,
+    time::{sleep, timeout},
+};
 use tracing::warn;
 
 use crate::{Database, Error, Once, Outbox, Relay, RelayHandle, Result, Tracker, migrate};
@@ -15,6 +18,9 @@ const MAX_SCOPE_CHARACTERS: usize = 255;
 
 /// Pause between two tries to declare the queues in the background.
 const DECLARE_PAUSE: Duration = Duration::from_secs(1);
+
+/// Longest wait of a stop for the last writes of aborted jobs.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The outbox, the relay, [`Once`], the tracker and a producer of a queue set, on one pool. Cheap to clone.
 ///
@@ -92,7 +98,15 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     }
 
     /// Stops the relay, if one runs, and waits until its current batch is finished.
+    ///
+    /// Call it after the worker has ended. It waits up to a second until the database knows of the jobs that the
+    /// shutdown has aborted. Otherwise the next worker would wait for their leases.
     pub async fn stop(&self) {
+        let _ = timeout(FLUSH_TIMEOUT, async {
+            self.tracker.flush().await;
+            self.once.flush().await;
+        })
+        .await;
         self.declaring.lock().abort_all();
         let relay = self.relay.lock().take();
         if let Some(relay) = relay {

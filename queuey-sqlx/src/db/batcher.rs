@@ -15,7 +15,10 @@ use queuey_core::BoxFuture;
 use sqlx::Pool;
 use tokio::{
     runtime::Handle,
-    sync::{Notify, Semaphore, oneshot},
+    sync::{
+        Notify, Semaphore,
+        oneshot::{self, error::TryRecvError},
+    },
     time::{Instant, sleep, timeout_at},
 };
 use uuid::Uuid;
@@ -85,6 +88,8 @@ pub(crate) struct Batcher<R: Request> {
     side: Semaphore,
     /// End and error of the last batch, if that has timed out.
     outage: Mutex<Option<(Instant, String)>>,
+    /// The replies to the requests of [`send`](Self::send) that may be unwritten.
+    sent: Mutex<VecDeque<oneshot::Receiver<Reply<R>>>>,
 }
 
 #[derive_where::derive_where(Default)]
@@ -112,12 +117,27 @@ impl<R: Request> Batcher<R> {
             lanes: Vec::from_iter((0..=usize::from(is_large(pool))).map(|_| Lane::default())),
             side: Semaphore::new(1),
             outage: Mutex::default(),
+            sent: Mutex::default(),
         })
     }
 
     /// Queues a request whose result doesn't matter.
     pub(crate) fn send(self: &Arc<Self>, request: R) {
-        self.add(request.lane(), |work| work.requests.push_back((request, None)));
+        let (sender, reply) = oneshot::channel();
+        self.add(request.lane(), |work| work.requests.push_back((request, Some(sender))));
+        let mut sent = self.sent.lock();
+        while sent.front_mut().is_some_and(|reply| !matches!(reply.try_recv(), Err(TryRecvError::Empty))) {
+            sent.pop_front();
+        }
+        sent.push_back(reply);
+    }
+
+    /// Waits until the requests of [`send`](Self::send) are written or have failed.
+    pub(crate) async fn flush(&self) {
+        let sent = std::mem::take(&mut *self.sent.lock());
+        for reply in sent {
+            let _ = reply.await;
+        }
     }
 
     /// Queues a request. The future resolves after its commit. Dropping the future may withdraw the request.

@@ -224,6 +224,11 @@ impl<DB: Database> Once<DB> {
         let (job_id, lifetime) = (ctx.job_id, self.retention);
         OwnedKey { purpose, subject, owner, job_id, lifetime, mode: None, due: None }
     }
+
+    /// Waits until the claims of aborted runs are released.
+    pub(crate) async fn flush(&self) {
+        self.releaser.flush().await;
+    }
 }
 
 impl<DB: Database> fmt::Debug for Once<DB> {

@@ -43,6 +43,10 @@ impl<DB: Database> Releaser<DB> {
         Self::for_claims(pool, Duration::MAX)
     }
 
+    pub(super) async fn flush(&self) {
+        self.batches.flush().await;
+    }
+
     /// Creates a releaser whose batches also carry claims that last at least `lease`.
     pub(super) fn for_claims(pool: Pool<DB>, lease: Duration) -> Self {
         let (batches, turn) = (batcher(&pool, lease), Arc::new(Semaphore::new(1)));

@@ -222,6 +222,11 @@ impl<DB: Database> Tracker<DB> {
     fn scope_name(&self) -> &str {
         self.statuses.scope.as_deref().unwrap_or_default()
     }
+
+    /// Waits until the leases of aborted runs have ended.
+    pub(crate) async fn flush(&self) {
+        self.writer.batches.flush().await;
+    }
 }
 
 impl<DB: Database> Track for Tracker<DB> {

@@ -23,6 +23,7 @@ on_each_database!(shared:
     a_held_unique_job_keeps_its_key_and_can_be_replaced,
     a_redelivery_takes_the_place_of_its_crashed_run,
     the_place_of_a_crashed_run_is_free_when_its_lease_ends,
+    a_job_that_a_shutdown_aborts_starts_again_before_its_lease_would_end,
 );
 
 async fn the_members_of_a_cancelled_group_leave_a_paused_key<DB: Db>(store: Store<DB>) {
@@ -206,4 +207,20 @@ async fn the_place_of_a_crashed_run_is_free_when_its_lease_ends<DB: Db>(store: S
     pool.close().await;
     let (mut worker, _relay) = (app.worker().await, app.relay());
     assert_eq!(run_all(&mut worker, 1).await, [1]);
+}
+
+async fn a_job_that_a_shutdown_aborts_starts_again_before_its_lease_would_end<DB: Db>(store: Store<DB>) {
+    let app = App::new(store).await;
+    app.commit([sync("a", 0)]).await;
+    app.publish().await;
+    let pool = crate::test_database::connect::<DB>(&app.url);
+    let builder = queuey_sqlx::Store::<Tenants, DB>::builder(pool.clone(), app.backend.clone());
+    let ending = builder.tracker(|it| it.lease(HOUR)).without_relay().start().await.unwrap();
+    let mut worker = App::<DB>::worker_of(ending.worker().shutdown_timeout(MOMENT)).await;
+    let _aborted = worker.next().await;
+    worker.running.stop().await;
+    ending.stop().await;
+    // A closed pool writes nothing, like a process that has exited.
+    pool.close().await;
+    assert_eq!(run_all(&mut app.worker().await, 1).await, [0]);
 }
