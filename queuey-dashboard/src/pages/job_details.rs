@@ -51,9 +51,14 @@ pub(super) fn render(view: &JobView, access: Access) -> Markup {
 }
 
 /// Renders the reason why the searched text is no id.
-pub(super) fn render_mistake(text: &str, message: &str) -> Markup {
+pub(super) fn render_mistake(text: &str, message: &str, has_database: bool) -> Markup {
     let hint = "To find failed jobs by their payload or error, filter the dead letters of their queue.";
-    frame(text, &html! { (notice("bad", message)) p .muted { (hint) } })
+    let content = html! {
+        (notice("bad", message))
+        @if has_database { p { "Tracked jobs with this tag: " (tag_links(&[text.to_owned()])) } }
+        p .muted { (hint) }
+    };
+    frame(text, &content)
 }
 
 /// Renders the button that cancels a job on the control log `log`.

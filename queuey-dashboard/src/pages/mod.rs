@@ -50,7 +50,7 @@ async fn jobs(app: App, Extension(access): Extension<Access>, uri: Uri) -> Respo
         "" => all_jobs(&app, &params.replacing("newer_than", ""), access).await,
         text => match app.job(params.clone()).await {
             Err(failure) if failure.status.is_client_error() => {
-                Ok(job_details::render_mistake(text, &failure.message))
+                Ok(job_details::render_mistake(text, &failure.message, app.outbox().is_ok()))
             }
             view => view.map(|view| job_details::render(&view, access)),
         },

@@ -59,6 +59,7 @@ async fn the_routes_list_jobs_without_their_hidden_parts() {
     for mistake in ["state=failed", "group=7", "limit=0", "tags=a", "after=7"] {
         get(format!("{url}api/jobs?{mistake}"), 400).await;
     }
+    assert_has(&get(format!("{url}jobs?id=customer-17"), 200).await, &["jobs?tag=customer-17"]);
     let page = get(format!("{url}jobs"), 200).await;
     assert_has(&page, &["Tracked jobs", "<code>tracked</code>", "Dead letter"]);
     assert!(!page.contains("<img src=x") && !page.contains("data-route"));
