@@ -97,6 +97,13 @@ pub trait StoreLayer {
     /// Receives the cancellations of ids and of tags, in place of [`Layer::on_cancellations`].
     fn on_cancelled(&self, application: &Arc<Application>, cancellations: &[Cancellation]);
 
+    /// Returns a future that tells whether the layer would [cancel](crate::store::cancelled) a job that is about to use
+    /// a rate. The job's queue waits for it, so it must end within a second. Returns `None` by default, for no doubt.
+    fn screen(&self, job: &Envelope) -> Option<BoxFuture<'static, bool>> {
+        let _ = job;
+        None
+    }
+
     /// Is called when a worker is built that runs jobs with a [`Concurrency`](crate::Concurrency). While jobs are held,
     /// no delivery may arrive that could report a problem. Does nothing by default.
     fn watch_held_jobs(&self, application: &Application, health: ProblemReporter) {

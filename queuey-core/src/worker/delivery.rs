@@ -37,6 +37,15 @@ pub(crate) struct Execution {
     pub(crate) shard_lease: Option<Arc<Lease>>,
     /// `None` unless the job has a permit of a shared rate.
     pub(crate) call_guard: Option<Arc<CallGuard>>,
+    /// `None` unless the job's queue has waited for a store's reply.
+    pub(crate) screening: Option<Box<Screening>>,
+}
+
+/// The question to a store whether a job is cancelled.
+pub(crate) struct Screening {
+    pub(crate) is_cancelled: oneshot::Receiver<bool>,
+    /// Held from the reply on.
+    pub(crate) lease: Arc<Lease>,
 }
 
 impl Execution {

@@ -3,6 +3,7 @@
 
 mod moved;
 pub(crate) mod decide;
+mod screen;
 mod unhandled;
 pub(crate) mod skip;
 pub(crate) mod run_lock;

@@ -34,6 +34,7 @@ use crate::{
             batches::{BatchCalls, CallShare},
             decide::{Facts, Skip, StartDecision, decide},
             rates::{Permit, Rates},
+            screen::screen,
             timer::Timer,
         },
         state::waits::Wait,
@@ -136,8 +137,16 @@ impl Starter {
         if let Some(handler) = handler {
             arrival.set_batching(registry.get(handler), consumed, &*delivery, now);
         }
-        let job =
-            Execution { delivery, queue, handler, admission, question: None, shard_lease, call_guard: None };
+        let job = Execution {
+            delivery,
+            queue,
+            handler,
+            admission,
+            question: None,
+            shard_lease,
+            call_guard: None,
+            screening: None,
+        };
         self.scheduler.push(arrival, (job, permit));
     }
 
@@ -216,7 +225,13 @@ impl Starter {
             self.hold_at_gate(entry, slot);
             return None;
         }
-        match self.decide(&mut entry.item, now) {
+        let decision = match self.decide(&mut entry.item, now) {
+            StartDecision::Run if slot.batch_role.is_none() => {
+                screen(&mut entry.item.0, &self.shared.settings)
+            }
+            decision => decision,
+        };
+        match decision {
             StartDecision::Wait(block) => self.block(entry, slot, block),
             StartDecision::Skip(skip) => return self.start(entry.item, Some(skip), slot, now),
             StartDecision::Run => match self.rates.permit(&entry.item.0, now) {
@@ -267,7 +282,8 @@ impl Starter {
     fn block(&mut self, entry: Entry<Pending>, slot: Slot, block: Block) {
         let job = &entry.item.0;
         let known = self.shared.cancellations.as_deref();
-        let mut leases = known.map(|known| &known.lease).into_iter().chain(&job.shard_lease);
+        let screened = job.screening.as_ref().map(|screening| &screening.lease);
+        let mut leases = known.map(|known| &known.lease).into_iter().chain(&job.shard_lease).chain(screened);
         self.awaited.extend(leases.find(|lease| block == Block::Lease(lease.reason)).cloned());
         self.scheduler.backlog.blocks.set(entry.arrival.queue, block);
         match slot.mode {
