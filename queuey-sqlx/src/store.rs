@@ -193,6 +193,7 @@ impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
             declaring.spawn(declare::<Q>(backend));
         }
         let (producer, declaring) = (producer.with_tracker(tracker.clone()), Arc::new(Mutex::new(declaring)));
+        outbox.cancellations = Some(tracker.own_cancellations.clone());
         outbox.stream = relay.as_ref().and_then(|relay| relay.stream_of::<Q>(outbox.scope_name()));
         let relay = Arc::new(Mutex::new(relay.as_ref().map(Relay::spawn)));
         Ok(Store { pool, outbox, producer, once, tracker, relay, declaring })

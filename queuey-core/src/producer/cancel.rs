@@ -19,8 +19,8 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     /// also returns `Ok` for an unknown id, a finished job and a dead letter. A cancellation is remembered
     /// for 400 days.
     ///
-    /// A producer [with a tracker](Self::with_tracker) frees the job's unique key before it returns. Otherwise the
-    /// workers do that, usually in the same time.
+    /// A producer [with a tracker](Self::with_tracker) frees the job's unique key before it returns, unless the key is
+    /// locked or the database is down. Otherwise the workers do that. The outbox of the same store takes the key regardless.
     ///
     /// A running batch handler sees the cancellation only in that job's context. On an ordered queue, the
     /// key's next job runs without waiting for the cancelled job's retry delay. `assert_settled!` sees a

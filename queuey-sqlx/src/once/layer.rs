@@ -3,19 +3,19 @@
 use std::{sync::Arc, time::Duration};
 
 use queuey_core::{
-    DeadLetter, Envelope, JobContext, JobError, JobResult, Layer, Next,
+    BoxFuture, DeadLetter, Envelope, JobContext, JobError, JobResult, Layer, Next,
     store::{
         Application, Cancellation, CancelledWith, StoreLayer, aliases, cancelled, free_slot, is_outermost,
         requeue_after, tracking,
     },
 };
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tracing::warn;
 use uuid::Uuid;
 
 use super::{
     DEFAULT_LEASE, LAYER_NAME, ORDERED_LEASE, Once,
-    batch::{Contender, Marks},
+    batch::{Contender, Marks, Request},
     claim::Claim,
     decide::{Admission, Facts, decide},
     keys::UniqueChange,
@@ -26,11 +26,17 @@ use super::{
 use crate::{
     Database,
     counters::count_once,
-    status::ending::{Ending, of_ids},
+    status::{
+        ending::{Ending, of_ids},
+        tags::is_id_reused,
+    },
 };
 
 /// Longest pause before a requeue, or before another try of a statement.
 const MAX_PAUSE: Duration = Duration::from_secs(1);
+
+/// Time after a replaced job for which the jobs with a rate are screened. Other programs are spared that read.
+const SCREENING_TIME: Duration = Duration::from_secs(60);
 
 impl<DB: Database> Layer for Once<DB> {
     async fn call(&self, ctx: JobContext, next: Next) -> JobResult {
@@ -78,7 +84,10 @@ impl<DB: Database> Layer for Once<DB> {
                 let discard = JobError::discard_msg("duplicate of a finished job");
                 self.finish(&ctx, &mut claim, None, if continues { Ok(()) } else { Err(discard) }).await
             }
-            Ok(Some((Admission::Replaced, _))) => Err(cancelled(CancelledWith::Nothing)),
+            Ok(Some((Admission::Replaced, _))) => {
+                *self.replaced_at.lock() = Some(Instant::now());
+                Err(cancelled(CancelledWith::Nothing))
+            }
             Ok(Some((Admission::Busy, _))) => {
                 count_once(ctx.job_type, "busy");
                 Err(requeue_after(self.pause()))
@@ -99,7 +108,9 @@ impl<DB: Database> Layer for Once<DB> {
     }
 
     async fn before_cancel(&self, job: &Envelope) {
-        self.release_unique(job).await;
+        if job.metadata.contains_key(UNIQUE_METADATA) && !is_id_reused(&self.pool, job).await {
+            self.release_unique(job).await;
+        }
     }
 
     fn on_cancellations(&self, job_ids: &[Uuid]) {
@@ -122,6 +133,21 @@ impl<DB: Database> StoreLayer for Once<DB> {
 
     fn on_cancelled(&self, application: &Arc<Application>, cancellations: &[Cancellation]) {
         self.releaser.release_cancelled(&self.scope, Some(application), cancellations);
+    }
+
+    fn screen(&self, job: &Envelope) -> Option<BoxFuture<'static, bool>> {
+        let key = job.metadata.get(UNTIL_STARTED_METADATA).and(job.metadata.get(UNIQUE_METADATA))?;
+        self.replaced_at.lock().filter(|at| at.elapsed() < SCREENING_TIME)?;
+        let request = Request { reads: vec![replaced_name(key, job.job_id)], ..Request::default() };
+        let (reply, replaced_at) = (self.releaser.batches.request(request), self.replaced_at.clone());
+        Some(Box::pin(async move {
+            let Ok(Ok(reply)) = timeout(MAX_PAUSE, reply).await else {
+                // The queue may have jobs that need no database.
+                *replaced_at.lock() = None;
+                return false;
+            };
+            reply.holders.first().inspect(|_| *replaced_at.lock() = Some(Instant::now())).is_some()
+        }))
     }
 }
 

@@ -14,12 +14,14 @@ use queuey_core::{
     store::{QueueNames, aliases, application, read_payload},
 };
 use sqlx::{Pool, Transaction};
+use tokio::time::Instant;
 
 pub(crate) mod owner;
 pub(crate) mod names;
 pub(crate) mod keys;
 pub(crate) mod owned;
 pub(crate) mod unique;
+pub(crate) mod cancelled;
 mod decide;
 mod batch;
 mod claim;
@@ -40,6 +42,9 @@ use crate::{
 
 /// Name by which unique jobs require the layer.
 pub(crate) const LAYER_NAME: &str = "queuey_sqlx::Once";
+
+/// Metadata entry that distinguishes the follow-ups of two groups with the same chosen id.
+pub(crate) const GENERATION_METADATA: &str = "queuey.generation";
 
 const DEFAULT_LEASE: Duration = Duration::from_secs(30);
 
@@ -78,6 +83,8 @@ pub struct Once<DB: Database> {
     excepted: Arc<Vec<(Option<&'static str>, Owner<'static>)>>,
     /// The queues that the marks of each queue record.
     queues: Arc<Mutex<BTreeMap<&'static str, Arc<str>>>>,
+    /// Time at which the layer has last met a replaced job.
+    replaced_at: Arc<Mutex<Option<Instant>>>,
     version: Version,
     releaser: Releaser<DB>,
 }
@@ -113,6 +120,7 @@ impl<DB: Database> Once<DB> {
             keys: Arc::default(),
             excepted: Arc::default(),
             queues: Arc::default(),
+            replaced_at: Arc::default(),
             version: Version::new(Table::Once),
         }
     }
@@ -198,8 +206,9 @@ impl<DB: Database> Once<DB> {
         let set = own.map(|(owner, _)| owner.set).or(application(ctx).map(|it| it.queues));
         let owner = Owner { queue: ctx.queue, set: set.unwrap_or(QueueNames::UNKNOWN) };
         let Some((_, read)) = own.or(known.last()) else {
-            let key =
-                ctx.metadata.get(BODY_HASH_KEY).into_iter().fold(by_id(), |id, hash| format!("{id}/{hash}"));
+            let parts =
+                [BODY_HASH_KEY, GENERATION_METADATA].into_iter().filter_map(|it| ctx.metadata.get(it));
+            let key = parts.fold(by_id(), |id, part| format!("{id}/{part}"));
             return Ok(Identity { key, owner, is_by_id: true });
         };
         let key = read(ctx.raw_payload().ok_or(Error::MissingLayer { job })?)

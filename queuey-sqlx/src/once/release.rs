@@ -15,7 +15,10 @@ use tokio::{
 use tracing::{Instrument, warn};
 use uuid::Uuid;
 
-use super::batch::{Reply, Request, batcher};
+use super::{
+    batch::{Reply, Request, batcher},
+    cancelled::may_be_of_tag,
+};
 use crate::{
     Database, Result,
     db::{Step, TIMEOUT, Table, batcher::Batcher, migration::is_migrated, transact, within},
@@ -28,6 +31,9 @@ const MAX_TURN: Duration = Duration::from_secs(120);
 
 /// Time for which one try waits for a locked key, and the pause after a failed try.
 const PATIENCE: Duration = Duration::from_secs(1);
+
+/// Pauses before the further searches for a cancelled tag, whose jobs may have been uncommitted at first.
+const LATER_SEARCHES: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(60)];
 
 /// Releases keys. Its clones share the turn to wait for a lock.
 #[derive_where::derive_where(Clone)]
@@ -83,6 +89,26 @@ impl<DB: Database> Releaser<DB> {
 
     /// Releases the keys of cancelled jobs in a task. A delayed job would keep its key until it is due.
     pub(crate) fn release_cancelled(
+        &self,
+        scope: &Arc<str>,
+        application: Option<&Arc<Application>>,
+        cancellations: &[Cancellation],
+    ) {
+        self.search(scope, application, cancellations);
+        let tags = Vec::from_iter(cancellations.iter().copied().filter(may_be_of_tag));
+        if let Some(application) = application.filter(|_| !tags.is_empty()) {
+            let (releaser, scope, application) = (self.clone(), scope.clone(), Arc::downgrade(application));
+            tokio::spawn(async move {
+                for pause in LATER_SEARCHES {
+                    sleep(pause).await;
+                    let Some(application) = application.upgrade() else { return };
+                    releaser.search(&scope, Some(&application), &tags);
+                }
+            });
+        }
+    }
+
+    fn search(
         &self,
         scope: &Arc<str>,
         application: Option<&Arc<Application>>,

@@ -28,6 +28,7 @@ mod unique;
 
 use crate::{
     Database, Result,
+    once::cancelled::OwnCancellations,
     status::{identity::SCOPE_METADATA, jobs},
 };
 
@@ -55,6 +56,8 @@ pub struct Outbox<Q> {
     pub(crate) workers: LayerRequirement,
     /// `None` unless a relay of this process may poll for the rows.
     pub(crate) stream: Option<Arc<stream::Stream>>,
+    /// `None` outside a store.
+    pub(crate) cancellations: Option<OwnCancellations>,
     set: PhantomData<fn() -> Q>,
 }
 
@@ -68,6 +71,7 @@ impl<Q: QueueSet> Outbox<Q> {
             max_job_size: OutboxRow::MAX_JOB_SIZE,
             workers: LayerRequirement::ALL_WORKERS,
             stream: None,
+            cancellations: None,
             set: PhantomData,
         }
     }

@@ -98,6 +98,14 @@ impl<Q: QueueSet> Outbox<Q> {
                 }
                 acquired => acquired,
             }?;
+            if let Some((known, holder)) = self.cancellations.as_ref().zip(holder)
+                && unique.period.is_none()
+                && !unique.replaces
+                && known.cover::<DB>(tx, J::QUEUE.name(), (&name, holder)).await?
+            {
+                keys::release_for_job::<DB>(tx, &name, holder).await?;
+                continue;
+            }
             let Some(replaced) = holder.filter(|holder| unique.replaces && *holder != id) else {
                 break (name, holder, request.lifetime);
             };

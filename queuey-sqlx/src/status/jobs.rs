@@ -83,8 +83,9 @@ pub(crate) fn for_each_tracked(jobs: &[&Envelope], mut visit: impl FnMut(&Envelo
     }
 }
 
-/// Gives each job a row and its tags. A job keeps an existing row, and uses its spare row if that of its id has another
-/// owner. A member of a `group` fails instead, because the group would never count it.
+/// Gives each job a row and its tags. A job keeps an existing row unless that is [withdrawn](JobRow::is_withdrawn), and
+/// uses its spare row if that of its id has another owner. A member of a `group` fails instead, because the group would
+/// never count it.
 pub(super) async fn add<DB: Database>(
     connection: &mut DB::Connection,
     Probe { now, has_tags }: Probe,
@@ -105,17 +106,28 @@ pub(super) async fn add<DB: Database>(
                 stored.extend(read_row::<DB>(row).map(|(row, _)| [(row.id, row)])?);
             }
         }
-        let mut spares = Vec::new();
+        let (mut further, mut withdrawn) = (Vec::new(), BTreeMap::new());
         for ((id, status), row) in new.into_iter().zip(&rows) {
             match stored.get(&id) {
                 Some(other) if id == status.0.job_id && !status.0.owns(other) => {
-                    spares.push((status.0.spare_id(), status));
+                    further.push((status.0.spare_id(), status));
                 }
-                Some(earlier) if earlier.updated_at != now => {}
+                Some(earlier) if earlier.is_withdrawn() => _ = withdrawn.insert(id, status),
+                Some(earlier) if earlier.updated_at != now => {
+                    if earlier.is_untouched() {
+                        // The cancellation of a tag spares a job if it spares its newest copy.
+                        tags.add_job(id, status.0, earlier.updated_at, now);
+                    }
+                }
                 _ => tags.add_status(row, status.0),
             }
         }
-        new = spares;
+        let locked = lock::<DB>(connection, has_tags, &Vec::from_iter(withdrawn.keys().copied())).await?;
+        for (row, _) in locked.iter().filter(|(row, _)| row.is_withdrawn()) {
+            DB::script(connection, &deletion::<DB>(has_tags, &[row.id])).await?;
+            further.extend(withdrawn.remove_entry(&row.id));
+        }
+        new = further;
     }
     if has_tags { tags.insert::<DB>(connection).await } else { Ok(()) }
 }
@@ -175,6 +187,18 @@ pub(super) async fn lock<DB: Database>(
 ) -> Result<Vec<(JobRow, i64)>> {
     let rows = sql::select::<DB>(connection, ("queuey_jobs", &read_columns(has_tags)), ids, true).await?;
     rows.iter().map(read_row::<DB>).collect()
+}
+
+/// Deletes those of the rows that exist. On MySQL, deleting a missing row would lock its neighbours.
+pub(crate) async fn forget<DB: Database>(
+    connection: &mut DB::Connection,
+    has_tags: bool,
+    ids: &[Uuid],
+) -> Result<()> {
+    for row in sql::select::<DB>(connection, ("queuey_jobs", "id"), ids, false).await? {
+        DB::script(connection, &deletion::<DB>(has_tags, &[job_id::<DB>(&row, 0)?])).await?;
+    }
+    Ok(())
 }
 
 /// Returns the script that deletes locked rows with their cursors and tags.

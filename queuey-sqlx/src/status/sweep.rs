@@ -106,10 +106,12 @@ async fn delete_in<DB: Database>(
         if group.expires_at > now {
             return Ok(());
         }
-        // A member that may still arrive outlasts its cancelled group.
+        // A member that may still arrive, and must not run, outlasts its group.
         let is_cancelled = group.status.state == GroupState::Cancelled;
-        let kept =
-            Vec::from_iter(jobs.extract_if(.., |it| is_cancelled && it.0.is_unsettled()).map(|it| it.0.id));
+        let kept = Vec::from_iter(
+            jobs.extract_if(.., |(job, _)| job.is_waived() || is_cancelled && job.is_unsettled())
+                .map(|it| it.0.id),
+        );
         let detach = format!(
             "update queuey_jobs set group_id = '', cancelling = 1, \
              expires_at = case when due_at > {now} then due_at else {now} end + {OPEN_RETENTION_MS} where id"

@@ -5,7 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use queuey_core::store::{Cancellation, key_of_tag};
+use queuey_core::{
+    Envelope,
+    store::{Cancellation, key_of_tag},
+};
 use sqlx::Pool;
 use uuid::Uuid;
 
@@ -130,6 +133,23 @@ impl Tagged {
         }
         rows.iter().map(|row| job_id::<DB>(row, 0)).collect::<Result<_>>().map(Some)
     }
+}
+
+/// Returns `true` if a newer job has the chosen id and a tag of this one, and so has its status and its unique key. Returns
+/// `false` if the database can't tell.
+pub(crate) async fn is_id_reused<DB: Database>(pool: &Pool<DB>, job: &Envelope) -> bool {
+    let is_generated = (job.job_id.as_u64_pair().0 >> 16).abs_diff(job.enqueued_at_ms) <= 1;
+    if is_generated || job.tags().next().is_none() {
+        return false;
+    }
+    let sql = "select tag from queuey_tags where tagged = ? and tagged_at > ?";
+    let newer =
+        Box::pin(sql::read(pool, sql, &[Text(&job.job_id.to_string()), signed(job.enqueued_at_ms)])).await;
+    newer
+        .iter()
+        .flatten()
+        .filter_map(|row| job_id::<DB>(row, 0).ok())
+        .any(|key| job.tags().any(|tag| key_of_tag(tag) == key))
 }
 
 /// Deletes the due rows that have no status or group, and postpones the others. Returns `true` if more may be due.

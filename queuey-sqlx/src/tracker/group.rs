@@ -18,7 +18,7 @@ use crate::{
         migration::{is_unique_violation, probe},
         storable, transact,
     },
-    once::keys::Key,
+    once::{GENERATION_METADATA, keys::Key},
     status::{
         group_row::{FollowUp, GroupRow},
         groups::{self, DELAY_METADATA},
@@ -144,8 +144,8 @@ impl<'a, Q: QueueSet> Group<'a, Q> {
 
     /// Sets the group's id, so that a repeated request can't start the same work twice. Default: a new UUIDv7.
     ///
-    /// The enqueue fails with [`Error::GroupExists`] until the earlier group is deleted, in any scope. The follow-ups of both groups
-    /// have the same ids, so give [`Once`](crate::Once) no longer a retention than the tracker.
+    /// The enqueue fails with [`Error::GroupExists`] until the earlier group is deleted, in any scope, and even if
+    /// that group is cancelled.
     pub fn id(self, id: Uuid) -> Self {
         Group { id: Some(id), ..self }
     }
@@ -209,6 +209,9 @@ impl<'a, Q: QueueSet> Group<'a, Q> {
             let Some(prepared) = self.follow_ups[kind as usize].take() else { continue };
             let (job, delay) = prepared?;
             let mut job = [join(outbox, job, id, Some(kind.job_id(id)))?];
+            job[0]
+                .metadata
+                .extend(self.id.map(|_| (GENERATION_METADATA.to_owned(), Uuid::now_v7().to_string())));
             drop(outbox.trace(&mut job));
             follow_ups[kind as usize] =
                 OutboxRow::from_envelope(&job[0], delay, outbox.max_job_size)?.envelope;
@@ -226,6 +229,10 @@ impl<'a, Q: QueueSet> Group<'a, Q> {
             count => group.add(count?),
         }
         let (status, probe) = (&mut group.status, probe::<DB>(connection).await?);
+        if self.id.is_some() {
+            // The follow-ups of a deleted group may have outlasted it.
+            jobs::forget::<DB>(connection, probe.has_tags, &FollowUp::ALL.map(|it| it.job_id(id))).await?;
+        }
         (status.id, status.name) = (id, storable(&self.name.unwrap_or_default(), MAX_NAME_CHARACTERS));
         [status.created_at_ms, status.deadline_ms] =
             [probe.now, probe.now + millis(self.deadline)].map(i64::unsigned_abs);

@@ -34,7 +34,7 @@ use crate::{
         group_row::FollowUp,
         identity::{Identity, Limited},
         job_row::{Admission, Cause, Change, RunKey},
-        tags::Tagged,
+        tags::{Tagged, is_id_reused},
     },
 };
 
@@ -252,6 +252,12 @@ impl<DB: Database> Tracker<DB> {
 
     async fn record_outcome(&self, settling: &Settling<'_>) -> Result<(), String> {
         let run = settling.tracking.and_then(Tracking::run::<Run>);
+        if run.is_none()
+            && settling.outcome == JobOutcome::Cancelled
+            && is_id_reused(&self.statuses.pool, settling.job).await
+        {
+            return Ok(());
+        }
         let ended_as = match &run {
             Some(run) => run.is_repeat.then_some(JobState::Succeeded),
             None => settling.tracking.and_then(Tracking::run::<Duplicate>).map(|duplicate| duplicate.0),

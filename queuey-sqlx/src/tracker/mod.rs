@@ -27,7 +27,7 @@ pub use progress::Progress;
 use crate::{
     Database, Result,
     db::MAX_ROWS,
-    once::{owner::Owner, release::Releaser},
+    once::{cancelled::OwnCancellations, owner::Owner, release::Releaser},
     status::{
         Statuses,
         changes::Request,
@@ -63,6 +63,7 @@ pub struct Tracker<DB: Database> {
     statuses: Statuses<DB>,
     writer: Arc<Writer>,
     cancelled: Pending,
+    pub(crate) own_cancellations: OwnCancellations,
     releaser: Releaser<DB>,
 }
 
@@ -74,7 +75,13 @@ impl<DB: Database> Tracker<DB> {
 
     fn with(statuses: Statuses<DB>, lease: Duration) -> Self {
         let (writer, releaser) = (Writer::new(statuses.clone(), lease), Releaser::new(statuses.pool.clone()));
-        Tracker { statuses, writer, cancelled: Pending::default(), releaser }
+        Tracker {
+            statuses,
+            writer,
+            cancelled: Pending::default(),
+            own_cancellations: OwnCancellations::default(),
+            releaser,
+        }
     }
 
     /// Keeps the statuses of this application apart, like [`Outbox::scope`](crate::Outbox::scope). Default: none. A
@@ -246,6 +253,7 @@ impl<DB: Database> Track for Tracker<DB> {
         queues: QueueNames,
         cancellations: &'a [Cancellation],
     ) -> BoxFuture<'a, Result<(), BoxError>> {
+        self.own_cancellations.add(queues, cancellations);
         Box::pin(async move {
             for cancellations in cancellations.chunks(MAX_ROWS) {
                 self.releaser.free(cancellations, self.scope_name(), queues).await?;

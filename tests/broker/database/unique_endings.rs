@@ -1,7 +1,7 @@
 //! The key of a unique job that ends without a run.
 
-use queuey::prelude::*;
-use queuey_broker_tests::{eventually, until};
+use queuey::{Rate, prelude::*};
+use queuey_broker_tests::{Running, eventually, until};
 use queuey_sqlx::{JobState, Once, Unique, UniqueJob};
 use uuid::Uuid;
 
@@ -21,6 +21,9 @@ on_each_database!(shared:
     a_repeated_id_replaces_no_newer_job,
     a_tracked_job_runs_under_the_id_of_a_job_whose_tag_was_cancelled,
     the_tag_of_a_unique_job_spares_a_status_with_the_same_id,
+    a_store_passes_over_a_holder_whose_key_its_cancellation_could_not_free,
+    a_tag_frees_the_key_of_a_job_that_commits_after_the_cancellation,
+    the_cancelled_copy_of_a_reused_id_leaves_the_status_and_the_key_of_the_new_job,
 );
 
 async fn worker<DB: Db>(site: &Site<DB>) -> Remote {
@@ -189,4 +192,77 @@ async fn the_tag_of_a_unique_job_spares_a_status_with_the_same_id<DB: Db>(store:
     site.producer.cancel_tag("poll").await.unwrap();
     site.until_state(witness, JobState::Cancelled).await;
     assert_eq!(site.state(id).await, Some(JobState::Waiting));
+}
+
+async fn a_store_passes_over_a_holder_whose_key_its_cancellation_could_not_free<DB: Db>(store: Store<DB>) {
+    let site = Site::new(store).await;
+    worker(&site).await.running.stop().await;
+    let parts =
+        queuey_sqlx::Store::<Shop, DB>::without_relay(site.pool.clone(), site.backend.clone()).await.unwrap();
+    let poll = async |tx: &mut sqlx::Transaction<'_, DB>, key| {
+        parts.outbox.enqueue_unique_with(tx, &Plain(0), Unique::key(key), later("poll")).await.unwrap()
+    };
+    let other = site.enqueue_keyed(&Plain(0), Unique::key(1), later("other")).await.id();
+    let mut tx = site.pool.begin().await.unwrap();
+    if DB::KIND == "mysql" {
+        // The transaction's snapshot precedes the holder.
+        DB::run(&mut tx, "select tag from queuey_tags").await.unwrap();
+    }
+    site.enqueue_keyed(&Plain(0), Unique::key(2), later("poll")).await;
+    site.hide_keys(true).await;
+    parts.producer.cancel_tag("poll").await.unwrap();
+    site.hide_keys(false).await;
+    let second = enqueued(poll(&mut tx, 2).await);
+    assert_eq!([poll(&mut tx, 1).await, poll(&mut tx, 2).await], [other, second].map(UniqueJob::Exists));
+
+    // The transaction has locked this key.
+    parts.producer.cancel(other).await.unwrap();
+    enqueued(poll(&mut tx, 1).await);
+}
+
+async fn a_tag_frees_the_key_of_a_job_that_commits_after_the_cancellation<DB: Db>(store: Store<DB>) {
+    let site = Site::new(store).await;
+    let _worker = worker(&site).await;
+    let parts =
+        queuey_sqlx::Store::<Shop, DB>::without_relay(site.pool.clone(), site.backend.clone()).await.unwrap();
+    let mut tx = site.pool.begin().await.unwrap();
+    parts.outbox.enqueue_unique_with(&mut tx, &Plain(0), Unique::key(1), later("poll")).await.unwrap();
+    Producer::<Shop, _>::new_undeclared(site.backend.clone()).cancel_tag("poll").await.unwrap();
+    tx.commit().await.unwrap();
+    eventually("the key is free", async || site.count("queuey_once where key_mode is not null").await == 0)
+        .await;
+}
+
+async fn the_cancelled_copy_of_a_reused_id_leaves_the_status_and_the_key_of_the_new_job<DB: Db>(
+    store: Store<DB>,
+) {
+    let (site, id) = (Site::new(store).await, Uuid::from_u128(1));
+    let worker = worker(&site).await;
+    site.enqueue_keyed(&Export(0), Unique::key(1), EnqueueOptions::now().tag("poll").job_id(id)).await;
+    site.producer.cancel_tag("poll").await.unwrap();
+    site.until_state(id, JobState::Cancelled).await;
+    enqueued(site.enqueue_keyed(&Export(1), Unique::key(1), later("poll").job_id(id)).await);
+    site.publish().await;
+    until("the first copy ends", || worker.running.stats().cancelled == 1).await;
+    let third = site.enqueue_keyed(&Export(2), Unique::key(1), later("poll")).await;
+    assert_eq!((site.state(id).await, third), (Some(JobState::Waiting), UniqueJob::Exists(id)));
+}
+
+reindex_on!(Limited Version "versions.work", |it| it.rate(Rate::per_second(3.try_into().unwrap())));
+
+#[tokio::test]
+async fn replaced_jobs_use_no_rate() {
+    let site = Site::new(Store::<sqlx::Sqlite>::shared().await).await;
+    let parts = queuey_sqlx::Store::<Limited, _>::without_relay(site.pool.clone(), site.backend.clone())
+        .await
+        .unwrap();
+    for number in 0..=30 {
+        site.enqueue_unique(&Version(0, number), Unique::key(1).replace()).await;
+    }
+    site.publish().await;
+    let worker =
+        Running::start(parts.worker().handler(FnHandler::<Version, _>::new(async |_, _| Ok(())))).await;
+    until("all versions end", || (worker.stats().cancelled, worker.stats().succeeded) == (30, 1)).await;
+    // Each start has used the rate. The worker asks in advance once it has met a replaced job.
+    assert!(worker.stats().started < 20, "{:?}", worker.stats());
 }

@@ -11,7 +11,7 @@ use crate::{
     side::{LOST, OPEN},
 };
 
-const CANCELLED: &str = "no member of a cancelled group starts";
+const CANCELLED: &str = "no waived member starts, and no member of a cancelled group";
 const THEN: &str = "`then` starts after all members, including the added ones";
 
 const MEMBER: &str = "member";
@@ -45,7 +45,7 @@ enum Course {
     CancelledEarly,
     /// A member dies, and is replayed after the group's cancellation.
     Replayed,
-    /// A member dies, and is waived.
+    /// A member dies, is waived, and is replayed.
     Waived,
 }
 
@@ -112,14 +112,13 @@ impl Feature for Imports {
                     wait(1_000).await;
                     tracker.waive(members[0].id()).await.unwrap();
                     stage.jobs.excuse(members[0]);
+                    replay(stage).await;
                 }
                 Course::Replayed => {
                     stage.wait_for_jobs(&[MEMBER]).await;
                     wait(1_000).await;
                     cancel(stage, &tracker, group, &members).await;
-                    let letters = DeadLetters::open(&stage.broker, Queue::Left.name()).await.unwrap();
-                    letters.replay(Replay::of(Filter::new().job_type(Member::NAME))).await.unwrap();
-                    wait(2_000).await;
+                    replay(stage).await;
                 }
             }
             stage.wait_for_jobs(&[MEMBER, RESUBMITTED, SUMMARY]).await;
@@ -182,6 +181,12 @@ async fn cancel(stage: &Stage, tracker: &Tracker<Sqlite>, group: Uuid, members: 
         stage.jobs.note(job, CANCELLED_AT, stage.now());
         stage.jobs.excuse(job);
     }
+}
+
+async fn replay(stage: &Stage) {
+    let letters = DeadLetters::open(&stage.broker, Queue::Left.name()).await.unwrap();
+    letters.replay(Replay::of(Filter::new().job_type(Member::NAME))).await.unwrap();
+    wait(2_000).await;
 }
 
 async fn run_member(course: Course, host: Host, job: Payload, ctx: JobContext) -> JobResult {

@@ -1,6 +1,6 @@
 //! A unique job that may end without a run, and a second enqueue with its key.
 
-use queuey_sqlx::{Outbox, Unique, UniqueJob};
+use queuey_sqlx::{Outbox, Store, Unique, UniqueJob};
 
 use super::{TWO_APPLICATIONS, prelude::*};
 use crate::side::{OPEN, OtherQueue};
@@ -33,9 +33,14 @@ enum End {
     Waits,
     CancelledById,
     CancelledByTag,
+    /// Its tag is cancelled while its row can't be found, as before its commit.
+    CancelledUnseen,
     Expires,
     Replaced,
 }
+
+/// The outbox of a job type, and its constructor.
+type Way<'a, J> = (&'a Outbox<<J as Job>::Queue>, fn(Payload) -> J);
 
 side_job!(Poll in Queue {
     const NAME: &'static str = "poll";
@@ -48,8 +53,15 @@ side_job!(OtherPoll in OtherQueue {
 });
 
 pub(super) fn generate(random: &mut Rng, scenario: &Scenario) -> Rc<dyn Feature> {
-    let ends = [End::Waits, End::Expires, End::Replaced, End::CancelledById, End::CancelledByTag];
-    let end = pick(random, &ends[..if scenario.queue.has_control { 5 } else { 3 }]);
+    let ends = [
+        End::Waits,
+        End::Expires,
+        End::Replaced,
+        End::CancelledById,
+        End::CancelledByTag,
+        End::CancelledUnseen,
+    ];
+    let end = pick(random, &ends[..if scenario.queue.has_control { 6 } else { 3 }]);
     Rc::new(UniqueKeys {
         at_ms: start_time(random),
         is_until_started: random.bool() || end == End::Replaced,
@@ -78,27 +90,43 @@ impl Feature for UniqueKeys {
     fn play<'a>(&'a self, stage: &'a Stage) -> LocalBoxFuture<'a, ()> {
         Box::pin(async move {
             wait(self.at_ms).await;
+            let store =
+                Store::<Queue, _>::builder(stage.pool().clone(), stage.broker.clone()).without_relay();
+            let store = store.wait_for_broker(false).start().await.unwrap();
+            // The store declares nothing, because a deploy may have changed the queues.
+            store.stop().await;
             let options = match self.end {
                 End::Expires => EnqueueOptions::now().expires_after(Duration::from_millis(100)),
                 _ => EnqueueOptions::after(Duration::from_secs(4)).tag(TAG),
             };
-            let holder = self.enqueue(stage, HOLDER, Poll, options).await;
+            let holder = self.enqueue(stage, HOLDER, (&store.outbox, Poll), options).await;
             if self.is_shared {
-                self.enqueue(stage, FOREIGN, OtherPoll, EnqueueOptions::now()).await;
+                self.enqueue(stage, FOREIGN, (&Outbox::new(), OtherPoll), EnqueueOptions::now()).await;
             }
             match self.end {
                 End::Waits | End::Expires => wait(200).await,
                 End::Replaced => wait(self.at_ms % 3 * 1_200).await,
                 End::CancelledById => stage.producer.cancel(holder.id()).await.unwrap(),
                 End::CancelledByTag => stage.producer.cancel_tag(TAG).await.unwrap(),
+                End::CancelledUnseen => {
+                    let shift = |ms: i64| {
+                        sqlx::query("update queuey_tags set tagged_at = tagged_at + ? where tagged = ?")
+                            .bind(ms)
+                            .bind(holder.id().to_string())
+                            .execute(stage.pool())
+                    };
+                    shift(1_000_000).await.unwrap();
+                    store.producer.cancel_tag(TAG).await.unwrap();
+                    shift(-1_000_000).await.unwrap();
+                }
             }
             if self.end != End::Waits {
                 stage.jobs.excuse(holder);
             }
-            self.enqueue(stage, SECOND, Poll, EnqueueOptions::now()).await;
+            self.enqueue(stage, SECOND, (&store.outbox, Poll), EnqueueOptions::now()).await;
             if self.end == End::Replaced {
                 // A late repeat of the first request must leave the second job alone.
-                self.send(stage, holder, Poll, EnqueueOptions::now()).await;
+                self.send(stage, holder, (&store.outbox, Poll), EnqueueOptions::now()).await;
             }
             stage
                 .wait_for_each(&[HOLDER, SECOND, FOREIGN], |job| {
@@ -130,18 +158,18 @@ impl Feature for UniqueKeys {
 
 impl UniqueKeys {
     fn is_cancelled(&self) -> bool {
-        matches!(self.end, End::CancelledById | End::CancelledByTag)
+        matches!(self.end, End::CancelledById | End::CancelledByTag | End::CancelledUnseen)
     }
 
     async fn enqueue<J: Job>(
         &self,
         stage: &Stage,
         role: &'static str,
-        wrap: fn(Payload) -> J,
+        way: Way<'_, J>,
         options: EnqueueOptions,
     ) -> Payload {
         let job = stage.add(role, Queue::Left, 0);
-        if let (UniqueJob::Exists(_), at) = self.send(stage, job, wrap, options).await {
+        if let (UniqueJob::Exists(_), at) = self.send(stage, job, way, options).await {
             stage.jobs.note(job, EXISTS, at);
             stage.jobs.excuse(job);
         }
@@ -153,12 +181,11 @@ impl UniqueKeys {
         &self,
         stage: &Stage,
         job: Payload,
-        wrap: fn(Payload) -> J,
+        (outbox, wrap): Way<'_, J>,
         options: EnqueueOptions,
     ) -> (UniqueJob, u64) {
         let (mut tx, key) = (stage.pool().begin().await.unwrap(), Unique::key("poll"));
-        let (outbox, unique) =
-            (Outbox::<J::Queue>::new(), if self.is_until_started { key.until_started() } else { key });
+        let unique = if self.is_until_started { key.until_started() } else { key };
         let unique = if self.end == End::Replaced { unique.replace() } else { unique };
         let result = outbox.enqueue_unique_with(&mut tx, &wrap(job), unique, job.with_id(options)).await;
         let at = stage.now();

@@ -23,6 +23,9 @@ pub(super) const OPEN_RETENTION_MS: i64 = 90 * 86_400_000;
 /// Value of `replays` after an end that may not concern every copy of the job. Any start reopens such a row.
 pub(crate) const PROVISIONAL: i64 = -1;
 
+/// Value of `replays` of a waived member, which no replay reopens.
+const WAIVED: i64 = i64::MAX;
+
 /// Value of `due_at` while an earlier job of the chain is a dead letter.
 pub(super) const BLOCKED: i64 = -1;
 
@@ -78,7 +81,7 @@ pub(crate) struct Reporter {
 /// A request to change a row. A change without a reporter comes from a delivery that started no run.
 #[derive(Debug, Clone)]
 pub(crate) enum Change {
-    /// A producer has enqueued the job. An existing row stays as it is. `delay` is `None` later in a chain.
+    /// A producer has enqueued the job. It only adds a row. `delay` is `None` later in a chain.
     Enqueue { delay: Option<i64> },
     /// A delivery asks to run. A redelivery replaces a running job, whose delivery is lost.
     Start { attempt: i64, replays: i64, is_redelivery: bool, lease: i64 },
@@ -217,7 +220,7 @@ impl JobRow {
             }
             Change::Cancel(cause) if !self.state.is_final() => self.request_cancel(*cause, now),
             Change::Waive if self.may_be_waived(now) => {
-                (self.state, self.replays) = (JobState::Discarded, self.replays.max(0));
+                (self.state, self.replays) = (JobState::Discarded, WAIVED);
                 self.add_error(self.attempt, "the job was waived", now);
                 admission = Some(Admission::Waived);
             }
@@ -252,6 +255,18 @@ impl JobRow {
     /// Returns `true` for the row of a job outside a group with which nothing has happened.
     pub(crate) fn is_untouched(&self) -> bool {
         self.state == JobState::Waiting && self.run == 0 && self.group.is_none()
+    }
+
+    /// Returns `true` for a job outside a group whose cancellation spares a later job with its id.
+    pub(crate) fn is_withdrawn(&self) -> bool {
+        self.state == JobState::Cancelled
+            && self.replays == PROVISIONAL
+            && self.group.is_none()
+            && !self.is_cancelling
+    }
+
+    pub(crate) fn is_waived(&self) -> bool {
+        self.replays == WAIVED
     }
 
     /// Returns `true` if the change depends on whether the member's group is cancelled. The cancellation of a group

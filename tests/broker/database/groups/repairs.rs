@@ -3,19 +3,22 @@
 use std::time::SystemTime;
 
 use queuey::{outbox::OutboxTables, prelude::*};
-use queuey_sqlx::{Error, Group, JobFilter, JobState, Tables};
+use queuey_broker_tests::{eventually, until};
+use queuey_sqlx::{Error, Group, JobFilter, JobState, Once, Tables};
 use uuid::Uuid;
 
 use crate::{
     jobs::{HOUR, MOMENT},
     test_database::{Db, Store},
-    tracked_application::{Mail, Plain, Shop, Site, Summary, fatal},
+    tracked_application::{Export, Mail, Plain, Remote, Shop, Site, Summary, fatal},
 };
 
 on_each_database!(shared:
     waived_members_let_their_group_succeed,
     a_chosen_id_starts_one_group_which_is_listed_by_its_time,
     a_follow_up_has_its_options_and_its_delay_counts_from_the_end,
+    a_waived_member_starts_neither_in_a_replay_nor_after_the_retention,
+    the_follow_up_of_a_reused_group_id_runs_again,
 );
 
 async fn waived_members_let_their_group_succeed<DB: Db>(store: Store<DB>) {
@@ -84,4 +87,47 @@ async fn a_follow_up_has_its_options_and_its_delay_counts_from_the_end<DB: Db>(s
     let (mut tx, with_id) = (site.pool.begin().await.unwrap(), EnqueueOptions::now().job_id(id));
     let refused = Group::new().on_failure_with(&mail, with_id).enqueue(&site.outbox, &mut tx).await;
     assert!(refused.unwrap_err().to_string().contains("job_id"));
+}
+
+/// Ends the retention of all groups, and waits until they are deleted.
+async fn delete_groups<DB: Db>(site: &Site<DB>) {
+    site.sql("update queuey_groups set expires_at = 1").await;
+    let relay = site.relay();
+    eventually("the groups are deleted", async || site.count("queuey_groups").await == 0).await;
+    relay.stop().await;
+}
+
+async fn a_waived_member_starts_neither_in_a_replay_nor_after_the_retention<DB: Db>(store: Store<DB>) {
+    let site = Site::new(store).await;
+    site.start_group(Group::of(&[Plain(0)])).await;
+    let mut replayed = site.backend.pending(Shop::Work).pop().unwrap();
+    replayed.replays = 1;
+    assert!(site.tracker.waive(replayed.job_id).await.unwrap());
+    let is_dropped = async |worker: Remote| {
+        until("the member starts or ends", || !worker.is_quiet() || worker.running.ended() == 1).await;
+        worker.is_quiet()
+    };
+    assert!(is_dropped(site.worker_with_copy(&replayed).await).await);
+    delete_groups(&site).await;
+    assert!(is_dropped(site.worker().await).await);
+}
+
+async fn the_follow_up_of_a_reused_group_id_runs_again<DB: Db>(store: Store<DB>) {
+    let site = Site::new(store).await;
+    let once = Once::new(site.pool.clone());
+    let mut worker = Remote::start(&site.backend, |it| it.layer(once).layer(site.tracker.clone())).await;
+    for _ in 0..2 {
+        site.commit(Group::new().id(Uuid::max()).then(&Plain(0)).finally(&Export(1))).await;
+        site.publish().await;
+        for _ in 0..2 {
+            until("a follow-up starts or ends", || {
+                !worker.is_quiet() || worker.running.stats().discarded > 0
+            })
+            .await;
+            assert_eq!(worker.running.stats().discarded, 0);
+            let run = worker.next().await;
+            worker.end(run, Ok(())).await;
+        }
+        delete_groups(&site).await;
+    }
 }
