@@ -104,6 +104,12 @@ pub trait StoreLayer {
         None
     }
 
+    /// Returns the reason for which the layer lately couldn't claim or mark jobs, with the time of the first failure in
+    /// [milliseconds](crate::store::now_ms). Health shows it as the check `once`. Returns `None` by default.
+    fn failure(&self) -> Option<(u64, String)> {
+        None
+    }
+
     /// Is called when a worker is built that runs jobs with a [`Concurrency`](crate::Concurrency). While jobs are held,
     /// no delivery may arrive that could report a problem. Does nothing by default.
     fn watch_held_jobs(&self, application: &Application, health: ProblemReporter) {

@@ -254,7 +254,9 @@ pub(crate) fn is_unique_violation(error: &Error) -> bool {
 /// Returns `true` for a lock timeout or a deadlock.
 pub(crate) fn is_lock_timeout(error: &Error) -> bool {
     let Error::Database(error) = error else { return false };
-    let texts = ["try restarting transaction", "database is locked"];
+    // MariaDB has the last text for a row that `skip locked` meets in a transaction that may not wait.
+    let texts =
+        ["try restarting transaction", "database is locked", "\"Operation not permitted\" during COMMIT"];
     has_code(error, &["55P03", "40P01"]) || texts.iter().any(|text| has_text(error, text))
 }
 

@@ -94,7 +94,7 @@ impl<DB: Database> Layer for Once<DB> {
             }
             Ok(None) => Err(requeue_after(self.pause())),
             Err(error) => {
-                count_once(ctx.job_type, "error");
+                self.failures.add(ctx.job_type, &error);
                 warn!(error, "cannot claim the job in the database; requeuing the job without running it");
                 Err(requeue_after(self.pause()))
             }
@@ -133,6 +133,10 @@ impl<DB: Database> StoreLayer for Once<DB> {
 
     fn on_cancelled(&self, application: &Arc<Application>, cancellations: &[Cancellation]) {
         self.releaser.release_cancelled(&self.scope, Some(application), cancellations);
+    }
+
+    fn failure(&self) -> Option<(u64, String)> {
+        self.failures.current()
     }
 
     fn screen(&self, job: &Envelope) -> Option<BoxFuture<'static, bool>> {
@@ -227,7 +231,7 @@ impl<DB: Database> Once<DB> {
                 Ok(true) => return result,
                 Ok(false) => break,
                 Err(error) => {
-                    count_once(ctx.job_type, "error");
+                    self.failures.add(ctx.job_type, &error);
                     warn!(error, "cannot record that the job is done; retrying");
                 }
             }

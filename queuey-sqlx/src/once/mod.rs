@@ -23,6 +23,7 @@ pub(crate) mod owned;
 pub(crate) mod unique;
 pub(crate) mod cancelled;
 mod decide;
+mod failures;
 mod batch;
 mod claim;
 mod layer;
@@ -33,6 +34,7 @@ use crate::{
     counters::describe,
     db::{Table, migration::Version},
     once::{
+        failures::Failures,
         names::{Purpose, Subject, sorted_names},
         owned::OwnedKey,
         owner::Owner,
@@ -85,6 +87,7 @@ pub struct Once<DB: Database> {
     queues: Arc<Mutex<BTreeMap<&'static str, Arc<str>>>>,
     /// Time at which the layer has last met a replaced job.
     replaced_at: Arc<Mutex<Option<Instant>>>,
+    failures: Arc<Failures>,
     version: Version,
     releaser: Releaser<DB>,
 }
@@ -121,6 +124,7 @@ impl<DB: Database> Once<DB> {
             excepted: Arc::default(),
             queues: Arc::default(),
             replaced_at: Arc::default(),
+            failures: Arc::default(),
             version: Version::new(Table::Once),
         }
     }

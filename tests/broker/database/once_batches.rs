@@ -88,6 +88,34 @@ async fn check_locked_claim<DB: Db>(store: Store<DB>) {
 }
 
 #[tokio::test]
+async fn a_locked_key_beside_a_locked_claim_fails_no_neighbour_on_mysql() {
+    let site = Site::new(Store::<MySql>::shared().await).await;
+    for number in 0..12 {
+        site.enqueue_keyed(&Plain(number), Unique::key(number), EnqueueOptions::now()).await;
+    }
+    site.publish().await;
+    // A small pool has one lane.
+    let once = Once::new(PoolOptions::<MySql>::new().max_connections(4).connect_lazy(&site.url).unwrap())
+        .lease(HOUR);
+    let mut worker = Remote::start(&site.backend, |it| it.layer(once).layer(site.tracker.clone())).await;
+    let (runs, mut open) = (worker.take::<12>().await, site.pool.begin().await.unwrap());
+    for (run, row) in runs[5..].iter().zip(["claim:%", "unique:%"]) {
+        let sql = format!(
+            "select name from queuey_once where job_id = '{}' and name like '{row}' and expires_at > 0",
+            run.ctx.job_id
+        );
+        let name = site.sql(&sql).await.remove(0);
+        MySql::run(&mut open, &format!("select name from queuey_once where name = '{name}' for update"))
+            .await
+            .unwrap();
+    }
+    runs.into_iter().for_each(|run| run.end(Ok(())));
+    worker.running.until_ended(10).await;
+    open.commit().await.unwrap();
+    worker.running.until_ended(12).await;
+}
+
+#[tokio::test]
 async fn renewals_skip_a_locked_claim() {
     let (site, jobs) =
         (Site::new(Store::<Postgres>::shared().await).await, Vec::from_iter((0..8).map(plain)));
@@ -196,6 +224,9 @@ async fn excepted_jobs_run_without_the_table_unless_they_have_a_key<DB: Db>(stor
     assert_eq!(run.number, 0);
     run.end(Ok(()));
     worker.running.until_ended(2).await;
+    // The excepted jobs keep the queue from counting as stalled.
+    let is_failing = |check: &queuey::Check| check.name == "once" && check.detail.contains("queuey_once");
+    until("health shows the outage", || worker.running.handle.health().checks.iter().any(is_failing)).await;
     site.hide_keys(false).await;
     worker.next().await.end(Ok(()));
     worker.running.until_ended(3).await;
