@@ -11,7 +11,7 @@ use queuey_core::{
         HeldKey, KeyFilter, KeyMode, LimitedKey, OutboxSurvey, OutboxTables, QueueRows, RowFilter, RowState,
         StoredRow, TablesReply,
     },
-    status::{GroupStatus, JobFilter, JobPage, JobState, Status},
+    status::{GroupStatus, JobFilter, JobPage, Status},
     store::{readdress, sql_millis as millis},
 };
 use sqlx::Pool;
@@ -201,10 +201,8 @@ impl<DB: Database> Tables<DB> {
         }
         rows::delete::<DB>(&mut tx, &[id]).await?;
         let mut requests = Vec::new();
-        let lapse =
-            Change::Lapse { state: JobState::Cancelled, reason: "an operator has deleted its outbox row" };
         jobs::for_each_tracked(&Vec::from_iter(&job), |job, _| {
-            requests.push(Request::new(Identity::new(job, None), lapse.clone()));
+            requests.push(Request::new(Identity::new(job, None), Change::Remove));
         });
         let has_tags = is_migrated::<DB>(&mut tx, Table::Tags).await?;
         let terms = Terms { has_tags, retention: DEFAULT_RETENTION, locks_keys: false };

@@ -31,7 +31,7 @@ pub(crate) const LINES: usize = 8;
 /// Number of the due times of one key.
 pub(crate) const SPAN: i64 = RANKS * LINES as i64;
 
-/// Size of an envelope from which a release reads only its id.
+/// Size of an envelope from which a release reads only its id and its name.
 const MAX_READ_BYTES: usize = 8_000;
 
 /// Value of `tries` in a row that has passed the limit of its key, so that a relay publishes it.
@@ -113,6 +113,8 @@ pub(crate) struct Head {
     pub(crate) row: i64,
     /// `None` if the row is malformed.
     pub(crate) job_id: Option<Uuid>,
+    /// The job's name as its message has it, with its prefixes.
+    pub(crate) name: String,
     /// True if a worker would drop the job because of its age. That is unknown for a large job.
     pub(crate) has_lapsed: bool,
     /// `None` unless the job has had its turn.
@@ -145,7 +147,7 @@ pub(crate) async fn heads<DB: Database>(
     let of_line = |key: &str, count: &str| {
         format!(
             "(select id, due_at, case when octet_length(envelope) <= {MAX_READ_BYTES} then envelope \
-             else substr(envelope, 1, 100) end job from {} where due_at >= {key} and due_at < {key} + {RANKS} \
+             else substr(envelope, 1, 400) end job from {} where due_at >= {key} and due_at < {key} + {RANKS} \
              order by due_at, id limit {count})",
             DB::OUTBOX_BY_DUE
         )
@@ -176,11 +178,12 @@ pub(crate) async fn heads<DB: Database>(
             (DB::integer(found, 0)?, DB::integer(found, 1)?, DB::text(found, 2).unwrap_or_default());
         let job = Envelope::from_bytes(text.as_bytes()).ok();
         let job_id = job.as_ref().map(|job| job.job_id).or_else(|| text.split('"').nth(3)?.parse().ok());
+        let name = text.split('"').nth(7).unwrap_or_default().to_owned();
         let has_lapsed = job.is_some_and(|job| job.key_limit().is_some_and(|limit| limit.has_lapsed(&job)));
         let (key, position) = (KeyId::of_due_time(due_at), (due_at % SPAN / RANKS) as usize);
         Ok((
             (due_at % RANKS, row),
-            Head { key, position, row, job_id, has_lapsed, claim_ms: claim_ms(due_at) },
+            Head { key, position, row, job_id, name, has_lapsed, claim_ms: claim_ms(due_at) },
         ))
     };
     let mut heads = rows.iter().map(read).collect::<Result<Vec<_>>>()?;

@@ -97,8 +97,10 @@ pub(crate) enum Change {
     Succeed { by: Option<Reporter>, answer: String, successor: String },
     /// A delivery has another final outcome.
     End { by: Option<Reporter>, state: JobState, attempt: i64, replays: i64, reason: String },
-    /// A job that never started has expired, was removed, or has lost the earlier job of its chain.
+    /// A job that never started has expired, was replaced, or has lost the earlier job of its chain.
     Lapse { state: JobState, reason: &'static str },
+    /// An operator has deleted the job's outbox row.
+    Remove,
     /// An enqueue has moved the due time of a debounced job.
     Postpone { due_at: i64 },
     /// An earlier job of the chain has become a dead letter, or its replay has succeeded.
@@ -207,10 +209,17 @@ impl JobRow {
             Change::End { by: Some(_), .. } if !self.state.is_final() => {
                 admission = Some(Admission::Busy);
             }
-            Change::Lapse { .. } if self.state == JobState::Cancelled => self.due_at = 0,
+            Change::Lapse { .. } | Change::Remove if self.state == JobState::Cancelled => self.due_at = 0,
             Change::Lapse { state, reason } if self.run == 0 && !self.state.is_final() => {
-                (self.state, self.replays, self.due_at) = (*state, PROVISIONAL, 0);
-                self.add_error(0, reason, now);
+                self.lapse(*state, reason, now);
+            }
+            // Only a held job returns to the outbox after a run. Any other such row is a duplicate.
+            Change::Remove
+                if !self.state.is_final()
+                    && !self.has_lease(now)
+                    && (self.run == 0 || self.limit.is_some()) =>
+            {
+                self.lapse(JobState::Cancelled, "an operator has deleted its outbox row", now);
             }
             Change::Postpone { due_at } if self.state == JobState::Waiting && self.run == 0 => {
                 self.due_at = self.due_at.max(*due_at);
@@ -350,6 +359,11 @@ impl JobRow {
             self.cancel(now);
             self.replays = if cause == Cause::Tag { PROVISIONAL } else { self.replays };
         }
+    }
+
+    fn lapse(&mut self, state: JobState, reason: &str, now: i64) {
+        (self.state, self.replays, self.due_at) = (state, PROVISIONAL, 0);
+        self.add_error(self.attempt, reason, now);
     }
 
     fn cancel(&mut self, now: i64) {

@@ -37,6 +37,7 @@ fn changes() -> Vec<Change> {
     all.extend([
         Change::Cancel(Cause::Group),
         Change::Waive,
+        Change::Remove,
         Change::Lapse { state: JobState::Cancelled, reason: "late" },
     ]);
     all

@@ -93,6 +93,10 @@ async fn find_ended<DB: Database>(connection: &mut DB::Connection, heads: &[Head
     // A malformed status concerns only its own job.
     let rows =
         rows.iter().filter_map(|row| jobs::read_row::<DB>(row).ok()).filter(|(row, _)| row.state.is_final());
-    let ended = BTreeSet::from_iter(rows.map(|(row, _)| (Some(row.id), row.limit)));
-    Ok(heads.iter().map(|head| head.has_lapsed || ended.contains(&(head.job_id, Some(head.key)))).collect())
+    let ended =
+        BTreeMap::from_iter(rows.map(|(row, _)| ((Some(row.id), row.limit), format!(":{}", row.job_type))));
+    // Another type of the group may have the same id.
+    let has_ended =
+        |head: &Head| ended.get(&(head.job_id, Some(head.key))).is_some_and(|name| head.name.ends_with(name));
+    Ok(heads.iter().map(|head| head.has_lapsed || has_ended(head)).collect())
 }

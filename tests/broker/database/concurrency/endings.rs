@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use queuey::{Chain, Envelope, prelude::*};
+use queuey::{Chain, Envelope, outbox::OutboxTables, prelude::*};
 use queuey_broker_tests::{eventually, until};
-use queuey_sqlx::{Group, JobState, Unique};
+use queuey_sqlx::{Group, JobState, Tables, Unique};
 
 use super::{App, Bill, Poll, PollQueue, Sync, Tenants, run_all, sync};
 use crate::{
@@ -24,6 +24,8 @@ on_each_database!(shared:
     a_redelivery_takes_the_place_of_its_crashed_run,
     the_place_of_a_crashed_run_is_free_when_its_lease_ends,
     a_job_that_a_shutdown_aborts_starts_again_before_its_lease_would_end,
+    a_held_retry_that_an_operator_deletes_is_cancelled,
+    the_end_of_another_type_with_the_same_id_releases_no_job,
 );
 
 async fn the_members_of_a_cancelled_group_leave_a_paused_key<DB: Db>(store: Store<DB>) {
@@ -223,4 +225,27 @@ async fn a_job_that_a_shutdown_aborts_starts_again_before_its_lease_would_end<DB
     // A closed pool writes nothing, like a process that has exited.
     pool.close().await;
     assert_eq!(run_all(&mut app.worker().await, 1).await, [0]);
+}
+
+async fn a_held_retry_that_an_operator_deletes_is_cancelled<DB: Db>(store: Store<DB>) {
+    let app = App::new(store).await;
+    let (id, mut worker) = (app.store.producer.enqueue(&sync("a", 0)).await.unwrap(), app.worker().await);
+    let run = worker.next().await;
+    app.store.tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
+    worker.end(run, Err(JobError::retry_after(MOMENT, "busy"))).await;
+    app.until_held(1).await;
+    Tables::new(app.pool.clone()).delete(1).await.unwrap();
+    assert_eq!((app.held().await, app.state(id).await), (0, JobState::Cancelled));
+}
+
+async fn the_end_of_another_type_with_the_same_id_releases_no_job<DB: Db>(store: Store<DB>) {
+    let app = App::new(store).await;
+    let (id, mut worker) = (app.store.producer.enqueue(&sync("a", 0)).await.unwrap(), app.worker().await);
+    run_all(&mut worker, 1).await;
+    app.store.tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
+    app.enqueue(&Bill("a".to_owned(), 1), EnqueueOptions::now().job_id(id)).await;
+    app.commit([Bill("a".to_owned(), 2)]).await;
+    app.publish().await;
+    app.store.tracker.set_concurrency::<Sync>("a", None).await.unwrap();
+    assert_eq!(app.held().await, 1);
 }
