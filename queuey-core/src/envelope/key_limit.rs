@@ -34,6 +34,9 @@ pub struct KeyLimit {
     /// The `expires_after` of the job's type, for a program that lacks the type.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_after_ms: Option<u64>,
+    /// See [`Concurrency::spans_rate_keys`](crate::Concurrency::spans_rate_keys). Only a program with the type knows it.
+    #[serde(skip)]
+    pub spans_rate_keys: bool,
     /// True if the job has had its turn among the jobs of its key.
     #[serde(default, rename = "admitted", skip_serializing_if = "std::ops::Not::not")]
     pub is_admitted: bool,
@@ -49,6 +52,7 @@ impl KeyLimit {
             key: shorten(concurrency.has_key.then(key).flatten().unwrap_or_default()),
             limit: concurrency.limit,
             expires_after_ms: J::expires_after().map(clock::millis),
+            spans_rate_keys: concurrency.spans_rate_keys,
             is_admitted: false,
         })
     }

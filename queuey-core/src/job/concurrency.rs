@@ -19,6 +19,8 @@ pub struct Concurrency {
     pub has_key: bool,
     /// The name under which job types share their keys. `None` stands for the job's name.
     pub group: Option<&'static str>,
+    /// True if the jobs of one key can have different [rate keys](crate::Job::job_rate_key).
+    pub spans_rate_keys: bool,
 }
 
 impl Concurrency {
@@ -32,13 +34,20 @@ impl Concurrency {
     /// Panics unless `limit` is from 1 to 10,000.
     pub const fn of(limit: u32) -> Self {
         assert!(1 <= limit && limit <= Self::MAX, "a job's concurrency must be from 1 to 10000");
-        Concurrency { limit, has_key: false, group: None }
+        Concurrency { limit, has_key: false, group: None, spans_rate_keys: false }
     }
 
     /// Applies the limit to each [key](crate::Job::job_concurrency_key).
     #[must_use]
     pub const fn by_key(self) -> Self {
         Concurrency { has_key: true, ..self }
+    }
+
+    /// Declares that the jobs of one key can have different [rate keys](crate::Job::job_rate_key). A job that waits for its
+    /// rate then lets the next one pass.
+    #[must_use]
+    pub const fn across_rate_keys(self) -> Self {
+        Concurrency { spans_rate_keys: true, ..self }
     }
 
     /// Shares the keys with the job types of the same queue set that name this group.

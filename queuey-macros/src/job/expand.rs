@@ -85,12 +85,14 @@ impl Job<'_> {
         let limit = self.concurrency.value()?;
         let key = self.concurrency_by.given().map(|field| expand_key(field, rt));
         let by_key = key.as_ref().map(|_| quote!(.by_key()));
+        let across = self.rate_by.value().filter(|it| self.concurrency_by.value() != Some(it));
+        let across = across.map(|_| quote!(.across_rate_keys()));
         let group = self.concurrency_group.value().map(|name| quote!(.group(#name)));
         let key =
             key.map(|key| quote!(fn job_concurrency_key(__job: &Self) -> #rt::Option<#rt::String> { #key }));
         Some(quote! {
             const JOB_CONCURRENCY: #rt::Option<#rt::Concurrency> =
-                #rt::Option::Some(#rt::Concurrency::of(#limit) #by_key #group);
+                #rt::Option::Some(#rt::Concurrency::of(#limit) #by_key #group #across);
             #key
         })
     }

@@ -69,6 +69,8 @@ pub(crate) struct Identity {
     pub(crate) enqueued_key: Option<KeyId>,
     /// The key under which a worker starts the job. `None` for a job without a concurrency, and before its start.
     pub(crate) limit: Option<Box<Limited>>,
+    /// False if a deferral before the start says nothing about the next job of the key.
+    pub(crate) keeps_reservation: bool,
 }
 
 impl Identity {
@@ -87,6 +89,7 @@ impl Identity {
             enqueued_at_ms: job.enqueued_at_ms,
             enqueued_key: job.key_limit().map(|limit| KeyId::new(scope.unwrap_or_default(), &limit)),
             limit: None,
+            keeps_reservation: true,
         }
     }
 

@@ -265,7 +265,12 @@ impl<DB: Database> Tracker<DB> {
         let own = settling.tracking.filter(|_| ended_as.is_none());
         let request = own.and_then(|it| own_change(settling, it, run.as_deref())).map(|change| match &run {
             Some(run) => Request { id: run.key.0, target: Target::Job(run.job.clone()), change },
-            None => Request::new(Identity::in_worker(settling.job, settling.application, own), change),
+            None => {
+                let mut job = Identity::in_worker(settling.job, settling.application, own);
+                job.keeps_reservation =
+                    own.and_then(|it| it.key_limit(settling.job)).is_none_or(|it| !it.spans_rate_keys);
+                Request::new(job, change)
+            }
         });
         let reply =
             if let Some(request) = request { self.writer.batches.request(request).await? } else { None };

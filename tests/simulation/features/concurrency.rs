@@ -13,9 +13,11 @@ const LIMIT: &str = "no key exceeds its limit";
 const ROOM: &str = "no held job waits while its key has room";
 const FREE: &str = "waiting for a place uses no attempt";
 const PAUSED: &str = "no job of a paused key starts";
+const PASSES: &str = "a rate key holds up no other rate key of its limit";
 
 const ROLE: &str = "limited job";
 const CALL: &str = "limited job with a rate";
+const HOOK: &str = "limited job with a rate key";
 
 /// Note with the time until which the job's key is paused.
 const PAUSED_UNTIL: &str = "paused until";
@@ -52,6 +54,8 @@ enum Course {
     Repeated,
     /// Limited jobs which wait for their rate are ahead of the backlog.
     BehindRate,
+    /// The jobs of one limit have two rate keys, of which the first is used up.
+    RateKeys,
 }
 
 const CONCURRENCY: Concurrency = Concurrency::of(PLACES as u32).by_key().group("tenant");
@@ -90,6 +94,20 @@ side_job!(Call in Queue {
     }
 });
 
+side_job!(Hook in Queue {
+    const NAME: &'static str = "tenant.hook";
+    const QUEUE: Queue = Queue::Left;
+    const JOB_CONCURRENCY: Option<Concurrency> = Some(Concurrency::of(1).across_rate_keys());
+
+    fn job_rate() -> Option<queuey::Rate> {
+        "1/m".parse().ok()
+    }
+
+    fn job_rate_key(job: &Self) -> Option<String> {
+        Some(job.0.key.to_string())
+    }
+});
+
 pub(super) fn generate(random: &mut Rng, _: &Scenario) -> Rc<dyn Feature> {
     Rc::new(Limits {
         at_ms: start_time(random),
@@ -104,6 +122,7 @@ pub(super) fn generate(random: &mut Rng, _: &Scenario) -> Rc<dyn Feature> {
                 Course::BehindCancelledGroup,
                 Course::Repeated,
                 Course::BehindRate,
+                Course::RateKeys,
             ],
         ),
     })
@@ -119,8 +138,11 @@ impl Feature for Limits {
     }
 
     fn equip(&self, builder: WorkerBuilder<Queue>, host: &Host) -> WorkerBuilder<Queue> {
-        let builder =
-            if self.course == Course::BehindRate { builder.handler(host.handler::<Call>()) } else { builder };
+        let builder = match self.course {
+            Course::BehindRate => builder.handler(host.handler::<Call>()),
+            Course::RateKeys => builder.handler(host.handler::<Hook>()),
+            _ => builder,
+        };
         builder.handler(host.handler::<Import>()).handler(host.handler::<Export>())
     }
 
@@ -138,6 +160,10 @@ impl Feature for Limits {
             };
             for _ in (0..=PLACES).filter(|_| self.course == Course::BehindRate) {
                 self.enqueue(stage, Call(stage.add(CALL, Queue::Left, 0))).await;
+            }
+            for key in [0, 0, 1].into_iter().filter(|_| self.course == Course::RateKeys && !self.skips_outbox)
+            {
+                self.enqueue(stage, Hook(stage.add(HOOK, Queue::Left, key))).await;
             }
             let jobs = Vec::from_iter((0..=BACKLOG).map(|number| self.add(stage, number)));
             for job in
@@ -157,12 +183,19 @@ impl Feature for Limits {
                 jobs[..BACKLOG].iter().for_each(|job| stage.jobs.note(*job, PAUSED_UNTIL, stage.now()));
                 tracker.set_concurrency::<Export>(0, None).await.unwrap();
             }
-            stage.wait_for_jobs(&[ROLE, CALL]).await;
+            stage.wait_for_jobs(&[ROLE, CALL, HOOK]).await;
         })
     }
 
     fn check(&self, view: &View<'_>) {
-        [ROLE, CALL].into_iter().for_each(|role| view.check_promises(role));
+        [ROLE, CALL, HOOK].into_iter().for_each(|role| view.check_promises(role));
+        if let [first, second, other] = view.jobs(HOOK)[..]
+            && view.faults.is_empty()
+            && other.started() > second.started()
+            && second.started() > first.started() + 30_000
+        {
+            view.report(PASSES, &[other, second]);
+        }
         let jobs = view.jobs(ROLE);
         for &job in &jobs {
             let others = Vec::from_iter(
@@ -263,4 +296,5 @@ fn each_rule_can_fail() {
     assert_eq!(broken(&[job(0).ran(10_000), job(0).ran(15_000)]), [ROOM]);
     assert_eq!(broken(&[job(0).ran_as(10_000, |run| run.attempt = 2)]), [FREE]);
     assert_eq!(broken(&[job(0).noted(PAUSED_UNTIL, 11_000).ran(10_000)]), [PAUSED]);
+    assert_eq!(broken(&[10_000, 70_000, 70_100].map(|at| forged::job(HOOK, 0).ran(at))), [PASSES]);
 }

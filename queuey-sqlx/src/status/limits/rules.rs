@@ -57,7 +57,9 @@ impl Keys {
                 Change::Renew { by, lease } => {
                     key.renew((row.id, by.run), *lease, row.is_run_by(by));
                 }
-                Change::Wait { by: None, delay, error: None } if !row.state.is_final() => {
+                Change::Wait { by: None, delay, error: None }
+                    if !row.state.is_final() && job.is_none_or(|job| job.keeps_reservation) =>
+                {
                     key.postpone(job_id, *delay);
                 }
                 Change::Wait { by, .. } | Change::Succeed { by, .. } | Change::End { by, .. } => {

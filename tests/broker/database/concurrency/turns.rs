@@ -112,3 +112,21 @@ async fn a_job_that_is_late_on_the_broker_reads_as_waiting<DB: Db>(store: Store<
     app.until_held(1).await;
     assert_eq!([app.state(late).await, app.state(others[1]).await], [JobState::Waiting, JobState::Held]);
 }
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Tenants::Work, name = "hook", concurrency = 1, concurrency_by = customer, rate = "1/h", rate_by = host)]
+struct Hook {
+    customer: u64,
+    host: u64,
+}
+
+#[tokio::test]
+async fn a_job_that_waits_for_its_rate_key_keeps_no_other_rate_key_back() {
+    let app = App::new(Store::<sqlx::Sqlite>::shared().await).await;
+    let handler = |sender| FnHandler::<Hook, _>::with(sender, |to, job, ctx| pass(to, job.host, ctx));
+    let mut worker =
+        Remote::of(|sender| app.store.worker().queues(&[Tenants::Work]).handler(handler(sender))).await;
+    let _relay = app.relay();
+    app.commit([1, 1, 1, 2].map(|host| Hook { customer: 1, host })).await;
+    assert_eq!(run_all(&mut worker, 2).await, [1, 2]);
+}
