@@ -102,16 +102,17 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     /// Call it after the worker has ended. It waits up to a second until the database knows of the jobs that the
     /// shutdown has aborted. Otherwise the next worker would wait for their leases.
     pub async fn stop(&self) {
-        let _ = timeout(FLUSH_TIMEOUT, async {
-            self.tracker.flush().await;
-            self.once.flush().await;
-        })
-        .await;
         self.declaring.lock().abort_all();
         let relay = self.relay.lock().take();
-        if let Some(relay) = relay {
-            relay.stop().await;
-        }
+        let stopping = async {
+            if let Some(relay) = relay {
+                relay.stop().await;
+            }
+        };
+        let flushing =
+            timeout(FLUSH_TIMEOUT, async { tokio::join!(self.tracker.flush(), self.once.flush()) });
+        // The relay stops first, or it would begin a batch with the jobs that the freed places release.
+        let _ = tokio::join!(stopping, flushing);
     }
 }
 

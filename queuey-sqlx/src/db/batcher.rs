@@ -135,9 +135,13 @@ impl<R: Request> Batcher<R> {
     /// Waits until the requests of [`send`](Self::send) are written or have failed.
     pub(crate) async fn flush(&self) {
         let sent = std::mem::take(&mut *self.sent.lock());
-        for reply in sent {
-            let _ = reply.await;
-        }
+        // A caller that gives up must not withdraw the requests.
+        let _ = tokio::spawn(async {
+            for reply in sent {
+                let _ = reply.await;
+            }
+        })
+        .await;
     }
 
     /// Queues a request. The future resolves after its commit. Dropping the future may withdraw the request.

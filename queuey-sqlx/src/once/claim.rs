@@ -34,6 +34,8 @@ struct Renewed {
     span: Span,
     /// Time of the last renewal. `None` once the claim is lost.
     at: Mutex<Option<Instant>>,
+    /// True if that renewal has failed, and is repeated at the next tick.
+    has_failed: AtomicBool,
     /// True from the first try to release the claim.
     is_ending: AtomicBool,
 }
@@ -50,6 +52,7 @@ impl<'a> Claim<'a> {
             job_type,
             span: Span::current(),
             at,
+            has_failed: AtomicBool::new(false),
             is_ending,
         });
         Claim { batches, lease, needs_release: false }
@@ -123,7 +126,11 @@ impl Lease<Request> for Renewed {
     fn renewal(self: Arc<Self>) -> Option<Entry<Request>> {
         // The next tick would come after a third of the lease.
         let interval = (self.contender.lease / 3).saturating_sub(MAX_TICK);
-        *self.at.lock().as_mut().filter(|at| at.elapsed() >= interval)? = Instant::now();
+        *self
+            .at
+            .lock()
+            .as_mut()
+            .filter(|at| self.has_failed.swap(false, Relaxed) || at.elapsed() >= interval)? = Instant::now();
         let (sender, reply) = oneshot::channel::<Result<Reply, String>>();
         let (lease, span) = (Arc::downgrade(&self), self.span.clone());
         let report = async move {
@@ -136,7 +143,10 @@ impl Lease<Request> for Renewed {
                     }
                 }
                 Ok(_) => {}
-                Err(error) => warn!(error, "cannot renew the job's lease; retrying"),
+                Err(error) => {
+                    lease.has_failed.store(true, Relaxed);
+                    warn!(error, "cannot renew the job's lease; retrying");
+                }
             }
         };
         tokio::spawn(report.instrument(span));

@@ -161,6 +161,9 @@ impl<DB: Database> Tracker<DB> {
         };
         let run = Arc::new(Run::new(self.writer.clone(), job, key, is_repeat));
         self.writer.batches.keep(lane, &run);
+        if let Some(rescues) = self.writer.rescues.as_ref().filter(|_| run.job.limit.is_some()) {
+            rescues.keep(0, &run);
+        }
         if key.1 > 1 || is_repeat {
             let cursor = match self.writer.cursors.save(key, None).await {
                 Err(Error::Superseded) => return Ok(Start::Busy),

@@ -12,6 +12,7 @@ use sqlx::Pool;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
+mod rescue;
 mod writer;
 mod run;
 mod progress;

@@ -1,8 +1,11 @@
 //! One run of a tracked job: its lease, its progress and its cursor.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering::Relaxed},
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
 };
 
 use parking_lot::Mutex;
@@ -12,7 +15,7 @@ use tokio::{
     time::Instant,
 };
 
-use super::writer::Writer;
+use super::{rescue::Rescue, writer::Writer};
 use crate::{
     db::batcher::{Entry, Lease, Reply},
     status::{
@@ -43,11 +46,14 @@ pub(super) struct RunState {
     pub(super) progress: Option<Fraction>,
     /// `None` unless the last save of a cursor has failed.
     pub(super) failed_save: Option<FailedSave>,
-    /// Time and progress of the last renewal.
-    renewed: Option<(Instant, Option<Fraction>)>,
-    /// The reply to that renewal.
-    reply: Option<oneshot::Receiver<Reply<Request>>>,
+    /// The last renewal that has succeeded.
+    renewed: Option<Renewal>,
+    /// The renewal whose reply is awaited, if any.
+    renewing: Option<(Renewal, oneshot::Receiver<Reply<Request>>)>,
 }
+
+/// Time and progress of a renewal.
+type Renewal = (Instant, Option<Fraction>);
 
 /// The knowledge whether the cursor in memory is the stored one. The tracker doesn't see a handler's commits.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -81,39 +87,43 @@ impl Run {
         Reporter { run: self.key.1, progress: self.state.lock().progress }
     }
 
-    /// Returns `true`, and records a renewal, if the lease is due for one or the progress has changed.
-    fn take_renewal(&self) -> bool {
-        let mut state = self.state.lock();
-        let is_due = state.renewed.is_none_or(|(at, progress)| {
-            let age = at.elapsed();
-            age >= self.writer.lease / 3 || progress != state.progress
-        });
-        if is_due {
-            state.renewed = Some((Instant::now(), state.progress));
-        }
-        is_due
-    }
-
     fn renew(&self, lease: i64) -> Request {
         Request::of_row(self.key.0, Change::Renew { by: self.reporter(), lease })
     }
 }
 
+impl RunState {
+    /// Takes the reply to the last renewal if it has arrived. Returns the age of the lease that the database has.
+    fn lease_age(&mut self) -> Duration {
+        match self.renewing.as_mut().map(|(_, reply)| reply.try_recv()) {
+            None | Some(Err(TryRecvError::Empty)) => {}
+            Some(Ok(Ok(_))) => self.renewed = self.renewing.take().map(|(renewal, _)| renewal),
+            Some(_) => self.renewing = None,
+        }
+        self.renewed.map_or(Duration::MAX, |(at, _)| at.elapsed())
+    }
+}
+
 impl Lease<Request> for Run {
     fn renewal(self: Arc<Self>) -> Option<Entry<Request>> {
-        // The renewal of a locked row would otherwise hold up its lane at each tick.
-        let is_pending = self
-            .state
-            .lock()
-            .reply
-            .as_mut()
-            .is_some_and(|it| matches!(it.try_recv(), Err(TryRecvError::Empty)));
-        if is_pending || self.has_ended.load(Relaxed) || !self.take_renewal() {
+        let mut state = self.state.lock();
+        let is_due = state.lease_age() >= self.writer.lease / 3
+            || state.renewed.is_some_and(|(_, progress)| progress != state.progress);
+        // A second renewal of a locked row would hold up its lane at each tick.
+        if !is_due || state.renewing.is_some() || self.has_ended.load(Relaxed) {
             return None;
         }
         let (sender, reply) = oneshot::channel();
-        self.state.lock().reply = Some(reply);
+        state.renewing = Some(((Instant::now(), state.progress), reply));
+        drop(state);
         Some((self.renew(millis(self.writer.lease)), Some(sender)))
+    }
+}
+
+impl Lease<Rescue> for Run {
+    fn renewal(self: Arc<Self>) -> Option<Entry<Rescue>> {
+        let is_late = self.state.lock().lease_age() >= self.writer.lease / 2 && !self.has_ended.load(Relaxed);
+        is_late.then_some((Rescue { key: self.job.limit.as_ref()?.id, run: self.key }, None))
     }
 }
 

@@ -7,6 +7,7 @@ use tokio::{sync::Mutex, time::Instant};
 use tracing::warn;
 use uuid::Uuid;
 
+use super::rescue::{self, Rescue};
 use crate::{
     Database, Result,
     db::{
@@ -29,6 +30,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 /// The batches and the cursors of one tracker.
 pub(super) struct Writer {
     pub(super) batches: Arc<Batcher<Request>>,
+    pub(super) rescues: Option<Arc<Batcher<Rescue>>>,
     pub(super) cursors: Box<dyn Cursors>,
     pub(super) lease: Duration,
 }
@@ -38,6 +40,7 @@ impl Writer {
         let storage = Swept { statuses: statuses.clone(), kept: Kept::default(), swept_at: Arc::default() };
         Arc::new(Writer {
             batches: Batcher::new(&statuses.pool, storage, lease),
+            rescues: rescue::batcher(&statuses.pool, lease),
             cursors: Box::new(statuses),
             lease,
         })

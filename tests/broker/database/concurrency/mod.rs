@@ -4,6 +4,7 @@ mod limits;
 mod backlogs;
 mod turns;
 mod endings;
+mod leases;
 mod crashes;
 
 use std::{ops::Deref, time::Duration};
