@@ -182,7 +182,7 @@ impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
     ///
     /// The errors of [`migrate`] and of [`Producer::new`], and [`Error::ScopeTooLong`].
     pub async fn start(self) -> Result<Store<Q, DB>> {
-        let StoreBuilder { pool, mut outbox, producer, once, tracker, relay, waits_for_broker } = self;
+        let StoreBuilder { pool, mut outbox, producer, once, tracker, mut relay, waits_for_broker } = self;
         if outbox.scope_name().chars().count() > MAX_SCOPE_CHARACTERS {
             return Err(Error::ScopeTooLong);
         }
@@ -195,6 +195,9 @@ impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
         }
         let (producer, declaring) = (producer.with_tracker(tracker.clone()), Arc::new(Mutex::new(declaring)));
         outbox.cancellations = Some(tracker.own_cancellations.clone());
+        if let Some(relay) = &mut relay {
+            relay.statuses.retention = tracker.statuses.retention;
+        }
         outbox.stream = relay.as_ref().and_then(|relay| relay.stream_of::<Q>(outbox.scope_name()));
         let relay = Arc::new(Mutex::new(relay.as_ref().map(Relay::spawn)));
         Ok(Store { pool, outbox, producer, once, tracker, relay, declaring })

@@ -61,7 +61,7 @@ const POLL_PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::
 /// [`Error::NoStatusTables`](crate::Error::NoStatusTables) before the migration.
 #[derive_where::derive_where(Clone)]
 pub struct Tracker<DB: Database> {
-    statuses: Statuses<DB>,
+    pub(crate) statuses: Statuses<DB>,
     writer: Arc<Writer>,
     cancelled: Pending,
     pub(crate) own_cancellations: OwnCancellations,

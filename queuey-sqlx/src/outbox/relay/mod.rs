@@ -86,7 +86,7 @@ pub struct Relay<DB: Database, B: Backend + ?Sized = dyn Backend> {
     /// The queue sets whose rows the relay takes. Empty for all rows.
     sets: Vec<Vec<QueueConfig>>,
     version: Version,
-    statuses: Statuses<DB>,
+    pub(crate) statuses: Statuses<DB>,
     stream: Arc<Stream>,
     state: Arc<State>,
 }

@@ -131,3 +131,14 @@ async fn the_follow_up_of_a_reused_group_id_runs_again<DB: Db>(store: Store<DB>)
         delete_groups(&site).await;
     }
 }
+
+#[tokio::test]
+async fn the_relay_of_a_store_ends_a_group_with_the_retention_of_its_tracker() {
+    let site = Site::new(Store::<sqlx::Sqlite>::shared().await).await;
+    let id = site.commit(Group::of(&[Plain(0)])).await;
+    site.sql("update queuey_groups set state = 'cancelled', check_at = 0").await;
+    let builder = queuey_sqlx::Store::<Shop, _>::builder(site.pool.clone(), site.backend.clone());
+    let _store = builder.tracker(|it| it.retention(HOUR)).start().await.unwrap();
+    eventually("the group has ended", async || site.group(id).await.has_ended()).await;
+    assert_eq!(site.count("queuey_groups where expires_at < created_at + 7200000").await, 1);
+}
