@@ -38,16 +38,22 @@ pub struct Tracking {
     health: Arc<TrackerHealth>,
     /// `None` if the job has no handler.
     job_type: Option<HandledType>,
+    has_rate: bool,
 }
 
 impl Tracking {
-    pub(crate) fn new(health: &Arc<TrackerHealth>, job_type: Option<HandledType>) -> Arc<Self> {
+    pub(crate) fn new(
+        health: &Arc<TrackerHealth>,
+        job_type: Option<HandledType>,
+        has_rate: bool,
+    ) -> Arc<Self> {
         Arc::new(Tracking {
             run: OnceLock::new(),
             answer: Mutex::default(),
             is_superseded: AtomicBool::new(false),
             health: health.clone(),
             job_type,
+            has_rate,
         })
     }
 
@@ -67,6 +73,11 @@ impl Tracking {
         own.is_admitted =
             enqueued.is_some_and(|it| it.is_admitted && (&it.group, &it.key) == (&own.group, &own.key));
         Some(own)
+    }
+
+    /// Returns `true` if the job uses a permit of a rate before it reaches the layers.
+    pub fn has_rate(&self) -> bool {
+        self.has_rate
     }
 
     /// Keeps the tracker's record of this run until the delivery is settled, lost or aborted.

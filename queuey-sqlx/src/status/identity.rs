@@ -71,6 +71,8 @@ pub(crate) struct Identity {
     pub(crate) limit: Option<Box<Limited>>,
     /// False if a deferral before the start says nothing about the next job of the key.
     pub(crate) keeps_reservation: bool,
+    /// True if a worker has spent a permit on the job.
+    pub(crate) has_rate: bool,
 }
 
 impl Identity {
@@ -90,6 +92,7 @@ impl Identity {
             enqueued_key: job.key_limit().map(|limit| KeyId::new(scope.unwrap_or_default(), &limit)),
             limit: None,
             keeps_reservation: true,
+            has_rate: false,
         }
     }
 
@@ -102,7 +105,8 @@ impl Identity {
     pub(crate) fn in_worker(job: &Envelope, application: &Application, tracking: Option<&Tracking>) -> Self {
         let names = tracking.into_iter().flat_map(Tracking::job_names);
         let aliases = names.filter(|name| *name != job.job_type).collect();
-        Identity { aliases, set: application.queues, ..Self::new(job, Some(&application.scope)) }
+        let has_rate = tracking.is_some_and(Tracking::has_rate);
+        Identity { aliases, set: application.queues, has_rate, ..Self::new(job, Some(&application.scope)) }
     }
 
     /// Describes the job of type `J` that a reader asks for, once for each of the type's queues.

@@ -135,7 +135,7 @@ impl<DB: Database> Tracker<DB> {
             lease: millis(self.writer.lease),
         };
         let request = Request { id: job.job_id, target: Target::Job(job.clone()), change };
-        let lane = request.lane();
+        let (lane, affects_others) = (request.lane(), request.shared_row().is_some());
         self.writer.batches.check_outage()?;
         let (key, is_repeat) = match self.writer.batches.request(request).await? {
             Some(Admission::Run(key)) => (key, false),
@@ -161,7 +161,7 @@ impl<DB: Database> Tracker<DB> {
         };
         let run = Arc::new(Run::new(self.writer.clone(), job, key, is_repeat));
         self.writer.batches.keep(lane, &run);
-        if let Some(rescues) = self.writer.rescues.as_ref().filter(|_| run.job.limit.is_some()) {
+        if let Some(rescues) = self.writer.rescues.as_ref().filter(|_| affects_others) {
             rescues.keep(0, &run);
         }
         if key.1 > 1 || is_repeat {
@@ -259,7 +259,9 @@ impl<DB: Database> Tracker<DB> {
             && settling.outcome == JobOutcome::Cancelled
             && is_id_reused(&self.statuses.pool, settling.job).await
         {
-            return Ok(());
+            let job = Identity::in_worker(settling.job, settling.application, settling.tracking);
+            let request = job.enqueued_key.map(|_| Request::new(job, Change::Leave));
+            return self.writer.batches.request_all(Vec::from_iter(request)).await;
         }
         let ended_as = match &run {
             Some(run) => run.is_repeat.then_some(JobState::Succeeded),

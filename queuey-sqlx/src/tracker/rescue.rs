@@ -1,9 +1,9 @@
-//! Keeps the places of running jobs whose renewals are late.
+//! Keeps the late leases on which other jobs depend: those of members, and of jobs with a concurrency.
 //!
 //! A renewal needs a connection of the application's pool, and the job's row. The application can hold either for
-//! longer than a lease. A *rescue* has a connection of its own, and locks only the job's key.
+//! longer than a lease. A *rescue* has a connection of its own, and keeps the job's place even if its row is locked.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use queuey_core::{BoxFuture, store::sql_millis as millis};
@@ -16,15 +16,21 @@ use crate::{
         LockWait, TIMEOUT,
         batcher::{Batcher, Request, Storage},
         transact, within,
-        write::Write,
+        write::{Write, select_by_key},
     },
+    once::keys::job_id,
     outbox::held::KeyId,
-    status::{job_row::RunKey, limits::Keys},
+    status::{
+        Statuses,
+        changes::{self, Terms},
+        job_row::{Change, Reporter, RunKey},
+        limits::Keys,
+    },
 };
 
-/// The request to extend the place of a run, unless that is free.
+/// The request to extend the lease of a run.
 pub(super) struct Rescue {
-    pub(super) key: KeyId,
+    pub(super) key: Option<KeyId>,
     pub(super) run: RunKey,
 }
 
@@ -36,19 +42,26 @@ impl Request for Rescue {
     }
 
     fn shared_row(&self) -> Option<uuid::Uuid> {
-        Some(self.key.as_uuid())
+        self.key.map(KeyId::as_uuid)
     }
 }
 
 /// Returns `None` for SQLite, whose open transaction would block a further connection too.
-pub(super) fn batcher<DB: Database>(pool: &Pool<DB>, lease: Duration) -> Option<Arc<Batcher<Rescue>>> {
+pub(super) fn batcher<DB: Database>(
+    statuses: &Statuses<DB>,
+    lease: Duration,
+) -> Option<Arc<Batcher<Rescue>>> {
     DB::LOCKS_ROWS.then(|| {
-        Batcher::new(pool, Rescuer { shared: pool.clone(), own: Mutex::default(), lease }, lease / 2)
+        Batcher::new(
+            &statuses.pool,
+            Rescuer { statuses: statuses.clone(), own: Mutex::default(), lease },
+            lease / 2,
+        )
     })
 }
 
 struct Rescuer<DB: Database> {
-    shared: Pool<DB>,
+    statuses: Statuses<DB>,
     /// `None` between rescues.
     own: Mutex<Option<Pool<DB>>>,
     lease: Duration,
@@ -58,38 +71,57 @@ impl<DB: Database> Rescuer<DB> {
     /// Returns a pool of one connection, with the hooks of the application's pool.
     fn own_pool(&self) -> Pool<DB> {
         let open = || {
-            let options = self.shared.options().clone().min_connections(0).max_connections(1);
+            let options = self.statuses.pool.options().clone().min_connections(0).max_connections(1);
             options
                 .idle_timeout(None)
                 .max_lifetime(None)
-                .connect_lazy_with((*self.shared.connect_options()).clone())
+                .connect_lazy_with((*self.statuses.pool.connect_options()).clone())
         };
         self.own.lock().get_or_insert_with(open).clone()
+    }
+
+    async fn renew(&self, connection: &mut DB::Connection, rescues: &[Rescue]) -> Result<()> {
+        let (ids, lease) =
+            (Vec::from_iter(rescues.iter().map(|it| it.run.0.to_string())), millis(self.lease));
+        let rows =
+            select_by_key::<DB>(connection, ("queuey_jobs", "id", "id"), &ids, "for update skip locked")
+                .await?;
+        let unlocked = rows.iter().map(|row| job_id::<DB>(row, 0)).collect::<Result<BTreeSet<_>>>()?;
+        let mut keys =
+            Keys::lock::<DB>(connection, &[], rescues.iter().filter_map(|it| it.key).collect()).await?;
+        let mut renewals = Vec::new();
+        for &Rescue { key, run: (id, run) } in rescues {
+            if unlocked.contains(&id) {
+                renewals.push(changes::Request::of_row(
+                    id,
+                    Change::Renew { by: Reporter { run, progress: None }, lease },
+                ));
+            } else if let Some(key) = key.and_then(|key| keys.rows.get_mut(&key)) {
+                key.renew((id, run), lease, false);
+            }
+        }
+        keys.finish::<DB>(connection, false).await?;
+        let has_tags = self.statuses.version.is_migrated::<DB>(connection).await?;
+        let terms = Terms { has_tags, retention: self.statuses.retention, locks_keys: true };
+        changes::apply_in::<DB>(connection, &renewals, terms).await.map(drop)
     }
 }
 
 impl<DB: Database> Storage<Rescue> for Rescuer<DB> {
     fn write<'a>(&'a self, rescues: &'a [Rescue], wait: LockWait) -> BoxFuture<'a, Result<Vec<()>>> {
         Box::pin(async move {
-            if self.shared.is_closed() {
+            if self.statuses.pool.is_closed() {
                 return Err(sqlx::Error::PoolClosed.into());
             }
             if wait == LockWait::Brief {
                 warn!(
                     jobs = rescues.len(),
-                    "the leases of jobs with a `concurrency` are late: check the database, its pool and its open transactions"
+                    "the leases of running jobs are late: check the database, its pool and its open transactions"
                 );
             }
             let pool = self.own_pool();
-            let renewing = transact!(Write::begin(&pool, wait, None), |connection| {
-                let mut keys =
-                    Keys::lock::<DB>(connection, &[], rescues.iter().map(|it| it.key).collect()).await?;
-                for Rescue { key, run } in rescues {
-                    keys.rows.entry(*key).and_modify(|key| key.renew(*run, millis(self.lease), false));
-                }
-                keys.finish::<DB>(connection, false).await.map(|_| vec![(); rescues.len()])
-            });
-            within(TIMEOUT, renewing).await
+            let renewing = transact!(Write::begin(&pool, wait, None), |it| self.renew(it, rescues).await);
+            within(TIMEOUT, renewing).await.map(|()| vec![(); rescues.len()])
         })
     }
 

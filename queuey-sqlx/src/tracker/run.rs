@@ -123,7 +123,7 @@ impl Lease<Request> for Run {
 impl Lease<Rescue> for Run {
     fn renewal(self: Arc<Self>) -> Option<Entry<Rescue>> {
         let is_late = self.state.lock().lease_age() >= self.writer.lease / 2 && !self.has_ended.load(Relaxed);
-        is_late.then_some((Rescue { key: self.job.limit.as_ref()?.id, run: self.key }, None))
+        is_late.then_some((Rescue { key: self.job.limit.as_ref().map(|it| it.id), run: self.key }, None))
     }
 }
 

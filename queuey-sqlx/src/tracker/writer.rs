@@ -40,7 +40,7 @@ impl Writer {
         let storage = Swept { statuses: statuses.clone(), kept: Kept::default(), swept_at: Arc::default() };
         Arc::new(Writer {
             batches: Batcher::new(&statuses.pool, storage, lease),
-            rescues: rescue::batcher(&statuses.pool, lease),
+            rescues: rescue::batcher(&statuses, lease),
             cursors: Box::new(statuses),
             lease,
         })

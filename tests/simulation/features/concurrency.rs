@@ -56,6 +56,8 @@ enum Course {
     BehindRate,
     /// The jobs of one limit have two rate keys, of which the first is used up.
     RateKeys,
+    /// The key is paused at first, and the backlog has the ids of jobs whose tag is cancelled.
+    ReusedIds,
 }
 
 const CONCURRENCY: Concurrency = Concurrency::of(PLACES as u32).by_key().group("tenant");
@@ -123,6 +125,7 @@ pub(super) fn generate(random: &mut Rng, _: &Scenario) -> Rc<dyn Feature> {
                 Course::Repeated,
                 Course::BehindRate,
                 Course::RateKeys,
+                Course::ReusedIds,
             ],
         ),
     })
@@ -150,7 +153,7 @@ impl Feature for Limits {
         Box::pin(async move {
             wait(self.at_ms).await;
             let tracker = Tracker::new(stage.pool().clone());
-            if self.course == Course::Paused {
+            if matches!(self.course, Course::Paused | Course::ReusedIds) {
                 tracker.set_concurrency::<Import>(0, Some(0)).await.unwrap();
             }
             let group = if self.course == Course::BehindCancelledGroup {
@@ -166,9 +169,15 @@ impl Feature for Limits {
                 self.enqueue(stage, Hook(stage.add(HOOK, Queue::Left, key))).await;
             }
             let jobs = Vec::from_iter((0..=BACKLOG).map(|number| self.add(stage, number)));
-            for job in
-                jobs.iter().cycle().take(jobs.len() * (1 + usize::from(self.course == Course::Repeated)))
-            {
+            let copies = 1 + usize::from(matches!(self.course, Course::Repeated | Course::ReusedIds));
+            for (number, job) in jobs.iter().cycle().take(jobs.len() * copies).enumerate() {
+                if number == jobs.len()
+                    && self.course == Course::ReusedIds
+                    && stage.scenario.queue.has_control
+                {
+                    wait(1_000).await;
+                    stage.producer.cancel_tag("tenant 0").await.unwrap();
+                }
                 match job.side % 2 {
                     0 => self.enqueue(stage, Import(*job)).await,
                     _ => self.enqueue(stage, Export(*job)).await,
@@ -178,12 +187,15 @@ impl Feature for Limits {
             if let Some(group) = group {
                 tracker.cancel_group(group).await.unwrap();
             }
-            if self.course == Course::Paused {
+            if matches!(self.course, Course::Paused | Course::ReusedIds) {
                 wait(2_000).await;
                 jobs[..BACKLOG].iter().for_each(|job| stage.jobs.note(*job, PAUSED_UNTIL, stage.now()));
                 tracker.set_concurrency::<Export>(0, None).await.unwrap();
             }
             stage.wait_for_jobs(&[ROLE, CALL, HOOK]).await;
+            if self.course == Course::ReusedIds {
+                stage.wait_for_each(&[ROLE], SideJob::has_succeeded).await;
+            }
         })
     }
 
@@ -236,11 +248,11 @@ impl Limits {
     }
 
     async fn enqueue<J: Job<Queue = Queue> + AsRef<Payload>>(&self, stage: &Stage, job: J) {
+        let options = EnqueueOptions::now().tag(format!("tenant {}", job.as_ref().key));
         if self.skips_outbox {
-            return stage.enqueue(job, EnqueueOptions::now()).await;
+            return stage.enqueue(job, options).await;
         }
-        let (mut tx, options) =
-            (stage.pool().begin().await.unwrap(), job.as_ref().with_id(EnqueueOptions::now()));
+        let (mut tx, options) = (stage.pool().begin().await.unwrap(), job.as_ref().with_id(options));
         Outbox::<Queue>::new().enqueue_with(&mut tx, &job, options).await.unwrap();
         tx.commit().await.unwrap();
     }

@@ -89,6 +89,8 @@ pub(crate) enum Change {
     Yield { replays: i64, trip_ms: Option<i64> },
     /// That delivery leaves the broker. Only its key changes.
     Hold(Arc<HeldJob>),
+    /// The cancelled copy of a reused id has left the broker. Only its key changes.
+    Leave,
     /// A run extends its lease, or ends it with zero.
     Renew { by: Reporter, lease: i64 },
     /// The job runs again after `delay`. A retry has the attempt that failed, and its error.

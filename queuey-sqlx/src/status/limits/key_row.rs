@@ -30,6 +30,9 @@ const FRESH_MS: i64 = 2_000;
 /// Shortest and longest time between two checks of a key that has jobs.
 const CHECK_INTERVAL_MS: (i64, i64) = (1_000, 60_000);
 
+/// Time between two checks whether a postponed job has ended. An application's transaction locks no key.
+const POSTPONED_CHECK_MS: i64 = 5_000;
+
 /// Maximum number of a line's ended jobs that are on the broker. A cancelled backlog would otherwise fill the queue.
 pub(super) const MAX_LEAVING: usize = 64;
 
@@ -250,6 +253,11 @@ impl KeyRow {
         }
     }
 
+    /// Returns the jobs whose reservations are [postponed](Self::postpone).
+    pub(crate) fn postponed(&self) -> impl Iterator<Item = Uuid> {
+        self.places.iter().filter(|(_, place)| place.since > self.now).map(|((id, _), _)| *id)
+    }
+
     /// Records that a job no longer waits on the broker.
     pub(crate) fn unreserve(&mut self, job_id: Uuid) {
         for kind in [RESERVED, LEAVING, LATE] {
@@ -267,6 +275,7 @@ impl KeyRow {
         let blocks_others =
             |place: &Place| place.line != 0 && self.held_lines().any(|line| line != place.line);
         let end = |place: &Place| match place.since + FRESH_MS {
+            _ if place.since > self.now + POSTPONED_CHECK_MS => self.now + POSTPONED_CHECK_MS,
             stale if stale > self.now && blocks_others(place) => stale.min(place.until),
             _ => place.until,
         };

@@ -2,12 +2,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::{Keys, key_row::MAX_LEAVING};
+use uuid::Uuid;
+
+use super::{
+    Keys,
+    key_row::{KeyRow, MAX_LEAVING},
+};
 use crate::{
     Database, Result,
     db::MAX_ROWS,
     outbox::held::{self, Head, KeyId},
-    status::{jobs, sql},
+    status::{job_row::JobRow, jobs, sql},
 };
 
 /// Maximum number of held rows that a transaction reads at once. The next start or sweep continues.
@@ -23,6 +28,14 @@ impl Keys {
         connection: &mut DB::Connection,
         is_sweep: bool,
     ) -> Result<usize> {
+        let postponed =
+            self.rows.values().filter(|key| is_sweep && key.has_held()).flat_map(KeyRow::postponed);
+        let postponed = Vec::from_iter(postponed);
+        for row in read_ended::<DB>(connection, &postponed).await? {
+            if let Some(key) = row.limit.and_then(|id| self.rows.get_mut(&id)) {
+                key.unreserve(row.id);
+            }
+        }
         let (mut wanted, mut unfinished) = (Wanted::new(), BTreeSet::new());
         for (id, key) in &self.rows {
             // A sweep also finds the cancelled jobs of a key that is paused or busy.
@@ -89,14 +102,21 @@ impl Keys {
 /// Returns for each row whether a worker would drop its job without a run.
 async fn find_ended<DB: Database>(connection: &mut DB::Connection, heads: &[Head]) -> Result<Vec<bool>> {
     let ids = Vec::from_iter(heads.iter().filter_map(|head| head.job_id));
-    let rows = sql::select::<DB>(connection, ("queuey_jobs", &jobs::read_columns(true)), &ids, false).await?;
-    // A malformed status concerns only its own job.
-    let rows =
-        rows.iter().filter_map(|row| jobs::read_row::<DB>(row).ok()).filter(|(row, _)| row.state.is_final());
+    let rows = read_ended::<DB>(connection, &ids).await?.into_iter();
     let ended =
-        BTreeMap::from_iter(rows.map(|(row, _)| ((Some(row.id), row.limit), format!(":{}", row.job_type))));
+        BTreeMap::from_iter(rows.map(|row| ((Some(row.id), row.limit), format!(":{}", row.job_type))));
     // Another type of the group may have the same id.
     let has_ended =
         |head: &Head| ended.get(&(head.job_id, Some(head.key))).is_some_and(|name| head.name.ends_with(name));
     Ok(heads.iter().map(|head| head.has_lapsed || has_ended(head)).collect())
+}
+
+/// Returns the final statuses among these. A malformed status concerns only its own job.
+async fn read_ended<DB: Database>(connection: &mut DB::Connection, ids: &[Uuid]) -> Result<Vec<JobRow>> {
+    let rows = sql::select::<DB>(connection, ("queuey_jobs", &jobs::read_columns(true)), ids, false).await?;
+    Ok(rows
+        .iter()
+        .filter_map(|row| Some(jobs::read_row::<DB>(row).ok()?.0))
+        .filter(|row| row.state.is_final())
+        .collect())
 }

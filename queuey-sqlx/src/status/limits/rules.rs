@@ -34,7 +34,9 @@ impl Keys {
             (change, &reply)
         {
             if let Some((limited, before)) = limited.zip(before) {
-                let arrival = match (is_redelivery, limited.limit.is_admitted) {
+                // Newcomers that were held beside an empty place would use up the rate, and none would run.
+                let has_turn = limited.limit.is_admitted || job.is_some_and(|job| job.has_rate);
+                let arrival = match (is_redelivery, has_turn) {
                     (true, _) => Arrival::Redelivery,
                     (_, true) => Arrival::Return(limited.line),
                     _ => Arrival::First(limited.line),
@@ -66,7 +68,7 @@ impl Keys {
                     by.inspect(|by| key.renew((row.id, by.run), 0, false));
                     key.unreserve(job_id);
                 }
-                Change::Start { .. } => key.unreserve(job_id),
+                Change::Start { .. } | Change::Leave => key.unreserve(job_id),
                 Change::Hold(_) if own == Some(id) => reply = Some(Admission::Full { trip_ms: None }),
                 // A repeated cancellation says nothing about a job that is leaving.
                 Change::Cancel(_) if was_final => {}

@@ -26,6 +26,7 @@ on_each_database!(shared:
     a_job_that_a_shutdown_aborts_starts_again_before_its_lease_would_end,
     a_held_retry_that_an_operator_deletes_is_cancelled,
     the_end_of_another_type_with_the_same_id_releases_no_job,
+    the_cancelled_copies_of_reused_ids_keep_no_reservation,
 );
 
 async fn the_members_of_a_cancelled_group_leave_a_paused_key<DB: Db>(store: Store<DB>) {
@@ -248,4 +249,30 @@ async fn the_end_of_another_type_with_the_same_id_releases_no_job<DB: Db>(store:
     app.publish().await;
     app.store.tracker.set_concurrency::<Sync>("a", None).await.unwrap();
     assert_eq!(app.held().await, 1);
+}
+
+async fn the_cancelled_copies_of_reused_ids_keep_no_reservation<DB: Db>(store: Store<DB>) {
+    let app = App::new(store).await;
+    let mut worker = App::<DB>::worker_of(app.store.worker().control(true)).await;
+    for number in 0..8 {
+        if number == 4 {
+            app.store.producer.cancel_tag("import").await.unwrap();
+            eventually("all are cancelled", async || {
+                app.count("queuey_jobs where state = 'cancelled'").await == 4
+            })
+            .await;
+        }
+        let options = EnqueueOptions::now().tag("import").job_id(uuid::Uuid::from_u64_pair(1, number % 4));
+        app.enqueue(&sync("a", number), options).await;
+        if number == 3 {
+            app.store.tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
+            app.publish().await;
+        }
+    }
+    app.publish().await;
+    app.store.tracker.set_concurrency::<Sync>("a", None).await.unwrap();
+    let _relay = app.relay();
+    let mut numbers = run_all(&mut worker, 4).await;
+    numbers.sort_unstable();
+    assert_eq!(numbers, [4, 5, 6, 7]);
 }

@@ -70,6 +70,9 @@ async fn check_place_is_kept<DB: Db>(store: Store<DB>, connections: u32) {
         .unwrap();
     sleep(LEASE + MOMENT).await;
     assert_eq!(Vec::from_iter(app.survey().await.keys.iter().map(|key| (key.running, key.held))), [(1, 1)]);
+    if DB::KIND != "mysql" {
+        assert_eq!(app.state(ids[0]).await, JobState::Running);
+    }
     open.rollback().await.unwrap();
     worker.end(long, Ok(())).await;
     assert_eq!(run_all(&mut worker, 1).await, [1]);

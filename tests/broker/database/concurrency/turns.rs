@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use queuey::prelude::*;
-use queuey_sqlx::{JobState, RelayHandle};
+use queuey_broker_tests::{eventually, until};
+use queuey_sqlx::{JobState, RelayHandle, Unique};
 
-use super::{App, Poll, PollQueue, Sync, Tenants, run_all, sync};
+use super::{App, Call, Poll, PollQueue, Sync, Tenants, run_all, sync};
 use crate::{
     test_database::{Db, Store},
     tracked_application::{Remote, Run, pass},
@@ -129,4 +130,32 @@ async fn a_job_that_waits_for_its_rate_key_keeps_no_other_rate_key_back() {
     let _relay = app.relay();
     app.commit([1, 1, 1, 2].map(|host| Hook { customer: 1, host })).await;
     assert_eq!(run_all(&mut worker, 2).await, [1, 2]);
+}
+
+#[tokio::test]
+async fn a_job_that_has_used_a_permit_takes_an_empty_place_despite_a_reservation() {
+    let app = App::new(Store::<sqlx::Sqlite>::shared().await).await;
+    app.commit([Call(0), Call(1)]).await;
+    app.publish().await;
+    // The reserved jobs stay away, as if they waited for their permits.
+    queuey::backend::Operate::purge(&*app.backend, Tenants::Work.name()).await.unwrap();
+    let worker = app.worker().await;
+    app.store.producer.enqueue(&Call(2)).await.unwrap();
+    eventually("the job starts or is held", async || !worker.is_quiet() || app.held().await > 0).await;
+    assert!(!worker.is_quiet());
+}
+
+#[tokio::test]
+async fn a_replaced_job_that_waits_for_its_rate_loses_its_reservation() {
+    let app = App::new(Store::<sqlx::Sqlite>::shared().await).await;
+    let (mut worker, _relay) = (app.worker().await, app.relay());
+    app.store.tracker.set_concurrency::<Call>("", Some(1)).await.unwrap();
+    app.commit([Call(0)]).await;
+    run_all(&mut worker, 1).await;
+    for number in 1..=2 {
+        let mut tx = app.pool.begin().await.unwrap();
+        app.store.outbox.enqueue_unique(&mut tx, &Call(number), Unique::key(1).replace()).await.unwrap();
+        tx.commit().await.unwrap();
+        until("the job waits for its rate", || worker.running.stats().deferred == number).await;
+    }
 }
