@@ -39,6 +39,7 @@ pub struct Tracking {
     /// `None` if the job has no handler.
     job_type: Option<HandledType>,
     has_rate: bool,
+    is_redelivery: bool,
 }
 
 impl Tracking {
@@ -46,6 +47,7 @@ impl Tracking {
         health: &Arc<TrackerHealth>,
         job_type: Option<HandledType>,
         has_rate: bool,
+        is_redelivery: bool,
     ) -> Arc<Self> {
         Arc::new(Tracking {
             run: OnceLock::new(),
@@ -54,6 +56,7 @@ impl Tracking {
             health: health.clone(),
             job_type,
             has_rate,
+            is_redelivery,
         })
     }
 
@@ -78,6 +81,11 @@ impl Tracking {
     /// Returns `true` if the job uses a permit of a rate before it reaches the layers.
     pub fn has_rate(&self) -> bool {
         self.has_rate
+    }
+
+    /// Returns `true` if an earlier delivery of this message was lost, so that its run may have crashed.
+    pub fn is_redelivery(&self) -> bool {
+        self.is_redelivery
     }
 
     /// Keeps the tracker's record of this run until the delivery is settled, lost or aborted.

@@ -20,7 +20,7 @@ use uuid::Uuid;
 
 use super::{
     Progress, Tracker,
-    outcome::{later_changes, own_change},
+    outcome::{keeps_reservation, later_changes, own_change},
     run::{Certainty, FailedSave, Run},
     watch::watch,
 };
@@ -272,8 +272,7 @@ impl<DB: Database> Tracker<DB> {
             Some(run) => Request { id: run.key.0, target: Target::Job(run.job.clone()), change },
             None => {
                 let mut job = Identity::in_worker(settling.job, settling.application, own);
-                job.keeps_reservation =
-                    own.and_then(|it| it.key_limit(settling.job)).is_none_or(|it| !it.spans_rate_keys);
+                job.keeps_reservation = keeps_reservation(settling);
                 Request::new(job, change)
             }
         });

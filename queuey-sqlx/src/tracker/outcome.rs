@@ -27,7 +27,9 @@ pub(super) fn own_change(settling: &Settling<'_>, tracking: &Tracking, run: Opti
         settling.outcome == JobOutcome::Cancelled && job.replays == 0 && job.tags().next().is_some();
     let (attempt, replays) =
         (job.attempt.into(), if may_be_by_tag { PROVISIONAL } else { job.replays.into() });
-    let end = |state| Change::End { by, state, attempt, replays, reason: (*reason).to_owned() };
+    let is_redelivery = tracking.is_redelivery();
+    let end =
+        |state| Change::End { by, is_redelivery, state, attempt, replays, reason: (*reason).to_owned() };
     let wait = |delay: &Duration, error| Change::Wait { by, delay: millis(*delay), error };
     Some(match (settling.outcome, settling.settlement) {
         (JobOutcome::Succeeded, _) => {
@@ -48,6 +50,13 @@ pub(super) fn own_change(settling: &Settling<'_>, tracking: &Tracking, run: Opti
         _ if by.is_some() => wait(&Duration::ZERO, None),
         _ => return None,
     })
+}
+
+/// Returns `false` for a deferred job that will never run, or whose key has jobs with other rates.
+pub(super) fn keeps_reservation(settling: &Settling<'_>) -> bool {
+    let Settlement::Defer { delay, .. } = settling.settlement else { return true };
+    let limit = settling.tracking.and_then(|it| it.key_limit(settling.job));
+    limit.is_none_or(|it| !it.spans_rate_keys && !it.lapses_within(settling.job, *delay))
 }
 
 /// Returns the changes of the later tracked jobs of a chain: the next is due, or all share the end of the settled job.

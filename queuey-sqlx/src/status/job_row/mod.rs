@@ -98,7 +98,14 @@ pub(crate) enum Change {
     /// A run has succeeded, with this answer and this [successor](JobRow::successor).
     Succeed { by: Option<Reporter>, answer: String, successor: String },
     /// A delivery has another final outcome.
-    End { by: Option<Reporter>, state: JobState, attempt: i64, replays: i64, reason: String },
+    End {
+        by: Option<Reporter>,
+        is_redelivery: bool,
+        state: JobState,
+        attempt: i64,
+        replays: i64,
+        reason: String,
+    },
     /// A job that never started has expired, was replaced, or has lost the earlier job of its chain.
     Lapse { state: JobState, reason: &'static str },
     /// An operator has deleted the job's outbox row.
@@ -199,7 +206,11 @@ impl JobRow {
             Change::End { state: JobState::Cancelled, replays, .. } if self.state == JobState::Cancelled => {
                 (self.due_at, self.replays) = (0, self.replays.max(*replays));
             }
-            Change::End { by, state, attempt, replays, reason }
+            // The lease is that of another copy, whose outcome counts.
+            Change::End { by: None, is_redelivery: false, .. } if self.has_lease(now) => {
+                admission = Some(Admission::Busy)
+            }
+            Change::End { by, state, attempt, replays, reason, .. }
                 if self.may_end(by.as_ref(), *replays, now) =>
             {
                 // A layer or an overlap may have discarded a duplicate of a job that continues.
@@ -293,6 +304,9 @@ impl JobRow {
     }
 
     fn admit(&mut self, replays: i64, is_redelivery: bool, now: i64) -> Admission {
+        if self.has_lease(now) && !is_redelivery {
+            return Admission::Busy;
+        }
         let is_open = !self.state.is_final() || self.is_reopened_by(replays);
         if self.is_cancelling && is_open && self.state != JobState::Cancelled {
             self.cancel(now);
@@ -307,7 +321,6 @@ impl JobRow {
                 state,
                 self.error_list().pop().map(|error| error.message).unwrap_or_default(),
             ),
-            _ if self.has_lease(now) && !is_redelivery => Admission::Busy,
             _ => Admission::Run((self.id, self.run + 1)),
         }
     }

@@ -23,7 +23,7 @@ fn end(by: Option<Reporter>, state: JobState) -> Change {
     let text = format!("{:?}", by.map(|by| by.run));
     match state {
         JobState::Succeeded => Change::Succeed { by, answer: text, successor: String::new() },
-        _ => Change::End { by, state, attempt: 1, replays: 0, reason: text },
+        _ => Change::End { by, is_redelivery: true, state, attempt: 1, replays: 0, reason: text },
     }
 }
 

@@ -49,6 +49,9 @@ const LATE: i64 = -2;
 pub(crate) enum Arrival {
     /// The job has not had its turn, so it leaves the places to the reserved and the held jobs.
     First(Line),
+    /// Such a job has used a permit of a rate, so it leaves only the fresh and the firm reservations alone. Newcomers that
+    /// were held beside an empty place would use up the rate, and none would run.
+    Permitted(Line),
     /// The job has had its turn, so it leaves only the firm reservations of other lines alone.
     Return(Line),
     Redelivery,
@@ -142,9 +145,9 @@ impl KeyRow {
 
     /// Returns the number of further jobs of a line that may go to the broker.
     pub(crate) fn room(&self, line: Line) -> usize {
-        let is_fresh = |place: &Place| (0..FRESH_MS).contains(&(self.now - place.since));
         let taken = self.count(|(_, run), place| {
-            run > RESERVED || (run == RESERVED && (place.line == line || place.is_firm || is_fresh(place)))
+            run > RESERVED
+                || (run == RESERVED && (place.line == line || place.is_firm || self.is_fresh(place)))
         });
         (self.limit() as usize).saturating_sub(taken)
     }
@@ -175,10 +178,13 @@ impl KeyRow {
         }
         let (has_turn, line) = match arrival {
             Arrival::First(line) if reservation.is_none() => (self.is_open_to(line), None),
-            Arrival::Return(line) if reservation.is_none() => (true, Some(line)),
+            Arrival::Return(line) | Arrival::Permitted(line) if reservation.is_none() => (true, Some(line)),
             _ => (true, None),
         };
-        let is_kept = |place: &Place| place.is_firm && line.is_some_and(|line| line != place.line);
+        let is_new = matches!(arrival, Arrival::Permitted(_));
+        let is_kept = |place: &Place| {
+            line.is_some_and(|line| place.is_firm && line != place.line || is_new && self.is_fresh(place))
+        };
         let taken = self.count(|(id, other), place| {
             id != run.0 && (other > RESERVED || other == RESERVED && is_kept(place))
         });
@@ -292,6 +298,10 @@ impl KeyRow {
         }
     }
 
+    fn is_fresh(&self, place: &Place) -> bool {
+        (0..FRESH_MS).contains(&(self.now - place.since))
+    }
+
     fn held_lines(&self) -> impl Iterator<Item = Line> {
         self.lines.into_iter().filter(|line| *line != 0)
     }
@@ -368,6 +378,15 @@ mod tests {
         assert!(!may_start(&at(&key, FRESH_MS), 1) && may_start(&at(&key, FRESH_MS), 2));
         key.unreserve(JOBS[0]);
         assert!(!may_start(&key, 1) && !may_start(&key, 2) && start(&mut key, 2, 1));
+    }
+
+    #[test]
+    fn a_new_job_with_a_permit_takes_only_the_place_of_an_old_or_postponed_reservation() {
+        let may_start = |key: &KeyRow| key.clone().start(JOBS[1], (JOBS[1], 1), LEASE, Arrival::Permitted(1));
+        let mut key = key(1);
+        assert!(key.admit(JOBS[0], 1) && !may_start(&key) && may_start(&at(&key, FRESH_MS)));
+        key.postpone(JOBS[0], 8_000);
+        assert!(may_start(&key));
     }
 
     #[test]

@@ -34,11 +34,10 @@ impl Keys {
             (change, &reply)
         {
             if let Some((limited, before)) = limited.zip(before) {
-                // Newcomers that were held beside an empty place would use up the rate, and none would run.
-                let has_turn = limited.limit.is_admitted || job.is_some_and(|job| job.has_rate);
-                let arrival = match (is_redelivery, has_turn) {
+                let arrival = match (is_redelivery, limited.limit.is_admitted) {
                     (true, _) => Arrival::Redelivery,
                     (_, true) => Arrival::Return(limited.line),
+                    _ if job.is_some_and(|job| job.has_rate) => Arrival::Permitted(limited.line),
                     _ => Arrival::First(limited.line),
                 };
                 let key = self.rows.get_mut(&limited.id)?;

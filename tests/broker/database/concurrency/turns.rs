@@ -133,12 +133,13 @@ async fn a_job_that_waits_for_its_rate_key_keeps_no_other_rate_key_back() {
 }
 
 #[tokio::test]
-async fn a_job_that_has_used_a_permit_takes_an_empty_place_despite_a_reservation() {
+async fn a_job_that_has_used_a_permit_takes_an_empty_place_despite_an_old_reservation() {
     let app = App::new(Store::<sqlx::Sqlite>::shared().await).await;
     app.commit([Call(0), Call(1)]).await;
     app.publish().await;
     // The reserved jobs stay away, as if they waited for their permits.
     queuey::backend::Operate::purge(&*app.backend, Tenants::Work.name()).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(2)).await;
     let worker = app.worker().await;
     app.store.producer.enqueue(&Call(2)).await.unwrap();
     eventually("the job starts or is held", async || !worker.is_quiet() || app.held().await > 0).await;
@@ -158,4 +159,16 @@ async fn a_replaced_job_that_waits_for_its_rate_loses_its_reservation() {
         tx.commit().await.unwrap();
         until("the job waits for its rate", || worker.running.stats().deferred == number).await;
     }
+}
+
+#[tokio::test]
+async fn a_job_that_expires_while_it_waits_for_its_rate_keeps_no_reservation() {
+    let app = App::new(Store::<sqlx::Sqlite>::shared().await).await;
+    let (mut worker, _relay) = (app.worker().await, app.relay());
+    app.commit([Call(0)]).await;
+    run_all(&mut worker, 1).await;
+    for number in 1..=3 {
+        app.enqueue(&Call(number), EnqueueOptions::now().expires_after(Duration::from_secs(200))).await;
+    }
+    until("all jobs have asked for a permit", || worker.running.stats().deferred == 3).await;
 }

@@ -18,6 +18,7 @@ on_each_database!(shared:
     a_replay_starts_no_member_of_a_cancelled_group,
     a_cancelled_tag_spares_on_failure_and_finally,
     the_answers_of_a_group_last_until_its_follow_up_has_ended,
+    the_cancelled_duplicate_of_a_running_member_does_not_end_its_group,
 );
 
 async fn a_cancelled_member_leaves_no_mark_so_its_key_runs_in_the_next_group<DB: Db>(store: Store<DB>) {
@@ -159,4 +160,25 @@ async fn the_members_of_a_cancelled_group_use_no_rate() {
     until("all members end", || worker.stats().cancelled + worker.stats().discarded == 30).await;
     // Each start has used the rate. The worker learns of the cancellation from the first.
     assert!(worker.stats().started < 20, "{:?}", worker.stats());
+}
+
+async fn the_cancelled_duplicate_of_a_running_member_does_not_end_its_group<DB: Db>(store: Store<DB>) {
+    let site = Site::new(store).await;
+    let id = site.start_group(Group::of(&[Plain(0)])).await;
+    let copy = site.backend.pending(Shop::Work).pop().unwrap();
+    let mut worker = Remote::start(&site.backend, |it| it.layer(site.tracker.clone()).control(true)).await;
+    let run = worker.next().await;
+    site.producer.cancel(copy.job_id).await.unwrap();
+    site.backend.publish(&copy, None).await.unwrap();
+    until("the copy is settled", || worker.running.stats().cancelled + worker.running.stats().deferred > 0)
+        .await;
+    assert_eq!(site.counts(id).await, "running of 1: 1 running");
+    site.tracker.cancel_group(id).await.unwrap();
+    let other = site.worker_with_copy(&copy).await;
+    until("that copy is settled", || other.running.stats().cancelled + other.running.stats().requeued > 0)
+        .await;
+    assert_eq!(site.counts(id).await, "cancelled of 1: 1 running");
+    run.end(Ok(()));
+    other.running.until_ended(1).await;
+    worker.running.until_ended(2).await;
 }
