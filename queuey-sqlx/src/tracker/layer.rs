@@ -157,7 +157,7 @@ impl<DB: Database> Tracker<DB> {
             Some(Admission::Full { trip_ms }) => {
                 return Box::pin(self.hold(ctx, job, trip_ms)).await;
             }
-            Some(Admission::Busy | Admission::Waived) | None => return Ok(Start::Busy),
+            Some(Admission::Busy | Admission::Started | Admission::Waived) | None => return Ok(Start::Busy),
         };
         let run = Arc::new(Run::new(self.writer.clone(), job, key, is_repeat));
         self.writer.batches.keep(lane, &run);
@@ -280,7 +280,7 @@ impl<DB: Database> Tracker<DB> {
             if let Some(request) = request { self.writer.batches.request(request).await? } else { None };
         if reply == Some(Admission::Busy) {
             settling.tracking.inspect(|tracking| tracking.mark_superseded());
-        } else if ended_as != Some(JobState::Succeeded) {
+        } else if ended_as != Some(JobState::Succeeded) && reply != Some(Admission::Started) {
             self.writer.batches.request_all(later_changes(settling)).await?;
         }
         run.inspect(|run| run.has_ended.store(true, Relaxed));

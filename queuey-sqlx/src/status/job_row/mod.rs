@@ -140,7 +140,7 @@ impl Change {
     }
 }
 
-/// The reply to [`Change::Start`], [`Change::Hold`] or [`Change::Waive`].
+/// The reply to [`Change::Start`], [`Change::Hold`], [`Change::Lapse`] or [`Change::Waive`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Admission {
     /// The job runs with this row and this number.
@@ -159,6 +159,8 @@ pub(crate) enum Admission {
     },
     /// The job is dead or discarded, with this last error.
     Ended(JobState, String),
+    /// Another copy has started, so the job has not lapsed.
+    Started,
     Waived,
 }
 
@@ -206,9 +208,10 @@ impl JobRow {
             Change::End { state: JobState::Cancelled, replays, .. } if self.state == JobState::Cancelled => {
                 (self.due_at, self.replays) = (0, self.replays.max(*replays));
             }
-            // The lease is that of another copy, whose outcome counts.
-            Change::End { by: None, is_redelivery: false, .. } if self.has_lease(now) => {
-                admission = Some(Admission::Busy)
+            &Change::End { by: None, is_redelivery, state, .. }
+                if self.is_taken(is_redelivery, state == JobState::Cancelled, now) =>
+            {
+                admission = Some(Admission::Busy);
             }
             Change::End { by, state, attempt, replays, reason, .. }
                 if self.may_end(by.as_ref(), *replays, now) =>
@@ -226,6 +229,7 @@ impl JobRow {
             Change::Lapse { state, reason } if self.run == 0 && !self.state.is_final() => {
                 self.lapse(*state, reason, now);
             }
+            Change::Lapse { .. } if self.run > 0 => admission = Some(Admission::Started),
             // Only a held job returns to the outbox after a run. Any other such row is a duplicate.
             Change::Remove
                 if !self.state.is_final()
@@ -304,7 +308,7 @@ impl JobRow {
     }
 
     fn admit(&mut self, replays: i64, is_redelivery: bool, now: i64) -> Admission {
-        if self.has_lease(now) && !is_redelivery {
+        if self.is_taken(is_redelivery, self.is_cancelling, now) {
             return Admission::Busy;
         }
         let is_open = !self.state.is_final() || self.is_reopened_by(replays);
@@ -323,6 +327,12 @@ impl JobRow {
             ),
             _ => Admission::Run((self.id, self.run + 1)),
         }
+    }
+
+    /// Returns `true` if a delivery must leave the job to the run that has the lease. A redelivery may be that of another
+    /// copy, so it cancels no running member, whose group would end before it.
+    fn is_taken(&self, is_redelivery: bool, cancels: bool, now: i64) -> bool {
+        self.has_lease(now) && (!is_redelivery || cancels && self.group.is_some())
     }
 
     fn may_be_waived(&self, now: i64) -> bool {

@@ -178,7 +178,11 @@ impl KeyRow {
         }
         let (has_turn, line) = match arrival {
             Arrival::First(line) if reservation.is_none() => (self.is_open_to(line), None),
-            Arrival::Return(line) | Arrival::Permitted(line) if reservation.is_none() => (true, Some(line)),
+            // A held job that has room gets its reservation at the end of this transaction.
+            Arrival::Permitted(line) if reservation.is_none() => {
+                (self.held_lines().all(|held| self.room(held) == 0), Some(line))
+            }
+            Arrival::Return(line) if reservation.is_none() => (true, Some(line)),
             _ => (true, None),
         };
         let is_new = matches!(arrival, Arrival::Permitted(_));
@@ -245,8 +249,10 @@ impl KeyRow {
         true
     }
 
-    /// Keeps the reservation of a job, if it has one, until the job returns after `delay`. It is no longer firm.
+    /// Keeps the reservation of a job, if it has one, until the job returns after `delay`. It is no longer firm. The
+    /// patience bounds that time, because the jobs that have caused a long delay may never use their permits.
     pub(crate) fn postpone(&mut self, job_id: Uuid, delay: i64) {
+        let delay = delay.min(self.patience);
         for (_, place) in
             self.places.range_mut((job_id, LATE)..=(job_id, RESERVED)).filter(|(run, _)| run.1 != LEAVING)
         {
@@ -387,6 +393,23 @@ mod tests {
         assert!(key.admit(JOBS[0], 1) && !may_start(&key) && may_start(&at(&key, FRESH_MS)));
         key.postpone(JOBS[0], 8_000);
         assert!(may_start(&key));
+        key.hold(1);
+        key.unreserve(JOBS[0]);
+        assert!(!may_start(&key));
+    }
+
+    #[test]
+    fn long_delays_of_a_rate_let_the_next_job_try_after_a_time_that_doubles() {
+        let (mut key, mut minutes) = (key(1), Vec::new());
+        for minute in 0..60 {
+            key = at(&key, minute * 60_000);
+            let id = Uuid::from_u64_pair(1, minute.unsigned_abs());
+            if key.release(id, 1, false, None) {
+                key.postpone(id, 3_600_000);
+                minutes.push(minute);
+            }
+        }
+        assert_eq!(minutes, [0, 1, 3, 7, 15, 31]);
     }
 
     #[test]

@@ -169,12 +169,12 @@ async fn the_cancelled_duplicate_of_a_running_member_does_not_end_its_group<DB: 
     let mut worker = Remote::start(&site.backend, |it| it.layer(site.tracker.clone()).control(true)).await;
     let run = worker.next().await;
     site.producer.cancel(copy.job_id).await.unwrap();
-    site.backend.publish(&copy, None).await.unwrap();
+    site.backend.publish(&copy.redelivered(), None).await.unwrap();
     until("the copy is settled", || worker.running.stats().cancelled + worker.running.stats().deferred > 0)
         .await;
     assert_eq!(site.counts(id).await, "running of 1: 1 running");
     site.tracker.cancel_group(id).await.unwrap();
-    let other = site.worker_with_copy(&copy).await;
+    let other = site.worker_with_copy(&copy.redelivered()).await;
     until("that copy is settled", || other.running.stats().cancelled + other.running.stats().requeued > 0)
         .await;
     assert_eq!(site.counts(id).await, "cancelled of 1: 1 running");

@@ -92,3 +92,16 @@ async fn the_jobs_after_a_dead_letter_are_blocked_until_its_replay_succeeds<DB: 
     let _second = worker.next().await;
     assert_eq!(states().await, ["running", "waiting"]);
 }
+
+#[tokio::test]
+async fn the_expired_duplicate_of_a_started_job_leaves_the_rest_of_its_chain() {
+    let site = Site::new(Store::<sqlx::Sqlite>::shared().await).await;
+    let chain = Chain::of_with(&Export(0), EnqueueOptions::now().expires_after(HOUR)).then(&Export(1));
+    let ids = chain.enqueue(&site.producer).await.unwrap();
+    let (mut copy, mut worker) = (site.backend.pending(Shop::Work).pop().unwrap(), site.worker().await);
+    let _run = worker.next().await;
+    (copy.enqueued_at_ms, copy.due_at_ms) = (1, None);
+    site.backend.publish(&copy, None).await.unwrap();
+    queuey_broker_tests::until("the copy expires", || worker.running.stats().expired == 1).await;
+    assert_eq!(site.state(ids[1]).await, Some(Waiting));
+}
