@@ -161,6 +161,11 @@ pub fn expires_after<J: Job>(job: &Envelope) -> Option<Duration> {
     job.expires_after(J::expires_after())
 }
 
+/// Keeps the stored copy of a [redelivery](Tracking::is_redelivery) from expiring, because the job may be half done.
+pub fn mark_started(job: &mut Envelope) {
+    job.mark_started();
+}
+
 /// Returns `true` if the options have a due time, and not a delay.
 pub fn has_fixed_time(options: &EnqueueOptions) -> bool {
     options.has_fixed_time()

@@ -11,8 +11,8 @@ use queuey_core::{
     status::JobState,
     store::{
         Application, Cancellation, CancelledWith, ProblemReporter, StoreLayer, Tracking, application,
-        cancelled, changed_next_job, group_of, has_asker, held, read_envelope, repeat_success, requeue_after,
-        sql_millis as millis, tracking,
+        cancelled, changed_next_job, group_of, has_asker, held, mark_started, read_envelope, repeat_success,
+        requeue_after, sql_millis as millis, tracking,
     },
 };
 use tracing::warn;
@@ -188,8 +188,11 @@ impl<DB: Database> Tracker<DB> {
         // The job's former queue may be gone when its turn comes.
         (message.queue, message.redeliveries) = (ctx.queue.to_owned(), ctx.redeliveries);
         limited.limit.apply_to(&mut message);
-        let has_had_turn =
-            limited.limit.is_admitted || ctx.attempt > 1 || ctx.deferrals > 0 || ctx.redeliveries > 0;
+        let is_redelivery = tracking(ctx).is_some_and(Tracking::is_redelivery);
+        if is_redelivery {
+            mark_started(&mut message);
+        }
+        let has_had_turn = limited.limit.is_admitted || ctx.attempt > 1 || ctx.deferrals > 0 || is_redelivery;
         let change = Change::Hold(Arc::new(HeldJob {
             rank: rank(&message, trip_ms.or(has_had_turn.then_some(0))),
             envelope: String::from_utf8_lossy(&message.to_bytes()).into_owned(),

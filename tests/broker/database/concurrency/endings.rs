@@ -276,3 +276,24 @@ async fn the_cancelled_copies_of_reused_ids_keep_no_reservation<DB: Db>(store: S
     numbers.sort_unstable();
     assert_eq!(numbers, [4, 5, 6, 7]);
 }
+
+#[tokio::test]
+async fn a_job_that_is_held_after_an_aborted_run_does_not_expire() {
+    let app = App::new(Store::<sqlx::Sqlite>::shared().await).await;
+    app.store.producer.enqueue_with(&sync("a", 0), EnqueueOptions::now().expires_after(HOUR)).await.unwrap();
+    let mut first = App::<sqlx::Sqlite>::worker_of(app.store.worker().shutdown_timeout(MOMENT)).await;
+    drop(first.next().await);
+    app.store.tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
+    first.running.stop().await;
+    let worker = app.worker().await;
+    app.until_held(1).await;
+    // The job is old, and the broker has not counted its requeue.
+    app.sql(
+        "update queuey_outbox set envelope = json_set(envelope, '$.enqueued_at_ms', 1, '$.redeliveries', 0)",
+    )
+    .await;
+    app.store.tracker.set_concurrency::<Sync>("a", None).await.unwrap();
+    app.publish().await;
+    until("the job starts or expires", || !worker.is_quiet() || worker.running.stats().expired > 0).await;
+    assert!(!worker.is_quiet());
+}
