@@ -2,6 +2,7 @@
 
 use std::{
     env, fs,
+    os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
     process::Command,
     sync::LazyLock,
@@ -159,6 +160,21 @@ fn a_test_that_hangs_fails_the_run() {
 fn the_time_limit_of_an_idle_suite_begins_when_the_others_have_ended() {
     let ran = run_suites(["one: 1 works_for_long", "other: idle starves"], &[("QUEUEY_TEST_TIMEOUT", "4")]);
     assert_outcome(ran, true, &["other: 1 passed"]);
+}
+
+#[test]
+fn a_silent_build_may_take_longer_than_a_test() {
+    let folder = PACKAGE.join("slow");
+    let script = format!(
+        "#!/bin/sh\ncase $* in *--exact*) echo Compiling; sleep 12; esac\nexec '{}' \"$@\"\n",
+        env!("CARGO")
+    );
+    fs::create_dir_all(&folder).unwrap();
+    fs::write(folder.join("cargo"), script).unwrap();
+    fs::set_permissions(folder.join("cargo"), fs::Permissions::from_mode(0o755)).unwrap();
+    let path = format!("{}:{}", folder.display(), env::var("PATH").unwrap());
+    let ran = run("passes --exact", &[("PATH", &path), ("QUEUEY_TEST_TIMEOUT", "4")]);
+    assert_outcome(ran, true, &["one: 1 passed"]);
 }
 
 #[test]
