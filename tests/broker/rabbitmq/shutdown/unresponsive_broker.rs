@@ -13,7 +13,7 @@ use crate::fixtures::backend_and_jobs::{SECOND, SLACK, clear, connect};
 
 const LIMIT: Duration = Duration::from_secs(2);
 
-queue_set!(Set { Work: |queue| queue.prefetch(6).retry(RetryPolicy::fixed(3, SECOND)), Idle });
+queue_set!(Set { Work: |queue| queue.prefetch(6).retry(RetryPolicy::fixed(3, SECOND)), Idle, Unused });
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize, Job)]
 #[job(queue = Set::Work, name = "task")]
@@ -28,6 +28,10 @@ enum Task {
 #[derive(Serialize, Deserialize, Job)]
 #[job(queue = Set::Idle, name = "nothing")]
 struct Nothing;
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Set::Unused, name = "unused")]
+struct Unused;
 
 /// Starts a worker with one running and one prefetched job of each kind. Also returns the id of the running
 /// `NeverEnds` job.
@@ -193,12 +197,12 @@ async fn a_cancelled_connect_or_declare_leaks_no_connection() {
 
     let (backend, _) = connect(proxy.url(), RabbitMqOptions::default()).await;
     proxy.plan("2>queue.declare#1".parse().unwrap(), Fault::Stall(5 * SECOND));
-    let handler = FnHandler::<Nothing, _>::new(async |_, _| Ok(()));
-    let builder = Worker::<Set, _>::builder(backend.clone()).queues(&[Set::Idle]).handler(handler);
+    let handler = FnHandler::<Unused, _>::new(async |_, _| Ok(()));
+    let builder = Worker::<Set, _>::builder(backend.clone()).queues(&[Set::Unused]).handler(handler);
     let building = tokio::spawn(builder.build());
     until("it has asked", || !proxy.struck().is_empty()).await;
     building.abort();
     backend.close().await.unwrap();
     until("nothing is open", || proxy.open() == 0).await;
-    Admin::new(&url).delete_all(Set::Idle.name(), &[SECOND]).await;
+    Admin::new(&url).delete_all(Set::Unused.name(), &[SECOND]).await;
 }
