@@ -284,10 +284,22 @@ impl<DB: Database> Tracker<DB> {
         if reply == Some(Admission::Busy) {
             settling.tracking.inspect(|tracking| tracking.mark_superseded());
         } else if ended_as != Some(JobState::Succeeded) && reply != Some(Admission::Started) {
-            self.writer.batches.request_all(later_changes(settling)).await?;
+            self.record_later_jobs(settling).await?;
         }
         run.inspect(|run| run.has_ended.store(true, Relaxed));
         Ok(())
+    }
+
+    /// After an expiry, the first later status shows whether another copy has continued the chain.
+    async fn record_later_jobs(&self, settling: &Settling<'_>) -> Result<(), String> {
+        let mut requests = later_changes(settling).into_iter();
+        if settling.outcome == JobOutcome::Expired
+            && let Some(first) = requests.next()
+            && self.writer.batches.request(first).await? == Some(Admission::Started)
+        {
+            return Ok(());
+        }
+        self.writer.batches.request_all(requests.collect()).await
     }
 
     /// Starts the retention of a group whose follow-up has finished. After a failure, the group is only kept longer.

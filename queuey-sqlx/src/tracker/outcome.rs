@@ -15,7 +15,7 @@ use crate::{
     status::{
         changes::Request,
         identity::Identity,
-        job_row::{Change, PROVISIONAL},
+        job_row::{CHAIN_ENDED, Change, PROVISIONAL},
     },
 };
 
@@ -63,7 +63,7 @@ pub(super) fn keeps_reservation(settling: &Settling<'_>) -> bool {
 pub(super) fn later_changes(settling: &Settling<'_>) -> Vec<Request> {
     let request =
         |job: &Envelope, change| Request::new(Identity::in_worker(job, settling.application, None), change);
-    let lapse = |state| Change::Lapse { state, reason: "an earlier job has ended its chain" };
+    let lapse = |state| Change::Lapse { state, reason: CHAIN_ENDED };
     let (mut requests, mut last_changed) = (Vec::new(), settling.job);
     let change = match (settling.outcome, settling.settlement) {
         (_, Settlement::Continue(chain)) => {
@@ -74,7 +74,8 @@ pub(super) fn later_changes(settling: &Settling<'_>) -> Vec<Request> {
         }
         (JobOutcome::Dead(_), _) => Some(Change::Block { is_blocked: true }),
         (JobOutcome::Discarded, _) => Some(lapse(JobState::Discarded)),
-        (JobOutcome::Cancelled | JobOutcome::Expired, _) => Some(lapse(JobState::Cancelled)),
+        (JobOutcome::Cancelled, _) => Some(lapse(JobState::Cancelled)),
+        (JobOutcome::Expired, _) => Some(Change::ExpireChain),
         _ => None,
     };
     if let Some(change) = change {

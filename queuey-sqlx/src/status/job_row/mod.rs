@@ -108,6 +108,8 @@ pub(crate) enum Change {
     },
     /// A job that never started has expired, was replaced, or has lost the earlier job of its chain.
     Lapse { state: JobState, reason: &'static str },
+    /// An earlier job of the chain has expired. If this job is already due, that was a duplicate.
+    ExpireChain,
     /// An operator has deleted the job's outbox row.
     Remove,
     /// An enqueue has moved the due time of a debounced job.
@@ -140,7 +142,7 @@ impl Change {
     }
 }
 
-/// The reply to [`Change::Start`], [`Change::Hold`], [`Change::Lapse`] or [`Change::Waive`].
+/// The reply to a change whose sender depends on the state of the row.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Admission {
     /// The job runs with this row and this number.
@@ -163,6 +165,9 @@ pub(crate) enum Admission {
     Started,
     Waived,
 }
+
+/// The error of a job that never becomes due.
+pub(crate) const CHAIN_ENDED: &str = "an earlier job has ended its chain";
 
 /// The id of a row, and the number of a run.
 pub(crate) type RunKey = (Uuid, i64);
@@ -225,11 +230,19 @@ impl JobRow {
             Change::End { by: Some(_), .. } if !self.state.is_final() => {
                 admission = Some(Admission::Busy);
             }
-            Change::Lapse { .. } | Change::Remove if self.state == JobState::Cancelled => self.due_at = 0,
+            Change::Lapse { .. } | Change::ExpireChain | Change::Remove
+                if self.state == JobState::Cancelled =>
+            {
+                self.due_at = 0;
+            }
             Change::Lapse { state, reason } if self.run == 0 && !self.state.is_final() => {
                 self.lapse(*state, reason, now);
             }
             Change::Lapse { .. } if self.run > 0 => admission = Some(Admission::Started),
+            Change::ExpireChain if self.run > 0 || self.due_at > 0 => admission = Some(Admission::Started),
+            Change::ExpireChain if !self.state.is_final() => {
+                self.lapse(JobState::Cancelled, CHAIN_ENDED, now);
+            }
             // Only a held job returns to the outbox after a run. Any other such row is a duplicate.
             Change::Remove
                 if !self.state.is_final()

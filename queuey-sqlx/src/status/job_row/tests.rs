@@ -38,6 +38,7 @@ fn changes() -> Vec<Change> {
         Change::Cancel(Cause::Group),
         Change::Waive,
         Change::Remove,
+        Change::ExpireChain,
         Change::Lapse { state: JobState::Cancelled, reason: "late" },
     ]);
     all

@@ -3,12 +3,13 @@
 use std::time::Duration;
 
 use queuey::{Chain, prelude::*};
+use queuey_broker_tests::until;
 use queuey_sqlx::{JobState::*, Unique};
 
 use crate::{
     jobs::{HOUR, MOMENT},
     test_database::{Db, Store, add_fact},
-    tracked_application::{Export, Run, Shop, Site, fatal, link},
+    tracked_application::{Export, Plain, Run, Shop, Site, Summary, fatal, link},
 };
 
 on_each_database!(shared:
@@ -102,6 +103,22 @@ async fn the_expired_duplicate_of_a_started_job_leaves_the_rest_of_its_chain() {
     let _run = worker.next().await;
     (copy.enqueued_at_ms, copy.due_at_ms) = (1, None);
     site.backend.publish(&copy, None).await.unwrap();
-    queuey_broker_tests::until("the copy expires", || worker.running.stats().expired == 1).await;
+    until("the copy expires", || worker.running.stats().expired == 1).await;
     assert_eq!(site.state(ids[1]).await, Some(Waiting));
+}
+
+#[tokio::test]
+async fn the_expired_duplicate_of_an_untracked_job_leaves_a_chain_that_has_continued() {
+    let site = Site::new(Store::<sqlx::Sqlite>::shared().await).await;
+    let chain = Chain::of_with(&Plain(0), EnqueueOptions::now().expires_after(HOUR));
+    let chain = chain.then(&Summary).then(&Export(2));
+    let ids = chain.enqueue(&site.producer).await.unwrap();
+    let (mut copy, mut worker) = (site.backend.pending(Shop::Work).pop().unwrap(), site.worker().await);
+    let run = worker.next().await;
+    run.ctx.set_answer::<Plain>(&0).unwrap();
+    worker.end(run, Ok(())).await;
+    (copy.enqueued_at_ms, copy.due_at_ms) = (1, None);
+    site.backend.publish(&copy, None).await.unwrap();
+    until("the copy expires", || worker.running.stats().expired == 1).await;
+    assert_eq!([site.state(ids[1]).await, site.state(ids[2]).await], [Some(Waiting); 2]);
 }
