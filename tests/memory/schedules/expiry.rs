@@ -90,6 +90,42 @@ async fn a_stop_keeps_the_expiry_of_unstarted_jobs_and_ends_that_of_running_jobs
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_release_that_adds_an_expiry_spares_the_jobs_that_its_deploy_has_interrupted() {
+    macro_rules! successes {
+        ($requeues:expr, $queue:meta, $($key:tt)*) => {{
+            #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+            enum Before { #[$queue] Work }
+            #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+            enum After { #[$queue] Work }
+            #[derive(Serialize, Deserialize, Job)]
+            #[job(queue = Before::Work, name = "export", $($key)*)]
+            struct Old(u8);
+            #[derive(Serialize, Deserialize, Job)]
+            #[job(queue = After::Work, name = "export", expires_after = "1m", $($key)*)]
+            struct New(u8);
+            let backend = Arc::new(MemoryBackend::new());
+            Producer::<Before>::new(backend.clone()).await.unwrap().enqueue(&Old(0)).await.unwrap();
+            let old = FnHandler::<Old, _>::with($requeues, async |requeues, _, ctx: JobContext| {
+                ctx.cancelled().await;
+                if requeues { Err(JobError::requeue()) } else { std::future::pending().await }
+            });
+            let first = Running::start(Worker::<Before>::builder(backend.clone()).handler(old)).await;
+            tokio::time::sleep(2 * MINUTE).await;
+            first.stop().await;
+            let new = FnHandler::<New, _>::new(async |_, _| Ok(()));
+            let second = Worker::<After>::builder(backend.clone()).handler(new).build().await.unwrap();
+            drain(&backend, second).await.unwrap().succeeded
+        }};
+    }
+    let mut successes = Vec::new();
+    for requeues in [false, true] {
+        successes.push(successes!(requeues, queue(kind = "quorum"),));
+        successes.push(successes!(requeues, queue(kind = "quorum", shards = 1), key = 0));
+    }
+    assert_eq!(successes, [1; 4]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_job_that_may_have_started_never_expires_after_a_wait_for_its_handler() {
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work)]

@@ -26,27 +26,26 @@ pub(crate) fn can_lapse(shared: &WorkerShared, delivery: &dyn Delivery) -> bool 
     shared.may_lapse(delivery.envelope()) && !may_have_started(delivery)
 }
 
-/// Marks the next message of a job that has run or may have started, unless its counters show that.
+/// Marks the next message of a job that has run or may have started, unless its counters show that. A job without an
+/// expiry needs the mark too, because the next release may add one.
 pub(super) fn mark_started(
-    &DeliveryContext { shared, queue, has_run, .. }: &DeliveryContext<'_>,
+    &DeliveryContext { queue, has_run, .. }: &DeliveryContext<'_>,
     delivery: &mut dyn Delivery,
     settlement: &mut Settlement,
 ) {
     let job = delivery.envelope();
-    // The expiry of a job without a handler is unknown.
-    let matters = || shared.may_lapse(job) || shared.settings.registry.find(&job.job_type).is_none();
     let next = match settlement {
         Settlement::Redeliver { next } | Settlement::Rejoin { next } | Settlement::Defer { next, .. } => next,
         Settlement::Continue(moved) if moved.is_move() => &mut moved.next,
         // The orderly handover of a shard hides the redelivery, so the shard's state must show the run.
-        Settlement::Requeue if has_run && queue.config.shards.is_some() && matters() => {
+        Settlement::Requeue if has_run && queue.config.shards.is_some() => {
             let mut next = job.clone();
             next.mark_started();
             return delivery.settle_locally(Settlement::Redeliver { next });
         }
         _ => return,
     };
-    if !next.has_started() && next.redeliveries == 0 && (has_run || may_have_started(delivery)) && matters() {
+    if !next.has_started() && next.redeliveries == 0 && (has_run || may_have_started(delivery)) {
         next.mark_started();
     }
 }
