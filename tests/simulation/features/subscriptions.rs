@@ -210,7 +210,10 @@ impl Subscriptions {
         // A job that may have started never expires.
         let is_fresh = |run: &&SideRun| run.redeliveries == 0 && job.first_outcome(&["requeued"]) > run.start;
         let Some(run) = own_run(job).filter(is_fresh).filter(|_| self.expires) else { return };
-        if run.start > job.due + LIMIT_MS + AGE_PRECISION_MS {
+        // A deferral clears the count of the redeliveries.
+        let may_have_returned = job.first_outcome(&["deferred"]) < run.start
+            && view.faults.iter().any(|(_, time, _)| time.start < run.start && job.due <= time.end);
+        if run.start > job.due + LIMIT_MS + AGE_PRECISION_MS && !may_have_returned {
             view.report(FRESH, &[job]);
         }
     }
