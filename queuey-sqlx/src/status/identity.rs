@@ -55,7 +55,7 @@ pub(crate) struct Identity {
     pub(crate) job_id: Uuid,
     /// The group of a member or a follow-up.
     pub(super) group: Option<Uuid>,
-    job_type: String,
+    pub(super) job_type: String,
     /// Further names of the job type.
     aliases: Vec<&'static str>,
     queue: String,

@@ -125,7 +125,10 @@ pub(super) async fn add<DB: Database>(
         let locked = lock::<DB>(connection, has_tags, &Vec::from_iter(withdrawn.keys().copied())).await?;
         for (row, _) in locked.iter().filter(|(row, _)| row.is_withdrawn()) {
             DB::script(connection, &deletion::<DB>(has_tags, &[row.id])).await?;
-            further.extend(withdrawn.remove_entry(&row.id));
+            if let Some(status) = withdrawn.remove(&row.id) {
+                tags.add_reuse(status.0, now);
+                further.push((row.id, status));
+            }
         }
         new = further;
     }

@@ -2,6 +2,7 @@
 //!
 //! A row has the id of a status, a unique job or a group, the key of a tag, and a [place](super::identity::place).
 //! Besides the application's tags, a spare row has its job's id as a tag, and two tags order the ids without a time.
+//! One more tag marks a reused id.
 
 use std::collections::BTreeMap;
 
@@ -47,6 +48,12 @@ impl NewTags {
     pub(crate) fn add_job(&mut self, id: Uuid, job: &Identity, now: i64, check_at: i64) {
         let values = (place(id, now), job.enqueued_at_ms, check_at);
         self.0.extend(job.tags.iter().map(|tag| ((id, key_of_tag(tag)), values)));
+    }
+
+    /// Records that a job has taken over the status of a cancelled job, whose message may still arrive.
+    pub(super) fn add_reuse(&mut self, job: &Identity, now: i64) {
+        let values = (place(job.job_id, now), job.enqueued_at_ms, now + CHECK_INTERVAL_MS);
+        self.0.insert((job.job_id, reuse_tag(job)), values);
     }
 
     pub(super) fn add_status(&mut self, row: &JobRow, job: &Identity) {
@@ -135,8 +142,12 @@ impl Tagged {
     }
 }
 
-/// Returns `true` if a newer job has the chosen id and a tag of this one, and so has its status and its unique key. Returns
-/// `false` if the database can't tell.
+fn reuse_tag(job: &Identity) -> Uuid {
+    Uuid::new_v5(&job.job_id, job.job_type.as_bytes())
+}
+
+/// Returns `true` if a newer job has the chosen id of this one, and its status or one of its tags. It then also has the
+/// unique key. Returns `false` if the database can't tell.
 pub(crate) async fn is_id_reused<DB: Database>(pool: &Pool<DB>, job: &Envelope) -> bool {
     let is_generated = (job.job_id.as_u64_pair().0 >> 16).abs_diff(job.enqueued_at_ms) <= 1;
     if is_generated || job.tags().next().is_none() {
@@ -145,11 +156,9 @@ pub(crate) async fn is_id_reused<DB: Database>(pool: &Pool<DB>, job: &Envelope) 
     let sql = "select tag from queuey_tags where tagged = ? and tagged_at > ?";
     let newer =
         Box::pin(sql::read(pool, sql, &[Text(&job.job_id.to_string()), signed(job.enqueued_at_ms)])).await;
-    newer
-        .iter()
-        .flatten()
-        .filter_map(|row| job_id::<DB>(row, 0).ok())
-        .any(|key| job.tags().any(|tag| key_of_tag(tag) == key))
+    newer.iter().flatten().filter_map(|row| job_id::<DB>(row, 0).ok()).any(|key| {
+        key == reuse_tag(&Identity::new(job, None)) || job.tags().any(|tag| key_of_tag(tag) == key)
+    })
 }
 
 /// Deletes the due rows that have no status or group, and postpones the others. Returns `true` if more may be due.

@@ -236,16 +236,19 @@ async fn a_tag_frees_the_key_of_a_job_that_commits_after_the_cancellation<DB: Db
 async fn the_cancelled_copy_of_a_reused_id_leaves_the_status_and_the_key_of_the_new_job<DB: Db>(
     store: Store<DB>,
 ) {
-    let (site, id) = (Site::new(store).await, Uuid::from_u128(1));
+    let site = Site::new(store).await;
     let worker = worker(&site).await;
-    site.enqueue_keyed(&Export(0), Unique::key(1), EnqueueOptions::now().tag("poll").job_id(id)).await;
-    site.producer.cancel_tag("poll").await.unwrap();
-    site.until_state(id, JobState::Cancelled).await;
-    enqueued(site.enqueue_keyed(&Export(1), Unique::key(1), later("poll").job_id(id)).await);
-    site.publish().await;
-    until("the first copy ends", || worker.running.stats().cancelled == 1).await;
-    let third = site.enqueue_keyed(&Export(2), Unique::key(1), later("poll")).await;
-    assert_eq!((site.state(id).await, third), (Some(JobState::Waiting), UniqueJob::Exists(id)));
+    for (key, options) in (1..).zip([later("v1"), later("other"), EnqueueOptions::after(HOUR)]) {
+        let (id, tag) = (Uuid::from_u64_pair(0, key), format!("v{key}"));
+        site.enqueue_keyed(&Export(0), Unique::key(key), EnqueueOptions::now().tag(&tag).job_id(id)).await;
+        site.producer.cancel_tag(&tag).await.unwrap();
+        site.until_state(id, JobState::Cancelled).await;
+        enqueued(site.enqueue_keyed(&Export(1), Unique::key(key), options.job_id(id)).await);
+        site.publish().await;
+        until("the first copy ends", || worker.running.stats().cancelled == key).await;
+        let third = site.enqueue_keyed(&Export(2), Unique::key(key), later("third")).await;
+        assert_eq!((site.state(id).await, third), (Some(JobState::Waiting), UniqueJob::Exists(id)));
+    }
 }
 
 reindex_on!(Limited Version "versions.work", |it| it.rate(Rate::per_second(3.try_into().unwrap())));
