@@ -389,6 +389,8 @@ pub struct Health {
     pub blocked: Option<String>,
     /// The current outage. `None` unless the backend is reconnecting.
     pub reconnecting: Option<Reconnecting>,
+    /// True if a publish would wait for the end of an outage, and false if only consumers are affected.
+    pub publishes_wait: bool,
     /// Reason why the backend stopped reconnecting for good. If `Some`, only a new backend can connect again.
     pub given_up: Option<String>,
     /// The queues that have a consumer attached.

@@ -20,6 +20,7 @@ impl Shared {
         health.blocked = states.iter().find_map(|state| state.blocked.clone());
         health.reconnecting = states.iter().find_map(ConnectionStatus::outage).or(consume_connect_failure);
         health.given_up = states.iter().find_map(|state| state.given_up.as_ref().map(ToString::to_string));
+        health.publishes_wait = states[0].outage().is_some() && health.given_up.is_none();
         health.consuming = self.consumers.consuming();
         health.stopped_consumers = self.consumers.stopped();
         health.suspended = self.consumers.suspended();

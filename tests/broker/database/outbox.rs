@@ -335,3 +335,23 @@ async fn a_row_whose_delete_fails_is_published_only_once() {
     relay.run_once().await.unwrap();
     assert_eq!((backend.pending(Work).len(), store.count("queuey_outbox").await), (1, 0));
 }
+
+#[tokio::test]
+async fn a_relay_without_its_broker_leaves_the_rows_to_other_relays() {
+    let (store, url) = (Store::<Postgres>::shared().await, shared_broker());
+    let (healthy, proxy) = (Relay::new(store.pool.clone(), rabbit(&url).await), Proxy::start(&url).await);
+    let backend = rabbit(proxy.url()).await;
+    proxy.refuse_new().await;
+    proxy.cut();
+    eventually("the connection is lost", async || !backend.health().await.connected).await;
+    store.enqueue(&Order(1), EnqueueOptions::now()).await;
+    let cut_off = Relay::new(store.pool.clone(), backend).spawn();
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert_eq!(healthy.run_once().await.unwrap(), 1);
+
+    store.enqueue(&Order(2), EnqueueOptions::now()).await;
+    proxy.accept_new().await;
+    eventually("the relay continues", async || store.count("queuey_outbox").await == 0).await;
+    cut_off.stop().await;
+    Admin::new(&url).delete_all(Work.name(), &[]).await;
+}

@@ -56,6 +56,8 @@ const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(300);
 /// Pause after a batch in which rows failed and none was confirmed. It limits the load from such a backlog.
 const FAILED_BATCH_PAUSE: Duration = Duration::from_millis(50);
 
+const NO_BROKER: &str = "the relay has no connection to the broker, and leaves its rows to other relays";
+
 /// Time limit of the notification with which a relay that stops hands over to the others.
 const LAST_NOTIFY_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -315,8 +317,17 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
 
     /// Moves a batch, and pauses after a failure. Returns `true` if the next batch should follow at once.
     async fn run_batch(&self, task: &Task, stop: &CancellationToken) -> bool {
+        // The batch would keep its rows from the other relays for the whole publish timeout.
+        if self.backend.health().await.publishes_wait && !self.pool.is_closed() {
+            if self.state.failure.lock().replace(NO_BROKER.to_owned()).is_none() {
+                self.state.failed.notify_one();
+            }
+            stop.run_until_cancelled(sleep(FAILED_BATCH_PAUSE)).await;
+            return true;
+        }
         let moved = within(TRANSACTION_TIMEOUT, self.move_batch(task)).await;
-        *self.state.failure.lock() = moved.as_ref().err().map(Error::to_string);
+        *self.state.failure.lock() =
+            moved.as_ref().err().map(|error| format!("the relay cannot use the outbox table: {error}"));
         if moved.as_ref().map_or(true, |batch| !batch.failed.is_empty()) {
             self.state.failed.notify_one();
         }

@@ -54,8 +54,6 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
                         }
                         self.publish_survey(&mut survey, &mut reported);
                         let batch = self.state.failure.lock().clone();
-                        let batch =
-                            batch.map(|error| format!("the relay cannot use the outbox table: {error}"));
                         describe(&survey, [batch, self.state.sweep_failure.lock().clone()])
                     }
                     Err(error) => (true, format!("the relay cannot read the tables: {error}")),
