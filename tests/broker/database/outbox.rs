@@ -13,7 +13,7 @@ use queuey::{
     propagator::{Propagator, Starting},
 };
 use queuey_broker_tests::{Admin, Proxy, Scraped, eventually, shared_broker, until};
-use queuey_sqlx::{Error, Outbox, Relay, Unique, migrate};
+use queuey_sqlx::{Error, Outbox, Relay, Tracker, Unique, migrate};
 use sqlx::{Postgres, pool::PoolOptions};
 use tracing::Span;
 use uuid::Uuid;
@@ -22,6 +22,7 @@ use crate::{
     gate::Gate,
     jobs::{HOUR, MOMENT, Order, Work, memory, rabbit},
     test_database::{Db, Store, add_fact},
+    tracked_application::{Remote, broker},
 };
 
 on_each_database!(shared:
@@ -348,6 +349,12 @@ async fn a_relay_without_its_broker_leaves_the_rows_to_other_relays() {
     let cut_off = Relay::new(store.pool.clone(), backend).spawn();
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert_eq!(healthy.run_once().await.unwrap(), 1);
+    let watcher = Remote::start(&broker().await, |it| {
+        it.layer(Tracker::new(store.pool.clone())).health_check(cut_off.health_check())
+    })
+    .await;
+    let health = || format!("{:?}", watcher.running.handle.health());
+    eventually("health names the cause", async || health().contains("no connection to the broker")).await;
 
     store.enqueue(&Order(2), EnqueueOptions::now()).await;
     proxy.accept_new().await;
