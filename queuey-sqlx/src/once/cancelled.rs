@@ -13,6 +13,7 @@ use super::keys::job_id;
 use crate::{
     Database, Result,
     db::{Table, Value::Text, migration::is_migrated},
+    status::tags::Mark,
 };
 
 /// Number of cancellations that are remembered. The workers free the keys of older ones.
@@ -50,7 +51,7 @@ pub(super) fn may_be_of_tag(cancellation: &Cancellation) -> bool {
     cancellation.key.get_version_num() == 5
 }
 
-/// Returns the keys of a holder's tags, each with the time of its enqueue.
+/// Returns the keys of a holder's tags, each with the time of its enqueue. Omits those of earlier copies.
 async fn tags_of_holder<DB: Database>(
     connection: &mut DB::Connection,
     name: &str,
@@ -67,5 +68,11 @@ async fn tags_of_holder<DB: Database>(
         if is_unseen { "for update" } else { "" }
     );
     let rows = DB::fetch(connection, &sql, &[Text(&id)]).await?;
-    rows.iter().map(|row| Ok((job_id::<DB>(row, 0)?, DB::integer(row, 1)?.unsigned_abs()))).collect()
+    let mut tags = rows
+        .iter()
+        .map(|row| Ok((job_id::<DB>(row, 0)?, DB::integer(row, 1)?.unsigned_abs())))
+        .collect::<Result<Vec<_>>>()?;
+    let newest = tags.iter().find(|it| it.0 == Mark::Key(name).tag(holder)).map_or(0, |it| it.1);
+    tags.retain(|it| it.1 >= newest);
+    Ok(tags)
 }

@@ -10,7 +10,7 @@ use queuey_core::{
     },
 };
 use tokio::time::{Instant, timeout};
-use tracing::warn;
+use tracing::{Instrument, warn};
 use uuid::Uuid;
 
 use super::{
@@ -27,8 +27,8 @@ use crate::{
     Database,
     counters::count_once,
     status::{
+        copies::has_newer_holder,
         ending::{Ending, of_ids},
-        tags::is_id_reused,
     },
 };
 
@@ -104,13 +104,22 @@ impl<DB: Database> Layer for Once<DB> {
     }
 
     async fn before_dead_letter(&self, dead: &DeadLetter) {
-        self.release_unique(&dead.envelope).await;
+        if let Some(name) = dead.envelope.metadata.get(UNIQUE_METADATA) {
+            let _ = self.releaser.spawn_release(name, dead.envelope.job_id).await;
+        }
     }
 
     async fn before_cancel(&self, job: &Envelope) {
-        if job.metadata.contains_key(UNIQUE_METADATA) && !is_id_reused(&self.pool, job).await {
-            self.release_unique(job).await;
-        }
+        let Some(name) = job.metadata.get(UNIQUE_METADATA).cloned() else { return };
+        let (pool, releaser, id, enqueued_at_ms) =
+            (self.pool.clone(), self.releaser.clone(), job.job_id, job.enqueued_at_ms);
+        // An outage can outlast the time limit of this hook.
+        let releasing = async move {
+            if !has_newer_holder(&pool, &name, id, enqueued_at_ms).await {
+                let _ = releaser.spawn_release(&name, id).await;
+            }
+        };
+        let _ = tokio::spawn(releasing.in_current_span()).await;
     }
 
     fn on_cancellations(&self, job_ids: &[Uuid]) {
@@ -252,13 +261,6 @@ impl<DB: Database> Once<DB> {
     /// Tries to change the locked unique key of a job, and counts a failure. Returns `true` on success.
     async fn change_locked(&self, change: &UniqueChange, ctx: &JobContext) -> bool {
         self.releaser.try_change(change).await.inspect_err(|event| count_once(ctx.job_type, event)).is_ok()
-    }
-
-    /// Releases the unique key of a dead letter, or of a cancelled or expired job, if the job has one.
-    async fn release_unique(&self, job: &Envelope) {
-        if let Some(name) = job.metadata.get(UNIQUE_METADATA) {
-            let _ = self.releaser.spawn_release(name, job.job_id).await;
-        }
     }
 
     fn pause(&self) -> Duration {

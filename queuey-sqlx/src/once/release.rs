@@ -148,7 +148,7 @@ impl<DB: Database> Releaser<DB> {
         self.free_keys_of(&generated, &|_, _| true).await?;
         self.free_keys_of(&chosen, &is_own).await?;
         let mut tagged = Tagged::find(&self.pool, cancellations).await?;
-        while let Some(job_ids) = tagged.next(&self.pool).await? {
+        while let Some(job_ids) = tagged.next_holders(&self.pool).await? {
             self.free_keys_of(&job_ids, &is_own).await?;
         }
         Ok(())

@@ -34,7 +34,7 @@ use crate::{
         identity::Identity,
         job_row::Change,
         sql::explain,
-        tags::NewTags,
+        tags::{Mark, NewTags},
     },
 };
 
@@ -69,7 +69,7 @@ impl<Q: QueueSet> Outbox<Q> {
         mut unique: Unique,
         options: EnqueueOptions,
     ) -> Result<UniqueJob> {
-        let may_repeat = unique.replaces && has_own_id(&options);
+        let may_repeat = has_own_id(&options);
         let (mut envelope, own_delay) = self.prepare(job, options)?;
         if let Some(debounce) = unique.debounce {
             if debounce.quiet > debounce.at_most {
@@ -87,7 +87,7 @@ impl<Q: QueueSet> Outbox<Q> {
         OutboxRow::from_envelope(&envelope, delay_with(&unique), self.max_job_size)?;
         let (id, lapse) = (envelope.job_id, expires_after::<J>(&envelope));
         let request = unique.request::<J>(self.scope_name(), id, delay_with(&unique), lapse);
-        if may_repeat && is_repeat::<DB>(tx, request).await? {
+        if may_repeat && unique.replaces && is_repeat::<DB>(tx, request).await? {
             return Ok(UniqueJob::Exists(id));
         }
         let (name, holder, lifetime) = loop {
@@ -132,7 +132,7 @@ impl<Q: QueueSet> Outbox<Q> {
             } else if unique.period.is_none() && lapse.is_some() {
                 set(KEY_LIFETIME_METADATA, millis(unique.expiry).to_string());
             }
-            self.insert_holder(tx, envelope, delay_with(&unique), lifetime).await?;
+            self.insert_holder(tx, (envelope, delay_with(&unique)), lifetime, may_repeat).await?;
         }
         if let Some(job) = followed
             && let Some((job_id, due_at)) = keys::postponed::<DB>(tx, &[name]).await?.pop()
@@ -160,23 +160,30 @@ impl<Q: QueueSet> Outbox<Q> {
         Ok(was_held)
     }
 
-    /// Makes a job that has just got its key findable by its tags, and inserts it.
+    /// Inserts a job that has just got its key, makes it findable by its tags, and marks it as the newest copy of its id.
     async fn insert_holder<DB: Database>(
         &self,
         tx: &mut Transaction<'_, DB>,
-        job: Envelope,
-        delay: Duration,
+        (job, delay): (Envelope, Duration),
         key_lifetime: Duration,
+        may_repeat: bool,
     ) -> Result<()> {
         // The status of a tracked job has its tags.
-        if !job.is_tracked() && job.metadata.contains_key(UNIQUE_METADATA) && job.tags().next().is_some() {
-            let (probe, mut tags) = (probe::<DB>(tx).await?, NewTags::default());
-            tags.add_job(job.job_id, &Identity::new(&job, None), probe.now, probe.now + millis(key_lifetime));
-            if probe.has_tags {
-                tags.insert::<DB>(tx).await?;
-            }
+        let needs_tags = !job.is_tracked() && job.tags().next().is_some();
+        let name = job.metadata.get(UNIQUE_METADATA).filter(|_| needs_tags || may_repeat);
+        let holder = name.map(|name| (name.clone(), Identity::new(&job, None)));
+        // This may delete the status of an earlier copy, with all its tags.
+        self.insert(tx, vec![job], delay, usize::MAX).await?;
+        let Some((name, job)) = holder else { return Ok(()) };
+        let (probe, mut tags) = (probe::<DB>(tx).await?, NewTags::default());
+        let until = probe.now + millis(key_lifetime);
+        if needs_tags {
+            tags.add_job(job.job_id, &job, probe.now, until);
         }
-        self.insert(tx, vec![job], delay, usize::MAX).await
+        if may_repeat {
+            tags.add_mark(job.job_id, Mark::Key(&name), job.enqueued_at_ms, until);
+        }
+        if probe.has_tags { tags.insert::<DB>(tx).await } else { Ok(()) }
     }
 }
 

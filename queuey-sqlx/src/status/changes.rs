@@ -13,7 +13,9 @@ use queuey_core::{
 use uuid::Uuid;
 
 use super::{
-    Statuses, groups,
+    Statuses,
+    copies::Copies,
+    groups,
     identity::{Identity, is_in_scope, owner_column, precedence},
     job_row::{Admission, Cause, Change, JobRow},
     jobs::{self, Existing},
@@ -63,7 +65,7 @@ impl Request {
         Request { id, target: Target::Row, change }
     }
 
-    fn job(&self) -> Option<&Identity> {
+    pub(super) fn job(&self) -> Option<&Identity> {
         if let Target::Job(job) = &self.target { Some(job) } else { None }
     }
 
@@ -136,6 +138,7 @@ pub(crate) async fn apply_in<DB: Database>(
     terms: Terms,
 ) -> Result<Replies> {
     let (locked, ids) = lock_or_create::<DB>(connection, requests, terms.has_tags).await?;
+    let mut copies = lock_marks::<DB>(connection, requests, (&locked, &ids), terms).await?;
     let mut keys = lock_keys::<DB>(connection, requests, (&locked, &ids), terms).await?;
     let reopened = requests.iter().zip(&ids).filter_map(|(request, id)| {
         let (row, _) = &locked[&(*id)?];
@@ -148,7 +151,9 @@ pub(crate) async fn apply_in<DB: Database>(
         let ((row, now), (before, _)) = (rows.get_mut(&(*id)?)?, &locked[&(*id)?]);
         row.is_cancelling |= row.needs_its_group(&request.change)
             && cancelled.iter().any(|(group, _)| row.group == Some(group.status.id));
-        let reply = keys.apply((row, request.job()), &request.change, *now, millis(terms.retention));
+        let spared = copies.spare(request, row);
+        let change = spared.as_ref().unwrap_or(&request.change);
+        let reply = keys.apply((row, request.job()), change, *now, millis(terms.retention));
         if let Some(scope) = request.claimant().filter(|_| row.owner.is_empty() && row != before) {
             row.owner = owner_column(scope);
         }
@@ -163,6 +168,7 @@ pub(crate) async fn apply_in<DB: Database>(
         changed.push(row);
     }
     jobs::put::<DB>(connection, terms.has_tags, &changed, Existing::Replace).await?;
+    copies.finish::<DB>(connection).await?;
     if !keys.rows.is_empty() {
         let held = Vec::from_iter(requests.iter().filter_map(|request| match &request.change {
             Change::Hold(held) => keys.hold(request.job()?, held),
@@ -177,6 +183,22 @@ pub(crate) async fn apply_in<DB: Database>(
         groups::advance::<DB>(connection, (group, now), terms.retention).await?;
     }
     Ok(replies)
+}
+
+/// Locks the marks of the rows that the requests may cancel.
+async fn lock_marks<DB: Database>(
+    connection: &mut DB::Connection,
+    requests: &[Request],
+    (locked, ids): (&Locked, &[Option<Uuid>]),
+    terms: Terms,
+) -> Result<Copies> {
+    let ids =
+        requests.iter().zip(ids).filter_map(|(it, id)| id.filter(|id| Copies::concern(it, &locked[id].0)));
+    let ids = Vec::from_iter(ids);
+    if ids.is_empty() || !terms.has_tags || !terms.locks_keys {
+        return Ok(Copies::default());
+    }
+    Box::pin(Copies::lock::<DB>(connection, &ids)).await
 }
 
 /// Locks the keys that the requests may change. A start and a hold create theirs.

@@ -1,6 +1,9 @@
 //! The statements that add, lock and write the rows of `queuey_jobs`.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use queuey_core::{
     Envelope,
@@ -13,7 +16,7 @@ use super::{
     identity::Identity,
     job_row::JobRow,
     sql::{self, explain, signed},
-    tags::NewTags,
+    tags::{Mark, NewTags},
 };
 use crate::{
     Database, Error, Result,
@@ -93,7 +96,10 @@ pub(super) async fn add<DB: Database>(
     group: Option<Uuid>,
 ) -> Result<()> {
     let existing = if group.is_some() { Existing::Refuse } else { Existing::Keep };
-    let (mut new, mut tags) = (Vec::from_iter(new.iter().map(|it| (it.0.job_id, *it))), NewTags::default());
+    let (mut new, mut marked) = (Vec::from_iter(new.iter().map(|it| (it.0.job_id, *it))), BTreeSet::new());
+    let mark = |tags: &mut NewTags, id, (job, delay): NewStatus<'_>| {
+        tags.add_mark(id, Mark::Status, job.enqueued_at_ms, now.saturating_add(delay.unwrap_or(0)));
+    };
     while !new.is_empty() {
         new.sort_by_key(|(id, _)| *id);
         let rows = Vec::from_iter(new.iter().map(|(id, (job, delay))| job.new_row(*id, group, *delay, now)));
@@ -106,7 +112,7 @@ pub(super) async fn add<DB: Database>(
                 stored.extend(read_row::<DB>(row).map(|(row, _)| [(row.id, row)])?);
             }
         }
-        let (mut further, mut withdrawn) = (Vec::new(), BTreeMap::new());
+        let (mut further, mut withdrawn, mut tags) = (Vec::new(), BTreeMap::new(), NewTags::default());
         for ((id, status), row) in new.into_iter().zip(&rows) {
             match stored.get(&id) {
                 Some(other) if id == status.0.job_id && !status.0.owns(other) => {
@@ -114,9 +120,11 @@ pub(super) async fn add<DB: Database>(
                 }
                 Some(earlier) if earlier.is_withdrawn() => _ = withdrawn.insert(id, status),
                 Some(earlier) if earlier.updated_at != now => {
-                    if earlier.is_untouched() {
-                        // The cancellation of a tag spares a job if it spares its newest copy.
+                    if has_tags && earlier.is_shared_by_copies() && marked.insert(id) {
                         tags.add_job(id, status.0, earlier.updated_at, now);
+                        mark(&mut tags, id, status);
+                        // The earlier copy may end before the mark is written, so the row is read again.
+                        further.push((id, status));
                     }
                 }
                 _ => tags.add_status(row, status.0),
@@ -126,13 +134,16 @@ pub(super) async fn add<DB: Database>(
         for (row, _) in locked.iter().filter(|(row, _)| row.is_withdrawn()) {
             DB::script(connection, &deletion::<DB>(has_tags, &[row.id])).await?;
             if let Some(status) = withdrawn.remove(&row.id) {
-                tags.add_reuse(status.0, now);
+                mark(&mut tags, row.id, status);
                 further.push((row.id, status));
             }
         }
+        if has_tags {
+            tags.insert::<DB>(connection).await?;
+        }
         new = further;
     }
-    if has_tags { tags.insert::<DB>(connection).await } else { Ok(()) }
+    Ok(())
 }
 
 /// Writes rows, and returns the number of affected rows.

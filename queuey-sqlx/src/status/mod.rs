@@ -18,6 +18,7 @@ pub(crate) mod groups;
 pub(crate) mod cursors;
 pub(crate) mod limits;
 pub(crate) mod changes;
+pub(crate) mod copies;
 mod reading;
 mod listing;
 mod cancel;

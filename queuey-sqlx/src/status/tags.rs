@@ -2,14 +2,11 @@
 //!
 //! A row has the id of a status, a unique job or a group, the key of a tag, and a [place](super::identity::place).
 //! Besides the application's tags, a spare row has its job's id as a tag, and two tags order the ids without a time.
-//! One more tag marks a reused id.
+//! Further rows are [marks](Mark).
 
 use std::collections::BTreeMap;
 
-use queuey_core::{
-    Envelope,
-    store::{Cancellation, key_of_tag},
-};
+use queuey_core::store::{Cancellation, key_of_tag};
 use sqlx::Pool;
 use uuid::Uuid;
 
@@ -37,7 +34,27 @@ pub(super) const UNTIMED_JOB: Uuid = Uuid::from_u128(0x7175_6575_6579_8000_8000_
 pub(super) const UNTIMED_GROUP: Uuid = Uuid::from_u128(0x7175_6575_6579_8000_8000_6772_6f75_7073);
 
 /// Interval of the checks whether a row has outlasted its status, which an earlier version may have deleted.
-const CHECK_INTERVAL_MS: i64 = 30 * 86_400_000;
+pub(super) const CHECK_INTERVAL_MS: i64 = 30 * 86_400_000;
+
+const COLUMNS: [&str; 5] = ["tagged", "tag", "place", "tagged_at", "check_at"];
+
+/// A row with the time of the [newest copy](super::copies) of an id. Its place tells its kind.
+#[derive(Clone, Copy)]
+pub(crate) enum Mark<'a> {
+    Status,
+    /// The copy has taken the unique key with this name.
+    Key(&'a str),
+}
+
+impl Mark<'_> {
+    pub(crate) fn tag(self, id: Uuid) -> Uuid {
+        Uuid::new_v5(&id, if let Mark::Key(name) = self { name.as_bytes() } else { b"" })
+    }
+
+    fn place(self) -> Uuid {
+        Uuid::from_u128(matches!(self, Mark::Key(_)).into())
+    }
+}
 
 /// Rows to insert: the place and the times of each id and tag.
 #[derive(Default)]
@@ -50,10 +67,12 @@ impl NewTags {
         self.0.extend(job.tags.iter().map(|tag| ((id, key_of_tag(tag)), values)));
     }
 
-    /// Records that a job has taken over the status of a cancelled job, whose message may still arrive.
-    pub(super) fn add_reuse(&mut self, job: &Identity, now: i64) {
-        let values = (place(job.job_id, now), job.enqueued_at_ms, now + CHECK_INTERVAL_MS);
-        self.0.insert((job.job_id, reuse_tag(job)), values);
+    /// Marks the newest copy of an id. The mark is kept until at least `until`, which for a status is the due time.
+    pub(crate) fn add_mark(&mut self, id: Uuid, mark: Mark<'_>, enqueued_at_ms: u64, until: i64) {
+        self.0.insert(
+            (id, mark.tag(id)),
+            (mark.place(), enqueued_at_ms, until.saturating_add(CHECK_INTERVAL_MS)),
+        );
     }
 
     pub(super) fn add_status(&mut self, row: &JobRow, job: &Identity) {
@@ -68,15 +87,21 @@ impl NewTags {
     }
 
     pub(crate) async fn insert<DB: Database>(self, connection: &mut DB::Connection) -> Result<()> {
-        let columns = ["tagged", "tag", "place", "tagged_at", "check_at"];
+        self.write::<DB>(connection, ("insert", &DB::replace_columns(&COLUMNS[..2], &COLUMNS[2..]))).await
+    }
+
+    pub(super) async fn insert_missing<DB: Database>(self, connection: &mut DB::Connection) -> Result<()> {
+        self.write::<DB>(connection, DB::INSERT_NEW).await
+    }
+
+    async fn write<DB: Database>(self, connection: &mut DB::Connection, form: (&str, &str)) -> Result<()> {
         let rows = Vec::from_iter(self.0.into_iter().map(|((id, tag), (place, tagged_at, check_at))| {
             ([id, tag, place].map(|id| id.to_string()), [signed(tagged_at), Integer(check_at)])
         }));
         for rows in rows.chunks(MAX_ROWS) {
             let values = rows.iter().flat_map(|(ids, times)| ids.iter().map(|id| Text(id)).chain(*times));
-            let replace = DB::replace_columns(&columns[..2], &columns[2..]);
-            let (table, values) = (("queuey_tags", &columns[..]), Vec::from_iter(values));
-            write::insert::<DB>(connection, table, &values, ("insert", &replace)).await?;
+            let (table, values) = (("queuey_tags", &COLUMNS[..]), Vec::from_iter(values));
+            write::insert::<DB>(connection, table, &values, form).await?;
         }
         Ok(())
     }
@@ -107,30 +132,54 @@ impl Tagged {
         Ok(Tagged { left, after: String::new() })
     }
 
-    /// Returns further ids like [`next`](Self::next), but only those of statuses that have the tag. A unique job of
-    /// another type may have the same id.
-    pub(crate) async fn next_statuses<DB: Database>(&mut self, pool: &Pool<DB>) -> Result<Option<Vec<Uuid>>> {
+    /// Returns further statuses that have the tag, each with the time of the tagged enqueue. A unique job of another
+    /// type may have the same id.
+    pub(crate) async fn next_statuses<DB: Database>(
+        &mut self,
+        pool: &Pool<DB>,
+    ) -> Result<Option<Vec<(Uuid, u64)>>> {
         let key = self.left.last().map(|it| it.key);
-        let Some(ids) = self.next(pool).await? else { return Ok(None) };
-        let source = ("queuey_jobs", "id, job_id, coalesce(tags, '')");
+        let Some(page) = self.next(pool, Mark::Status).await? else { return Ok(None) };
+        let ids = Vec::from_iter(page.keys().copied());
+        let source = ("queuey_jobs", "id, coalesce(tags, '')");
         let reading = transact!(Step::begin(pool), |it| sql::select::<DB>(it, source, &ids, false).await);
         let mut statuses = Vec::new();
         for row in &within(TIMEOUT, reading).await? {
-            let tags = serde_json::from_str::<Vec<String>>(DB::text(row, 2)?).unwrap_or_default();
-            let mut keys = tags.iter().map(|tag| key_of_tag(tag)).chain(DB::text(row, 1)?.parse());
-            if keys.any(|own| Some(own) == key) {
-                statuses.push(job_id::<DB>(row, 0)?);
+            let tags = serde_json::from_str::<Vec<String>>(DB::text(row, 1)?).unwrap_or_default();
+
+            let id = job_id::<DB>(row, 0)?;
+            match page[&id] {
+                // This tag is the id of the job of a spare row, which covers all copies.
+                (0, _) => statuses.push((id, u64::MAX)),
+                (at, newest) if at == newest || tags.iter().any(|tag| Some(key_of_tag(tag)) == key) => {
+                    statuses.push((id, at));
+                }
+                _ => {}
             }
         }
         Ok(Some(statuses))
     }
 
-    /// Returns up to [`MAX_ROWS`] further ids, or `None` after the last.
-    pub(crate) async fn next<DB: Database>(&mut self, pool: &Pool<DB>) -> Result<Option<Vec<Uuid>>> {
+    /// Returns further ids whose unique keys no later copy has taken.
+    pub(crate) async fn next_holders<DB: Database>(&mut self, pool: &Pool<DB>) -> Result<Option<Vec<Uuid>>> {
+        let page = self.next(pool, Mark::Key("")).await?;
+        Ok(page
+            .map(|page| page.into_iter().filter(|(_, (at, newest))| at >= newest).map(|it| it.0).collect()))
+    }
+
+    /// Returns up to [`MAX_ROWS`] further ids with the times of their tags and of such marks, or `None` after the last.
+    async fn next<DB: Database>(
+        &mut self,
+        pool: &Pool<DB>,
+        mark: Mark<'_>,
+    ) -> Result<Option<BTreeMap<Uuid, (u64, u64)>>> {
         let Some(Cancellation { key, at_ms }) = self.left.last() else { return Ok(None) };
         let sql = format!(
-            "select tagged, place from queuey_tags where tag = ? and place > ? and tagged_at <= ? \
-             order by tag, place limit {MAX_ROWS}"
+            "select tagged, place, tagged_at, coalesce((select min(m.tagged_at) from queuey_tags m \
+             where m.tagged = t.tagged and m.place = '{}'), 0) \
+             from queuey_tags t where tag = ? and place > ? and tagged_at <= ? \
+             order by tag, place limit {MAX_ROWS}",
+            mark.place()
         );
         let rows =
             sql::read(pool, &sql, &[Text(&key.to_string()), Text(&self.after), signed(*at_ms)]).await?;
@@ -138,27 +187,10 @@ impl Tagged {
         if self.after.is_empty() {
             self.left.pop();
         }
-        rows.iter().map(|row| job_id::<DB>(row, 0)).collect::<Result<_>>().map(Some)
+        let time = |row, column| DB::integer(row, column).map(i64::unsigned_abs);
+        let entry = |row| Ok((job_id::<DB>(row, 0)?, (time(row, 2)?, time(row, 3)?)));
+        rows.iter().map(entry).collect::<Result<_>>().map(Some)
     }
-}
-
-fn reuse_tag(job: &Identity) -> Uuid {
-    Uuid::new_v5(&job.job_id, job.job_type.as_bytes())
-}
-
-/// Returns `true` if a newer job has the chosen id of this one, and its status or one of its tags. It then also has the
-/// unique key. Returns `false` if the database can't tell.
-pub(crate) async fn is_id_reused<DB: Database>(pool: &Pool<DB>, job: &Envelope) -> bool {
-    let is_generated = (job.job_id.as_u64_pair().0 >> 16).abs_diff(job.enqueued_at_ms) <= 1;
-    if is_generated || job.tags().next().is_none() {
-        return false;
-    }
-    let sql = "select tag from queuey_tags where tagged = ? and tagged_at > ?";
-    let newer =
-        Box::pin(sql::read(pool, sql, &[Text(&job.job_id.to_string()), signed(job.enqueued_at_ms)])).await;
-    newer.iter().flatten().filter_map(|row| job_id::<DB>(row, 0).ok()).any(|key| {
-        key == reuse_tag(&Identity::new(job, None)) || job.tags().any(|tag| key_of_tag(tag) == key)
-    })
 }
 
 /// Deletes the due rows that have no status or group, and postpones the others. Returns `true` if more may be due.

@@ -34,7 +34,7 @@ use crate::{
         group_row::FollowUp,
         identity::{Identity, Limited},
         job_row::{Admission, Cause, Change, RunKey},
-        tags::{Tagged, is_id_reused},
+        tags::Tagged,
     },
 };
 
@@ -258,14 +258,6 @@ impl<DB: Database> Tracker<DB> {
 
     async fn record_outcome(&self, settling: &Settling<'_>) -> Result<(), String> {
         let run = settling.tracking.and_then(Tracking::run::<Run>);
-        if run.is_none()
-            && settling.outcome == JobOutcome::Cancelled
-            && is_id_reused(&self.statuses.pool, settling.job).await
-        {
-            let job = Identity::in_worker(settling.job, settling.application, settling.tracking);
-            let request = job.enqueued_key.map(|_| Request::new(job, Change::Leave));
-            return self.writer.batches.request_all(Vec::from_iter(request)).await;
-        }
         let ended_as = match &run {
             Some(run) => run.is_repeat.then_some(JobState::Succeeded),
             None => settling.tracking.and_then(Tracking::run::<Duplicate>).map(|duplicate| duplicate.0),
@@ -328,14 +320,16 @@ impl<DB: Database> Tracker<DB> {
 
     async fn cancel_rows(&self, Cancelled { application, cancellations }: Cancelled) -> Result<(), BoxError> {
         let (target, pool) = (application.map_or(Target::Row, Target::RowOf), &self.statuses.pool);
-        let cancel = |ids: Vec<Uuid>, cause| {
-            let request = |id| Request { id, target: target.clone(), change: Change::Cancel(cause) };
-            self.writer.batches.request_all(ids.into_iter().map(request).collect())
-        };
-        cancel(cancellations.iter().map(|it| it.key).collect(), Cause::Id).await?;
+        let cancel = |id, cause| Request { id, target: target.clone(), change: Change::Cancel(cause) };
+        self.writer
+            .batches
+            .request_all(cancellations.iter().map(|it| cancel(it.key, Cause::Id)).collect())
+            .await?;
         let mut tagged = Tagged::find(pool, &cancellations).await?;
-        while let Some(ids) = tagged.next_statuses(pool).await? {
-            cancel(ids, Cause::Tag).await?;
+        while let Some(page) = tagged.next_statuses(pool).await? {
+            let requests =
+                page.into_iter().map(|(id, enqueued_at_ms)| cancel(id, Cause::Tag { enqueued_at_ms }));
+            self.writer.batches.request_all(requests.collect()).await?;
         }
         Ok(())
     }

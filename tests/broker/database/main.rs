@@ -73,6 +73,7 @@ mod once_batches;
 mod renames;
 mod unique;
 mod unique_endings;
+mod reused_ids;
 mod scopes;
 mod stores;
 mod relays;

@@ -23,19 +23,18 @@ on_each_database!(shared:
     the_tag_of_a_unique_job_spares_a_status_with_the_same_id,
     a_store_passes_over_a_holder_whose_key_its_cancellation_could_not_free,
     a_tag_frees_the_key_of_a_job_that_commits_after_the_cancellation,
-    the_cancelled_copy_of_a_reused_id_leaves_the_status_and_the_key_of_the_new_job,
 );
 
-async fn worker<DB: Db>(site: &Site<DB>) -> Remote {
+pub(crate) async fn worker<DB: Db>(site: &Site<DB>) -> Remote {
     let once = Once::new(site.pool.clone());
     Remote::start(&site.backend, |it| it.layer(once).layer(site.tracker.clone()).control(true)).await
 }
 
-fn later(tag: &str) -> EnqueueOptions {
+pub(crate) fn later(tag: &str) -> EnqueueOptions {
     EnqueueOptions::after(HOUR).tag(tag)
 }
 
-fn enqueued(job: UniqueJob) -> Uuid {
+pub(crate) fn enqueued(job: UniqueJob) -> Uuid {
     let UniqueJob::Enqueued(id) = job else { panic!("the key is held: {job:?}") };
     id
 }
@@ -231,24 +230,6 @@ async fn a_tag_frees_the_key_of_a_job_that_commits_after_the_cancellation<DB: Db
     tx.commit().await.unwrap();
     eventually("the key is free", async || site.count("queuey_once where key_mode is not null").await == 0)
         .await;
-}
-
-async fn the_cancelled_copy_of_a_reused_id_leaves_the_status_and_the_key_of_the_new_job<DB: Db>(
-    store: Store<DB>,
-) {
-    let site = Site::new(store).await;
-    let worker = worker(&site).await;
-    for (key, options) in (1..).zip([later("v1"), later("other"), EnqueueOptions::after(HOUR)]) {
-        let (id, tag) = (Uuid::from_u64_pair(0, key), format!("v{key}"));
-        site.enqueue_keyed(&Export(0), Unique::key(key), EnqueueOptions::now().tag(&tag).job_id(id)).await;
-        site.producer.cancel_tag(&tag).await.unwrap();
-        site.until_state(id, JobState::Cancelled).await;
-        enqueued(site.enqueue_keyed(&Export(1), Unique::key(key), options.job_id(id)).await);
-        site.publish().await;
-        until("the first copy ends", || worker.running.stats().cancelled == key).await;
-        let third = site.enqueue_keyed(&Export(2), Unique::key(key), later("third")).await;
-        assert_eq!((site.state(id).await, third), (Some(JobState::Waiting), UniqueJob::Exists(id)));
-    }
 }
 
 reindex_on!(Limited Version "versions.work", |it| it.rate(Rate::per_second(3.try_into().unwrap())));

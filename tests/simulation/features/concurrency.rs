@@ -1,7 +1,7 @@
 //! Two job types that share a limit for each key, with a backlog on one key.
 
 use queuey::Concurrency;
-use queuey_sqlx::{Group, Outbox, Tracker};
+use queuey_sqlx::{Group, JobState, Outbox, Tracker};
 
 use super::prelude::*;
 use crate::{
@@ -15,12 +15,17 @@ const FREE: &str = "waiting for a place uses no attempt";
 const PAUSED: &str = "no job of a paused key starts";
 const PASSES: &str = "a rate key holds up no other rate key of its limit";
 
+const OPEN_STATUS: &str = "the end of an earlier copy leaves the status of a reused id open";
+
 const ROLE: &str = "limited job";
 const CALL: &str = "limited job with a rate";
 const HOOK: &str = "limited job with a rate key";
 
 /// Note with the time until which the job's key is paused.
 const PAUSED_UNTIL: &str = "paused until";
+
+/// Note with the time at which the job's status has read `cancelled`.
+const READ_CANCELLED: &str = "read cancelled";
 
 const PLACES: usize = 2;
 const BACKLOG: usize = 8;
@@ -56,7 +61,7 @@ enum Course {
     BehindRate,
     /// The jobs of one limit have two rate keys, of which the first is used up.
     RateKeys,
-    /// The key is paused at first, and the backlog has the ids of jobs whose tag is cancelled.
+    /// The key is paused at first, and the backlog has the ids of jobs that expire, or whose tag is cancelled.
     ReusedIds,
 }
 
@@ -162,26 +167,21 @@ impl Feature for Limits {
                 None
             };
             for _ in (0..=PLACES).filter(|_| self.course == Course::BehindRate) {
-                self.enqueue(stage, Call(stage.add(CALL, Queue::Left, 0))).await;
+                self.enqueue(stage, Call(stage.add(CALL, Queue::Left, 0)), EnqueueOptions::now()).await;
             }
             for key in [0, 0, 1].into_iter().filter(|_| self.course == Course::RateKeys && !self.skips_outbox)
             {
-                self.enqueue(stage, Hook(stage.add(HOOK, Queue::Left, key))).await;
+                self.enqueue(stage, Hook(stage.add(HOOK, Queue::Left, key)), EnqueueOptions::now()).await;
             }
             let jobs = Vec::from_iter((0..=BACKLOG).map(|number| self.add(stage, number)));
-            let copies = 1 + usize::from(matches!(self.course, Course::Repeated | Course::ReusedIds));
-            for (number, job) in jobs.iter().cycle().take(jobs.len() * copies).enumerate() {
-                if number == jobs.len()
-                    && self.course == Course::ReusedIds
-                    && stage.scenario.queue.has_control
-                {
-                    wait(1_000).await;
-                    stage.producer.cancel_tag("tenant 0").await.unwrap();
-                }
-                match job.side % 2 {
-                    0 => self.enqueue(stage, Import(*job)).await,
-                    _ => self.enqueue(stage, Export(*job)).await,
-                }
+            match self.course {
+                Course::Repeated => self.enqueue_all(stage, &jobs, EnqueueOptions::now()).await,
+                Course::ReusedIds => self.enqueue_earlier_copies(stage, &jobs[..BACKLOG]).await,
+                _ => {}
+            }
+            self.enqueue_all(stage, &jobs, EnqueueOptions::now()).await;
+            if self.course == Course::ReusedIds {
+                cancel_earlier_copies(stage).await;
             }
             wait(1_000).await;
             if let Some(group) = group {
@@ -189,7 +189,13 @@ impl Feature for Limits {
             }
             if matches!(self.course, Course::Paused | Course::ReusedIds) {
                 wait(2_000).await;
-                jobs[..BACKLOG].iter().for_each(|job| stage.jobs.note(*job, PAUSED_UNTIL, stage.now()));
+                for job in &jobs[..BACKLOG] {
+                    let status = tracker.raw_status(job.id()).await.unwrap();
+                    if !self.skips_outbox && status.is_some_and(|it| it.state == JobState::Cancelled) {
+                        stage.jobs.note(*job, READ_CANCELLED, stage.now());
+                    }
+                    stage.jobs.note(*job, PAUSED_UNTIL, stage.now());
+                }
                 tracker.set_concurrency::<Export>(0, None).await.unwrap();
             }
             stage.wait_for_jobs(&[ROLE, CALL, HOOK]).await;
@@ -225,6 +231,9 @@ impl Feature for Limits {
             if job.runs.first().is_some_and(|run| run.attempt > 1) || failures > job.runs.len() {
                 view.report(FREE, &[job]);
             }
+            if job.note(READ_CANCELLED).is_some() {
+                view.report(OPEN_STATUS, &[job]);
+            }
             let from = job.note(PAUSED_UNTIL).unwrap_or(job.due);
             if job.started() < from && job.note(PAUSED_UNTIL).is_some() {
                 view.report(PAUSED, &[job]);
@@ -247,8 +256,30 @@ impl Limits {
         Payload { run_ms: self.run_ms, behavior, ..stage.add(ROLE, Queue::Left, number / BACKLOG) }
     }
 
-    async fn enqueue<J: Job<Queue = Queue> + AsRef<Payload>>(&self, stage: &Stage, job: J) {
-        let options = EnqueueOptions::now().tag(format!("tenant {}", job.as_ref().key));
+    async fn enqueue_earlier_copies(&self, stage: &Stage, jobs: &[Payload]) {
+        let options = EnqueueOptions::now().tag("earlier").expires_after(Duration::from_millis(1_500));
+        self.enqueue_all(stage, jobs, options).await;
+        wait(1_000).await;
+        if self.at_ms.is_multiple_of(3) {
+            cancel_earlier_copies(stage).await;
+        }
+    }
+
+    async fn enqueue_all(&self, stage: &Stage, jobs: &[Payload], options: EnqueueOptions) {
+        for job in jobs {
+            match job.side % 2 {
+                0 => self.enqueue(stage, Import(*job), options.clone()).await,
+                _ => self.enqueue(stage, Export(*job), options.clone()).await,
+            }
+        }
+    }
+
+    async fn enqueue<J: Job<Queue = Queue> + AsRef<Payload>>(
+        &self,
+        stage: &Stage,
+        job: J,
+        options: EnqueueOptions,
+    ) {
         if self.skips_outbox {
             return stage.enqueue(job, options).await;
         }
@@ -269,6 +300,12 @@ impl Limits {
         let id = group.enqueue(&Outbox::new(), &mut tx).await.unwrap();
         tx.commit().await.unwrap();
         id
+    }
+}
+
+async fn cancel_earlier_copies(stage: &Stage) {
+    if stage.scenario.queue.has_control {
+        stage.producer.cancel_tag("earlier").await.unwrap();
     }
 }
 
@@ -308,5 +345,6 @@ fn each_rule_can_fail() {
     assert_eq!(broken(&[job(0).ran(10_000), job(0).ran(15_000)]), [ROOM]);
     assert_eq!(broken(&[job(0).ran_as(10_000, |run| run.attempt = 2)]), [FREE]);
     assert_eq!(broken(&[job(0).noted(PAUSED_UNTIL, 11_000).ran(10_000)]), [PAUSED]);
+    assert_eq!(broken(&[job(0).noted(READ_CANCELLED, 9_000).ran(10_000)]), [OPEN_STATUS]);
     assert_eq!(broken(&[10_000, 70_000, 70_100].map(|at| forged::job(HOOK, 0).ran(at))), [PASSES]);
 }

@@ -1,6 +1,6 @@
 //! The rules by which the row of a tracked job changes. Pure: the time is an argument.
 
-use std::sync::Arc;
+mod change;
 
 use queuey_core::{
     AttemptError,
@@ -9,10 +9,8 @@ use queuey_core::{
 };
 use uuid::Uuid;
 
-use crate::{
-    db::json::to_ascii,
-    outbox::held::{HeldJob, KeyId},
-};
+pub(crate) use self::change::{Admission, CHAIN_ENDED, Cause, Change, NewestCopy, Reporter, RunKey};
+use crate::{db::json::to_ascii, outbox::held::KeyId};
 
 /// A time that never comes.
 pub(crate) const NEVER: i64 = i64::MAX;
@@ -55,6 +53,7 @@ pub(crate) struct JobRow {
     pub(crate) successor: String,
     /// Number of the newest run.
     pub(crate) run: i64,
+    /// Zero until the first start of the newest copy.
     pub(crate) attempt: i64,
     /// Number of replays of the delivery that has last started or ended the job.
     pub(crate) replays: i64,
@@ -70,107 +69,6 @@ pub(crate) struct JobRow {
     pub(crate) updated_at: i64,
     pub(crate) expires_at: i64,
 }
-
-/// The run that reports a change, with its latest progress.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Reporter {
-    pub(crate) run: i64,
-    pub(crate) progress: Option<Fraction>,
-}
-
-/// A request to change a row. A change without a reporter comes from a delivery that started no run.
-#[derive(Debug, Clone)]
-pub(crate) enum Change {
-    /// A producer has enqueued the job. It only adds a row. `delay` is `None` later in a chain.
-    Enqueue { delay: Option<i64> },
-    /// A delivery asks to run. A redelivery replaces a running job, whose delivery is lost.
-    Start { attempt: i64, replays: i64, is_redelivery: bool, lease: i64 },
-    /// A delivery may not start, because its key has no place for it. `trip_ms` is the age of its reservation, if any.
-    Yield { replays: i64, trip_ms: Option<i64> },
-    /// That delivery leaves the broker. Only its key changes.
-    Hold(Arc<HeldJob>),
-    /// The cancelled copy of a reused id has left the broker. Only its key changes.
-    Leave,
-    /// A run extends its lease, or ends it with zero.
-    Renew { by: Reporter, lease: i64 },
-    /// The job runs again after `delay`. A retry has the attempt that failed, and its error.
-    Wait { by: Option<Reporter>, delay: i64, error: Option<(i64, String)> },
-    /// A run has succeeded, with this answer and this [successor](JobRow::successor).
-    Succeed { by: Option<Reporter>, answer: String, successor: String },
-    /// A delivery has another final outcome.
-    End {
-        by: Option<Reporter>,
-        is_redelivery: bool,
-        state: JobState,
-        attempt: i64,
-        replays: i64,
-        reason: String,
-    },
-    /// A job that never started has expired, was replaced, or has lost the earlier job of its chain.
-    Lapse { state: JobState, reason: &'static str },
-    /// An earlier job of the chain has expired. If this job is already due, that was a duplicate.
-    ExpireChain,
-    /// An operator has deleted the job's outbox row.
-    Remove,
-    /// An enqueue has moved the due time of a debounced job.
-    Postpone { due_at: i64 },
-    /// An earlier job of the chain has become a dead letter, or its replay has succeeded.
-    Block { is_blocked: bool },
-    /// The job was cancelled, wherever its delivery is.
-    Cancel(Cause),
-    /// An operator counts a member as discarded.
-    Waive,
-}
-
-/// The part of a job that was cancelled.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Cause {
-    Id,
-    /// Another copy of the job may be newer, or lack the tag.
-    Tag,
-    Group,
-}
-
-impl Change {
-    /// Returns `true` unless the change only adds a row, or comes from a run, which knows its row.
-    pub(crate) fn seeks_row(&self) -> bool {
-        match self {
-            Change::Enqueue { .. } | Change::Renew { .. } => false,
-            Change::Wait { by, .. } | Change::Succeed { by, .. } | Change::End { by, .. } => by.is_none(),
-            _ => true,
-        }
-    }
-}
-
-/// The reply to a change whose sender depends on the state of the row.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Admission {
-    /// The job runs with this row and this number.
-    Run(RunKey),
-    /// Another copy of the job runs.
-    Busy,
-    /// The job must be held, or has just been held.
-    Full {
-        trip_ms: Option<i64>,
-    },
-    /// The job has succeeded in this row, whose newest run has this number.
-    Succeeded(RunKey),
-    /// The job is cancelled, and so are the other members if `is_of_group`.
-    Cancelled {
-        is_of_group: bool,
-    },
-    /// The job is dead or discarded, with this last error.
-    Ended(JobState, String),
-    /// Another copy has started, so the job has not lapsed.
-    Started,
-    Waived,
-}
-
-/// The error of a job that never becomes due.
-pub(crate) const CHAIN_ENDED: &str = "an earlier job has ended its chain";
-
-/// The id of a row, and the number of a run.
-pub(crate) type RunKey = (Uuid, i64);
 
 impl JobRow {
     /// Creates the row of a waiting job. `delay` is `None` for a later job of a chain.
@@ -205,6 +103,9 @@ impl JobRow {
             Change::Wait { by, delay, error } if !self.state.is_final() && self.accept(by.as_ref(), now) => {
                 self.wait(now.saturating_add(*delay), by.is_some(), error.as_ref(), now);
             }
+            Change::Leave { by, newest } if !self.state.is_final() && self.accept(by.as_ref(), now) => {
+                self.leave(by.is_some(), *newest, now);
+            }
             Change::Succeed { by, answer, successor } if self.state != JobState::Succeeded => {
                 self.accept(by.as_ref(), now);
                 (self.state, self.answer, self.successor) =
@@ -235,7 +136,7 @@ impl JobRow {
             {
                 self.due_at = 0;
             }
-            Change::Lapse { state, reason } if self.run == 0 && !self.state.is_final() => {
+            Change::Lapse { state, reason } if self.attempt == 0 && !self.state.is_final() => {
                 self.lapse(*state, reason, now);
             }
             Change::Lapse { .. } if self.run > 0 => admission = Some(Admission::Started),
@@ -302,6 +203,16 @@ impl JobRow {
             && self.replays == PROVISIONAL
             && self.group.is_none()
             && !self.is_cancelling
+    }
+
+    /// Returns `true` if a further enqueue of the id would share this row.
+    pub(crate) fn is_shared_by_copies(&self) -> bool {
+        !self.state.is_final() && self.group.is_none()
+    }
+
+    /// Returns `true` if no run has started since that enqueue.
+    pub(crate) fn precedes(&self, newest: NewestCopy) -> bool {
+        self.started_at <= newest.enqueued_at
     }
 
     pub(crate) fn is_waived(&self) -> bool {
@@ -390,12 +301,21 @@ impl JobRow {
         }
     }
 
+    fn leave(&mut self, has_run: bool, newest: NewestCopy, now: i64) {
+        if self.precedes(newest) && self.due_at > 0 {
+            (self.state, self.attempt, self.progress, self.due_at) =
+                (JobState::Waiting, 0, None, newest.due_at);
+        } else if has_run {
+            self.wait(newest.due_at.max(now), true, None, now);
+        }
+    }
+
     fn request_cancel(&mut self, cause: Cause, now: i64) {
         self.is_cancelling |= cause == Cause::Group;
         // A replay may have overridden the cancellation of an id or a tag.
         if !self.has_lease(now) && (cause == Cause::Group || self.replays == 0) {
             self.cancel(now);
-            self.replays = if cause == Cause::Tag { PROVISIONAL } else { self.replays };
+            self.replays = if matches!(cause, Cause::Tag { .. }) { PROVISIONAL } else { self.replays };
         }
     }
 

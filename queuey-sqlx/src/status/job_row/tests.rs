@@ -103,7 +103,7 @@ fn a_copy_waits_for_the_lease_and_a_redelivery_takes_over() {
 #[test]
 fn an_end_that_may_concern_only_a_duplicate_stops_no_other_copy() {
     let lapse = Change::Lapse { state: JobState::Cancelled, reason: "late" };
-    for change in [end(None, JobState::Discarded), lapse, Change::Cancel(Cause::Tag)] {
+    for change in [end(None, JobState::Discarded), lapse, Change::Cancel(Cause::Tag { enqueued_at_ms: 0 })] {
         let mut row = waiting();
         row.apply(&change, 1, RETENTION);
         assert_eq!((row.state.is_final(), row.expires_at), (true, 1 + RETENTION));

@@ -63,11 +63,16 @@ impl Keys {
                 {
                     key.postpone(job_id, *delay);
                 }
-                Change::Wait { by, .. } | Change::Succeed { by, .. } | Change::End { by, .. } => {
+                // The reservation may be that of the newest copy, and the earlier one has yet to arrive.
+                Change::Leave { .. } if job.is_none() => {}
+                Change::Wait { by, .. }
+                | Change::Succeed { by, .. }
+                | Change::End { by, .. }
+                | Change::Leave { by, .. } => {
                     by.inspect(|by| key.renew((row.id, by.run), 0, false));
                     key.unreserve(job_id);
                 }
-                Change::Start { .. } | Change::Leave => key.unreserve(job_id),
+                Change::Start { .. } => key.unreserve(job_id),
                 Change::Hold(_) if own == Some(id) => reply = Some(Admission::Full { trip_ms: None }),
                 // A repeated cancellation says nothing about a job that is leaving.
                 Change::Cancel(_) if was_final => {}

@@ -1,0 +1,105 @@
+//! The newest copy of an id that was enqueued more than once.
+//!
+//! The copies share a status and a unique key, but an expiry or the cancellation of a tag may end only an earlier copy.
+//! So a further enqueue leaves a mark with its time in `queuey_tags`, and the end of an earlier copy leaves both alone.
+
+use std::collections::BTreeMap;
+
+use queuey_core::status::JobState;
+use sqlx::Pool;
+use uuid::Uuid;
+
+use super::{
+    changes::Request,
+    job_row::{Cause, Change, JobRow, NewestCopy, PROVISIONAL},
+    sql::{self, signed},
+    tags::{CHECK_INTERVAL_MS, Mark, NewTags},
+};
+use crate::{
+    Database, Result,
+    db::{Value::Text, write::select_by_key},
+    once::keys::job_id,
+};
+
+/// The locked marks of the statuses that a transaction may end.
+#[derive(Default)]
+pub(super) struct Copies {
+    newest: BTreeMap<Uuid, NewestCopy>,
+    /// Tags of the marks whose copies have ended.
+    ended: Vec<Uuid>,
+    /// Rows whose cursors belong to cancelled copies.
+    restarted: Vec<Uuid>,
+}
+
+impl Copies {
+    /// Returns `true` if the effect of a request depends on the mark of its row.
+    pub(super) fn concern(request: &Request, row: &JobRow) -> bool {
+        row.is_shared_by_copies() && ended_copy(request).is_some()
+    }
+
+    /// Locks the marks of locked rows. The missing ones are inserted, which waits for an uncommitted enqueue.
+    pub(super) async fn lock<DB: Database>(connection: &mut DB::Connection, ids: &[Uuid]) -> Result<Self> {
+        let (mut missing, mut copies) = (NewTags::default(), Copies::default());
+        ids.iter().for_each(|id| missing.add_mark(*id, Mark::Status, 0, 0));
+        missing.insert_missing::<DB>(connection).await?;
+        let tags = Vec::from_iter(ids.iter().map(|id| Mark::Status.tag(*id).to_string()));
+        let (source, end) = (
+            ("queuey_tags", "tag", "tagged, tagged_at, check_at"),
+            if DB::LOCKS_ROWS { "for update" } else { "" },
+        );
+        for row in &select_by_key::<DB>(connection, source, &tags, end).await? {
+            let (enqueued_at, due_at) = (DB::integer(row, 1)?, DB::integer(row, 2)? - CHECK_INTERVAL_MS);
+            copies.newest.insert(job_id::<DB>(row, 0)?, NewestCopy { enqueued_at, due_at });
+        }
+        Ok(copies)
+    }
+
+    /// Returns the change that replaces the end of an earlier copy.
+    pub(super) fn spare(&mut self, request: &Request, row: &JobRow) -> Option<Change> {
+        let newest = *self.newest.get(&row.id)?;
+        if newest.enqueued_at.unsigned_abs() <= ended_copy(request)? {
+            self.newest.remove(&row.id);
+            self.ended.push(Mark::Status.tag(row.id));
+            return None;
+        }
+        let by = if let Change::End { by, .. } = request.change { by } else { None };
+        if by.is_some_and(|by| row.is_run_by(&by)) && row.precedes(newest) {
+            self.restarted.push(row.id);
+        }
+        Some(Change::Leave { by, newest })
+    }
+
+    pub(super) async fn finish<DB: Database>(self, connection: &mut DB::Connection) -> Result<()> {
+        let script = sql::for_ids::<DB>("delete from queuey_tags where tag", &self.ended)
+            + &sql::for_ids::<DB>("delete from queuey_cursors where id", &self.restarted);
+        if !script.is_empty() {
+            DB::script(connection, &script).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the time of the newest enqueue whose copy a request cancels.
+fn ended_copy(request: &Request) -> Option<u64> {
+    match request.change {
+        Change::Cancel(Cause::Id) => Some(u64::MAX),
+        Change::Cancel(Cause::Tag { enqueued_at_ms }) => Some(enqueued_at_ms),
+        Change::End { state: JobState::Cancelled, replays: PROVISIONAL, .. }
+        | Change::Lapse { state: JobState::Cancelled, .. }
+        | Change::ExpireChain
+        | Change::Remove => request.job().map(|job| job.enqueued_at_ms),
+        _ => None,
+    }
+}
+
+/// Returns `true` if a later copy of a job has taken its unique key. Returns `false` if the database can't tell.
+pub(crate) async fn has_newer_holder<DB: Database>(
+    pool: &Pool<DB>,
+    name: &str,
+    id: Uuid,
+    enqueued_at_ms: u64,
+) -> bool {
+    let (sql, tag) =
+        ("select 1 from queuey_tags where tag = ? and tagged_at > ?", Mark::Key(name).tag(id).to_string());
+    sql::read(pool, sql, &[Text(&tag), signed(enqueued_at_ms)]).await.is_ok_and(|rows| !rows.is_empty())
+}
