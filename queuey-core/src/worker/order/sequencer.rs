@@ -23,7 +23,7 @@ use super::{
     inspect,
     lanes::Lanes,
     report::{Obstacle, Report},
-    session::{Flow, Session, next_event},
+    session::{Flow, Session, next_event, try_subscribe},
     shard::{Reason, Shard},
     silence::Silence,
     sizing::{Sizing, resize},
@@ -34,12 +34,11 @@ use crate::{
     backend::{ShardTransport, spill::Spill},
     clock::scale_for_paused_clock,
     error::format_error_chain,
-    observe::StallReason,
     worker::{
         inquiry::Inquiry,
         settings::ConsumedQueue,
         shared::WorkerShared,
-        state::{queue::QueueState, waits::Waits},
+        state::queue::QueueState,
         subscription::{Resubscribe, Topic},
     },
 };
@@ -416,24 +415,6 @@ impl Sequencer<'_> {
             _ => {}
         }
     }
-}
-
-/// Subscribes to the shards that a survey chooses, if any.
-async fn try_subscribe(
-    surveyor: &Surveyor,
-    transport: &Arc<dyn ShardTransport>,
-    waits: &Arc<Waits>,
-    config: QueueConfig,
-) -> Result<(Survey, Option<Session>)> {
-    let before = surveyor.survey().await?;
-    let Some(count) = before.choose() else { return Ok((before, None)) };
-    // On a slow link, subscribing to one number after the other takes many seconds.
-    let _wait = before.has_ready_jobs().then(|| waits.begin(StallReason::OtherShards));
-    let config = QueueConfig { shards: Some(count), drains_shards: None, ..config };
-    let session = Session::open(transport.clone(), config).await?;
-    let after = surveyor.survey().await?;
-    let session = (!after.has_rivals(count)).then_some(session);
-    Ok((after, session))
 }
 
 /// Returns `None` unless a job waits for a worker with its handler, and then `true` if this worker has the handler.

@@ -19,6 +19,7 @@ use tokio::{
 use tracing::warn;
 
 use super::{
+    counts::{Survey, Surveyor},
     delivery::{ShardJob, store_payload},
     lanes::Lanes,
     shard::{Phase, Reason, Save, Shard},
@@ -30,7 +31,7 @@ use crate::{
     backend::{ShardConsumer, ShardMessage, ShardTransport, spill::Spill},
     error::format_error_chain,
     observe::StallReason,
-    worker::lease::Lease,
+    worker::{lease::Lease, state::waits::Waits},
 };
 
 /// Time for which a round trip lets jobs start. After a crash, the next worker waits as long.
@@ -372,4 +373,22 @@ fn on_largest_prefetch(shard: &mut Shard, largest: (u16, u16)) {
         Some(prefetch) => shard.begin_handover(Reason::Widen(prefetch), Instant::now()),
         None => *has_all = true,
     }
+}
+
+/// Subscribes to the shards that a survey chooses, if any.
+pub(super) async fn try_subscribe(
+    surveyor: &Surveyor,
+    transport: &Arc<dyn ShardTransport>,
+    waits: &Arc<Waits>,
+    config: QueueConfig,
+) -> Result<(Survey, Option<Session>)> {
+    let before = surveyor.survey().await?;
+    let Some(count) = before.choose() else { return Ok((before, None)) };
+    // On a slow link, subscribing to one number after the other takes many seconds.
+    let _wait = before.has_ready_jobs().then(|| waits.begin(StallReason::OtherShards));
+    let config = QueueConfig { shards: Some(count), drains_shards: None, ..config };
+    let session = Session::open(transport.clone(), config).await?;
+    let after = surveyor.survey().await?;
+    let session = (!after.has_rivals(count)).then_some(session);
+    Ok((after, session))
 }
