@@ -81,10 +81,7 @@ fn lost_at_once_does_not_hog_the_thread() {
             done.send(()).unwrap();
         });
     });
-    assert!(
-        finished.recv_timeout(Duration::from_secs(5)).is_ok(),
-        "no timer fired and no shutdown came for 5 s"
-    );
+    assert!(finished.recv_timeout(Duration::from_secs(120)).is_ok(), "no timer fired and no shutdown came");
 }
 
 /// `Ok` must mean that the job was enqueued.

@@ -1,6 +1,6 @@
 //! The group and its progress page, in headless Chromium.
 
-use queuey_broker_tests::{Browser, is_long};
+use queuey_broker_tests::{Browser, eventually, is_long};
 
 use crate::site::Site;
 
@@ -17,6 +17,10 @@ async fn an_import_shows_its_progress_and_ends_with_one_summary() {
     sqlx::query("insert into orders values ($1, '')").bind(1_000 + rows).execute(&mut *tx).await.unwrap();
 
     browser.click("#start", "Import");
+    for imported in (100..rows).step_by(100) {
+        let count = || sqlx::query_scalar::<_, i64>("select count(*) from orders").fetch_one(&site.pool);
+        eventually("the import advances", async || count().await.unwrap() >= imported).await;
+    }
     browser.sees(&format!("progress[value='{}'][max='{rows}']", rows - 1), "");
     browser.evaluate("location.reload()");
     browser.sees("#heading", &format!("{} of {rows} rows: running", rows - 1));

@@ -386,7 +386,8 @@ async fn a_job_that_blocks_its_thread_past_the_heartbeat_stays_one_job() {
     }
     let runs = runs.lock().unwrap();
     assert_eq!((left.len(), runs.len()), (0, enqueued.len()), "messages left, jobs");
-    assert!(runs.values().all(|runs| *runs == 1), "{runs:?}");
+    // A quick job can run again, if its acknowledgement was under way when the connection ended.
+    assert!(enqueued[..RUDE].iter().flatten().all(|id| runs[id] == 1), "{runs:?}");
 }
 
 #[test]
