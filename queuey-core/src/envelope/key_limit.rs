@@ -64,6 +64,12 @@ impl KeyLimit {
         job.is_limited = true;
     }
 
+    /// Returns the [age](Envelope::age) at which the job expires, unless it may have started.
+    pub fn expiry(&self, job: &Envelope) -> Option<Duration> {
+        let expiry = job.expires_after(self.expires_after_ms.map(Duration::from_millis));
+        expiry.filter(|_| !job.has_started() && job.redeliveries == 0)
+    }
+
     /// Returns `true` if a worker would drop the job unstarted: it has expired, or its asker has stopped waiting.
     pub fn has_lapsed(&self, job: &Envelope) -> bool {
         self.lapses_within(job, Duration::ZERO)
@@ -71,9 +77,7 @@ impl KeyLimit {
 
     /// Returns `true` if the job [has lapsed](Self::has_lapsed) at the end of a delay.
     pub fn lapses_within(&self, job: &Envelope, delay: Duration) -> bool {
-        let expiry = job.expires_after(self.expires_after_ms.map(Duration::from_millis));
-        let is_unstarted = !job.has_started() && job.redeliveries == 0;
-        expiry.is_some_and(|expiry| is_unstarted && job.age().saturating_add(delay) > expiry)
+        self.expiry(job).is_some_and(|expiry| job.age().saturating_add(delay) > expiry)
             || job.asker().is_some_and(|asker| {
                 asker.time_left(clock::now_ms().saturating_add(clock::millis(delay))).is_none()
             })

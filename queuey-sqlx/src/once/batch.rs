@@ -180,9 +180,8 @@ async fn apply<DB: Database>(
     let freed = Vec::from_iter(own.iter().filter(|it| it.lifetime_ms.is_none()).map(|it| &*it.name));
     script += &for_names::<DB>("delete from queuey_once where", &freed);
     for (name, lifetime_ms) in own.iter().filter_map(|it| Some((&*it.name, it.lifetime_ms?))) {
-        let end = format!("NOW_MS + {lifetime_ms}");
         script += &for_names::<DB>(
-            &format!("update queuey_once set expires_at = {end} where expires_at < {end} and"),
+            &format!("update queuey_once set expires_at = NOW_MS + {lifetime_ms} where"),
             &[name],
         );
     }

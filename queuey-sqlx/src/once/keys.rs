@@ -57,7 +57,7 @@ pub(crate) struct Holder {
 pub(crate) struct UniqueChange {
     pub(super) name: Short,
     pub(super) job_id: Uuid,
-    /// The time for which the key lasts at least. `None` to release it.
+    /// The time for which the key lasts from now on. `None` to release it.
     pub(super) lifetime_ms: Option<i64>,
 }
 
@@ -73,9 +73,8 @@ impl UniqueChange {
         let Some(lifetime) = self.lifetime_ms.map(Integer) else {
             return release_for_job::<DB>(connection, &self.name, self.job_id).await;
         };
-        let sql = "update queuey_once set expires_at = NOW_MS + ? where name = ? and job_id = ? and expires_at < NOW_MS + ?";
-        DB::execute(connection, sql, &[lifetime, Text(&self.name), Text(&self.job_id.to_string()), lifetime])
-            .await?;
+        let sql = "update queuey_once set expires_at = NOW_MS + ? where name = ? and job_id = ?";
+        DB::execute(connection, sql, &[lifetime, Text(&self.name), Text(&self.job_id.to_string())]).await?;
         Ok(())
     }
 }

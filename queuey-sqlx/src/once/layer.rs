@@ -6,7 +6,7 @@ use queuey_core::{
     BoxFuture, DeadLetter, Envelope, JobContext, JobError, JobResult, Layer, Next,
     store::{
         Application, Cancellation, CancelledWith, StoreLayer, aliases, cancelled, free_slot, is_outermost,
-        requeue_after, tracking,
+        requeue_after, sql_millis, tracking,
     },
 };
 use tokio::time::{Instant, timeout};
@@ -28,7 +28,7 @@ use crate::{
     counters::count_once,
     status::{
         copies::has_newer_holder,
-        ending::{Ending, of_ids},
+        ending::{Ending, HeldUntil, of_ids},
     },
 };
 
@@ -69,7 +69,12 @@ impl<DB: Database> Layer for Once<DB> {
                     free_slot(&ctx);
                 }
                 match ending {
-                    Ending::Open => result,
+                    Ending::Open => {
+                        if let Some(change) = change_at_hold(&ctx) {
+                            Box::pin(self.insist(&change, &ctx)).await;
+                        }
+                        result
+                    }
                     Ending::Handled if may_skip => self.finish(&ctx, &mut claim, marks, result).await,
                     _ => self.finish(&ctx, &mut claim, None, result).await,
                 }
@@ -248,14 +253,20 @@ impl<DB: Database> Once<DB> {
                 return if unique.is_some() { Err(JobError::requeue()) } else { result };
             }
         }
-        while let Some(change) = &unique
-            && !Box::pin(self.change_locked(change, ctx)).await
-        {
-            if is_cancelled().await {
-                return Err(JobError::requeue());
+        match unique {
+            Some(change) if !Box::pin(self.insist(&change, ctx)).await => Err(JobError::requeue()),
+            _ => result,
+        }
+    }
+
+    /// Retries a change of the job's unique key. Returns `false` if the job is cancelled first.
+    async fn insist(&self, change: &UniqueChange, ctx: &JobContext) -> bool {
+        while !self.change_locked(change, ctx).await {
+            if timeout(self.pause(), ctx.cancelled()).await.is_ok() {
+                return false;
             }
         }
-        result
+        true
     }
 
     /// Tries to change the locked unique key of a job, and counts a failure. Returns `true` on success.
@@ -280,4 +291,11 @@ fn change_at_start(ctx: &JobContext) -> Option<UniqueChange> {
         None => Some(ctx.metadata.get(KEY_LIFETIME_METADATA)?.parse().ok()?),
     };
     UniqueChange::new(ctx.metadata.get(UNIQUE_METADATA)?, ctx.job_id, lifetime_ms)
+}
+
+/// Returns the change that lets the unique key lapse with its job again, because the job was held and has not started.
+fn change_at_hold(ctx: &JobContext) -> Option<UniqueChange> {
+    let left = tracking(ctx)?.run::<HeldUntil>()?.0.saturating_duration_since(Instant::now());
+    let change = change_at_start(ctx)?;
+    Some(UniqueChange { lifetime_ms: Some(change.lifetime_ms?.min(sql_millis(left))), ..change })
 }

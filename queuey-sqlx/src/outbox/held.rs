@@ -98,7 +98,8 @@ fn claim_ms(rank: i64) -> Option<i64> {
 /// A job that a worker takes off the broker.
 #[derive(Debug)]
 pub(crate) struct HeldJob {
-    pub(crate) rank: i64,
+    /// `None` for the copy of a running job, which is delayed instead.
+    pub(crate) rank: Option<i64>,
     pub(crate) envelope: String,
 }
 

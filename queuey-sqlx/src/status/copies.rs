@@ -66,7 +66,11 @@ impl Copies {
         if by.is_some_and(|by| row.is_run_by(&by)) && row.precedes(newest) {
             self.restarted.push(row.id);
         }
-        Some(Change::Leave { by, newest })
+        Some(Change::Leave {
+            by,
+            has_run: by.is_some() || request.job().is_some_and(|job| job.has_run),
+            newest,
+        })
     }
 
     pub(super) async fn finish<DB: Database>(self, connection: &mut DB::Connection) -> Result<()> {

@@ -11,6 +11,7 @@ use queuey_core::{
     status::JobState,
     store::{Application, Cancellation, tracking},
 };
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::db::MAX_ROWS;
@@ -20,6 +21,9 @@ const MAX_PENDING: usize = 1 << 20;
 
 /// The tracker's record of a delivery that it has kept from the handler, because the job had ended in this state.
 pub(crate) struct Duplicate(pub(crate) JobState);
+
+/// The tracker's record of an unstarted job that it has held, and that expires at this time.
+pub(crate) struct HeldUntil(pub(crate) Instant);
 
 /// The meaning of a result for the keys of its job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -73,6 +73,8 @@ pub(crate) struct Identity {
     pub(crate) keeps_reservation: bool,
     /// True if a worker has spent a permit on the job.
     pub(crate) has_rate: bool,
+    /// True if the message is a retry or a deferral.
+    pub(super) has_run: bool,
 }
 
 impl Identity {
@@ -93,6 +95,7 @@ impl Identity {
             limit: None,
             keeps_reservation: true,
             has_rate: false,
+            has_run: job.attempt > 1 || job.deferrals > 0,
         }
     }
 

@@ -15,6 +15,7 @@ use queuey_core::{
         requeue_after, sql_millis as millis, tracking,
     },
 };
+use tokio::time::Instant;
 use tracing::warn;
 use uuid::Uuid;
 
@@ -30,7 +31,7 @@ use crate::{
     outbox::held::{HeldJob, rank},
     status::{
         changes::{Request, Target},
-        ending::{Cancelled, Duplicate, of_ids},
+        ending::{Cancelled, Duplicate, HeldUntil, of_ids},
         group_row::FollowUp,
         identity::{Identity, Limited},
         job_row::{Admission, Cause, Change, RunKey},
@@ -155,7 +156,11 @@ impl<DB: Database> Tracker<DB> {
             }
             Some(Admission::Ended(state, _)) => return Ok(Start::Ended(state, discard(state))),
             Some(Admission::Full { trip_ms }) => {
-                return Box::pin(self.hold(ctx, job, trip_ms)).await;
+                return Box::pin(self.hold(ctx, job, trip_ms, false)).await;
+            }
+            // Copies that waited in the worker would fill its prefetch, and hold up the other keys.
+            Some(Admission::Busy) if job.limit.is_some() && !tracking.is_redelivery() => {
+                return Box::pin(self.hold(ctx, job, None, true)).await;
             }
             Some(Admission::Busy | Admission::Started | Admission::Waived) | None => return Ok(Start::Busy),
         };
@@ -175,12 +180,13 @@ impl<DB: Database> Tracker<DB> {
         Ok(Start::Run(run))
     }
 
-    /// Moves a job whose key has no place for it from the broker into the outbox.
+    /// Moves a job whose key has no place for it, or the copy of a running job, from the broker into the outbox.
     async fn hold(
         &self,
         ctx: &JobContext,
         job: Arc<Identity>,
         trip_ms: Option<i64>,
+        is_copy: bool,
     ) -> Result<Start, String> {
         let (Some(limited), Some(mut message)) = (&job.limit, read_envelope(ctx, Envelope::clone)) else {
             return Ok(Start::Busy);
@@ -193,12 +199,17 @@ impl<DB: Database> Tracker<DB> {
             mark_started(&mut message);
         }
         let has_had_turn = limited.limit.is_admitted || ctx.attempt > 1 || ctx.deferrals > 0 || is_redelivery;
+        let expiry = limited.limit.expiry(&message).filter(|_| !is_copy);
+        let until = expiry.and_then(|age| Instant::now().checked_add(age.saturating_sub(message.age())));
         let change = Change::Hold(Arc::new(HeldJob {
-            rank: rank(&message, trip_ms.or(has_had_turn.then_some(0))),
+            rank: (!is_copy).then(|| rank(&message, trip_ms.or(has_had_turn.then_some(0)))),
             envelope: String::from_utf8_lossy(&message.to_bytes()).into_owned(),
         }));
         let request = Request { id: job.job_id, target: Target::Job(job), change };
         let is_held = matches!(self.writer.batches.request(request).await?, Some(Admission::Full { .. }));
+        if let Some((tracking, until)) = tracking(ctx).zip(until).filter(|_| is_held) {
+            tracking.attach(Arc::new(HeldUntil(until)));
+        }
         Ok(if is_held { Start::Held } else { Start::Busy })
     }
 

@@ -12,6 +12,7 @@ use queuey_core::{
 use super::{Progress, run::Run};
 use crate::{
     db::json::to_ascii,
+    once::unique::UNTIL_STARTED_METADATA,
     status::{
         changes::Request,
         identity::Identity,
@@ -22,11 +23,11 @@ use crate::{
 /// Returns the change of the settled job, or `None` if its row stays as it is.
 pub(super) fn own_change(settling: &Settling<'_>, tracking: &Tracking, run: Option<&Run>) -> Option<Change> {
     let (by, Settling { job, reason, .. }) = (run.map(Run::reporter), settling);
-    // The cancellation of a tag spares a later job with the same id.
-    let may_be_by_tag =
-        settling.outcome == JobOutcome::Cancelled && job.replays == 0 && job.tags().next().is_some();
+    // A replacement and the cancellation of a tag spare a later job with the same id.
+    let may_spare = || job.tags().next().is_some() || job.metadata.contains_key(UNTIL_STARTED_METADATA);
+    let is_provisional = settling.outcome == JobOutcome::Cancelled && job.replays == 0 && may_spare();
     let (attempt, replays) =
-        (job.attempt.into(), if may_be_by_tag { PROVISIONAL } else { job.replays.into() });
+        (job.attempt.into(), if is_provisional { PROVISIONAL } else { job.replays.into() });
     let is_redelivery = tracking.is_redelivery();
     let end =
         |state| Change::End { by, is_redelivery, state, attempt, replays, reason: (*reason).to_owned() };

@@ -34,7 +34,7 @@ pub(crate) enum Change {
     /// That delivery leaves the broker. Only its key changes.
     Hold(Arc<HeldJob>),
     /// An earlier copy of the job is cancelled or has expired. The row now stands for the newest copy.
-    Leave { by: Option<Reporter>, newest: NewestCopy },
+    Leave { by: Option<Reporter>, has_run: bool, newest: NewestCopy },
     /// A run extends its lease, or ends it with zero.
     Renew { by: Reporter, lease: i64 },
     /// The job runs again after `delay`. A retry has the attempt that failed, and its error.

@@ -103,8 +103,10 @@ impl JobRow {
             Change::Wait { by, delay, error } if !self.state.is_final() && self.accept(by.as_ref(), now) => {
                 self.wait(now.saturating_add(*delay), by.is_some(), error.as_ref(), now);
             }
-            Change::Leave { by, newest } if !self.state.is_final() && self.accept(by.as_ref(), now) => {
-                self.leave(by.is_some(), *newest, now);
+            Change::Leave { by, has_run, newest }
+                if !self.state.is_final() && self.accept(by.as_ref(), now) =>
+            {
+                self.leave(*has_run, *newest);
             }
             Change::Succeed { by, answer, successor } if self.state != JobState::Succeeded => {
                 self.accept(by.as_ref(), now);
@@ -301,12 +303,10 @@ impl JobRow {
         }
     }
 
-    fn leave(&mut self, has_run: bool, newest: NewestCopy, now: i64) {
-        if self.precedes(newest) && self.due_at > 0 {
+    fn leave(&mut self, has_run: bool, newest: NewestCopy) {
+        if has_run || self.precedes(newest) && self.due_at > 0 {
             (self.state, self.attempt, self.progress, self.due_at) =
                 (JobState::Waiting, 0, None, newest.due_at);
-        } else if has_run {
-            self.wait(newest.due_at.max(now), true, None, now);
         }
     }
 

@@ -208,8 +208,7 @@ impl KeyRow {
 
     /// Reserves a place for a job that has come due, and returns `true`, unless the job must be held.
     pub(crate) fn admit(&mut self, job_id: Uuid, line: Line) -> bool {
-        let has_place = self.places.range((job_id, RESERVED)..=(job_id, i64::MAX)).next().is_some();
-        let is_admitted = has_place || self.is_open_to(line);
+        let is_admitted = self.places.contains_key(&(job_id, RESERVED)) || self.is_open_to(line);
         if is_admitted {
             self.take((job_id, RESERVED), self.patience, line);
         }

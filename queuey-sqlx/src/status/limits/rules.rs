@@ -9,12 +9,18 @@ use crate::{
     },
 };
 
+/// Time after which the copy of a running job applies for a place again.
+const COPY_DELAY_MS: i64 = 5_000;
+
 impl Keys {
     /// Records a job that a worker holds in its key, and returns its row.
     pub(crate) fn hold<'a>(&mut self, job: &'a Identity, held: &'a HeldJob) -> Option<NewRow<'a>> {
         let limited = job.limit.as_ref()?;
-        let position = self.rows.get_mut(&limited.id)?.hold(limited.line);
-        Some((limited.id.due_time(position, held.rank), &limited.scope, &held.envelope))
+        let key = self.rows.get_mut(&limited.id)?;
+        let due_at = held
+            .rank
+            .map_or(key.now + COPY_DELAY_MS, |rank| limited.id.due_time(key.hold(limited.line), rank));
+        Some((due_at, &limited.scope, &held.envelope))
     }
 
     /// Applies a change to a row like [`JobRow::apply`], and to its key. `job` is `None` if the request names only the row.
@@ -72,7 +78,7 @@ impl Keys {
                     by.inspect(|by| key.renew((row.id, by.run), 0, false));
                     key.unreserve(job_id);
                 }
-                Change::Start { .. } => key.unreserve(job_id),
+                Change::Start { .. } | Change::Lapse { .. } => key.unreserve(job_id),
                 Change::Hold(_) if own == Some(id) => reply = Some(Admission::Full { trip_ms: None }),
                 // A repeated cancellation says nothing about a job that is leaving.
                 Change::Cancel(_) if was_final => {}

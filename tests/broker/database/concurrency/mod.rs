@@ -4,6 +4,7 @@ mod limits;
 mod backlogs;
 mod turns;
 mod endings;
+mod copies;
 mod leases;
 mod crashes;
 

@@ -1,0 +1,124 @@
+//! Limited jobs whose id or unique key is enqueued again.
+
+use std::time::UNIX_EPOCH;
+
+use queuey::prelude::*;
+use queuey_broker_tests::until;
+use queuey_sqlx::{JobState, Unique};
+use tokio::time::sleep;
+use uuid::Uuid;
+
+use super::{App, Render, Sync, Tenants, run_all, sync};
+use crate::{
+    jobs::{HOUR, MOMENT},
+    test_database::{Db, Store},
+    tracked_application::late_retry,
+};
+
+on_each_database!(shared:
+    the_unique_key_of_a_job_that_a_worker_holds_lapses_with_the_job,
+    the_id_of_a_replaced_job_runs_if_it_is_enqueued_again,
+    copies_of_a_running_job_wait_in_the_database,
+    an_expired_copy_of_a_started_job_keeps_no_reservation,
+    the_status_ends_if_the_running_copy_is_cancelled_and_the_held_one_expires,
+);
+
+const ID: Uuid = Uuid::from_u128(1);
+
+fn same_id() -> EnqueueOptions {
+    EnqueueOptions::now().job_id(ID)
+}
+
+async fn enqueue_unique<DB: Db>(app: &App<DB>, number: u64, unique: Unique, options: EnqueueOptions) {
+    let mut tx = app.pool.begin().await.unwrap();
+    app.store.outbox.enqueue_unique_with(&mut tx, &sync("a", number), unique, options).await.unwrap();
+    tx.commit().await.unwrap();
+}
+
+async fn until_idle<DB: Db>(app: &App<DB>) {
+    until("the queue is idle", || app.backend.is_idle(&[Tenants::Work])).await;
+}
+
+async fn the_unique_key_of_a_job_that_a_worker_holds_lapses_with_the_job<DB: Db>(store: Store<DB>) {
+    let app = App::new(store).await;
+    let keys_after = async |time| {
+        let ms = UNIX_EPOCH.elapsed().unwrap().saturating_add(time).as_millis();
+        app.count(&format!("queuey_once where name like 'unique:%' and expires_at > {ms}")).await
+    };
+    enqueue_unique(&app, 0, Unique::key(1), same_id().expires_after(HOUR)).await;
+    app.publish().await;
+    app.store.tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
+    let mut worker = app.worker().await;
+    until_idle(&app).await;
+    assert_eq!([keys_after(HOUR / 2).await, keys_after(HOUR * 2).await], [1, 0]);
+
+    app.store.tracker.set_concurrency::<Sync>("a", None).await.unwrap();
+    app.publish().await;
+    let _running = worker.next().await;
+    assert_eq!(keys_after(HOUR * 2).await, 1);
+}
+
+async fn the_id_of_a_replaced_job_runs_if_it_is_enqueued_again<DB: Db>(store: Store<DB>) {
+    let app = App::new(store).await;
+    enqueue_unique(&app, 0, Unique::key(1).replace(), same_id()).await;
+    app.publish().await;
+    enqueue_unique(&app, 1, Unique::key(1).replace(), EnqueueOptions::now()).await;
+    app.enqueue(&sync("a", 2), same_id()).await;
+    let mut worker = app.worker().await;
+    until_idle(&app).await;
+    assert_eq!(app.state(ID).await, JobState::Waiting);
+    let _relay = app.relay();
+    assert_eq!(run_all(&mut worker, 2).await, [1, 2]);
+}
+
+async fn copies_of_a_running_job_wait_in_the_database<DB: Db>(store: Store<DB>) {
+    let app = App::new(store).await;
+    for _ in 0..5 {
+        app.enqueue(&Render(0), same_id()).await;
+    }
+    app.publish().await;
+    let mut worker = app.worker().await;
+    let first = worker.next().await;
+    until("the copies have arrived", || worker.running.stats().requeued >= 4).await;
+    assert_eq!(app.count("queuey_outbox").await, 4);
+
+    let _relay = app.relay();
+    app.commit([Render(1)]).await;
+    assert_eq!(run_all(&mut worker, 1).await, [1]);
+    worker.end(first, Ok(())).await;
+    until("the copies have ended", || worker.running.stats().discarded == 4).await;
+    assert!(worker.is_quiet());
+}
+
+async fn an_expired_copy_of_a_started_job_keeps_no_reservation<DB: Db>(store: Store<DB>) {
+    let app = App::new(store).await;
+    app.store.producer.enqueue_with(&sync("a", 0), same_id()).await.unwrap();
+    let mut worker = app.worker().await;
+    let run = worker.next().await;
+    worker.end(run, late_retry()).await;
+    worker.running.stop().await;
+    app.enqueue(&sync("a", 0), same_id().expires_after(MOMENT * 10)).await;
+    app.commit([sync("a", 1)]).await;
+    app.publish().await;
+    sleep(MOMENT * 20).await;
+    let worker = app.worker().await;
+    until("the copy expires", || worker.running.stats().expired == 1).await;
+    assert_eq!(app.count(&format!("queuey_limits where places like '%{ID}%'")).await, 0);
+}
+
+async fn the_status_ends_if_the_running_copy_is_cancelled_and_the_held_one_expires<DB: Db>(store: Store<DB>) {
+    let app = App::new(store).await;
+    app.store.producer.enqueue_with(&sync("a", 0), same_id().tag("old")).await.unwrap();
+    sleep(MOMENT).await;
+    app.enqueue(&sync("a", 1), same_id().expires_after(MOMENT)).await;
+    sleep(MOMENT * 2).await;
+    let mut worker = App::<DB>::worker_of(app.store.worker().control(true)).await;
+    let run = worker.next().await;
+    app.store.producer.cancel_tag("old").await.unwrap();
+    run.ctx.cancelled().await;
+    run.end(Err(JobError::requeue()));
+    until_idle(&app).await;
+    let _relay = app.relay();
+    until("the copy expires", || worker.running.stats().expired == 1).await;
+    assert_eq!(app.state(ID).await, JobState::Cancelled);
+}
