@@ -6,7 +6,7 @@ use queuey_core::{
     BoxFuture, DeadLetter, Envelope, JobContext, JobError, JobResult, Layer, Next,
     store::{
         Application, Cancellation, CancelledWith, StoreLayer, aliases, cancelled, free_slot, is_outermost,
-        requeue_after, sql_millis, tracking,
+        read_envelope, requeue_after, sql_millis, tracking,
     },
 };
 use tokio::time::{Instant, timeout};
@@ -180,6 +180,14 @@ impl<DB: Database> Once<DB> {
         has_key || !(is_excepted || tracking(ctx).is_some())
     }
 
+    /// Returns `true` for a limited job whose unique key lets copies pile up. The tracker takes those off the broker.
+    fn leaves_copies_to_tracker(&self, ctx: &JobContext) -> bool {
+        let Some(tracking) = tracking(ctx) else { return false };
+        key_until_start(ctx).is_some()
+            && !self.keys.contains_key(ctx.job_type)
+            && read_envelope(ctx, |job| tracking.key_limit(job)).flatten().is_some()
+    }
+
     /// Tries to claim a job. `marks` has the first and the spare row for each name of its type. Returns the decision with
     /// the marks for a success, or `None` if the job's unique key stays locked.
     async fn admit(
@@ -208,8 +216,8 @@ impl<DB: Database> Once<DB> {
             rows.push((own, job_type));
         }
         let (is_tracked, is_replaced) = (tracking(ctx).is_some(), replaced.and_then(holder).is_some());
-        let facts =
-            Facts { job_id: ctx.job_id, is_tracked, is_busy: !reply.has_claim, is_replaced, finishers };
+        let is_busy = !reply.has_claim && !self.leaves_copies_to_tracker(ctx);
+        let facts = Facts { job_id: ctx.job_id, is_tracked, is_busy, is_replaced, finishers };
         let marks = Marks {
             rows,
             scope: self.scope.clone(),

@@ -31,6 +31,7 @@ use crate::{
     status::{
         DEFAULT_RETENTION,
         changes::{self, Request, Terms},
+        copies::is_spent,
         identity::Identity,
         job_row::Change,
         sql::explain,
@@ -87,7 +88,10 @@ impl<Q: QueueSet> Outbox<Q> {
         OutboxRow::from_envelope(&envelope, delay_with(&unique), self.max_job_size)?;
         let (id, lapse) = (envelope.job_id, expires_after::<J>(&envelope));
         let request = unique.request::<J>(self.scope_name(), id, delay_with(&unique), lapse);
-        if may_repeat && unique.replaces && is_repeat::<DB>(tx, request).await? {
+        if may_repeat
+            && unique.replaces
+            && (is_repeat::<DB>(tx, request).await? || is_spent::<DB>(tx, &envelope, id, true).await?)
+        {
             return Ok(UniqueJob::Exists(id));
         }
         let (name, holder, lifetime) = loop {
@@ -98,10 +102,11 @@ impl<Q: QueueSet> Outbox<Q> {
                 }
                 acquired => acquired,
             }?;
-            if let Some((known, holder)) = self.cancellations.as_ref().zip(holder)
+            if let Some(holder) = holder
                 && unique.period.is_none()
                 && !unique.replaces
-                && known.cover::<DB>(tx, J::QUEUE.name(), (&name, holder)).await?
+                && (self.has_cancelled::<DB>(tx, J::QUEUE.name(), (&name, holder)).await?
+                    || holder != id && is_spent::<DB>(tx, &envelope, holder, unique.ends_at_start).await?)
             {
                 keys::release_for_job::<DB>(tx, &name, holder).await?;
                 continue;
@@ -114,6 +119,11 @@ impl<Q: QueueSet> Outbox<Q> {
                 (debounce.quiet, debounce.at_most) = (debounce.quiet.min(left), debounce.at_most.min(left));
             }
         };
+        if holder.is_none() && may_repeat && unique.ends_at_start && was_replaced::<DB>(tx, &name, id).await?
+        {
+            keys::release_for_job::<DB>(tx, &name, id).await?;
+            return Ok(UniqueJob::Exists(id));
+        }
         let followed = (J::IS_TRACKED && unique.debounce.is_some()).then(|| Identity::new(&envelope, None));
         if let Some(job_id) = holder {
             if let Some(debounce) = unique.debounce {
@@ -160,6 +170,16 @@ impl<Q: QueueSet> Outbox<Q> {
         Ok(was_held)
     }
 
+    async fn has_cancelled<DB: Database>(
+        &self,
+        connection: &mut DB::Connection,
+        queue: &str,
+        holder: (&str, Uuid),
+    ) -> Result<bool> {
+        let Some(known) = &self.cancellations else { return Ok(false) };
+        known.cover::<DB>(connection, queue, holder).await
+    }
+
     /// Inserts a job that has just got its key, makes it findable by its tags, and marks it as the newest copy of its id.
     async fn insert_holder<DB: Database>(
         &self,
@@ -195,6 +215,12 @@ async fn is_repeat<DB: Database>(connection: &mut DB::Connection, request: Owned
         (Subject { key: &key, ..request.subject }, request.lifetime.saturating_add(DEFAULT_RETENTION));
     let record = OwnedKey { purpose: Purpose::Asked, subject, lifetime, mode: None, due: None, ..request };
     Ok(record.acquire::<DB>(connection).await?.1.is_some())
+}
+
+/// Returns `true` if a worker would drop each job with this id and this key.
+async fn was_replaced<DB: Database>(connection: &mut DB::Connection, name: &str, id: Uuid) -> Result<bool> {
+    let sql = "select 1 from queuey_once where name = ? and expires_at > NOW_MS";
+    Ok(!DB::fetch(connection, sql, &[Text(&replaced_name(name, id))]).await?.is_empty())
 }
 
 /// Frees a locked key, and cancels its unstarted holder in favour of the job `new`. Returns the time until the key's

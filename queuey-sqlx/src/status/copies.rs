@@ -5,19 +5,21 @@
 
 use std::collections::BTreeMap;
 
-use queuey_core::status::JobState;
+use queuey_core::{Envelope, status::JobState};
 use sqlx::Pool;
 use uuid::Uuid;
 
 use super::{
     changes::Request,
+    identity::Identity,
     job_row::{Cause, Change, JobRow, NewestCopy, PROVISIONAL},
+    jobs::{read_columns, read_row},
     sql::{self, signed},
     tags::{CHECK_INTERVAL_MS, Mark, NewTags},
 };
 use crate::{
     Database, Result,
-    db::{Value::Text, write::select_by_key},
+    db::{Value::Text, migration::probe, write::select_by_key},
     once::keys::job_id,
 };
 
@@ -106,4 +108,24 @@ pub(crate) async fn has_newer_holder<DB: Database>(
     let (sql, tag) =
         ("select 1 from queuey_tags where tag = ? and tagged_at > ?", Mark::Key(name).tag(id).to_string());
     sql::read(pool, sql, &[Text(&tag), signed(enqueued_at_ms)]).await.is_ok_and(|rows| !rows.is_empty())
+}
+
+/// Returns `true` if a further copy of the job with this id, which is otherwise like `job`, would be dropped: the job has
+/// ended for good, or has started and `counts_start`.
+pub(crate) async fn is_spent<DB: Database>(
+    connection: &mut DB::Connection,
+    job: &Envelope,
+    id: Uuid,
+    counts_start: bool,
+) -> Result<bool> {
+    if !job.is_tracked() || !probe::<DB>(connection).await?.has_tags {
+        return Ok(false);
+    }
+    let mut job = Identity::new(job, None);
+    job.job_id = id;
+    let rows =
+        sql::select::<DB>(connection, ("queuey_jobs", &read_columns(true)), &[id, job.spare_id()], false)
+            .await?;
+    let mut own = rows.iter().filter_map(|row| Some(read_row::<DB>(row).ok()?.0)).filter(|row| job.owns(row));
+    Ok(own.any(|row| row.has_ended_for_good() || counts_start && !row.state.is_final() && row.attempt > 0))
 }

@@ -217,6 +217,11 @@ impl JobRow {
         self.started_at <= newest.enqueued_at
     }
 
+    /// Returns `true` if no further enqueue of the id would run.
+    pub(crate) fn has_ended_for_good(&self) -> bool {
+        self.state.is_final() && !self.is_reopened_by(0)
+    }
+
     pub(crate) fn is_waived(&self) -> bool {
         self.replays == WAIVED
     }

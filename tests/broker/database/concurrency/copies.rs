@@ -4,7 +4,7 @@ use std::time::UNIX_EPOCH;
 
 use queuey::prelude::*;
 use queuey_broker_tests::until;
-use queuey_sqlx::{JobState, Unique};
+use queuey_sqlx::{JobState, Unique, UniqueJob};
 use tokio::time::sleep;
 use uuid::Uuid;
 
@@ -21,6 +21,9 @@ on_each_database!(shared:
     copies_of_a_running_job_wait_in_the_database,
     an_expired_copy_of_a_started_job_keeps_no_reservation,
     the_status_ends_if_the_running_copy_is_cancelled_and_the_held_one_expires,
+    a_duplicate_keeps_no_new_job_from_its_unique_key,
+    the_id_of_a_replaced_job_does_not_take_its_key_again,
+    a_unique_copy_of_a_running_job_waits_in_the_database,
 );
 
 const ID: Uuid = Uuid::from_u128(1);
@@ -29,10 +32,17 @@ fn same_id() -> EnqueueOptions {
     EnqueueOptions::now().job_id(ID)
 }
 
-async fn enqueue_unique<DB: Db>(app: &App<DB>, number: u64, unique: Unique, options: EnqueueOptions) {
+async fn enqueue_unique<DB: Db>(
+    app: &App<DB>,
+    number: u64,
+    unique: Unique,
+    options: EnqueueOptions,
+) -> UniqueJob {
     let mut tx = app.pool.begin().await.unwrap();
-    app.store.outbox.enqueue_unique_with(&mut tx, &sync("a", number), unique, options).await.unwrap();
+    let job =
+        app.store.outbox.enqueue_unique_with(&mut tx, &sync("a", number), unique, options).await.unwrap();
     tx.commit().await.unwrap();
+    job
 }
 
 async fn until_idle<DB: Db>(app: &App<DB>) {
@@ -121,4 +131,46 @@ async fn the_status_ends_if_the_running_copy_is_cancelled_and_the_held_one_expir
     let _relay = app.relay();
     until("the copy expires", || worker.running.stats().expired == 1).await;
     assert_eq!(app.state(ID).await, JobState::Cancelled);
+}
+
+async fn a_duplicate_keeps_no_new_job_from_its_unique_key<DB: Db>(store: Store<DB>) {
+    let app = App::new(store).await;
+    let is_passed_over = async |unique: Unique| {
+        enqueue_unique(&app, 0, unique.clone(), same_id()).await;
+        enqueue_unique(&app, 1, unique, EnqueueOptions::now()).await.id() != ID
+    };
+    app.store.producer.enqueue_with(&sync("a", 0), same_id()).await.unwrap();
+    assert!(!is_passed_over(Unique::key(0).until_started()).await);
+    let mut worker = app.worker().await;
+    let run = worker.next().await;
+    assert!(is_passed_over(Unique::key(1).until_started()).await && !is_passed_over(Unique::key(2)).await);
+    worker.end(run, Ok(())).await;
+    assert!(is_passed_over(Unique::key(2)).await);
+    assert_eq!(enqueue_unique(&app, 0, Unique::key(1).replace(), same_id()).await, UniqueJob::Exists(ID));
+}
+
+async fn the_id_of_a_replaced_job_does_not_take_its_key_again<DB: Db>(store: Store<DB>) {
+    let (app, unstarted) = (App::new(store).await, || Unique::key(1).until_started());
+    enqueue_unique(&app, 0, unstarted(), same_id()).await;
+    enqueue_unique(&app, 1, Unique::key(1).replace(), EnqueueOptions::now()).await;
+    let (mut worker, _relay) = (app.worker().await, app.relay());
+    assert_eq!(run_all(&mut worker, 1).await, [1]);
+    assert_eq!(enqueue_unique(&app, 2, unstarted(), same_id()).await, UniqueJob::Exists(ID));
+    enqueue_unique(&app, 3, unstarted(), EnqueueOptions::now()).await;
+    assert_eq!(run_all(&mut worker, 1).await, [3]);
+}
+
+async fn a_unique_copy_of_a_running_job_waits_in_the_database<DB: Db>(store: Store<DB>) {
+    let app = App::new(store).await;
+    app.store.tracker.set_concurrency::<Sync>("a", Some(2)).await.unwrap();
+    let publish = async || {
+        enqueue_unique(&app, 0, Unique::key(1).until_started(), same_id()).await;
+        app.publish().await;
+    };
+    publish().await;
+    let mut worker = app.worker().await;
+    let _running = worker.next().await;
+    publish().await;
+    until("the copy has arrived", || worker.running.stats().requeued > 0).await;
+    assert_eq!((app.count("queuey_outbox").await, worker.is_quiet()), (1, true));
 }
