@@ -86,11 +86,12 @@ impl<Q: QueueSet> Outbox<Q> {
             |unique: &Unique| own_delay.max(unique.debounce.map_or(Duration::ZERO, |it| it.quiet));
         // An invalid job must fail before it has a key.
         OutboxRow::from_envelope(&envelope, delay_with(&unique), self.max_job_size)?;
+        let tracked = envelope.is_tracked().then(|| Identity::typed::<J>(&envelope, self.scope_name()));
         let (id, lapse) = (envelope.job_id, expires_after::<J>(&envelope));
         let request = unique.request::<J>(self.scope_name(), id, delay_with(&unique), lapse);
         if may_repeat
             && unique.replaces
-            && (is_repeat::<DB>(tx, request).await? || is_spent::<DB>(tx, &envelope, id, true).await?)
+            && (is_repeat::<DB>(tx, request).await? || is_spent::<DB>(tx, tracked.as_ref(), id, true).await?)
         {
             return Ok(UniqueJob::Exists(id));
         }
@@ -106,7 +107,8 @@ impl<Q: QueueSet> Outbox<Q> {
                 && unique.period.is_none()
                 && !unique.replaces
                 && (self.has_cancelled::<DB>(tx, J::QUEUE.name(), (&name, holder)).await?
-                    || holder != id && is_spent::<DB>(tx, &envelope, holder, unique.ends_at_start).await?)
+                    || holder != id
+                        && is_spent::<DB>(tx, tracked.as_ref(), holder, unique.ends_at_start).await?)
             {
                 keys::release_for_job::<DB>(tx, &name, holder).await?;
                 continue;
@@ -114,7 +116,7 @@ impl<Q: QueueSet> Outbox<Q> {
             let Some(replaced) = holder.filter(|holder| unique.replaces && *holder != id) else {
                 break (name, holder, request.lifetime);
             };
-            let left = retire::<DB>(tx, (&name, replaced), &envelope).await?;
+            let left = retire::<DB>(tx, (&name, replaced), id, tracked.as_ref()).await?;
             if let Some((debounce, left)) = unique.debounce.as_mut().zip(left) {
                 (debounce.quiet, debounce.at_most) = (debounce.quiet.min(left), debounce.at_most.min(left));
             }
@@ -124,7 +126,7 @@ impl<Q: QueueSet> Outbox<Q> {
             keys::release_for_job::<DB>(tx, &name, id).await?;
             return Ok(UniqueJob::Exists(id));
         }
-        let followed = (J::IS_TRACKED && unique.debounce.is_some()).then(|| Identity::new(&envelope, None));
+
         if let Some(job_id) = holder {
             if let Some(debounce) = unique.debounce {
                 keys::postpone::<DB>(tx, &name, debounce.quiet, lapse.is_some()).await?;
@@ -144,10 +146,10 @@ impl<Q: QueueSet> Outbox<Q> {
             }
             self.insert_holder(tx, (envelope, delay_with(&unique)), lifetime, may_repeat).await?;
         }
-        if let Some(job) = followed
+        if let Some(job) = tracked.filter(|_| unique.debounce.is_some())
             && let Some((job_id, due_at)) = keys::postponed::<DB>(tx, &[name]).await?.pop()
         {
-            change_status::<DB>(tx, job, job_id, Change::Postpone { due_at }).await?;
+            change_status::<DB>(tx, job.with_id(job_id), Change::Postpone { due_at }).await?;
         }
         Ok(holder.map_or(UniqueJob::Enqueued(id), UniqueJob::Exists))
     }
@@ -228,7 +230,8 @@ async fn was_replaced<DB: Database>(connection: &mut DB::Connection, name: &str,
 async fn retire<DB: Database>(
     connection: &mut DB::Connection,
     (name, holder): (&str, Uuid),
-    new: &Envelope,
+    new: Uuid,
+    tracked: Option<&Identity>,
 ) -> Result<Option<Duration>> {
     let sql = format!(
         "select NOW_MS, expires_at, coalesce(due_at, 0), coalesce(latest_at, 0) from queuey_once where name = ? {}",
@@ -258,28 +261,24 @@ async fn retire<DB: Database>(
     }
     if found.is_empty() {
         let lifetime = from_now(expires_at) + DEFAULT_RETENTION;
-        Key::new(replaced_name(name, holder).to_string(), new.job_id, lifetime)
-            .insert::<DB>(connection)
-            .await?;
+        Key::new(replaced_name(name, holder).to_string(), new, lifetime).insert::<DB>(connection).await?;
     }
-    if new.is_tracked() {
+    if let Some(job) = tracked {
         let change = Change::Lapse { state: JobState::Cancelled, reason: "a newer job has replaced it" };
-        change_status::<DB>(connection, Identity::new(new, None), holder, change).await?;
+        change_status::<DB>(connection, job.with_id(holder), change).await?;
     }
     keys::release_for_job::<DB>(connection, name, holder).await?;
     Ok((latest_at > 0).then(|| from_now(latest_at)))
 }
 
-/// Changes the status of the job with this id that is otherwise like `job`.
 async fn change_status<DB: Database>(
     connection: &mut DB::Connection,
-    mut job: Identity,
-    job_id: Uuid,
+    job: Identity,
     change: Change,
 ) -> Result<()> {
     let has_tags = probe::<DB>(connection).await?.has_tags;
     let terms = Terms { has_tags, retention: DEFAULT_RETENTION, locks_keys: false };
-    job.job_id = job_id;
+
     Box::pin(changes::apply_in::<DB>(connection, &[Request::new(job, change)], terms))
         .await
         .map(drop)

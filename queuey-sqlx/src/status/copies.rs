@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use queuey_core::{Envelope, status::JobState};
+use queuey_core::status::JobState;
 use sqlx::Pool;
 use uuid::Uuid;
 
@@ -111,21 +111,19 @@ pub(crate) async fn has_newer_holder<DB: Database>(
 }
 
 /// Returns `true` if a further copy of the job with this id, which is otherwise like `job`, would be dropped: the job has
-/// ended for good, or has started and `counts_start`.
+/// ended for good, or has started and `counts_start`. `job` is `None` for an untracked type.
 pub(crate) async fn is_spent<DB: Database>(
     connection: &mut DB::Connection,
-    job: &Envelope,
+    job: Option<&Identity>,
     id: Uuid,
     counts_start: bool,
 ) -> Result<bool> {
-    if !job.is_tracked() || !probe::<DB>(connection).await?.has_tags {
+    let Some(job) = job.map(|job| job.with_id(id)) else { return Ok(false) };
+    if !probe::<DB>(connection).await?.has_tags {
         return Ok(false);
     }
-    let mut job = Identity::new(job, None);
-    job.job_id = id;
-    let rows =
-        sql::select::<DB>(connection, ("queuey_jobs", &read_columns(true)), &[id, job.spare_id()], false)
-            .await?;
+    let ids = [vec![id], job.spare_ids()].concat();
+    let rows = sql::select::<DB>(connection, ("queuey_jobs", &read_columns(true)), &ids, false).await?;
     let mut own = rows.iter().filter_map(|row| Some(read_row::<DB>(row).ok()?.0)).filter(|row| job.owns(row));
     Ok(own.any(|row| row.has_ended_for_good() || counts_start && !row.state.is_final() && row.attempt > 0))
 }

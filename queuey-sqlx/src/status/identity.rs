@@ -112,13 +112,24 @@ impl Identity {
         Identity { aliases, set: application.queues, has_rate, ..Self::new(job, Some(&application.scope)) }
     }
 
-    /// Describes the job of type `J` that a reader asks for, once for each of the type's queues.
-    pub(crate) fn of_type<J: Job>(job_id: Uuid, scope: &str) -> Vec<Self> {
-        let on_queue = |queue: &J::Queue| Identity {
-            job_id,
+    /// Describes a job in a program that knows its type and its scope.
+    pub(crate) fn typed<J: Job>(job: &Envelope, scope: &str) -> Self {
+        Identity {
             aliases: J::ALIASES.to_vec(),
             set: QueueNames::of::<J::Queue>(),
-            ..Self::new(&Envelope::raw(J::NAME, queue.name(), Box::default()), Some(scope))
+            ..Self::new(job, Some(scope))
+        }
+    }
+
+    /// Returns the job with this id that is otherwise the same.
+    pub(crate) fn with_id(&self, job_id: Uuid) -> Self {
+        Identity { job_id, ..self.clone() }
+    }
+
+    /// Describes the job of type `J` that a reader asks for, once for each of the type's queues.
+    pub(crate) fn of_type<J: Job>(job_id: Uuid, scope: &str) -> Vec<Self> {
+        let on_queue = |queue: &J::Queue| {
+            Self::typed::<J>(&Envelope::raw(J::NAME, queue.name(), Box::default()), scope).with_id(job_id)
         };
         [J::QUEUE].iter().chain(J::OTHER_QUEUES).map(on_queue).collect()
     }

@@ -13,7 +13,7 @@ use queuey_core::{
 use uuid::Uuid;
 
 use super::{
-    identity::Identity,
+    identity::{Identity, is_in_scope},
     job_row::JobRow,
     sql::{self, explain, signed},
     tags::{Mark, NewTags},
@@ -120,7 +120,8 @@ pub(super) async fn add<DB: Database>(
                 }
                 Some(earlier) if earlier.is_withdrawn() => _ = withdrawn.insert(id, status),
                 Some(earlier) if earlier.updated_at != now => {
-                    if has_tags && earlier.is_shared_by_copies() && marked.insert(id) {
+                    let is_own = is_in_scope(earlier, status.0.scope.as_deref().unwrap_or_default());
+                    if has_tags && is_own && earlier.is_shared_by_copies() && marked.insert(id) {
                         tags.add_job(id, status.0, earlier.updated_at, now);
                         mark(&mut tags, id, status);
                         // The earlier copy may end before the mark is written, so the row is read again.

@@ -24,6 +24,8 @@ on_each_database!(shared:
     a_duplicate_keeps_no_new_job_from_its_unique_key,
     the_id_of_a_replaced_job_does_not_take_its_key_again,
     a_unique_copy_of_a_running_job_waits_in_the_database,
+    a_unique_enqueue_leaves_the_status_of_another_scope_alone,
+    a_unique_enqueue_finds_a_status_under_the_former_name,
 );
 
 const ID: Uuid = Uuid::from_u128(1);
@@ -173,4 +175,44 @@ async fn a_unique_copy_of_a_running_job_waits_in_the_database<DB: Db>(store: Sto
     publish().await;
     until("the copy has arrived", || worker.running.stats().requeued > 0).await;
     assert_eq!((app.count("queuey_outbox").await, worker.is_quiet()), (1, true));
+}
+
+async fn a_unique_enqueue_leaves_the_status_of_another_scope_alone<DB: Db>(store: Store<DB>) {
+    let app = App::new(store).await;
+    app.enqueue(&sync("a", 0), same_id()).await;
+    app.sql("update queuey_jobs set owner = '=staging', state = 'succeeded'").await;
+    assert_eq!(enqueue_unique(&app, 1, Unique::key(1).replace(), same_id()).await, UniqueJob::Enqueued(ID));
+    let second = enqueue_unique(&app, 2, Unique::key(1).until_started(), EnqueueOptions::now()).await;
+    assert_eq!(second, UniqueJob::Exists(ID));
+
+    app.sql("update queuey_jobs set state = 'waiting'").await;
+    enqueue_unique(&app, 3, Unique::key(1).replace(), EnqueueOptions::now()).await;
+    assert_eq!(app.count("queuey_jobs where owner = '=staging' and state = 'waiting'").await, 1);
+
+    let tags = app.count("queuey_tags").await;
+    app.enqueue(&sync("a", 4), same_id()).await;
+    assert_eq!(app.count("queuey_tags").await, tags, "the other status has no newer copy");
+}
+
+async fn a_unique_enqueue_finds_a_status_under_the_former_name<DB: Db>(store: Store<DB>) {
+    #[derive(Serialize, Deserialize)]
+    struct Renamed;
+    impl Job for Renamed {
+        type Queue = Tenants;
+        const NAME: &'static str = "renamed";
+        const ALIASES: &'static [&'static str] = &[Sync::NAME];
+        const QUEUE: Tenants = Tenants::Work;
+        const IS_TRACKED: bool = true;
+    }
+    let app = App::new(store).await;
+    enqueue_unique(&app, 0, Unique::key(1), same_id()).await;
+    app.sql("update queuey_jobs set state = 'succeeded'").await;
+    let replaced = enqueue_unique(&app, 1, Unique::key(2).replace(), EnqueueOptions::now()).await.id();
+    let mut tx = app.pool.begin().await.unwrap();
+    for unique in [Unique::key(1), Unique::key(2).replace()] {
+        let job = app.store.outbox.enqueue_unique(&mut tx, &Renamed, unique).await.unwrap();
+        assert!(matches!(job, UniqueJob::Enqueued(_)));
+    }
+    tx.commit().await.unwrap();
+    assert_eq!((app.state(replaced).await, app.count("queuey_jobs").await), (JobState::Cancelled, 4));
 }
