@@ -186,6 +186,9 @@ impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
         if outbox.scope_name().chars().count() > MAX_SCOPE_CHARACTERS {
             return Err(Error::ScopeTooLong);
         }
+        if outbox.scope_name().is_empty() {
+            outbox = outbox.scope("");
+        }
         migrate(&pool).await?;
         let (backend, mut declaring) = (producer.backend().clone(), JoinSet::new());
         if waits_for_broker {

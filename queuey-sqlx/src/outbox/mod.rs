@@ -78,18 +78,16 @@ impl<Q: QueueSet> Outbox<Q> {
 
     /// Separates the rows and keys of this application from those of others in the same tables. All parts need
     /// the same name, of at most 255 characters, as [`StoreBuilder::scope`](crate::StoreBuilder::scope) sets it.
-    /// Default: none, which is the same as an empty name.
+    /// Default: none. An empty name has the same rows and keys, and keeps other scopes from its unstarted statuses.
     #[must_use]
     pub fn scope(mut self, name: &str) -> Self {
-        if self.scope.is_some() || !name.is_empty() {
-            let name = name.to_owned();
-            self.hooks.add(move |job| {
-                if job.is_tracked() {
-                    job.set_metadata(SCOPE_METADATA, &name);
-                }
-                Ok(())
-            });
-        }
+        let owned = name.to_owned();
+        self.hooks.add(move |job| {
+            if job.is_tracked() {
+                job.set_metadata(SCOPE_METADATA, &owned);
+            }
+            Ok(())
+        });
         Outbox { scope: Some(name.into()), stream: None, ..self }
     }
 

@@ -146,9 +146,11 @@ impl<Q: QueueSet> Outbox<Q> {
             }
             self.insert_holder(tx, (envelope, delay_with(&unique)), lifetime, may_repeat).await?;
         }
-        if let Some(job) = tracked.filter(|_| unique.debounce.is_some())
+        if let Some(mut job) = tracked.filter(|_| unique.debounce.is_some())
             && let Some((job_id, due_at)) = keys::postponed::<DB>(tx, &[name]).await?.pop()
         {
+            // The workers of an outbox without a scope may have one, and must still find this status.
+            job.scope = self.scope.as_deref().map(str::to_owned);
             change_status::<DB>(tx, job.with_id(job_id), Change::Postpone { due_at }).await?;
         }
         Ok(holder.map_or(UniqueJob::Enqueued(id), UniqueJob::Exists))

@@ -277,7 +277,13 @@ fn locate(request: &Request, spares: &[Uuid], locked: &Locked, surplus: &mut Vec
     let mut rows = candidates(request, spares).filter_map(|id| Some(&locked.get(&id)?.0));
     let found = match &request.target {
         Target::Row => rows.next(),
-        Target::RowOf(it) => rows.find(|row| is_in_scope(row, &it.scope) && it.queues.covers(&row.queue)),
+        Target::RowOf(it) => {
+            // A row without an owner may belong to the application without a scope, which has the same tags.
+            let needs_owner =
+                !it.scope.is_empty() && matches!(request.change, Change::Cancel(Cause::Tag { .. }));
+            rows.filter(|row| !needs_owner || !row.owner.is_empty())
+                .find(|row| is_in_scope(row, &it.scope) && it.queues.covers(&row.queue))
+        }
         Target::Job(job) => {
             let owned = Vec::from_iter(rows.filter(|row| job.owns(row)));
             let best = owned.iter().copied().min_by_key(|row| precedence(row))?;

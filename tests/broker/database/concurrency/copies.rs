@@ -189,9 +189,10 @@ async fn a_unique_enqueue_leaves_the_status_of_another_scope_alone<DB: Db>(store
     enqueue_unique(&app, 3, Unique::key(1).replace(), EnqueueOptions::now()).await;
     assert_eq!(app.count("queuey_jobs where owner = '=staging' and state = 'waiting'").await, 1);
 
-    let tags = app.count("queuey_tags").await;
+    let tags = async || app.count(&format!("queuey_tags where tagged = '{ID}'")).await;
+    let before = tags().await;
     app.enqueue(&sync("a", 4), same_id()).await;
-    assert_eq!(app.count("queuey_tags").await, tags, "the other status has no newer copy");
+    assert_eq!(tags().await, before, "the other status has no newer copy");
 }
 
 async fn a_unique_enqueue_finds_a_status_under_the_former_name<DB: Db>(store: Store<DB>) {

@@ -19,6 +19,7 @@ on_each_database!(shared:
     keys_due_times_and_groups_of_another_scope_stay_as_they_are,
     the_duplicate_of_a_succeeded_job_continues_its_chain_without_a_run,
     a_repeated_question_gets_the_stored_answer,
+    another_scope_leaves_the_unstarted_statuses_of_an_application_without_a_scope,
 );
 
 const ID: Uuid = Uuid::from_u128(7);
@@ -209,4 +210,25 @@ async fn a_repeated_question_gets_the_stored_answer<DB: Db>(store: Store<DB>) {
         worker.answer(run, &link(5)).await;
     });
     assert_eq!((first, ask().await, worker.is_quiet()), (link(5), link(5), true));
+}
+
+async fn another_scope_leaves_the_unstarted_statuses_of_an_application_without_a_scope<DB: Db>(
+    store: Store<DB>,
+) {
+    let (site, tagged) = (Site::new(store).await, || EnqueueOptions::after(HOUR).tag("import"));
+    site.enqueue_keyed(&Export(0), Unique::key(1), tagged().job_id(ID)).await;
+    let direct = site.producer.enqueue_with(&Export(1), tagged()).await.unwrap();
+    let group = site.commit(Group::new().job_with(&Plain(2), tagged())).await;
+
+    let (backend, mut worker) = in_scope(&site, "staging").await;
+    let staging = Producer::<Shop, _>::new_undeclared(backend)
+        .with_tracker(Tracker::new(site.pool.clone()).scope("staging"));
+    let witness = staging.enqueue_with(&Export(3), tagged()).await.unwrap();
+    staging.enqueue_with(&Export(0), with_id()).await.unwrap();
+    let run = worker.next().await;
+    worker.answer(run, &link(0)).await;
+    staging.cancel_tag("import").await.unwrap();
+    site.until_state(witness, Cancelled).await;
+    let states = [site.status(ID).await.state, site.status(direct).await.state];
+    assert_eq!((states, site.group(group).await.waiting), ([Waiting; 2], 1));
 }
