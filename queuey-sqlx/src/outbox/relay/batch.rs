@@ -100,7 +100,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         if let Task::Side(lane) = task {
             selection = selection.within(routes.labels(lane));
         }
-        let end = if *task == Task::Main { take(&mut self.state.gate.lock().end) } else { End::Oldest };
+        let end = self.state.gate.lock().take_end(task);
         if end == End::Newest {
             selection.except.extend(routes.ordered_labels());
         }
@@ -112,6 +112,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         // SQLite has one relay.
         if DB::LOCKS_ROWS {
             if let Task::Side(lane) = task
+                && end == End::Oldest
                 && entries.is_empty()
                 && !rows::oldest::<DB>(&mut tx, &selection, None, 1).await?.is_empty()
             {
@@ -144,8 +145,8 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         }
         if !applicants.is_empty() {
             let held = self.pass_gate(applicants).await?;
-            if held > 0 && has_more && end == End::Oldest && *task == Task::Main {
-                self.state.gate.lock().end = End::Newest;
+            if held > 0 && has_more && end == End::Oldest && *task != Task::Once {
+                self.state.gate.lock().turned.push(task.clone());
             }
             (outcomes.has_gated, outcomes.flows.has_more) = (true, true);
         }

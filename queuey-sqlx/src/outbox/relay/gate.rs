@@ -9,7 +9,7 @@ use queuey_core::{Backend, Envelope, store::sql_millis as millis};
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::Relay;
+use super::{Relay, lanes::Task};
 use crate::{
     Database, Result,
     counters::count_error,
@@ -34,13 +34,18 @@ const PAUSES_PER_RUN: u32 = 20;
 /// The state of a relay's jobs with a concurrency.
 #[derive(Default)]
 pub(super) struct Gate {
-    /// The end at which the next batch of the main task begins. While the relay holds a backlog, every second batch takes
+    /// The tasks whose next batch begins at the newest row. While the relay holds a backlog, every second batch takes
     /// the newest rows, which would otherwise wait for all of it.
-    pub(super) end: End,
+    pub(super) turned: Vec<Task>,
     pub(super) published_at: Option<Instant>,
 }
 
 impl Gate {
+    /// Returns the end at which a batch of this task begins.
+    pub(super) fn take_end(&mut self, task: &Task) -> End {
+        if self.turned.extract_if(.., |it| it == task).count() > 0 { End::Newest } else { End::Oldest }
+    }
+
     /// Returns the longest pause of a relay that gets no notifications. The end of a published job releases the next.
     pub(super) fn pause(&self) -> Duration {
         self.published_at.map_or(Duration::MAX, |at| (at.elapsed() / PAUSES_PER_RUN).max(STREAM_INTERVAL / 2))

@@ -183,3 +183,19 @@ async fn health_names_the_fullest_key_and_a_missing_relay() {
     until("health has the key", || details().contains(r#"2 held; key "a" of account: 2 held,"#)).await;
     until("the problem ends", || worker.problem().is_none()).await;
 }
+
+#[tokio::test]
+async fn a_new_key_passes_a_backlog_after_a_publish_has_failed() {
+    let (app, backend) =
+        (App::new(Store::<sqlx::Sqlite>::shared().await).await, Arc::new(MemoryBackend::new()));
+    app.commit((0..2_000).map(|number| sync("a", number))).await;
+    let relay = Relay::new(app.pool.clone(), backend.clone()).batch_size(2).spawn();
+    eventually("a publish fails", async || app.count("queuey_outbox where error is not null").await > 0)
+        .await;
+    backend.declare(&[Tenants::Work.config()]).await.unwrap();
+    let id = app.commit([sync("b", 2_000)]).await[0];
+    until("the new key is published", || backend.pending(Tenants::Work).iter().any(|job| job.job_id == id))
+        .await;
+    relay.stop().await;
+    assert!(app.held().await < 1_900);
+}
