@@ -325,6 +325,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             stop.run_until_cancelled(sleep(FAILED_BATCH_PAUSE)).await;
             return true;
         }
+        let began = Instant::now();
         let moved = within(TRANSACTION_TIMEOUT, self.move_batch(task)).await;
         *self.state.failure.lock() =
             moved.as_ref().err().map(|error| format!("the relay cannot use the outbox table: {error}"));
@@ -335,8 +336,12 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             Ok(batch) => {
                 if batch.confirmed.is_empty() && !batch.failed.is_empty() {
                     sleep(FAILED_BATCH_PAUSE).await;
-                } else if batch.confirmed.len() > 1 && !batch.flows.has_more && *task == Task::Main {
-                    // Under a stream of commits, fewer batches leave the database more time.
+                } else if batch.confirmed.len() > 1
+                    && !batch.flows.has_more
+                    && *task == Task::Main
+                    && self.state.gate.lock().published_at < Some(began)
+                {
+                    // Under a stream of commits, fewer batches leave the database more time. The places of a key would stay empty.
                     sleep(STREAM_INTERVAL).await;
                 }
                 return batch.flows.has_more;
