@@ -56,6 +56,14 @@ impl Dialect for sqlx::Postgres {
         select name from queuey_once where expires_at <= NOW_MS limit ? for update skip locked))",
     );
 
+    // If the statistics say that the table is empty, the planner may read the whole index of due times for each id.
+    // An order makes it choose the primary key. The second test tells partitions apart, and suits no index.
+    fn outbox_ids(test: &str) -> String {
+        format!(
+            "ctid = any(array(select ctid from queuey_outbox where id {test} order by id)) and id + 0 {test}"
+        )
+    }
+
     fn listen<'a>(pool: &'a sqlx::PgPool, wake: &'a tokio::sync::Notify) -> Reply<'a, ()> {
         Box::pin(async move {
             // A listener keeps its connection, which would starve a small pool of the application.

@@ -127,6 +127,12 @@ pub trait Dialect: sqlx::Database {
         )
     }
 
+    /// Returns the condition of a statement that changes the outbox rows whose id passes a `test`, such as `in (1, 2)`.
+    /// It may miss a row that another transaction is changing.
+    fn outbox_ids(test: &str) -> String {
+        format!("id {test}")
+    }
+
     /// Returns the statement that records a version of the tables, and is safe to repeat.
     fn record_version(version: u8) -> String {
         format!("insert into queuey_schema values ({version}) on conflict do nothing")

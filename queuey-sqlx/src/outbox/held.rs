@@ -197,10 +197,11 @@ pub(crate) async fn set_due<DB: Database>(
     connection: &mut DB::Connection,
     rows: &[(i64, i64)],
 ) -> Result<()> {
-    let change = |due_at: &str| {
+    let change = |due_at: &str, test: &str| {
         format!(
             "update queuey_outbox set error = null, tries = case when {due_at} < {HELD} then {ADMITTED} else 0 end, \
-             due_at = {due_at} where id"
+             due_at = {due_at} where {}",
+            DB::outbox_ids(test)
         )
     };
     if rows.is_empty() {
@@ -209,14 +210,16 @@ pub(crate) async fn set_due<DB: Database>(
         let (ids, times) =
             (array(rows.iter().map(|it| Integer(it.0))), array(rows.iter().map(|it| Integer(it.1))));
         // A join could scan the table. A subquery parses its array only once.
-        let sql = change("(select $2::bigint[])[array_position((select $1::bigint[]), id)]")
-            + " = any($1::bigint[])";
+        let sql = change(
+            "(select $2::bigint[])[array_position((select $1::bigint[]), id)]",
+            "= any((select $1::bigint[])::bigint[])",
+        );
         Ok(DB::execute(connection, &sql, &[Text(&ids), Text(&times)]).await.map(drop)?)
     } else {
         let mut script = String::new();
         for rows in rows.chunk_by(|a, b| a.1 == b.1).flat_map(|rows| rows.chunks(DB::MAX_IDS_PER_STATEMENT)) {
             let ids = Vec::from_iter(rows.iter().map(|(id, _)| id.to_string())).join(",");
-            script += &format!("{} in ({ids});", change(&rows[0].1.to_string()));
+            script += &(change(&rows[0].1.to_string(), &format!("in ({ids})")) + ";");
         }
         Ok(DB::script(connection, &script).await?)
     }
@@ -228,7 +231,7 @@ pub(crate) async fn lock_unadmitted<DB: Database>(
     ids: &[i64],
 ) -> Result<Vec<i64>> {
     let sql = format!(
-        "select id, tries, coalesce(due_at, {HELD}) - NOW_MS from {} where id in ({}) {}",
+        "select id, tries, coalesce(due_at, {HELD}) - NOW_MS from {} where id in ({}) order by id {}",
         DB::OUTBOX_BY_ID.unwrap_or("queuey_outbox"),
         Vec::from_iter(ids.iter().map(i64::to_string)).join(","),
         if DB::LOCKS_ROWS { "for update skip locked" } else { "" }

@@ -227,10 +227,18 @@ pub(crate) async fn oldest<DB: Database>(
     DB::fetch(connection, &sql, &values).await?.iter().map(|row| Ok(DB::integer(row, 0)?)).collect()
 }
 
+/// Returns the [condition](crate::db::Dialect::outbox_ids) for one row.
+fn row_with<DB: Database>(id: i64) -> String {
+    DB::outbox_ids(&format!("= {id}"))
+}
+
+/// Deletes rows. It may miss one that another transaction is changing.
 pub(crate) async fn delete<DB: Database>(connection: &mut DB::Connection, ids: &[i64]) -> Result<()> {
     if !ids.is_empty() {
         let ids: Vec<_> = ids.iter().map(i64::to_string).collect();
-        let for_ids = |ids: &[String]| format!("delete from queuey_outbox where id in ({});", ids.join(","));
+        let for_ids = |ids: &[String]| {
+            format!("delete from queuey_outbox where {};", DB::outbox_ids(&format!("in ({})", ids.join(","))))
+        };
         let script: String = ids.chunks(DB::MAX_IDS_PER_STATEMENT).map(for_ids).collect();
         DB::script(connection, &script).await?;
     }
@@ -243,8 +251,9 @@ pub(crate) async fn delete_jobs<DB: Database>(
     rows: &[(i64, Uuid)],
 ) -> Result<()> {
     for (id, job_id) in rows {
-        let sql = "delete from queuey_outbox where id = ? and envelope like ?";
-        DB::execute(connection, sql, &[Integer(*id), Text(&format!("%{job_id}%"))]).await?;
+        let sql =
+            format!("delete from queuey_outbox where {} and envelope like '%{job_id}%'", row_with::<DB>(*id));
+        DB::script(connection, &sql).await?;
     }
     Ok(())
 }
@@ -255,10 +264,11 @@ pub(crate) async fn postpone<DB: Database>(
     id: i64,
     due_at: i64,
 ) -> Result<()> {
-    let sql =
-        "update queuey_outbox set due_at = ?, tries = case when tries < 0 then 0 else tries end where id = ?";
-    DB::execute(connection, sql, &[Integer(due_at), Integer(id)]).await?;
-    Ok(())
+    let sql = format!(
+        "update queuey_outbox set due_at = {due_at}, tries = case when tries < 0 then 0 else tries end where {}",
+        row_with::<DB>(id)
+    );
+    Ok(DB::script(connection, &sql).await?)
 }
 
 /// The consequence of a failed publish for its row.
@@ -286,8 +296,8 @@ pub(crate) async fn record_failure<DB: Database>(
         Penalty::Pause(pause) => format!("{tries}, due_at = NOW_MS + {}", millis(pause)),
         Penalty::SetAside => format!("{tries}, due_at = null"),
     };
-    let sql = format!("update queuey_outbox set error = ?{changes} where id = ?");
-    DB::execute(connection, &sql, &[Text(&storable(error, MAX_ERROR_CHARACTERS)), Integer(id)]).await?;
+    let sql = format!("update queuey_outbox set error = ?{changes} where {}", row_with::<DB>(id));
+    DB::execute_as(connection, false, &sql, &[Text(&storable(error, MAX_ERROR_CHARACTERS))]).await?;
     Ok(())
 }
 

@@ -246,7 +246,7 @@ async fn retire<DB: Database>(
     if (1..=now).contains(&latest_at) {
         return keys::release_for_job::<DB>(connection, name, holder).await.map(|()| None);
     }
-    let mut found = Vec::new();
+    let mut is_deleted = false;
     if due_at > now + DUE_MARGIN_MS {
         let sql =
             "select id, envelope from queuey_outbox where due_at >= ? and due_at <= ? and envelope like ?";
@@ -256,12 +256,13 @@ async fn retire<DB: Database>(
                 job.job_id == holder && job.metadata.get(UNIQUE_METADATA).is_some_and(|it| it == name)
             };
             if rows::envelope::<DB>(row, 1).is_some_and(holds_key) {
-                found.push(DB::integer(row, 0)?);
+                let id = Integer(DB::integer(row, 0)?);
+                DB::execute(connection, "delete from queuey_outbox where id = ?", &[id]).await?;
+                is_deleted = true;
             }
         }
-        rows::delete::<DB>(connection, &found).await?;
     }
-    if found.is_empty() {
+    if !is_deleted {
         let lifetime = from_now(expires_at) + DEFAULT_RETENTION;
         Key::new(replaced_name(name, holder).to_string(), new, lifetime).insert::<DB>(connection).await?;
     }

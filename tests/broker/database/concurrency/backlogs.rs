@@ -199,3 +199,33 @@ async fn a_new_key_passes_a_backlog_after_a_publish_has_failed() {
     relay.stop().await;
     assert!(app.held().await < 1_900);
 }
+
+#[tokio::test]
+async fn a_relay_reads_only_its_batches_of_a_backlog_that_postgres_has_analyzed_before_the_commit() {
+    let app = App::new(Store::<sqlx::Postgres>::shared().await).await;
+    app.sql("alter table queuey_outbox set (autovacuum_enabled = off)").await;
+    app.store.tracker.set_concurrency::<Sync>("a", Some(250)).await.unwrap();
+    let connect = || sqlx::postgres::PgPoolOptions::new().max_connections(1).connect_lazy(&app.url).unwrap();
+    // A connection reports its counts at the latest when it closes.
+    let read_pages = async |pool: sqlx::PgPool, change: &str| {
+        pool.close().await;
+        let table = format!("pg_stat_user_tables where relname = 'queuey_outbox' and {change} > 0");
+        eventually("the statistics arrive", async || app.count(&table).await == 1).await;
+        let sql = "select pg_stat_get_blocks_fetched('queuey_outbox_due'::regclass)::text";
+        app.sql(sql).await[0].parse::<u32>().unwrap()
+    };
+    let pool = connect();
+    let mut tx = pool.begin().await.unwrap();
+    let jobs = Vec::from_iter((0..500).map(|number| sync("a", number)));
+    app.store.outbox.enqueue_many(&mut tx, &jobs).await.unwrap();
+    let later = "insert into queuey_outbox (due_at, envelope) select 4e12, '' from generate_series(1, 50000)";
+    sqlx::query(later).execute(&mut *tx).await.unwrap();
+    app.sql("analyze queuey_outbox").await;
+    tx.commit().await.unwrap();
+    let before = read_pages(pool, "n_tup_ins").await;
+
+    let pool = connect();
+    assert_eq!(Relay::new(pool.clone(), app.backend.clone()).run_once().await.unwrap(), 250);
+    let pages = read_pages(pool, "n_tup_del").await - before;
+    assert!(pages < 10_000, "{pages} pages of the index were read");
+}
