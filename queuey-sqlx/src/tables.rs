@@ -24,7 +24,7 @@ use crate::{
         Value::{Integer, Text},
         begin, list, lock_sqlite,
         migration::is_migrated,
-        now, storable, within,
+        now, storable, transact, within,
     },
     once::{
         keys::{job_id, release_unless_locked},
@@ -44,7 +44,7 @@ use crate::{
         identity::Identity,
         job_row::Change,
         jobs,
-        limits::fullest_keys,
+        limits::{fullest_keys, keys_named},
     },
 };
 
@@ -179,8 +179,12 @@ impl<DB: Database> Tables<DB> {
             // The shards of the new queue are unknown here. Its workers move the job to its shard.
             readdress(&mut job, queue, None);
             job.check()?;
-            let sql = "update queuey_outbox set envelope = ?, error = null where id = ?";
-            DB::execute(&mut tx, sql, &[Text(&String::from_utf8_lossy(&job.to_bytes())), Integer(id)])
+            // A relay holds the job again, with those of its new queue.
+            let sql = format!(
+                "update queuey_outbox set envelope = ?, error = null, \
+                 due_at = case when due_at >= {HELD} then NOW_MS else due_at end where id = ?"
+            );
+            DB::execute(&mut tx, &sql, &[Text(&String::from_utf8_lossy(&job.to_bytes())), Integer(id)])
                 .await?;
             is_changed = true;
         }
@@ -311,6 +315,14 @@ impl<DB: Database> OutboxTables for Tables<DB> {
 
     fn waive(&self, member: Uuid) -> TablesReply<'_, bool> {
         reply(or_nothing(async move { self.statuses().waive(member).await }))
+    }
+
+    fn limited_keys<'a>(&'a self, group: &'a str, key: &'a str) -> TablesReply<'a, Vec<LimitedKey>> {
+        reply(async move {
+            transact!(Step::begin(&self.pool), |it| keys_named::<DB>(it, self.scope.as_deref(), [group, key])
+                .await)
+            .await
+        })
     }
 
     fn set_concurrency<'a>(&'a self, key: &'a LimitedKey, limit: Option<u32>) -> TablesReply<'a, bool> {

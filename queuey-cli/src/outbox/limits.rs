@@ -43,17 +43,13 @@ pub(super) async fn list(database: &Database, context: &Context) -> Result<Exit>
 
 pub(super) async fn set(args: &LimitArgs, database: &Database, context: &Context) -> Result<Exit> {
     context.ensure_confirmable("changing a limit")?;
-    let (mut keys, text) = (database.survey().await?.keys, args.key.as_deref().unwrap_or_default());
-    keys.retain(|key| {
-        key.group == args.group && key.key == text && args.set.as_ref().is_none_or(|set| *set == key.set)
-    });
+    let (tables, text) = (database.tables().await?, args.key.as_deref().unwrap_or_default());
+    let mut keys = tables.limited_keys(&args.group, text).await.map_err(database_failure)?;
+    keys.retain(|key| args.set.as_ref().is_none_or(|set| *set == key.set));
     ensure_one_scope(&keys.iter().map(|key| key.scope.clone()).collect())?;
     let name = sanitize_line(&format!("the key '{text}' of {}", args.group));
     let unknown = || {
-        Failure::new(
-            Exit::Failed,
-            format!("{name} holds no job and has no own limit; see `queuey outbox limits`"),
-        )
+        Failure::new(Exit::Failed, format!("{name} has no jobs and no own limit; see `queuey outbox limits`"))
     };
     let key = match &keys[..] {
         [] => return Err(unknown()),
@@ -67,7 +63,7 @@ pub(super) async fn set(args: &LimitArgs, database: &Database, context: &Context
     };
     let limit = args.to.map_or("that of its job type".to_owned(), |limit| limit.to_string());
     context.confirm(&format!("Set the limit of {name} to {limit}?")).await?;
-    if !database.tables().await?.set_concurrency(key, args.to).await.map_err(database_failure)? {
+    if !tables.set_concurrency(key, args.to).await.map_err(database_failure)? {
         return Err(unknown());
     }
     let object = json!({ "group": key.group, "key": key.key, "own_limit": args.to });

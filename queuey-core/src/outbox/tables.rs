@@ -67,7 +67,13 @@ pub trait OutboxTables: Send + Sync + 'static {
         Box::pin(async { Ok(false) })
     }
 
-    /// Sets the own limit of a key from a survey. Zero pauses the key, and `None` restores the limit of its jobs. Returns
+    /// Finds a key of a concurrency group in each scope and queue set, if it has jobs or an own limit. Counts no held jobs.
+    fn limited_keys<'a>(&'a self, group: &'a str, key: &'a str) -> TablesReply<'a, Vec<LimitedKey>> {
+        let _ = (group, key);
+        Box::pin(async { Ok(Vec::new()) })
+    }
+
+    /// Sets the own limit of a key. Zero pauses the key, and `None` restores the limit of its jobs. Returns
     /// `false` if the key no longer has jobs or an own limit.
     fn set_concurrency<'a>(&'a self, key: &'a LimitedKey, limit: Option<u32>) -> TablesReply<'a, bool> {
         let _ = (key, limit);

@@ -7,7 +7,7 @@ use queuey_core::outbox::{LimitedKey, OutboxSurvey};
 use super::{READ_COLUMNS, read_row};
 use crate::{
     Database, Result,
-    db::write::select_by_key,
+    db::{Value::Text, write::select_by_key},
     outbox::{
         held::{HELD, KeyId, SPAN},
         rows::{Selection, unsigned},
@@ -33,6 +33,29 @@ pub(crate) async fn fullest_keys<DB: Database>(
     for row in &if has_held { DB::fetch(connection, &sql, &values).await? } else { Vec::new() } {
         held.insert(KeyId::of_due_time(DB::integer(row, 0)?).text(), unsigned::<DB>(row, 1)?);
     }
+    read_keys::<DB>(connection, held).await
+}
+
+/// Returns the keys with this group and this text.
+pub(crate) async fn keys_named<DB: Database>(
+    connection: &mut DB::Connection,
+    scope: Option<&str>,
+    names: [&str; 2],
+) -> Result<Vec<LimitedKey>> {
+    let sql = "select id from queuey_limits where name = ? and key_text = ?";
+    let rows = DB::fetch(connection, sql, &names.map(Text)).await?;
+    let ids = rows.iter().filter_map(|row| Some((DB::text(row, 0).ok()?.to_owned(), 0))).collect();
+    let mut keys = read_keys::<DB>(connection, ids).await?;
+    // MySQL may ignore case and trailing spaces.
+    keys.retain(|it| [&it.group, &it.key] == names && scope.is_none_or(|scope| it.scope == scope));
+    Ok(keys)
+}
+
+/// Reads keys by their ids, each of which comes with its number of held jobs.
+async fn read_keys<DB: Database>(
+    connection: &mut DB::Connection,
+    held: BTreeMap<String, u64>,
+) -> Result<Vec<LimitedKey>> {
     let (columns, mut keys) = (format!("{READ_COLUMNS}, scope, queue_set, name, key_text"), Vec::new());
     for row in
         &select_by_key::<DB>(connection, ("queuey_limits", "id", &columns), &Vec::from_iter(held.keys()), "")

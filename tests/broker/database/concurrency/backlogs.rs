@@ -1,8 +1,12 @@
 //! The backlog of a key waits in the outbox, and holds up no other key.
 
-use queuey::{prelude::*, status::JobFilter};
+use queuey::{
+    outbox::{OutboxTables, RowFilter},
+    prelude::*,
+    status::JobFilter,
+};
 use queuey_broker_tests::{eventually, until};
-use queuey_sqlx::{JobState, Relay};
+use queuey_sqlx::{JobState, Relay, Tables};
 
 use super::{App, Bill, Call, Poll, PollQueue, Sync, Tenants, run_all, sync};
 use crate::{
@@ -22,6 +26,7 @@ on_each_database!(shared:
     the_limit_holds_beside_a_relay_that_publishes_everything,
     a_faulty_key_holds_up_no_other,
     an_admitted_job_that_cannot_be_published_is_set_aside,
+    held_jobs_that_an_operator_moves_to_a_paused_queue_hold_up_no_other,
 );
 
 async fn the_relay_holds_the_surplus_and_releases_it_by_priority_and_age<DB: Db>(store: Store<DB>) {
@@ -84,6 +89,20 @@ async fn a_job_in_a_paused_queue_holds_up_no_other_type_of_its_group<DB: Db>(sto
     let (mut worker, _relay) = (app.worker().await, app.relay());
     assert_eq!(run_all(&mut worker, 3).await, [10, 11, 12]);
     assert!(app.backend.pending(Tenants::Paused).len() < 4);
+}
+
+async fn held_jobs_that_an_operator_moves_to_a_paused_queue_hold_up_no_other<DB: Db>(store: Store<DB>) {
+    let app = App::new(store).await;
+    app.commit((0..10).map(|number| sync("a", number))).await;
+    app.publish().await;
+    let tables = Tables::new(app.pool.clone());
+    for row in tables.rows(&RowFilter::default()).await.unwrap() {
+        assert!(tables.put_back(row.row, Some(Tenants::Paused.name())).await.unwrap());
+    }
+    app.commit([sync("a", 10)]).await;
+    let (mut worker, _relay) = (app.worker().await, app.relay());
+    assert_eq!(run_all(&mut worker, 2).await, [0, 10]);
+    assert!(app.held().await >= 6);
 }
 
 async fn a_deferred_job_holds_up_no_other_type_of_its_group<DB: Db>(store: Store<DB>) {

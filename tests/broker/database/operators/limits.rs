@@ -34,10 +34,10 @@ impl Job for Export {
 async fn an_operator_finds_the_fullest_key_and_changes_its_limit() {
     let store = Store::<Sqlite>::shared().await;
     let ((cli, broker), queue, mut ids) = (Cli::with_broker(&store.url), Work.name(), Vec::new());
-    for key in ["17", "17", "17", HOSTILE, HOSTILE] {
+    for key in ["17", "17", "17", HOSTILE, HOSTILE, "19"] {
         ids.push(store.enqueue(&Export(key.to_owned()), EnqueueOptions::now()).await);
     }
-    assert_eq!(Relay::new(store.pool.clone(), rabbit(&broker).await).run_once().await.unwrap(), 2);
+    assert_eq!(Relay::new(store.pool.clone(), rabbit(&broker).await).run_once().await.unwrap(), 3);
 
     let keys = cli.json("outbox limits", 0).await;
     assert_eq!(
@@ -70,7 +70,8 @@ async fn an_operator_finds_the_fullest_key_and_changes_its_limit() {
     .await
     .unwrap();
 
-    assert_has(&cli.run("outbox limit export 18 --reset --yes", 1).await.err, &["holds no job"]);
+    cli.run("outbox limit export 19 --to 0 --yes", 0).await;
+    assert_has(&cli.run("outbox limit export 18 --reset --yes", 1).await.err, &["has no jobs"]);
     cli.run("outbox limit export 17 --to 10001 --yes", 2).await;
     cli.run("outbox limit export 17 --to 3 --yes", 0).await;
     assert_eq!(cli.json("outbox", 0).await[0]["held"], 1);
