@@ -52,7 +52,7 @@ impl<DB: Database> Statuses<DB> {
         loop {
             let mut requests = Vec::new();
             for row in &sql::read(&self.pool, &sql, &[Text(&group), Text(&after)]).await? {
-                requests.push(Request::of_row(job_id::<DB>(row, 0)?, Change::Cancel(Cause::Group)));
+                requests.push(Request::of_row(job_id::<DB>(row, 0)?, Change::Cancel(Cause::Group, 0)));
                 is_delayed |= DB::integer(row, 1)? == 0 && DB::integer(row, 2)? > MIN_DELETED_DELAY_MS;
             }
             let Some(last) = requests.last() else { break };

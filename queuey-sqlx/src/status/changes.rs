@@ -73,7 +73,7 @@ impl Request {
     fn claimant(&self) -> Option<&str> {
         match (&self.target, &self.change) {
             (Target::Job(job), _) => job.scope.as_deref(),
-            (Target::RowOf(application), Change::Cancel(Cause::Id)) => Some(&application.scope),
+            (Target::RowOf(application), Change::Cancel(Cause::Id, _)) => Some(&application.scope),
             _ => None,
         }
     }
@@ -280,7 +280,7 @@ fn locate(request: &Request, spares: &[Uuid], locked: &Locked, surplus: &mut Vec
         Target::RowOf(it) => {
             // A row without an owner may belong to the application without a scope, which has the same tags.
             let needs_owner =
-                !it.scope.is_empty() && matches!(request.change, Change::Cancel(Cause::Tag { .. }));
+                !it.scope.is_empty() && matches!(request.change, Change::Cancel(Cause::Tag { .. }, _));
             rows.filter(|row| !needs_owner || !row.owner.is_empty())
                 .find(|row| is_in_scope(row, &it.scope) && it.queues.covers(&row.queue))
         }

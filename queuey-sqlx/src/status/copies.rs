@@ -12,7 +12,7 @@ use uuid::Uuid;
 use super::{
     changes::Request,
     identity::Identity,
-    job_row::{Cause, Change, JobRow, NewestCopy, PROVISIONAL},
+    job_row::{Cause, Change, JobRow, NewestCopy},
     jobs::{read_columns, read_row},
     sql::{self, signed},
     tags::{CHECK_INTERVAL_MS, Mark, NewTags},
@@ -88,9 +88,9 @@ impl Copies {
 /// Returns the time of the newest enqueue whose copy a request cancels.
 fn ended_copy(request: &Request) -> Option<u64> {
     match request.change {
-        Change::Cancel(Cause::Id) => Some(u64::MAX),
-        Change::Cancel(Cause::Tag { enqueued_at_ms }) => Some(enqueued_at_ms),
-        Change::End { state: JobState::Cancelled, replays: PROVISIONAL, .. }
+        Change::Cancel(Cause::Id, _) => Some(u64::MAX),
+        Change::Cancel(Cause::Tag { enqueued_at_ms }, _) => Some(enqueued_at_ms),
+        Change::End { is_provisional: true, .. }
         | Change::Lapse { state: JobState::Cancelled, .. }
         | Change::ExpireChain
         | Change::Remove => request.job().map(|job| job.enqueued_at_ms),

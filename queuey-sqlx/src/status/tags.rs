@@ -132,6 +132,11 @@ impl Tagged {
         Ok(Tagged { left, after: String::new() })
     }
 
+    /// Returns the time of the cancellation to which the next page belongs.
+    pub(crate) fn next_time(&self) -> u64 {
+        self.left.last().map_or(0, |it| it.at_ms)
+    }
+
     /// Returns further statuses that have the tag, each with the time of the tagged enqueue. A unique job of another
     /// type may have the same id.
     pub(crate) async fn next_statuses<DB: Database>(

@@ -331,15 +331,16 @@ impl<DB: Database> Tracker<DB> {
 
     async fn cancel_rows(&self, Cancelled { application, cancellations }: Cancelled) -> Result<(), BoxError> {
         let (target, pool) = (application.map_or(Target::Row, Target::RowOf), &self.statuses.pool);
-        let cancel = |id, cause| Request { id, target: target.clone(), change: Change::Cancel(cause) };
+        let cancel =
+            |id, cause, at_ms| Request { id, target: target.clone(), change: Change::Cancel(cause, at_ms) };
         self.writer
             .batches
-            .request_all(cancellations.iter().map(|it| cancel(it.key, Cause::Id)).collect())
+            .request_all(cancellations.iter().map(|it| cancel(it.key, Cause::Id, it.at_ms)).collect())
             .await?;
         let mut tagged = Tagged::find(pool, &cancellations).await?;
-        while let Some(page) = tagged.next_statuses(pool).await? {
+        while let (at_ms, Some(page)) = (tagged.next_time(), tagged.next_statuses(pool).await?) {
             let requests =
-                page.into_iter().map(|(id, enqueued_at_ms)| cancel(id, Cause::Tag { enqueued_at_ms }));
+                page.into_iter().map(|(id, enqueued_at_ms)| cancel(id, Cause::Tag { enqueued_at_ms }, at_ms));
             self.writer.batches.request_all(requests.collect()).await?;
         }
         Ok(())

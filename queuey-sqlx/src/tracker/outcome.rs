@@ -16,7 +16,7 @@ use crate::{
     status::{
         changes::Request,
         identity::Identity,
-        job_row::{CHAIN_ENDED, Change, PROVISIONAL},
+        job_row::{CHAIN_ENDED, Change},
     },
 };
 
@@ -25,12 +25,18 @@ pub(super) fn own_change(settling: &Settling<'_>, tracking: &Tracking, run: Opti
     let (by, Settling { job, reason, .. }) = (run.map(Run::reporter), settling);
     // A replacement and the cancellation of a tag spare a later job with the same id.
     let may_spare = || job.tags().next().is_some() || job.metadata.contains_key(UNTIL_STARTED_METADATA);
-    let is_provisional = settling.outcome == JobOutcome::Cancelled && job.replays == 0 && may_spare();
-    let (attempt, replays) =
-        (job.attempt.into(), if is_provisional { PROVISIONAL } else { job.replays.into() });
+    let is_provisional = settling.outcome == JobOutcome::Cancelled && may_spare();
+    let (attempt, replays) = (job.attempt.into(), job.replays.into());
     let is_redelivery = tracking.is_redelivery();
-    let end =
-        |state| Change::End { by, is_redelivery, state, attempt, replays, reason: (*reason).to_owned() };
+    let end = |state| Change::End {
+        by,
+        is_redelivery,
+        is_provisional,
+        state,
+        attempt,
+        replays,
+        reason: (*reason).to_owned(),
+    };
     let wait = |delay: &Duration, error| Change::Wait { by, delay: millis(*delay), error };
     Some(match (settling.outcome, settling.settlement) {
         (JobOutcome::Succeeded, _) => {

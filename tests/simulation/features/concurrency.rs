@@ -259,6 +259,11 @@ impl Limits {
     async fn enqueue_earlier_copies(&self, stage: &Stage, jobs: &[Payload]) {
         let options = EnqueueOptions::now().tag("earlier").expires_after(Duration::from_millis(1_500));
         self.enqueue_all(stage, jobs, options).await;
+        if stage.scenario.queue.has_control && self.at_ms.is_multiple_of(2) {
+            let as_replays = r#"update queuey_outbox set envelope = replace(envelope, '"payload":', '"replays":1,"payload":')
+                where envelope like '%earlier%'"#;
+            sqlx::query(as_replays).execute(stage.pool()).await.unwrap();
+        }
         wait(1_000).await;
         if self.at_ms.is_multiple_of(3) {
             cancel_earlier_copies(stage).await;

@@ -45,6 +45,8 @@ pub(crate) enum Change {
     End {
         by: Option<Reporter>,
         is_redelivery: bool,
+        /// True if the end may spare a later job with the same id.
+        is_provisional: bool,
         state: JobState,
         attempt: i64,
         replays: i64,
@@ -60,8 +62,8 @@ pub(crate) enum Change {
     Postpone { due_at: i64 },
     /// An earlier job of the chain has become a dead letter, or its replay has succeeded.
     Block { is_blocked: bool },
-    /// The job was cancelled, wherever its delivery is.
-    Cancel(Cause),
+    /// The job was cancelled, wherever its delivery is. The time of that is zero if unknown.
+    Cancel(Cause, u64),
     /// An operator counts a member as discarded.
     Waive,
 }

@@ -113,19 +113,22 @@ impl JobRow {
                 (self.state, self.answer, self.successor) =
                     (JobState::Succeeded, answer.clone(), successor.clone());
             }
-            Change::End { state: JobState::Cancelled, replays, .. } if self.state == JobState::Cancelled => {
-                (self.due_at, self.replays) = (0, self.replays.max(*replays));
+            &Change::End { state: JobState::Cancelled, replays, is_provisional, .. }
+                if self.state == JobState::Cancelled =>
+            {
+                (self.due_at, self.replays) =
+                    (0, self.replays.max(if is_provisional { PROVISIONAL } else { replays }));
             }
             &Change::End { by: None, is_redelivery, state, .. }
                 if self.is_taken(is_redelivery, state == JobState::Cancelled, now) =>
             {
                 admission = Some(Admission::Busy);
             }
-            Change::End { by, state, attempt, replays, reason, .. }
+            Change::End { by, state, attempt, replays, reason, is_provisional, .. }
                 if self.may_end(by.as_ref(), *replays, now) =>
             {
                 // A layer or an overlap may have discarded a duplicate of a job that continues.
-                let is_provisional = by.is_none() && *state == JobState::Discarded;
+                let is_provisional = *is_provisional || by.is_none() && *state == JobState::Discarded;
                 self.replays = if is_provisional { PROVISIONAL } else { *replays };
                 (self.state, self.due_at) = (*state, 0);
                 self.add_error(*attempt, reason, now);
@@ -160,7 +163,7 @@ impl JobRow {
             Change::Block { is_blocked } if self.state == JobState::Waiting && self.due_at <= 0 => {
                 self.due_at = if *is_blocked { BLOCKED } else { 0 };
             }
-            Change::Cancel(cause) if !self.state.is_final() => self.request_cancel(*cause, now),
+            &Change::Cancel(cause, at_ms) if !self.state.is_final() => self.request_cancel(cause, at_ms, now),
             Change::Waive if self.may_be_waived(now) => {
                 (self.state, self.replays) = (JobState::Discarded, WAIVED);
                 self.add_error(self.attempt, "the job was waived", now);
@@ -310,17 +313,19 @@ impl JobRow {
 
     fn leave(&mut self, has_run: bool, newest: NewestCopy) {
         if has_run || self.precedes(newest) && self.due_at > 0 {
-            (self.state, self.attempt, self.progress, self.due_at) =
-                (JobState::Waiting, 0, None, newest.due_at);
+            (self.state, self.attempt, self.replays, self.progress, self.due_at) =
+                (JobState::Waiting, 0, 0, None, newest.due_at);
         }
     }
 
-    fn request_cancel(&mut self, cause: Cause, now: i64) {
+    fn request_cancel(&mut self, cause: Cause, at_ms: u64, now: i64) {
         self.is_cancelling |= cause == Cause::Group;
-        // A replay may have overridden the cancellation of an id or a tag.
-        if !self.has_lease(now) && (cause == Cause::Group || self.replays == 0) {
+        // A replay overrides the earlier cancellations of an id or a tag. Clocks differ, so its delivery decides.
+        let is_replay = self.replays != 0 && cause != Cause::Group;
+        if !self.has_lease(now) && (!is_replay || at_ms > self.updated_at.unsigned_abs()) {
             self.cancel(now);
-            self.replays = if matches!(cause, Cause::Tag { .. }) { PROVISIONAL } else { self.replays };
+            self.replays =
+                if is_replay || matches!(cause, Cause::Tag { .. }) { PROVISIONAL } else { self.replays };
         }
     }
 

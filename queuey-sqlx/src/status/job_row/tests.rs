@@ -23,7 +23,15 @@ fn end(by: Option<Reporter>, state: JobState) -> Change {
     let text = format!("{:?}", by.map(|by| by.run));
     match state {
         JobState::Succeeded => Change::Succeed { by, answer: text, successor: String::new() },
-        _ => Change::End { by, is_redelivery: true, state, attempt: 1, replays: 0, reason: text },
+        _ => Change::End {
+            by,
+            is_redelivery: true,
+            is_provisional: false,
+            state,
+            attempt: 1,
+            replays: 0,
+            reason: text,
+        },
     }
 }
 
@@ -35,7 +43,7 @@ fn changes() -> Vec<Change> {
         all.extend(by.map(|by| Change::Renew { by, lease: LEASE }));
     }
     all.extend([
-        Change::Cancel(Cause::Group),
+        Change::Cancel(Cause::Group, 0),
         Change::Waive,
         Change::Remove,
         Change::ExpireChain,
@@ -103,7 +111,8 @@ fn a_copy_waits_for_the_lease_and_a_redelivery_takes_over() {
 #[test]
 fn an_end_that_may_concern_only_a_duplicate_stops_no_other_copy() {
     let lapse = Change::Lapse { state: JobState::Cancelled, reason: "late" };
-    for change in [end(None, JobState::Discarded), lapse, Change::Cancel(Cause::Tag { enqueued_at_ms: 0 })] {
+    for change in [end(None, JobState::Discarded), lapse, Change::Cancel(Cause::Tag { enqueued_at_ms: 0 }, 0)]
+    {
         let mut row = waiting();
         row.apply(&change, 1, RETENTION);
         assert_eq!((row.state.is_final(), row.expires_at), (true, 1 + RETENTION));
@@ -117,7 +126,7 @@ fn an_old_cancellation_of_its_id_spares_a_replayed_job() {
     let mut row = waiting();
     row.apply(&start(1, false), 1, RETENTION);
     row.apply(&Change::Wait { by: Some(run(1)), delay: 5, error: None }, 1, RETENTION);
-    row.apply(&Change::Cancel(Cause::Id), 2, RETENTION);
+    row.apply(&Change::Cancel(Cause::Id, 0), 2, RETENTION);
     assert_eq!((row.visible_state(9, 3), row.visible_state(10, 3)), (JobState::Waiting, JobState::Overdue));
 }
 

@@ -81,7 +81,7 @@ impl Keys {
                 Change::Start { .. } | Change::Lapse { .. } => key.unreserve(job_id),
                 Change::Hold(_) if own == Some(id) => reply = Some(Admission::Full { trip_ms: None }),
                 // A repeated cancellation says nothing about a job that is leaving.
-                Change::Cancel(_) if was_final => {}
+                Change::Cancel(..) if was_final => {}
                 _ if row.state.is_final() => key.unreserve(job_id),
                 _ => {}
             }

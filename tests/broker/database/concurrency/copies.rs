@@ -3,7 +3,7 @@
 use std::time::UNIX_EPOCH;
 
 use queuey::prelude::*;
-use queuey_broker_tests::until;
+use queuey_broker_tests::{eventually, until};
 use queuey_sqlx::{JobState, Unique, UniqueJob};
 use tokio::time::sleep;
 use uuid::Uuid;
@@ -12,7 +12,7 @@ use super::{App, Render, Sync, Tenants, run_all, sync};
 use crate::{
     jobs::{HOUR, MOMENT},
     test_database::{Db, Store},
-    tracked_application::late_retry,
+    tracked_application::{Remote, late_retry},
 };
 
 on_each_database!(shared:
@@ -26,6 +26,8 @@ on_each_database!(shared:
     a_unique_copy_of_a_running_job_waits_in_the_database,
     a_unique_enqueue_leaves_the_status_of_another_scope_alone,
     a_unique_enqueue_finds_a_status_under_the_former_name,
+    the_cancelled_tag_of_a_replay_spares_a_later_job_with_its_id,
+    a_held_replay_reads_as_cancelled_at_once,
 );
 
 const ID: Uuid = Uuid::from_u128(1);
@@ -216,4 +218,34 @@ async fn a_unique_enqueue_finds_a_status_under_the_former_name<DB: Db>(store: St
     }
     tx.commit().await.unwrap();
     assert_eq!((app.state(replaced).await, app.count("queuey_jobs").await), (JobState::Cancelled, 4));
+}
+
+/// Lets a job with the tag `old` die, and replays it into its paused key.
+async fn hold_replay<DB: Db>(app: &App<DB>) -> Remote {
+    app.store.producer.enqueue_with(&sync("a", 0), same_id().tag("old")).await.unwrap();
+    let mut worker = App::<DB>::worker_of(app.store.worker().control(true)).await;
+    let run = worker.next().await;
+    worker.end(run, Err(JobError::fatal_msg("broken"))).await;
+    app.store.tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
+    app.backend.publish(&app.backend.dead_letters(Tenants::Work)[0].0.replayed(), None).await.unwrap();
+    app.until_held(1).await;
+    sleep(MOMENT).await;
+    worker
+}
+
+async fn the_cancelled_tag_of_a_replay_spares_a_later_job_with_its_id<DB: Db>(store: Store<DB>) {
+    let app = App::new(store).await;
+    let mut worker = hold_replay(&app).await;
+    app.store.producer.cancel_tag("old").await.unwrap();
+    app.enqueue(&sync("a", 1), same_id()).await;
+    app.store.tracker.set_concurrency::<Sync>("a", None).await.unwrap();
+    let _relay = app.relay();
+    assert_eq!(run_all(&mut worker, 1).await, [1]);
+}
+
+async fn a_held_replay_reads_as_cancelled_at_once<DB: Db>(store: Store<DB>) {
+    let app = App::new(store).await;
+    let _worker = hold_replay(&app).await;
+    app.store.producer.cancel(ID).await.unwrap();
+    eventually("the status ends", async || app.state(ID).await == JobState::Cancelled).await;
 }
