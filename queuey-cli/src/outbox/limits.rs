@@ -49,7 +49,10 @@ pub(super) async fn set(args: &LimitArgs, database: &Database, context: &Context
     ensure_one_scope(&keys.iter().map(|key| key.scope.clone()).collect())?;
     let name = sanitize_line(&format!("the key '{text}' of {}", args.group));
     let unknown = || {
-        Failure::new(Exit::Failed, format!("{name} has no jobs and no own limit; see `queuey outbox limits`"))
+        Failure::new(
+            Exit::Failed,
+            format!("{name} holds no job, runs none and has no own limit; see `queuey outbox limits`"),
+        )
     };
     let key = match &keys[..] {
         [] => return Err(unknown()),

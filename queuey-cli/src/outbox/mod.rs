@@ -64,7 +64,7 @@ enum OutboxCommand {
     ///
     /// Lists at most 1,000 keys of each kind
     Limits,
-    /// Sets the number of jobs that run at once for a key that has jobs or its own limit
+    /// Sets the number of jobs that run at once for a key that holds or runs jobs, or has its own limit
     Limit(limits::LimitArgs),
     /// Creates or updates the tables
     ///

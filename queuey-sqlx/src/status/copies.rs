@@ -36,7 +36,12 @@ pub(super) struct Copies {
 impl Copies {
     /// Returns `true` if the effect of a request depends on the mark of its row.
     pub(super) fn concern(request: &Request, row: &JobRow) -> bool {
-        row.is_shared_by_copies() && ended_copy(request).is_some()
+        // The end of a replay would replace these states.
+        let is_replaced = matches!(
+            (row.state, &request.change),
+            (JobState::Dead | JobState::Discarded, Change::End { .. })
+        );
+        (row.is_shared_by_copies() || is_replaced) && ended_copy(request).is_some()
     }
 
     /// Locks the marks of locked rows. The missing ones are inserted, which waits for an uncommitted enqueue.

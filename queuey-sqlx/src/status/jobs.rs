@@ -132,11 +132,15 @@ pub(super) async fn add<DB: Database>(
             }
         }
         let locked = lock::<DB>(connection, has_tags, &Vec::from_iter(withdrawn.keys().copied())).await?;
-        for (row, _) in locked.iter().filter(|(row, _)| row.is_withdrawn()) {
-            DB::script(connection, &deletion::<DB>(has_tags, &[row.id])).await?;
-            if let Some(status) = withdrawn.remove(&row.id) {
-                mark(&mut tags, row.id, status);
+        for (row, _) in &locked {
+            let Some(status) = withdrawn.remove(&row.id) else { continue };
+            mark(&mut tags, row.id, status);
+            if row.is_withdrawn() {
+                DB::script(connection, &deletion::<DB>(has_tags, &[row.id])).await?;
                 further.push((row.id, status));
+            } else {
+                // The job has reached a worker first.
+                tags.add_job(row.id, status.0, row.updated_at, now);
             }
         }
         if has_tags {

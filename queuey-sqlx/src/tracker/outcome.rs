@@ -17,6 +17,7 @@ use crate::{
         changes::Request,
         identity::Identity,
         job_row::{CHAIN_ENDED, Change},
+        jobs::for_each_tracked,
     },
 };
 
@@ -76,6 +77,13 @@ pub(super) fn later_changes(settling: &Settling<'_>) -> Vec<Request> {
         (_, Settlement::Continue(chain)) => {
             let wait = Change::Wait { by: None, delay: millis(chain.delay), error: None };
             requests.extend(chain.next.is_tracked().then(|| request(&chain.next, wait)));
+            if settling.job.replays > 0 {
+                // The jobs that share a tag with a replay count as enqueued with it, so they are no longer cancelled.
+                for_each_tracked(&[&chain.next], |job, delay| {
+                    let is_renewed = Some(job.enqueued_at_ms) == settling.job.due_at_ms;
+                    requests.extend(is_renewed.then(|| request(job, Change::Enqueue { delay })));
+                });
+            }
             last_changed = &chain.next;
             (settling.job.replays > 0).then_some(Change::Block { is_blocked: false })
         }

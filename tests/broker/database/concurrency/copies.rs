@@ -2,7 +2,7 @@
 
 use std::time::UNIX_EPOCH;
 
-use queuey::prelude::*;
+use queuey::{Chain, prelude::*};
 use queuey_broker_tests::{eventually, until};
 use queuey_sqlx::{JobState, Unique, UniqueJob};
 use tokio::time::sleep;
@@ -28,6 +28,8 @@ on_each_database!(shared:
     a_unique_enqueue_finds_a_status_under_the_former_name,
     the_cancelled_tag_of_a_replay_spares_a_later_job_with_its_id,
     a_held_replay_reads_as_cancelled_at_once,
+    a_cancelled_replay_leaves_the_status_of_a_dead_newer_copy,
+    the_replay_of_a_cancelled_chain_reopens_its_later_jobs,
 );
 
 const ID: Uuid = Uuid::from_u128(1);
@@ -247,5 +249,54 @@ async fn a_held_replay_reads_as_cancelled_at_once<DB: Db>(store: Store<DB>) {
     let app = App::new(store).await;
     let _worker = hold_replay(&app).await;
     app.store.producer.cancel(ID).await.unwrap();
+    eventually("the status ends", async || app.state(ID).await == JobState::Cancelled).await;
+}
+
+async fn a_cancelled_replay_leaves_the_status_of_a_dead_newer_copy<DB: Db>(store: Store<DB>) {
+    let app = App::new(store).await;
+    let mut worker = hold_replay(&app).await;
+    app.store.producer.cancel_tag("old").await.unwrap();
+    app.enqueue(&sync("b", 1), same_id()).await;
+    app.publish().await;
+    let run = worker.next().await;
+    worker.end(run, Err(JobError::fatal_msg("broken"))).await;
+    app.store.tracker.set_concurrency::<Sync>("a", None).await.unwrap();
+    app.publish().await;
+    until("the replay ends", || worker.running.stats().cancelled == 1).await;
+    assert_eq!(app.state(ID).await, JobState::Dead);
+}
+
+async fn the_replay_of_a_cancelled_chain_reopens_its_later_jobs<DB: Db>(store: Store<DB>) {
+    let app = App::new(store).await;
+    let chain = Chain::of(&sync("a", 0)).then(&sync("b", 1)).then(&sync("b", 2)).tag("old");
+    let ids = chain.enqueue(&app.store.producer).await.unwrap();
+    let mut worker = App::<DB>::worker_of(app.store.worker().control(true)).await;
+    let run = worker.next().await;
+    worker.end(run, Err(JobError::fatal_msg("broken"))).await;
+    app.store.producer.cancel_tag("old").await.unwrap();
+    eventually("the chain ends", async || app.state(ids[2]).await == JobState::Cancelled).await;
+    sleep(MOMENT).await;
+    app.backend.publish(&app.backend.dead_letters(Tenants::Work)[0].0.replayed(), None).await.unwrap();
+    assert_eq!(run_all(&mut worker, 1).await, [0]);
+    let _second = worker.next().await;
+    assert_eq!(app.state(ids[2]).await, JobState::Waiting);
+}
+
+#[tokio::test]
+async fn a_new_copy_gets_its_tags_if_a_worker_reopens_the_status_during_the_enqueue() {
+    let app = App::new(Store::<sqlx::Postgres>::shared().await).await;
+    app.enqueue(&sync("a", 0), same_id().tag("old")).await;
+    app.sql("update queuey_jobs set state = 'cancelled', replays = -1").await;
+    let (mut tx, job) = (app.pool.begin().await.unwrap(), sync("a", 1));
+    sqlx::query("select 1 from queuey_jobs for update").execute(&mut *tx).await.unwrap();
+    let reopening = async {
+        let waiting = "pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'";
+        eventually("the enqueue waits", async || app.count(waiting).await == 1).await;
+        sqlx::query("update queuey_jobs set state = 'waiting', replays = 0").execute(&mut *tx).await.unwrap();
+        tx.commit().await.unwrap();
+    };
+    tokio::join!(app.enqueue(&job, same_id().tag("new")), reopening);
+    let _worker = App::<sqlx::Postgres>::worker_of(app.store.worker().control(true)).await;
+    app.store.producer.cancel_tag("new").await.unwrap();
     eventually("the status ends", async || app.state(ID).await == JobState::Cancelled).await;
 }

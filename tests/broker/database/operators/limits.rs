@@ -71,7 +71,7 @@ async fn an_operator_finds_the_fullest_key_and_changes_its_limit() {
     .unwrap();
 
     cli.run("outbox limit export 19 --to 0 --yes", 0).await;
-    assert_has(&cli.run("outbox limit export 18 --reset --yes", 1).await.err, &["has no jobs"]);
+    assert_has(&cli.run("outbox limit export 18 --reset --yes", 1).await.err, &["holds no job"]);
     cli.run("outbox limit export 17 --to 10001 --yes", 2).await;
     cli.run("outbox limit export 17 --to 3 --yes", 0).await;
     assert_eq!(cli.json("outbox", 0).await[0]["held"], 1);
