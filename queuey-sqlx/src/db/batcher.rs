@@ -123,8 +123,13 @@ impl<R: Request> Batcher<R> {
 
     /// Queues a request whose result doesn't matter.
     pub(crate) fn send(self: &Arc<Self>, request: R) {
+        self.send_in(request.lane(), request);
+    }
+
+    /// Queues such a request in the lane of its job, which the request doesn't know.
+    pub(crate) fn send_in(self: &Arc<Self>, lane: u8, request: R) {
         let (sender, reply) = oneshot::channel();
-        self.add(request.lane(), |work| work.requests.push_back((request, Some(sender))));
+        self.add(lane, |work| work.requests.push_back((request, Some(sender))));
         let mut sent = self.sent.lock();
         while sent.front_mut().is_some_and(|reply| !matches!(reply.try_recv(), Err(TryRecvError::Empty))) {
             sent.pop_front();

@@ -66,6 +66,10 @@ impl KeyId {
         self.0.to_string()
     }
 
+    pub(crate) fn lane(self) -> u8 {
+        (self.0 / SPAN).to_le_bytes()[0]
+    }
+
     pub(crate) fn as_uuid(self) -> Uuid {
         Uuid::from_u64_pair(0, self.0.unsigned_abs())
     }

@@ -83,7 +83,7 @@ impl batcher::Request for Request {
     type Reply = Option<Admission>;
 
     fn lane(&self) -> u8 {
-        self.id.as_bytes()[15]
+        self.job().map_or(self.id.as_bytes()[15], Identity::lane)
     }
 
     fn shared_row(&self) -> Option<Uuid> {

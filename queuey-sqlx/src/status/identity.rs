@@ -121,6 +121,12 @@ impl Identity {
         }
     }
 
+    /// Returns the lane of the job's requests. The jobs of a key share one, because two lanes would wait for each other.
+    pub(crate) fn lane(&self) -> u8 {
+        let key = self.limit.as_ref().map(|limited| limited.id).or(self.enqueued_key);
+        key.map_or(self.job_id.as_bytes()[15], KeyId::lane)
+    }
+
     /// Returns the job with this id that is otherwise the same.
     pub(crate) fn with_id(&self, job_id: Uuid) -> Self {
         Identity { job_id, ..self.clone() }

@@ -131,7 +131,7 @@ impl Drop for Run {
     /// Ends the lease of a run that was aborted or has lost its delivery.
     fn drop(&mut self) {
         if !self.has_ended.load(Relaxed) {
-            self.writer.batches.send(self.renew(0));
+            self.writer.batches.send_in(self.job.lane(), self.renew(0));
         }
     }
 }

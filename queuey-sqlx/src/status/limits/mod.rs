@@ -74,8 +74,11 @@ impl Keys {
         let (mut keys, mut wanted) = (Keys::default(), others);
         let mut missing = BTreeMap::from_iter(needed.iter().map(|limited| (limited.id, *limited)));
         wanted.extend(missing.keys());
-        for _ in 0..MAX_ADDITIONS {
-            create::<DB>(connection, &Vec::from_iter(missing.values().copied())).await?;
+        for round in 0..=MAX_ADDITIONS {
+            // A single key usually exists. Several are created first, so that they are locked in their order.
+            if round > 0 || wanted.len() > 1 {
+                create::<DB>(connection, &Vec::from_iter(missing.values().copied())).await?;
+            }
             keys.read::<DB>(connection, &std::mem::take(&mut wanted), "for update").await?;
             missing.retain(|id, _| !keys.rows.contains_key(id));
             wanted.extend(missing.keys());
