@@ -24,7 +24,7 @@ use crate::{
         Value::{Integer, Text},
         begin, list, lock_sqlite,
         migration::is_migrated,
-        now, storable, transact, within,
+        now, storable, within,
     },
     once::{
         keys::{job_id, release_unless_locked},
@@ -44,7 +44,7 @@ use crate::{
         identity::Identity,
         job_row::Change,
         jobs,
-        limits::{fullest_keys, keys_named},
+        limits::fullest_keys,
     },
 };
 
@@ -318,11 +318,7 @@ impl<DB: Database> OutboxTables for Tables<DB> {
     }
 
     fn limited_keys<'a>(&'a self, group: &'a str, key: &'a str) -> TablesReply<'a, Vec<LimitedKey>> {
-        reply(async move {
-            transact!(Step::begin(&self.pool), |it| keys_named::<DB>(it, self.scope.as_deref(), [group, key])
-                .await)
-            .await
-        })
+        reply(async move { self.statuses().keys_named([group, key]).await })
     }
 
     fn set_concurrency<'a>(&'a self, key: &'a LimitedKey, limit: Option<u32>) -> TablesReply<'a, bool> {

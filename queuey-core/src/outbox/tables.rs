@@ -67,7 +67,8 @@ pub trait OutboxTables: Send + Sync + 'static {
         Box::pin(async { Ok(false) })
     }
 
-    /// Finds a key of a concurrency group in each scope and queue set, if it has jobs or an own limit. Counts no held jobs.
+    /// Finds a key of a concurrency group in each scope and queue set, if it holds or runs jobs, or has its own limit.
+    /// The field `held` stays zero.
     fn limited_keys<'a>(&'a self, group: &'a str, key: &'a str) -> TablesReply<'a, Vec<LimitedKey>> {
         let _ = (group, key);
         Box::pin(async { Ok(Vec::new()) })

@@ -256,6 +256,7 @@ async fn retire<DB: Database>(
                 job.job_id == holder && job.metadata.get(UNIQUE_METADATA).is_some_and(|it| it == name)
             };
             if rows::envelope::<DB>(row, 1).is_some_and(holds_key) {
+                // The row is not locked, so `rows::delete` could miss it.
                 let id = Integer(DB::integer(row, 0)?);
                 DB::execute(connection, "delete from queuey_outbox where id = ?", &[id]).await?;
                 is_deleted = true;

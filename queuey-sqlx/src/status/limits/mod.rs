@@ -23,7 +23,7 @@ use crate::{
     outbox::held::KeyId,
 };
 use key_row::KeyRow;
-pub(crate) use survey::{fullest_keys, keys_named};
+pub(crate) use survey::fullest_keys;
 pub(crate) use upkeep::Applicant;
 
 const COLUMNS: [&str; 11] = [

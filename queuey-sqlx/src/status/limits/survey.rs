@@ -7,11 +7,12 @@ use queuey_core::outbox::{LimitedKey, OutboxSurvey};
 use super::{READ_COLUMNS, read_row};
 use crate::{
     Database, Result,
-    db::{Value::Text, write::select_by_key},
+    db::{Step, Value::Text, transact, write::select_by_key},
     outbox::{
         held::{HELD, KeyId, SPAN},
         rows::{Selection, unsigned},
     },
+    status::Statuses,
 };
 
 /// Returns the keys that hold the most jobs, and those that have their own limit.
@@ -36,19 +37,20 @@ pub(crate) async fn fullest_keys<DB: Database>(
     read_keys::<DB>(connection, held).await
 }
 
-/// Returns the keys with this group and this text.
-pub(crate) async fn keys_named<DB: Database>(
-    connection: &mut DB::Connection,
-    scope: Option<&str>,
-    names: [&str; 2],
-) -> Result<Vec<LimitedKey>> {
-    let sql = "select id from queuey_limits where name = ? and key_text = ?";
-    let rows = DB::fetch(connection, sql, &names.map(Text)).await?;
-    let ids = rows.iter().filter_map(|row| Some((DB::text(row, 0).ok()?.to_owned(), 0))).collect();
-    let mut keys = read_keys::<DB>(connection, ids).await?;
-    // MySQL may ignore case and trailing spaces.
-    keys.retain(|it| [&it.group, &it.key] == names && scope.is_none_or(|scope| it.scope == scope));
-    Ok(keys)
+impl<DB: Database> Statuses<DB> {
+    /// Returns the keys with this group and this text.
+    pub(crate) async fn keys_named(&self, names: [&str; 2]) -> Result<Vec<LimitedKey>> {
+        let reading = transact!(Step::begin(&self.pool), |connection| {
+            let sql = "select id from queuey_limits where name = ? and key_text = ?";
+            let rows = DB::fetch(connection, sql, &names.map(Text)).await?;
+            let ids = rows.iter().filter_map(|row| Some((DB::text(row, 0).ok()?.to_owned(), 0))).collect();
+            read_keys::<DB>(connection, ids).await
+        });
+        let (mut keys, scope) = (reading.await?, self.scope.as_deref());
+        // MySQL may ignore case and trailing spaces.
+        keys.retain(|it| [&it.group, &it.key] == names && scope.is_none_or(|scope| it.scope == scope));
+        Ok(keys)
+    }
 }
 
 /// Reads keys by their ids, each of which comes with its number of held jobs.
