@@ -11,11 +11,11 @@ impl Shared {
         self.ensure_open()?;
         self.context.topology.check(configs)?;
         match self.consuming.get() {
-            Some(connection) => self.startup_declare(connection, configs).declare(connection.live()).await,
+            Some(connection) => self.startup_declare(connection, configs).declare(|| connection.live()).await,
             // `ready` waits until the broker unblocks the connection; an earlier declare would hang.
             None => {
                 self.startup_declare(&self.services.connection, configs)
-                    .declare(self.services.connection.ready())
+                    .declare(|| self.services.connection.ready())
                     .await
             }
         }?;

@@ -36,16 +36,16 @@ impl StartupDeclare<'_> {
     /// # Errors
     ///
     /// The first refusal, the list of missing queues, a lost connection or a timeout.
-    pub(crate) async fn declare(
+    pub(crate) async fn declare<L: Future<Output = Result<Arc<LiveConnection>>>>(
         &self,
-        live: impl Future<Output = Result<Arc<LiveConnection>>>,
+        live: impl Fn() -> L,
     ) -> Result<()> {
         self.with_timeout(async {
-            let live = live.await?;
-            let declared = self.declare_each(&live, |topology, live, config| async move {
+            let declaring = self.declare_across_connections(live, |topology, live, config| async move {
                 topology.declare(&live.channels, &config).await
             });
-            match declared.await.and_then(|missing| ensure_none_missing(&missing.concat())) {
+            let (live, declared) = declaring.await?;
+            match declared.and_then(|missing| ensure_none_missing(&missing.concat())) {
                 Err(DeclareError::Refused { error, .. }) => {
                     Err(self.topology.with_all_differences(&live.channels, self.configs, error).await)
                 }
@@ -108,10 +108,31 @@ impl StartupDeclare<'_> {
         declare: impl Fn(Arc<Topology>, Arc<LiveConnection>, QueueConfig) -> F,
     ) -> Result<()> {
         self.with_timeout(async {
-            let live = self.connection.ready().await?;
-            Ok(self.declare_each(&live, declare).await.map(drop))
+            let (_, declared) = self.declare_across_connections(|| self.connection.ready(), declare).await?;
+            Ok(declared.map(drop))
         })
         .await
+    }
+
+    /// Runs `declare` for all queues, and starts again if the supervisor closes the connection meanwhile because its
+    /// channels are exhausted. Also returns the last connection.
+    async fn declare_across_connections<T, F, L>(
+        &self,
+        live: impl Fn() -> L,
+        declare: impl Fn(Arc<Topology>, Arc<LiveConnection>, QueueConfig) -> F,
+    ) -> Result<(Arc<LiveConnection>, Result<Vec<T>, DeclareError>)>
+    where
+        T: Default + Send + 'static,
+        F: Future<Output = Result<T, DeclareError>> + Send + 'static,
+        L: Future<Output = Result<Arc<LiveConnection>>>,
+    {
+        loop {
+            let live = live().await?;
+            match self.declare_each(&live, &declare).await {
+                Err(DeclareError::Lost(_)) if live.lost.is_cancelled() && live.channels.are_exhausted() => {}
+                declared => return Ok((live, declared)),
+            }
+        }
     }
 
     /// Runs `declare` for all queues concurrently. Returns the results in the order of `configs`.

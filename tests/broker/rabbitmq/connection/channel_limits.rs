@@ -132,6 +132,22 @@ async fn an_exhausted_connection_is_replaced_despite_a_limit_of_one_connection()
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_declare_on_the_last_channel_continues_on_the_next_connection() {
+    let node = Node::options().conf("channel_max = 128").start().await;
+    node.ctl(&["set_vhost_limits", "-p", "/", r#"{"max-connections": 1}"#]).await;
+    let proxy = Proxy::start(node.url()).await;
+    // This channel exhausts the connection, which the backend then closes within five seconds.
+    proxy.plan("1<channel.open-ok#112".parse().unwrap(), Fault::Stall(7 * SECOND));
+    let (backend, _) = connect(proxy.url(), RabbitMqOptions::default()).await;
+    let work = [QueueConfig::new(unique("channels", "last"))];
+    for _ in 0..112 {
+        backend.declare(&work).await.unwrap();
+    }
+    assert_eq!(proxy.struck().len(), 1);
+    backend.close().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_cancelled_request_keeps_the_connection() {
     let url = shared_broker();
     let proxy = Proxy::start(&url).await;
