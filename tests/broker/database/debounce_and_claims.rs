@@ -149,7 +149,7 @@ async fn a_test_can_alternate_between_the_relay_and_a_worker() {
     store.enqueue_unique(&Order(3), key()).await;
     loop {
         store
-            .sql("update queuey_outbox set due_at = 0 where due_at > 0; update queuey_once set due_at = null")
+            .sql("update queuey_outbox set due_at = 0 where due_at between 1 and 1e15; update queuey_once set due_at = null")
             .await;
         if relay.run_once().await.unwrap() == 0 {
             break;

@@ -187,7 +187,7 @@ async fn a_graceful_shutdown_logs_no_error() {
 #[test]
 fn a_refused_login_is_one_line_where_the_log_is_filtered_as_documented() {
     const FILTER: &str = "info,lapin=off";
-    assert!(include_str!("../../../../docs/operating/rabbitmq.md").contains(&format!("RUST_LOG={FILTER}")));
+    assert!(include_str!("../../../../docs/operating/observing.md").contains(FILTER));
     let url = shared_broker();
     let (login, place) = url.rsplit_once('@').unwrap();
     let url = format!("{}:hunter2@{place}", login.rsplit_once(':').unwrap().0);
