@@ -2,7 +2,7 @@
 
 use std::{fmt, future::Future};
 
-use crate::{BoxFuture, Envelope, Job, job::is_name_of};
+use crate::{BoxFuture, Envelope, Job};
 
 /// A job that failed permanently. It is stored with its reason in the dead-letter queue of its queue.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub struct DeadLetter {
 impl DeadLetter {
     /// Returns the job if it has the name or an alias of `J`. Returns `None` for another type or an unreadable payload.
     pub fn job<J: Job>(&self) -> Option<J> {
-        is_name_of::<J>(&self.envelope.job_type).then(|| self.envelope.decode().ok()).flatten()
+        self.envelope.decode_if_named()
     }
 
     /// Returns the number of the job's last attempt, even if the job was dead-lettered before that attempt

@@ -81,8 +81,14 @@ mod move_a_delayed_job {}
 #[doc = include_str!("../../docs/recipes/one-job-per-account.md")]
 mod one_job_per_account {}
 
+#[doc = include_str!("../../docs/recipes/record-a-failure.md")]
+mod record_a_failure {}
+
 #[doc = include_str!("../../docs/recipes/secret-field.md")]
 mod secret_field {}
+
+#[doc = include_str!("../../docs/recipes/test-with-a-database.md")]
+mod test_with_a_database {}
 
 #[doc = include_str!("../../docs/recipes/user-schedules.md")]
 mod user_schedules {}

@@ -169,6 +169,11 @@ impl Envelope {
         read_payload(self.payload.get())
     }
 
+    /// Deserializes the payload if the job has the name or an alias of `J`.
+    pub(crate) fn decode_if_named<J: Job>(&self) -> Option<J> {
+        crate::job::is_name_of::<J>(&self.job_type).then(|| self.decode().ok()).flatten()
+    }
+
     /// Returns the envelope for a retry: increments `attempt`, and resets priority and redeliveries to 0.
     #[must_use]
     pub fn next_attempt(&self) -> Self {

@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use super::tracking::{ProblemReporter, Tracking};
 use crate::{
-    BoxError, BoxFuture, DeadLetter, Envelope, JobContext, JobResult, Settlement,
+    BoxError, BoxFuture, DeadLetter, Envelope, Job, JobContext, JobResult, Settlement,
     envelope::tags::Cancellation, observe::JobOutcome, queue::application::Application,
 };
 
@@ -133,6 +133,13 @@ pub struct Settling<'a> {
     pub tracking: Option<&'a Tracking>,
     /// The program of the worker, for a [store](crate::store).
     pub application: &'a Application,
+}
+
+impl Settling<'_> {
+    /// Returns the job if it has the name or an alias of `J`. Returns `None` for another type or an unreadable payload.
+    pub fn job<J: Job>(&self) -> Option<J> {
+        self.job.decode_if_named()
+    }
 }
 
 /// Functions and closures are layers: `.layer(async |ctx: JobContext, next: Next| next.run(ctx).await)`.

@@ -2,7 +2,7 @@
 //!
 //! [`run_one`] runs one job with its handler. [`drain`] runs a worker until its queues are idle.
 //! [`assert_enqueued!`](crate::assert_enqueued) and [`assert_settled!`](crate::assert_settled) check the
-//! backend. Use `#[tokio::test(start_paused = true)]` to skip delays.
+//! backend. Use `#[tokio::test(start_paused = true)]` to skip delays, or [`skip_delays`] on the real clock.
 //!
 //! [`check_contract`] checks that this release runs the waiting jobs of earlier releases.
 
@@ -13,12 +13,14 @@ use tokio::time::Instant;
 
 mod assertions;
 mod batch;
+mod delays;
 mod events;
 
 #[doc(hidden)]
 pub use assertions::{AsMemory, Wanted, check};
 pub use assertions::{Settled, enqueued, settled};
 pub use batch::{run_batch, run_batch_with};
+pub use delays::skip_delays;
 pub use events::{inject, published};
 pub use queuey_core::contract::{Contract, check_contract};
 
