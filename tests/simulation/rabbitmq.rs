@@ -30,8 +30,8 @@ use crate::{
     watched::Watched,
 };
 
-/// Number of scenarios that share a broker. They mostly wait.
-const MAX_SCENARIOS: usize = 10;
+/// Number of scenarios that share a broker. With more, round trips on two cores exceed the second that shared rates allow.
+const MAX_SCENARIOS: usize = 6;
 
 /// Number of the product's last warnings that a failure prints.
 const LOG_LINES: usize = 10;

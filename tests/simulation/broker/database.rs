@@ -78,7 +78,8 @@ impl<DB: Db> Created<DB> {
             query(&open::<DB>(&server.url("")), &format!("create database {name}")).await;
             server.url(&name)
         };
-        Created { tables: Tables::create(plan, seed, open(&url)).await, url, folder }
+        let pool = if plan.database == "sqlite" { open_patiently(&url) } else { open(&url) };
+        Created { tables: Tables::create(plan, seed, pool).await, url, folder }
     }
 }
 
@@ -112,4 +113,19 @@ impl<DB: Db> Drop for Created<DB> {
 
 fn open<DB: Db>(url: &str) -> Pool<DB> {
     PoolOptions::new().max_connections(MAX_CONNECTIONS).connect_lazy(url).unwrap()
+}
+
+/// Opens SQLite for the producer, which doesn't repeat a transaction. SQLite's lock isn't fair, so on a busy machine the other
+/// writers can keep it for longer than the default of five seconds.
+fn open_patiently<DB: Db>(url: &str) -> Pool<DB> {
+    let options = PoolOptions::new().max_connections(MAX_CONNECTIONS).after_connect(|connection, _| {
+        Box::pin(async move {
+            match DB::run(connection, "pragma busy_timeout = 60000").await {
+                // The pragma returns a number.
+                Err(sqlx::Error::ColumnDecode { .. }) => Ok(()),
+                result => result.map(drop),
+            }
+        })
+    });
+    options.connect_lazy(url).unwrap()
 }
