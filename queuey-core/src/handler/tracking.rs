@@ -18,7 +18,7 @@ use crate::{Check, CheckState, Envelope, clock, envelope::key_limit::KeyLimit};
 /// End of the [name](crate::Layer::layer_name) of each layer that records tracked jobs.
 pub const TRACKER_SUFFIX: &str = "::Tracker";
 
-/// Time for which health reports a problem. Each waiting job reports it again sooner.
+/// Time for which health reports a problem for which no settlement waits.
 const PROBLEM_LIFETIME: Duration = Duration::from_secs(15);
 
 /// An answer, or the description of a value that JSON would change.
@@ -148,25 +148,35 @@ pub(crate) struct TrackerHealth {
     latest: Mutex<Option<(SystemTime, Instant, String)>>,
     /// The problem of a [`ProblemReporter`], with the time of its first report.
     lasting: Mutex<Option<(SystemTime, String)>>,
+    /// Reference count of the settlements that wait for a failing layer. Each holds a clone, which keeps the latest problem.
+    pub(crate) waiting: Arc<()>,
 }
 
 impl TrackerHealth {
     /// Returns `true` if the problem is the first of an outage.
     pub(crate) fn report(&self, problem: String) -> bool {
         let mut latest = self.latest.lock();
-        let since =
-            latest.take().filter(|(_, at, _)| at.elapsed() < PROBLEM_LIFETIME).map(|(since, ..)| since);
+        let since = latest.take().filter(|(_, at, _)| self.is_current(*at)).map(|(since, ..)| since);
         *latest = Some((since.unwrap_or_else(clock::now), Instant::now(), problem));
         since.is_none()
     }
 
+    /// Ends the latest problem, unless a settlement still waits.
     pub(crate) fn clear(&self) {
-        *self.latest.lock() = None;
+        self.latest.lock().take_if(|_| !self.has_waiting());
+    }
+
+    fn is_current(&self, reported_at: Instant) -> bool {
+        self.has_waiting() || reported_at.elapsed() < PROBLEM_LIFETIME
+    }
+
+    fn has_waiting(&self) -> bool {
+        Arc::strong_count(&self.waiting) > 1
     }
 
     /// Returns the degraded check, or `None` without a recent problem.
     pub(crate) fn check(&self) -> Option<Check> {
-        let latest = self.latest.lock().clone().filter(|(_, at, _)| at.elapsed() < PROBLEM_LIFETIME);
+        let latest = self.latest.lock().clone().filter(|(_, at, _)| self.is_current(*at));
         let (since, detail) =
             latest.map(|(since, _, detail)| (since, detail)).or_else(|| self.lasting.lock().clone())?;
         Some(Check { name: "tracker".to_owned(), state: CheckState::Degraded, since: Some(since), detail })

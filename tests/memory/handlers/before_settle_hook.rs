@@ -99,6 +99,44 @@ async fn a_failing_hook_holds_the_acknowledgement_back_and_health_says_so() {
     worker.stop().await;
 }
 
+/// A layer whose hook fails or hangs for some jobs, and fails at every second call for the others.
+#[derive(Default)]
+struct Choosy(AtomicBool);
+
+impl Layer for Choosy {
+    async fn call(&self, ctx: JobContext, next: Next) -> JobResult {
+        next.run(ctx).await
+    }
+
+    async fn before_settle(&self, settling: &Settling<'_>) -> Result<(), BoxError> {
+        assert!(settling.job::<Export>().is_none());
+        match &*settling.job::<Play>().unwrap().0 {
+            "hang" => std::future::pending().await,
+            "other" if self.0.fetch_not(SeqCst) => Ok(()),
+            _ => Err("refused".into()),
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn health_reports_a_waiting_outcome_without_a_gap_while_other_jobs_end() {
+    for (play, others) in [("refuse", 1), ("hang", 0)] {
+        let backend = Arc::new(MemoryBackend::new());
+        let worker = Running::start(builder(&backend).layer(Choosy::default())).await;
+        let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
+        producer.enqueue(&Play(play.to_owned())).await.unwrap();
+        sleep(Duration::from_millis(30_500)).await;
+        for _ in 0..others {
+            producer.enqueue(&Play("other".to_owned())).await.unwrap();
+        }
+        for step in 0..600 {
+            sleep(Duration::from_millis(100)).await;
+            assert!(tracker_check(&worker).is_some(), "{play}, step {step}");
+        }
+        assert_eq!(backend.succeeded(Set::Work).len(), others);
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_shutdown_returns_a_job_whose_final_outcome_is_unrecorded() {
     let (backend, recorder) = (Arc::new(MemoryBackend::new()), Recorder::default());

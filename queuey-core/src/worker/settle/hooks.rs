@@ -51,7 +51,7 @@ async fn call_before_settle(
     mut lost: BoxFuture<'static, ()>,
 ) -> Result<(), Refusal> {
     let (shared, health) = (context.shared, &context.shared.settings.tracker_health);
-    let mut has_failed = false;
+    let mut waiting = None;
     for layer in shared.settings.layers.iter() {
         loop {
             let error = match run_limited(|| layer.settle(settling)).await {
@@ -59,10 +59,10 @@ async fn call_before_settle(
                 Ok(Err(error)) => format_error_chain(&*error),
                 Err(trouble) => format!("a layer's `before_settle` {trouble}"),
             };
-            has_failed = true;
             if health.report(format!("jobs wait until their outcome is recorded: {error}")) {
                 log!(warn, context.job, error, "cannot record the job's outcome; its settlement waits");
             }
+            waiting = Some(health.waiting.clone());
             tokio::select! {
                 biased;
                 () = &mut lost => return Err(Refusal::Lost),
@@ -74,7 +74,7 @@ async fn call_before_settle(
             return Err(Refusal::Superseded);
         }
     }
-    if has_failed || (settling.tracking.is_some() && settling.outcome.is_final()) {
+    if waiting.take().is_some() || (settling.tracking.is_some() && settling.outcome.is_final()) {
         health.clear();
     }
     Ok(())
