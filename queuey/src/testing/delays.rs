@@ -10,8 +10,8 @@ const SHORT_DELAY: Duration = Duration::from_millis(1);
 /// A [layer](crate::Layer) that shortens each retry and deferral to a millisecond. Use it in tests that need the real
 /// clock, for example because of a database.
 ///
-/// The limits of attempts and deferrals still apply. The delays of enqueues and of rate limits keep their length. Outer layers
-/// see only the text of a retried error.
+/// The limits of attempts and deferrals still apply, but the skipped time doesn't count towards a job's age. The delays of
+/// enqueues, chains and rate limits keep their length. Outer layers see only the text of a retried error.
 ///
 /// # Errors
 ///
