@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// Time after which a job without a handler becomes a dead letter.
-const HANDLER_WAIT: Duration = Duration::from_secs(8);
+pub(crate) const HANDLER_WAIT: Duration = Duration::from_secs(8);
 
 pub(crate) const TAG: &str = "tagged";
 

@@ -9,7 +9,8 @@ use queuey::{
 
 use super::{TWO_APPLICATIONS, prelude::*};
 use crate::{
-    history::Ending,
+    history::{Ending, WorkerId},
+    program::HANDLER_WAIT,
     side::{OTHER_WORKER, OtherQueue, SideRun},
 };
 
@@ -146,8 +147,7 @@ impl Feature for Subscriptions {
         let jobs = [view.jobs(CREATED), view.jobs(DELETED)].concat();
         for job in &jobs {
             self.subscribers(job).for_each(|is_other| self.check_run(view, job, is_other));
-            let lacks_key =
-                |run: &SideRun| !self.has_deletions[usize::from(view.release(run.worker).generation > 0)];
+            let lacks_key = |run: &SideRun| !self.takes_deletions(view, run.worker);
             if job.role == DELETED && job.runs.iter().any(lacks_key) {
                 view.report(BOUND, &[job]);
             }
@@ -193,6 +193,10 @@ impl Subscriptions {
             .chain((self.is_shared && job.role == CREATED).then_some(true))
     }
 
+    fn takes_deletions(&self, view: &View<'_>, worker: WorkerId) -> bool {
+        self.has_deletions[usize::from(view.release(worker).generation > 0)]
+    }
+
     fn check_run(&self, view: &View<'_>, job: &SideJob, is_other: bool) {
         let has_run = |job: &SideJob, is_other| {
             job.runs
@@ -201,7 +205,13 @@ impl Subscriptions {
         };
         let has_expired =
             |job: &SideJob| self.expires && job.outcomes.iter().any(|(.., outcome)| *outcome == "expired");
-        if !has_run(job, is_other) && (is_other || !has_expired(job)) {
+        // A deploy may take longer than a job waits for a handler.
+        let found_no_handler = job.outcomes.iter().any(|&(at, worker, outcome)| {
+            (job.role, outcome) == (DELETED, "dead")
+                && !self.takes_deletions(view, worker)
+                && at >= job.due + HANDLER_WAIT.as_millis() as u64
+        });
+        if !has_run(job, is_other) && (is_other || !(has_expired(job) || found_no_handler)) {
             view.report(RUNS, &[job]);
         }
     }
@@ -234,6 +244,8 @@ fn each_rule_can_fail() {
     assert_eq!(broken(&[event(CREATED, 0).ran(10_000), deletion.clone()]), [""; 0]);
     assert_eq!(broken(&[event(CREATED, 0).ran(10_200), deletion]), [ORDER]);
     assert_eq!(broken(&[event(DELETED, 0).ran(10_000)]), [BOUND]);
+    let dead = |at, worker| broken(&[SideJob { outcomes: vec![(at, worker, "dead")], ..event(DELETED, 0) }]);
+    assert_eq!([dead(60_000, 0), dead(60_000, 1), dead(10_000, 0)], [&[][..], &[RUNS], &[RUNS]]);
     assert_eq!(broken(&[event(CREATED, 0).ran(13_000)]), [FRESH]);
     assert_eq!(
         forged::broken(&Subscriptions { is_shared: true, ..plan }, &[event(CREATED, 0).ran(10_000)]),
