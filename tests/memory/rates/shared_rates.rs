@@ -6,6 +6,8 @@ use queuey::{MemoryBackend, prelude::*};
 use queuey_tests::{Running, Starts, is_long, queue_set, shared_rate};
 use tokio::time::sleep;
 
+use crate::fixtures::unreliable_protocols::{Link, Unreliable};
+
 const SECOND: Duration = Duration::from_secs(1);
 
 /// Declares `Set` with one queue, and its job `Call`.
@@ -83,6 +85,46 @@ async fn free_workers_divide_the_share_of_a_busy_worker() {
     sleep(SECOND * 40).await;
     assert!(starts.count() >= 380, "{}", starts.count());
     assert!(free.iter().all(|worker| worker.ended() >= 100));
+}
+
+/// Returns the round trips at which one of two workers gets less than a tenth of 100 permits.
+async fn starving_round_trips<J: Job + Default>(interval: Duration) -> Vec<(u64, [u64; 2])> {
+    let mut starving = Vec::new();
+    for round_trip_ms in [5, 25, 35, 100, 200, 700] {
+        let (far, starts) = (Unreliable::default(), Starts::default());
+        enqueue(&far.inner, J::default(), 400).await;
+        far.set(Link { latency: Duration::from_millis(round_trip_ms), ..Link::default() });
+        let near = start::<J>(&far.inner, &starts).await;
+        let builder = Worker::<J::Queue>::builder(Arc::new(far));
+        let workers = [near, Running::start(builder.handler(starts.handler::<J>())).await];
+        sleep(SECOND * 10).await;
+        let before = workers.each_ref().map(Running::ended);
+        sleep(interval * 100).await;
+        let ended = [0, 1].map(|index| workers[index].ended() - before[index]);
+        starving.extend(ended.iter().any(|count| *count < 10).then_some((round_trip_ms, ended)));
+        for worker in workers {
+            worker.stop().await;
+        }
+    }
+    starving
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_distant_worker_gets_its_part_of_10_per_minute() {
+    limited!(|queue| shared_rate(queue, "10/m"));
+    assert_eq!(starving_round_trips::<Call>(SECOND * 6).await, []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_distant_worker_gets_its_part_of_20_per_second() {
+    limited!(|queue| shared_rate(queue, "20/s"));
+    assert_eq!(starving_round_trips::<Call>(SECOND / 20).await, []);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_distant_worker_gets_its_part_if_its_jobs_also_have_a_rate() {
+    limited!(|queue| shared_rate(queue, "1/s"), rate = "100/s");
+    assert_eq!(starving_round_trips::<Call>(SECOND).await, []);
 }
 
 #[tokio::test(start_paused = true)]

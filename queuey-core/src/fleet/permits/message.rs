@@ -87,7 +87,7 @@ pub(crate) struct Reply {
     pub(crate) id: Uuid,
     /// Decisions in the order of the request's jobs.
     pub(crate) decisions: Vec<Decision>,
-    /// Pause before the worker's next request.
+    /// Time from this reply until the worker's next request should reach the leader.
     pub(crate) wait_ms: u64,
     /// Size of the requested share, and zero for other requests. `None` if the leader has no shares.
     #[serde(default)]

@@ -135,10 +135,13 @@ impl Rates {
         let Some((_, end)) = claims.in_flight.filter(|(id, end)| *id == reply.id && now < *end) else {
             return Vec::new();
         };
-        claims
-            .share()
-            .into_iter()
-            .for_each(|mut share| share.on_single_reply(reply, LEASE - (end - now), now));
+        let round_trip = LEASE - (end - now);
+        claims.share().into_iter().for_each(|mut share| share.on_single_reply(reply, round_trip, now));
+        // The next request must reach the leader when the wait ends there, or nearer workers take every permit.
+        let wait = Duration::from_millis(reply.wait_ms).saturating_sub(round_trip);
+        let wait_until = || deadline_after(wait).max(self.next_own(queue, now));
+        let until = self.next_in_share(queue, now).unwrap_or_else(wait_until);
+        scheduler.backlog.blocks.set(queue, Block::Rate(until));
         let mut answered = self.apply_reply(queue, reply, scheduler, now);
         let (claims, mut guard) = (&self.claims.queues[&queue], None);
         for (claim, _) in answered.iter_mut().filter(|(_, skip)| skip.is_none()) {
@@ -185,10 +188,6 @@ impl Rates {
         scheduler: &mut Scheduler<Pending>,
         now: Instant,
     ) -> Vec<(Claim, Option<Skip>)> {
-        let wait_until =
-            || deadline_after(Duration::from_millis(reply.wait_ms)).max(self.next_own(queue, now));
-        let until = self.next_in_share(queue, now).unwrap_or_else(wait_until);
-        scheduler.backlog.blocks.set(queue, Block::Rate(until));
         if reply.wait_ms > 0 {
             self.notify_limited(queue, "queue");
         }
