@@ -64,10 +64,9 @@ async fn until_health_names(worker: &Running, reason: &str) {
 macro_rules! long_loads {
     ($($name:ident: $kind:expr, $($fault:expr),+;)+) => {$(
         #[tokio::test(flavor = "multi_thread")]
+        #[ignore = "long: scripts/test --all"]
         async fn $name() {
-            if is_long() {
-                load($kind, &[$($fault),+]).await;
-            }
+            load($kind, &[$($fault),+]).await;
         }
     )+};
 }

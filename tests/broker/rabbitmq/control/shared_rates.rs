@@ -96,11 +96,10 @@ async fn a_changing_fleet_keeps_to_100_per_second() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: scripts/test --all"]
 async fn a_changing_fleet_keeps_to_5000_per_second() {
     limited!("5000/s", 500);
-    if is_long() {
-        check_changing_fleet::<Call>(5_000).await;
-    }
+    check_changing_fleet::<Call>(5_000).await;
 }
 
 #[tokio::test]
