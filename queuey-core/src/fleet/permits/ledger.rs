@@ -19,8 +19,9 @@ use crate::{Rate, clock};
 /// Key of the queue's own limit.
 const QUEUE_KEY: u64 = 0;
 
-/// Time after a refused single request for which the shares leave room for more.
-const HUNGER_TIME: Duration = Duration::from_secs(3);
+/// After a refused single request, the shares leave room for one period and this margin, because the worker may
+/// wait that long before its next request.
+const HUNGER_MARGIN: Duration = Duration::from_secs(2);
 
 /// Error of a time that has passed through a record, which has whole milliseconds.
 const RECORD_PRECISION: Duration = Duration::from_millis(2);
@@ -110,7 +111,7 @@ impl Ledger {
         let is_full = window.full_until(quota, now.at).is_some();
         let (single, shared) = (window.single(), window.shared);
         let free = if is_full { 0 } else { quota.count - single - shared };
-        let is_hungry = self.refused_at.is_some_and(|at| now.at - at < HUNGER_TIME);
+        let is_hungry = self.refused_at.is_some_and(|at| now.at - at < quota.period + HUNGER_MARGIN);
         let others_wish = if is_hungry { single + single / 2 + 1 } else { single };
         let count = self.shares.renew((worker, wish), quota, (free, others_wish), now.at);
         let until_ms = now.ms + clock::millis(LEASE + quota.period);
@@ -238,6 +239,21 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn a_share_of_the_only_permit_yields_to_a_worker_that_asks_once_in_each_period() {
+        for rate in ["1/s", "10/m", "2/m"] {
+            let (rate, began): (Rate, _) = (rate.parse().unwrap(), Instant::now());
+            let (mut ledger, period_ms) = (Ledger::new(began), clock::millis(rate.duration_of(1)));
+            let request = Request { id: Uuid::nil(), rate: Some(rate), jobs: vec![None], share: None };
+            let has_started = (0..=3 * period_ms).step_by(200).any(|ms| {
+                let now = Now { at: began + Duration::from_millis(ms), ms };
+                ledger.share("far", ShareRequest::Renew(1), rate, now);
+                ms % period_ms == 0 && ledger.decide(&request, now).0 == [Decision::Start]
+            });
+            assert!(has_started, "{rate:?}");
+        }
+    }
 
     proptest! {
         #[test]
