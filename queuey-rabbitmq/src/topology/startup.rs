@@ -114,8 +114,8 @@ impl StartupDeclare<'_> {
         .await
     }
 
-    /// Runs `declare` for all queues, and starts again if the supervisor closes the connection meanwhile because its
-    /// channels are exhausted. Also returns the last connection.
+    /// Runs `declare` for all queues, and starts again on the next connection if the channels are exhausted
+    /// meanwhile. Also returns the last connection.
     async fn declare_across_connections<T, F, L>(
         &self,
         live: impl Fn() -> L,
@@ -126,11 +126,17 @@ impl StartupDeclare<'_> {
         F: Future<Output = Result<T, DeclareError>> + Send + 'static,
         L: Future<Output = Result<Arc<LiveConnection>>>,
     {
+        let mut turn = None;
         loop {
             let live = live().await?;
             match self.declare_each(&live, &declare).await {
                 Err(DeclareError::Lost(_)) if live.lost.is_cancelled() && live.channels.are_exhausted() => {}
+                // Other declares may have used the channels. A second failure shows that the limit is too low.
+                Err(DeclareError::Lost(error)) if turn.is_none() && is_channel_limit(&error) => {}
                 declared => return Ok((live, declared)),
+            }
+            if turn.is_none() {
+                turn = Some(self.connection.repeated_declare.lock().await);
             }
         }
     }
@@ -218,9 +224,7 @@ impl StartupDeclare<'_> {
         tokio::select! {
             declared = declaring => match declared? {
                 Ok(()) => Ok(()),
-                Err(DeclareError::Lost(error)) if matches!(error.kind(), ErrorKind::ChannelsLimitReached) => {
-                    failed(&self.channel_limit_hint())
-                }
+                Err(DeclareError::Lost(error)) if is_channel_limit(&error) => failed(&self.channel_limit_hint()),
                 Err(DeclareError::Lost(error)) => failed(&describe(&error)),
                 Err(DeclareError::Refused { error, .. }) => Err(error),
             },
@@ -230,6 +234,10 @@ impl StartupDeclare<'_> {
             },
         }
     }
+}
+
+fn is_channel_limit(error: &lapin::Error) -> bool {
+    matches!(error.kind(), ErrorKind::ChannelsLimitReached)
 }
 
 /// Formats the first three queue names, and the number of the others, for an error message.

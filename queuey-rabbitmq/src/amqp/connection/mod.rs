@@ -76,6 +76,9 @@ pub(crate) struct ConnectionHandle {
     context: Arc<ConnectionContext>,
     dialler: Arc<Dialler>,
     state: watch::Sender<ConnectionStatus>,
+    /// Held by a declare that starts again for lack of channels. Together, such declares would exhaust each new
+    /// connection too.
+    pub(crate) repeated_declare: Arc<tokio::sync::Mutex<()>>,
 }
 
 /// Current state of a [`ConnectionHandle`].
@@ -262,8 +265,13 @@ impl ConnectionHandle {
         };
         let (state, _) =
             watch::channel(ConnectionStatus { live: first.clone().ok(), ..ConnectionStatus::default() });
-        let connection =
-            ConnectionHandle { label, context: Arc::new(context), dialler: Arc::new(dialler), state };
+        let connection = ConnectionHandle {
+            label,
+            context: Arc::new(context),
+            dialler: Arc::new(dialler),
+            state,
+            repeated_declare: Arc::default(),
+        };
         if first.is_ok() {
             connection.observe(ConnectionState::Up { again: false });
         }

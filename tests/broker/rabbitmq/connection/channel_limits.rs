@@ -2,6 +2,7 @@
 
 use std::{fmt::Debug, time::Duration};
 
+use futures_util::future::join_all;
 use queuey::{Error, operate::Operate as _, prelude::*};
 use queuey_broker_tests::{
     Admin, Direction, Fault, Frame, Node, Proxy, Running, eventually, queue_set, shared_broker, unique, until,
@@ -145,6 +146,19 @@ async fn a_declare_on_the_last_channel_continues_on_the_next_connection() {
     }
     assert_eq!(proxy.struck().len(), 1);
     backend.close().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn concurrent_declares_that_exhaust_a_connection_all_succeed() {
+    let node = Node::options().conf("channel_max = 128").start().await;
+    for connections in [1, -1] {
+        node.ctl(&["set_vhost_limits", "-p", "/", &format!(r#"{{"max-connections": {connections}}}"#)]).await;
+        let (backend, _) = connect(node.url(), RabbitMqOptions::default().publish_timeout(90 * SECOND)).await;
+        let work = vec![QueueConfig::new(unique("channels", "many")); 10];
+        let results = join_all((0..16).map(|_| backend.declare(&work))).await;
+        assert!(results.iter().all(Result::is_ok), "{connections} connections: {results:?}");
+        backend.close().await.unwrap();
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
