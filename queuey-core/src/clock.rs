@@ -2,12 +2,13 @@
 
 use std::{
     cell::Cell,
+    sync::LazyLock,
     time::{Duration, Instant, SystemTime, UNIX_EPOCH},
 };
 
 thread_local! {
     /// The last result of [`now_ms`], with the start and the end of its validity on tokio's clock. Within one
-    /// millisecond, further calls read one clock instead of three.
+    /// millisecond, further calls read only that clock.
     static CURRENT_MS: Cell<Option<(u64, Instant, Instant)>> = const { Cell::new(None) };
 }
 
@@ -40,13 +41,16 @@ pub(crate) fn now_ms_floor() -> u64 {
 
 /// Returns the current time, including any time that tokio's paused clock has skipped.
 pub(crate) fn now() -> SystemTime {
-    // The wall clock is read first. Otherwise a thread that is preempted between the other two clocks counts
-    // that time twice, and the result is in the future.
-    let wall = SystemTime::now();
-    let (std_now, tokio_now) = (Instant::now(), tokio::time::Instant::now().into_std());
-    match tokio_now.checked_duration_since(std_now) {
-        Some(skipped) => wall.checked_add(skipped).unwrap_or(wall),
-        None => wall.checked_sub(std_now.saturating_duration_since(tokio_now)).unwrap_or(wall),
+    /// One reading of both real clocks. New readings would move a paused clock by the time between the two.
+    static ORIGIN: LazyLock<(SystemTime, Instant)> = LazyLock::new(|| (SystemTime::now(), Instant::now()));
+    let (before, tokio_now) = (Instant::now(), tokio::time::Instant::now().into_std());
+    if (before..=Instant::now()).contains(&tokio_now) {
+        return SystemTime::now();
+    }
+    let (wall, origin) = *ORIGIN;
+    match tokio_now.checked_duration_since(origin) {
+        Some(passed) => wall.checked_add(passed).unwrap_or(wall),
+        None => wall.checked_sub(origin - tokio_now).unwrap_or(wall),
     }
 }
 
@@ -105,6 +109,15 @@ mod tests {
     fn the_clock_is_never_ahead_of_the_wall_clock() {
         for _ in 0..1_000_000 {
             assert!(now() <= SystemTime::now());
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_paused_clock_stands_still() {
+        tokio::time::advance(Duration::from_secs(3600)).await;
+        let first = now();
+        for _ in 0..1_000 {
+            assert_eq!(now(), first);
         }
     }
 
