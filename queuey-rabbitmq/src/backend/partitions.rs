@@ -86,7 +86,7 @@ async fn watch_nodes(
             continue;
         };
         let why = format!(
-            "the node at {} completes no write, and may be cut off from its cluster",
+            "the node at {} completes no write, and may be cut off from its cluster or waiting for a frozen node",
             node.socket_address
         );
         let queues = queues.lock().clone();

@@ -102,7 +102,7 @@ impl ShardSubscription {
             context.topology.declared_config(&config.name).is_some_and(|own| own.shards != config.shards);
         let is_retired =
             |error: &DeclareError| is_other && matches!(error, DeclareError::Refused { missing: true, .. });
-        match context.topology.redeclare_queue(&mut new.query_channel, &new.live.channels, config).await {
+        match context.topology.redeclare_for_consumer(&mut new.query_channel, &new.live, config).await {
             Err(error) if !is_retired(&error) => return Err(error),
             _ => {}
         }

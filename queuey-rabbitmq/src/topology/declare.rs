@@ -1,5 +1,7 @@
 //! Declares queues, and declares them again on a new connection.
 
+use std::{sync::Arc, time::Duration};
+
 use futures_util::{FutureExt, StreamExt, stream};
 use queuey_core::{BoxFuture, Error, QueueConfig, QueueKind, Result};
 use tracing::warn;
@@ -17,7 +19,7 @@ use super::{
 use crate::{
     amqp::{
         channels::{Channel, Channels},
-        connection::Redeclare,
+        connection::{LiveConnection, Redeclare},
     },
     error::{RefusalDuration, failure, format_error_chain},
     options::{DeadLetterMode, TopologyMode},
@@ -25,6 +27,9 @@ use crate::{
 
 /// Maximum number of concurrent declares. They run concurrently because one may take a minute.
 pub(crate) const MAX_CONCURRENT_DECLARES: usize = 32;
+
+/// Maximum time that a consumer waits for the bind of its queue to the delay levels.
+const BIND_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Topology {
     /// Declares or verifies a queue and its dead-letter queue, depending on the topology mode. Returns the
@@ -52,9 +57,30 @@ impl Topology {
         Ok(missing)
     }
 
+    /// Redeclares a known queue before a subscribe, and binds it to its delay levels.
+    ///
+    /// Before RabbitMQ 4.3, each bind waits until the cluster drops a frozen node. The consumer doesn't need the
+    /// binding, so a slow bind continues in the background, and takes `channel` with it.
+    pub(crate) async fn redeclare_for_consumer(
+        self: &Arc<Self>,
+        channel: &mut Option<Channel>,
+        live: &Arc<LiveConnection>,
+        config: &QueueConfig,
+    ) -> Result<(), DeclareError> {
+        self.redeclare_queue(channel, &live.channels, config).await?;
+        let (topology, on, config, mut taken) = (self.clone(), live.clone(), config.clone(), channel.take());
+        let binding =
+            async move { topology.bind_to_levels(&mut taken, &on.channels, &config).await.map(|()| taken) };
+        let binding = tokio::spawn(live.lost.clone().run_until_cancelled_owned(binding));
+        if let Ok(Ok(Some(bound))) = tokio::time::timeout(BIND_TIMEOUT, binding).await {
+            *channel = bound?;
+        }
+        Ok(())
+    }
+
     /// Redeclares a known queue, reusing `channel` if it is open. A refused dead-letter queue is only logged,
     /// because jobs can run while dead letters wait.
-    pub(crate) async fn redeclare_queue(
+    async fn redeclare_queue(
         &self,
         channel: &mut Option<Channel>,
         channels: &Channels,
@@ -74,7 +100,7 @@ impl Topology {
                 other => other?,
             }
         }
-        self.bind_to_levels(channel, channels, config).await
+        Ok(())
     }
 
     /// Binds a work queue to the exchange of delay level 0, because a recreated queue has lost that binding.
@@ -207,7 +233,10 @@ impl Topology {
         let wanted = self.queues_to_redeclare();
         let redeclared = async |config: &QueueConfig| {
             let mut channel = channels.take_spare();
-            let declared = self.redeclare_queue(&mut channel, channels, config).await;
+            let declared = match self.redeclare_queue(&mut channel, channels, config).await {
+                Ok(()) => self.bind_to_levels(&mut channel, channels, config).await,
+                failed => failed,
+            };
             channels.keep_spare(channel);
             match declared {
                 Ok(()) => self.resume(&config.name),

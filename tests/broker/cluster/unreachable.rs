@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use queuey::{QueueKind::Quorum, prelude::*};
+use queuey::{QueueKind::Quorum, WorkerBuilder, prelude::*};
 use queuey_broker_tests::{Cluster, Ledger, Node, Running, is_long, queue_set, until};
 use tokio::time::sleep;
 use uuid::Uuid;
@@ -64,6 +64,26 @@ async fn a_worker_reports_a_frozen_or_cut_off_node_and_keeps_cancellations() {
     scene.runs.ledger.assert_balanced(&[]);
 }
 
+/// Before RabbitMQ 4.3, each bind waits until the cluster drops the frozen node.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_worker_leaves_a_frozen_node_and_runs_jobs_before_the_cluster_drops_it() {
+    let cluster = Cluster::start().await;
+    let [home, second, third] = cluster.members() else { panic!("three members") };
+    let producer = Producer::<Set>::new(queuey::connect(home.url()).await.unwrap()).await.unwrap();
+    let scene = Scene { producer, runs: Arc::default() };
+    let worker = Running::start(scene.worker(second, Some(third)).await).await;
+    scene.enqueue(1).await;
+
+    let frozen = cluster.connected_to(&format!("{NAME} (consume)")).await;
+    frozen.pause().await;
+    // The broker fills the prefetch of the consumer on the frozen node.
+    scene.enqueue(20).await;
+    assert_eq!(home.ctl(&["eval", "length(nodes())."]).await.trim(), "2", "the node is dropped already");
+    frozen.resume().await;
+    until("all jobs have run", || scene.runs.ledger.open() == 0).await;
+    worker.stop().await;
+}
+
 struct Scene {
     producer: Producer<Set>,
     runs: Arc<Runs>,
@@ -77,6 +97,12 @@ struct Runs {
 
 impl Scene {
     async fn start_worker(&self, node: &Node, other: Option<&Node>) -> Running {
+        let worker = Running::start(self.worker(node, other).await.control(true)).await;
+        until("the worker is ready", || worker.handle.health().ready).await;
+        worker
+    }
+
+    async fn worker(&self, node: &Node, other: Option<&Node>) -> WorkerBuilder<Set, RabbitMqBackend> {
         let options = RabbitMqOptions::default().connection_name(NAME).with_addresses(other.map(Node::url));
         let backend = Arc::new(RabbitMqBackend::with_options(node.url(), options).await.unwrap());
         let handler = FnHandler::<Call, _>::with(self.runs.clone(), async |runs: Arc<Runs>, _, ctx| {
@@ -85,10 +111,7 @@ impl Scene {
             runs.ledger.finished(ctx.job_id);
             Ok(())
         });
-        let builder = Worker::<Set, _>::builder(backend).control(true).concurrency(1).handler(handler);
-        let worker = Running::start(builder).await;
-        until("the worker is ready", || worker.handle.health().ready).await;
-        worker
+        Worker::builder(backend).concurrency(1).handler(handler)
     }
 
     async fn cancel_during_a_freeze(&self, worker: &Running, node: &Node) {

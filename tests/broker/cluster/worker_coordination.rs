@@ -8,7 +8,9 @@ use std::{
 
 use futures_util::FutureExt;
 use queuey::{Envelope, QueueKind::Quorum, cancel::cancel_stream_names, control::control_name, prelude::*};
-use queuey_broker_tests::{Admin, Cluster, Node, Running, eventually, is_long, queue_set, until};
+use queuey_broker_tests::{
+    Admin, Cluster, Node, Running, eventually, is_long, node_release, queue_set, until,
+};
 use queuey_tests::{Ledger, Starts, shared_rate};
 
 use crate::SECOND;
@@ -210,17 +212,17 @@ async fn with_a_limit_on_the_wait_for_the_cancel_log_jobs_continue_beside_a_froz
         };
         until("all queues run", || Set::all().iter().all(runs)).await;
     };
+    let is_before_4 = !node_release().starts_with('4');
     let print_gaps = || {
         let starts = std::mem::take(&mut *starts.lock().unwrap());
         for queue in Set::all() {
             let times = Vec::from_iter(starts.iter().filter(|it| it.0 == queue.name()).map(|it| it.1));
             let gap = times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap();
             println!("{queue:?}: longest gap {gap:.1?}");
-            // The broker keeps a single active consumer until the consumer's node counts as down.
-            assert!(
-                *queue != Set::Plain || gap < 40 * SECOND,
-                "jobs waited as long as for the broker's timeout"
-            );
+            // The broker keeps a single active consumer until the consumer's node counts as down. For as long,
+            // a new channel of RabbitMQ 3.10 can't publish to or consume a queue whose leader has frozen.
+            let may_wait = *queue != Set::Plain || is_before_4;
+            assert!(may_wait || gap < 40 * SECOND, "jobs waited as long as for the broker's timeout");
         }
     };
     let freeze = async {
@@ -240,6 +242,12 @@ async fn with_a_limit_on_the_wait_for_the_cancel_log_jobs_continue_beside_a_froz
             frozen.resume().await;
             until_all_run().await;
             print_gaps();
+            // A dropped node of RabbitMQ 3.10 rejoins its cluster only after a restart.
+            if is_before_4 {
+                frozen.kill9().await;
+                frozen.restart().await;
+                until_all_run().await;
+            }
         }
     };
     tokio::select! { () = freeze => {}, _ = enqueue => {} }

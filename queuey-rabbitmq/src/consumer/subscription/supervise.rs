@@ -264,11 +264,7 @@ impl Subscription {
         &self,
         live: Arc<LiveConnection>,
     ) -> Result<ConsumerChannel, DeclareError> {
-        self.services
-            .context
-            .topology
-            .redeclare_queue(&mut None, &live.channels, &self.target.config)
-            .await?;
+        self.services.context.topology.redeclare_for_consumer(&mut None, &live, &self.target.config).await?;
         ConsumerChannel::open(&self.services, &self.target, live, &self.stopping).await
     }
 
