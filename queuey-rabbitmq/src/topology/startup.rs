@@ -126,17 +126,18 @@ impl StartupDeclare<'_> {
         F: Future<Output = Result<T, DeclareError>> + Send + 'static,
         L: Future<Output = Result<Arc<LiveConnection>>>,
     {
-        let mut turn = None;
+        let (mut first, mut _alone) = (Some(self.connection.declare_turn.read().await), None);
         loop {
             let live = live().await?;
             match self.declare_each(&live, &declare).await {
                 Err(DeclareError::Lost(_)) if live.lost.is_cancelled() && live.channels.are_exhausted() => {}
                 // Other declares may have used the channels. A second failure shows that the limit is too low.
-                Err(DeclareError::Lost(error)) if turn.is_none() && is_channel_limit(&error) => {}
+                Err(DeclareError::Lost(error)) if first.is_some() && is_channel_limit(&error) => {}
                 declared => return Ok((live, declared)),
             }
-            if turn.is_none() {
-                turn = Some(self.connection.repeated_declare.lock().await);
+            if let Some(shared) = first.take() {
+                drop(shared);
+                _alone = Some(self.connection.declare_turn.write().await);
             }
         }
     }

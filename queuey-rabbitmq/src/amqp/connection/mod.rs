@@ -76,9 +76,9 @@ pub(crate) struct ConnectionHandle {
     context: Arc<ConnectionContext>,
     dialler: Arc<Dialler>,
     state: watch::Sender<ConnectionStatus>,
-    /// Held by a declare that starts again for lack of channels. Together, such declares would exhaust each new
-    /// connection too.
-    pub(crate) repeated_declare: Arc<tokio::sync::Mutex<()>>,
+    /// Shared by the first attempts of declares. A declare that starts again for lack of channels holds it alone,
+    /// because the others would exhaust the next connection too.
+    pub(crate) declare_turn: Arc<tokio::sync::RwLock<()>>,
 }
 
 /// Current state of a [`ConnectionHandle`].
@@ -270,7 +270,7 @@ impl ConnectionHandle {
             context: Arc::new(context),
             dialler: Arc::new(dialler),
             state,
-            repeated_declare: Arc::default(),
+            declare_turn: Arc::default(),
         };
         if first.is_ok() {
             connection.observe(ConnectionState::Up { again: false });

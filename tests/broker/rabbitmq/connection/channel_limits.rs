@@ -151,11 +151,11 @@ async fn a_declare_on_the_last_channel_continues_on_the_next_connection() {
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_declares_that_exhaust_a_connection_all_succeed() {
     let node = Node::options().conf("channel_max = 128").start().await;
-    for connections in [1, -1] {
+    let work = Vec::from_iter((0..10).map(|_| QueueConfig::new(unique("channels", "many"))));
+    for (connections, callers) in [(1, 16)].into_iter().chain([(-1, 64); 8]) {
         node.ctl(&["set_vhost_limits", "-p", "/", &format!(r#"{{"max-connections": {connections}}}"#)]).await;
         let (backend, _) = connect(node.url(), RabbitMqOptions::default().publish_timeout(90 * SECOND)).await;
-        let work = vec![QueueConfig::new(unique("channels", "many")); 10];
-        let results = join_all((0..16).map(|_| backend.declare(&work))).await;
+        let results = join_all((0..callers).map(|_| backend.declare(&work))).await;
         assert!(results.iter().all(Result::is_ok), "{connections} connections: {results:?}");
         backend.close().await.unwrap();
     }
