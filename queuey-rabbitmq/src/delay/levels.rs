@@ -4,6 +4,7 @@ use std::{
     collections::HashMap,
     pin::Pin,
     sync::{Arc, Weak},
+    time::Duration,
 };
 
 use lapin::types::ShortString;
@@ -25,8 +26,14 @@ use crate::{
     },
     error::describe,
     options::TopologyMode,
-    topology::{DeclareError, LevelRoute, Levels, ShardRoute, delay_level_name, switch_shard_routes},
+    topology::{
+        DeclareError, LevelRoute, Levels, ShardRoute, declare_level_exchange, delay_level_name,
+        switch_shard_routes,
+    },
 };
+
+/// Time without a reply after which a bind counts as stalled.
+const BIND_STALL: Duration = Duration::from_secs(2);
 
 /// Publisher to the delay levels of all queues.
 pub(super) struct DelayLevels {
@@ -114,6 +121,7 @@ impl DelayLevels {
         let _name_guard = self.declarer.lock_name(queue).await;
         let mut is_forbidden = self.known_levels(queue).is_premade;
         loop {
+            self.keep_levels_if_binds_stall(queue).await?;
             // Another caller may have declared the levels in the meantime.
             let mut levels = self.known_levels(queue);
             if is_complete(levels) {
@@ -154,6 +162,29 @@ impl DelayLevels {
                 }
             }
         }
+    }
+
+    /// Keeps the levels of a lost connection if the broker completes no bind, and still has their queues.
+    ///
+    /// Before RabbitMQ 4.3, each bind waits until the cluster drops a frozen node. The retries that wait for it
+    /// would fill the prefetch, and stop their whole queue.
+    async fn keep_levels_if_binds_stall(&self, queue: &ShortString) -> Result<()> {
+        let former =
+            self.declared.lock().get(queue).filter(|(_, live)| !is_up(live)).map(|(levels, _)| *levels);
+        let Some(former) = former.filter(|levels| !levels.is_premade) else { return Ok(()) };
+        let name = queue.as_str();
+        self.declarer.connection.ready().await?;
+        let binding =
+            self.declarer.declare(name, async |channel, _| declare_level_exchange(channel, name, 0).await);
+        if tokio::time::timeout(BIND_STALL, binding).await.is_ok() {
+            return Ok(());
+        }
+        let keeping = self.declarer.declare(name, async |channel, live| {
+            if former.exist(channel, name).await {
+                self.declared.lock().insert(queue.clone(), (former, Arc::downgrade(live)));
+            }
+        });
+        keeping.await.map(drop)
     }
 
     /// Returns the levels of `queue` that were declared on a connection that is still up.

@@ -175,6 +175,11 @@ impl Levels {
         Ok(())
     }
 
+    /// Returns `true` if the broker still has all queues of these levels.
+    pub(crate) async fn exist(self, channel: &Channel, queue: &str) -> bool {
+        Levels::default().verify(channel, queue, LevelRoute(self.queues), self.has_shard_routes).await.is_ok()
+    }
+
     /// Declares the route into the shards of `config` if it is missing, and level 0, which that route needs.
     pub(crate) async fn declare_for_shards(
         &mut self,

@@ -59,8 +59,8 @@ pub(crate) use arguments::{
 pub(crate) use dead_route::DeadRoute;
 pub(crate) use intakes::{declare_exchange, declare_intake};
 pub(crate) use levels::{
-    LEVEL_COUNT, LevelRoute, Levels, MAX_LEVEL_DELAY, can_fall_back_to_hold_queues, has_levels,
-    warn_of_missing_levels,
+    LEVEL_COUNT, LevelRoute, Levels, MAX_LEVEL_DELAY, can_fall_back_to_hold_queues, declare_level_exchange,
+    has_levels, warn_of_missing_levels,
 };
 pub(crate) use names::{is_delay_level, unbound_shards_exchange_name};
 pub(crate) use queue_declare::{DeclareError, declare_either, declare_queue};

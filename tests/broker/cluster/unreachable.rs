@@ -84,6 +84,33 @@ async fn a_worker_leaves_a_frozen_node_and_runs_jobs_before_the_cluster_drops_it
     worker.stop().await;
 }
 
+/// Retries take the same path, and would fill a worker's prefetch while they wait.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_producer_leaves_a_frozen_node_and_delays_jobs_before_the_cluster_drops_it() {
+    let cluster = Cluster::start().await;
+    let [home, second, third] = cluster.members() else { panic!("three members") };
+    let producer = Producer::<Set>::new(queuey::connect(home.url()).await.unwrap()).await.unwrap();
+    let scene = Scene { producer, runs: Arc::default() };
+    let worker = Running::start(scene.worker(home, None).await).await;
+    let options = RabbitMqOptions::default().connection_name("mover").with_addresses([third.url()]);
+    let backend = RabbitMqBackend::with_options(second.url(), options.publish_timeout(100 * SECOND));
+    let mover = Producer::<Set>::new(Arc::new(backend.await.unwrap())).await.unwrap();
+    let run_delayed = async |producer: &Producer<Set>| {
+        scene.runs.ledger.enqueued(producer.enqueue_after(&Call, 3 * SECOND).await.unwrap());
+        until("the job has run", || scene.runs.ledger.open() == 0).await;
+    };
+    // The node of the first delay leads the levels.
+    run_delayed(&scene.producer).await;
+    run_delayed(&mover).await;
+
+    cluster.connected_to("mover").await.pause().await;
+    // The first job is already on its way when the connection is lost.
+    run_delayed(&mover).await;
+    run_delayed(&mover).await;
+    assert_eq!(home.ctl(&["eval", "length(nodes())."]).await.trim(), "2", "the node is dropped already");
+    worker.stop().await;
+}
+
 struct Scene {
     producer: Producer<Set>,
     runs: Arc<Runs>,

@@ -6,7 +6,9 @@ use std::{
 };
 
 use queuey::{ConnectionEvent, Error, Holds, MAX_DELAY, QueueKind, prelude::*, topology::delay_level_name};
-use queuey_broker_tests::{Admin, Node, eventually, node_release, shared_broker, unique};
+use queuey_broker_tests::{
+    Admin, Fault, Node, Proxy, eventually, node_release, shared_broker, unique, until,
+};
 
 use crate::fixtures::backend_and_jobs::{SECOND, connect, dead, drain, job, label, next};
 
@@ -77,6 +79,29 @@ async fn a_recreated_queue_is_bound_to_its_delay_levels_again() {
         eventually("it is back", || async { admin.ready(&config.name).await == 1 }).await;
         admin.delete(&config.name).await;
     }
+    backend.close().await.unwrap();
+    admin.delete_all(&config.name, &[]).await;
+    admin.delete_levels(&config.name, 1).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_level_deleted_during_an_outage_is_recreated_although_binds_are_slow() {
+    let url = shared_broker();
+    let (admin, config, proxy) = (Admin::new(&url), quorum("slow"), Proxy::start(&url).await);
+    let (backend, _) = connect(proxy.url(), RabbitMqOptions::default()).await;
+    backend.declare(std::slice::from_ref(&config)).await.unwrap();
+    let delay_job = async |count| {
+        backend.publish(&job(&config, "late"), Some(3 * SECOND)).await.unwrap();
+        eventually("it is due", || async { admin.ready(&config.name).await == count }).await;
+    };
+    delay_job(1).await;
+    admin.delete(&delay_level_name(&config.name, 0)).await;
+    // The first bind belongs to the reconnect.
+    proxy.plan("2<queue.bind-ok#2".parse().unwrap(), Fault::Stall(3 * SECOND));
+    proxy.cut();
+    until("it connects again", || proxy.connections() == 2).await;
+    delay_job(2).await;
+    assert_eq!(proxy.struck().len(), 1);
     backend.close().await.unwrap();
     admin.delete_all(&config.name, &[]).await;
     admin.delete_levels(&config.name, 1).await;
