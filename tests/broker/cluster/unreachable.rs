@@ -28,8 +28,7 @@ struct Call;
 async fn a_worker_reports_a_frozen_or_cut_off_node_and_keeps_cancellations() {
     let cluster = Cluster::start_with_proxies().await;
     let [home, second, third] = cluster.members() else { panic!("three members") };
-    let producer = Producer::<Set>::new(queuey::connect(home.url()).await.unwrap()).await.unwrap();
-    let scene = Scene { producer, runs: Arc::default() };
+    let scene = Scene::at(home).await;
     // The first worker's node leads the streams.
     scene.start_worker(home, None).await.stop().await;
 
@@ -69,8 +68,7 @@ async fn a_worker_reports_a_frozen_or_cut_off_node_and_keeps_cancellations() {
 async fn a_worker_leaves_a_frozen_node_and_runs_jobs_before_the_cluster_drops_it() {
     let cluster = Cluster::start().await;
     let [home, second, third] = cluster.members() else { panic!("three members") };
-    let producer = Producer::<Set>::new(queuey::connect(home.url()).await.unwrap()).await.unwrap();
-    let scene = Scene { producer, runs: Arc::default() };
+    let scene = Scene::at(home).await;
     let worker = Running::start(scene.worker(second, Some(third)).await).await;
     scene.enqueue(1).await;
 
@@ -78,7 +76,7 @@ async fn a_worker_leaves_a_frozen_node_and_runs_jobs_before_the_cluster_drops_it
     frozen.pause().await;
     // The broker fills the prefetch of the consumer on the frozen node.
     scene.enqueue(20).await;
-    assert_eq!(home.ctl(&["eval", "length(nodes())."]).await.trim(), "2", "the node is dropped already");
+    assert_no_node_is_dropped(home).await;
     frozen.resume().await;
     until("all jobs have run", || scene.runs.ledger.open() == 0).await;
     worker.stop().await;
@@ -89,8 +87,7 @@ async fn a_worker_leaves_a_frozen_node_and_runs_jobs_before_the_cluster_drops_it
 async fn a_producer_leaves_a_frozen_node_and_delays_jobs_before_the_cluster_drops_it() {
     let cluster = Cluster::start().await;
     let [home, second, third] = cluster.members() else { panic!("three members") };
-    let producer = Producer::<Set>::new(queuey::connect(home.url()).await.unwrap()).await.unwrap();
-    let scene = Scene { producer, runs: Arc::default() };
+    let scene = Scene::at(home).await;
     let worker = Running::start(scene.worker(home, None).await).await;
     let options = RabbitMqOptions::default().connection_name("mover").with_addresses([third.url()]);
     let backend = RabbitMqBackend::with_options(second.url(), options.publish_timeout(100 * SECOND));
@@ -107,8 +104,12 @@ async fn a_producer_leaves_a_frozen_node_and_delays_jobs_before_the_cluster_drop
     // The first job is already on its way when the connection is lost.
     run_delayed(&mover).await;
     run_delayed(&mover).await;
-    assert_eq!(home.ctl(&["eval", "length(nodes())."]).await.trim(), "2", "the node is dropped already");
+    assert_no_node_is_dropped(home).await;
     worker.stop().await;
+}
+
+async fn assert_no_node_is_dropped(home: &Node) {
+    assert_eq!(home.ctl(&["eval", "length(nodes())."]).await.trim(), "2", "the node is dropped already");
 }
 
 struct Scene {
@@ -123,6 +124,11 @@ struct Runs {
 }
 
 impl Scene {
+    async fn at(home: &Node) -> Self {
+        let producer = Producer::<Set>::new(queuey::connect(home.url()).await.unwrap()).await.unwrap();
+        Scene { producer, runs: Arc::default() }
+    }
+
     async fn start_worker(&self, node: &Node, other: Option<&Node>) -> Running {
         let worker = Running::start(self.worker(node, other).await.control(true)).await;
         until("the worker is ready", || worker.handle.health().ready).await;
