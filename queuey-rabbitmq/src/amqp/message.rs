@@ -9,6 +9,8 @@ use lapin::{
 use queuey_core::{Error, Result};
 use uuid::Uuid;
 
+use super::sendable::sendable;
+
 /// A message to publish.
 #[derive(Clone)]
 pub(crate) struct Message {
@@ -40,12 +42,13 @@ pub(crate) enum Purpose {
 }
 
 impl Message {
-    /// Creates a message for `queue` with the properties and body unchanged.
+    /// Creates a message for `queue` with the body unchanged, and with the properties as far as lapin can send them.
     ///
     /// # Errors
     ///
     /// [`Error::InvalidQueue`] for a name that is too long.
     pub(crate) fn raw(queue: &str, properties: BasicProperties, body: Vec<u8>) -> Result<Self> {
+        let properties = sendable(properties);
         Ok(Message {
             exchange: ShortString::default(),
             key: short_name(queue)?,
@@ -128,10 +131,11 @@ pub(crate) fn job_id(properties: &BasicProperties) -> Uuid {
 ///
 /// # Errors
 ///
-/// [`Error::InvalidQueue`] for more than 255 bytes.
+/// [`Error::InvalidQueue`] for more than 255 bytes, or for a NUL.
 pub(crate) fn short_name(name: &str) -> Result<ShortString> {
-    ShortString::try_new(name).map_err(|_| Error::InvalidQueue {
-        name: name.to_owned(),
-        why: "a name has at most 255 bytes".to_owned(),
-    })
+    let invalid = |why: &str| Error::InvalidQueue { name: name.to_owned(), why: why.to_owned() };
+    if name.contains('\0') {
+        return Err(invalid("a name or a routing key can't contain a NUL"));
+    }
+    ShortString::try_new(name).map_err(|_| invalid("a name has at most 255 bytes"))
 }

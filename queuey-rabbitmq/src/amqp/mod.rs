@@ -3,6 +3,7 @@
 //! This layer handles AMQP messages and delivery tags. Envelopes, queue configurations and settlements belong
 //! to the modules above it.
 
+pub(crate) mod sendable;
 pub(crate) mod message;
 pub(crate) mod channels;
 pub(crate) mod connection;

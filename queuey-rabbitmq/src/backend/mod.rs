@@ -395,9 +395,9 @@ impl Backend for RabbitMqBackend {
 impl fmt::Debug for RabbitMqBackend {
     /// Shows only host and port of each address, because the rest may be secret.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let broker = format_args!("{}", self.0.dialler.display_host());
+        let broker = self.0.dialler.display_host();
         f.debug_struct("RabbitMqBackend")
-            .field("broker", &broker)
+            .field("broker", &format_args!("{broker}"))
             .field("options", &self.0.context.options)
             .finish_non_exhaustive()
     }

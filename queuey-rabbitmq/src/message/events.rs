@@ -10,9 +10,12 @@ use lapin::{
 use queuey_core::{Envelope, Result, backend::EventRoute, events};
 use serde_json::Value;
 
-use super::{ForeignMessage, PERSISTENT, foreign::MAX_NESTING, truncate_short};
+use super::{ForeignMessage, PERSISTENT, foreign::MAX_NESTING};
 use crate::{
-    amqp::message::{Message, Purpose, short_name},
+    amqp::{
+        message::{Message, Purpose, short_name},
+        sendable::short_text,
+    },
     topology::headers::{HEADER_EXCHANGE, HEADER_ROUTING_KEY},
 };
 
@@ -20,19 +23,18 @@ impl Message {
     /// Encodes an event. Its body is the payload alone.
     pub(crate) fn event(event: &Envelope, route: &EventRoute) -> Result<Self> {
         let headers = event.event_headers().into_iter();
-        let headers =
-            headers.map(|(name, value)| (truncate_short(name), AMQPValue::LongString(value.into())));
+        let headers = headers.map(|(name, value)| (short_text(name), AMQPValue::LongString(value.into())));
         let mut properties = BasicProperties::default()
             .with_content_type("application/json".into())
             .with_delivery_mode(PERSISTENT)
             .with_message_id(event.job_id.to_string().into())
-            .with_type(truncate_short(&event.job_type))
+            .with_type(short_text(&event.job_type))
             .with_timestamp(event.due_at_ms.unwrap_or(event.enqueued_at_ms) / 1_000)
             // A quorum queue ranks a message without a priority above the priorities 0 to 3.
             .with_priority(event.priority)
             .with_headers(headers.collect::<BTreeMap<_, _>>().into());
         if let Some(id) = &event.correlation_id {
-            properties = properties.with_correlation_id(truncate_short(id));
+            properties = properties.with_correlation_id(short_text(id));
         }
         Ok(Message {
             exchange: short_name(&route.exchange)?,
@@ -117,7 +119,7 @@ fn to_amqp(value: &Value) -> AMQPValue {
 fn to_table<'a>(fields: impl IntoIterator<Item = (&'a String, &'a Value)>) -> FieldTable {
     let mut table = FieldTable::default();
     for (name, value) in fields {
-        table.insert(truncate_short(name), to_amqp(value));
+        table.insert(short_text(name), to_amqp(value));
     }
     table
 }
@@ -141,7 +143,7 @@ impl From<&events::Message> for ForeignMessage {
         let mut properties =
             message.timestamp.into_iter().fold(BasicProperties::default(), BasicProperties::with_timestamp);
         for (value, set) in setters {
-            properties = value.as_deref().map(truncate_short).into_iter().fold(properties, set);
+            properties = value.as_deref().map(short_text).into_iter().fold(properties, set);
         }
         ForeignMessage { properties: properties.with_headers(headers), body: message.body().to_vec() }
     }

@@ -25,7 +25,10 @@ pub(crate) use events::read_foreign;
 pub(crate) use received::{ForeignMessage, Received, ReceivedHeaders, count};
 
 use crate::{
-    amqp::message::{Message, Purpose, short_name},
+    amqp::{
+        message::{Message, Purpose, short_name},
+        sendable::short_text,
+    },
     topology::DeadRoute,
     topology::headers::{
         HEADER_ATTEMPT, HEADER_ATTEMPTS, HEADER_AVAILABLE_AT_MS, HEADER_DEAD_AT, HEADER_DEATH_CAUSE,
@@ -38,8 +41,6 @@ use foreign::kept_properties;
 
 /// Length at which the value of a text header is truncated.
 const MAX_HEADER_BYTES: usize = 8 * 1024;
-
-const MAX_SHORT_STRING_BYTES: usize = 255;
 
 /// Priority of all dead letters. Quorum queues deliver higher priorities first, but a replay expects dead
 /// letters in the order of their failure. The envelope keeps the job's own priority.
@@ -189,8 +190,8 @@ fn job_properties(
     nonce: Option<i64>,
 ) -> impl Fn() -> BasicProperties + use<> {
     let Envelope { job_id, attempt, deferrals, priority, enqueued_at_ms, .. } = *envelope;
-    let (job_type, trace) = (truncate_short(&envelope.job_type), envelope.trace.clone());
-    let correlation_id = envelope.correlation_id.as_deref().map(truncate_short);
+    let (job_type, trace) = (short_text(&envelope.job_type), envelope.trace.clone());
+    let correlation_id = envelope.correlation_id.as_deref().map(short_text);
     move || {
         let mut headers = FieldTable::default();
         headers.insert(HEADER_ATTEMPT.into(), AMQPValue::LongUInt(attempt));
@@ -255,11 +256,6 @@ pub(crate) fn truncate_header(value: &str) -> &str {
 /// Returns a header value, truncated to `MAX_HEADER_BYTES`.
 fn text(value: &str) -> AMQPValue {
     AMQPValue::LongString(LongString::from(truncate_header(value)))
-}
-
-/// Truncates `value` to the 255 bytes of an AMQP short string.
-fn truncate_short(value: &str) -> ShortString {
-    ShortString::from(truncate(value, MAX_SHORT_STRING_BYTES))
 }
 
 /// Truncates `value` to at most `max` bytes, at a character boundary.

@@ -37,6 +37,13 @@ def binary(channel: BlockingChannel, exchange: str) -> None:
         channel.basic_publish(exchange, key, b"7", properties, mandatory=True)
 
 
+def nul(channel: BlockingChannel, queue: str) -> None:
+    """Publishes a message that is no job, with a NUL in a property and in the name of a header."""
+    channel.confirm_delivery()
+    properties = pika.BasicProperties(correlation_id="order\0", headers={"a\0": 1})
+    channel.basic_publish("", queue, b"<order/>", properties, mandatory=True)
+
+
 def get(channel: BlockingChannel, queue: str) -> None:
     method, properties, body = channel.basic_get(queue, auto_ack=True)
     print(json.dumps({"key": method.routing_key, "body": json.loads(body), **vars(properties)}))
@@ -45,4 +52,5 @@ def get(channel: BlockingChannel, queue: str) -> None:
 if __name__ == "__main__":
     url, command, *arguments = sys.argv[1:]
     with pika.BlockingConnection(pika.URLParameters(url)) as connection:
-        {"publish": publish, "binary": binary, "get": get}[command](connection.channel(), *arguments)
+        commands = {"publish": publish, "binary": binary, "nul": nul, "get": get}
+        commands[command](connection.channel(), *arguments)

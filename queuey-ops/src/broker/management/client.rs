@@ -16,6 +16,11 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Creates a client. `proxy` is used for all requests. The proxies of the environment are ignored, because
 /// they are meant for other hosts and the requests contain the login of the broker.
 pub(crate) fn build_client(tls: Option<&Certificates>, proxy: Option<Proxy>) -> Agent {
+    if tls.is_some() || proxy.is_some() {
+        // This fails if the program has installed its own provider, which the client then uses.
+        #[allow(deprecated, reason = "the AMQP connections use ring too")]
+        let _ = rustls::crypto::ring::default_provider().install_default();
+    }
     let config = Agent::config_builder()
         .timeout_global(Some(REQUEST_TIMEOUT))
         .http_status_as_error(false)

@@ -1,10 +1,10 @@
 //! Repairs the frames of other programs' messages. No I/O.
 //!
-//! lapin ends its connection at a short string that is no UTF-8, and at a frame above the agreed size. It also parses
-//! nested headers without a limit. The broker passes all of these on.
+//! lapin ends its connection at a short string that is no UTF-8, and at deeply nested headers. The broker passes both on.
 
 use std::fmt::Write;
 
+use lapin::types::MAX_FIELD_NESTING;
 use tracing::warn;
 use uuid::Uuid;
 
@@ -14,7 +14,6 @@ const METHOD_FRAME: u8 = 1;
 const HEADER_FRAME: u8 = 2;
 
 /// Numbers of the class and the method.
-const TUNE: [u8; 4] = [0, 10, 0, 30];
 const DELIVER: [u8; 4] = [0, 60, 0, 60];
 
 /// Size of a content header up to its flags.
@@ -22,9 +21,6 @@ const HEADER_START: usize = 12;
 
 /// The flag of the headers among the properties.
 const HEADERS: u16 = 1 << 13;
-
-/// Depth from which a table or an array becomes void.
-const MAX_DEPTH: usize = 64;
 
 /// The frames of one connection, on their way to lapin.
 #[derive(Default)]
@@ -34,8 +30,6 @@ pub(super) struct Repair {
     output: Vec<u8>,
     /// Size of the part of `output` that lapin has.
     taken: usize,
-    /// The broker's largest frame. Zero for no limit.
-    frame_max: usize,
 }
 
 impl Repair {
@@ -73,9 +67,6 @@ impl Repair {
     fn add_frame(&mut self, frame: &[u8]) {
         let (start, payload) =
             (self.output.len(), frame.get(FRAME_HEAD..frame.len() - 1).unwrap_or_default());
-        if let (METHOD_FRAME, Some([_, _, a, b, c, d, ..])) = (frame[0], payload.strip_prefix(&TUNE)) {
-            self.frame_max = u32::from_be_bytes([*a, *b, *c, *d]) as usize;
-        }
         for keeps_headers in [true, false] {
             let mut copy = Fields { from: payload, to: &mut self.output };
             copy.to.extend(&frame[..3]);
@@ -85,11 +76,11 @@ impl Repair {
                 _ => break,
             };
             self.output.extend(frame.last());
-            if copied.is_some() && (self.frame_max == 0 || self.output.len() - start <= self.frame_max) {
+            if copied.is_some() {
                 return;
             }
             if keeps_headers {
-                warn!("the headers of a message are too large or unreadable; it is read without them");
+                warn!("the headers of a message are unreadable; it is read without them");
             }
             self.output.truncate(start);
         }
@@ -134,15 +125,16 @@ impl<'a> Fields<'a, '_> {
                 if has_names {
                     inner.text(None)?;
                 }
-                inner.value(depth)?;
+                inner.value(depth + 1)?;
             }
             Some(())
         })
     }
 
+    /// Copies a value inside `depth` tables or arrays. A table or an array that is too deep for lapin becomes void.
     fn value(&mut self, depth: usize) -> Option<()> {
         let kind = self.read(1)?[0];
-        if matches!(kind, b'F' | b'A') && depth >= MAX_DEPTH {
+        if matches!(kind, b'F' | b'A') && depth >= MAX_FIELD_NESTING {
             self.to.push(b'V');
             return self.read_long().map(drop);
         }
@@ -157,7 +149,7 @@ impl<'a> Fields<'a, '_> {
             b'S' | b'x' => {
                 Fields { from: self.read_long()?, to: self.to }.sized(|inner| inner.fixed(inner.from.len()))
             }
-            b'F' | b'A' => self.entries(kind == b'F', depth + 1),
+            b'F' | b'A' => self.entries(kind == b'F', depth),
             _ => None,
         }
     }

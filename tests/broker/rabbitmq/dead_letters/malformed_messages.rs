@@ -3,11 +3,11 @@
 use futures_util::StreamExt;
 use lapin::{BasicProperties, types::FieldTable};
 use queuey::{Backend, Error, QueueConfig, QueueKind, RabbitMqOptions, topology};
-use queuey_broker_tests::{Admin, Node, eventually};
+use queuey_broker_tests::{Admin, Client, Node, eventually, shared_broker, unique};
 
 use crate::{
     command_line::run_for,
-    fixtures::backend_and_jobs::{connect, dead},
+    fixtures::backend_and_jobs::{clear, connect, dead, job, next},
 };
 
 #[tokio::test(flavor = "multi_thread")]
@@ -45,4 +45,25 @@ async fn a_malformed_message_keeps_its_id_and_route_and_has_its_reason_once() {
             "{kind:?}"
         );
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_nul_in_a_property_stops_neither_a_job_nor_a_dead_letter() {
+    let url = shared_broker();
+    let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
+    let (admin, work) = (Admin::new(&url), QueueConfig::new(unique("malformed", "nul")));
+    backend.declare(std::slice::from_ref(&work)).await.unwrap();
+    let mut stream = backend.consume(&work).await.unwrap();
+
+    let mut own = job(&work, "a");
+    own.correlation_id = Some("order\0".to_owned());
+    backend.publish(&own, None).await.unwrap();
+    let delivery = next(&mut stream).await;
+    assert_eq!(delivery.envelope().correlation_id, own.correlation_id);
+
+    Client::python("with_pika.py", &url).run(&["nul", &work.name]).await;
+    assert!(matches!(stream.next().await, Some(Err(Error::Malformed { .. }))));
+    let dead_letters = admin.take_all(&dead(&work.name)).await;
+    assert_eq!(dead_letters[0].properties.correlation_id(), &Some("order?".into()));
+    clear(&backend, &admin, &[&work.name], &[]).await;
 }

@@ -1,0 +1,97 @@
+//! Adapts properties to what lapin can send. No I/O.
+//!
+//! The broker passes on a NUL in a short string, but lapin refuses to publish one. A job or a dead letter must not fail
+//! for that.
+
+use lapin::{
+    BasicProperties,
+    types::{AMQPValue, FieldTable, MAX_FIELD_NESTING, MAX_SHORT_STRING_LENGTH, ShortString},
+};
+
+type Getter = fn(&BasicProperties) -> &Option<ShortString>;
+type Setter = fn(BasicProperties, ShortString) -> BasicProperties;
+
+/// The properties with free text.
+const TEXTS: [(Getter, Setter); 8] = [
+    (BasicProperties::content_type, BasicProperties::with_content_type),
+    (BasicProperties::content_encoding, BasicProperties::with_content_encoding),
+    (BasicProperties::correlation_id, BasicProperties::with_correlation_id),
+    (BasicProperties::reply_to, BasicProperties::with_reply_to),
+    (BasicProperties::message_id, BasicProperties::with_message_id),
+    (BasicProperties::kind, BasicProperties::with_type),
+    (BasicProperties::app_id, BasicProperties::with_app_id),
+    (BasicProperties::cluster_id, BasicProperties::with_cluster_id),
+];
+
+/// Cuts a text to the size of a short string, and replaces each NUL with a question mark.
+pub(crate) fn short_text(text: &str) -> ShortString {
+    text[..text.floor_char_boundary(MAX_SHORT_STRING_LENGTH)].replace('\0', "?").into()
+}
+
+/// Adapts properties that another program may have written.
+pub(super) fn sendable(mut properties: BasicProperties) -> BasicProperties {
+    for (get, set) in TEXTS {
+        if let Some(text) = get(&properties) {
+            let text = short_text(text.as_str());
+            properties = set(properties, text);
+        }
+    }
+    match properties.headers().as_ref().map(|headers| sendable_table(headers, 0)) {
+        Some(headers) => properties.with_headers(headers),
+        None => properties,
+    }
+}
+
+fn sendable_table(table: &FieldTable, depth: usize) -> FieldTable {
+    let mut copy = FieldTable::default();
+    for (name, value) in table {
+        copy.insert(short_text(name.as_str()), sendable_value(value, depth + 1));
+    }
+    copy
+}
+
+/// Copies a value inside `depth` tables or arrays.
+fn sendable_value(value: &AMQPValue, depth: usize) -> AMQPValue {
+    match value {
+        AMQPValue::FieldTable(_) | AMQPValue::FieldArray(_) if depth >= MAX_FIELD_NESTING => AMQPValue::Void,
+        AMQPValue::FieldTable(table) => AMQPValue::FieldTable(sendable_table(table, depth)),
+        AMQPValue::FieldArray(array) => {
+            let items = array.as_slice().iter().map(|item| sendable_value(item, depth + 1));
+            AMQPValue::FieldArray(Vec::from_iter(items).into())
+        }
+        AMQPValue::ShortString(text) => AMQPValue::LongString(text.as_str().into()),
+        other => other.clone(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use lapin::protocol::basic::gen_properties;
+
+    use super::*;
+
+    fn can_send(properties: &BasicProperties) -> bool {
+        gen_properties(properties)(Vec::new().into()).is_ok()
+    }
+
+    fn with_header(name: &str, value: AMQPValue) -> BasicProperties {
+        let mut headers = FieldTable::default();
+        headers.insert(name.into(), value);
+        BasicProperties::default().with_headers(headers)
+    }
+
+    #[test]
+    fn lapin_sends_all_properties_that_it_would_refuse() {
+        let nested = (0..100).fold(AMQPValue::Void, |inner, _| AMQPValue::FieldArray(vec![inner].into()));
+        let headers = [
+            with_header("a\0", AMQPValue::Void),
+            with_header("a", AMQPValue::ShortString("b".into())),
+            with_header("a", nested),
+        ];
+        let texts = TEXTS.map(|(_, set)| set(BasicProperties::default(), "a\0".into()));
+        for properties in headers.into_iter().chain(texts) {
+            assert!(!can_send(&properties), "{properties:?}");
+            assert!(can_send(&sendable(properties)));
+        }
+    }
+}
