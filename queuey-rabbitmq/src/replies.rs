@@ -59,7 +59,7 @@ impl Replies {
         if let Some(subscription) = current.upgrade().filter(|subscription| subscription.is_current()) {
             return Ok(subscription.inbox.clone());
         }
-        // The task outlives a caller that times out. Otherwise each such caller would use up a channel.
+        // The task outlives a caller that times out. Otherwise each such caller would open a channel.
         let connection = self.connection.clone();
         let opening = self.runtime.spawn(async move {
             let (subscription, consumer) = tokio::select! {

@@ -1,30 +1,24 @@
-//! Opens and closes the channels of a connection, working around two quirks of lapin.
+//! Opens and closes the channels of a connection.
 //!
-//! lapin remembers the number of each channel that the broker has closed, and returns the old error to the
-//! next channel with that number. Numbers wrap around, by default after 2047. So each number is used once,
-//! and a connection with few numbers left is replaced. Consumers stay on the old connection until they end;
-//! publishes move to the new connection.
+//! A process may need more channels than the broker allows on one connection. A connection with few free channels is
+//! therefore replaced. Consumers stay on the old connection until they end; publishes move to the new connection.
 //!
-//! lapin also closes a channel on drop. If the connection is closing at the same time, lapin logs a
+//! lapin closes a channel on drop. If the connection is closing at the same time, lapin logs a
 //! connection error at ERROR level. So this module closes every channel before its connection.
 
-use std::{
-    ops::Deref,
-    sync::{
-        Arc,
-        atomic::{AtomicU16, Ordering::SeqCst},
-    },
-};
+use std::{ops::Deref, sync::Arc};
 
 use futures_util::future::join_all;
 use lapin::{
-    BasicProperties, Confirmation, Connection, Consumer, ErrorKind, Queue,
+    BasicProperties, Confirmation, Connection, Consumer, Queue,
     options::{BasicConsumeOptions, BasicPublishOptions, BasicQosOptions, QueueDeclareOptions},
     types::{AMQPValue, FieldTable, ShortString},
 };
 use parking_lot::Mutex;
-use tokio::{runtime::Handle, sync::OnceCell};
-use tokio_util::sync::CancellationToken;
+use tokio::{
+    runtime::Handle,
+    sync::{Notify, OnceCell},
+};
 
 use super::message::Message;
 
@@ -42,10 +36,8 @@ const RESERVED_CHANNELS: u16 = 64;
 /// A connection, and the channels on it.
 pub(crate) struct Channels {
     pub(crate) connection: Connection,
-    /// Number of channels opened so far, including closed channels.
-    opened: AtomicU16,
-    /// Fires when only the reserved channels are left, and the connection should be replaced.
-    pub(crate) running_low: CancellationToken,
+    /// Wakes the supervisor after each new channel.
+    opened: Notify,
     /// Channels to close before the connection.
     open: Mutex<Vec<Arc<OpenChannel>>>,
     /// Channels that the next declares reuse.
@@ -67,13 +59,7 @@ struct OpenChannel {
 
 impl Channels {
     pub(crate) fn new(connection: Connection) -> Self {
-        Channels {
-            connection,
-            opened: AtomicU16::new(0),
-            running_low: CancellationToken::new(),
-            open: Mutex::default(),
-            spare: Mutex::default(),
-        }
+        Channels { connection, opened: Notify::new(), open: Mutex::default(), spare: Mutex::default() }
     }
 
     /// Takes a spare channel for the declares of one queue. `None` if there is none.
@@ -101,8 +87,22 @@ impl Channels {
     }
 
     /// Returns the number of channels that the connection can still open.
-    pub(crate) fn left(&self) -> usize {
-        self.channel_max().saturating_sub(self.opened.load(SeqCst)).into()
+    fn left(&self) -> usize {
+        let mut open = self.open.lock();
+        open.retain(|open| open.is_alive());
+        usize::from(self.channel_max()).saturating_sub(open.len())
+    }
+
+    /// Returns true if only the reserved channels are left, so that the connection should be replaced.
+    pub(crate) fn are_low(&self) -> bool {
+        self.left() <= reserve(self.channel_max())
+    }
+
+    /// Waits until the channels [are low](Self::are_low). Only one task may wait.
+    pub(crate) async fn run_low(&self) {
+        while !self.are_low() {
+            self.opened.notified().await;
+        }
     }
 
     /// Returns the maximum number of channels on the connection.
@@ -112,8 +112,7 @@ impl Channels {
 
     /// Returns true if so few channels are left that callers should wait for the next connection.
     pub(crate) fn are_exhausted(&self) -> bool {
-        let max = self.channel_max();
-        self.opened.load(SeqCst) >= max - reserve(max) / 4
+        self.left() <= reserve(self.channel_max()) / 4
     }
 
     /// Returns true if the broker allows fewer than [`RESERVED_CHANNELS`] channels per connection.
@@ -121,30 +120,19 @@ impl Channels {
         self.channel_max() < RESERVED_CHANNELS
     }
 
-    /// Opens a channel whose number was never used before.
+    /// Opens a channel.
     ///
     /// # Errors
     ///
-    /// Fails if the connection is broken or has no channel numbers left.
+    /// Fails if the connection is broken or has no channel left.
     pub(crate) async fn open(&self) -> lapin::Result<Channel> {
-        let max = self.channel_max();
-        let opened = self.opened.fetch_update(SeqCst, SeqCst, |opened| (opened < max).then_some(opened + 1));
-        if is_running_low(opened.map_or(max, |before| before + 1), max) {
-            self.running_low.cancel();
-        }
-        match opened {
-            Ok(_) => Ok(self.track(self.connection.create_channel().await?)),
-            Err(_) => Err(ErrorKind::ChannelsLimitReached.into()),
-        }
-    }
-
-    /// Registers a new channel for [`Self::close`], and forgets closed channels.
-    fn track(&self, channel: lapin::Channel) -> Channel {
+        let channel = self.connection.create_channel().await?;
         let new = Arc::new(OpenChannel { channel, closed: OnceCell::new() });
         let mut open = self.open.lock();
         open.retain(|open| open.is_alive());
         open.push(new.clone());
-        Channel(Arc::new(CloseOnDrop(new)))
+        self.opened.notify_one();
+        Ok(Channel(Arc::new(CloseOnDrop(new))))
     }
 
     /// Closes all channels, then the connection.
@@ -159,15 +147,9 @@ impl Channels {
     }
 }
 
-/// Returns true if the connection should be replaced, because at most [`reserve`] of its `max` channel
-/// numbers are still unused.
-fn is_running_low(opened: u16, max: u16) -> bool {
-    opened >= max - reserve(max)
-}
-
 /// Returns the number of channels reserved for use while a connection is being replaced.
-fn reserve(max: u16) -> u16 {
-    (max / 8).max(RESERVED_CHANNELS).min(max / 2)
+fn reserve(max: u16) -> usize {
+    (max / 8).max(RESERVED_CHANNELS).min(max / 2).into()
 }
 
 impl Channel {
@@ -260,13 +242,7 @@ impl Drop for CloseOnDrop {
             && let Ok(runtime) = Handle::try_current()
         {
             let open = self.0.clone();
-            runtime.spawn(async move {
-                // The broker may still answer a pending request by closing the channel, and lapin treats two
-                // crossing closes as a connection error. This round trip waits for all pending replies.
-                if open.channel.basic_qos(0, BasicQosOptions::default()).await.is_ok() {
-                    open.close().await;
-                }
-            });
+            runtime.spawn(async move { open.close().await });
         }
     }
 }
@@ -276,14 +252,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_connection_runs_low_when_only_reserved_channels_are_left() {
-        assert!(!is_running_low(1791, 2047) && is_running_low(1792, 2047));
-        assert!(
-            !is_running_low(63, 128)
-                && is_running_low(64, 128)
-                && !is_running_low(3, 8)
-                && is_running_low(4, 8)
-        );
-        assert!(is_running_low(u16::MAX, u16::MAX) && is_running_low(1, 1));
+    fn the_reserve_is_at_most_half_of_the_channels() {
+        assert_eq!([2047, 128, 8, 1].map(reserve), [255, 64, 4, 0]);
     }
 }

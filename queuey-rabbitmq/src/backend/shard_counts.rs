@@ -223,7 +223,7 @@ struct Link {
 
 impl Link {
     fn is_usable(&self) -> bool {
-        self.live.is_connected() && !self.is_blocked() && !self.live.channels.running_low.is_cancelled()
+        self.live.is_connected() && !self.is_blocked()
     }
 
     fn is_blocked(&self) -> bool {

@@ -232,22 +232,18 @@ impl ShardConsumer for ShardSubscription {
     }
 
     fn resubscribe(&mut self, shard: usize) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async move {
-            let is_subscribed = self.hand_over(&[(shard, Some(self.target.config.prefetch))]).await?;
-            is_subscribed.then_some(()).ok_or_else(|| failure("the connection has no channel left"))
-        })
+        Box::pin(async move { self.hand_over(&[(shard, Some(self.target.config.prefetch))]).await.map(drop) })
     }
 
     fn hand_over<'a>(&'a mut self, shards: &'a [(usize, Option<u16>)]) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
-            // A channel's number is used only once.
-            let (live, has_channels) = (self.live.clone(), self.live.channels.left() > shards.len());
+            let live = self.live.clone();
             let replacements = shards.iter().map(|&(index, prefetch)| {
                 let (ShardChannel { name, channel, source }, live) = (self.shards[index].clone(), &live);
                 async move {
                     channel.close().await;
                     source.lost.cancel();
-                    let Some(prefetch) = prefetch.filter(|_| has_channels) else { return Ok(None) };
+                    let Some(prefetch) = prefetch else { return Ok(None) };
                     Ok(Some((index, consume(live, name.as_str(), prefetch).await?, name)))
                 }
             });
@@ -256,7 +252,7 @@ impl ShardConsumer for ShardSubscription {
             for (index, consuming, name) in replacing.await?.into_iter().flatten() {
                 self.shards[index] = self.add(index, name, consuming);
             }
-            Ok(has_channels)
+            Ok(true)
         })
     }
 

@@ -15,7 +15,7 @@ use crate::amqp::channels::Channels;
 
 impl Topology {
     /// Extends a `QueueMismatch` of one of these queues with all differing arguments. Returns other errors
-    /// unchanged. Each probe uses up a channel, so don't call this in a retry loop.
+    /// unchanged. Each probe closes a channel, so don't call this in a retry loop.
     pub(crate) async fn with_all_differences(
         &self,
         channels: &Channels,

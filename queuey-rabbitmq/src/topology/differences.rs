@@ -7,7 +7,7 @@ use queuey_core::{Error, backend::Difference};
 
 use super::arguments::{ARG_DELIVERY_LIMIT, ARG_MAX_PRIORITY, ARG_QUEUE_TYPE, QueueSpec};
 
-/// Maximum number of differences to find. Each probe uses up a channel.
+/// Maximum number of differences to find. Each probe closes a channel.
 const MAX_DIFFERENCES: usize = 8;
 
 /// The broker's notation for an absent argument.

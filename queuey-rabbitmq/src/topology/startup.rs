@@ -114,7 +114,7 @@ impl StartupDeclare<'_> {
         .await
     }
 
-    /// Runs `declare` for all queues, and starts again on the next connection if the channels are exhausted
+    /// Runs `declare` for all queues, and starts again if the channels are exhausted
     /// meanwhile. Also returns the last connection.
     async fn declare_across_connections<T, F, L>(
         &self,
@@ -130,7 +130,6 @@ impl StartupDeclare<'_> {
         loop {
             let live = live().await?;
             match self.declare_each(&live, &declare).await {
-                Err(DeclareError::Lost(_)) if live.lost.is_cancelled() && live.channels.are_exhausted() => {}
                 // Other declares may have used the channels. A second failure shows that the limit is too low.
                 Err(DeclareError::Lost(error)) if first.is_some() && is_channel_limit(&error) => {}
                 declared => return Ok((live, declared)),

@@ -1,7 +1,6 @@
 //! Opens a connection, with one timeout for name resolution, TCP, TLS and login.
 //!
-//! A hanging lapin connect keeps running on its own thread after its future is dropped. So this module opens
-//! the socket and keeps a handle: shutting the socket down ends that thread.
+//! This module opens the socket and keeps a handle, so that a connection can end without the broker's reply.
 
 use std::{
     collections::HashSet,

@@ -52,8 +52,7 @@ impl SideConnection {
     /// Fails if no address connects.
     pub(crate) async fn get(&self) -> Result<Arc<Side>> {
         let mut current = self.current.lock().await;
-        let is_usable =
-            |side: &Arc<Side>| side.live.is_connected() && !side.live.channels.running_low.is_cancelled();
+        let is_usable = |side: &Arc<Side>| side.live.is_connected() && !side.live.channels.are_low();
         if let Some(side) = current.upgrade().filter(is_usable) {
             return Ok(side);
         }

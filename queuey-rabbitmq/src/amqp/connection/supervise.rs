@@ -27,7 +27,7 @@ const STATUS_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Maximum time that a new connection waits for its redeclares. Slower declares continue in the background.
 const REDECLARE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Minimum interval between attempts to replace a connection that is low on channel numbers. The interval
+/// Minimum interval between attempts to replace a connection that is low on channels. The interval
 /// applies only if the last attempt failed or the broker's channel limit is low.
 const REPLACE_PAUSE: Duration = Duration::from_secs(5);
 
@@ -77,11 +77,6 @@ enum WatchOutcome {
 }
 
 impl ConnectionHandle {
-    /// Returns true if reconnecting is enabled and the backend is open.
-    fn reconnects(&self) -> bool {
-        self.context.options.reconnect.is_some() && !self.context.closed.is_cancelled()
-    }
-
     /// Keeps the connection up until the backend is closed or the reconnect policy gives up. `first` is the
     /// first connection, or the reason why its dial failed.
     pub(super) async fn supervise(self, first: Result<Arc<LiveConnection>, String>) {
@@ -112,11 +107,6 @@ impl ConnectionHandle {
                             }
                             continue;
                         }
-                        // The broker may be at its connection limit, so close the old connection first.
-                        None if live.channels.are_exhausted() && self.reconnects() => ConnectionLoss {
-                            reason: "the connection has no channels left".to_owned(),
-                            lost_to_parse_error: false,
-                        },
                         None => {
                             replaceable += REPLACE_PAUSE;
                             continue;
@@ -170,8 +160,8 @@ impl ConnectionHandle {
         let mut events = pin!(connection.events_listener());
         let mut loss = ConnectionLoss { reason: describe(&not_connected()), lost_to_parse_error: false };
         let mut spent = pin!(async {
-            live.channels.running_low.cancelled().await;
             tokio::time::sleep_until(replaceable.into()).await;
+            live.channels.run_low().await;
         });
         let mut detect_unresponsive = pin!(self.detect_unresponsive(live));
         let mut blocked = None;

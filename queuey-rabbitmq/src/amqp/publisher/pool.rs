@@ -1,6 +1,6 @@
 //! The publishing channels, each leased to one writer at a time.
 //!
-//! Channels are reused, because a connection can open only a limited number in its lifetime. Each lease needs
+//! Channels are reused, because opening one takes two round trips. Each lease needs
 //! a permit, so that hundreds of queues take turns on a few channels. A stalled queue keeps its channel but
 //! releases its permit.
 
@@ -30,7 +30,7 @@ const MAX_CHANNELS: u16 = 128;
 const MIN_REPLACEMENT_AGE: Duration = Duration::from_secs(1);
 
 /// Time for which requests fail without being sent after the broker denied the permission to publish. Each
-/// attempt would use up a channel.
+/// attempt would close a channel, and add an error to the broker's log.
 const ACCESS_REFUSED_PAUSE: Duration = Duration::from_millis(500);
 
 /// The channels and permits that all writers share.
@@ -41,8 +41,7 @@ pub(super) struct ChannelPool {
     /// Channels without a lease, and their opening times. The reference is weak so that a replaced connection
     /// can close.
     idle: Mutex<Vec<(Weak<LiveConnection>, Channel, Instant)>>,
-    /// Time and content of the broker's last refusal to let this user publish. `None` once a later publish is
-    /// confirmed.
+    /// Time and content of the broker's last refusal to let this user publish, if any.
     forbidden: Mutex<Option<(Instant, Refusal)>>,
 }
 
@@ -124,16 +123,6 @@ impl ChannelPool {
     /// Records that this user may not publish.
     pub(super) fn forbid(&self, refusal: Refusal) {
         *self.forbidden.lock() = Some((Instant::now(), refusal));
-    }
-
-    /// Returns true from [`Self::forbid`] until [`Self::allow`].
-    pub(super) fn is_forbidden(&self) -> bool {
-        self.forbidden.lock().is_some()
-    }
-
-    /// Records that this user may publish again. Keeps a recent refusal, which another writer has received.
-    pub(super) fn allow(&self) {
-        self.forbidden.lock().take_if(|(at, _)| at.elapsed() >= ACCESS_REFUSED_PAUSE);
     }
 
     /// Returns the refusal from [`Self::forbid`]. `None` after [`ACCESS_REFUSED_PAUSE`].

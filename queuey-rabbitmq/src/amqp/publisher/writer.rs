@@ -87,14 +87,10 @@ impl Writer {
 
     /// Publishes on one channel until no confirm is pending, or the confirms count as lost.
     async fn publish_on(&mut self, mut lease: ChannelLease<'_>) {
-        // After a refusal, one message probes the permission. lapin 4.12 may write a channel's queued publishes
-        // after its `channel.close-ok`, for which the broker closes the connection.
-        let is_probe = self.pool.is_forbidden();
         match self.pool.recent_refusal() {
             Some(refusal) => self.fail_waiting(|| refusal.access_refused()),
-            None => self.fill_window(&lease, is_probe),
+            None => self.fill_window(&lease),
         }
-        let has_sent_probe = is_probe && self.window.has_pending();
         while self.window.has_pending() {
             tokio::select! {
                 biased;
@@ -111,17 +107,15 @@ impl Writer {
                 }
             }
             self.requests.take(&mut self.waiting);
-            if !is_probe && !self.waiting.is_empty() && self.pool.may_extend(&lease) {
-                self.fill_window(&lease, false);
+            if !self.waiting.is_empty() && self.pool.may_extend(&lease) {
+                self.fill_window(&lease);
             }
         }
-        if self.end_lease(lease) && has_sent_probe {
-            self.pool.allow();
-        }
+        self.end_lease(lease);
     }
 
-    /// Publishes waiting requests while they fit into the window, or at most one request if `is_probe`.
-    fn fill_window(&mut self, lease: &ChannelLease<'_>, is_probe: bool) {
+    /// Publishes waiting requests while they fit into the window.
+    fn fill_window(&mut self, lease: &ChannelLease<'_>) {
         self.requests.take(&mut self.waiting);
         let now = Instant::now();
         let may_send =
@@ -139,9 +133,6 @@ impl Writer {
                 let returned = confirmation.take_message().map(|returned| job_id(&returned.properties));
                 Ok(Confirm { acked, returned })
             });
-            if is_probe {
-                break;
-            }
         }
     }
 
@@ -164,13 +155,13 @@ impl Writer {
         waited < self.pool.connection.timeouts().0
     }
 
-    /// Releases the channel and returns true if all its publishes were confirmed. Otherwise closes the channel,
+    /// Releases the channel if all its publishes were confirmed. Otherwise closes the channel,
     /// and fails the unconfirmed requests or queues them again.
-    fn end_lease(&mut self, lease: ChannelLease<'_>) -> bool {
+    fn end_lease(&mut self, lease: ChannelLease<'_>) {
         let nacked = self.window.has_nack();
         let Some(unconfirmed) = self.window.finish() else {
             self.pool.release(lease, nacked);
-            return true;
+            return;
         };
         let Attribution { to_republish, forbidden } = attribute_failure(unconfirmed, lease.is_exclusive());
         to_republish.into_iter().rev().for_each(|request| self.waiting.push_front(request));
@@ -179,7 +170,6 @@ impl Writer {
             self.fail_waiting(|| refusal.access_refused());
             self.pool.forbid(refusal);
         }
-        false
     }
 
     /// Fails the requests that have timed out, and drops cancelled requests.

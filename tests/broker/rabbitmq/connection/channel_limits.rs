@@ -5,7 +5,7 @@ use std::{fmt::Debug, time::Duration};
 use futures_util::future::join_all;
 use queuey::{Error, operate::Operate as _, prelude::*};
 use queuey_broker_tests::{
-    Admin, Direction, Fault, Frame, Node, Proxy, Running, eventually, queue_set, shared_broker, unique, until,
+    Admin, Fault, Frame, Node, Proxy, Running, eventually, queue_set, shared_broker, unique, until,
 };
 use tokio::task::JoinSet;
 
@@ -27,9 +27,6 @@ async fn refused_publishes_keep_the_connection_and_succeed_once_permitted() {
     let (backend, events) =
         connect(&node.url().replace("guest:guest", "mute:secret"), RabbitMqOptions::default()).await;
     backend.declare(std::slice::from_ref(&work)).await.unwrap();
-    // The first refusal of concurrent publishes may close the connection, because of a race in lapin 4.12.
-    let first = backend.publish(&job(&work, "a"), None).await;
-    assert!(matches!(first, Err(Error::AccessRefused { .. })), "{first:?}");
     let mut tasks = JoinSet::new();
     for _ in 0..64 {
         let (backend, work) = (backend.clone(), work.clone());
@@ -50,45 +47,8 @@ async fn refused_publishes_keep_the_connection_and_succeed_once_permitted() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn after_a_refusal_one_message_at_a_time_probes_the_permission() {
-    let node = Node::start().await;
-    let work = QueueConfig::new(unique("channels", "probed"));
-    node.ctl(&["add_user", "mute", "secret"]).await;
-    node.ctl(&["set_permissions", "mute", ".*", "^$", ".*"]).await;
-    let proxy = Proxy::start(&node.url().replace("guest:guest", "mute:secret")).await;
-    let (backend, events) = connect(proxy.url(), RabbitMqOptions::default()).await;
-    backend.declare(std::slice::from_ref(&work)).await.unwrap();
-    backend.publish(&job(&work, "a"), None).await.expect_err("published");
-    let count = |direction: Direction, name: &str| {
-        proxy.frames().iter().filter(|frame| frame.direction == direction && frame.name == name).count()
-    };
-    let publishes = || count(Direction::ToBroker, "basic.publish");
-    let refusals = || count(Direction::ToClient, "channel.close");
-    let before = (publishes(), refusals());
-    let jobs: Vec<_> = (0..40).map(|_| job(&work, "b")).collect();
-    eventually("the broker has refused three probes", async || {
-        for result in backend.publish_many(&jobs).await {
-            assert!(matches!(result, Err(Error::AccessRefused { .. })), "{result:?}");
-        }
-        refusals() >= before.1 + 3
-    })
-    .await;
-    assert_eq!(publishes() - before.0, refusals() - before.1);
-
-    node.ctl(&["set_permissions", "mute", ".*", ".*", ".*"]).await;
-    eventually("it is allowed", async || backend.publish_many(&jobs).await.iter().all(Result::is_ok)).await;
-    // Further probes would wait for each confirm, and exceed the publish timeout of 30 s.
-    proxy.set_latency(Direction::ToClient, SECOND);
-    let results = backend.publish_many(&jobs).await;
-    assert!(results.iter().all(Result::is_ok), "{results:?}");
-    proxy.set_latency(Direction::ToClient, Duration::ZERO);
-    assert_eq!(events.lost(), 0);
-    backend.close().await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn a_queue_that_is_refused_for_ever_leaves_channels_for_the_others() {
-    // Each refusal uses up a channel, here on a backend that also consumes.
+    // Each refusal closes a channel, here on a backend that also consumes.
     let (most, times) = if is_long() { (2047, 2_200) } else { (128, 200) };
     let node = Node::options().conf(&format!("channel_max = {most}")).start().await;
     let (backend, events) = connect(node.url(), RabbitMqOptions::default()).await;
@@ -107,7 +67,6 @@ async fn a_queue_that_is_refused_for_ever_leaves_channels_for_the_others() {
         assert_eq!(crate::fixtures::backend_and_jobs::drain(stream, 1).await, ["a"]);
     }
     assert!(backend.health().await.connected);
-    // The connections were replaced without being lost.
     assert_eq!(events.lost(), 0);
     eventually("those that are not needed are closed", || async { channels(&node, "guest").await <= 12 })
         .await;
@@ -116,7 +75,7 @@ async fn a_queue_that_is_refused_for_ever_leaves_channels_for_the_others() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_exhausted_connection_is_replaced_despite_a_limit_of_one_connection() {
+async fn one_connection_outlasts_more_refusals_than_it_has_channels() {
     let node = Node::options().conf("channel_max = 128").start().await;
     node.ctl(&["set_vhost_limits", "-p", "/", r#"{"max-connections": 1}"#]).await;
     let (backend, events) = connect(node.url(), RabbitMqOptions::default()).await;
@@ -128,23 +87,26 @@ async fn an_exhausted_connection_is_replaced_despite_a_limit_of_one_connection()
         assert!(matches!(error, Error::QueueMismatch { .. }), "{error}");
     }
     backend.publish(&job(&work, "a"), Some(SECOND)).await.unwrap();
-    assert!(events.lost() > 0);
+    assert_eq!(events.lost(), 0);
     backend.close().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_declare_on_the_last_channel_continues_on_the_next_connection() {
+async fn a_backend_consumes_more_queues_than_a_connection_has_channels() {
     let node = Node::options().conf("channel_max = 128").start().await;
-    node.ctl(&["set_vhost_limits", "-p", "/", r#"{"max-connections": 1}"#]).await;
-    let proxy = Proxy::start(node.url()).await;
-    // This channel exhausts the connection, which the backend then closes within five seconds.
-    proxy.plan("1<channel.open-ok#112".parse().unwrap(), Fault::Stall(7 * SECOND));
-    let (backend, _) = connect(proxy.url(), RabbitMqOptions::default()).await;
-    let work = [QueueConfig::new(unique("channels", "last"))];
-    for _ in 0..112 {
-        backend.declare(&work).await.unwrap();
+    let (backend, events) = connect(node.url(), RabbitMqOptions::default()).await;
+    let queues =
+        Vec::from_iter((0..150).map(|number| QueueConfig::new(unique("channels", &format!("wide{number}")))));
+    backend.declare(&queues).await.unwrap();
+    let mut streams = Vec::new();
+    for queue in &queues {
+        streams.push(backend.consume(queue).await.unwrap());
     }
-    assert_eq!(proxy.struck().len(), 1);
+    for (queue, stream) in queues.iter().zip(&mut streams) {
+        backend.publish(&job(queue, "a"), None).await.unwrap();
+        assert_eq!(drain(stream, 1).await, ["a"]);
+    }
+    assert_eq!(events.lost(), 0);
     backend.close().await.unwrap();
 }
 

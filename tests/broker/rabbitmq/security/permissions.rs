@@ -269,10 +269,11 @@ async fn a_replaced_connection_gets_new_passwords_as_well() {
     let mut stream = backend.consume(&work).await.unwrap();
     let connections = async || node.ctl(&["list_connections", "pid"]).await.matches('<').count();
     assert_eq!(connections().await, 2);
-    // Each refusal uses up a channel.
-    let foreign = work.clone().max_priority(3);
+    let idle = QueueConfig::new(unique("permissions", "idle"));
+    backend.declare(std::slice::from_ref(&idle)).await.unwrap();
+    let mut consumers = Vec::new();
     for _ in 0..80 {
-        backend.declare(std::slice::from_ref(&foreign)).await.expect_err("declared");
+        consumers.push(backend.consume(&idle).await.unwrap());
     }
     eventually("the connection is replaced", async || connections().await == 3).await;
     last.lock().unwrap().0 = true;
