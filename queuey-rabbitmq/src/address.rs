@@ -56,7 +56,7 @@ impl Address {
             .and_then(Parts::split)
             .and_then(|parts| parts.parse())
             .map_err(|why| Error::InvalidAddress { why: format!("{why}; {FORMAT_HINT}") })?;
-        if address.tls && !cfg!(any(feature = "rustls", feature = "native-tls")) {
+        if address.tls && !cfg!(any(feature = "rustls-no-provider", feature = "native-tls")) {
             let why =
                 "`amqps://` needs the feature `rustls` or `native-tls`; the connection is never downgraded";
             return Err(Error::InvalidAddress { why: why.to_owned() });
@@ -96,7 +96,7 @@ impl Address {
         let files = self.parameters.files.clone();
         let read = tokio::task::spawn_blocking(move || files.read()).await;
         let read = read.unwrap_or_else(|error| Err(error.to_string())).map_err(failure)?;
-        if let Some((_, key)) = read.identity.as_ref().filter(|_| cfg!(not(feature = "rustls"))) {
+        if let Some((_, key)) = read.identity.as_ref().filter(|_| cfg!(not(feature = "rustls-no-provider"))) {
             require_pkcs8(key).map_err(failure)?;
         }
         let identity =
@@ -367,7 +367,7 @@ mod tests {
     #[test]
     fn an_encrypted_address_has_its_own_port_or_is_refused() {
         let address = Address::parse("amqps://h");
-        if cfg!(any(feature = "rustls", feature = "native-tls")) {
+        if cfg!(any(feature = "rustls-no-provider", feature = "native-tls")) {
             assert_eq!(address.expect("there is TLS").display_host(), "h:5671");
         } else {
             let error = address.expect_err("there is no TLS").to_string();

@@ -71,6 +71,7 @@
 //! |---|---|
 //! | `rabbitmq` (default) | `RabbitMqBackend`, and `amqp://…` for [`connect`] |
 //! | `rustls` (default), `native-tls` | `amqps://…`, with the TLS of rustls or of the system |
+//! | `rustls-no-provider` | `rustls` without ring, for a program whose own rustls has a provider |
 //! | `testing` | `testing`: helpers and assertions for testing handlers and jobs |
 //! | `metrics` | `metrics::Metrics`, which writes to the `metrics` facade |
 //! | `http` | `ops::router`: `/live`, `/ready` and `/metrics` for probes |
