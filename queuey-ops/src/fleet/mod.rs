@@ -174,10 +174,10 @@ impl Fleet {
     ///
     /// Fails if a status request can't be sent.
     pub async fn until(&mut self, queues: &[String], is_paused: bool, patience: Duration) -> Result<Reached> {
-        let deadline = Instant::now() + patience;
+        let started_at = Instant::now();
         loop {
             let reached = count_reached(&self.workers().await?, queues, is_paused);
-            if reached.done == reached.workers || Instant::now() + REPLY_IDLE_TIMEOUT > deadline {
+            if reached.done == reached.workers || started_at.elapsed() + REPLY_IDLE_TIMEOUT > patience {
                 return Ok(reached);
             }
         }

@@ -121,3 +121,40 @@ fn a_memory_backend_and_an_inbox_can_be_used_inside_catch_unwind() {
     let borrowed = std::panic::catch_unwind(|| format!("{backend:?} {inbox:?}"));
     assert!(borrowed.unwrap().contains("asker"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_production_worker_runs_with_the_largest_value_of_each_setting() {
+    queue_set!(Wide {
+        Work: |queue| QueueConfig::production(queue.name).concurrency(usize::MAX).max_deferrals(u32::MAX),
+        Ordered: |queue| QueueConfig::production(queue.name).concurrency(usize::MAX).shards(2),
+    });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = [Wide::Work, Wide::Ordered], name = "slow")]
+    struct Slow;
+    for queues in [&[Wide::Work][..], Wide::all()] {
+        let backend = Arc::new(MemoryBackend::new());
+        let producer = Producer::<Wide>::new(backend.clone()).await.unwrap();
+        let slow = FnHandler::<Slow, _>::new(async |_, _| {
+            tokio::time::sleep(Duration::from_secs(3)).await;
+            Ok(())
+        });
+        let builder = Worker::<Wide>::builder(backend)
+            .queues(queues)
+            .handler(slow.concurrency(usize::MAX).timeout(Duration::MAX))
+            .concurrency(usize::MAX)
+            .control(true)
+            .wait_for_cancel_log(Duration::MAX)
+            .wait_for_handler(Duration::MAX)
+            .shutdown_timeout(Duration::MAX);
+        let worker = Running::start(builder).await;
+        for _ in 0..10 {
+            producer.enqueue(&Slow).await.unwrap();
+            producer.enqueue(&Slow.on(SlowQueue::Ordered)).await.unwrap();
+        }
+        tokio::time::sleep(Duration::from_secs(60)).await;
+        assert_eq!(worker.ended(), 10 * queues.len() as u64);
+        worker.handle.pause_for(Wide::Work, Duration::MAX).unwrap();
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        worker.stop().await;
+    }
+}

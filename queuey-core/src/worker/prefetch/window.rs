@@ -178,7 +178,7 @@ impl Controller {
     fn next_window(&self, sample: Sample, reserve: usize, is_late: bool) -> usize {
         let (Bounds { slots, .. }, window) = (self.bounds, self.window);
         // A queue can win more of the busy slots only if it has waiting jobs.
-        let share = slots.min(sample.running * 3 / 2 + sample.free_slots + 1);
+        let share = slots.min(sample.free_slots.saturating_add(sample.running * 3 / 2 + 1));
         let is_full = sample.running + sample.waiting >= window;
         let target = if is_full { share } else { share.min(window) } + reserve;
         let lacks_jobs = is_full && sample.waiting == 0 && share > window;

@@ -165,8 +165,8 @@ impl Dialler {
 
     /// Resolves one configured address and connects to it.
     async fn dial_one(&self, address: &Address) -> Result<LiveConnection> {
-        let until = Instant::now() + self.timeout;
-        self.dial_all(address, self.resolve(address).await?, until).await
+        let started_at = Instant::now();
+        self.dial_all(address, self.resolve(address).await?, started_at).await
     }
 
     /// Tries each socket address of a host in turn.
@@ -174,12 +174,12 @@ impl Dialler {
         &self,
         address: &Address,
         mut all: Vec<SocketAddr>,
-        until: Instant,
+        started_at: Instant,
     ) -> Result<LiveConnection> {
         self.failed.sort(&mut all);
         let mut errors: Vec<Error> = Vec::new();
         for (index, socket) in all.iter().enumerate() {
-            let part = attempt_timeout(until.saturating_duration_since(Instant::now()), all.len() - index);
+            let part = attempt_timeout(self.timeout.saturating_sub(started_at.elapsed()), all.len() - index);
             let dialled = self.dial_socket(address, *socket, part).await;
             self.failed.record(*socket, dialled.is_err());
             match dialled {
@@ -346,7 +346,7 @@ mod tests {
             unresponsive: Unresponsive::default(),
             open: OpenConnections::default(),
         };
-        let error = dialler.dial_all(&address, all, Instant::now() + timeout).await.err().expect("no answer");
+        let error = dialler.dial_all(&address, all, Instant::now()).await.err().expect("no answer");
         assert!(error.to_string().contains("several:5672: no answer within"), "{error}");
         for unresponsive in listeners {
             unresponsive.set_nonblocking(true).expect("it can be asked");

@@ -1,6 +1,7 @@
 //! Connections and channels, and their recovery.
 
 mod channel_limits;
+mod first_start;
 mod reconnect_backoff;
 mod recovery;
 mod resets_and_outages;

@@ -1,0 +1,44 @@
+//! The start of a small program with the production defaults.
+
+use std::time::Duration;
+
+use queuey::prelude::*;
+use queuey_broker_tests::{Node, Running};
+
+use crate::fixtures::backend_and_jobs::connect;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[queues(prefix = "first", defaults = "production")]
+enum Mailer {
+    Mails,
+}
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Mailer::Mails, name = "mail")]
+struct Mail;
+
+/// Runs a job that fails once.
+async fn run_program(url: &str, options: RabbitMqOptions) {
+    let (backend, _) = connect(url, options).await;
+    Producer::<Mailer>::new(backend.clone()).await.unwrap().enqueue(&Mail).await.unwrap();
+    let handler = FnHandler::<Mail, _>::new(async |_, ctx: JobContext| match ctx.attempt {
+        1 => Err(JobError::retryable_msg("as planned")),
+        _ => Ok(()),
+    });
+    let worker = Running::start(Worker::<Mailer>::builder(backend.clone()).handler(handler)).await;
+    worker.until_ended(1).await;
+    assert_eq!(worker.stats().succeeded, 1);
+    worker.stop().await;
+    backend.close().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_program_runs_without_any_time_limit() {
+    let node = Node::start().await;
+    let options = RabbitMqOptions::default()
+        .connect_timeout(Duration::MAX)
+        .publish_timeout(Duration::MAX)
+        .blocked_timeout(Duration::MAX)
+        .heartbeat(Duration::MAX);
+    run_program(node.url(), options).await;
+}
