@@ -97,9 +97,9 @@ impl RabbitMqBackend {
         };
         let close_guard = closed.drop_guard();
         let retries = context.options.retry_first_connect && context.options.reconnect.is_some();
+        let publishing = Dialler { repairs: true, ..dialler.named("publish") };
         let connection =
-            ConnectionHandle::open("publish", context.for_connection(), dialler.named("publish"), retries)
-                .await?;
+            ConnectionHandle::open("publish", context.for_connection(), publishing, retries).await?;
         info!(broker = dialler.display_host(), vhost = dialler.addresses[0].vhost, "the backend is RabbitMQ");
         let services = Arc::new(SettleServices::new(context.clone(), connection, &dialler));
         let (consuming, consumers) = (OnceCell::new(), Arc::default());
@@ -120,6 +120,7 @@ impl RabbitMqBackend {
             consume_connect_failure: Mutex::default(),
             consumers,
             shard_counts: Default::default(),
+            found_records: Default::default(),
             locks: Arc::default(),
             server: server::Server::default(),
             watched_queues: Arc::default(),

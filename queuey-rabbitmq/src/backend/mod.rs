@@ -33,6 +33,7 @@ mod partitions;
 mod permits;
 mod probes;
 mod server;
+mod shard_record;
 mod shard_counts;
 mod shards;
 
@@ -94,6 +95,7 @@ struct Shared {
     intakes: SideConnection,
     intake_bodies: Arc<queuey_core::__private::Spill>,
     shard_counts: shard_counts::ShardCounts,
+    found_records: shard_record::FoundRecords,
     locks: Arc<locks::OwnLocks>,
     server: server::Server,
     watched_queues: partitions::WatchedQueues,

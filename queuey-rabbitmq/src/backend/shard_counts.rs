@@ -19,7 +19,6 @@ use lapin::{
 use queuey_core::{
     Error, QueueConfig, Result,
     backend::{now_ms, shard_counts_name},
-    operate::Operate,
 };
 use serde::{Deserialize, Serialize};
 use tokio::{
@@ -128,13 +127,9 @@ impl RabbitMqBackend {
     pub(super) async fn read_shard_counts(&self, queue: &str) -> Result<Counts> {
         self.0.ensure_open()?;
         // Most queues have no record, and need no connection for it.
-        if !self.0.shard_counts.0.lock().await.1.contains_key(queue) {
-            match self.level(&shard_counts_name(queue)).await {
-                Err(Error::NoQueue(_) | Error::AccessRefused { .. } | Error::InvalidQueue { .. }) => {
-                    return Ok(Counts::default());
-                }
-                level => drop(level?),
-            }
+        let is_ordered = self.0.shard_counts.0.lock().await.1.contains_key(queue);
+        if !is_ordered && !self.has_shard_record(queue).await? {
+            return Ok(Counts::default());
         }
         let ((link, declared), mut other) = (&mut *self.0.shard_counts.0.lock().await, Declared::default());
         let declared = declared.get_mut(queue).unwrap_or(&mut other);

@@ -22,6 +22,8 @@ use super::{
     inbound::{self, Inbound},
     pace::Pace,
     peer::Peer,
+    repair::Repair,
+    returns::ExpectedReturns,
 };
 use crate::{
     address::Address,
@@ -41,7 +43,8 @@ pub(crate) struct Dialler {
     pub(crate) timeout: Duration,
     /// Heartbeat interval in seconds.
     pub(crate) heartbeat: u16,
-    /// True if the connections receive the messages of other programs, whose frames may need a repair.
+    /// True if the connections receive the messages of other programs, whose frames may need a repair, or if
+    /// they expect returns.
     pub(crate) repairs: bool,
     pub(crate) last: LastAddress,
     pub(crate) failed: FailedAddresses,
@@ -224,14 +227,15 @@ impl Dialler {
         let properties = ConnectionProperties::default().with_connection_name(self.name.as_str().into());
         let tls = address.read_tls_config().await?;
         let socket = Socket::default();
-        let (opened, paced, repairs) = (socket.clone(), pace.clone(), self.repairs);
+        let returns = Arc::<ExpectedReturns>::default();
+        let (opened, paced, repaired) = (socket.clone(), pace.clone(), self.repairs.then(|| returns.clone()));
         let guard = ShutdownOnDrop(Some(socket));
         let uri = address.uri(self.heartbeat);
         let dialling = Connection::connector(
             uri,
             inbound::runtime(tokio.clone()),
             async move |uri, _| {
-                let host = uri.authority.host;
+                let (host, repair) = (uri.authority.host, repaired.clone().map(Repair::new));
                 let opening = async {
                     let stream = AsyncTcpStream::connect(&tokio, socket_address).await?;
                     if let AsyncTcpStream::Plain(plain) = &stream {
@@ -243,7 +247,7 @@ impl Dialler {
                     }
                 };
                 tokio::select! {
-                    stream = opening => Ok(AsyncTcpStream::Plain(Inbound::new(stream?, paced.clone(), repairs))),
+                    stream = opening => Ok(AsyncTcpStream::Plain(Inbound::new(stream?, paced.clone(), repair))),
                     () = opened.shutdown.cancelled() => Err(io::Error::from(io::ErrorKind::TimedOut).into()),
                 }
             },
@@ -252,7 +256,7 @@ impl Dialler {
         match tokio::time::timeout(timeout, dialling).await {
             Ok(Ok(connection)) => {
                 let peer = Peer { address: address.clone(), socket_address };
-                Ok(LiveConnection::new(connection, guard.disarm(), peer, pace))
+                Ok(LiveConnection { returns, ..LiveConnection::new(connection, guard.disarm(), peer, pace) })
             }
             Ok(Err(error)) if address.uses_tls() => Err(tls_dial_error(&address.display_host(), &error)),
             Ok(Err(error)) => Err(dial_error(&address.display_host(), &error)),

@@ -25,13 +25,13 @@ pub(super) struct Inbound {
     socket: Socket,
     frames: Frames,
     pace: Arc<Pace>,
-    /// `None` unless the connection receives the messages of other programs.
+    /// `None` unless the connection receives the messages of other programs, or expects returns.
     repair: Option<Repair>,
 }
 
 impl Inbound {
-    pub(super) fn new(socket: Socket, pace: Arc<Pace>, repairs: bool) -> Self {
-        Inbound { socket, frames: Frames::default(), pace, repair: repairs.then(Repair::default) }
+    pub(super) fn new(socket: Socket, pace: Arc<Pace>, repair: Option<Repair>) -> Self {
+        Inbound { socket, frames: Frames::default(), pace, repair }
     }
 }
 

@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 mod report;
 mod peer;
 mod pace;
+mod returns;
 mod repair;
 mod inbound;
 mod dial;
@@ -123,6 +124,7 @@ pub(crate) struct LiveConnection {
     pub(crate) large_publishes: Arc<()>,
     pub(crate) peer: peer::Peer,
     pub(crate) pace: Arc<pace::Pace>,
+    pub(crate) returns: Arc<returns::ExpectedReturns>,
     socket: Socket,
     since: Instant,
     /// Socket address of the connected node. `None` if the host name resolves to only one node.
@@ -142,6 +144,7 @@ impl LiveConnection {
             large_publishes: Arc::default(),
             peer,
             pace,
+            returns: Arc::default(),
             socket,
             since: Instant::now(),
             node_address: None,

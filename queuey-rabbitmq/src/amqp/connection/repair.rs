@@ -1,19 +1,20 @@
-//! Repairs the frames of other programs' messages. No I/O.
+//! Repairs the frames of other programs' messages, and leaves out expected returns. No I/O.
 //!
 //! lapin ends its connection at a short string that is no UTF-8, and at deeply nested headers. The broker passes both on.
 
-use std::fmt::Write;
+use std::{fmt::Write, sync::Arc};
 
 use lapin::types::MAX_FIELD_NESTING;
 use tracing::warn;
 use uuid::Uuid;
 
-use super::pace::FRAME_HEAD;
+use super::{pace::FRAME_HEAD, returns::ExpectedReturns};
 
 const METHOD_FRAME: u8 = 1;
 const HEADER_FRAME: u8 = 2;
 
 /// Numbers of the class and the method.
+const RETURN: [u8; 4] = [0, 60, 0, 50];
 const DELIVER: [u8; 4] = [0, 60, 0, 60];
 
 /// Size of a content header up to its flags.
@@ -30,9 +31,14 @@ pub(super) struct Repair {
     output: Vec<u8>,
     /// Size of the part of `output` that lapin has.
     taken: usize,
+    returns: Arc<ExpectedReturns>,
 }
 
 impl Repair {
+    pub(super) fn new(returns: Arc<ExpectedReturns>) -> Self {
+        Repair { returns, ..Repair::default() }
+    }
+
     /// Adds bytes of the socket. Call it only after [`take`](Self::take) has returned zero.
     pub(super) fn add(&mut self, bytes: &[u8]) {
         let mut input = std::mem::take(&mut self.input);
@@ -67,6 +73,14 @@ impl Repair {
     fn add_frame(&mut self, frame: &[u8]) {
         let (start, payload) =
             (self.output.len(), frame.get(FRAME_HEAD..frame.len() - 1).unwrap_or_default());
+        let channel = u16::from_be_bytes([frame[1], frame[2]]);
+        match frame[0] {
+            METHOD_FRAME if payload.starts_with(&RETURN) && self.returns.take_return(channel, payload) => {
+                return;
+            }
+            HEADER_FRAME if self.returns.take_header(channel) => return,
+            _ => {}
+        }
         for keeps_headers in [true, false] {
             let mut copy = Fields { from: payload, to: &mut self.output };
             copy.to.extend(&frame[..3]);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuey::prelude::*;
-use queuey_broker_tests::{Node, Running};
+use queuey_broker_tests::{Captured, Node, Running, in_own_process};
 
 use crate::fixtures::backend_and_jobs::connect;
 
@@ -41,4 +41,15 @@ async fn a_program_runs_without_any_time_limit() {
         .blocked_timeout(Duration::MAX)
         .heartbeat(Duration::MAX);
     run_program(node.url(), options).await;
+}
+
+/// lapin logs on a thread of its own, which only a global subscriber sees.
+#[test]
+fn a_healthy_start_logs_no_warning_of_lapin_on_every_broker_version() {
+    in_own_process(async {
+        let (node, log) = (Node::start().await, Captured::default());
+        tracing_subscriber::fmt().with_env_filter("lapin=warn").with_writer(log.clone()).init();
+        run_program(node.url(), RabbitMqOptions::default()).await;
+        assert_eq!(log.text(), "");
+    });
 }
