@@ -78,7 +78,8 @@ use syn::DeriveInput;
 /// | `retry(…)` | no retry | retry policy for jobs without their own |
 /// | `retry_keeps_priority = true` | `false` | a retry has the priority of its enqueue, instead of 0 |
 ///
-/// A quorum queue is always durable, takes no `max_priority` and needs a `redelivery_limit` of at least 1.
+/// A quorum queue is always durable, and needs a `redelivery_limit` of at least 1. It takes a `max_priority` from 1 to 10
+/// with the production defaults, unless it has `shards`.
 ///
 /// # `retry(…)`
 ///
@@ -128,7 +129,7 @@ use syn::DeriveInput;
 /// - `ack_timeout`, `shards` or `drains_shards` on a classic queue
 /// - `shards` with `message_ttl`, `on_retry` without `shards`, and `rate_over` without `rate`
 /// - with the production defaults: a queue named `{prefix}.control`, and `retry(…)` without `max_attempts`
-/// - `durable = false`, `max_priority` or `redelivery_limit = 0` on a quorum queue
+/// - `durable = false`, an unsupported `max_priority` or `redelivery_limit = 0` on a quorum queue
 /// - in `retry(…)`: a `base` longer than `max`, a key of another backoff, `"fixed"` without `delay`, and
 ///   `"steps"` without `delays`
 ///

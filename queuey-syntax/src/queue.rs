@@ -5,6 +5,9 @@ pub use crate::auxiliary::{
     PAUSE_MARKER_SUFFIX, PERMIT_QUEUE_SUFFIX, SCHEDULE_QUEUE_SUFFIX, SHARD_COUNTS_SUFFIX,
 };
 
+/// Highest `max_priority` of a quorum queue.
+pub const MAX_QUORUM_PRIORITY: u8 = 10;
+
 /// Returns the role, such as "dead letter", that the queue `name` has for `owner`. `None` if they are
 /// unrelated. `dead` and `hold` are the name suffixes of dead-letter queues and hold queues.
 pub fn companion_role(name: &str, owner: &str, (dead, hold): (&str, &str)) -> Option<&'static str> {

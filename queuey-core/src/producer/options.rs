@@ -90,7 +90,7 @@ impl EnqueueOptions {
         EnqueueOptions { when: RequestedTime::At(time), ..Self::default() }
     }
 
-    /// Sets the priority of the first run: at most the queue's `max_priority`, or 10 on a quorum queue with the
+    /// Sets the priority of the first run: at most the queue's `max_priority`, by default 10 on a quorum queue with the
     /// [production defaults](QueueConfig::production()). A queue without priorities ignores this option, and refuses
     /// it with those defaults.
     ///

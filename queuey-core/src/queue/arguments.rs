@@ -16,7 +16,7 @@ pub(crate) fn fixed_arguments(config: &QueueConfig) -> [(&'static str, String); 
     [
         ("x-queue-type", if quorum { "quorum" } else { "classic" }.to_owned()),
         ("durable", config.durable.to_string()),
-        ("x-max-priority", or_none(config.max_priority.map(|max| max.to_string()))),
+        ("x-max-priority", or_none(config.max_priority_argument().map(|max| max.to_string()))),
         ("x-message-ttl", millis(config.message_ttl)),
         ("x-dead-letter-exchange", or_none(config.dead_letter_exchange.clone().filter(|_| is_routed))),
         ("x-dead-letter-routing-key", or_none(dead)),

@@ -116,7 +116,8 @@ pub struct QueueConfig {
     /// Time that a job may wait on the queue before the broker drops it, at most 2^32 - 1 ms. Default:
     /// `None`, no limit.
     pub message_ttl: Option<Duration>,
-    /// The highest priority. `None` disables priorities. Default: 10. Must be `None` on a quorum queue.
+    /// The highest priority. On a classic queue, `None` disables priorities, and the default is 10. A quorum queue has
+    /// one only with the production defaults, where `None` means 10.
     pub max_priority: Option<u8>,
     /// The queue type. Default: classic.
     pub kind: QueueKind,
@@ -228,7 +229,9 @@ impl QueueConfig {
         Self { message_ttl: Some(ttl), ..self }
     }
 
-    /// Sets the highest priority of a classic queue. 0 disables priorities. Default: 10.
+    /// Sets the highest priority of a job. On a classic queue, 0 disables priorities. Default: 10.
+    ///
+    /// A quorum queue needs the production defaults, and takes 1 to 10. Its arguments on the broker stay the same.
     #[must_use]
     pub fn max_priority(self, max: u8) -> Self {
         Self { max_priority: (max > 0).then_some(max), ..self }

@@ -45,9 +45,16 @@ impl QueueConfig {
     /// Returns the highest [priority](crate::EnqueueOptions::priority) of a job, or `None` if the queue has none.
     pub(crate) fn highest_priority(&self) -> Option<u8> {
         match self.kind {
-            QueueKind::Quorum => (self.production && self.shards.is_none()).then_some(DEFAULT_MAX_PRIORITY),
+            QueueKind::Quorum if !self.production || self.shards.is_some() => None,
+            QueueKind::Quorum => self.max_priority.or(Some(DEFAULT_MAX_PRIORITY)),
             QueueKind::Classic => self.max_priority,
         }
+    }
+
+    /// Returns the queue's argument `x-max-priority`. A quorum queue has none, because only queuey limits its priorities.
+    #[doc(hidden)]
+    pub fn max_priority_argument(&self) -> Option<u8> {
+        self.max_priority.filter(|_| self.kind == QueueKind::Classic)
     }
 }
 

@@ -4,7 +4,7 @@ use std::{collections::HashMap, time::Duration};
 
 use queuey_syntax::{
     auxiliary::{Auxiliary, DEAD_SUFFIX, HOLD_SUFFIX},
-    queue::{SHARD_COUNTS_SUFFIX, companion_role, shard_owner},
+    queue::{MAX_QUORUM_PRIORITY, SHARD_COUNTS_SUFFIX, companion_role, shard_owner},
 };
 
 use super::{QueueConfig, QueueKind};
@@ -55,8 +55,11 @@ impl QueueConfig {
             return Err("`message_ttl` must be above zero and at most 4294967295 ms (49d 17h 2m)".to_owned());
         }
         if self.kind == QueueKind::Quorum {
-            if self.max_priority.is_some() {
-                return Err("a quorum queue takes no `max_priority`; leave it out".to_owned());
+            if self.max_priority.is_some() && self.highest_priority().is_none() {
+                return Err("a quorum queue takes no `max_priority` with `shards`, or without the production defaults; leave it out".to_owned());
+            }
+            if self.max_priority.is_some_and(|max| max > MAX_QUORUM_PRIORITY) {
+                return Err(format!("the `max_priority` of a quorum queue is at most {MAX_QUORUM_PRIORITY}"));
             }
             if !self.durable {
                 return Err("a quorum queue is always durable; leave out `durable = false`".to_owned());
@@ -189,6 +192,8 @@ mod tests {
             (QueueConfig::new("q").message_ttl(hour * 24 * 50), "message_ttl"),
             (QueueConfig::new("q").ack_timeout(hour), "ack_timeout"),
             (quorum().max_priority(5), "max_priority"),
+            (QueueConfig::production("q").max_priority(11), "at most 10"),
+            (QueueConfig::production("q").max_priority(5).shards(2), "`shards`"),
             (quorum().durable(false), "durable"),
             (quorum().ack_timeout(Duration::ZERO), "ack_timeout"),
             (quorum().redelivery_limit(0), "redelivery_limit"),

@@ -178,7 +178,7 @@ impl ConsumedQueue {
     /// which the production defaults don't assume.
     pub(crate) fn effective_priority(&self, priority: u8) -> u8 {
         match (self.config.highest_priority(), self.config.kind) {
-            (Some(highest), _) => priority.min(highest),
+            (Some(_), _) => priority.min(self.config.deferral_priority()),
             (None, QueueKind::Quorum) => u8::from(priority >= MIN_HIGH_QUORUM_PRIORITY),
             (None, _) => 0,
         }

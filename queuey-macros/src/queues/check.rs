@@ -1,5 +1,6 @@
 //! Validation of queue sets and of the key combinations of each queue.
 
+use queuey_syntax::queue::MAX_QUORUM_PRIORITY;
 use quote::ToTokens;
 use syn::{Data, Fields, ext::IdentExt};
 
@@ -99,7 +100,7 @@ impl Queue<'_> {
         let is_default = self.kind.is_absent() && !self.unknown.may_be_misspelled("kind");
         let kind = if is_default { default } else { self.kind.value().copied() };
         if kind == Some("quorum") {
-            self.check_quorum(errors);
+            self.check_quorum(default != Some("classic"), errors);
         } else if kind == Some("classic") {
             let message = "`ack_timeout` is for quorum queues only: leave it out, or add `kind = \"quorum\"`";
             errors.push_if(self.ack_timeout.key_span(), message);
@@ -112,8 +113,8 @@ impl Queue<'_> {
         }
     }
 
-    /// Rejects settings that quorum queues lack: non-durability, `max_priority` and unlimited redeliveries.
-    fn check_quorum(&self, errors: &mut Errors) {
+    /// Rejects settings that quorum queues lack: non-durability, most priorities and unlimited redeliveries.
+    fn check_quorum(&self, may_be_production: bool, errors: &mut Errors) {
         // Without the key, the user may be unaware of the kind.
         let queue = if self.kind.is_absent() {
             "`defaults = \"production\"` makes this a quorum queue, which"
@@ -122,8 +123,21 @@ impl Queue<'_> {
         };
         let transient = self.durable.span_if(|durable| !durable);
         errors.push_if(transient, format!("{queue} is always durable: leave `durable` out"));
-        let message = format!("{queue} has no `max_priority`: leave it out, or use `kind = \"classic\"`");
-        errors.push_if(self.max_priority.key_span(), message);
+        if !may_be_production {
+            let message = format!("{queue} has no `max_priority`: leave it out, or use `kind = \"classic\"`");
+            errors.push_if(self.max_priority.key_span(), message);
+        } else if self.shards.is_absent() {
+            let message = format!(
+                "{queue} has a `max_priority` from 1 to {MAX_QUORUM_PRIORITY}: change it, or use `kind = \"classic\"`"
+            );
+            errors
+                .push_if(self.max_priority.span_if(|max| !(1..=MAX_QUORUM_PRIORITY).contains(max)), message);
+        } else {
+            errors.push_if(
+                self.max_priority.key_span(),
+                "a queue with `shards` has no `max_priority`: leave it out",
+            );
+        }
         let unlimited = self.redelivery_limit.span_if(|limit| *limit == 0);
         errors.push_if(unlimited, format!("{queue} needs a `redelivery_limit` of at least 1"));
     }

@@ -207,7 +207,7 @@ pub(crate) fn work_queue_spec(config: &QueueConfig, options: &RabbitMqOptions) -
     if let Some(ttl) = config.message_ttl {
         spec = spec.with(ARG_MESSAGE_TTL, millis(ttl));
     }
-    if let Some(max) = config.max_priority {
+    if let Some(max) = config.max_priority_argument() {
         spec = spec.with(ARG_MAX_PRIORITY, AMQPValue::LongInt(max.into()));
     }
     let quorum = config.kind == QueueKind::Quorum;

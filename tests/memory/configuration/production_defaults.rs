@@ -122,3 +122,24 @@ fn a_retry_in_a_file_needs_its_attempts() {
     assert_eq!(read(r#""defaults":"production","retry":{"max_attempts":5}"#).unwrap().retry.max_attempts, 5);
     assert_eq!(read(r#""retry":{"base":"2s"}"#).unwrap().retry.max_attempts, 3);
 }
+
+#[tokio::test]
+async fn max_priority_limits_the_priorities_of_an_existing_queue() {
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+    #[queues(prefix = "shop", defaults = "production")]
+    enum Limited {
+        #[queue(max_priority = 5)]
+        Mails,
+    }
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Limited::Mails, name = "mail")]
+    struct Urgent;
+    let (backend, _) = producer().await;
+    let producer = Producer::<Limited>::new(backend.clone()).await.unwrap();
+    producer.enqueue_with(&Urgent, EnqueueOptions::now().priority(5)).await.unwrap();
+    assert_eq!(backend.pending(Limited::Mails)[0].priority, 5);
+    let error = producer.enqueue_with(&Urgent, EnqueueOptions::now().priority(6)).await.unwrap_err();
+    assert!(error.to_string().contains("priority 6 is above 5"), "{error}");
+    let file = serde_json::to_string(&Limited::Mails.config()).unwrap();
+    assert_eq!(serde_json::from_str::<QueueConfig>(&file).unwrap(), Limited::Mails.config());
+}

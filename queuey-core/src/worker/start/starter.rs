@@ -86,7 +86,8 @@ impl Starter {
         let properties = queues.iter().map(|queue| QueueProperties {
             prefetch: queue.config.total_prefetch().into(),
             slots: queue.slots,
-            copies_come_first: queue.config.max_priority.is_some() || queue.config.shards.is_some(),
+            copies_come_first: queue.config.max_priority_argument().is_some()
+                || queue.config.shards.is_some(),
         });
         Starter {
             scheduler: Scheduler::new(*concurrency, registry.limits(), properties.collect()),

@@ -10,6 +10,7 @@ use crate::fixtures::backend_and_jobs::connect;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 #[queues(prefix = "first", defaults = "production")]
 enum Mailer {
+    #[queue(max_priority = 5)]
     Mails,
 }
 
@@ -17,8 +18,11 @@ enum Mailer {
 #[job(queue = Mailer::Mails, name = "mail")]
 struct Mail;
 
-/// Runs a job that fails once.
+/// Runs a job that fails once, on a queue that an earlier release has declared without `max_priority`.
 async fn run_program(url: &str, options: RabbitMqOptions) {
+    let (earlier, _) = connect(url, RabbitMqOptions::default()).await;
+    earlier.declare(&[QueueConfig::production(Mailer::Mails.name())]).await.unwrap();
+    earlier.close().await.unwrap();
     let (backend, _) = connect(url, options).await;
     Producer::<Mailer>::new(backend.clone()).await.unwrap().enqueue(&Mail).await.unwrap();
     let handler = FnHandler::<Mail, _>::new(async |_, ctx: JobContext| match ctx.attempt {

@@ -1,4 +1,4 @@
-// errors: 10
+// errors: 12
 use queuey::prelude::*;
 
 // Without valid defaults the kind is unknown, so `shards` and the missing `name` cause no errors.
@@ -37,8 +37,12 @@ enum OnAVariant {
 enum Shop {
     #[queue(durable = false)]
     Previews,
-    #[queue(max_priority = 5)]
+    #[queue(max_priority = 11)]
     Mails,
+    #[queue(max_priority = 0)]
+    Letters,
+    #[queue(max_priority = 5, shards = 2)]
+    Accounts,
     #[queue(redelivery_limit = 0)]
     Reports,
     #[queue(retry(max = "1m"))]
