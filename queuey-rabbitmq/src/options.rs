@@ -195,7 +195,6 @@ impl RabbitMqOptions {
 
     /// Selects [`DeadLetterMode::Declare`] if `true`, and [`DeadLetterMode::Publish`] if `false`. Default: `true`.
     #[must_use]
-    #[deprecated(note = "use `dead_letters`")]
     pub fn declare_dead_letter_queues(self, declare: bool) -> Self {
         self.dead_letters(if declare { DeadLetterMode::Declare } else { DeadLetterMode::Publish })
     }
@@ -497,5 +496,12 @@ mod tests {
         {
             assert!(options.all_addresses("amqp://h").is_err());
         }
+    }
+
+    #[test]
+    #[deny(deprecated)]
+    fn declare_dead_letter_queues_selects_a_mode() {
+        let mode = |declare| RabbitMqOptions::default().declare_dead_letter_queues(declare).dead_letters;
+        assert_eq!([true, false].map(mode), [DeadLetterMode::Declare, DeadLetterMode::Publish]);
     }
 }
