@@ -4,6 +4,7 @@ use std::{
     any::{Any, TypeId, type_name},
     collections::HashMap,
     fmt,
+    ops::Deref,
 };
 
 use crate::{BoxError, BuildError, Job, JobContext, JobError, JobResult, NextJob, Place};
@@ -28,6 +29,14 @@ use crate::{BoxError, BuildError, Job, JobContext, JobError, JobResult, NextJob,
 /// ```
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct State<T>(pub T);
+
+impl<T> Deref for State<T> {
+    type Target = T;
+
+    fn deref(&self) -> &T {
+        &self.0
+    }
+}
 
 /// A type that a `#[handler]` function can take as an argument after the job.
 #[diagnostic::on_unimplemented(
@@ -217,6 +226,13 @@ mod tests {
             assert_eq!((error.kind(), error.reason().as_str()), (kind, reason));
         }
         assert!(().into_job_result().is_ok());
+    }
+
+    #[test]
+    fn a_state_has_the_methods_of_its_value_behind_its_own() {
+        let state = State("smtp".to_owned());
+        let State(copy) = state.clone();
+        assert_eq!(state.as_str(), copy);
     }
 
     #[test]
