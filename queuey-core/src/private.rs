@@ -64,6 +64,11 @@ pub const fn requires_name<J: Job>() -> bool {
     <J::Queue as QueueSet>::REQUIRES_JOB_NAMES
 }
 
+/// Completes the policy of a job whose only retry key is `give_up_after`.
+pub fn retry_until_age<J: Job>(policy: RetryPolicy) -> RetryPolicy {
+    crate::job::named_queues::<J>().iter().fold(policy, |policy, (_, queue)| queue.retry_until_age(policy))
+}
+
 /// Converts milliseconds to a duration.
 pub const fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)

@@ -218,6 +218,8 @@ pub struct JobRegistration {
     pub(crate) concurrency: Option<Concurrency>,
     pub(crate) bindings: &'static [Binding],
     pub(crate) place: Place,
+    /// True if the job has a `retry(…)` without `max_attempts`.
+    pub(crate) lacks_max_attempts: bool,
     #[cfg(feature = "contract")]
     pub(crate) payload: payload_type::PayloadType,
 }
@@ -259,9 +261,15 @@ impl JobRegistration {
             concurrency: J::JOB_CONCURRENCY,
             bindings: J::BINDINGS,
             place: Place { file, line },
+            lacks_max_attempts: false,
             #[cfg(feature = "contract")]
             payload: payload_type::PayloadType::of::<J>(),
         }
+    }
+
+    /// Records that the job has a `retry(…)` without `max_attempts`.
+    pub const fn without_max_attempts(self) -> Self {
+        JobRegistration { lacks_max_attempts: true, ..self }
     }
 
     /// Returns the first of the job's queues whose name `matches`.

@@ -42,6 +42,21 @@ impl QueueConfig {
         QueueConfig { production: true, ..config }
     }
 
+    /// Lifts the limit of attempts from a policy that has only `give_up_after`, if this queue has the production defaults.
+    pub(crate) fn retry_until_age(&self, mut policy: RetryPolicy) -> RetryPolicy {
+        if !self.production {
+            return policy;
+        }
+        policy.max_attempts = u32::MAX;
+        // The delays now grow to their maximum, but a retry may wait in a shard for only half of the ack timeout.
+        if let Backoff::Exponential { max, .. } = &mut policy.backoff
+            && let Some(ack_timeout) = self.ack_timeout.filter(|_| self.shards.is_some())
+        {
+            *max = (ack_timeout / 2).min(*max);
+        }
+        policy
+    }
+
     /// Returns the highest [priority](crate::EnqueueOptions::priority) of a job, or `None` if the queue has none.
     pub(crate) fn highest_priority(&self) -> Option<u8> {
         match self.kind {

@@ -32,6 +32,8 @@ impl Job<'_> {
         let bindings = bindings::expand(&self.bindings, rt);
         let options = self.expand_options(rt);
         let location = rt.location(self.item.ident.span());
+        let lacks_attempts = self.retry.value().is_some_and(|retry| retry.lacks_attempts());
+        let attempts = lacks_attempts.then(|| quote!(.without_max_attempts()));
         let schedules = (!self.schedules.is_empty()).then(|| {
             let schedules = self.schedules.iter().map(|schedule| schedule.expand(rt));
             quote! {
@@ -54,7 +56,7 @@ impl Job<'_> {
             #question
             #choice
             const _: () = {
-                #rt::inventory::submit! { #rt::JobRegistration::of::<#ident>(#location) }
+                #rt::inventory::submit! { #rt::JobRegistration::of::<#ident>(#location) #attempts }
                 #schedules
                 #name_check
             };
@@ -123,7 +125,11 @@ impl Job<'_> {
     /// Generates the optional `Job` methods whose keys are set.
     fn expand_options(&self, rt: &RuntimePath) -> TokenStream {
         let methods = [
-            (quote!(retry_policy), quote!(RetryPolicy), self.retry.value().map(|retry| retry.expand(rt))),
+            (
+                quote!(retry_policy),
+                quote!(RetryPolicy),
+                self.retry.value().map(|retry| retry.expand_for_job(rt)),
+            ),
             (quote!(timeout), quote!(Duration), self.timeout.value().map(|limit| rt.duration_expr(*limit))),
             (
                 quote!(expires_after),

@@ -52,6 +52,33 @@ impl Retry {
         self.is_missing(&self.max_attempts, "max_attempts")
     }
 
+    /// Returns `true` if `give_up_after` is the only key.
+    pub(crate) fn has_only_age(&self) -> bool {
+        let Retry {
+            max_attempts,
+            backoff,
+            delay,
+            base,
+            factor,
+            max,
+            delays,
+            jitter,
+            give_up_after,
+            unknown: _,
+        } = self;
+        let others = [
+            max_attempts.key_span(),
+            backoff.key_span(),
+            delay.key_span(),
+            base.key_span(),
+            factor.key_span(),
+            max.key_span(),
+            delays.key_span(),
+            jitter.key_span(),
+        ];
+        !give_up_after.is_absent() && others.iter().all(Option::is_none)
+    }
+
     fn reject_keys_of_other_backoffs(&self, backoff: &str, errors: &mut Errors) {
         let owned = [
             ("delay", self.delay.key_span(), "fixed"),

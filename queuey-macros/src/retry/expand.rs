@@ -8,6 +8,12 @@ use crate::paths::RuntimePath;
 use super::parse::{Jitter, Retry};
 
 impl Retry {
+    /// Generates the `RetryPolicy` expression inside an `impl Job`.
+    pub(crate) fn expand_for_job(&self, rt: &RuntimePath) -> TokenStream {
+        let policy = self.expand(rt);
+        if self.has_only_age() { quote!(#rt::retry_until_age::<Self>(#policy)) } else { policy }
+    }
+
     /// Generates the `RetryPolicy` expression.
     pub(crate) fn expand(&self, rt: &RuntimePath) -> TokenStream {
         let max_attempts = self.max_attempts.value().map(|attempts| quote!(.max_attempts(#attempts)));

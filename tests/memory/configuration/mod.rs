@@ -2,4 +2,5 @@
 
 mod build_errors;
 mod extreme_values;
+mod job_retries;
 mod production_defaults;

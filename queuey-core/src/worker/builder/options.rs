@@ -34,7 +34,7 @@ use crate::{
             prefetches::{apply_overrides, resolve_auto, resolve_slots},
             prepare::prepare_broker,
             sources::{collect_sources, prepare_sources},
-            warnings::{warn_of_risky_settings, warn_of_timeouts},
+            warnings::{warn_of_lowered_attempts, warn_of_risky_settings, warn_of_timeouts},
         },
         cancel::follower::prepare_cancellations,
         control::control_log::ControlLog,
@@ -220,6 +220,10 @@ impl WorkerOptions {
                 close_backend: self.close_backend,
             };
             warn_of_risky_settings(&settings, &self.queue_overrides);
+            warn_of_lowered_attempts(&settings, set.id, |handler| {
+                self.queue_overrides.contains_key(handler.queue)
+                    || self.job_overrides.contains_key(handler.job)
+            });
             warn_of_timeouts(&settings, &*backend).await;
             // The default time limit is no sign of long jobs, so the warnings ignore it.
             apply_default_timeouts(&mut settings);

@@ -1,12 +1,13 @@
 //! Warnings that `build()` logs for valid but risky settings.
 
-use std::collections::HashMap;
+use std::{any::TypeId, collections::HashMap};
 
 use tracing::warn;
 
 use crate::{
     Backend, QueueKind, RetryPolicy,
     duration::format_short,
+    job::JobRegistration,
     worker::{
         handlers::registry::RegisteredHandler,
         settings::{ConsumedQueue, DEFAULT_ACK_TIMEOUT, Settings},
@@ -116,6 +117,31 @@ fn warn_of_missing_retries(settings: &Settings) {
             ?queues,
             "the jobs of these queues have no retry policy, so a first failure is final: give the queue or the job a `retry(...)`; `retry(max_attempts = 1)` silences this warning"
         );
+    }
+}
+
+/// Warns of each job whose `retry(…)` has fewer attempts than its queue only because it lacks `max_attempts`.
+pub(crate) fn warn_of_lowered_attempts(
+    settings: &Settings,
+    set: TypeId,
+    is_overridden: impl Fn(&RegisteredHandler) -> bool,
+) {
+    let lacks_key = |handler: &RegisteredHandler| {
+        JobRegistration::all(set).any(|job| job.lacks_max_attempts && job.job_type == handler.job_type)
+    };
+    for queue in &settings.queues {
+        for handler in
+            handlers(settings, queue).filter(|handler| lacks_key(handler) && !is_overridden(handler))
+        {
+            let (own, of_queue) = (handler.policy.max_attempts, queue.config.retry.max_attempts);
+            if own < of_queue {
+                warn!(
+                    job = handler.job,
+                    queue = queue.name,
+                    "the job's `retry(...)` lowers its attempts from {of_queue} to {own}, because it replaces the queue's whole policy: add `max_attempts`"
+                );
+            }
+        }
     }
 }
 

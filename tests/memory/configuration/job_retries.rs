@@ -1,0 +1,77 @@
+//! A job's `retry(…)` without `max_attempts`.
+
+use std::time::Duration;
+
+use queuey::testing::drain;
+use queuey_tests::captured;
+use tokio::time::Instant;
+
+use crate::fixtures::*;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[queues(prefix = "shop", defaults = "production")]
+enum Shop {
+    #[queue(prefetch = 1)]
+    Hooks,
+    #[queue(shards = 1, ack_timeout = "2m")]
+    Accounts,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+enum Plain {
+    #[queue(retry(max_attempts = 9))]
+    Hooks,
+}
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Hooks, name = "patient", retry(give_up_after = "24h"))]
+struct Patient;
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Accounts, name = "booking", key = 0, retry(give_up_after = "24h"))]
+struct Booking(u8);
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Hooks, name = "slow", retry(base = "10s", give_up_after = "24h"))]
+struct Slow;
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Hooks, name = "brief", retry(max_attempts = 3))]
+struct Brief;
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Plain::Hooks, name = "plain", retry(give_up_after = "24h"))]
+struct OnPlain;
+
+/// Returns the builder of a worker whose only handler always fails.
+fn failing<J: Job>(backend: &Arc<MemoryBackend>) -> WorkerBuilder<J::Queue> {
+    let handler = FnHandler::<J, _>::new(async |_, _| Err(JobError::retryable_msg("down")));
+    Worker::<J::Queue>::builder(backend.clone()).queues(&[J::QUEUE]).allow_missing_handlers().handler(handler)
+}
+
+async fn warnings<Q: QueueSet>(builder: WorkerBuilder<Q>) -> usize {
+    let (log, _guard) = captured();
+    drop(builder.build().await.unwrap());
+    log.lines_with(&["WARN", "lowers its attempts", "to 3", "`max_attempts`"])
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_job_with_only_give_up_after_is_retried_until_then() {
+    let (backend, start) = (Arc::new(MemoryBackend::new()), Instant::now());
+    Producer::<Shop>::new(backend.clone()).await.unwrap().enqueue(&Patient).await.unwrap();
+    let stats = drain(&backend, failing::<Patient>(&backend).build().await.unwrap()).await.unwrap();
+    assert_eq!(stats.dead_total(), 1);
+    assert!((Duration::from_hours(24)..Duration::from_hours(25)).contains(&start.elapsed()), "{stats:?}");
+}
+
+#[tokio::test]
+async fn build_warns_only_of_attempts_that_are_lowered_without_the_key() {
+    let backend = Arc::new(MemoryBackend::new());
+    assert_eq!(warnings(failing::<Slow>(&backend)).await, 1);
+    assert_eq!(warnings(failing::<OnPlain>(&backend)).await, 1);
+    assert_eq!(warnings(failing::<Patient>(&backend)).await, 0);
+    assert_eq!(warnings(failing::<Booking>(&backend)).await, 0);
+    assert_eq!(warnings(failing::<Brief>(&backend)).await, 0);
+    let overridden = failing::<Slow>(&backend).job_retry_override::<Slow>(RetryPolicy::exponential(3));
+    assert_eq!(warnings(overridden).await, 0);
+}
