@@ -1,4 +1,4 @@
-//! Bulk enqueue: the jobs are published together, and each gets its own result.
+//! Bulk enqueue: the jobs are published together, and confirmed together.
 
 use std::time::Duration;
 
@@ -24,10 +24,9 @@ async fn main() -> anyhow::Result<()> {
     let producer = Producer::<Photos>::new(backend.clone()).await?;
 
     let jobs: Vec<_> = (0..2_500).map(|photo| Shrink { photo }).collect();
-    let results = producer.enqueue_many(&jobs).await;
-    // Retry only the failed jobs. After `Error::Unconfirmed`, a retry may create a duplicate.
-    let again: Vec<_> = jobs.iter().zip(&results).filter(|(_, result)| result.is_err()).collect();
-    println!("{} enqueued, {} to be tried again", results.len() - again.len(), again.len());
+    // If some jobs fail, `Error::Incomplete` has the result of each job.
+    let ids = producer.try_enqueue_many(&jobs).await?;
+    println!("{} enqueued", ids.len());
 
     let worker = Worker::<Photos>::builder(backend)
         .handler(FnHandler::<Shrink, _>::new(async |job: Shrink, _| {

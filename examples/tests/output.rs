@@ -160,7 +160,7 @@ fn batches_are_full_except_the_last() {
 
 #[test]
 fn many_jobs_have_a_result_each() {
-    assert_eq!(run("many"), ["2500 enqueued, 0 to be tried again", "photo 0", "photo 1000", "photo 2000"]);
+    assert_eq!(run("many"), ["2500 enqueued", "photo 0", "photo 1000", "photo 2000"]);
 }
 
 #[test]

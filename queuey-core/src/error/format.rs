@@ -52,3 +52,11 @@ pub(super) fn missing_handler_hint(undiscovered: Option<&Origin>) -> String {
 pub(super) fn bullet_list(errors: &[impl Error + 'static]) -> String {
     errors.iter().map(|error| format!("\n- {}", format_error_chain(error))).collect()
 }
+
+/// Counts the errors among `results`, and quotes the first.
+pub(super) fn describe_failures<T, E: std::error::Error + 'static>(results: &[Result<T, E>]) -> String {
+    let mut errors = results.iter().filter_map(|result| result.as_ref().err());
+    let count = errors.clone().count();
+    let first = errors.next().map(|error| super::format_error_chain(error)).unwrap_or_default();
+    format!("{count} of {} failed, the first with: {first}", results.len())
+}

@@ -36,6 +36,7 @@ impl Error {
             Error::Unavailable { .. } => "unavailable",
             Error::NoQueue(_) => "no_queue",
             Error::InUse { .. } => "in_use",
+            Error::Incomplete { .. } => "incomplete",
             Error::ShutDown => "shut_down",
             Error::ConsumerStopped(_) => "consumer_stopped",
         }

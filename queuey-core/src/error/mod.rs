@@ -14,7 +14,8 @@ mod unanswered;
 
 pub use details::{Body, Origin, Place};
 use format::{
-    bullet_list, describe_differences, format_distinct_from, missing_handler_hint, similar_states_hint,
+    bullet_list, describe_differences, describe_failures, format_distinct_from, missing_handler_hint,
+    similar_states_hint,
 };
 pub use mismatch::{Difference, queue_mismatch_error};
 pub use sources::format_error_chain;
@@ -37,6 +38,7 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 /// - [`Unconfirmed`](Error::Unconfirmed): the job may be enqueued.
 /// - [`Refused`](Error::Refused): the job is not enqueued, unless the node of its classic queue failed at
 ///   that moment, or its quorum queue was electing a leader.
+/// - [`Incomplete`](Error::Incomplete): each job has its own result.
 /// - All other errors mean that the job is not enqueued. They include `NotConnected`, `GaveUp`, `Blocked`,
 ///   `Unroutable`, `Unavailable`, `TooLarge`, `AccessRefused`, `UnknownQueue` and `DelayTooLong`.
 ///
@@ -261,6 +263,13 @@ pub enum Error {
         "the consumer of queue `{0}` has stopped permanently, for example because its backend was closed: connect again and restart the worker"
     )]
     ConsumerStopped(String),
+    /// At least one job of a call such as [`try_enqueue_many`](crate::Producer::try_enqueue_many) has failed. The other
+    /// jobs are enqueued.
+    #[error("cannot enqueue all jobs: {}", describe_failures(.results))]
+    Incomplete {
+        /// The id or the error of each job, in the order of the jobs.
+        results: Vec<Result<Uuid>>,
+    },
 }
 
 impl Error {

@@ -7,12 +7,17 @@ use uuid::Uuid;
 
 use crate::{
     BoxFuture, Chain, EnqueueOptions, Job, QueueSet, Result, SameSet,
-    producer::{options::PublishMode, publisher::Publisher, rounds::Prepared},
+    producer::{
+        options::PublishMode,
+        publisher::Publisher,
+        results::{log_failures, require_all},
+        rounds::Prepared,
+    },
 };
 
 /// Jobs of a queue set that are enqueued together. Their types may differ. Created by
 /// [`Producer::batch`](crate::Producer::batch).
-#[must_use = "a batch is enqueued by `enqueue()`"]
+#[must_use = "a batch is enqueued by `try_enqueue()` or `enqueue()`"]
 pub struct BulkEnqueue<Q> {
     publisher: Arc<Publisher>,
     jobs: Vec<(Prepared, PublishMode)>,
@@ -59,6 +64,16 @@ impl<Q: 'static> BulkEnqueue<Q> {
         self
     }
 
+    /// Enqueues all jobs, and returns their ids in order.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Incomplete`](crate::Error::Incomplete) with the results of [`enqueue`](Self::enqueue), if any job fails.
+    /// The other jobs are enqueued.
+    pub fn try_enqueue(self) -> BoxFuture<'static, Result<Vec<Uuid>>> {
+        require_all(self.enqueue())
+    }
+
     /// Enqueues all jobs, and resolves when the broker has confirmed or rejected each of them. The results
     /// have the order of the jobs. A job that fails stops only the later undelayed jobs of its key, as in
     /// [`enqueue_many`](crate::Producer::enqueue_many).
@@ -74,12 +89,12 @@ impl<Q: 'static> BulkEnqueue<Q> {
             }
         }
         let now = self.publisher.publish_many(&mut now.into_iter());
-        Box::pin(async move {
+        log_failures(Box::pin(async move {
             let (now, later) = join(now, join_all(later)).await;
             let mut results: Vec<_> = indices.into_iter().zip(now).chain(later).collect();
             results.sort_by_key(|(index, _)| *index);
             results.into_iter().map(|(_, result)| result).collect()
-        })
+        }))
     }
 }
 

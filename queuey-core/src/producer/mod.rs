@@ -16,6 +16,7 @@ mod options;
 mod events;
 mod hooks;
 mod rounds;
+mod results;
 mod publisher;
 mod batch;
 mod cancel;
@@ -32,6 +33,7 @@ pub use options::EnqueueOptions;
 
 use options::PublishMode;
 use publisher::Publisher;
+use results::{log_failures, require_all};
 use rounds::Prepared;
 
 /// Enqueues the jobs of a queue set. Cheap to clone.
@@ -213,7 +215,40 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         self.publisher.clone().publish(envelope, when)
     }
 
-    /// Enqueues several jobs and awaits their confirms together. Returns one result per job, in order.
+    /// Enqueues several jobs and awaits their confirms together. Returns their ids, in order.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Incomplete`](crate::Error::Incomplete) with the results of [`enqueue_many`](Self::enqueue_many), if any
+    /// job fails. The other jobs are enqueued.
+    pub fn try_enqueue_many<J>(&self, jobs: &[J]) -> BoxFuture<'static, Result<Vec<Uuid>>>
+    where
+        J: Job,
+        J::Queue: SameSet<Q>,
+    {
+        require_all(self.enqueue_many(jobs))
+    }
+
+    /// Enqueues several jobs like [`try_enqueue_many`](Self::try_enqueue_many), each with these options.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Incomplete`](crate::Error::Incomplete) with the results of
+    /// [`enqueue_many_with`](Self::enqueue_many_with), if any job fails.
+    pub fn try_enqueue_many_with<J>(
+        &self,
+        jobs: &[J],
+        options: EnqueueOptions,
+    ) -> BoxFuture<'static, Result<Vec<Uuid>>>
+    where
+        J: Job,
+        J::Queue: SameSet<Q>,
+    {
+        require_all(self.enqueue_many_with(jobs, options))
+    }
+
+    /// Enqueues several jobs and awaits their confirms together. Returns one result per job, in order, and logs a
+    /// warning if any job fails. To use `?`, call [`try_enqueue_many`](Self::try_enqueue_many).
     ///
     /// On RabbitMQ, the jobs are published 1,000 at a time, and the `publish_timeout` applies to each such
     /// part. If a part times out, the later parts fail without being published.
@@ -231,7 +266,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         J::Queue: SameSet<Q>,
     {
         let prepare = |job| Prepared::new(job, self.publisher.hooks.apply(Envelope::new(job)));
-        self.publisher.clone().publish_many(&mut jobs.iter().map(prepare))
+        log_failures(self.publisher.clone().publish_many(&mut jobs.iter().map(prepare)))
     }
 
     /// Enqueues several jobs like [`enqueue_many`](Self::enqueue_many), each with these options. Several jobs
@@ -288,9 +323,8 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     /// # let producer = Producer::<Shop>::new(backend.clone()).await?;
     /// let next_week = EnqueueOptions::after(Duration::from_secs(7 * 86_400));
     /// let batch = producer.batch().job_with(&AskForReview, next_week).job(&ChargeCard);
-    /// for result in batch.enqueue().await {
-    ///     println!("enqueued {}", result?);
-    /// }
+    /// let ids = batch.try_enqueue().await?;
+    /// # assert_eq!(ids.len(), 2);
     /// # assert_eq!((backend.pending("orders").len(), backend.deferred("orders").len()), (1, 1));
     /// # Ok(())
     /// # }
