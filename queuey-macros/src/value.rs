@@ -54,6 +54,21 @@ impl<'a> Value<'a> {
         self.text("a string such as \"mails\"", Some)
     }
 
+    /// Reads a part of a queue's name.
+    pub(crate) fn queue_name(&self) -> syn::Result<String> {
+        self.string().map_err(|error| {
+            self.advise_if_computed(error, "names are fixed; use one virtual host for each environment")
+        })
+    }
+
+    /// Adds advice to the error for a constant or a macro such as `env!`.
+    pub(crate) fn advise_if_computed(&self, error: syn::Error, advice: &str) -> syn::Error {
+        if self.constant().is_none() && !matches!(self.expr, Some(Expr::Macro(_))) {
+            return error;
+        }
+        syn::Error::new_spanned(self.expr, format!("{error}: {advice}"))
+    }
+
     /// Reads a string that is one of `words`.
     pub(crate) fn one_of(&self, words: &[&'static str]) -> syn::Result<&'static str> {
         let expected = format!("\"{}\"", words.join("\" or \""));

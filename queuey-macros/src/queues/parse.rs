@@ -56,8 +56,8 @@ pub(super) struct Queue<'a> {
 impl<'a> QueueSet<'a> {
     pub(super) fn parse(item: &'a DeriveInput, errors: &mut Errors) -> Self {
         let mut keys = Keys::from_attributes(&item.attrs, "queues", &[], errors);
-        let prefix = keys.take("prefix", |value| value.string());
-        let drains_prefix = keys.take("drains_prefix", |value| value.string());
+        let prefix = keys.take("prefix", |value| value.queue_name());
+        let drains_prefix = keys.take("drains_prefix", |value| value.queue_name());
         let defaults = keys.take("defaults", |value| value.one_of(&["production"]));
         let runtime = keys.take("crate", paths::read_crate_path);
         let unknown = keys.finish();
@@ -78,14 +78,18 @@ impl<'a> Queue<'a> {
         let mut keys = Keys::from_attributes(&variant.attrs, "queue", &[], errors);
         Queue {
             variant,
-            name: keys.take("name", |value| value.string()),
+            name: keys.take("name", |value| value.queue_name()),
             // 0 is excluded, because it means unlimited in AMQP.
             prefetch: keys.take("prefetch", |value| match value.literal("") {
                 Ok(Lit::Str(_)) => value.text(AUTO_OR_NUMBER, |text| (text == "auto").then_some(None)),
                 _ if value.path("").is_ok() => Err(value.expected_error(AUTO_OR_NUMBER)),
                 _ => value.integer_in(1..=u16::MAX).map(Some),
             }),
-            concurrency: keys.take("concurrency", |value| value.integer_in(1..=u32::MAX)),
+            concurrency: keys.take("concurrency", |value| {
+                value.integer_in(1..=u32::MAX).map_err(|error| {
+                    value.advise_if_computed(error, "call `WorkerBuilder::queue_concurrency` instead")
+                })
+            }),
             durable: keys.take("durable", |value| value.boolean()),
             message_ttl: keys.take("message_ttl", duration::read),
             max_priority: keys.take("max_priority", |value| value.integer_in(0..=u8::MAX)),
@@ -97,7 +101,11 @@ impl<'a> Queue<'a> {
             dead_letter_key: keys.take("dead_letter_key", |value| value.string()),
             ack_timeout: keys.take("ack_timeout", duration::read),
             max_deferrals: keys.take("max_deferrals", |value| value.integer_in(0..=u32::MAX)),
-            rate: keys.take("rate", |value| value.rate()),
+            rate: keys.take("rate", |value| {
+                value.rate().map_err(|error| {
+                    value.advise_if_computed(error, "call `WorkerBuilder::queue_rate` instead")
+                })
+            }),
             rate_over: keys.take("rate_over", |value| value.one_of(&["each worker", "all workers"])),
             retry: keys.take_list("retry", Retry::parse),
             retry_keeps_priority: keys.take("retry_keeps_priority", |value| value.boolean()),

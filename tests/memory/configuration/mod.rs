@@ -4,3 +4,4 @@ mod build_errors;
 mod extreme_values;
 mod job_retries;
 mod production_defaults;
+mod queue_overrides;

@@ -136,6 +136,19 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
         self
     }
 
+    /// Replaces the [`concurrency`](crate::QueueConfig::concurrency()) of one queue in this worker. It must be above zero.
+    pub fn queue_concurrency(mut self, queue: Q, jobs: usize) -> Self {
+        self.options.queue_concurrencies.insert(queue.name(), jobs);
+        self
+    }
+
+    /// Replaces the [`rate`](crate::QueueConfig::rate()) of one queue in this worker. The queue's
+    /// [`rate_over`](crate::QueueConfig::rate_over()) still decides whether all workers share the rate.
+    pub fn queue_rate(mut self, queue: Q, rate: crate::Rate) -> Self {
+        self.options.queue_rates.insert(queue.name(), rate);
+        self
+    }
+
     /// Sets the prefetch of all queues in this worker: a number, or [`Prefetch::Auto`](crate::Prefetch::Auto).
     /// Default: each queue's own setting.
     pub fn prefetch(mut self, prefetch: impl Into<crate::Prefetch>) -> Self {

@@ -104,6 +104,8 @@ pub(super) struct WorkerOptions {
     /// Errors found during the builder calls. `build()` adds the rest.
     pub(super) errors: Vec<BuildError>,
     pub(super) concurrency: Option<usize>,
+    pub(super) queue_concurrencies: HashMap<&'static str, usize>,
+    pub(super) queue_rates: HashMap<&'static str, crate::Rate>,
     /// Prefetches in the order of the calls, each for one queue or for all.
     pub(super) prefetches: Vec<(Option<&'static str>, crate::Prefetch)>,
     pub(super) job_timeout: Option<Duration>,
@@ -235,7 +237,7 @@ impl WorkerOptions {
         })
     }
 
-    /// Returns the consumed queues, each once.
+    /// Returns the consumed queues, each once, and with the builder's concurrency and rate.
     fn consumed_queues(
         &self,
         consumed: Vec<(&'static str, QueueConfig)>,
@@ -246,7 +248,12 @@ impl WorkerOptions {
         }
         let mut seen = HashSet::new();
         let consumed = consumed.into_iter().filter(|(name, _)| seen.insert(*name));
-        consumed.map(|(name, config)| ConsumedQueue::new(name, config, &self.observers)).collect()
+        let configure = |(name, mut config): NamedQueue| {
+            config.concurrency = self.queue_concurrencies.get(name).copied().or(config.concurrency);
+            config.rate = self.queue_rates.get(name).copied().or(config.rate);
+            ConsumedQueue::new(name, config, &self.observers)
+        };
+        consumed.map(configure).collect()
     }
 
     /// Registers the handlers, and applies the overrides to their retry policies and timeouts.

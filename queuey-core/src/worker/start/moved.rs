@@ -39,7 +39,11 @@ pub(super) fn must_move(job: &Execution, shared: &WorkerShared) -> bool {
         }
         return false;
     }
-    handler.has_order_key || handler.rate.is_some() || handler.queues[0].1.rate.is_some()
+    // The builder may have given the new queue a rate.
+    let (name, declared) = &handler.queues[0];
+    let consumed = shared.settings.queues.iter().find(|queue| queue.name == *name);
+    let rate = consumed.map_or(declared.rate, |queue| queue.config.rate);
+    handler.has_order_key || handler.rate.is_some() || rate.is_some()
 }
 
 /// Sends a job to the default queue of its type. Returns the delivery if that queue is full or missing.
