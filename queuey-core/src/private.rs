@@ -28,7 +28,10 @@ pub use crate::{
         answer::{IntoAnswer, JobKind, PlainJob, recorded_answer, run_then},
         batch::call_batch,
         extract::{BatchArg, IntoJobResult},
-        job_error::JobResult,
+        job_error::{
+            JobResult,
+            classify::{Classifier, Found},
+        },
     },
     job::{
         Job, JobRegistration, Question,

@@ -42,7 +42,7 @@
 //! | Queues | [`Queues`](macro@Queues), [`QueueSet`], [`QueueConfig`], [`QueueKind`], [`QueueName`], [`QueueSets`], [`Prefetch`], [`Rate`], [`RateOver`], [`Concurrency`], [`OnRetry`], [`DEFAULT_MAX_PRIORITY`] |
 //! | Jobs | [`Job`](macro@Job), [`OnQueue`], [`SameSet`] |
 //! | Enqueueing | [`Producer`], [`EnqueueOptions`], [`NewJob`], [`BulkEnqueue`], [`MAX_DELAY`] |
-//! | Handlers | [`handler`](macro@handler), [`JobResult`], [`JobError`], [`JobContext`], [`State`], [`Fatal`], [`Cancelled`], [`JobErrorKind`], [`JobHandler`], [`FnHandler`] |
+//! | Handlers | [`handler`](macro@handler), [`JobResult`], [`JobError`], [`JobContext`], [`State`], [`Fatal`], [`classify_error`], [`Cancelled`], [`JobErrorKind`], [`JobHandler`], [`FnHandler`] |
 //! | Batch handlers | [`JobBatch`], [`BatchResult`], [`BatchHandler`], [`FnBatchHandler`] |
 //! | Layers | [`Layer`], [`Next`], [`Settling`] |
 //! | Retries | [`RetryPolicy`], [`Backoff`], [`Jitter`], [`RetryDecision`], [`AttemptError`] |
@@ -103,7 +103,7 @@ pub use queuey_core::{
     Reconnecting, Result, RetryDecision, RetryPolicy, RunReport, SameSet, SettleError, Settlement, Settling,
     State, Stats, TraceContext, Unanswered, Worker, WorkerBuilder, WorkerHandle, WorkerHealth,
     backend::{Continuation, Inbox, ShardTransport},
-    cancel, control, events,
+    cancel, classify_error, control, events,
     events::{Event, Source},
     observe, operate, outbox, permits, propagator, recurring, status, store,
 };

@@ -414,6 +414,16 @@ pub enum BuildError {
         /// The job's name.
         job: &'static str,
     },
+    /// Two calls of [`classify_error!`](crate::classify_error) name the same type.
+    #[error("error type `{error}` is classified twice, at {first} and at {second}: keep one")]
+    DuplicateClassifier {
+        /// The error type.
+        error: &'static str,
+        /// Location of one call.
+        first: Place,
+        /// Location of the other call.
+        second: Place,
+    },
 }
 
 /// Start of the name that stands for an exchange in place of a queue.

@@ -140,8 +140,8 @@ impl<A> IntoAnswer<A> for Result<A, JobError> {
     }
 }
 
-impl<A, E: Into<BoxError>> IntoAnswer<A> for Result<A, E> {
+impl<A, E: Into<BoxError> + 'static> IntoAnswer<A> for Result<A, E> {
     fn into_answer(self) -> Result<A, JobError> {
-        self.map_err(JobError::retryable)
+        self.map_err(JobError::from_any)
     }
 }

@@ -180,10 +180,10 @@ impl IntoJobResult for JobResult {
     }
 }
 
-/// An `Err` is retryable, unless its source chain contains a [`Fatal`](crate::Fatal).
-impl<E: Into<BoxError>> IntoJobResult for Result<(), E> {
+/// An `Err` is retryable, unless it requests another [kind](JobError::kind).
+impl<E: Into<BoxError> + 'static> IntoJobResult for Result<(), E> {
     fn into_job_result(self) -> JobResult {
-        self.map_err(JobError::retryable)
+        self.map_err(JobError::from_any)
     }
 }
 

@@ -3,9 +3,11 @@
 mod batches;
 mod before_settle_hook;
 mod blocked_threads;
+mod classified_errors;
 mod context_and_timeouts;
 mod error_reasons;
 mod layers;
 mod repeated_failures;
 mod unknown_jobs;
 mod unusual_failures;
+mod wrapped_errors;

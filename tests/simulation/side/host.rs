@@ -62,7 +62,12 @@ impl Host {
         self.program.is_frozen.wait_for(|is_frozen| !is_frozen).await;
         let (ending, error) = result_of(job.behavior, ctx);
         run.3 = ending;
-        error.map_or(Ok(()), Err)
+        match error {
+            None => Ok(()),
+            // Half of the handlers use anyhow.
+            Some(error) if job.side.is_multiple_of(2) => Err(JobError::from_any(anyhow::Error::from(error))),
+            Some(error) => Err(error),
+        }
     }
 
     fn begin(&self, job: Payload, ctx: &JobContext) -> Run<'_> {

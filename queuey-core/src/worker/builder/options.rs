@@ -17,7 +17,8 @@ use crate::{
     dead_letter::ErasedHook,
     events::ErasedSource,
     handler::{
-        extract::States, layer::ErasedLayer, required_layers::register_layers, tracking::TRACKER_SUFFIX,
+        extract::States, job_error::classify::duplicate_classifiers, layer::ErasedLayer,
+        required_layers::register_layers, tracking::TRACKER_SUFFIX,
     },
     job::{JobRegistration, NamedQueue, name_queues},
     observe::{Observers, Scope},
@@ -168,6 +169,7 @@ impl WorkerOptions {
             check_nonzero_limits(&registry, self.concurrency, self.job_timeout, &mut errors);
             check_batches(&queues, &registry, &mut errors);
             check_concurrency(&registry, set.id, &mut errors);
+            errors.extend(duplicate_classifiers());
             errors.extend(check_heartbeat_file(self.heartbeat_file.clone()).await);
             if !errors.is_empty() {
                 return Err(Error::Build(errors));

@@ -8,6 +8,9 @@ use crate::{
     error::{chain, fmt_with_sources, format_error_chain},
 };
 
+pub(crate) mod classify;
+mod embedded;
+
 /// The result of a handler. `Ok` acknowledges the job.
 pub type JobResult = Result<(), JobError>;
 
@@ -16,8 +19,9 @@ pub type JobResult = Result<(), JobError>;
 /// `?` converts any [`std::error::Error`] into a retryable `JobError`. To allow that conversion, `JobError`
 /// doesn't implement the trait itself.
 ///
-/// `?` can't convert `anyhow::Error` or boxed errors. Use `.map_err(JobError::retryable)?`, or return them
-/// directly from a `#[handler]` function.
+/// `?` can't convert `anyhow::Error` or boxed errors. Use `.map_err(JobError::from_any)?`, or return them
+/// directly from a `#[handler]` function. A `JobError` keeps its kind inside them, and
+/// [`classify_error!`](crate::classify_error) gives kinds to your own errors.
 ///
 /// ```
 /// # extern crate queuey_core as queuey;
@@ -64,7 +68,19 @@ pub enum JobErrorKind {
 }
 
 impl JobError {
-    /// Fails the attempt. The job is retried if its retry policy allows it, otherwise dead-lettered.
+    /// Converts an error that `?` can't convert, such as an `anyhow::Error`. The result is retryable, unless the error
+    /// requests another [`kind`](Self::kind).
+    pub fn from_any(error: impl Into<BoxError> + 'static) -> Self {
+        let classified = classify::as_report(&error).and_then(classify::kind_of);
+        let error = Self::retryable(error);
+        match classified {
+            Some(kind) if !error.is_fatal() => JobError { kind, ..error },
+            _ => error,
+        }
+    }
+
+    /// Fails the attempt. The job is retried if its retry policy allows it, otherwise dead-lettered. The
+    /// error itself may request another [`kind`](Self::kind).
     pub fn retryable(error: impl Into<BoxError>) -> Self {
         Self::with_source(JobErrorKind::Retryable, error)
     }
@@ -182,8 +198,8 @@ impl JobError {
         JobError { kind, source: Some(error.into()) }
     }
 
-    /// Returns the requested action. A retryable error with a [`Fatal`] in its source chain is
-    /// [`JobErrorKind::Fatal`].
+    /// Returns the requested action. A retryable error takes the kind of a [`Fatal`], a `JobError` or a
+    /// [classified](crate::classify_error) error inside it. Among several, a fatal error wins, and otherwise the outermost.
     ///
     /// ```
     /// # extern crate queuey_core as queuey;
@@ -197,6 +213,21 @@ impl JobError {
     /// }
     /// ```
     pub fn kind(&self) -> JobErrorKind {
+        let own = self.marked_kind();
+        if !matches!(own, JobErrorKind::Retryable | JobErrorKind::RetryAfter(_)) {
+            return own;
+        }
+        let inner = self
+            .chain()
+            .flat_map(|error| [classify::kind_of(classify::Found::Source(error)), embedded::kind_in(error)]);
+        inner.flatten().fold(own, |outer, inner| match (outer, inner) {
+            (JobErrorKind::Retryable, _) | (_, JobErrorKind::Fatal) => inner,
+            _ => outer,
+        })
+    }
+
+    /// Returns the kind from the constructor, or from a [`Fatal`] among the sources.
+    fn marked_kind(&self) -> JobErrorKind {
         match self.kind {
             JobErrorKind::Retryable | JobErrorKind::RetryAfter(_) if self.chain().any(is_fatal_mark) => {
                 JobErrorKind::Fatal
@@ -253,9 +284,10 @@ impl JobError {
         pause.filter(|_| self.kind == JobErrorKind::Requeue).map(|pause| pause.0)
     }
 
-    /// Writes the kind as a prefix of the message. Writes nothing for `Retryable`.
+    /// Writes the kind as a prefix of the message. Writes nothing for `Retryable`. An inner `JobError` writes its own prefix.
     fn fmt_kind(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.kind() {
+        embedded::announce(|| self.kind());
+        match self.marked_kind() {
             JobErrorKind::Retryable => return Ok(()),
             JobErrorKind::RetryAfter(delay) => write!(f, "retry after {}", format_short(delay))?,
             JobErrorKind::Fatal => f.write_str("fatal")?,
@@ -306,7 +338,7 @@ pub enum CancelledWith {
 /// The trait exists for its error message: `anyhow::Error` and boxed errors do not implement
 /// `std::error::Error`.
 #[diagnostic::on_unimplemented(
-    label = "this error does not implement `std::error::Error`: let a function with `#[handler]` return `anyhow::Result<()>` or `Result<(), queuey::BoxError>`, or write `.map_err(JobError::retryable)?`"
+    label = "this error does not implement `std::error::Error`: let a function with `#[handler]` return `anyhow::Result<()>` or `Result<(), queuey::BoxError>`, or write `.map_err(JobError::from_any)?`"
 )]
 pub trait HandlerError: Into<BoxError> {}
 
@@ -317,6 +349,18 @@ impl<E: StdError + Send + Sync + 'static> HandlerError for E {}
 impl<E: HandlerError> From<E> for JobError {
     fn from(error: E) -> Self {
         Self::retryable(error)
+    }
+}
+
+impl From<JobError> for anyhow::Error {
+    fn from(error: JobError) -> Self {
+        anyhow::Error::msg(error)
+    }
+}
+
+impl From<JobError> for eyre::Report {
+    fn from(error: JobError) -> Self {
+        eyre::Report::msg(error)
     }
 }
 
@@ -370,6 +414,7 @@ fn is_fatal_mark(error: &(dyn StdError + 'static)) -> bool {
 
 impl fmt::Display for Fatal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        embedded::announce(|| JobErrorKind::Fatal);
         self.0.fmt(f)
     }
 }

@@ -1,0 +1,75 @@
+//! A `JobError` or a `Fatal` inside another error.
+
+use std::time::Duration;
+
+use anyhow::{Context, anyhow, bail};
+use queuey::{BoxError, testing::drain};
+use queuey_tests::queue_set;
+use tokio::time::Instant;
+
+use crate::fixtures::*;
+
+const HOUR: Duration = Duration::from_hours(1);
+
+#[derive(Debug, thiserror::Error)]
+#[error("in the shop: {0}")]
+struct Holder(JobError);
+
+#[test]
+fn a_job_error_keeps_its_kind_in_each_wrapper() {
+    let errors: [fn() -> JobError; 9] = [
+        || JobError::retryable_msg("x"),
+        || JobError::retry_after(HOUR, "x"),
+        || JobError::fatal_msg("x"),
+        || Fatal::new("x").into(),
+        || JobError::deferred(HOUR),
+        || JobError::rate_limited(HOUR, "x"),
+        || JobError::key_limited(HOUR, "x"),
+        || JobError::discard_msg("x"),
+        JobError::requeue,
+    ];
+    let wrappers: [fn(JobError) -> BoxError; 5] = [
+        |error| anyhow!(error).into(),
+        |error| anyhow!(error).context("one").context("two").into(),
+        |error| anyhow!("cause").context(error).into(),
+        |error| Holder(error).into(),
+        |error| anyhow!(JobError::retryable(anyhow!(error))).into(),
+    ];
+    for (index, wrap) in wrappers.into_iter().enumerate() {
+        for error in errors {
+            assert_eq!(JobError::retryable(wrap(error())).kind(), error().kind(), "wrapper {index}");
+        }
+    }
+}
+
+#[test]
+fn a_fatal_error_wins_over_the_outermost_and_a_text_counts_for_nothing() {
+    let kind = |error: anyhow::Error| JobError::retryable(error).kind();
+    assert_eq!(kind(anyhow!(JobError::fatal_msg("x")).context(JobError::requeue())), JobErrorKind::Fatal);
+    assert_eq!(kind(anyhow!(JobError::deferred(HOUR)).context(JobError::requeue())), JobErrorKind::Requeue);
+    assert_eq!(kind(anyhow!("{}", JobError::fatal_msg("x"))), JobErrorKind::Retryable);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_worker_obeys_the_errors_of_a_handler_with_anyhow() {
+    queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::exponential(3)) });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, name = "case")]
+    struct Case(u8);
+    #[handler]
+    async fn run(Case(case): Case, ctx: JobContext) -> anyhow::Result<()> {
+        match case {
+            0 => bail!(JobError::fatal_msg("x")),
+            1 => None.context(Fatal::new("x")),
+            2 => bail!(JobError::discard_msg("x")),
+            _ if ctx.deferrals == 0 => bail!(JobError::deferred(HOUR)),
+            _ => Ok(()),
+        }
+    }
+    let (backend, start) = (Arc::new(MemoryBackend::new()), Instant::now());
+    Producer::<Set>::new(backend.clone()).await.unwrap().enqueue_many(&[0, 1, 2, 3].map(Case)).await;
+    let worker = Worker::<Set>::builder(backend.clone()).discover_handlers().build().await.unwrap();
+    let stats = drain(&backend, worker).await.unwrap();
+    assert_eq!((stats.retried, stats.dead_total(), stats.discarded, stats.succeeded), (0, 2, 1, 1));
+    assert!(start.elapsed() >= HOUR);
+}
