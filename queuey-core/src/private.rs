@@ -21,7 +21,7 @@ pub use inventory;
 pub use serde::Serialize;
 
 pub use crate::{
-    __path as path,
+    __assert_free_function as assert_free_function, __path as path,
     envelope::attempt_errors::{raw_attempt_errors, set_raw_attempt_errors},
     fleet::recurring::{Missed, Schedule, ScheduleRegistration},
     handler::{
@@ -60,6 +60,19 @@ pub fn registered_queues() -> Vec<QueueConfig> {
 pub fn with_payload(mut ctx: crate::JobContext, job: &crate::Envelope) -> crate::JobContext {
     ctx.payload = Some(job.payload.get().into());
     ctx
+}
+
+/// Fails to compile for a handler in an `impl` block. `$marker` is a constant beside the handler, with the value `false`.
+/// An associated constant is out of scope, so its name becomes a binding, which matches any value.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! __assert_free_function {
+    ($marker:ident) => {
+        const _: () = $crate::__private::assert!(
+            !::core::matches!(true, $marker),
+            "a handler must be a free function: move it out of the `impl` block"
+        );
+    };
 }
 
 /// Returns `true` if the queue set of `J` requires a `name` on each job.

@@ -121,7 +121,8 @@ impl PlainJob {
 /// A type that the `#[handler]` function of a question with the answer `A` can return.
 #[diagnostic::on_unimplemented(
     message = "the handler of a job with `answer = {A}` can't return `{Self}`",
-    label = "expected `{A}`, `Result<{A}, JobError>` or `Result<{A}, E>`, where `E` is an error or can be boxed as one"
+    label = "expected `{A}`, `Result<{A}, JobError>` or `Result<{A}, E>`, where `E` is an error or can be boxed as one",
+    note = "an error must be `Send` and `Sync`: in place of `Box<dyn Error>`, write `queuey::BoxError`"
 )]
 pub trait IntoAnswer<A> {
     /// Converts the handler's return value.
@@ -140,6 +141,7 @@ impl<A> IntoAnswer<A> for Result<A, JobError> {
     }
 }
 
+#[diagnostic::do_not_recommend]
 impl<A, E: Into<BoxError> + 'static> IntoAnswer<A> for Result<A, E> {
     fn into_answer(self) -> Result<A, JobError> {
         self.map_err(JobError::from_any)

@@ -42,7 +42,8 @@ impl<T> Deref for State<T> {
 #[diagnostic::on_unimplemented(
     message = "a handler can't take `{Self}`",
     label = "expected `JobContext`, `State<...>` or `NextJob<...>`",
-    note = "the job comes first; a value that handlers share is taken as `State<{Self}>` and given to `WorkerBuilder::state`"
+    note = "the job comes first; a value that handlers share is taken as `queuey::State<...>` and given to `WorkerBuilder::state`",
+    note = "the `State` of another crate, such as axum, is a different type: write `queuey::State`"
 )]
 pub trait HandlerArg: Sized {
     /// `true` if the handler's job must be tracked.
@@ -55,7 +56,7 @@ pub trait HandlerArg: Sized {
 /// A type that a `#[handler(batch = …)]` function can take as an argument after the jobs.
 #[diagnostic::on_unimplemented(
     message = "a batch handler can't take `{Self}`",
-    label = "expected `State<...>`",
+    label = "expected `queuey::State<...>`",
     note = "each job has its own context: call `jobs.context(index)`"
 )]
 pub trait BatchArg: HandlerArg {}
@@ -161,6 +162,7 @@ fn is_similar(given: &str, wanted: &str) -> bool {
 #[diagnostic::on_unimplemented(
     message = "a handler can't return `{Self}`",
     label = "expected `()`, `Result<(), JobError>` or `Result<(), E>`, where `E` is an error or can be boxed as one",
+    note = "an error must be `Send` and `Sync`: in place of `Box<dyn Error>`, write `queuey::BoxError`",
     note = "to return a value to `Producer::ask`, name its type on the job: `#[job(answer = ...)]`"
 )]
 pub trait IntoJobResult {
@@ -181,6 +183,7 @@ impl IntoJobResult for JobResult {
 }
 
 /// An `Err` is retryable, unless it requests another [kind](JobError::kind).
+#[diagnostic::do_not_recommend]
 impl<E: Into<BoxError> + 'static> IntoJobResult for Result<(), E> {
     fn into_job_result(self) -> JobResult {
         self.map_err(JobError::from_any)

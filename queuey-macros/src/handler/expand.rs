@@ -4,7 +4,7 @@
 //! an unknown, deprecated or non-job type only once.
 
 use proc_macro2::{Ident, Literal, Span, TokenStream};
-use quote::{quote, quote_spanned};
+use quote::{format_ident, quote, quote_spanned};
 use syn::{PatType, ReturnType, ext::IdentExt, spanned::Spanned};
 
 use crate::paths::{RuntimePath, generated_span};
@@ -19,9 +19,13 @@ impl Handler {
         let factory = self.expand_factory(rt);
         // Only deprecated handlers get the `allow`, because it is an error under `forbid(deprecated)`.
         let allowed = self.is_deprecated.then(|| quote!(#[allow(deprecated)]));
+        // An `impl` block allows no constant without a name.
+        let (marker, registration) = (format_ident!("__IN_IMPL_{path}"), format_ident!("__HANDLER_{path}"));
         quote! {
+            const #marker: #rt::bool = false;
             #allowed
-            const _: () = {
+            const #registration: () = {
+                #rt::assert_free_function!(#marker);
                 #rt::inventory::submit! {
                     #rt::HandlerRegistration::new(
                         #rt::path!(#path), #location, #factory

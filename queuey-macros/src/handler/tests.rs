@@ -142,7 +142,9 @@ fn the_expansion_contains_only_the_given_keys() {
         "",
         "async fn r#type(job: J) { body() }",
         &expect![[r#"
-            const _: () = {
+            const __IN_IMPL_type: q::__private::bool = false;
+            const __HANDLER_type: () = {
+                q::__private::assert_free_function!(__IN_IMPL_type);
                 q::__private::inventory::submit! {
                     q::__private::HandlerRegistration::new(q::__private::path!("type"), q::__private::file!(), q::__private::line!(), |__wanted| {
                         __wanted.handler(move|__job, __ctx| {
@@ -158,7 +160,9 @@ fn the_expansion_contains_only_the_given_keys() {
         "concurrency = 4, timeout = \"30s\"",
         "pub async fn send(J { to }: J, ctx: JobContext, State(mailer): State<Mailer>) -> anyhow::Result<()> {}",
         &expect![[r#"
-            const _: () = {
+            const __IN_IMPL_send: q::__private::bool = false;
+            const __HANDLER_send: () = {
+                q::__private::assert_free_function!(__IN_IMPL_send);
                 q::__private::inventory::submit! {
                     q::__private::HandlerRegistration::new(q::__private::path!("send"), q::__private::file!(), q::__private::line!(), |__wanted| {
                         let __arg0 = __wanted.arg();

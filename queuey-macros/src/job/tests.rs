@@ -243,7 +243,7 @@ fn the_expansion_contains_only_the_given_keys() {
             }
             const _: () = {
                 q::__private::inventory::submit! {
-                    q::__private::JobRegistration::of::<J>(q::__private::file!(), q::__private::line!())
+                    q::__private::JobRegistration::of::<J>(q::__private::file!(), q::__private::line!()).without_max_attempts()
                 }
             };
         "##]],

@@ -1,0 +1,18 @@
+// errors: 2
+use queuey::prelude::*;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+enum Shop {
+    Mails,
+}
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Mails)]
+struct SendEmail;
+
+impl SendEmail {
+    #[handler]
+    async fn send_email(_: SendEmail) {}
+}
+
+fn main() {}
