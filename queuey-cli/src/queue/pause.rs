@@ -239,7 +239,11 @@ async fn resolve_targets(
     if selection.all {
         let mut targets = Vec::new();
         for (log, mut fleet) in fleet::join_all(context, backend, None, &selection.control).await? {
-            let consumed = fleet.workers().await?.into_iter().flat_map(|worker| worker.queues.into_keys());
+            let consumed = fleet
+                .workers()
+                .await?
+                .into_iter()
+                .flat_map(|worker| worker.queues.into_keys().chain(worker.left_alone));
             let mut queues: BTreeSet<String> = consumed.collect();
             if pause.is_none() {
                 queues.extend(fleet.paused().keys().cloned());

@@ -90,7 +90,7 @@ pub enum Error {
     UnknownQueue(String),
     /// The worker has no handlers.
     #[error(
-        "the worker has no handler, so every job would become a dead letter: add `.handler(...)`, or `.discover_handlers()` for functions with `#[handler]`"
+        "the worker has no handler, so no job would run: add `.handler(...)`, or `.discover_handlers()` for functions with `#[handler]`, whose crate needs a `use my_jobs as _;`"
     )]
     NoHandler,
     /// The worker's configuration is invalid. Contains all problems that were found.

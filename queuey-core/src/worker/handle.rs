@@ -79,6 +79,12 @@ impl WorkerHandle {
         self.0.pauses.by_name(&self.0.settings.queues)
     }
 
+    /// Returns `true` if the jobs of a queue wait for a worker that has a handler for them.
+    #[doc(hidden)]
+    pub fn has_stranded_jobs(&self, queue: &str) -> bool {
+        self.0.states.iter().any(|state| state.name == queue && state.stranded_at.lock().is_some())
+    }
+
     fn set_pause(&self, queue: &str, pause: Option<Pause>) -> Result<()> {
         self.0.pauses.set(self.queue_index(queue)?, PauseSource::Application, pause);
         Ok(())

@@ -21,7 +21,7 @@ use crate::{
             liveness::RunStage,
         },
         prefetch::tuner::Tuner,
-        receive::Consumers,
+        receive::{Consumers, handlerless::watch_handlerless},
         run::{executor::Executor, reconciler::PauseReconciler},
         schedules::task::spawn_schedule_tasks,
         shared::WorkerShared,
@@ -249,16 +249,18 @@ async fn run_jobs(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) -> (Re
     let opened = tokio::select! {
         biased;
         () = shared.shutdown.cancelled() => return (Ok(()), RunReport::default()),
-        opened = Consumers::open(backend, shared, |queue| reconciler.is_paused(queue)) => opened,
+        opened = Consumers::open(backend, shared, |queue| reconciler.is_stopped(queue)) => opened,
     };
     let mut consumers = match opened {
         Ok(consumers) => consumers,
         Err(error) => return (Err(error), RunReport::default()),
     };
-    info!(queues = ?shared.settings.queues.iter().map(|queue| queue.name).collect::<Vec<_>>(), concurrency = shared.settings.concurrency, "worker runs");
+    let queues = shared.settings.queues.iter().filter(|queue| !queue.is_handlerless);
+    info!(queues = ?queues.map(|queue| queue.name).collect::<Vec<_>>(), concurrency = shared.settings.concurrency, "worker runs");
     shared.health.liveness.set_stage(RunStage::Working);
     let schedule_tasks = spawn_schedule_tasks(backend, &shared.schedules, &shared.outages);
     spawn_movers(backend, shared);
+    let _watches = watch_handlerless(backend, shared);
     let stopped = main_loop(backend, shared, &mut reconciler, &mut consumers, &mut executor).await;
     // A consumer failure also leads to a graceful shutdown.
     shared.shutdown.cancel();

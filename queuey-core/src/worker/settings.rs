@@ -11,7 +11,7 @@ use crate::{
     backend::{Intake, IntakeOwner},
     clock::FAR_FUTURE,
     dead_letter::ErasedHook,
-    events::{Failure, JobReaders, Message, Program, Reader},
+    events::{Failure, JobReaders, Message, Program, Reader, unread},
     handler::{layer::Layers, tracking::TrackerHealth},
     job::binding::subscribes,
     observe::{Observation, Observers, Operation, Scope},
@@ -56,6 +56,19 @@ pub(crate) struct Settings {
     pub(crate) shutdown_timeout: Duration,
     /// True if the worker closes the backend after its run.
     pub(crate) close_backend: bool,
+}
+
+impl Settings {
+    /// Returns `true` if a job shows that a queue without a handler belongs to other workers.
+    #[inline]
+    pub(crate) fn must_leave(&self, queue: usize, job: &Envelope) -> bool {
+        let is_of_own_source = || {
+            unread::unwrap(job)
+                .is_some_and(|(name, _)| self.sources.iter().any(|source| source.intake.name == name))
+        };
+        let queue = &self.queues[queue];
+        queue.is_handlerless && self.registry.index_for(job, queue.name).is_none() && !is_of_own_source()
+    }
 }
 
 /// An intake queue that this worker consumes.
@@ -120,6 +133,8 @@ pub(crate) struct ConsumedQueue {
     /// `None` unless the worker changes the prefetch while it runs. `config` then has the first prefetch.
     pub(crate) auto: Option<Bounds>,
     pub(crate) slots: QueueSlots,
+    /// True if the queue has the production defaults, and this worker has no handler for it.
+    pub(crate) is_handlerless: bool,
     /// Most by which the backend rounds a delay up.
     pub(crate) delay_step: Duration,
     /// Observers of this queue, and of its jobs that have no handler.
@@ -133,6 +148,7 @@ impl ConsumedQueue {
             config,
             auto: None,
             slots: QueueSlots::ALL,
+            is_handlerless: false,
             delay_step: Duration::ZERO,
             observers: observers.within(Scope::Queue(name)),
         }

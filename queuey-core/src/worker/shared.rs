@@ -83,6 +83,7 @@ impl WorkerShared {
         let state = |queue: &ConsumedQueue| QueueState {
             name: queue.name,
             recent: recent(),
+            is_left_alone: queue.is_handlerless.into(),
             ..QueueState::default()
         };
         let inquiries = Arc::<Inquiries>::default();

@@ -262,7 +262,13 @@ async fn until_idle(
     let (mut pause, mut seen, mut since) = (MIN_POLL_INTERVAL, handle.stats(), Instant::now());
     let mut deferral_threshold = u64::from(DEFERRAL_LIMIT);
     let mut in_shards = OrderedDeferrals::new(&queues);
-    while !backend.is_idle(&consumed) {
+    let is_stranded = |name: &str| {
+        let mut owners =
+            queues.iter().filter(|(own, queue)| *own == name || queue.drains.as_deref() == Some(name));
+        owners.any(|(own, _)| handle.has_stranded_jobs(own))
+    };
+    let awaited = || Vec::from_iter(consumed.iter().copied().filter(|queue| !is_stranded(queue)));
+    while !backend.is_idle(&awaited()) {
         assert!(
             Instant::now() < deadline,
             "the queues are still busy after 30 days; the backend contains {}",

@@ -6,6 +6,7 @@ mod blocked_threads;
 mod classified_errors;
 mod context_and_timeouts;
 mod error_reasons;
+mod handlerless_queues;
 mod layers;
 mod repeated_failures;
 mod unknown_jobs;

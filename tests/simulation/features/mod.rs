@@ -19,6 +19,7 @@ mod cursors;
 mod exceptions;
 mod expiry;
 mod full_queue;
+mod handlerless;
 mod hooks;
 mod imports;
 mod interruptions;
@@ -36,7 +37,7 @@ mod unique_keys;
 /// Function that chooses the plan of a feature.
 pub(crate) type Generator = fn(&mut Rng, &Scenario) -> Rc<dyn Feature>;
 
-pub(crate) const GENERATORS: [Generator; 18] = [
+pub(crate) const GENERATORS: [Generator; 19] = [
     cursors::generate,
     exceptions::generate,
     expiry::generate,
@@ -55,6 +56,7 @@ pub(crate) const GENERATORS: [Generator; 18] = [
     timed_chains::generate,
     unique_keys::generate,
     concurrency::generate,
+    handlerless::generate,
 ];
 
 /// Name of each plan that needs the worker of the second application.
@@ -71,7 +73,9 @@ pub(crate) trait Feature: Debug {
     }
 
     /// Adds the handlers and schedules of the host's release to a worker. It precedes [`play`](Self::play).
-    fn equip(&self, builder: WorkerBuilder<Queue>, host: &Host) -> WorkerBuilder<Queue>;
+    fn equip(&self, builder: WorkerBuilder<Queue>, _: &Host) -> WorkerBuilder<Queue> {
+        builder
+    }
 
     /// Adds handlers to the worker of the second application.
     fn equip_other(&self, builder: WorkerBuilder<OtherQueue>, _: &Host) -> WorkerBuilder<OtherQueue> {

@@ -1,6 +1,6 @@
 //! The producer, the broker and the database, as a feature uses them while it plays.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use queuey::{MemoryBackend, backend::now_ms, prelude::*};
 use queuey_sqlx::{Once, Tracker};
@@ -10,6 +10,7 @@ use super::{Host, OPEN, OTHER_WORKER, OtherQueue, Payload, SideJob, SideJobs};
 use crate::{
     driver::wait,
     history::{Event, Recorder},
+    link::{Link, Watched},
     program::{Program, Queue},
     scenario::{Fault, Scenario, Step},
 };
@@ -111,6 +112,12 @@ impl Stage {
             Some(pool) => (builder.layer(Once::new(pool.clone())).layer(Tracker::new(pool)), host),
             None => (builder, host),
         }
+    }
+
+    /// Returns the link and the host of a worker on a feature's own queues. The feature chooses its faults.
+    pub(crate) fn lone_worker(&self, round_trip: u64) -> (Arc<Link>, Host) {
+        let link = Link::new((*self.broker).clone(), 0, Watched::new(0), Duration::from_millis(round_trip));
+        (Arc::new(link), self.other_worker().1)
     }
 
     fn is_rolled_out(&self) -> bool {

@@ -121,6 +121,8 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     }
 
     /// Restricts the queues that the worker declares and consumes. Default: all queues of the set.
+    ///
+    /// With the production defaults, the worker leaves a queue to other workers if it has no handler for the queue.
     pub fn queues(mut self, queues: &[Q]) -> Self {
         self.queues = Some(queues.to_vec());
         self
@@ -290,8 +292,8 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     /// deploy.
     ///
     /// The job is deferred with growing delays, which uses up neither attempts nor deferrals. After `limit`
-    /// it becomes a dead letter. A zero limit makes it a dead letter at once, and so does a queue for which
-    /// this worker has no handler at all. Default: 15 minutes.
+    /// it becomes a dead letter. A zero limit makes it a dead letter at once, and so does a queue without
+    /// the production defaults for which this worker has no handler at all. Default: 15 minutes.
     pub fn wait_for_handler(mut self, limit: Duration) -> Self {
         self.options.handler_wait = Some(limit);
         self
@@ -316,7 +318,8 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     ///
     /// Logs a warning for each risky setting, such as:
     ///
-    /// - a job type without a handler
+    /// - a job type or a queue without a handler
+    /// - a job whose `retry(…)` lowers its attempts for lack of `max_attempts`
     /// - a handler or a retry override for a queue that the worker doesn't consume
     /// - `message_ttl` on a classic queue without `dead_letter_expired`
     /// - a wait for a slot plus a timeout that can exceed the ack timeout
@@ -327,7 +330,8 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     ///
     /// # Errors
     ///
-    /// - [`Error::NoHandler`](crate::Error::NoHandler) if no handler was added and discovery is off
+    /// - [`Error::NoHandler`](crate::Error::NoHandler) if no handler was added and discovery is off, or finds
+    ///   none for a production set
     /// - [`Error::Build`](crate::Error::Build) with all configuration errors
     /// - [`Error::InvalidQueue`](crate::Error::InvalidQueue) if a queue has the name of the [control
     ///   log](Self::control), or lacks the shards that the key of a handled job needs

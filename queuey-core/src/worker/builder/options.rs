@@ -146,12 +146,17 @@ impl WorkerOptions {
             let mut queues = self.consumed_queues(set.consumed, &mut errors);
             apply_overrides(&mut queues, &self.prefetches);
             let registry = self.registry(set.id, &queues, &mut errors);
+            for queue in queues.iter_mut().filter(|queue| queue.config.production) {
+                queue.is_handlerless = registry.iter().all(|handler| handler.queue != queue.name);
+            }
             check_job_names(set.id, &set.has_queue, &registry, &mut errors);
             let discoverable =
                 if self.discover_handlers { HashMap::new() } else { discoverable_origins(set.id) };
             let mut unhandled = missing_handlers(set.id, &queues, &registry, &discoverable, &errors);
             errors.extend(unhandled.extract_if(.., |missing| {
-                self.require_all_handlers.unwrap_or_else(|| is_of_production_queue(missing, &queues))
+                self.require_all_handlers.unwrap_or_else(|| {
+                    queue_of(missing, &queues).is_some_and(|queue| queue.config.production)
+                })
             }));
             let added = std::mem::take(&mut self.scheduled);
             let names: Vec<&str> = queues.iter().map(|queue| queue.name).collect();
@@ -174,8 +179,14 @@ impl WorkerOptions {
             if !errors.is_empty() {
                 return Err(Error::Build(errors));
             }
+            let has_no_work =
+                registry.iter().next().is_none() && queues.iter().all(|queue| queue.is_handlerless);
+            if has_no_work && self.require_all_handlers != Some(false) {
+                return Err(Error::NoHandler);
+            }
             let log = if self.control { Some(control_log_name(&set.names)?) } else { None };
             // Logged only after validation, because a build error may be the reason for a missing handler.
+            unhandled.retain(|missing| queue_of(missing, &queues).is_none_or(|queue| !queue.is_handlerless));
             unhandled.iter().for_each(|missing| {
                 warn!("{missing}; without one its jobs wait for another worker, and become dead letters");
             });
@@ -295,9 +306,10 @@ fn apply_default_timeouts(Settings { queues, registry, .. }: &mut Settings) {
     }
 }
 
-fn is_of_production_queue(missing: &BuildError, queues: &[ConsumedQueue]) -> bool {
-    let BuildError::MissingHandler { queue: name, .. } = missing else { return false };
-    queues.iter().any(|queue| queue.name == *name && queue.config.production)
+/// Returns the queue of a missing handler, or `None` for any other error.
+fn queue_of<'a>(missing: &BuildError, queues: &'a [ConsumedQueue]) -> Option<&'a ConsumedQueue> {
+    let BuildError::MissingHandler { queue: name, .. } = missing else { return None };
+    queues.iter().find(|queue| queue.name == *name)
 }
 
 /// Time limit of the first write of the heartbeat file.

@@ -50,6 +50,11 @@ pub(super) fn resolve_auto(queues: &mut [ConsumedQueue], registry: &Registry, co
         let declared = usize::from(queue.config.prefetch);
         let first = match queue.config.shards {
             Some(shards) => queue.slots.max.div_ceil(shards.max(1).into()).max(declared),
+            // One job tells whether the queue is for this worker.
+            None if queue.is_handlerless => {
+                queue.auto = Some(Bounds { slots: queue.slots.max.clamp(1, u16::MAX.into()), min: 1 });
+                1
+            }
             None => {
                 let bounds = bounds_of(queue.name, registry, queue.slots.max);
                 queue.auto = Some(bounds);

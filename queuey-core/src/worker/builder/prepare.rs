@@ -46,8 +46,7 @@ pub(super) async fn prepare_broker(
             backend.try_lock(queues[one.queue].name, "").await?;
         }
     }
-    // Any handler can delay its job, whatever the retry policy. A queue without handlers needs no delays,
-    // because all its jobs become dead letters.
+    // Any handler can delay its job, whatever the retry policy. A queue without handlers needs no delays.
     configs.retain(|config| registry.iter().any(|handler| handler.queue == config.name));
     backend.prepare_holds(&configs).await
 }

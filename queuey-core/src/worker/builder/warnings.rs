@@ -21,6 +21,7 @@ pub(crate) fn warn_of_risky_settings(settings: &Settings, overrides: &HashMap<&'
     warn_of_idle_slots(settings);
     warn_of_missing_retries(settings);
     for queue in &settings.queues {
+        warn_of_handlerless(queue);
         warn_of_limited_handlers(settings, queue);
         warn_of_shards_without_keys(settings, queue);
     }
@@ -142,6 +143,15 @@ pub(crate) fn warn_of_lowered_attempts(
                 );
             }
         }
+    }
+}
+
+fn warn_of_handlerless(queue: &ConsumedQueue) {
+    if queue.is_handlerless {
+        warn!(
+            queue = queue.name,
+            "this worker has no handler for the queue, and leaves it to other workers: link the crate of its handlers, as in `use my_jobs as _;`, or leave it out of `.queues(...)` unless it still has jobs of a moved type"
+        );
     }
 }
 

@@ -59,7 +59,12 @@ impl Control {
         let mut findings = self.inquire(&JobQuery::default()).await;
         let stats = read_counters(&self.states);
         let mut paused = self.pauses.by_name(&self.settings.queues);
-        let queues = self.settings.queues.iter().enumerate().map(|(index, queue)| {
+        let is_served = |queue: usize| {
+            !self.states[queue].is_left_alone.load(Relaxed)
+                || self.settings.sources.iter().any(|source| source.queue == queue)
+        };
+        let served = self.settings.queues.iter().enumerate().filter(|(index, _)| is_served(*index));
+        let queues = served.map(|(index, queue)| {
             let (counts, waiting) = (&stats.queues[queue.name], &self.states[index].waiting_for_batches);
             let stall = self.states[index].stall_reason().map(|reason| reason.label_and_detail());
             let held = findings.queues.remove(queue.name);
@@ -91,6 +96,7 @@ impl Control {
             };
             (queue.name.to_owned(), report)
         });
+        let left_alone = self.states.iter().filter(|state| state.is_left_alone.load(Relaxed));
         WorkerReport {
             id: self.log.worker_id.clone(),
             host: hostname(),
@@ -103,6 +109,7 @@ impl Control {
             drains: self.shutdown.is_cancelled(),
             understands_retry_in_place: true,
             queues: queues.collect(),
+            left_alone: left_alone.map(|state| state.name.to_owned()).collect(),
         }
     }
 

@@ -94,7 +94,9 @@ impl HealthMonitor {
         let full_for = (is_full || queue.is_some()).then(|| lasted(Problem::SlotsFull));
         let queues = self.states.iter().zip(self.pauses.current()).map(|(state, pause)| {
             let (name, is_working) = (state.name, matches!(phase, Phase::Working { .. }));
-            let needs_consumer = is_working && pause.is_none() && !state.is_suspended.load(Relaxed);
+            let is_left_alone = state.is_left_alone.load(Relaxed);
+            let needs_consumer =
+                is_working && pause.is_none() && !is_left_alone && !state.is_suspended.load(Relaxed);
             let health = health.filter(|_| needs_consumer);
             let mut find = |problem, reasons: &[(String, String)]| {
                 reasons.iter().find(|(queue, _)| queue == name).map(|(_, why)| (lasted(problem), why.clone()))
@@ -120,6 +122,8 @@ impl HealthMonitor {
                     .outages
                     .find(|topic, queue| queue == name && (pause.is_none() || topic == Topic::Source))
                     .or_else(|| state.unbound_event(now)),
+                is_left_alone,
+                has_stranded_jobs: state.stranded_at.lock().is_some(),
                 partial_wait: state.partial_waits.reason(0),
                 recent: runs_between(baseline, &stats, name),
                 paused: pause.map(|pause| pause.told(clock::now_ms())),

@@ -23,7 +23,7 @@ use crate::{
     },
 };
 
-/// Returns a stream that moves `deliveries` to the shards, and yields only their errors. Returns `deliveries`
+/// Returns a stream that moves `deliveries` to the shards, and yields those that it can't move. Returns `deliveries`
 /// unchanged if the queue has no shards.
 pub(crate) fn forward_to_shards(
     backend: &Arc<dyn Backend>,
@@ -40,14 +40,18 @@ pub(crate) fn forward_to_shards(
 }
 
 /// Moves jobs in a task, so that a shutdown can't separate a publish from its ack. The stream then yields the
-/// errors in `chunk`.
+/// errors in `chunk`, and the jobs of a queue that the worker must leave.
 fn forward_chunk(
     backend: Arc<dyn Backend>,
     shared: Arc<WorkerShared>,
     queue: usize,
     chunk: Vec<Result<Box<dyn Delivery>>>,
 ) -> DeliveryStream {
-    let (jobs, errors): (Vec<_>, Vec<_>) = chunk.into_iter().partition(Result::is_ok);
+    // Without the handler, this worker can't read a key from the payload.
+    let is_own = |job: &Result<Box<dyn Delivery>>| {
+        job.as_ref().is_ok_and(|job| !shared.settings.must_leave(queue, job.envelope()))
+    };
+    let (jobs, others): (Vec<_>, Vec<_>) = chunk.into_iter().partition(is_own);
     let (mut jobs, dropped) = (Vec::from_iter(jobs.into_iter().flatten()), CancellationToken::new());
     let (task_guard, stream_guard) =
         (shared.states[queue].order_tasks.subscribe(), dropped.clone().drop_guard());
@@ -64,7 +68,7 @@ fn forward_chunk(
     let finished = stream::once(async move {
         let _ = task.await;
         drop(stream_guard);
-        stream::iter(errors)
+        stream::iter(others)
     });
     Box::pin(finished.flatten())
 }

@@ -27,6 +27,7 @@ use crate::{
     },
 };
 
+pub(crate) mod handlerless;
 pub(crate) mod old_queue;
 
 /// Maximum number of subscribe calls in flight at startup.

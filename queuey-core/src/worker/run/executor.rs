@@ -25,7 +25,7 @@ use crate::{
         inquiry::Inquiry,
         log::log,
         prefetch::PrefetchPermit,
-        receive::Received,
+        receive::{Received, handlerless},
         run::{
             batch_call::run_calls,
             mailbox::Mailbox,
@@ -82,7 +82,13 @@ impl Executor {
         for Received { queue, message, permit } in batch.drain(..) {
             let name = self.shared.settings.queues[queue].name;
             match message {
-                Some(Ok(delivery)) => self.starter.accept(queue, delivery, permit, now),
+                Some(Ok(delivery)) => {
+                    if self.shared.settings.must_leave(queue, delivery.envelope()) {
+                        handlerless::leave(&self.shared, queue, delivery.envelope());
+                        self.starter.scheduler.backlog.set_paused(queue, true);
+                    }
+                    self.starter.accept(queue, delivery, permit, now);
+                }
                 Some(Err(error)) => result = result.and(self.on_receive_error(queue, *error, permit)),
                 None => result = result.and(Err(Error::ConsumerStopped(name.to_owned()))),
             }

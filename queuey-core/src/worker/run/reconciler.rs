@@ -1,4 +1,5 @@
-//! Applies requested pauses to the consumers and the executor, and suspends quorum queues for an isolation.
+//! Applies requested pauses to the consumers and the executor, leaves queues without a handler, and suspends
+//! quorum queues for an isolation.
 
 use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
@@ -26,6 +27,8 @@ pub(crate) struct PauseReconciler {
     applied_revision: u64,
     /// Applied pause by queue index. `None` for an active queue.
     applied: Vec<Option<Pause>>,
+    /// Applied value of each queue's `is_left_alone`.
+    left_alone: Vec<bool>,
     /// Time at which the first timed pause ends.
     next_expiry: Option<Instant>,
     /// Job for whose isolation queues are suspended. `None` if no job is isolated.
@@ -36,7 +39,12 @@ impl PauseReconciler {
     /// Creates the reconciler, and applies the pauses that were requested before the worker started.
     pub(crate) fn begin(shared: Arc<WorkerShared>, executor: &mut Executor) -> Self {
         let applied = vec![None; shared.settings.queues.len()];
+        let left_alone = Vec::from_iter(shared.settings.queues.iter().map(|queue| queue.is_handlerless));
+        for (queue, is_left_alone) in left_alone.iter().enumerate() {
+            executor.starter.scheduler.backlog.set_paused(queue, *is_left_alone);
+        }
         let mut reconciler = PauseReconciler {
+            left_alone,
             shared,
             applied_revision: u64::MAX,
             applied,
@@ -49,7 +57,12 @@ impl PauseReconciler {
         reconciler
     }
 
-    pub(crate) fn is_paused(&self, queue: usize) -> bool {
+    /// Returns `true` if a queue is paused or left alone.
+    pub(crate) fn is_stopped(&self, queue: usize) -> bool {
+        self.is_paused(queue) || self.left_alone[queue]
+    }
+
+    fn is_paused(&self, queue: usize) -> bool {
         self.applied[queue].is_some()
     }
 
@@ -97,13 +110,47 @@ impl PauseReconciler {
                 let consumed = &self.shared.settings.queues[queue];
                 info!(queue = consumed.name, "queue resumed");
                 consumed.notify(&Observation::Paused { queue: consumed.name, is_paused: false });
-                executor.starter.scheduler.backlog.set_paused(queue, false);
-                if !self.shared.states[queue].is_suspended.load(Relaxed) {
-                    consumers.reopen(backend, &self.shared, queue);
-                }
+                self.resume(queue, backend, consumers, executor);
+            }
+        }
+        self.reconcile_handlerless(backend, consumers, executor)
+    }
+
+    /// Leaves or consumes the queues without a handler, as requested.
+    fn reconcile_handlerless(
+        &mut self,
+        backend: &Arc<dyn Backend>,
+        consumers: &mut Consumers,
+        executor: &mut Executor,
+    ) -> Result<()> {
+        for queue in 0..self.left_alone.len() {
+            let is_left_alone = self.shared.states[queue].is_left_alone.load(Relaxed);
+            let was_left_alone = std::mem::replace(&mut self.left_alone[queue], is_left_alone);
+            let is_ordered = self.shared.settings.queues[queue].config.shards.is_some();
+            match (was_left_alone, is_left_alone) {
+                (false, true) => leave(queue, is_ordered, consumers, executor)?,
+                (true, false) => self.resume(queue, backend, consumers, executor),
+                _ => {}
             }
         }
         Ok(())
+    }
+
+    /// Consumes a queue again, unless there is another reason not to.
+    fn resume(
+        &self,
+        queue: usize,
+        backend: &Arc<dyn Backend>,
+        consumers: &mut Consumers,
+        executor: &mut Executor,
+    ) {
+        if self.is_stopped(queue) {
+            return;
+        }
+        executor.starter.scheduler.backlog.set_paused(queue, false);
+        if !self.shared.states[queue].is_suspended.load(Relaxed) {
+            consumers.reopen(backend, &self.shared, queue);
+        }
     }
 
     /// Keeps the other suspects of quorum queues on the broker during an isolation, and then lets the
@@ -120,7 +167,7 @@ impl PauseReconciler {
         if self.isolated != executor.starter.scheduler.isolated_job() {
             self.isolated = executor.starter.scheduler.isolated_job();
             for (queue, state) in self.shared.states.iter().enumerate() {
-                if state.is_suspended.swap(false, Relaxed) && !self.is_paused(queue) {
+                if state.is_suspended.swap(false, Relaxed) && !self.is_stopped(queue) {
                     consumers.reopen(backend, &self.shared, queue);
                 }
             }
@@ -180,6 +227,21 @@ impl Drop for PauseReconciler {
             queue.notify(&Observation::Paused { queue: queue.name, is_paused: false });
         }
     }
+}
+
+/// Stops consuming a queue, and returns its jobs. Without an order, they go behind the other jobs of their priority.
+fn leave(queue: usize, is_ordered: bool, consumers: &mut Consumers, executor: &mut Executor) -> Result<()> {
+    executor.starter.scheduler.backlog.set_paused(queue, true);
+    let (mut received, rest) = consumers.close(queue);
+    executor.accept_all(&mut received)?;
+    let (jobs, tasks) = (executor.starter.scheduler.backlog.take(queue), &mut executor.requeue_tasks);
+    let (ordered, others) = jobs.into_iter().partition(|(job, _)| is_ordered || job.shard_lease.is_some());
+    tasks.requeue_all(ordered);
+    tasks.return_surplus(others);
+    for rest in rest {
+        if is_ordered { tasks.requeue_remaining(queue, rest) } else { tasks.republish_remaining(queue, rest) }
+    }
+    Ok(())
 }
 
 /// Cancels the consumers of a queue. Accepts their buffered messages, and republishes those in transit.

@@ -42,6 +42,10 @@ pub(crate) struct QueueState {
     pub(crate) sharing_slots: AtomicU64,
     /// True while the consumers are cancelled for the isolation of a suspected poison job.
     pub(crate) is_suspended: AtomicBool,
+    /// True while the worker doesn't consume the queue, for lack of a handler.
+    pub(crate) is_left_alone: AtomicBool,
+    /// Time at which such a queue last had a job that no worker runs. `None` once it has a consumer or no job.
+    pub(crate) stranded_at: Mutex<Option<Instant>>,
     /// Lasting waits of single shards or job types. Health reports them even if other jobs start.
     pub(crate) partial_waits: Arc<Waits>,
     /// Time and description of the latest event that this release hasn't bound.

@@ -28,7 +28,7 @@ async fn an_unreachable_broker_is_named_with_the_reason() {
 fn a_main_that_ends_in_an_error_prints_what_to_do() {
     assert_eq!(
         printed(&["no handler"]),
-        "Error: the worker has no handler, so every job would become a dead letter: add `.handler(...)`, or `.discover_handlers()` for functions with `#[handler]`\n"
+        "Error: the worker has no handler, so no job would run: add `.handler(...)`, or `.discover_handlers()` for functions with `#[handler]`, whose crate needs a `use my_jobs as _;`\n"
     );
     let mistakes = printed(&["two mistakes"]);
     let lines: Vec<_> = mistakes.lines().collect();

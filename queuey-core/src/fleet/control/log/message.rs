@@ -113,6 +113,9 @@ pub struct WorkerReport {
     pub understands_retry_in_place: bool,
     /// Status of each consumed queue, by name.
     pub queues: BTreeMap<String, QueueReport>,
+    /// The queues that the worker leaves to others, because it has no handler for them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub left_alone: Vec<String>,
 }
 
 /// Status of one queue in a [`WorkerReport`].

@@ -113,6 +113,10 @@ pub(crate) struct QueueFacts {
     pub(crate) outage: Option<(Duration, String)>,
     /// Reason for which a shard of the queue stands still, if any.
     pub(crate) partial_wait: Option<StallReason>,
+    /// True if the worker doesn't consume the queue, for lack of a handler.
+    pub(crate) is_left_alone: bool,
+    /// True if the jobs of such a queue wait, and no other worker runs them.
+    pub(crate) has_stranded_jobs: bool,
     pub(crate) recent: RunCounts,
     /// Description of the active pause, if any.
     pub(crate) paused: Option<String>,
@@ -242,6 +246,14 @@ fn check_queue(facts: &QueueFacts) -> Finding {
             (None, Some((since, why))) => problem(Degraded, *since, format!("{why}; {paused}")),
             (None, None) => Finding(Severity::Ok, None, paused.clone()),
         }
+    } else if facts.has_stranded_jobs {
+        Finding(
+            Degraded,
+            None,
+            format!(
+                "its jobs wait: this worker has no handler for them, and no other worker consumes the queue{cause}"
+            ),
+        )
     } else if let Some((since, why)) = &facts.suspended {
         // The consumer may have been lost some time before the broker refused a new subscription.
         let since = facts.no_consumer.unwrap_or_default().max(*since);
@@ -259,6 +271,8 @@ fn check_queue(facts: &QueueFacts) -> Finding {
         problem(Degraded, *since, why)
     } else if failed >= MIN_REPORTED_FAILURES.max(succeeded) {
         Finding(Degraded, None, format!("{failed} of the last {} runs failed", succeeded + failed))
+    } else if facts.is_left_alone {
+        Finding(Severity::Ok, None, "this worker has no handler for it, and leaves it to others".to_owned())
     } else {
         OK
     }

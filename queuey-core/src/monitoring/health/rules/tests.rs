@@ -19,6 +19,8 @@ fn well() -> HealthFacts {
         stall: None,
         outage: None,
         partial_wait: None,
+        is_left_alone: false,
+        has_stranded_jobs: false,
         settle_blocked: None,
         recent: RunCounts { succeeded: 100, failed: 2 },
         paused: None,
