@@ -23,6 +23,7 @@ mod handlerless;
 mod hooks;
 mod imports;
 mod interruptions;
+mod leases;
 mod missed_leaders;
 mod neighbours;
 mod overlap;
@@ -30,6 +31,7 @@ mod priorities;
 mod queue_lists;
 mod releases;
 mod replayed_holders;
+mod retry_priorities;
 mod subscriptions;
 mod timed_chains;
 mod unique_keys;
@@ -37,7 +39,7 @@ mod unique_keys;
 /// Function that chooses the plan of a feature.
 pub(crate) type Generator = fn(&mut Rng, &Scenario) -> Rc<dyn Feature>;
 
-pub(crate) const GENERATORS: [Generator; 19] = [
+pub(crate) const GENERATORS: [Generator; 21] = [
     cursors::generate,
     exceptions::generate,
     expiry::generate,
@@ -57,6 +59,8 @@ pub(crate) const GENERATORS: [Generator; 19] = [
     unique_keys::generate,
     concurrency::generate,
     handlerless::generate,
+    leases::generate,
+    retry_priorities::generate,
 ];
 
 /// Name of each plan that needs the worker of the second application.
