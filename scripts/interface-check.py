@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Fails if a public item of the last release is missing from this checkout, or has changed.
+"""Fails if a public item of a release is missing from this checkout, or has changed.
 
-    scripts/interface-check.py [COMMIT]
+    scripts/interface-check.py [COMMIT…]
 
 rustdoc's JSON of both versions becomes a set of facts, such as the signature of a method or an implemented
 trait. Each fact of the release must still hold.
@@ -17,7 +17,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-LAST_RELEASE = "6cfd29f9"
+# A release hides the former names of its items, so the releases before it still count.
+RELEASES = ["6cfd29f9", "6f2723ef"]
 
 CHECKOUT = Path(__file__).resolve().parent.parent
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", CHECKOUT / "target")).resolve()
@@ -143,26 +144,41 @@ def extract(commit: str, folder: Path) -> None:
     folder.mkdir()
     subprocess.run(["tar", "-x"], cwd=folder, input=archive.stdout, check=True)
     (folder / "Cargo.lock").write_bytes((CHECKOUT / "Cargo.lock").read_bytes())
+    use_current_dependencies(folder / "Cargo.toml")
     number = int(subprocess.check_output(["git", "rev-parse", commit], cwd=CHECKOUT)[:7], 16)
     for manifest in folder.rglob("Cargo.toml"):
         own = r'(?m)^(version = "|.*\bpath = .*\bversion = "=?)[0-9.]+"'
         manifest.write_text(re.sub(own, rf'\g<1>0.0.{number}"', manifest.read_text()))
 
 
-def main(commit: str) -> int:
+def use_current_dependencies(manifest: Path) -> None:
+    """Gives a workspace this checkout's versions and features of other crates, to build them only once."""
+    dependency = re.compile(r'(?m)^(?!queuey|version|rust-version)([\w-]+) = (?:\{ version = )?"[\d>].*$')
+    current = {line[1]: line[0] for line in dependency.finditer((CHECKOUT / "Cargo.toml").read_text())}
+    manifest.write_text(dependency.sub(lambda line: current.get(line[1], line[0]), manifest.read_text()))
+
+
+def is_compatible(commit: str, current: set[str], work: Path) -> bool:
+    """Compares the facts of a release with the current facts, and prints the result."""
     if subprocess.run(["git", "cat-file", "-e", commit], cwd=CHECKOUT, check=False).returncode != 0:
         print(f"the git history lacks {commit}: the interface is NOT compared")
-        return 0
-    with tempfile.TemporaryDirectory() as folder:
-        work = Path(folder)
-        extract(commit, work / "release")
-        released = interface(work / "release", work, "")
-        broken = sorted(released - interface(CHECKOUT, work, "--document-hidden-items"))
+        return True
+    extract(commit, work / commit)
+    released = interface(work / commit, work, "")
+    broken = sorted(released - current)
     for fact in broken:
         print(f"no longer true: {fact[:300]}")
     print(f"{len(released) - len(broken)} of {len(released)} facts about the interface of {commit} hold")
-    return 1 if broken or not released else 0
+    return bool(released) and not broken
+
+
+def main(commits: list[str]) -> int:
+    with tempfile.TemporaryDirectory() as folder:
+        work = Path(folder)
+        current = interface(CHECKOUT, work, "--document-hidden-items")
+        results = [is_compatible(commit, current, work) for commit in commits]
+    return 0 if all(results) else 1
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1] if sys.argv[1:] else LAST_RELEASE))
+    sys.exit(main(sys.argv[1:] or RELEASES))

@@ -31,7 +31,7 @@ pub(crate) fn require_commit(commit: &str) {
 
 /// Returns the path of the program.
 ///
-/// The build shares this checkout's target folder, so it reuses the third-party dependencies.
+/// The build shares this checkout's target folder, so it reuses the dependencies that both lock files have.
 pub(crate) fn build_against(commit: &str, name: &str, code: &str) -> PathBuf {
     // All programs share the unpacked commit.
     static BUILD: Mutex<()> = Mutex::new(());

@@ -14,16 +14,13 @@ use queuey_sqlx::{Database, Group, Progress, Store};
 use sqlx::Pool;
 use tokio::{runtime::Builder, task::spawn_blocking};
 
-use crate::program::{Book, FIRST_JOB, LEDGER, PROCESS, QUEUE, book, record, variable};
+use crate::program::{Book, DATABASE, FIRST_JOB, LEDGER, PROCESS, QUEUE, book, record, variable};
 
 /// Ends of the names of the queues. The first two are also the names of their jobs.
 pub(crate) const KEYED_EVENTS: &str = "order";
 pub(crate) const EVENTS: &str = "visit";
 pub(crate) const TRACKED: &str = "report";
 pub(crate) const SCHEDULED: &str = "sweep";
-
-/// Environment variable with the URL of the database.
-pub(crate) const DATABASE: &str = "QUEUEY_TEST_STORE";
 
 /// Delay of a delayed job and of a retry, and the `expires_after` of a job that expires.
 pub(crate) const DELAY: Duration = Duration::from_secs(1);

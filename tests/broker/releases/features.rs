@@ -165,7 +165,8 @@ async fn publish_events(admin: &Admin, exchange: &str, is_done: &Cell<bool>) -> 
     number
 }
 
-async fn run_tracked_jobs<DB: Db>(fleet: &Fleet, kind: &str) {
+/// Gives the fleet an empty database. Returns its server, or `None` for SQLite.
+pub(crate) async fn create_database<DB: Db>(fleet: &Fleet, kind: &str) -> Option<DatabaseServer> {
     let server = (kind != "sqlite").then(|| DatabaseServer::start(kind));
     let file = format!("sqlite://{}/data?mode=rwc", fleet.folder.display());
     let url = |name| server.as_ref().map_or(file.clone(), |server| server.url(name));
@@ -173,6 +174,11 @@ async fn run_tracked_jobs<DB: Db>(fleet: &Fleet, kind: &str) {
     let pool = sqlx::Pool::<DB>::connect(&url("")).await.unwrap();
     DB::run(&mut pool.acquire().await.unwrap(), setup).await.unwrap();
     fleet.database.replace(Some(url("shop")));
+    server
+}
+
+async fn run_tracked_jobs<DB: Db>(fleet: &Fleet, kind: &str) {
+    let _server = create_database::<DB>(fleet, kind).await;
     // The earlier release creates the tables, and the next process migrates them.
     let old_client = fleet.spawn(Old, Some(0));
     command(fleet, &old_client, "read").await;
@@ -272,7 +278,7 @@ async fn change_workers(fleet: &Fleet, workers: &mut Vec<(Release, Process)>, st
 }
 
 /// Writes a command to a client, and waits for its end.
-async fn command(fleet: &Fleet, client: &Process, command: &str) {
+pub(crate) async fn command(fleet: &Fleet, client: &Process, command: &str) {
     let done = || lines(fleet, &client.name, "done").len();
     let before = done();
     writeln!(client.child.borrow_mut().stdin.as_mut().unwrap(), "{command}").unwrap();
@@ -280,7 +286,7 @@ async fn command(fleet: &Fleet, client: &Process, command: &str) {
 }
 
 /// Returns the text after an event in each of its lines. An empty `process` selects all processes.
-fn lines(fleet: &Fleet, process: &str, event: &str) -> Vec<String> {
+pub(crate) fn lines(fleet: &Fleet, process: &str, event: &str) -> Vec<String> {
     let select = |line: &str| {
         let mut words = line.strip_suffix('\n')?.splitn(4, ' ');
         let [name, _, other, rest] = [(); 4].map(|()| words.next().unwrap_or(""));

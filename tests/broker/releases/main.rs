@@ -9,6 +9,8 @@ mod sql_program;
 mod sql;
 mod feature_program;
 mod features;
+mod limits_program;
+mod limits;
 
 use std::{
     cell::{Cell, RefCell},
@@ -29,6 +31,9 @@ use queuey_broker_tests::{Admin, Direction, Proxy, eventually, shared_broker, un
 use crate::ledger::Ledger;
 
 const OLD_COMMIT: &str = "c9ca557";
+
+/// The last release, with broker format 4 and SQL schema 4.
+const LAST_COMMIT: &str = "6f2723ef";
 
 /// The program of the earlier release.
 static OLD_PROGRAM: LazyLock<PathBuf> =
@@ -73,6 +78,14 @@ async fn a_deploy_and_a_rollback_keep_the_order_and_repeat_nothing() {
 #[tokio::test]
 async fn a_deploy_and_a_rollback_that_kill_workers_keep_the_order() {
     with_fleet("kills", async |fleet| deploy_and_roll_back(fleet, true).await).await;
+}
+
+#[tokio::test]
+async fn a_deploy_and_a_rollback_to_the_last_release_keep_the_order() {
+    static LAST: LazyLock<PathBuf> =
+        LazyLock::new(|| earlier::build_against(LAST_COMMIT, "program", include_str!("program.rs")));
+    static PROGRAM: Program = Program { commit: LAST_COMMIT, old: &LAST, test: "child_process" };
+    with_fleet_of(&PROGRAM, "last", async |fleet| deploy_and_roll_back(fleet, false).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -253,7 +266,7 @@ impl Fleet {
             .env(program::LEDGER, &self.ledger)
             .env(program::PROCESS, &name);
         command.envs(first_job.map(|job| (program::FIRST_JOB, job.to_string())));
-        command.envs(self.database.borrow().as_ref().map(|url| (feature_program::DATABASE, url)));
+        command.envs(self.database.borrow().as_ref().map(|url| (program::DATABASE, url)));
         command.stderr(File::create(self.folder.join(format!("{name}.log"))).unwrap());
         Process { name, child: command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap().into() }
     }

@@ -22,6 +22,9 @@ pub(crate) const PROCESS: &str = "QUEUEY_TEST_PROCESS";
 /// Environment variable that makes the process a producer, with the number of its first job.
 pub(crate) const FIRST_JOB: &str = "QUEUEY_TEST_FIRST_JOB";
 
+/// Environment variable with the URL of the database, for the programs that have one.
+pub(crate) const DATABASE: &str = "QUEUEY_TEST_STORE";
+
 /// End of the name of a queue that has a shared rate and cancellations in place of shards.
 pub(crate) const LIMITED: &str = "limited";
 
