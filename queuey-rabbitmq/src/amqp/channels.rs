@@ -10,9 +10,9 @@ use std::{ops::Deref, sync::Arc};
 
 use futures_util::future::join_all;
 use lapin::{
-    BasicProperties, Confirmation, Connection, Consumer, Queue,
+    BasicProperties, Confirmation, Connection, Consumer, ErrorKind, Queue,
     options::{BasicConsumeOptions, BasicPublishOptions, BasicQosOptions, QueueDeclareOptions},
-    types::{AMQPValue, FieldTable, ShortString},
+    types::{AMQPValue, FieldTable, ShortString, generation::GenError},
 };
 use parking_lot::Mutex;
 use tokio::{
@@ -20,7 +20,7 @@ use tokio::{
     sync::{Notify, OnceCell},
 };
 
-use super::message::Message;
+use super::{message::Message, sendable::fits_frame};
 
 /// RabbitMQ's direct reply-to pseudo-queue. Replies arrive on the channel that sent the request, and each
 /// reply address begins with this name.
@@ -54,6 +54,8 @@ struct CloseOnDrop(Arc<OpenChannel>);
 /// A lapin channel that is closed at most once.
 struct OpenChannel {
     channel: lapin::Channel,
+    /// Size of the largest frame on its connection.
+    frame_max: usize,
     closed: OnceCell<()>,
 }
 
@@ -127,7 +129,8 @@ impl Channels {
     /// Fails if the connection is broken or has no channel left.
     pub(crate) async fn open(&self) -> lapin::Result<Channel> {
         let channel = self.connection.create_channel().await?;
-        let new = Arc::new(OpenChannel { channel, closed: OnceCell::new() });
+        let frame_max = self.connection.configuration().frame_max() as usize;
+        let new = Arc::new(OpenChannel { channel, frame_max, closed: OnceCell::new() });
         let mut open = self.open.lock();
         open.retain(|open| open.is_alive());
         open.push(new.clone());
@@ -158,7 +161,11 @@ impl Channel {
     pub(crate) async fn publish(&self, message: &Message, mandatory: bool) -> lapin::Result<Confirmation> {
         let Message { exchange, key, body, .. } = message;
         let options = BasicPublishOptions { mandatory, immediate: false };
-        self.basic_publish(exchange.clone(), key.clone(), options, body, message.properties()).await?.await
+        let (properties, frame_max) = (message.properties(), self.0.0.frame_max);
+        if !fits_frame(&properties, frame_max) {
+            return Err(ErrorKind::SerialisationError(Arc::new(GenError::BufferTooSmall(frame_max))).into());
+        }
+        self.basic_publish(exchange.clone(), key.clone(), options, body, properties).await?.await
     }
 
     /// Publishes the reply to a request. Ignores errors, because the requester may be gone.

@@ -5,6 +5,7 @@
 
 use lapin::{
     BasicProperties,
+    protocol::basic::gen_properties,
     types::{AMQPValue, FieldTable, MAX_FIELD_NESTING, MAX_SHORT_STRING_LENGTH, ShortString},
 };
 
@@ -26,6 +27,28 @@ const TEXTS: [(Getter, Setter); 8] = [
 /// Cuts a text to the size of a short string, and replaces each NUL with a question mark.
 pub(crate) fn short_text(text: &str) -> ShortString {
     text[..text.floor_char_boundary(MAX_SHORT_STRING_LENGTH)].replace('\0', "?").into()
+}
+
+/// Returns `true` if the properties fit into one frame. lapin ends its whole connection at a larger frame.
+pub(super) fn fits_frame(properties: &BasicProperties, frame_max: usize) -> bool {
+    /// Size of a frame with a content header, up to its flags.
+    const FRAMING: usize = 20;
+    /// Upper bounds for all other properties, and for a header besides its name and its text.
+    const MAX_OTHER_BYTES: usize = 3_000;
+    const MAX_ENTRY_BYTES: usize = 10;
+    let mut bound = FRAMING + MAX_OTHER_BYTES;
+    for (name, value) in properties.headers().iter().flatten() {
+        let size = match value {
+            AMQPValue::LongString(text) => text.len(),
+            AMQPValue::FieldTable(_) | AMQPValue::FieldArray(_) | AMQPValue::ByteArray(_) => frame_max,
+            _ => 0,
+        };
+        bound = bound.saturating_add(name.as_str().len() + MAX_ENTRY_BYTES + size);
+    }
+    // The bound spares almost every message a second serialization.
+    bound <= frame_max
+        || gen_properties(properties)(Vec::new().into())
+            .is_ok_and(|written| FRAMING + written.write.len() <= frame_max)
 }
 
 /// Adapts properties that another program may have written.
@@ -66,8 +89,6 @@ fn sendable_value(value: &AMQPValue, depth: usize) -> AMQPValue {
 
 #[cfg(test)]
 mod tests {
-    use lapin::protocol::basic::gen_properties;
-
     use super::*;
 
     fn can_send(properties: &BasicProperties) -> bool {
@@ -78,6 +99,14 @@ mod tests {
         let mut headers = FieldTable::default();
         headers.insert(name.into(), value);
         BasicProperties::default().with_headers(headers)
+    }
+
+    #[test]
+    fn properties_fit_up_to_the_last_byte_of_a_frame() {
+        // The frame has 20 bytes around the flags, the table's size, the name, the type and the text's size.
+        let fits =
+            |size| fits_frame(&with_header("a", AMQPValue::LongString("x".repeat(size).into())), 8_192);
+        assert_eq!([0, 8_159, 8_160].map(fits), [true, true, false]);
     }
 
     #[test]

@@ -1,7 +1,6 @@
 //! Encodes jobs and dead letters as AMQP messages, and reads their headers.
 //!
-//! All properties and headers have a size limit. They must fit into one frame, and an oversized frame makes
-//! the broker close the connection.
+//! All properties and headers have a size limit. They must fit into one frame.
 
 use std::{
     sync::Arc,

@@ -1,5 +1,6 @@
 //! Decides which unconfirmed publishes of a closed channel fail, and which are republished. No I/O.
 
+use lapin::ErrorKind;
 use queuey_core::Error;
 
 use super::{
@@ -34,6 +35,9 @@ pub(super) fn attribute_failure(left: UnconfirmedPublishes, alone: bool) -> Attr
 
 fn fail_causes(left: UnconfirmedPublishes, alone: bool) -> Attribution {
     let UnconfirmedPublishes { in_doubt: mut to_republish, error } = left;
+    if error.as_ref().is_some_and(|error| matches!(error.kind(), ErrorKind::SerialisationError(_))) {
+        return Attribution { to_republish: fail_unsendable(to_republish), forbidden: None };
+    }
     let was_alone_on_channel = to_republish.len() == 1;
     let refusal = error.as_ref().and_then(Refusal::of).filter(|refusal| refusal.code != CONNECTION_FORCED);
     let (Some(error), Some(refusal)) = (error, refusal) else {
@@ -85,6 +89,20 @@ fn fail_causes(left: UnconfirmedPublishes, alone: bool) -> Attribution {
     }
     to_republish.retain(|request| !request.is_finished());
     Attribution { to_republish, forbidden: None }
+}
+
+/// Fails the only request, which lapin can't send. Returns several requests marked for isolation.
+fn fail_unsendable(mut requests: Vec<PublishRequest>) -> Vec<PublishRequest> {
+    if let [request] = &mut requests[..] {
+        let queue = request.message.queue();
+        let why = format!(
+            "cannot publish a message for queue `{queue}`: its headers exceed the broker's `frame_max`"
+        );
+        request.complete(Err(failure(why)));
+        return Vec::new();
+    }
+    requests.iter_mut().for_each(|request| request.isolation = request.isolation.max(Isolation::Channel));
+    requests
 }
 
 /// Returns the error for the message that caused the failure.

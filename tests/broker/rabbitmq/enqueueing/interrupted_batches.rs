@@ -186,13 +186,12 @@ async fn many_queues_keep_their_order_on_few_channels_beside_stalled_queues() {
     backend.close().await.unwrap();
 }
 
-/// The broker closes the connection if the headers of a message exceed a frame.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_message_that_closes_the_connection_fails_alone() {
+async fn a_message_whose_headers_exceed_a_frame_fails_alone() {
     use queuey::operate::{Message, Operate as _};
 
     let url = shared_broker();
-    let (backend, _) = connect(&url, patient()).await;
+    let (backend, events) = connect(&url, patient()).await;
     let (admin, queue) = (Admin::new(&url), unique("breaking", "frame"));
     let other = format!("{queue}.other");
     backend.declare(&[QueueConfig::new(&queue), QueueConfig::new(&other)]).await.unwrap();
@@ -202,5 +201,6 @@ async fn a_message_that_closes_the_connection_fails_alone() {
     let (put, others) = tokio::join!(backend.put(&queue, &messages), backend.publish_many(&jobs));
     assert!(matches!(put[..], [Ok(()), Err(Error::Backend(_)), Ok(())]), "{put:?}");
     assert!(others.iter().all(Result::is_ok), "{others:?}");
+    assert_eq!((events.lost(), admin.ready(&queue).await), (0, 2));
     clear(&backend, &admin, &[&queue, &other], &[]).await;
 }
