@@ -1,8 +1,8 @@
-//! Lets a plain `cargo test` run every test that needs no server.
+//! Lets a plain `cargo test` run the unit tests, the tests on the memory backend and the compile errors.
 //!
 //! Cargo unifies the features of all default members, even for `cargo run --example quickstart`. With the tests as
 //! default members, that example would build TLS, HTTP and sqlx, and need a newer Rust. This package has no
-//! dependencies. Its test program runs `cargo test --workspace`, and passes its arguments on.
+//! dependencies. Its test program runs cargo again, and passes its arguments on.
 
 #[cfg(test)]
 fn main() -> std::io::Result<std::process::ExitCode> {
@@ -15,17 +15,27 @@ fn main() -> std::io::Result<std::process::ExitCode> {
         return Ok(ExitCode::SUCCESS);
     }
     let mut cargo = Command::new(env!("CARGO"));
-    cargo.args(["test", "--workspace", "--no-fail-fast", "--features", "dashboard,http,ops,sqlite"]);
+    cargo.args(["test", "--workspace", "--no-fail-fast", "--lib", "--test", "memory", "--test", "compile"]);
+    for package in ["bench", "broker-tests", "examples", "outside-tests", "service", "test-entry"] {
+        cargo.arg(format!("--exclude=queuey-{package}"));
+    }
+    // Incremental artifacts and line tables slow a first build down.
+    for (name, value) in [("CARGO_INCREMENTAL", "0"), ("CARGO_PROFILE_DEV_DEBUG", "none")] {
+        cargo.env(name, env::var_os(name).unwrap_or(value.into()));
+    }
     // The target folder may come from an option of the outer command.
     let program = env::current_exe()?;
     cargo.arg("--target-dir").args(program.ancestors().nth(3));
     cargo.arg("--").args(env::args_os().skip(1));
+    // These tests build crates of their own, or keep the processors busy for long. `scripts/test extra` runs them.
+    for filter in ["acceptance::", "crates::", "no_jobs_on_several_threads", "keeps_to_5000_per_second"] {
+        cargo.args(["--skip", filter]);
+    }
     // Cargo sets these variables for a test. Build scripts that watch them would run again.
     let is_of_test = |name: &String| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
     for variable in env::vars_os().filter_map(|(name, _)| name.into_string().ok()).filter(is_of_test) {
         cargo.env_remove(variable);
     }
-    // The documents show the output of the memory backend.
-    let status = cargo.env_remove("AMQP_URL").status()?;
+    let status = cargo.status()?;
     Ok(if status.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
