@@ -8,4 +8,5 @@ mod combinations;
 mod links;
 mod otel;
 mod test_runner;
+mod test_script;
 mod tidy;

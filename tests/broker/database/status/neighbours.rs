@@ -121,7 +121,7 @@ async fn a_database_in_latin1_stores_any_text() {
 }
 
 #[tokio::test]
-async fn batches_of_many_sizes_leave_room_for_the_statements_of_the_application() {
+async fn batches_of_many_sizes_leave_room_for_the_statements_of_the_application_on_mysql() {
     let store = Store::<MySql>::shared().await;
     let pool = PoolOptions::<MySql>::new().max_connections(1).connect_lazy(&store.url).unwrap();
     let mut tx = pool.begin().await.unwrap();
