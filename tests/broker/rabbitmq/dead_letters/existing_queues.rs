@@ -6,7 +6,7 @@ use lapin::{BasicProperties, options::QueueBindOptions, types::FieldTable};
 use queuey::{RabbitMqBackend, events::ExchangeKind, prelude::*};
 use queuey_broker_tests::{Admin, Node, eventually};
 
-use crate::command_line::run_for;
+use crate::fixtures::command_line::run_for;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 #[queues(prefix = "named-dead")]

@@ -6,8 +6,8 @@ use queuey::{Backend, Error, QueueConfig, QueueKind, RabbitMqOptions, topology};
 use queuey_broker_tests::{Admin, Client, Node, eventually, shared_broker, unique};
 
 use crate::{
-    command_line::run_for,
     fixtures::backend_and_jobs::{clear, connect, dead, job, next},
+    fixtures::command_line::run_for,
 };
 
 #[tokio::test(flavor = "multi_thread")]

@@ -22,7 +22,7 @@ use queuey_broker_tests::{
 };
 use serde_json::value::to_raw_value;
 
-use crate::command_line::run;
+use crate::fixtures::command_line::run;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dropped_or_finished_scan_keeps_the_order() {

@@ -7,8 +7,8 @@ use queuey_broker_tests::{
 };
 
 use crate::{
-    command_line::program,
     fixtures::backend_and_jobs::{SECOND, SLACK, clear, connect},
+    fixtures::command_line::program,
 };
 
 #[tokio::test(flavor = "multi_thread")]

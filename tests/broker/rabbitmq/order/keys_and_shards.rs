@@ -8,7 +8,7 @@ use queuey::{Backend, Envelope, Error, RabbitMqBackend, TopologyMode, prelude::*
 use queuey_broker_tests::{Admin, ClosedPort, Node, Running, eventually, queue_set, shared_broker, unique};
 
 use crate::{
-    command_line::run,
+    fixtures::command_line::run,
     order::worker_processes::{Fleet, POISON, run_with_changing_workers},
 };
 

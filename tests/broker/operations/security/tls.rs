@@ -41,7 +41,7 @@ async fn only_certificates_that_the_system_trusts_are_accepted() {
         return jobs_go_over_tls(&url, QueueKind::Quorum).await;
     }
     let options = Node::options()
-        .tls(include_str!("../fixtures/tls/broker.pem"), include_str!("../fixtures/tls/broker.key"));
+        .tls(include_str!("../../fixtures/tls/broker.pem"), include_str!("../../fixtures/tls/broker.key"));
     let node = options.start().await;
     let text = refusal(&node.tls_url()).await;
     assert!(text.contains("certificate"), "{text}");
@@ -57,7 +57,7 @@ async fn only_certificates_that_the_system_trusts_are_accepted() {
 
     // `SSL_CERT_FILE` sets the trusted authorities. Changing the environment is unsafe while other threads
     // read it, so the rest runs in a child process.
-    let authority = Path::new(env!("CARGO_MANIFEST_DIR")).join("rabbitmq/fixtures/tls/authority.pem");
+    let authority = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/tls/authority.pem");
     let mut child = Command::new(std::env::current_exe().unwrap());
     child.args(["--exact", "security::tls::only_certificates_that_the_system_trusts_are_accepted"]);
     child.env(URL, node.tls_url()).env("SSL_CERT_FILE", authority);

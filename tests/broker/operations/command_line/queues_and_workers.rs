@@ -7,7 +7,7 @@ use queuey_broker_tests::{Admin, ClosedPort, Direction, Proxy, eventually};
 use serde_json::Value;
 use tokio::task::spawn_blocking;
 
-use crate::fixtures::control_log::*;
+use crate::control::fixtures::*;
 
 queue_set!(Set { Work: |queue| queue.prefetch(2), Other });
 

@@ -102,9 +102,10 @@ async fn check(column: usize, broker: Broker) -> Vec<String> {
     // Tests share nodes with equal options. `# new` ensures a node that is younger than ten minutes.
     let options = match broker {
         NoStatistics => options.conf("management_agent.disable_metrics_collector = true"),
-        PrivateAuthority => options
-            .conf("# new")
-            .tls(include_str!("../fixtures/tls/broker.pem"), include_str!("../fixtures/tls/broker.key")),
+        PrivateAuthority => options.conf("# new").tls(
+            include_str!("../../fixtures/tls/broker.pem"),
+            include_str!("../../fixtures/tls/broker.key"),
+        ),
         _ => options,
     };
     let node = options.start().await;
@@ -137,10 +138,7 @@ async fn check(column: usize, broker: Broker) -> Vec<String> {
     let children = CASES.map(|(_, command, _)| {
         let mut command = program(&url, &command.split(' ').collect::<Vec<_>>());
         command.args(["--yes", "--json", "--mgmt-url", &api]).current_dir(node.folder());
-        command.env(
-            "SSL_CERT_FILE",
-            concat!(env!("CARGO_MANIFEST_DIR"), "/rabbitmq/fixtures/tls/authority.pem"),
-        );
+        command.env("SSL_CERT_FILE", concat!(env!("CARGO_MANIFEST_DIR"), "/fixtures/tls/authority.pem"));
         command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
     });
     if broker == Blocking {

@@ -149,7 +149,7 @@ async fn check_slow_links<J: Job + Default>(limit: usize) {
         println!("{limit}/s, {round_trip_ms} ms, control {has_control}: {share:.1} % used, peak {peak}");
         assert!(share > 0.0 && peak <= limit + limit / 10, "{peak}");
     }
-    crate::fixtures::control_log::Place::broker(&url).clear::<J::Queue>().await;
+    crate::control::fixtures::Place::broker(&url).clear::<J::Queue>().await;
 }
 
 #[tokio::test]

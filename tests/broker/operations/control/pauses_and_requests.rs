@@ -1,7 +1,7 @@
 //! Pauses, drain requests, worker reports and immediate scheduled runs, on the memory backend and on a
 //! broker.
 
-use crate::fixtures::control_log::*;
+use crate::control::fixtures::*;
 
 /// Runs a test in memory and on the shared broker.
 macro_rules! everywhere {

@@ -6,7 +6,7 @@ use queuey::prelude::*;
 use queuey_broker_tests::{Browser, Proxy, Running, queue_set, shared_broker, until};
 
 use super::{confirm, server_process::Server};
-use crate::fixtures::control_log::Place;
+use crate::control::fixtures::Place;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_worker_that_ignores_a_pause_or_is_frozen_is_counted() {

@@ -24,9 +24,9 @@ async fn ended(mut program: std::process::Command) -> Ran {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_management_client_uses_system_certificates_and_ignores_http_proxies() {
     let options = Node::options()
-        .tls(include_str!("../fixtures/tls/broker.pem"), include_str!("../fixtures/tls/broker.key"));
+        .tls(include_str!("../../fixtures/tls/broker.pem"), include_str!("../../fixtures/tls/broker.key"));
     let node = options.management().start().await;
-    let authority = Path::new(env!("CARGO_MANIFEST_DIR")).join("rabbitmq/fixtures/tls/authority.pem");
+    let authority = Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/tls/authority.pem");
     let api = node.management_tls_url();
     let ask = |api: &str, is_trusted: bool| {
         let mut asking = program(node.url(), &["dead", "--mgmt-url", api]);

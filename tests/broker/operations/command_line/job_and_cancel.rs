@@ -5,7 +5,7 @@ use queuey_broker_tests::{ClosedPort, Proxy};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use crate::{command_line::queues_and_workers::repeat_until, fixtures::control_log::*};
+use crate::{command_line::queues_and_workers::repeat_until, control::fixtures::*};
 
 /// Declares `Set`, its job `Task`, and `worker`, which starts a worker with one slot.
 macro_rules! tasks {

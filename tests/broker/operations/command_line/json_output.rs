@@ -108,7 +108,7 @@ async fn the_json_keys_of_each_command_match_the_snapshot() {
         // The broker needs a moment to requeue the messages that a command has read.
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    let pinned = Path::new(env!("CARGO_MANIFEST_DIR")).join("rabbitmq/command_line/json_output.txt");
+    let pinned = Path::new(env!("CARGO_MANIFEST_DIR")).join("operations/command_line/json_output.txt");
     if std::env::var_os("UPDATE_EXPECT").is_some() {
         fs::write(pinned, answers).unwrap();
         return;

@@ -45,9 +45,11 @@ struct Scene {
 
 impl Scene {
     async fn start() -> Self {
-        let options = Node::options()
-            .tls(include_str!("../fixtures/tls/broker.pem"), include_str!("../fixtures/tls/broker.key"));
-        let node = options.client_certificates(include_str!("../fixtures/tls/clients.pem")).start().await;
+        let options = Node::options().tls(
+            include_str!("../../fixtures/tls/broker.pem"),
+            include_str!("../../fixtures/tls/broker.key"),
+        );
+        let node = options.client_certificates(include_str!("../../fixtures/tls/clients.pem")).start().await;
         let [certificate, key, authority] =
             ["client.pem", "client.key", "trusted.pem"].map(|name| node.folder().join("data").join(name));
         let scene = Scene { node, certificate, key, authority };
@@ -96,7 +98,7 @@ impl Scene {
 }
 
 fn fixture(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("rabbitmq/fixtures/tls").join(name)
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("fixtures/tls").join(name)
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,6 +1,6 @@
 //! Tests of the control log on a real broker.
 
-use crate::fixtures::control_log::{self, *};
+use crate::control::fixtures::{self, *};
 use queuey::{
     RabbitMqBackend,
     control::{ControlState, Member, Message},
@@ -32,7 +32,7 @@ async fn a_pause_outlives_garbage_a_cut_a_deleted_log_and_the_crash_of_the_broke
     let (admin, proxy) = (Admin::new(node.url()), Proxy::start(node.url()).await);
     let (place, log) = (Place::broker(node.url()), log_of::<Set>());
     let steady = worker(proxy.url()).await;
-    let mut tool = control_log::tool::<Set>(&place).await;
+    let mut tool = fixtures::tool::<Set>(&place).await;
     change(&mut tool, pause(Set::Work)).await.unwrap();
     until("it is paused", || is_paused(&steady)).await;
 
@@ -69,7 +69,7 @@ async fn a_pause_outlives_garbage_a_cut_a_deleted_log_and_the_crash_of_the_broke
     })
     .await;
     assert!(is_paused(&third));
-    let mut tool = control_log::tool::<Set>(&place).await;
+    let mut tool = fixtures::tool::<Set>(&place).await;
     assert_eq!(third.stats().started, 0);
     change(&mut tool, resume(Set::Work)).await.unwrap();
     third.until_ended(1).await;
@@ -82,7 +82,7 @@ async fn a_worker_started_during_an_alarm_obeys_pause_and_resume() {
     let node = Node::start().await;
     let place = Place::broker(node.url());
     let first = worker(node.url()).await;
-    let mut tool = control_log::tool::<Set>(&place).await;
+    let mut tool = fixtures::tool::<Set>(&place).await;
     change(&mut tool, pause(Set::Work)).await.unwrap();
     until("it is paused", || is_paused(&first)).await;
     Producer::<Set>::new(place.backend().await).await.unwrap().enqueue(&Task).await.unwrap();
@@ -213,7 +213,7 @@ async fn a_truncated_control_log_keeps_the_current_state() {
         admin.publish(&log_of::<Full>(), &[b' '; 100_000], Default::default()).await;
         tool.request(Request::Drain("nobody".to_owned())).await.unwrap();
     }
-    assert_eq!(control_log::tool::<Full>(&place).await.state(), tool.state());
+    assert_eq!(fixtures::tool::<Full>(&place).await.state(), tool.state());
     let backend = place.backend().await;
     let (line, mut heard) = backend.join_control(&log_of::<Full>()).await.unwrap();
     let last = Message::of(ControlState::default()).with(Request::Drain("last".to_owned()));

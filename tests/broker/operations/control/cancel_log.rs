@@ -8,7 +8,7 @@ use queuey_broker_tests::{Admin, Node, Proxy, eventually, is_long};
 use tokio::{sync::Notify, time::sleep};
 use uuid::Uuid;
 
-use crate::fixtures::control_log::*;
+use crate::control::fixtures::*;
 
 const SECOND: Duration = Duration::from_secs(1);
 

@@ -2,6 +2,7 @@
 
 mod cancel_log;
 mod control_log;
+pub(crate) mod fixtures;
 mod pauses_and_requests;
 mod permit_queues;
 mod shared_rates;
