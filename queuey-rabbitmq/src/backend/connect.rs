@@ -76,7 +76,6 @@ impl RabbitMqBackend {
     async fn open(addresses: Vec<Address>, options: RabbitMqOptions) -> Result<Self> {
         let options = options.with_parameters(&addresses[0].parameters);
         let dialler = Dialler {
-            repairs: false,
             addresses: addresses.into(),
             credentials: options.credentials.clone(),
             name: options.connection_name.clone(),
@@ -97,7 +96,7 @@ impl RabbitMqBackend {
         };
         let close_guard = closed.drop_guard();
         let retries = context.options.retry_first_connect && context.options.reconnect.is_some();
-        let publishing = Dialler { repairs: true, ..dialler.named("publish") };
+        let publishing = dialler.named("publish");
         let connection =
             ConnectionHandle::open("publish", context.for_connection(), publishing, retries).await?;
         info!(broker = dialler.display_host(), vhost = dialler.addresses[0].vhost, "the backend is RabbitMQ");
@@ -105,11 +104,7 @@ impl RabbitMqBackend {
         let (consuming, consumers) = (OnceCell::new(), Arc::default());
         Ok(RabbitMqBackend(Arc::new(Shared {
             rates: SideConnection::new("rates", &dialler, &context.closed),
-            intakes: SideConnection::new(
-                "sources",
-                &Dialler { repairs: true, ..dialler.clone() },
-                &context.closed,
-            ),
+            intakes: SideConnection::new("sources", &dialler, &context.closed),
             intake_bodies: Arc::new(Spill::new(super::intakes::BODY_BUDGET)),
             other_node: SideConnection::new("streams", &dialler, &context.closed),
             context,

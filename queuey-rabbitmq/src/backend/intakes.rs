@@ -1,4 +1,4 @@
-//! Declares and consumes intake queues. They have a connection of their own, which repairs the frames of other clients.
+//! Declares and consumes intake queues. They have a connection of their own, which reads at the pace of its consumers.
 
 use lapin::types::{AMQPValue, FieldTable};
 use queuey_core::{

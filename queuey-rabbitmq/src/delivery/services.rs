@@ -49,8 +49,6 @@ pub(crate) struct SettleServices {
     pub(crate) blocked_settlements: BlockedSettlements,
     /// Recently settled messages, by queue name.
     recently_settled: Mutex<HashMap<String, Arc<RecentlySettled>>>,
-    /// Lock that makes subscriptions resubscribe one at a time, to find a queue with an unparsable message.
-    pub(crate) parse_error_probe: tokio::sync::Mutex<()>,
     /// End time of the last probe for a broker alarm. `None` before the first probe.
     pub(crate) last_alarm_probe: tokio::sync::Mutex<Option<Instant>>,
     /// Lock that keeps concurrent settlements from declaring the same queue.
@@ -68,7 +66,7 @@ impl SettleServices {
             blocked_settlements.clone(),
             context.options.clone(),
         );
-        let (recently_settled, parse_error_probe, last_alarm_probe) = Default::default();
+        let (recently_settled, last_alarm_probe) = Default::default();
         SettleServices {
             context,
             connection,
@@ -77,7 +75,6 @@ impl SettleServices {
             delay_queues,
             blocked_settlements,
             recently_settled,
-            parse_error_probe,
             last_alarm_probe,
             declaring: tokio::sync::Mutex::default(),
         }

@@ -43,9 +43,6 @@ pub(crate) struct Dialler {
     pub(crate) timeout: Duration,
     /// Heartbeat interval in seconds.
     pub(crate) heartbeat: u16,
-    /// True if the connections receive the messages of other programs, whose frames may need a repair, or if
-    /// they expect returns.
-    pub(crate) repairs: bool,
     pub(crate) last: LastAddress,
     pub(crate) failed: FailedAddresses,
     pub(crate) unresponsive: Unresponsive,
@@ -228,14 +225,14 @@ impl Dialler {
         let tls = address.read_tls_config().await?;
         let socket = Socket::default();
         let returns = Arc::<ExpectedReturns>::default();
-        let (opened, paced, repaired) = (socket.clone(), pace.clone(), self.repairs.then(|| returns.clone()));
+        let (opened, paced, expected) = (socket.clone(), pace.clone(), returns.clone());
         let guard = ShutdownOnDrop(Some(socket));
         let uri = address.uri(self.heartbeat);
         let dialling = Connection::connector(
             uri,
             inbound::runtime(tokio.clone()),
             async move |uri, _| {
-                let (host, repair) = (uri.authority.host, repaired.clone().map(Repair::new));
+                let (host, repair) = (uri.authority.host, Repair::new(expected.clone()));
                 let opening = async {
                     let stream = AsyncTcpStream::connect(&tokio, socket_address).await?;
                     if let AsyncTcpStream::Plain(plain) = &stream {
@@ -339,7 +336,6 @@ mod tests {
         let timeout = Duration::from_millis(400);
         let address = Address::parse("amqp://several").expect("an address");
         let dialler = Dialler {
-            repairs: false,
             addresses: vec![address.clone()].into(),
             credentials: None,
             name: "test".to_owned(),

@@ -25,12 +25,11 @@ pub(super) struct Inbound {
     socket: Socket,
     frames: Frames,
     pace: Arc<Pace>,
-    /// `None` unless the connection receives the messages of other programs, or expects returns.
-    repair: Option<Repair>,
+    repair: Repair,
 }
 
 impl Inbound {
-    pub(super) fn new(socket: Socket, pace: Arc<Pace>, repair: Option<Repair>) -> Self {
+    pub(super) fn new(socket: Socket, pace: Arc<Pace>, repair: Repair) -> Self {
         Inbound { socket, frames: Frames::default(), pace, repair }
     }
 }
@@ -42,17 +41,17 @@ impl AsyncRead for Inbound {
         buffer: &mut [u8],
     ) -> Poll<io::Result<usize>> {
         loop {
-            if let Some(size @ 1..) = self.repair.as_mut().map(|repair| repair.take(buffer)) {
+            if let size @ 1.. = self.repair.take(buffer) {
                 return Poll::Ready(Ok(size));
             }
             let size = ready!(Pin::new(&mut self.socket).poll_read(cx, buffer))?;
             if let bodies @ 1.. = self.frames.count_bodies(&buffer[..size]) {
                 self.pace.on_read(bodies);
             }
-            match self.repair.as_mut().filter(|_| size > 0) {
-                Some(repair) => repair.add(&buffer[..size]),
-                None => return Poll::Ready(Ok(size)),
+            if size == 0 {
+                return Poll::Ready(Ok(0));
             }
+            self.repair.add(&buffer[..size]);
         }
     }
 }

@@ -92,9 +92,6 @@ pub(crate) struct ConnectionStatus {
     pub(crate) reconnecting: Option<Reconnecting>,
     /// Time since which the broker does not answer, and the reason to report. `None` if the broker answers.
     pub(crate) unresponsive: Option<(SystemTime, String)>,
-    /// True if the previous connection broke on a frame that lapin can't parse. The message is still in a
-    /// queue, and will be redelivered.
-    pub(crate) lost_to_parse_error: bool,
     /// True if the connection is permanently closed.
     pub(crate) ended: bool,
     /// Reason for giving up on the connection. `None` before that, and if the backend was closed.

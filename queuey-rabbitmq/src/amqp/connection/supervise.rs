@@ -7,7 +7,7 @@ use std::{
 };
 
 use futures_util::StreamExt;
-use lapin::{ErrorKind, Event};
+use lapin::Event;
 use queuey_core::{Reconnecting, observe::ConnectionState};
 use tracing::{debug, error, warn};
 
@@ -30,21 +30,6 @@ const REDECLARE_TIMEOUT: Duration = Duration::from_secs(2);
 /// Minimum interval between attempts to replace a connection that is low on channels. The interval
 /// applies only if the last attempt failed or the broker's channel limit is low.
 const REPLACE_PAUSE: Duration = Duration::from_secs(5);
-
-/// Cause of a lost connection.
-struct ConnectionLoss {
-    reason: String,
-    lost_to_parse_error: bool,
-}
-
-impl ConnectionLoss {
-    fn of(error: &lapin::Error) -> Self {
-        ConnectionLoss {
-            reason: describe(error),
-            lost_to_parse_error: matches!(error.kind(), ErrorKind::ParsingError(_)),
-        }
-    }
-}
 
 /// Guard that marks the connection as permanently closed if the runtime shuts down and drops the supervisor.
 struct SupervisorGuard(ConnectionHandle);
@@ -71,7 +56,8 @@ impl Drop for SupervisorGuard {
 enum WatchOutcome {
     /// The backend was closed.
     Closed,
-    Lost(ConnectionLoss),
+    /// The connection was lost for this reason.
+    Lost(String),
     /// The connection works, but should be replaced.
     LowOnChannels,
 }
@@ -85,8 +71,7 @@ impl ConnectionHandle {
         let mut live = match first {
             Ok(live) => live,
             Err(reason) => {
-                let loss = ConnectionLoss { reason, lost_to_parse_error: false };
-                let Some(live) = self.recover(&mut failures, loss).await else { return };
+                let Some(live) = self.recover(&mut failures, reason).await else { return };
                 self.observe(ConnectionState::Up { again: false });
                 live
             }
@@ -94,8 +79,8 @@ impl ConnectionHandle {
         // Earliest time for replacing a working connection.
         let mut replaceable = Instant::now();
         loop {
-            let loss = match self.watch(&live, replaceable).await {
-                WatchOutcome::Lost(loss) => loss,
+            let reason = match self.watch(&live, replaceable).await {
+                WatchOutcome::Lost(reason) => reason,
                 WatchOutcome::LowOnChannels => {
                     replaceable = Instant::now();
                     match self.replace_connection().await {
@@ -123,7 +108,7 @@ impl ConnectionHandle {
             };
             let in_flight = live.in_flight.load(Relaxed);
             live.abort();
-            self.report(ConnectionEvent::ConnectionLost, &loss.reason);
+            self.report(ConnectionEvent::ConnectionLost, &reason);
             if in_flight > 0 {
                 error!(
                     in_hand = in_flight,
@@ -133,15 +118,15 @@ impl ConnectionHandle {
             if live.since.elapsed() >= MIN_HEALTHY_UPTIME {
                 failures = 0;
             }
-            let Some(rebuilt) = self.recover(&mut failures, loss).await else { return };
+            let Some(rebuilt) = self.recover(&mut failures, reason).await else { return };
             live = rebuilt;
             self.observe(ConnectionState::Up { again: true });
         }
     }
 
     /// Reconnects. Returns `None`, and marks the connection as permanently closed, if that ends without success.
-    async fn recover(&self, failures: &mut u32, loss: ConnectionLoss) -> Option<Arc<LiveConnection>> {
-        let given_up = match self.report_down_during(self.reconnect(failures, loss)).await {
+    async fn recover(&self, failures: &mut u32, reason: String) -> Option<Arc<LiveConnection>> {
+        let given_up = match self.report_down_during(self.reconnect(failures, reason)).await {
             Ok(live) => return Some(live),
             Err(given_up) => given_up,
         };
@@ -158,7 +143,7 @@ impl ConnectionHandle {
     async fn watch(&self, live: &LiveConnection, replaceable: Instant) -> WatchOutcome {
         let connection = &live.channels.connection;
         let mut events = pin!(connection.events_listener());
-        let mut loss = ConnectionLoss { reason: describe(&not_connected()), lost_to_parse_error: false };
+        let mut reason = describe(&not_connected());
         let mut spent = pin!(async {
             tokio::time::sleep_until(replaceable.into()).await;
             live.channels.run_low().await;
@@ -173,12 +158,12 @@ impl ConnectionHandle {
                 event = events.next() => match event {
                     Some(Event::ConnectionBlocked(reason)) => self.on_blocked(reason),
                     Some(Event::ConnectionUnblocked) => self.on_unblocked(),
-                    Some(Event::Error(error)) => loss = ConnectionLoss::of(&error),
+                    Some(Event::Error(error)) => reason = describe(&error),
                     Some(_) => {}
-                    None => return WatchOutcome::Lost(loss),
+                    None => return WatchOutcome::Lost(reason),
                 },
                 () = &mut spent => return WatchOutcome::LowOnChannels,
-                reason = &mut detect_unresponsive => return WatchOutcome::Lost(ConnectionLoss { reason, lost_to_parse_error: false }),
+                reason = &mut detect_unresponsive => return WatchOutcome::Lost(reason),
                 () = tokio::time::sleep(STATUS_POLL_INTERVAL) => match (connection.status().blocked(), self.is_blocked()) {
                     // The event was sent before the listener existed.
                     (true, false) => self.on_blocked("reason unknown".to_owned()),
@@ -187,7 +172,7 @@ impl ConnectionHandle {
                 },
             }
             if !live.is_connected() {
-                return WatchOutcome::Lost(loss);
+                return WatchOutcome::Lost(reason);
             }
         }
     }
@@ -236,9 +221,8 @@ impl ConnectionHandle {
     async fn reconnect(
         &self,
         failures: &mut u32,
-        loss: ConnectionLoss,
+        mut reason: String,
     ) -> Result<Arc<LiveConnection>, Option<GivenUp>> {
-        let ConnectionLoss { mut reason, lost_to_parse_error } = loss;
         let (since, start) = (SystemTime::now(), Instant::now());
         let mut attempt: u32 = 0;
         loop {
@@ -258,7 +242,6 @@ impl ConnectionHandle {
                 Ok(live) => {
                     self.state.send_replace(ConnectionStatus {
                         live: Some(live.clone()),
-                        lost_to_parse_error,
                         ..ConnectionStatus::default()
                     });
                     self.report(ConnectionEvent::Recovered { downtime: start.elapsed() }, "");

@@ -23,9 +23,6 @@ use crate::{
     topology::{DeclareError, Suspension},
 };
 
-/// Time for which a new consumer is watched to see if a message of its queue breaks the connection.
-const PROBE_DURATION: Duration = Duration::from_secs(1);
-
 /// Time to wait, after the connection is lost, for a refusal that may have closed it.
 const REFUSAL_GRACE: Duration = Duration::from_millis(500);
 
@@ -201,16 +198,9 @@ impl Subscription {
         format!("the consumer of queue `{}`", self.target.config.name)
     }
 
-    /// Makes one attempt to redeclare the queue and subscribe. After a parse error broke the connection,
-    /// subscriptions do this one at a time, to find the queue with the unparsable message.
+    /// Makes one attempt to redeclare the queue and subscribe.
     async fn try_resubscribe(&self) -> Result<ConsumerChannel, ResubscribeError> {
-        let mut live = self.connection.live().await.map_err(|_| ResubscribeError::ConnectionEnded)?;
-        let probing = self.connection.state().lost_to_parse_error;
-        let _alone = if probing { Some(self.services.parse_error_probe.lock().await) } else { None };
-        if probing {
-            // The previous probe may have broken the connection.
-            live = self.connection.live().await.map_err(|_| ResubscribeError::ConnectionEnded)?;
-        }
+        let live = self.connection.live().await.map_err(|_| ResubscribeError::ConnectionEnded)?;
         // Only a permanent refusal skips the declare. Others are retried on each connection.
         if let Some(Suspension { why, lasts: RefusalDuration::ForEver }) =
             self.services.context.topology.suspension(&self.target.config.name)
@@ -226,27 +216,11 @@ impl Subscription {
             }
         };
         match tried {
-            Ok(Ok(active)) if probing => self.probe(active).await,
             Ok(Ok(active)) => Ok(active),
             Ok(Err(DeclareError::Lost(error))) => Err(ResubscribeError::Lost(describe(&error))),
             Ok(Err(refused)) => Err(self.on_refusal(&refused, live)),
             Err(_) => Err(ResubscribeError::Lost("no answer in time".to_owned())),
         }
-    }
-
-    /// Watches a new consumer for `PROBE_DURATION`. Fails permanently if a parse error breaks the connection.
-    async fn probe(&self, active: ConsumerChannel) -> Result<ConsumerChannel, ResubscribeError> {
-        if tokio::time::timeout(PROBE_DURATION, active.live.lost.cancelled()).await.is_err() {
-            return Ok(active);
-        }
-        self.connection.live().await.map_err(|_| ResubscribeError::ConnectionEnded)?;
-        if !self.connection.state().lost_to_parse_error {
-            return Err(ResubscribeError::Lost("the connection broke".to_owned()));
-        }
-        let why = "a message in the queue can't be read and breaks the connection; remove the message, then restart the worker"
-            .to_owned();
-        error!(queue = self.target.config.name, why, "stopped consuming this queue; other queues continue");
-        Err(ResubscribeError::Permanent(why))
     }
 
     /// Starts a consumer on a new channel, without redeclaring the queue.

@@ -18,7 +18,7 @@ use queuey::{
 use queuey_broker_tests::shared_broker;
 use serde_json::value::to_raw_value;
 
-use crate::fixtures::{raw_client, tcp_relay::Relay};
+use crate::fixtures::{command_line::run, raw_client, tcp_relay::Relay};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -245,28 +245,22 @@ async fn an_enqueue_during_an_outage_times_out_and_sends_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_message_that_can_not_be_read_suspends_its_queue_and_no_other() {
-    let scene = Scene::set("unreadable", RabbitMqOptions::default()).await;
-    let poisoned = QueueConfig::new(format!("{}.poisoned", scene.config.name));
-    scene.backend.declare(std::slice::from_ref(&poisoned)).await.unwrap();
-    let _poisoned_stream = scene.backend.consume(&poisoned).await.unwrap();
+async fn properties_that_lapin_can_not_parse_stop_neither_a_scan_nor_a_job() {
+    let (scene, url) = (Scene::set("unreadable", RabbitMqOptions::default()).await, shared_broker());
+    let queue = scene.config.name.as_str();
+    raw_client::publish_nested(&url, queue, &scene.job("nested").to_bytes());
+    raw_client::publish_unreadable(&url, queue, &scene.job("binary").to_bytes());
+    raw_client::publish_nested(&url, queue, b"no job");
+    let peeked = run(&url, &["queue", "peek", queue, "--json", "--count-a-delivery"]).await;
+    assert_eq!(peeked.objects().len(), 3, "{}", peeked.talk);
+
     let mut stream = scene.consume().await;
-    let url = shared_broker();
-    raw_client::publish_unreadable(&url, &poisoned.name, b"x");
-    let start = Instant::now();
-    let suspended = loop {
-        let health = scene.backend.health().await;
-        if !health.suspended.is_empty() && health.consuming == [scene.config.name.clone()] {
-            break health.suspended;
-        }
-        assert!(start.elapsed() < 30 * SECOND, "{health:?}");
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    };
-    assert_eq!(suspended[0].0, poisoned.name);
-    scene.publish("healthy").await;
-    next(&mut stream).await.ack().await.unwrap();
-    for queue in [poisoned.name.clone(), format!("{}.dead", poisoned.name)] {
-        scene.delete(&queue).await;
+    for expected in ["nested", "binary"] {
+        let delivery = next(&mut stream).await;
+        assert_eq!(label(&*delivery), expected);
+        delivery.ack().await.unwrap();
     }
+    assert!(matches!(stream.next().await, Some(Err(Error::Malformed { .. }))));
+    assert_eq!(scene.heard(|event| matches!(event, ConnectionEvent::ConnectionLost)), 0);
     scene.end().await;
 }
