@@ -17,15 +17,17 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-# A release hides the former names of its items, so the releases before it still count.
-RELEASES = ["6cfd29f9", "6f2723ef"]
+# The latest release has passed this check itself, so it stands for the releases before it.
+RELEASES = ["6f2723ef"]
 
 CHECKOUT = Path(__file__).resolve().parent.parent
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", CHECKOUT / "target")).resolve()
 
-# Only rustdoc gets the variable, because it would make cargo compile the dependencies again.
+# Only rustdoc gets the variable, because it would make cargo compile the dependencies again. Tests
+# and examples are skipped here, because another choice of packages would have the same effect.
 RUSTDOC = """#!/bin/sh
 case $1 in -vV | --version) exec rustdoc "$@" ;; esac
+case $(basename "$CARGO_MANIFEST_DIR") in queuey*) ;; *) exit ;; esac
 RUSTC_BOOTSTRAP=1 exec rustdoc "$@" -Zunstable-options --output-format json --cap-lints allow {options}
 """
 
@@ -145,10 +147,18 @@ def extract(commit: str, folder: Path) -> None:
     subprocess.run(["tar", "-x"], cwd=folder, input=archive.stdout, check=True)
     (folder / "Cargo.lock").write_bytes((CHECKOUT / "Cargo.lock").read_bytes())
     use_current_dependencies(folder / "Cargo.toml")
+    reveal_former_names(folder)
     number = int(subprocess.check_output(["git", "rev-parse", commit], cwd=CHECKOUT)[:7], 16)
     for manifest in folder.rglob("Cargo.toml"):
         own = r'(?m)^(version = "|.*\bpath = .*\bversion = "=?)[0-9.]+"'
         manifest.write_text(re.sub(own, rf'\g<1>0.0.{number}"', manifest.read_text()))
+
+
+def reveal_former_names(folder: Path) -> None:
+    """Makes the former names of renamed types part of a release's interface, although it hides them."""
+    hidden = re.compile(rf"#\[doc\(hidden\)\]\n(?=(#.*\n)*pub use .*\b({'|'.join(RENAMED.values())});)")
+    for root in folder.glob("queuey*/src/lib.rs"):
+        root.write_text(hidden.sub("", root.read_text()))
 
 
 def use_current_dependencies(manifest: Path) -> None:
