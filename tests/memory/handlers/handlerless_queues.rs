@@ -132,6 +132,28 @@ async fn the_jobs_of_a_moved_type_run_even_behind_another_job() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn all_workers_share_the_backlog_of_a_moved_type() {
+    let (backend, _) = studio().await;
+    for _ in 0..1_000 {
+        let moved =
+            Envelope::raw(Mail::NAME, Mailer::Videos.name(), serde_json::value::RawValue::NULL.to_owned());
+        backend.publish(&moved, None).await.unwrap();
+    }
+    let mut workers = Vec::new();
+    for _ in 0..3 {
+        let handler = FnHandler::<Mail, _>::new(async |_, _| {
+            sleep(MINUTE / 10).await;
+            Ok(())
+        });
+        workers.push(Running::start(Worker::<Mailer>::builder(backend.clone()).handler(handler)).await);
+        sleep(MINUTE / 10).await;
+    }
+    sleep(7 * MINUTE).await;
+    let counts = Vec::from_iter(workers.iter().map(|worker| worker.stats().succeeded));
+    assert!(counts.iter().sum::<u64>() == 1_000 && counts.iter().all(|count| *count > 200), "{counts:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn jobs_whose_key_is_only_in_their_payload_keep_their_order() {
     let (backend, _) = studio().await;
     for number in 0..50 {

@@ -44,7 +44,7 @@ pub(crate) enum Skip {
     GiveUp {
         count: u32,
     },
-    /// The job's type has moved to another queue, whose rate or order must apply.
+    /// The job's type has moved to another queue, and the job must follow.
     Moved,
     /// The job is deferred by this time, because its key is at its rate or is paused.
     OverRate(Duration),

@@ -20,8 +20,8 @@ use crate::{
 /// Delay of each further move of a job. During a deploy, two releases may pass it back and forth.
 const REPEAT_DELAY: Duration = Duration::from_secs(2);
 
-/// Returns `true` if a job would escape a rate or its order on this queue. Warns once for a type whose jobs stay in
-/// their shards.
+/// Returns `true` if a job would escape a rate or its order on this queue, or if the other workers leave this queue
+/// alone. Warns once for a type whose jobs stay in their shards.
 #[inline]
 pub(super) fn must_move(job: &Execution, shared: &WorkerShared) -> bool {
     let (queue, envelope) = (shared.settings.queues[job.queue].name, job.delivery.envelope());
@@ -43,7 +43,8 @@ pub(super) fn must_move(job: &Execution, shared: &WorkerShared) -> bool {
     let (name, declared) = &handler.queues[0];
     let consumed = shared.settings.queues.iter().find(|queue| queue.name == *name);
     let rate = consumed.map_or(declared.rate, |queue| queue.config.rate);
-    handler.has_order_key || handler.rate.is_some() || rate.is_some()
+    let reaches_more_workers = shared.settings.queues[job.queue].is_handlerless && consumed.is_some();
+    handler.has_order_key || handler.rate.is_some() || rate.is_some() || reaches_more_workers
 }
 
 /// Sends a job to the default queue of its type. Returns the delivery if that queue is full or missing.
