@@ -4,7 +4,7 @@
 //! unreachable leader within seconds. Each uses one channel, which keeps their order and stops a
 //! replaced leader from replying.
 
-use std::{future::ready, time::Duration};
+use std::{future::ready, sync::Arc, time::Duration};
 
 use futures_util::{StreamExt, stream, stream::BoxStream};
 use lapin::{
@@ -21,7 +21,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use crate::{
     amqp::{
         channels::{Channel, DIRECT_REPLY_TO},
-        connection::SideConnection,
+        connection::{LiveConnection, SideConnection, not_connected},
         message::short_name,
     },
     error::{describe, failure},
@@ -36,6 +36,7 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 const PERSISTENT: u8 = 2;
 
 struct Subscriber {
+    live: Arc<LiveConnection>,
     channel: Channel,
     /// Name of the permit queue.
     queue: ShortString,
@@ -60,8 +61,12 @@ pub(crate) async fn join_permits(
     // Without an explicit prefetch, quorum queues apply their own limit.
     let consuming = channel.consume(spec.name.as_str(), "", u16::MAX, arguments).await;
     let (consumer, dropped) = (consuming.map_err(|error| lost(&error))?, CancellationToken::new());
-    let subscriber =
-        Subscriber { channel: channel.clone(), queue: spec.name, _close_guard: dropped.clone().drop_guard() };
+    let subscriber = Subscriber {
+        live: side.live.clone(),
+        channel: channel.clone(),
+        queue: spec.name,
+        _close_guard: dropped.clone().drop_guard(),
+    };
     let incoming = merge(replies.clone(), consumer.clone());
     tokio::spawn(async move {
         dropped.cancelled().await;
@@ -87,22 +92,29 @@ fn merge(replies: Consumer, consumer: Consumer) -> BoxStream<'static, Incoming> 
 impl PermitLink for Subscriber {
     fn write(&self, operation: Outgoing) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
-            let plain = BasicProperties::default();
-            let (key, properties, body) = match operation {
-                Outgoing::Request(body) => {
-                    (self.queue.clone(), plain.with_reply_to(DIRECT_REPLY_TO.into()), body)
-                }
-                Outgoing::Record(body) => (self.queue.clone(), plain.with_delivery_mode(PERSISTENT), body),
-                Outgoing::Reply(to, body) => (short_name(&to)?, plain, body),
-                Outgoing::Ack(tag) => {
-                    let acked = self.channel.basic_ack(tag, BasicAckOptions::default()).await;
-                    return acked.map_err(|error| lost(&error));
-                }
-            };
-            let options = BasicPublishOptions::default();
-            let published = self.channel.basic_publish("".into(), key, options, &body, properties).await;
-            published.map(drop).map_err(|error| lost(&error))
+            let written = self.live.while_connected(self.write_frames(operation)).await;
+            written.unwrap_or_else(|| Err(lost(&not_connected())))
         })
+    }
+}
+
+impl Subscriber {
+    async fn write_frames(&self, operation: Outgoing) -> Result<()> {
+        let plain = BasicProperties::default();
+        let (key, properties, body) = match operation {
+            Outgoing::Request(body) => {
+                (self.queue.clone(), plain.with_reply_to(DIRECT_REPLY_TO.into()), body)
+            }
+            Outgoing::Record(body) => (self.queue.clone(), plain.with_delivery_mode(PERSISTENT), body),
+            Outgoing::Reply(to, body) => (short_name(&to)?, plain, body),
+            Outgoing::Ack(tag) => {
+                let acked = self.channel.basic_ack(tag, BasicAckOptions::default()).await;
+                return acked.map_err(|error| lost(&error));
+            }
+        };
+        let options = BasicPublishOptions::default();
+        let published = self.channel.basic_publish("".into(), key, options, &body, properties).await;
+        published.map(drop).map_err(|error| lost(&error))
     }
 }
 
