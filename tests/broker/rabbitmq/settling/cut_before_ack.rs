@@ -68,7 +68,8 @@ fn count_acks(proxy: &Proxy, connection: usize) -> usize {
     proxy.frames().iter().filter(|frame| (frame.connection, frame.direction, frame.name) == wanted).count()
 }
 
-queue_set!(Set { Work });
+// With two deliveries, the ack of one could cause a cut while the copy of the other is unconfirmed.
+queue_set!(Set { Work: |queue| queue.prefetch(1) });
 
 #[derive(Serialize, Deserialize, Job)]
 #[job(queue = Set::Work)]
