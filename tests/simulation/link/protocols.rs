@@ -185,6 +185,10 @@ impl ShardTransport for Link {
     fn shard_level<'a>(&'a self, shard: &'a str) -> BoxFuture<'a, Result<(u64, u64)>> {
         Box::pin(self.call(self.broker.shard_level(shard)))
     }
+    /// Leaves out the waiting consumers, as a quorum queue does.
+    fn probe_shard<'a>(&'a self, shard: &'a str) -> BoxFuture<'a, Result<(u64, u64)>> {
+        Box::pin(async { self.shard_level(shard).await.map(|(ready, consumers)| (ready, consumers.min(1))) })
+    }
     fn shard_counts<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Vec<u16>>> {
         Box::pin(self.call(self.broker.shard_counts(queue)))
     }

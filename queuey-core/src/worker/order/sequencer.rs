@@ -335,7 +335,7 @@ impl Sequencer<'_> {
             // Former shards may be deleted, and a survey reports their jobs.
             match self.survey.is_former(session.count()) {
                 true => self.silence.clear(),
-                false => self.silence.check(session, now),
+                false => self.silence.check(session, now).await,
             }
         }
         self.offer_shards().await;

@@ -1,6 +1,6 @@
 //! Finds the shards that deliver nothing although they should, and passes them to their [`Watchdog`].
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, iter, sync::Arc, time::Duration};
 
 use tokio::{
     task::JoinSet,
@@ -45,6 +45,8 @@ enum Finding {
     Sound,
     /// The shard has ready jobs for this worker, whose channel has probably lost its acks.
     Withheld,
+    /// The shard has ready jobs, and has never delivered to this channel. Another worker may be busy with it.
+    Backlog,
     /// The shard has no leader. A new channel would hang, and hold up the other shards.
     Unresponsive,
 }
@@ -55,13 +57,9 @@ impl Silence {
     }
 
     /// Applies the finished probes, replaces the stalled subscriptions, and begins the probes that are due.
-    pub(super) fn check(&mut self, session: &mut Session, now: Instant) {
+    pub(super) async fn check(&mut self, session: &mut Session, now: Instant) {
         self.shards.retain(|name, _| session.shards.iter().any(|shard| shard.state.name == *name));
-        while let Some(findings) = self.probes.try_join_next() {
-            for (name, finding) in findings.into_iter().flatten() {
-                self.shards.entry(name).and_modify(|watched| watched.on_finding(finding));
-            }
-        }
+        self.apply_findings(session).await;
         let (mut due, may_probe) = (Vec::new(), self.probes.is_empty());
         for index in 0..session.shards.len() {
             let shard = &session.shards[index];
@@ -82,7 +80,8 @@ impl Silence {
                 let mut findings = Vec::new();
                 for (name, is_own) in shards {
                     let finding = match timeout(PROBE_TIMEOUT, transport.probe_shard(&name)).await {
-                        Ok(Ok((1.., consumers @ 1..))) if is_own || consumers == 1 => Finding::Withheld,
+                        Ok(Ok((1.., 1..))) if is_own => Finding::Withheld,
+                        Ok(Ok((1.., 1..))) => Finding::Backlog,
                         // Health reports a lost connection by itself.
                         Ok(Ok((_, 1..)) | Err(Error::NotConnected | Error::ShutDown)) => Finding::Sound,
                         _ => Finding::Unresponsive,
@@ -91,6 +90,21 @@ impl Silence {
                 }
                 findings
             });
+        }
+    }
+
+    async fn apply_findings(&mut self, session: &mut Session) {
+        let findings = Vec::from_iter(iter::from_fn(|| self.probes.try_join_next()).flatten().flatten());
+        // A shard doesn't count its waiting consumers, so only the queue itself tells whether other workers exist.
+        let is_alone = findings.iter().any(|(_, finding)| *finding == Finding::Backlog)
+            && session.consumer.count_workers().await == Some(1);
+        for (name, finding) in findings {
+            let finding = match finding {
+                Finding::Backlog if is_alone => Finding::Withheld,
+                Finding::Backlog => Finding::Sound,
+                other => other,
+            };
+            self.shards.entry(name).and_modify(|watched| watched.on_finding(finding));
         }
     }
 
