@@ -2,14 +2,17 @@
 //!
 //! Hooks, traces and the outbox treat an outgoing event as they treat a job. Its queue is `exchange:{name}`. No such queue exists, so an older relay keeps the row.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::Envelope;
 use crate::{
-    Error, Result,
+    Error, Result, clock,
     error::EXCHANGE_PREFIX,
     job::binding::{Binding, Event, subscribes},
 };
@@ -105,6 +108,12 @@ impl Envelope {
         ];
         let added = added.into_iter().filter_map(|(name, value)| Some((name, value?)));
         own.map(|(key, value)| (key.as_str(), value.as_str())).chain(added).collect()
+    }
+
+    /// Returns the age that `give_up_after` limits. It leaves out the time before a message became this job.
+    pub(crate) fn retry_age(&self) -> Duration {
+        let since_enqueue = Duration::from_millis(clock::now_ms().saturating_sub(self.enqueued_at_ms));
+        if self.metadata.contains_key(EXCHANGE_KEY) { self.age().min(since_enqueue) } else { self.age() }
     }
 
     pub(crate) fn mark_subscribed(&mut self, names_exchange: bool) {

@@ -75,8 +75,6 @@ pub(crate) trait Program {
     fn readers(&self, job: &str) -> Option<JobReaders>;
 
     fn queue(&self, name: &str) -> Option<QueueConfig>;
-
-    fn expires_after(&self, job: &str) -> Option<Duration>;
 }
 
 /// The way in which a source chooses and decodes jobs.
@@ -165,7 +163,7 @@ impl Reader {
             job.metadata.insert(BODY_HASH_KEY.to_owned(), hash(message.body()).to_string());
             celery::apply_headers(message, &mut job)?
         } else {
-            apply_times(message, &mut job, program);
+            job.due_at_ms = published_ms(message).filter(|ms| *ms < job.enqueued_at_ms);
             Duration::ZERO
         };
         Ok((job, delay))
@@ -207,17 +205,6 @@ pub(crate) fn published_ms(message: &Message) -> Option<u64> {
         15 => Some(timestamp / 1_000),
         18 => Some(timestamp / 1_000_000),
         _ => None,
-    }
-}
-
-/// Lets the age of a job count from its message's publish, and applies the message's `expiration`.
-fn apply_times(message: &Message, job: &mut Envelope, program: &dyn Program) {
-    job.due_at_ms = published_ms(message).filter(|ms| *ms < job.enqueued_at_ms);
-    // Zero asks only for a consumer that is ready, and the message has found one.
-    if let Some(Ok(ms @ 1..)) = message.expiration.as_deref().map(str::parse) {
-        let of_type = program.expires_after(&job.job_type).unwrap_or(Duration::MAX);
-        // The broker counts from the arrival, which may be long after the timestamp.
-        job.set_expires_after(job.age().saturating_add(Duration::from_millis(ms)).min(of_type));
     }
 }
 

@@ -113,10 +113,6 @@ impl ConsumedSource {
 }
 
 impl Program for Settings {
-    fn expires_after(&self, job: &str) -> Option<Duration> {
-        self.registry.find(job)?.expires_after
-    }
-
     fn readers(&self, job: &str) -> Option<JobReaders> {
         self.registry.find(job).map(|handler| handler.readers)
     }

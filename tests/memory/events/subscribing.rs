@@ -210,7 +210,7 @@ fn a_job_with_three_hashes_in_a_key_compiles_with_a_warning() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_expiration_of_a_message_applies_to_its_waiting_job() {
+async fn a_job_outlasts_the_expiration_of_its_message() {
     let scene = Scene::default();
     let worker = Running::start(scene.builder()).await;
     worker.handle.pause(Shop::Mails).unwrap();
@@ -223,5 +223,23 @@ async fn the_expiration_of_a_message_applies_to_its_waiting_job() {
     tokio::time::sleep(Duration::from_secs(30)).await;
     worker.handle.resume(Shop::Mails).unwrap();
     worker.until_ended(2).await;
-    assert_eq!(scene.jobs(), [r#"Welcome { user: 40000, name: "" }"#]);
+    assert_eq!(scene.jobs().len(), 2);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_event_with_an_old_timestamp_gets_its_retries() {
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Shop::Mails, name = "history", on(exchange = "amq.topic", key = "history"))]
+    #[job(retry(max_attempts = 9, backoff = "fixed", delay = "25s", give_up_after = "1m"))]
+    struct History;
+    let (scene, attempts) = (Scene::default(), Log::default());
+    let handler =
+        FnHandler::<History, _>::with(attempts.clone(), async |attempts: Log<u32>, _, ctx: JobContext| {
+            note(&attempts, ctx.attempt);
+            Err(JobError::retryable_msg("down"))
+        });
+    let mut event = Message::new("amq.topic", "history", "");
+    event.timestamp = Some(queuey::backend::now_ms() / 1_000 - 7_200);
+    scene.run(scene.builder().handler(handler), &[event]).await;
+    assert_eq!(noted(&attempts), [1, 2, 3, 4]);
 }

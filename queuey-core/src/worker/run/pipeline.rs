@@ -264,7 +264,7 @@ async fn settle_failure(context: &mut DeliveryContext<'_>, registered: &Register
         max_deferrals: registered.max_deferrals,
         deferral_priority: context.queue.config.deferral_priority(),
         stopping: context.shared.shutdown.is_cancelled(),
-        age: delivery.envelope().age(),
+        age: delivery.envelope().retry_age(),
         now_ms: clock::now_ms(),
         random: fastrand::f64(),
     });
