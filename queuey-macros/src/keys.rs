@@ -394,7 +394,7 @@ fn owning_attribute(word: &str) -> Option<&'static str> {
             "`#[job(…)]`"
         }
         "exchange" => "`#[job(on(…))]` or `#[event(…)]`",
-        "declare" => "`#[job(on(…))]`",
+        "declare" | "any_key" => "`#[job(on(…))]`",
         "allow_no_subscriber" => "`#[event(…)]`",
         _ => return None,
     })

@@ -198,6 +198,7 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 /// | `exchange = "events"` | required | the exchange to subscribe to |
 /// | `key = "user.*"` | required, unless `declare = "fanout"` | routing key or topic pattern, or a list of them |
 /// | `declare = "topic"` | the exchange must exist | creates it as `"topic"`, `"direct"` or `"fanout"` |
+/// | `any_key = true` | `false` | also runs events with other keys, from `BCC` or an operator's binding |
 /// | `id = event_id` | the property `message-id` | field with `Display` from which the job id derives; one per job |
 ///
 /// In a pattern, `*` matches one word between dots, and `#` any number of words. A fanout exchange takes `key = ""`.

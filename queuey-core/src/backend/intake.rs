@@ -214,6 +214,21 @@ pub trait IntakeTransport: Send + Sync {
         Box::pin(async { Ok(()) })
     }
 
+    /// Returns whether an exchange is a fanout, or `None` if the broker doesn't tell, which is the default. The request may be
+    /// cheaper if the exchange has the `expected` kind.
+    ///
+    /// # Errors
+    ///
+    /// A connection error.
+    fn is_fanout<'a>(
+        &'a self,
+        exchange: &'a str,
+        expected: ExchangeKind,
+    ) -> BoxFuture<'a, Result<Option<bool>>> {
+        let _ = (exchange, expected);
+        Box::pin(async { Ok(None) })
+    }
+
     /// Removes a binding of a queue. A missing binding is no error.
     ///
     /// # Errors

@@ -123,12 +123,17 @@ impl Envelope {
     /// Returns the exchange and the routing key of a job that has arrived through none of `bindings`, but through those of
     /// another release. Returns `None` for any other job, and without bindings, because a source may have replaced them.
     #[inline]
-    pub(crate) fn foreign_route(&self, bindings: &[Binding]) -> Option<(&str, &str)> {
+    pub(crate) fn foreign_route(
+        &self,
+        bindings: &[Binding],
+        is_of_fanout: impl Fn((&str, &str)) -> bool,
+    ) -> Option<(&str, &str)> {
         let is_bound = (!bindings.is_empty()).then(|| self.field(SUBSCRIBED))??;
         let (exchange, key) = (self.metadata.get(EXCHANGE_KEY)?, self.metadata.get(ROUTING_KEY)?);
         let cc = self.metadata.get(CC_KEY).and_then(|keys| serde_json::from_str(keys).ok());
         let lacks_exchange = is_bound && bindings.iter().all(|binding| binding.exchange != **exchange);
-        (lacks_exchange || !subscribes(bindings, key, cc.as_ref())).then_some((exchange, key))
+        let has_key = subscribes(bindings, key, cc.as_ref()) || is_of_fanout((exchange, key));
+        (lacks_exchange || !has_key).then_some((exchange, key))
     }
 
     /// Fails for an event that AMQP or a subscriber can't carry.

@@ -29,17 +29,20 @@ pub struct Binding {
     /// Kind with which a missing exchange is created. `None` if the exchange must exist.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub declare: Option<ExchangeKind>,
+    /// True if the job accepts every routing key that reaches its intake queue.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub any_key: bool,
 }
 
 impl Binding {
     /// Creates a binding to an exchange that must exist.
     pub fn new(exchange: impl Into<String>, key: impl Into<String>) -> Self {
-        Binding { exchange: exchange.into().into(), key: key.into().into(), declare: None }
+        Binding { exchange: exchange.into().into(), key: key.into().into(), declare: None, any_key: false }
     }
 
     /// Creates a binding for [`Job::BINDINGS`](crate::Job::BINDINGS).
     pub const fn constant(exchange: &'static str, key: &'static str, declare: Option<ExchangeKind>) -> Self {
-        Binding { exchange: Cow::Borrowed(exchange), key: Cow::Borrowed(key), declare }
+        Binding { exchange: Cow::Borrowed(exchange), key: Cow::Borrowed(key), declare, any_key: false }
     }
 
     /// Creates the exchange as a durable exchange if it is missing. Default: it must exist.
@@ -48,10 +51,19 @@ impl Binding {
         Binding { declare: Some(kind), ..self }
     }
 
+    /// Lets the job run for every routing key that reaches its intake queue, such as through `BCC` or an operator's binding.
+    /// Default: `false`, so an event with another key waits for a release that binds it. A source always accepts every key.
+    #[must_use]
+    pub const fn any_key(mut self, accepts: bool) -> Self {
+        self.any_key = accepts;
+        self
+    }
+
     /// Returns `true` if this binding may take a routing key. The empty key is the convention for a fanout exchange.
     fn may_take(&self, key: &str) -> bool {
         let is_fanout = self.declare == Some(ExchangeKind::Fanout) || self.exchange == "amq.fanout";
-        is_fanout || self.key.is_empty() || self.key == key || matches(ExchangeKind::Topic, &self.key, key)
+        let takes_all = self.any_key || is_fanout || self.key.is_empty();
+        takes_all || self.key == key || matches(ExchangeKind::Topic, &self.key, key)
     }
 }
 

@@ -216,6 +216,11 @@ impl IntakeTransport for MemoryBackend {
         })
     }
 
+    fn is_fanout<'a>(&'a self, exchange: &'a str, _: ExchangeKind) -> BoxFuture<'a, Result<Option<bool>>> {
+        let kind = self.0.exchanges.borrow().exchanges.get(exchange).map(|found| found.kind);
+        Box::pin(async move { Ok(kind.map(|kind| kind == ExchangeKind::Fanout)) })
+    }
+
     fn unbind<'a>(&'a self, queue: &'a str, binding: &'a Binding) -> BoxFuture<'a, Result<()>> {
         let remove = |state: &mut State| {
             let exchange = state.exchanges.get_mut(&*binding.exchange)?;

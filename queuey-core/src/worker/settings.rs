@@ -8,7 +8,7 @@ use uuid::Uuid;
 
 use crate::{
     Delivery, Envelope, QueueConfig, QueueKind,
-    backend::{Intake, IntakeOwner},
+    backend::{Intake, IntakeOwner, IntakeTransport},
     clock::FAR_FUTURE,
     dead_letter::ErasedHook,
     events::{Failure, JobReaders, Message, Program, Reader, unread},
@@ -83,9 +83,25 @@ pub(crate) struct ConsumedSource {
 
 impl ConsumedSource {
     /// Returns `true` if a message has arrived through a binding that only another release has.
-    pub(crate) fn is_foreign(&self, message: &Message) -> bool {
+    pub(crate) fn is_foreign(&self, message: &Message, registry: &Registry) -> bool {
         self.has_own_route(message)
             && !subscribes(&self.intake.bindings, &message.routing_key, message.headers.get("CC"))
+            && !registry.fanouts.deliver(&self.intake.bindings, (&message.exchange, &message.routing_key))
+    }
+
+    /// Finds out whether a message that seems foreign has arrived through a fanout.
+    pub(crate) async fn learn_route(
+        &self,
+        message: &Message,
+        registry: &Registry,
+        transport: &dyn IntakeTransport,
+    ) {
+        if self.is_foreign(message, registry) {
+            registry
+                .fanouts
+                .learn(transport, &self.intake.bindings, (&message.exchange, &message.routing_key))
+                .await;
+        }
     }
 
     /// Returns `true` if only a subscription's binding can have matched the message's routing key.
@@ -101,8 +117,9 @@ impl ConsumedSource {
         settings: &Settings,
     ) -> Result<(Envelope, Duration), Failure> {
         let read = self.reader.read(message, fallback_id, settings);
-        let (mut job, delay) =
-            read.map_err(|failure| if self.is_foreign(message) { Failure::Unhandled } else { failure })?;
+        let (mut job, delay) = read.map_err(|failure| {
+            if self.is_foreign(message, &settings.registry) { Failure::Unhandled } else { failure }
+        })?;
         if self.has_own_route(message) {
             job.mark_subscribed(
                 self.intake.bindings.iter().any(|binding| binding.exchange == message.exchange),

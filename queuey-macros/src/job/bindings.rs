@@ -19,6 +19,7 @@ pub(super) struct Bindings {
     exchange: Key<Exchange>,
     keys: Key<Vec<(String, Span)>>,
     declare: Key<&'static str>,
+    any_key: Key<bool>,
     pub(super) id: Key<Member>,
     unknown: UnknownKeys,
 }
@@ -32,6 +33,7 @@ impl Bindings {
             keys: keys.take("key", read_keys),
             declare: keys.take("declare", |value| value.one_of(&["topic", "direct", "fanout"])),
             id: keys.take("id", |value| value.member()),
+            any_key: keys.take("any_key", |value| value.boolean()),
             unknown: keys.finish(),
         }
     }
@@ -140,6 +142,7 @@ pub(super) fn expand(all: &[Bindings], rt: &RuntimePath) -> Option<TokenStream> 
         let exchange = on.exchange.value();
         let kind = on.declare.value().map(|word| rt.variant("ExchangeKind", word));
         let declare = kind.map_or_else(|| quote!(#rt::Option::None), |kind| quote!(#rt::Option::Some(#kind)));
+        let any_key = on.any_key.value().map(|accepts| quote!(.any_key(#accepts)));
         on.routing_keys().into_iter().map(move |(key, span)| {
             // Earlier brokers accept such a key, so it is no error.
             let key = match key.split('.').filter(|word| *word == "#").count() {
@@ -149,7 +152,7 @@ pub(super) fn expand(all: &[Bindings], rt: &RuntimePath) -> Option<TokenStream> 
                 }
                 _ => quote!(#key),
             };
-            quote!(#rt::Binding::constant(#exchange, #key, #declare))
+            quote!(#rt::Binding::constant(#exchange, #key, #declare) #any_key)
         })
     });
     (!all.is_empty()).then(|| quote!(const BINDINGS: &'static [#rt::Binding] = &[#(#bindings),*];))

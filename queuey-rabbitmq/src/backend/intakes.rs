@@ -16,7 +16,7 @@ use crate::{
     consumer::intake::IntakeSubscription,
     error::{Refusal, describe, failure},
     message::Death,
-    topology::{DeclareError, declare_exchange, declare_intake, shard_consumer_arguments},
+    topology::{DeclareError, declare_exchange, declare_intake, is_fanout, shard_consumer_arguments},
 };
 
 /// Size of the bodies that wait in memory, for all intake queues together.
@@ -80,6 +80,18 @@ impl IntakeTransport for RabbitMqBackend {
                 is_quorum(&self.0.intakes.get().await?.live, intake).await?;
             }
             Ok(())
+        }))
+    }
+
+    fn is_fanout<'a>(
+        &'a self,
+        exchange: &'a str,
+        expected: ExchangeKind,
+    ) -> BoxFuture<'a, Result<Option<bool>>> {
+        Box::pin(self.with_timeout(async move {
+            let (side, name) = (self.0.intakes.get().await?, short_name(exchange)?);
+            let asking = async { is_fanout(&side.live.channel().await?, &name, expected).await };
+            asking.await.map_err(|error| failure(describe(&error)))
         }))
     }
 

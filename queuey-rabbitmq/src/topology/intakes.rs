@@ -2,7 +2,7 @@
 
 use lapin::{
     options::{ExchangeDeclareOptions, QueueBindOptions, QueueDeclareOptions},
-    types::{AMQPValue, FieldTable},
+    types::{AMQPValue, FieldTable, ShortString},
 };
 use queuey_core::{
     Error,
@@ -19,6 +19,7 @@ use crate::{
         channels::{Channel, Channels},
         message::short_name,
     },
+    error::{PRECONDITION_FAILED, Refusal},
     options::TopologyMode,
 };
 
@@ -138,20 +139,58 @@ pub(crate) async fn declare_exchange(
     kind: ExchangeKind,
 ) -> Result<(), DeclareError> {
     let exchange = short_name(name).map_err(local_refusal)?;
+    let failed = |error| DeclareError::of(error, name);
+    match request_exchange(ensure_channel(channel, channels).await?, &exchange, None).await.map_err(failed) {
+        Err(DeclareError::Refused { missing: true, .. }) => {
+            request_exchange(ensure_channel(channel, channels).await?, &exchange, Some(kind))
+                .await
+                .map_err(failed)
+        }
+        found => found,
+    }
+}
+
+/// Returns whether an exchange is a fanout, or `None` if it is missing or the user may not configure it.
+///
+/// Only a declare reveals the kind. The broker compares the kind before all other settings, and a refusal names it.
+pub(crate) async fn is_fanout(
+    channel: &Channel,
+    exchange: &ShortString,
+    expected: ExchangeKind,
+) -> lapin::Result<Option<bool>> {
+    if exchange.as_str().starts_with("amq.") {
+        return Ok(Some(exchange.as_str() == "amq.fanout"));
+    }
+    let declaring = async {
+        request_exchange(channel, exchange, None).await?;
+        request_exchange(channel, exchange, Some(expected)).await
+    };
+    let Err(error) = declaring.await else { return Ok(Some(expected == ExchangeKind::Fanout)) };
+    match Refusal::of(&error) {
+        Some(Refusal { code: PRECONDITION_FAILED, text }) if text.contains("arg 'type'") => {
+            Ok(Some(text.contains("current is 'fanout'")))
+        }
+        Some(Refusal { code: PRECONDITION_FAILED, .. }) => Ok(Some(expected == ExchangeKind::Fanout)),
+        Some(refusal) if refusal.is_forbidden() || refusal.is_missing() => Ok(None),
+        _ => Err(error),
+    }
+}
+
+/// Declares a durable exchange. Without a `kind`, only checks that the exchange exists.
+async fn request_exchange(
+    channel: &Channel,
+    name: &ShortString,
+    kind: Option<ExchangeKind>,
+) -> lapin::Result<()> {
+    let options = ExchangeDeclareOptions {
+        passive: kind.is_none(),
+        durable: true,
+        ..ExchangeDeclareOptions::default()
+    };
     let kind = match kind {
-        ExchangeKind::Topic => lapin::ExchangeKind::Topic,
-        ExchangeKind::Fanout => lapin::ExchangeKind::Fanout,
+        Some(ExchangeKind::Topic) => lapin::ExchangeKind::Topic,
+        Some(ExchangeKind::Fanout) => lapin::ExchangeKind::Fanout,
         _ => lapin::ExchangeKind::Direct,
     };
-    for passive in [true, false] {
-        let options = ExchangeDeclareOptions { passive, durable: true, ..ExchangeDeclareOptions::default() };
-        let opened = ensure_channel(channel, channels).await?;
-        let declared =
-            opened.exchange_declare(exchange.clone(), kind.clone(), options, FieldTable::default()).await;
-        match declared.map_err(|error| DeclareError::of(error, name)) {
-            Err(DeclareError::Refused { missing: true, .. }) if passive => {}
-            declared => return declared,
-        }
-    }
-    Ok(())
+    channel.exchange_declare(name.clone(), kind, options, FieldTable::default()).await
 }

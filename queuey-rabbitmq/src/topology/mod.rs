@@ -57,7 +57,7 @@ pub(crate) use arguments::{
     permit_queue_spec, schedule_consumer_arguments, shard_consumer_arguments, shard_counts_spec,
 };
 pub(crate) use dead_route::DeadRoute;
-pub(crate) use intakes::{declare_exchange, declare_intake};
+pub(crate) use intakes::{declare_exchange, declare_intake, is_fanout};
 pub(crate) use levels::{
     LEVEL_COUNT, LevelRoute, Levels, MAX_LEVEL_DELAY, can_fall_back_to_hold_queues, declare_level_exchange,
     has_levels, warn_of_missing_levels,

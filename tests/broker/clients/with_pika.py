@@ -2,6 +2,7 @@
 
 with_pika.py URL publish EXCHANGE KEY BODY
 with_pika.py URL binary EXCHANGE
+with_pika.py URL numbers EXCHANGE KEY COUNT PROPERTIES
 with_pika.py URL get QUEUE
 """
 
@@ -37,6 +38,14 @@ def binary(channel: BlockingChannel, exchange: str) -> None:
         channel.basic_publish(exchange, key, b"7", properties, mandatory=True)
 
 
+def numbers(channel: BlockingChannel, exchange: str, key: str, count: str, properties: str) -> None:
+    """Publishes the numbers below `count`, with the properties of a JSON object."""
+    channel.confirm_delivery()
+    for number in range(int(count)):
+        own = pika.BasicProperties(**json.loads(properties))
+        channel.basic_publish(exchange, key, str(number).encode(), own, mandatory=True)
+
+
 def nul(channel: BlockingChannel, queue: str) -> None:
     """Publishes a message that is no job, with a NUL in a property and in the name of a header."""
     channel.confirm_delivery()
@@ -52,5 +61,5 @@ def get(channel: BlockingChannel, queue: str) -> None:
 if __name__ == "__main__":
     url, command, *arguments = sys.argv[1:]
     with pika.BlockingConnection(pika.URLParameters(url)) as connection:
-        commands = {"publish": publish, "binary": binary, "nul": nul, "get": get}
+        commands = {"publish": publish, "binary": binary, "numbers": numbers, "nul": nul, "get": get}
         commands[command](connection.channel(), *arguments)

@@ -11,6 +11,7 @@ mod control;
 mod dashboard;
 mod health;
 mod neighbours;
+mod publishers;
 mod security;
 mod test_support;
 mod topology;

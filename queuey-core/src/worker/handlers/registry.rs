@@ -5,6 +5,7 @@ use std::{any::Any, collections::BTreeMap, iter, sync::Arc, time::Duration};
 use serde_json::value::RawValue;
 use tracing::warn;
 
+use super::fanouts::{Fanouts, Route};
 use crate::Concurrency;
 use crate::envelope::key_limit::KeyLimit;
 use crate::handler::tracking::ReadKeyLimit;
@@ -28,6 +29,7 @@ pub(crate) struct Registry {
     by_job: BTreeMap<&'static str, usize>,
     /// Concurrency limits of the handlers that have one.
     limits: Vec<usize>,
+    pub(crate) fanouts: Fanouts,
 }
 
 /// A type-erased handler with the settings of its job type on one queue.
@@ -108,6 +110,7 @@ impl Registry {
             for name in iter::once(&handler.job).chain(handler.aliases) {
                 registry.by_job.insert(name, registry.handlers.len());
             }
+            registry.fanouts.add(handler.bindings);
             let consumed = handler.queues.iter().filter(|(name, _)| is_consumed(name));
             let entries: Vec<_> = consumed.map(|queue| handler.on_queue(queue)).collect();
             registry.handlers.extend(if entries.is_empty() { vec![handler] } else { entries });
@@ -133,7 +136,17 @@ impl Registry {
     #[inline]
     pub(crate) fn index_for(&self, job: &crate::Envelope, queue: &str) -> Option<usize> {
         self.index_of(&job.job_type, queue)
-            .filter(|index| job.foreign_route(self.get(*index).bindings).is_none())
+            .filter(|index| self.foreign_route(self.get(*index), job).is_none())
+    }
+
+    /// Returns the route of an event that none of the handler's bindings can have delivered, or `None` for any other job.
+    #[inline]
+    pub(crate) fn foreign_route<'a>(
+        &self,
+        handler: &RegisteredHandler,
+        job: &'a crate::Envelope,
+    ) -> Option<Route<'a>> {
+        job.foreign_route(handler.bindings, |route| self.fanouts.deliver(handler.bindings, route))
     }
 
     pub(crate) fn get(&self, index: usize) -> &RegisteredHandler {

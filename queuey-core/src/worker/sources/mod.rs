@@ -179,6 +179,14 @@ impl Mover<'_> {
                 }
                 group = consumer.receive() => group?,
             };
+            for message in &group {
+                self.until_shutdown(self.source.learn_route(
+                    message,
+                    &self.shared.settings.registry,
+                    self.transport,
+                ))
+                .await;
+            }
             if state.yielded_at.elapsed() >= YIELDS_RETURN_AFTER {
                 state.yields = 0;
             }
@@ -214,7 +222,7 @@ impl Mover<'_> {
         let (settings, Reader::Job(job, _)) = (&self.shared.settings, &self.source.reader) else {
             return false;
         };
-        self.source.is_foreign(message)
+        self.source.is_foreign(message, &settings.registry)
             && settings.registry.find(job).is_some_and(|handler| handler.has_order_key)
             && matches!(self.source.read(message, None, settings), Err(Failure::Unhandled))
     }

@@ -17,7 +17,11 @@ use crate::{
             operations::{apply_verdict, requeue},
             reply::report_question,
         },
-        start::{decide::Skip, moved::move_job, unhandled::judge_unhandled},
+        start::{
+            decide::Skip,
+            moved::move_job,
+            unhandled::{judge_unhandled, learn_route},
+        },
     },
 };
 
@@ -67,7 +71,15 @@ pub(crate) async fn settle_skipped(
             context.discard_outcome = JobOutcome::Expired;
             Verdict::discard("the job didn't start within its `expires_after`")
         }
-        Skip::Unhandled => judge_unhandled(context, &*delivery),
+        Skip::Unhandled => {
+            let learning = Box::pin(learn_route(context.shared, delivery.envelope()));
+            tokio::select! {
+                biased;
+                () = learning => {}
+                () = context.shared.shutdown.cancelled() => {}
+            }
+            judge_unhandled(context, &*delivery)
+        }
         Skip::CountRedelivery => return count_redelivery(context, delivery).await,
         Skip::GiveUp { count } => Verdict::dead(
             DeadLetterCause::Redelivered,

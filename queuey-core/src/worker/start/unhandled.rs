@@ -14,11 +14,30 @@ use crate::{
         log::log,
         settings::Settings,
         settle::{context::DeliveryContext, judge::Verdict},
+        shared::WorkerShared,
     },
 };
 
 /// First and longest delay before a job without a handler is delivered again.
 const UNHANDLED_DELAY_RANGE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs(320));
+
+/// Delay of an event whose exchange has just turned out to be a fanout.
+const FANOUT_DELAY: Duration = Duration::from_secs(1);
+
+/// Finds out whether a job without a handler is the event of a fanout.
+pub(super) async fn learn_route(shared: &WorkerShared, job: &Envelope) {
+    let Settings { registry, sources, .. } = &*shared.settings;
+    let Some(transport) = shared.backend().and_then(|backend| backend.intake_transport()) else { return };
+    if let Some((name, message)) = unread::unwrap(job)
+        && let Some(source) = sources.iter().find(|source| source.intake.name == name)
+    {
+        source.learn_route(&message, registry, &*transport).await;
+    } else if let Some(handler) = registry.find(&job.job_type)
+        && let Some(route) = registry.foreign_route(handler, job)
+    {
+        registry.fanouts.learn(&*transport, handler.bindings, route).await;
+    }
+}
 
 /// Defers a job without a handler, because a deploy may be running. After the time limit the job becomes a
 /// dead letter.
@@ -27,18 +46,23 @@ pub(super) fn judge_unhandled(context: &DeliveryContext<'_>, delivery: &dyn Deli
     if let Some(verdict) = read_again(&shared.settings, envelope) {
         return verdict;
     }
-    let job_type = context.job.job_type;
-    let route =
-        shared.settings.registry.find(job_type).and_then(|handler| envelope.foreign_route(handler.bindings));
+    let (job_type, registry, now) = (context.job.job_type, &shared.settings.registry, clock::now_ms());
+    if registry.index_for(envelope, queue.name).is_some() {
+        let next = envelope.unhandled(now, queue.config.deferral_priority());
+        let reason = "its exchange is a fanout".to_owned();
+        return Verdict { settlement: Settlement::Defer { next, delay: FANOUT_DELAY }, reason };
+    }
+    let route = registry.find(job_type).and_then(|handler| registry.foreign_route(handler, envelope));
     let route = route.map_or(String::new(), |(exchange, key)| {
         format!(" with the routing key {key:?} of exchange {exchange:?}")
     });
     let reason = format!("no handler for job `{job_type}`{route} in this worker");
     if !route.is_empty() {
-        let text = format!("events wait for another release, or have a stale binding: {reason}");
+        let text = format!(
+            "events wait for another release, or have a stale binding: {reason}; remove such a binding with `queuey queue unbind`; for a fanout, `BCC` or an operator's binding, set `any_key` in `on(...)`"
+        );
         *context.state.unbound_event.lock() = Some((Instant::now(), text));
     }
-    let now = clock::now_ms();
     // Time spent behind other jobs in the queue does not count as waiting for a handler.
     let in_backlog = clock::millis(delivery.overdue().unwrap_or_default());
     let since = envelope.unhandled_since_ms.map_or(now, |since| since.saturating_add(in_backlog).min(now));
