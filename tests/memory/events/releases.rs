@@ -85,6 +85,40 @@ async fn a_keyed_event_that_only_the_new_release_can_read_keeps_its_place() {
     new.stop().await;
 }
 
+const OPENED: &str = r#"{"id": 1, "owner": "Ada"}"#;
+
+/// Rolls back to `workers` of the old release, and publishes five events of the stale binding before an own event.
+async fn roll_back(scene: &Scene, workers: usize, stale_body: &str) -> Vec<Running> {
+    drop(release::<NewKeyed>(scene).build().await.unwrap());
+    for key in ["a", "b", "c", "c", "c"].map(|word| format!("account.{word}")) {
+        scene.backend.publish_message(&Message::new("amq.topic", key, stale_body)).unwrap();
+    }
+    scene.backend.publish_message(&Message::new("amq.topic", "account.opened", OPENED)).unwrap();
+    let start = |_| Running::start(release::<OldKeyed>(scene).wait_for_handler(Duration::from_secs(40)));
+    futures_util::future::join_all((0..workers).map(start)).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_events_of_a_stale_binding_hold_up_their_key_only_once() {
+    for workers in [1, 2] {
+        let scene = Scene::default();
+        let _workers = roll_back(&scene, workers, OPENED).await;
+        let counts = || (scene.jobs().len(), scene.backend.dead_letters(Shop::Accounts).len());
+        sleep(Duration::from_secs(38)).await;
+        assert_eq!(counts(), (0, 0));
+        sleep(Duration::from_secs(30)).await;
+        assert_eq!(counts(), (1, 5), "{workers} workers");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_unreadable_event_of_a_stale_binding_stops_its_subscription_only_briefly() {
+    let (scene, (log, _guard)) = (Scene::default(), queuey_tests::captured());
+    let _workers = roll_back(&scene, 1, "{}").await;
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!((scene.jobs().len(), log.lines_with(&["WARN", "waits for a worker that can read"])), (1, 1));
+}
+
 #[tokio::test(start_paused = true)]
 async fn any_key_of_a_fanout_exchange_or_of_a_source_has_a_handler() {
     #[derive(Debug, Serialize, Deserialize, Job)]
@@ -109,4 +143,24 @@ async fn the_keys_of_the_header_cc_count_as_routing_keys() {
     };
     scene.run(release::<Old>(&scene), &[copied("1", "audit"), copied("2", "user.created")]).await;
     assert_eq!(scene.jobs(), ["Old(2)"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_events_of_a_fanout_run_in_a_worker_that_has_not_moved_them() {
+    #[derive(Debug, Serialize, Deserialize, Job)]
+    #[job(queue = Shop::Mails, name = "order", on(exchange = "orders", key = "orders"))]
+    struct Order(u32);
+    let scene = Scene::default();
+    scene.backend.add_exchange("orders", ExchangeKind::Fanout);
+    let mover = Running::start(release::<Order>(&scene)).await;
+    mover.handle.pause(Shop::Mails).unwrap();
+    sleep(Duration::from_secs(1)).await;
+    for (key, body) in [("", "1"), ("any.key", "2"), ("", "no number")] {
+        scene.backend.publish_message(&Message::new("orders", key, body)).unwrap();
+    }
+    sleep(Duration::from_secs(1)).await;
+    mover.stop().await;
+    scene.run(release::<Order>(&scene).wait_for_handler(Duration::ZERO), &[]).await;
+    assert_eq!(scene.jobs(), ["Order(1)", "Order(2)"]);
+    scene.assert_dead(&["it is not JSON"]);
 }

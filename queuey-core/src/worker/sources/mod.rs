@@ -10,6 +10,7 @@ use tokio::{
     sync::Semaphore,
     time::{Instant, sleep, sleep_until},
 };
+use tracing::warn;
 
 use crate::{
     Backend, Error, Result,
@@ -41,7 +42,7 @@ const LOCK_INTERVAL: Duration = Duration::from_secs(2);
 const TURNS: usize = 3;
 
 /// Number of times that a worker leaves a subscription to the workers of another release, and the pause of each.
-const MAX_YIELDS: u32 = 30;
+const MAX_YIELDS: u32 = 8;
 const YIELD_PAUSE: Duration = Duration::from_secs(1);
 
 /// Time after which the count of yields restarts. With a stale binding, no other release exists.
@@ -165,7 +166,7 @@ impl Mover<'_> {
         Ok((Some((self.transport.consume_intake(intake).await?, lock)), failed))
     }
 
-    /// Moves messages until the shutdown. Fails if the subscription is lost, or must pass to another worker.
+    /// Moves messages until the shutdown, or until the subscription must pass to another worker. Fails if it is lost.
     async fn move_all(self, consumer: &mut dyn IntakeConsumer, state: &mut State) -> Result<()> {
         let (intake, mut memory) = (&self.source.intake, self.outage(" memory"));
         loop {
@@ -194,10 +195,11 @@ impl Mover<'_> {
                 group.iter().find(|message| state.yields < MAX_YIELDS && self.needs_other_release(message))
             {
                 (state.yields, state.yielded_at) = (state.yields + 1, Instant::now());
-                return Err(Error::backend(format!(
-                    "queue `{}` waits for a worker that can read the routing key {:?}",
-                    intake.name, message.routing_key
-                )));
+                if state.yields == 1 {
+                    let (queue, key) = (&intake.name, &message.routing_key);
+                    warn!(queue, "the subscription waits for a worker that can read the routing key {key:?}");
+                }
+                return Ok(());
             }
             match consumer.problem() {
                 Some(problem) => {

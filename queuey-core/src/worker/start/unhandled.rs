@@ -12,6 +12,7 @@ use crate::{
     events::{Failure, unread},
     worker::{
         log::log,
+        order::shard_of,
         settings::Settings,
         settle::{context::DeliveryContext, judge::Verdict},
         shared::WorkerShared,
@@ -63,9 +64,7 @@ pub(super) fn judge_unhandled(context: &DeliveryContext<'_>, delivery: &dyn Deli
         );
         *context.state.unbound_event.lock() = Some((Instant::now(), text));
     }
-    // Time spent behind other jobs in the queue does not count as waiting for a handler.
-    let in_backlog = clock::millis(delivery.overdue().unwrap_or_default());
-    let since = envelope.unhandled_since_ms.map_or(now, |since| since.saturating_add(in_backlog).min(now));
+    let since = waiting_since(context, delivery, now);
     let waited = Duration::from_millis(now.saturating_sub(since));
     // `build()` prepares delays only for queues with handlers. A job without a name has no handler in any
     // worker.
@@ -87,6 +86,20 @@ pub(super) fn judge_unhandled(context: &DeliveryContext<'_>, delivery: &dyn Deli
         }
         None => Verdict::dead(DeadLetterCause::NoHandler, reason),
     }
+}
+
+/// Returns the time since which a job has waited for a handler.
+fn waiting_since(context: &DeliveryContext<'_>, delivery: &dyn Delivery, now: u64) -> u64 {
+    let job = delivery.envelope();
+    // Time spent behind other jobs in the queue does not count as waiting for a handler.
+    let in_backlog = clock::millis(delivery.overdue().unwrap_or_default());
+    let own = job.unhandled_since_ms.map_or(now, |since| since.saturating_add(in_backlog).min(now));
+    if shard_of(delivery).is_none() {
+        return own;
+    }
+    let of_type = context.state.missing_handlers.lock().note(&job.job_type, own, now);
+    let arrived = job.enqueued_at_ms.max(job.due_at_ms.unwrap_or(0));
+    of_type.max(arrived).min(own)
 }
 
 /// Replaces a message that was unreadable by its job, or makes it a dead letter. Returns `None` for any other job,

@@ -5,4 +5,5 @@ pub(crate) mod waits;
 pub(crate) mod recent;
 pub(crate) mod report;
 pub(crate) mod key_pauses;
+mod missing_handlers;
 pub(crate) mod queue;

@@ -11,6 +11,7 @@ use std::{
 use parking_lot::Mutex;
 use tokio::{sync::watch, time::Instant};
 
+use super::missing_handlers::MissingHandlers;
 use crate::{
     Stats,
     observe::StallReason,
@@ -50,6 +51,7 @@ pub(crate) struct QueueState {
     pub(crate) partial_waits: Arc<Waits>,
     /// Time and description of the latest event that this release hasn't bound.
     pub(crate) unbound_event: Mutex<Option<(Instant, String)>>,
+    pub(crate) missing_handlers: Mutex<MissingHandlers>,
     /// True once the worker knows that the queue has no shards, and never had any.
     pub(crate) never_had_shards: AtomicBool,
     /// Channel with one receiver for each task of an ordered queue that a shutdown must wait for.
