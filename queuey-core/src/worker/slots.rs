@@ -1,11 +1,14 @@
 //! The division of a worker's slots among its queues. Pure.
 
+/// Number of slots from which a worker can spare one.
+const MIN_SLOTS_TO_KEEP_ONE: usize = 4;
+
 /// Limits of one queue in a worker.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct QueueSlots {
     /// Maximum number of slots that the queue takes.
     pub(crate) max: usize,
-    /// True if the queue leaves a free slot for each idle queue.
+    /// True if the queue leaves a free slot while another queue is idle.
     pub(crate) leaves_room: bool,
 }
 
@@ -56,7 +59,7 @@ impl Slots {
     }
 }
 
-/// Returns the number of slots that stay free for `idle` queues. Many queues share half of the slots.
+/// Returns the number of slots that stay free for `idle` queues. They share one.
 pub(crate) fn kept_free(total: usize, idle: usize) -> usize {
-    idle.min(total / 2)
+    usize::from(idle > 0 && total >= MIN_SLOTS_TO_KEEP_ONE)
 }

@@ -45,8 +45,8 @@ async fn a_slow_queue_takes_only_its_own_slots_and_health_names_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_explicit_concurrency_keeps_a_slot_for_each_idle_queue_up_to_a_half() {
-    for (concurrency, busy) in [(16, 14), (6, 4), (3, 2), (1, 1)] {
+async fn an_explicit_concurrency_of_four_or_more_keeps_one_slot_for_all_idle_queues() {
+    for (concurrency, busy) in [(16, 15), (8, 7), (4, 3), (3, 3), (2, 2), (1, 1)] {
         let (it, started) = (Fixture::<Set>::new().await, Log::default());
         it.fill(WorkQueue::Reports, 200, 20_000).await;
         it.fill(WorkQueue::Imports, 200, 20_000).await;
@@ -54,7 +54,7 @@ async fn an_explicit_concurrency_keeps_a_slot_for_each_idle_queue_up_to_a_half()
         sleep(3 * SECOND).await;
         it.fill(WorkQueue::Mails, 2, 0).await;
         sleep(SECOND / 10).await;
-        let mails = if concurrency > 1 { 2 } else { 0 };
+        let mails = if concurrency >= 4 { 2 } else { 0 };
         assert_eq!((worker.stats().in_flight, worker.stats().succeeded), (busy, mails), "{concurrency}");
     }
 }
@@ -122,4 +122,21 @@ async fn a_queue_takes_the_slots_of_its_concurrency_within_those_of_the_worker()
         let running = Limited::all().iter().map(|queue| worker.stats().queues[queue.name()].in_flight);
         assert_eq!(Vec::from_iter(running), expected, "{explicit:?}");
     }
+}
+
+#[tokio::test]
+async fn the_build_warns_of_a_handlers_concurrency_that_its_queue_can_not_reach() {
+    queue_set!(Wide { Calls: production });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Wide::Calls, name = "neighbours.call")]
+    struct Call;
+    #[handler(concurrency = 50)]
+    async fn call(_: Call) -> JobResult {
+        Ok(())
+    }
+    let (it, (log, _guard)) = (Fixture::<Wide>::new().await, queuey_tests::captured());
+    drop(it.builder().discover_handlers().queue_concurrency(Wide::Calls, 50).build().await.unwrap());
+    assert_eq!(log.lines_with(&["WARN"]), 0, "{}", log.text());
+    drop(it.builder().discover_handlers().build().await.unwrap());
+    assert_eq!(log.lines_with(&["WARN", "only 16", "concurrency=50"]), 1, "{}", log.text());
 }

@@ -132,7 +132,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     /// must be above zero. Default: the sum over the consumed queues of their
     /// [`concurrency`](crate::QueueConfig::concurrency()), or otherwise of their prefetch.
     ///
-    /// A queue with an automatic prefetch leaves a free slot for each idle queue, up to half of all slots.
+    /// With four or more slots, the queues with an automatic prefetch leave one free while another queue is idle.
     pub fn concurrency(mut self, jobs: usize) -> Self {
         self.options.concurrency = Some(jobs);
         self

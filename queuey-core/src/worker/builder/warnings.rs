@@ -1,6 +1,9 @@
 //! Warnings that `build()` logs for valid but risky settings.
 
-use std::{any::TypeId, collections::HashMap};
+use std::{
+    any::TypeId,
+    collections::{BTreeMap, HashMap},
+};
 
 use tracing::warn;
 
@@ -19,6 +22,7 @@ pub(crate) fn warn_of_risky_settings(settings: &Settings, overrides: &HashMap<&'
     warn_of_unused_settings(settings, overrides);
     warn_of_expiry(settings);
     warn_of_idle_slots(settings);
+    warn_of_unreachable_limits(settings);
     warn_of_missing_retries(settings);
     for queue in &settings.queues {
         warn_of_handlerless(queue);
@@ -103,6 +107,30 @@ fn warn_of_idle_slots(settings: &Settings) {
             prefetch,
             "only {prefetch} jobs can run at once, because the worker receives no more: set `prefetch = \"auto\"` on the queues, or a higher number"
         );
+    }
+}
+
+/// Warns of each handler whose concurrency exceeds the slots of its queues.
+fn warn_of_unreachable_limits(settings: &Settings) {
+    let mut reachable = BTreeMap::new();
+    for queue in &settings.queues {
+        let is_fixed = !queue.config.auto_prefetch;
+        let slots =
+            queue.slots.max.min(if is_fixed { queue.config.total_prefetch().into() } else { usize::MAX });
+        for limit in handlers(settings, queue).filter_map(|handler| Some((handler.job, handler.concurrency?)))
+        {
+            let sum = reachable.entry(limit).or_insert(0);
+            *sum = slots.saturating_add(*sum).min(settings.concurrency);
+        }
+    }
+    for ((job, concurrency), slots) in reachable {
+        if slots < concurrency {
+            warn!(
+                job,
+                concurrency,
+                "the handler can't reach its `concurrency`, because its queue gets only {slots} slots: raise the `concurrency` of the queue or the worker, and a fixed prefetch"
+            );
+        }
     }
 }
 
