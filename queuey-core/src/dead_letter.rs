@@ -41,7 +41,7 @@ pub enum DeadLetterCause {
     Decode,
     /// The handler returned a fatal error.
     Fatal,
-    /// The last attempt that the retry policy allows failed.
+    /// The last attempt that the retry policy allows failed, or a newer scheduled run has replaced the retry.
     Exhausted,
     /// The job failed after it had reached the age in the policy's `give_up_after`.
     Expired,

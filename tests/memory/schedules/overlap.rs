@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuey::recurring::{Missed, Schedule};
-use queuey_tests::{Running, captured, queue_set};
+use queuey_tests::{Running, queue_set};
 use tokio::time::sleep;
 
 use crate::fixtures::*;
@@ -75,12 +75,26 @@ async fn attempts(schedule: Schedule, period: Duration) -> Vec<u32> {
 
 #[tokio::test(start_paused = true)]
 async fn a_newer_run_replaces_the_retry_of_an_earlier_run() {
-    let ((log, _guard), period) = (captured(), 4 * MINUTE);
+    let period = 4 * MINUTE;
     for missed in [Missed::Latest, Missed::Skip] {
         let schedule = Schedule::every(period).overlap(false).missed(missed);
         assert_eq!(attempts(schedule, period).await, [1, 2, 3].repeat(3), "{missed:?}");
     }
-    assert_eq!(log.lines_with(&["WARN", "a newer run of its schedule"]), 4);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_replaced_retry_is_a_dead_letter_with_its_last_error() {
+    let backend = Arc::new(MemoryBackend::new());
+    let handler = FnHandler::<Import, _>::new(async |_, _| Err(JobError::retryable_msg("the shop is down")));
+    let schedule = Schedule::every(MINUTE).overlap(false).job(|_| Import);
+    let _worker =
+        Running::start(Worker::<Failing>::builder(backend.clone()).handler(handler).schedule(schedule)).await;
+    sleep(3 * MINUTE).await;
+    let (_, reason) = backend.dead_letters(Failing::Work).pop().expect("a dead letter");
+    assert!(
+        reason.contains("a newer run of its schedule") && reason.contains("the shop is down"),
+        "{reason}"
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -12,7 +12,8 @@ use crate::{
 
 const APART: &str = "the runs of a schedule don't overlap";
 const SKIPPED: &str = "a run is skipped only for a run of its schedule that is running";
-const REPLACED: &str = "a retry is dropped exactly if a newer run has become due since its failure";
+const REPLACED: &str =
+    "a retry becomes a dead letter exactly if a newer run has become due since its failure";
 const ROLE: &str = "scheduled run";
 
 /// Time from which the runs are empty and unrecorded. A schedule can't end.
@@ -119,8 +120,10 @@ impl Overlap {
             }
         }
         // The duplicate of a run may be skipped for the run itself.
-        let dropped = job.first_outcome(&["discarded"]);
-        if failures().next().is_some_and(|run| dropped + 1 < next_due(run.end)) && view.faults.is_empty() {
+        let is_discarded = job.first_outcome(&["discarded"]) != OPEN;
+        let has_given_up = job.runs.iter().any(|run| run.ending == Ending::GaveUp);
+        let is_early = |run: &SideRun| !has_given_up && job.first_outcome(&["dead"]) + 1 < next_due(run.end);
+        if failures().next().is_some_and(|run| is_discarded || is_early(run)) && view.faults.is_empty() {
             view.report(REPLACED, &[job]);
         }
     }
@@ -164,6 +167,7 @@ fn each_rule_can_fail() {
     assert_eq!(broken(&[job(0).ran(10_000), job(0).ran(10_050)]), [APART]);
     assert_eq!(broken(&[job(1).ran(10_000), skipped()]), [SKIPPED]);
     let failed = || job(0).ran_as(10_000, |run| run.ending = Ending::Failed);
-    assert_eq!(broken(&[failed().settled(10_500, "discarded")]), [REPLACED]);
+    assert_eq!(broken(&[failed().settled(10_500, "dead")]), [REPLACED]);
+    assert_eq!(broken(&[failed().settled(11_500, "discarded")]), [REPLACED]);
     assert_eq!(broken(&[failed().ran_as(13_000, |run| run.attempt = 2)]), [REPLACED]);
 }

@@ -123,7 +123,7 @@ impl Schedule {
     }
 
     /// Sets whether a run may start while an earlier run is running in any worker. With `false`, such a run is
-    /// skipped. A retry waits, and is discarded if a newer run has become due since its failure. Default: `true`.
+    /// skipped. A retry waits, and becomes a dead letter if a newer run has become due since its failure. Default: `true`.
     /// `false` is invalid with [`Missed::All`].
     ///
     /// Each schedule has its own lock. The schedules in a job's attributes share one, because their runs are equal.

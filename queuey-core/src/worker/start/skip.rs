@@ -96,8 +96,12 @@ pub(crate) async fn settle_skipped(
             Verdict::discard("an earlier run of its schedule is still running")
         }
         Skip::Replaced => {
-            log!(warn, context.job, "retry dropped, because a newer run of its schedule is due");
-            Verdict::discard("a newer run of its schedule has replaced it")
+            let error =
+                delivery.envelope().attempt_errors().pop().map(|error| error.message).unwrap_or_default();
+            Verdict::dead(
+                DeadLetterCause::Exhausted,
+                format!("a newer run of its schedule has replaced its retry: {error}"),
+            )
         }
         Skip::Locked => postpone(&*delivery, LOCKED_DELAY, "it waits for the lock of its schedule"),
     };
