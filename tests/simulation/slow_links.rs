@@ -2,8 +2,13 @@
 
 use std::{sync::Arc, time::Duration};
 
-use queuey::{MemoryBackend, Next, prelude::*};
-use queuey_tests::{Running, Starts, queue_set, shared_rate};
+use futures_util::StreamExt;
+use queuey::{
+    Backend, MemoryBackend, Next,
+    backend::permits::{Incoming, Outgoing},
+    prelude::*,
+};
+use queuey_tests::{Running, Starts, captured, queue_set, shared_rate};
 use tokio::time::{Instant, sleep};
 
 use crate::{
@@ -103,6 +108,43 @@ async fn a_leader_that_is_too_far_away_resigns() {
     let _near = Running::start(builder::<Set>(&broker, 0).handler(starts.handler::<Call>())).await;
     let percent = percent_used(&starts, 10).await;
     assert!(percent >= 50, "{percent}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_leader_resigns_because_the_broker_is_slow() {
+    limited!("3/s");
+    let (broker, starts, (log, _guard)) = (fill::<Call>(500).await, Starts::default(), captured());
+    let links = [0, 1].map(|worker| Link::new(broker.clone(), worker, Watched::new(0), SECOND / 10));
+    let start = |link: &Link| {
+        Running::start(Worker::<Set>::builder(Arc::new(link.clone())).handler(starts.handler::<Call>()))
+    };
+    let _workers = futures_util::future::join_all(links.iter().map(start)).await;
+    for _ in 0..100 {
+        sleep(SECOND * 4 / 5).await;
+        futures_util::future::join_all(links.iter().map(|link| link.suffer(Fault::Freeze { ms: 700 }))).await;
+    }
+    assert!(starts.count() > 100, "{}", starts.count());
+    assert_eq!(log.lines_with(&["takes over as the leader"]), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_idle_worker_asks_its_leader_once_a_minute() {
+    limited!("3/s");
+    let broker = fill::<Call>(0).await;
+    let (permits, config) = (broker.permit_transport().unwrap(), Set::Work.config());
+    permits.prepare_permits(std::slice::from_ref(&config)).await.unwrap();
+    let (leader, mut requests) = permits.join_permits(&config).await.unwrap();
+    let _worker =
+        Running::start(builder::<Set>(&broker, 0).handler(Starts::default().handler::<Call>())).await;
+    let mut times = Vec::new();
+    while let Some(Incoming::Delivery { tag, reply_to, .. }) =
+        requests.next().await.filter(|_| times.len() < 11)
+    {
+        times.push(Instant::now());
+        leader.write(Outgoing::Reply(reply_to, Vec::new())).await.unwrap();
+        leader.write(Outgoing::Ack(tag)).await.unwrap();
+    }
+    assert_eq!((times[10] - times[9]).as_secs() / 10, 6);
 }
 
 /// Returns the percentage of `limit` in use while the handlers of every third second are called 200 ms late.

@@ -58,6 +58,10 @@ pub(crate) struct Leader {
     published: VecDeque<(Option<Uuid>, Instant, bool)>,
     /// Ends of the recent delays above [`MAX_DELAY`].
     delays: Vec<Instant>,
+    /// True from a late record until a fast round trip. The cause may also be the broker, which no other leader would cure.
+    doubts_link: bool,
+    /// Time of the last request for permits, from any worker.
+    pub(crate) busy_at: Instant,
     /// This worker's latest requests.
     own_requests: VecDeque<Uuid>,
     /// Time of another worker's last request.
@@ -77,6 +81,8 @@ impl Leader {
             random,
             published: VecDeque::new(),
             delays: Vec::new(),
+            doubts_link: false,
+            busy_at: now,
             own_requests: VecDeque::new(),
             rival_at: None,
         }
@@ -131,6 +137,17 @@ impl Leader {
         }
     }
 
+    /// Returns `true` if this worker's link may be slow, and another worker could take over.
+    pub(crate) fn needs_round_trip(&self, now: Instant) -> bool {
+        self.doubts_link && self.rival_at.is_some_and(|at| now - at < MAX_DELAYS.1)
+    }
+
+    /// Notes a round trip of this worker's link. A slow one needs another.
+    pub(crate) fn on_round_trip(&mut self, round_trip: Duration, now: Instant) {
+        self.on_delay(round_trip, now);
+        self.doubts_link = round_trip > MAX_DELAY;
+    }
+
     /// Returns the time of the oldest own record that has yet to arrive, if any.
     pub(crate) fn awaits_record_since(&self) -> Option<Instant> {
         self.published.front().map(|(_, at, _)| *at)
@@ -148,6 +165,9 @@ impl Leader {
         // Earlier requests may be from this worker's former subscription.
         if is_ready && !self.own_requests.contains(&request.id) {
             self.rival_at = Some(now.at);
+        }
+        if request.rate.is_some() || !request.jobs.is_empty() {
+            self.busy_at = now.at;
         }
         let closed_for = request.rate.map_or(Duration::ZERO, |_| self.closed_until - now.at);
         let (grants, wait) = match request.share.zip(request.rate) {
@@ -193,7 +213,7 @@ impl Leader {
         let Some(position) = self.published.iter().position(|(id, ..)| *id == request) else { return false };
         // The broker has dropped the records before this one.
         let Some((_, at, is_returned)) = self.published.drain(..=position).next_back() else { return false };
-        self.on_delay(now - at, now);
+        self.doubts_link |= now - at > MAX_DELAY;
         is_returned
     }
 

@@ -2,7 +2,7 @@
 
 use std::{pin::pin, sync::Arc, time::Duration};
 
-use futures_util::StreamExt;
+use futures_util::{StreamExt, future::OptionFuture};
 use tokio::{
     sync::mpsc,
     time::{Instant, sleep},
@@ -26,6 +26,9 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Time without a request after which a worker checks that a leader replies. An idle worker may be the stalled leader.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The same time for a queue that has long been idle. Hosted brokers limit the messages of a month.
+const IDLE_PROBE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The task's ends of its channels to the starter.
 pub(super) struct PermitTask {
@@ -82,7 +85,11 @@ impl PermitTask {
         let mut term = Term { leader, asked_at: None, unanswered_since: None };
         let mut sweep = pin!(sleep(SWEEP_INTERVAL));
         self.pauses.repeat();
+        let mut ping = None;
         while !term.leader.should_resign() {
+            if term.leader.needs_round_trip(Instant::now()) && ping.is_none() {
+                ping = Some(Box::pin(measure_link(backend)));
+            }
             let operations = tokio::select! {
                 biased;
                 () = &mut sweep => {
@@ -93,9 +100,17 @@ impl PermitTask {
                     }
                     term.leader.sweep(now()).into_iter().chain(term.probe()).collect()
                 }
+                Some(round_trip) = OptionFuture::from(ping.as_mut()) => {
+                    ping = None;
+                    term.leader.on_round_trip(round_trip, Instant::now());
+                    continue;
+                }
                 // A pause precedes the requests of the jobs that follow its job.
                 pauses = self.pauses.unpublished() => pause_records(&pauses),
-                Some(message) = self.messages.recv() => vec![term.publish(&message)],
+                Some(message) = self.messages.recv() => {
+                    term.leader.busy_at = Instant::now();
+                    vec![term.publish(&message)]
+                }
                 received = incoming.next() => match received {
                     Some(Incoming::Delivery { tag, reply_to, body }) => {
                         term.leader.on_delivery(tag, reply_to, &body, now())
@@ -135,6 +150,12 @@ impl PermitTask {
     }
 }
 
+/// Returns the time of a round trip that involves no queue, or zero if it fails.
+async fn measure_link(backend: &dyn Backend) -> Duration {
+    let began = Instant::now();
+    backend.ping().await.map_or(Duration::ZERO, |()| began.elapsed())
+}
+
 impl Term {
     fn publish(&mut self, message: &Message) -> Outgoing {
         if let Message::Request(_) = message {
@@ -143,10 +164,14 @@ impl Term {
         self.leader.on_own_message(message)
     }
 
-    /// Returns a request without jobs, if one is due.
+    /// Returns a request without jobs, if one is due. The interval doubles while the queue is idle and its leader replies.
     fn probe(&mut self) -> Option<Outgoing> {
         let request =
             || Message::Request(Request { id: Uuid::now_v7(), rate: None, jobs: Vec::new(), share: None });
-        self.asked_at.is_none_or(|at| at.elapsed() >= PROBE_INTERVAL).then(|| self.publish(&request()))
+        let interval = |asked_at: Instant| match self.unanswered_since {
+            Some(_) => PROBE_INTERVAL,
+            None => (asked_at - self.leader.busy_at).clamp(PROBE_INTERVAL, IDLE_PROBE_INTERVAL),
+        };
+        self.asked_at.is_none_or(|at| at.elapsed() >= interval(at)).then(|| self.publish(&request()))
     }
 }
