@@ -113,6 +113,12 @@ pub trait ShardConsumer: Send {
     /// Waits until all acks have reached the broker, or the subscription is lost.
     fn flush(&mut self) -> BoxFuture<'_, ()>;
 
+    /// Ends the subscription without losing an ack. Afterwards the caller must drop it with its unsettled deliveries. The
+    /// default calls [`flush`](Self::flush).
+    fn close(&mut self) -> BoxFuture<'_, ()> {
+        self.flush()
+    }
+
     /// Loads the states of shards that have begun to deliver. Afterwards, each message that such a shard has
     /// delivered at once is ready to be polled. The default calls [`load_state`](Self::load_state).
     ///

@@ -6,12 +6,20 @@
 //! lapin closes a channel on drop. If the connection is closing at the same time, lapin logs a
 //! connection error at ERROR level. So this module closes every channel before its connection.
 
-use std::{ops::Deref, sync::Arc};
+use std::{
+    ops::Deref,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::Relaxed},
+    },
+};
 
-use futures_util::future::join_all;
+use futures_util::future::{OptionFuture, join_all};
 use lapin::{
     BasicProperties, Confirmation, Connection, Consumer, ErrorKind, Queue,
-    options::{BasicConsumeOptions, BasicPublishOptions, BasicQosOptions, QueueDeclareOptions},
+    options::{
+        BasicAckOptions, BasicConsumeOptions, BasicPublishOptions, BasicQosOptions, QueueDeclareOptions,
+    },
     types::{AMQPValue, FieldTable, ShortString, generation::GenError},
 };
 use parking_lot::Mutex;
@@ -20,7 +28,11 @@ use tokio::{
     sync::{Notify, OnceCell},
 };
 
-use super::{message::Message, sendable::fits_frame};
+use super::{
+    barrier::{Barrier, MAX_PENDING_COMMANDS},
+    message::Message,
+    sendable::fits_frame,
+};
 
 /// RabbitMQ's direct reply-to pseudo-queue. Replies arrive on the channel that sent the request, and each
 /// reply address begins with this name.
@@ -56,6 +68,9 @@ struct OpenChannel {
     channel: lapin::Channel,
     /// Size of the largest frame on its connection.
     frame_max: usize,
+    /// Number of acks so far.
+    acks: AtomicUsize,
+    barrier: Mutex<Option<Barrier>>,
     closed: OnceCell<()>,
 }
 
@@ -130,7 +145,8 @@ impl Channels {
     pub(crate) async fn open(&self) -> lapin::Result<Channel> {
         let channel = self.connection.create_channel().await?;
         let frame_max = self.connection.configuration().frame_max() as usize;
-        let new = Arc::new(OpenChannel { channel, frame_max, closed: OnceCell::new() });
+        let (acks, barrier, closed) = Default::default();
+        let new = Arc::new(OpenChannel { channel, frame_max, acks, barrier, closed });
         let mut open = self.open.lock();
         open.retain(|open| open.is_alive());
         open.push(new.clone());
@@ -212,6 +228,17 @@ impl Channel {
         self.queue_declare(queue, passive, FieldTable::default()).await
     }
 
+    /// Acknowledges a delivery. The first poll queues the frame.
+    pub(crate) async fn basic_ack(&self, tag: u64, options: BasicAckOptions) -> lapin::Result<()> {
+        self.0.0.acks.fetch_add(1, Relaxed);
+        self.0.0.channel.basic_ack(tag, options).await
+    }
+
+    /// Sets the request that protects the last acks before the close. A new channel has none.
+    pub(crate) fn set_barrier(&self, barrier: Option<Barrier>) {
+        *self.0.0.barrier.lock() = barrier;
+    }
+
     /// Closes the channel for all clones.
     pub(crate) async fn close(&self) {
         self.0.0.close().await;
@@ -236,6 +263,10 @@ impl OpenChannel {
     /// Closes the channel. Concurrent calls wait for the first call.
     async fn close(&self) {
         let close = || async {
+            // Nacks and rejects count as commands too.
+            let may_drop_acks = self.acks.load(Relaxed) > MAX_PENDING_COMMANDS / 2;
+            let barrier = self.barrier.lock().take().filter(|_| may_drop_acks);
+            let _consumer = OptionFuture::from(barrier.map(|barrier| barrier.pass(&self.channel))).await;
             // The channel may be closed already.
             let _ = self.channel.close(200, "done".into()).await;
         };

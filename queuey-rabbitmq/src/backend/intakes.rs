@@ -10,6 +10,7 @@ use queuey_core::{
 use super::RabbitMqBackend;
 use crate::{
     amqp::{
+        barrier::Barrier,
         connection::LiveConnection,
         message::{Message, short_name},
     },
@@ -127,6 +128,11 @@ impl IntakeTransport for RabbitMqBackend {
             let channel = side.live.channel().await.map_err(failed)?;
             let consumer =
                 channel.consume(&intake.name, "", INTAKE_PREFETCH, arguments).await.map_err(failed)?;
+            channel.set_barrier(Some(match intake.owner {
+                IntakeOwner::Subscription => Barrier::WaitingConsumer(short_name(&intake.name)?),
+                // If the order matters, the lock of the source keeps the next consumer away.
+                _ => Barrier::Cancel(consumer.tag()),
+            }));
             let subscription =
                 IntakeSubscription::new(&intake.name, (consumer, channel, side), &self.0.intake_bodies);
             Ok(Box::new(subscription) as Box<dyn IntakeConsumer>)

@@ -53,8 +53,8 @@ use crate::{
     topology::ShardRoute,
 };
 
-/// Time that `close` waits for pending acks to reach the broker.
-const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_millis(100);
+/// Time that `close` waits for pending acks to reach the broker, which can take several round trips.
+const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A [`Backend`] for RabbitMQ, tested with versions 3.10, 4.0 and 4.3.
 ///
@@ -382,9 +382,10 @@ impl Backend for RabbitMqBackend {
 
     fn close(&self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async {
-            // Recent acks may still be buffered.
+            // Recent acks may still be buffered. The backend closes even if the caller doesn't wait for them.
+            let close_on_drop = self.0.context.closed.clone().drop_guard();
             let _ = tokio::time::timeout(FINAL_FLUSH_TIMEOUT, self.0.consumers.flush_all()).await;
-            self.0.context.closed.cancel();
+            drop(close_on_drop);
             self.0.services.connection.closed().await;
             if let Some(connection) = self.0.consuming.get() {
                 connection.closed().await;

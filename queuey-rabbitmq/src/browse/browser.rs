@@ -39,6 +39,7 @@ use super::{
 };
 use crate::{
     amqp::{
+        barrier::Barrier,
         channels::Channel,
         connection::{Dialler, LiveConnection},
         message::short_name,
@@ -230,7 +231,7 @@ impl QueueBrowser {
         Ok(true)
     }
 
-    /// Acks the messages with these delivery tags, and waits until the broker has processed the acks.
+    /// Acks the messages with these delivery tags, and waits until the broker has received the acks.
     pub(crate) async fn remove(&mut self, numbers: &[u64]) -> Result<()> {
         unless_lost(&self.live.clone(), self.ack(numbers)).await
     }
@@ -272,11 +273,11 @@ impl QueueBrowser {
         if self.nack_is_uncounted
             && self.channel.basic_cancel(tag, BasicCancelOptions::default()).await.is_ok()
         {
+            self.channel.set_barrier(None);
             let all = BasicNackOptions { multiple: true, requeue: true };
             // If the nack fails, closing the channel requeues the messages.
             let _ = self.channel.basic_nack(0, all).await;
         }
-        // The broker confirms the close after it has processed all earlier frames.
         self.channel.close().await;
     }
 }
@@ -325,6 +326,7 @@ impl Window {
         let exclusive = BasicConsumeOptions { exclusive: true, ..BasicConsumeOptions::default() };
         let tag = ShortString::from(format!("scan-{index:02}"));
         let consumer = channel.basic_consume(queue.clone(), tag, exclusive, arguments.clone()).await?;
+        channel.set_barrier(Some(Barrier::Cancel(consumer.tag())));
         Ok(Window { consumer, size, unacked: 0, first: 0 })
     }
 }

@@ -38,6 +38,8 @@ pub(super) struct ConsumerChannel {
     pub(super) ended: CancellationToken,
     /// Time at which to try AMQP 1.0 again. `None` unless this consumer replaces one that has failed.
     pub(super) fallback_until: Option<Instant>,
+    /// Fires before the consumer is cancelled.
+    cancelling: CancellationToken,
     /// Fires when the consumer is cancelled and the broker has stopped delivering.
     consumer_stopped: CancellationToken,
 }
@@ -52,10 +54,11 @@ impl ConsumerChannel {
     ) -> Result<Self, DeclareError> {
         let tag = unique_tag(&services.context.options.connection_name, target.queue());
         let lost = live.lost.child_token();
-        let consumer_stopped = CancellationToken::new();
+        let (cancelling, consumer_stopped) = (CancellationToken::new(), CancellationToken::new());
         let signals = ChannelSignals {
             lost: lost.clone(),
             stopping: stopping.clone(),
+            cancelling: cancelling.clone(),
             consumer_stopped: consumer_stopped.clone(),
             live: live.clone(),
         };
@@ -68,6 +71,7 @@ impl ConsumerChannel {
             source: Arc::new(source),
             ended,
             fallback_until,
+            cancelling,
             consumer_stopped,
         })
     }
@@ -86,6 +90,7 @@ impl ConsumerChannel {
     /// Cancels the consumer and returns its buffered messages. `None` if the cancel fails or `deadline`
     /// resolves first.
     pub(super) async fn stop_before(&mut self, deadline: impl Future<Output = ()>) -> Option<Vec<Received>> {
+        self.cancelling.cancel();
         let drained = async {
             self.consumer.cancel().await.then_some(())?;
             self.consumer_stopped.cancel();
@@ -105,6 +110,7 @@ impl ConsumerChannel {
     /// delivering to the tag.
     pub(super) async fn confirm_broker_cancel(self) {
         self.source.cancelled.cancel();
+        self.cancelling.cancel();
         self.consumer_stopped.cancel();
         let _ = tokio::time::timeout(CANCEL_TIMEOUT, self.consumer.cancel()).await;
     }

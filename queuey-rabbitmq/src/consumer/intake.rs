@@ -110,7 +110,7 @@ impl IntakeConsumer for IntakeSubscription {
 
     fn close(self: Box<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            // After a cancel, the broker would activate the next consumer before it requeues this one's messages.
+            // lapin cancels a consumer on drop, after which the next consumer would overtake this one's messages.
             let _ =
                 timeout(CLOSE_TIMEOUT, self.side.live.lost.run_until_cancelled(self.channel.close())).await;
             drop(self);

@@ -14,6 +14,7 @@ use tracing::{info, warn};
 use crate::{
     amqp::{
         acks::{AckSender, ChannelSignals},
+        barrier::Barrier,
         channels::Channel,
     },
     amqp1::{Failure, LinkReceiver, OpenError, attach},
@@ -88,6 +89,7 @@ impl Consumer {
     pub(super) async fn cancel(&self) -> bool {
         match self {
             Consumer::Channel(channel, consumer) => {
+                channel.set_barrier(None);
                 channel.basic_cancel(consumer.tag(), BasicCancelOptions::default()).await.is_ok()
             }
             Consumer::Link(link) => {
@@ -153,6 +155,7 @@ async fn start_on_channel(
         }
         subscribed => subscribed,
     }?;
+    channel.set_barrier(Some(Barrier::Cancel(tag.clone())));
     let (acks, ended) = AckSender::start(channel.clone(), target.config.prefetch, signals);
     Ok((Consumer::Channel(channel, consumer), Acks::Channel(acks), ended))
 }

@@ -30,7 +30,7 @@ use queuey_core::{
 use tokio::time::timeout;
 
 use crate::{
-    amqp::{channels::Channel, connection::LiveConnection},
+    amqp::{barrier::Barrier, channels::Channel, connection::LiveConnection},
     delivery::{
         AckHandle, Acks, ConsumeTarget, DeliverySource, RabbitMqDelivery, SettleServices,
         dead_letter_malformed,
@@ -268,6 +268,18 @@ impl ShardConsumer for ShardSubscription {
         let flushing = timeout(self.services.context.options.publish_timeout, flushes);
         Box::pin(async { drop(flushing.await) })
     }
+
+    fn close(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            let closes = self.shards.iter().map(|shard| async {
+                shard.source.flush().await;
+                shard.channel.close().await;
+            });
+            let closing = self.live.while_connected(join_all(closes));
+            let _ = timeout(self.services.context.options.publish_timeout, closing).await;
+            self.live.close().await;
+        })
+    }
 }
 
 /// Returns the latest message of a state queue, and leaves only that message there. A policy may have kept older
@@ -290,6 +302,7 @@ pub(crate) async fn read_latest_state(channel: &Channel, queue: &str) -> lapin::
 async fn consume(live: &LiveConnection, shard: &str, prefetch: u16) -> lapin::Result<Consuming> {
     let channel = live.channel().await?;
     let consumer = channel.consume(shard, shard, prefetch, shard_consumer_arguments()).await?;
+    channel.set_barrier(Some(Barrier::WaitingConsumer(shard.into())));
     Ok((channel, Some(consumer)))
 }
 

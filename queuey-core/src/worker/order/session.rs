@@ -283,7 +283,7 @@ impl Session {
         let saved = Vec::from_iter(self.shards.iter().filter_map(next_prefetch));
         let open = self.shards.iter().filter(|shard| shard.phase != Phase::Closed).count();
         if self.is_leaving && saved.len() == open {
-            self.consumer.flush().await;
+            self.consumer.close().await;
             return Ok(false);
         }
         let is_subscribed = saved.is_empty() || self.consumer.hand_over(&saved).await?;
@@ -387,8 +387,11 @@ pub(super) async fn try_subscribe(
     // On a slow link, subscribing to one number after the other takes many seconds.
     let _wait = before.has_ready_jobs().then(|| waits.begin(StallReason::OtherShards));
     let config = QueueConfig { shards: Some(count), drains_shards: None, ..config };
-    let session = Session::open(transport.clone(), config).await?;
+    let mut session = Session::open(transport.clone(), config).await?;
     let after = surveyor.survey().await?;
-    let session = (!after.has_rivals(count)).then_some(session);
-    Ok((after, session))
+    if after.has_rivals(count) {
+        session.consumer.close().await;
+        return Ok((after, None));
+    }
+    Ok((after, Some(session)))
 }

@@ -14,11 +14,13 @@ use tokio::{
 };
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+mod after_cancel;
 mod outstanding;
 
 pub(crate) use outstanding::AckMethod;
 
 use crate::amqp::{channels::Channel, connection::LiveConnection};
+use after_cancel::AfterCancel;
 use outstanding::{Frame, Outstanding};
 
 /// Delay before a delivery that was dropped unsettled is requeued. If its stream is dropped meanwhile, the
@@ -128,6 +130,8 @@ pub(crate) struct ChannelSignals {
     /// Fires when the channel is lost.
     pub(crate) lost: CancellationToken,
     pub(crate) stopping: Stopping,
+    /// Fires before the consumer is cancelled.
+    pub(crate) cancelling: CancellationToken,
     /// Fires when the consumer has ended and receives no more deliveries.
     pub(crate) consumer_stopped: CancellationToken,
     /// Keeps a replaced connection open until all settlements are written.
@@ -140,6 +144,7 @@ struct AckWriter {
     prefetch: u16,
     signals: ChannelSignals,
     outstanding: Outstanding,
+    after_cancel: AfterCancel,
     /// Tags of the deliveries that were dropped unsettled, each with its time to be requeued.
     dropped_deliveries: VecDeque<(u64, Instant)>,
     _finished: DropGuard,
@@ -153,6 +158,7 @@ impl AckWriter {
             prefetch,
             signals,
             outstanding: Outstanding::default(),
+            after_cancel: AfterCancel::default(),
             dropped_deliveries: VecDeque::new(),
             _finished: finished.clone().drop_guard(),
         }
@@ -169,6 +175,7 @@ impl AckWriter {
             tokio::select! {
                 biased;
                 () = sleep_until(due) => self.requeue_dropped(|due| due <= Instant::now()).await,
+                () = sleep_until(self.after_cancel.commit_at) => self.commit().await,
                 received = commands.recv_many(&mut batch, max) => {
                     if received == 0 {
                         // The program may exit as soon as the writer has finished.
@@ -223,11 +230,21 @@ impl AckWriter {
     /// Writes all delayed requeues and postponed acks, and waits for a round trip to the broker.
     async fn flush(&mut self) {
         self.requeue_dropped(|_| true).await;
+        if self.after_cancel.commit_at.is_some() {
+            return self.commit().await;
+        }
         // Setting the same prefetch has no effect, and the broker replies only after all earlier frames.
         let asking = self.channel.basic_qos(self.prefetch, BasicQosOptions::default());
         tokio::select! {
             _ = asking => {}
             () = self.signals.lost.cancelled() => {}
+        }
+    }
+
+    async fn commit(&mut self) {
+        self.after_cancel.commit_at = None;
+        if let Some(Err(_)) = self.signals.lost.run_until_cancelled(self.channel.tx_commit()).await {
+            self.signals.lost.cancel();
         }
     }
 
@@ -253,7 +270,7 @@ impl AckWriter {
     }
 
     /// Writes the frames. Returns false if the channel is lost.
-    async fn write(&self, frames: &[Frame]) -> bool {
+    async fn write(&mut self, frames: &[Frame]) -> bool {
         let requeues = frames.iter().any(|frame| frame.method.requeues());
         if requeues && self.signals.stopping.clone().now_or_never().is_some() {
             // Until the consumer has stopped, the broker would redeliver to it and count one more delivery.
@@ -261,6 +278,10 @@ impl AckWriter {
                 () = self.signals.consumer_stopped.cancelled() => {}
                 () = self.signals.lost.cancelled() => {}
             }
+        }
+        if self.signals.cancelling.is_cancelled() {
+            // After a failure, the frames fail too.
+            self.signals.lost.run_until_cancelled(self.after_cancel.add(&self.channel, frames.len())).await;
         }
         if self.signals.lost.is_cancelled() {
             return false;

@@ -2,6 +2,7 @@
 
 mod channel_limits;
 mod first_start;
+mod last_acks;
 mod reconnect_backoff;
 mod recovery;
 mod resets_and_outages;

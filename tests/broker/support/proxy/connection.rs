@@ -6,7 +6,7 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use tokio::{
@@ -74,7 +74,15 @@ impl Line {
 
     async fn pass(&self, direction: Direction, from: ReadHalf<'_>, to: WriteHalf<'_>) -> io::Result<()> {
         let mut stalled = self.shared.stalled.subscribe();
-        let mut way = Way { line: self, direction, to, bytes: Vec::new(), foreign: false };
+        let mut way = Way {
+            line: self,
+            direction,
+            to,
+            bytes: Vec::new(),
+            gathered: 0,
+            last_write: Instant::now(),
+            foreign: false,
+        };
         let mut from = Inflow::new(from, self.shared.latencies[direction as usize].subscribe());
         let mut blocked = self.blocked.subscribe();
         loop {
@@ -135,6 +143,9 @@ struct Way<'a> {
     to: WriteHalf<'a>,
     /// Bytes that were read and still have to be forwarded.
     bytes: Vec<u8>,
+    /// Size of the frames at the start of `bytes` that are recorded, and wait for the next frame.
+    gathered: usize,
+    last_write: Instant,
     /// True if the traffic is not AMQP. It is then forwarded without parsing.
     foreign: bool,
 }
@@ -142,7 +153,8 @@ struct Way<'a> {
 impl Way<'_> {
     /// Forwards all complete frames, in one write unless a fault is injected.
     async fn pass_frames(&mut self) -> io::Result<()> {
-        let mut whole = 0;
+        let mut whole = std::mem::take(&mut self.gathered);
+        let mut trailing_acks = whole;
         while whole < self.bytes.len() && !self.foreign {
             match head(&self.bytes[whole..]) {
                 Head::Part => break,
@@ -160,15 +172,25 @@ impl Way<'_> {
                         whole = 0;
                     }
                     whole += length;
+                    trailing_acks = if name == "basic.ack" { trailing_acks + length } else { 0 };
                 }
             }
         }
-        self.write(if self.foreign { self.bytes.len() } else { whole }).await
+        // A client that acknowledges sends no heartbeats, so the broker would end a connection that stays silent for long.
+        let may_wait =
+            self.direction == Direction::ToBroker && self.last_write.elapsed() < Duration::from_secs(1);
+        if may_wait && self.line.shared.gathers_acks.load(Ordering::SeqCst) {
+            self.gathered = trailing_acks.min(whole);
+        }
+        self.write(if self.foreign { self.bytes.len() } else { whole - self.gathered }).await
     }
 
     async fn write(&mut self, count: usize) -> io::Result<()> {
         self.to.write_all(&self.bytes[..count]).await?;
         self.bytes.drain(..count);
+        if count > 0 {
+            self.last_write = Instant::now();
+        }
         Ok(())
     }
 

@@ -54,6 +54,8 @@ struct Shared {
     latencies: [watch::Sender<Duration>; 2],
     /// True while new connections are closed right after they are accepted.
     closing: AtomicBool,
+    /// True while acks wait for the next other frame of their connection.
+    gathers_acks: AtomicBool,
     taken: AtomicUsize,
     open: AtomicUsize,
 }
@@ -71,6 +73,7 @@ impl Proxy {
             alarm: watch::Sender::default(),
             latencies: Default::default(),
             closing: AtomicBool::new(false),
+            gathers_acks: AtomicBool::new(false),
             taken: AtomicUsize::new(0),
             open: AtomicUsize::new(0),
         });
@@ -109,6 +112,11 @@ impl Proxy {
     /// Delays all later traffic in one direction, on all connections. The throughput stays the same.
     pub fn set_latency(&self, direction: Direction, latency: Duration) {
         self.shared.latencies[direction as usize].send_replace(latency);
+    }
+
+    /// Holds each later ack of a client back until another kind of frame follows, so that the broker gets them together.
+    pub fn gather_acks(&self) {
+        self.shared.gathers_acks.store(true, Ordering::SeqCst);
     }
 
     /// Begins or ends the imitation of a broker's alarm. During the alarm, an AMQP 0-9-1 connection that
