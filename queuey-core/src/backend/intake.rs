@@ -239,7 +239,7 @@ pub trait IntakeTransport: Send + Sync {
         Box::pin(async { Err(Error::backend("this backend can't remove bindings")) })
     }
 
-    /// Subscribes to an intake queue, with the prefetch [`INTAKE_PREFETCH`].
+    /// Subscribes to an intake queue, with a prefetch of at most [`INTAKE_PREFETCH`].
     ///
     /// # Errors
     ///

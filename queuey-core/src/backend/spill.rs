@@ -52,6 +52,11 @@ impl Spill {
         Spill { budget, in_memory: Arc::default(), file: Mutex::default(), failure: Mutex::default() }
     }
 
+    /// Returns `true` if the temporary folder takes a file now.
+    pub fn can_create_file() -> bool {
+        create_unnamed_file().is_ok()
+    }
+
     /// Counts a body from `queue`, or copies it to a file. The caller must then free its own copy.
     pub fn add(&self, queue: &str, body: &[u8]) -> Place {
         let bytes = body.len();

@@ -1,11 +1,15 @@
 //! Declares and consumes intake queues. They have a connection of their own, which reads at the pace of its consumers.
 
+use std::sync::LazyLock;
+
 use lapin::types::{AMQPValue, FieldTable};
 use queuey_core::{
+    __private::Spill,
     BoxFuture, Error, QueueKind, Result,
     backend::{INTAKE_PREFETCH, Intake, IntakeConsumer, IntakeOwner, IntakeTransport},
     events::{self, Binding, ExchangeKind},
 };
+use tracing::info;
 
 use super::RabbitMqBackend;
 use crate::{
@@ -22,6 +26,23 @@ use crate::{
 
 /// Size of the bodies that wait in memory, for all intake queues together.
 pub(super) const BODY_BUDGET: usize = 8 << 20;
+
+/// Prefetch of an intake queue whose bodies must all stay in memory. It never changes while a worker runs, because a smaller
+/// prefetch can reorder the messages that a larger one has returned.
+const PREFETCH_WITHOUT_FILES: u16 = 16;
+
+fn prefetch() -> u16 {
+    static PREFETCH: LazyLock<u16> = LazyLock::new(|| {
+        if Spill::can_create_file() {
+            return INTAKE_PREFETCH;
+        }
+        info!(
+            "events and sources get a prefetch of {PREFETCH_WITHOUT_FILES}; to move them faster, set TMPDIR to a writable folder"
+        );
+        PREFETCH_WITHOUT_FILES
+    });
+    *PREFETCH
+}
 
 fn to_error(error: DeclareError) -> Error {
     error.into_error(|lost| failure(describe(&lost)))
@@ -126,8 +147,7 @@ impl IntakeTransport for RabbitMqBackend {
             };
             side.live.pace.enable();
             let channel = side.live.channel().await.map_err(failed)?;
-            let consumer =
-                channel.consume(&intake.name, "", INTAKE_PREFETCH, arguments).await.map_err(failed)?;
+            let consumer = channel.consume(&intake.name, "", prefetch(), arguments).await.map_err(failed)?;
             channel.set_barrier(Some(match intake.owner {
                 IntakeOwner::Subscription => Barrier::WaitingConsumer(short_name(&intake.name)?),
                 // If the order matters, the lock of the source keeps the next consumer away.

@@ -33,7 +33,8 @@ pub(crate) async fn declare_intake(
     if mode == TopologyMode::Assume {
         return Ok(Vec::new());
     }
-    let (mut channel, name) = (channels.take_spare(), short_name(&intake.name).map_err(local_refusal)?);
+    // Each call has a new channel, because lapin remembers every bind until its channel closes.
+    let (mut channel, name) = (None, short_name(&intake.name).map_err(local_refusal)?);
     let (may_declare, failed) =
         (mode == TopologyMode::Declare, |error| DeclareError::of(error, &intake.name));
     if may_declare {
@@ -69,7 +70,6 @@ pub(crate) async fn declare_intake(
             bound => bound?,
         }
     }
-    channels.keep_spare(channel);
     Ok(errors)
 }
 

@@ -38,6 +38,9 @@ const FAILED_REBIND_INTERVAL: Duration = Duration::from_secs(10);
 /// Interval at which a worker asks for the lock of a source that another worker moves.
 const LOCK_INTERVAL: Duration = Duration::from_secs(2);
 
+/// Interval at which a quiet source checks a problem of the memory, which all sources share.
+const MEMORY_POLL_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Number of large groups that a worker reads and publishes at once.
 const TURNS: usize = 3;
 
@@ -169,6 +172,7 @@ impl Mover<'_> {
     /// Moves messages until the shutdown, or until the subscription must pass to another worker. Fails if it is lost.
     async fn move_all(self, consumer: &mut dyn IntakeConsumer, state: &mut State) -> Result<()> {
         let (intake, mut memory) = (&self.source.intake, self.outage(" memory"));
+        let mut has_problem = false;
         loop {
             let group = tokio::select! {
                 biased;
@@ -179,6 +183,10 @@ impl Mover<'_> {
                     continue;
                 }
                 group = consumer.receive() => group?,
+                () = sleep(MEMORY_POLL_INTERVAL), if has_problem => {
+                    has_problem = report_memory(consumer, &mut memory);
+                    continue;
+                }
             };
             for message in &group {
                 self.until_shutdown(self.source.learn_route(
@@ -201,12 +209,7 @@ impl Mover<'_> {
                 }
                 return Ok(());
             }
-            match consumer.problem() {
-                Some(problem) => {
-                    memory.record_failure(&Error::backend(format!("messages wait in the worker: {problem}")));
-                }
-                None => _ = memory.end_outage(),
-            }
+            has_problem = report_memory(consumer, &mut memory);
             if self.move_group(&group, consumer, &mut state.tries).await.is_none() {
                 return Ok(());
             }
@@ -260,4 +263,14 @@ impl Mover<'_> {
         }
         Some(())
     }
+}
+
+/// Passes the consumer's problem on to health. Returns `true` if it has one.
+fn report_memory(consumer: &dyn IntakeConsumer, outage: &mut Resubscribe) -> bool {
+    let Some(problem) = consumer.problem() else {
+        outage.end_outage();
+        return false;
+    };
+    outage.record_failure(&Error::backend(format!("messages wait in the worker: {problem}")));
+    true
 }

@@ -1,5 +1,6 @@
 //! One queue, key or subscription is in trouble, and the others continue. All queues have the production defaults.
 
+mod intake_memory;
 mod keys_and_queues;
 mod stalls;
 
