@@ -212,7 +212,7 @@ impl Backend for RabbitMqBackend {
     fn declare<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             self.0.declare(queues).await?;
-            self.0.identify_server(queues).await;
+            self.0.identify_server(queues);
             self.record_shard_counts(queues).await;
             Ok(())
         })
@@ -369,7 +369,7 @@ impl Backend for RabbitMqBackend {
     }
 
     fn ack_timeout<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Option<Duration>> {
-        Box::pin(self.0.ack_timeout(queue))
+        Box::pin(async { self.0.ack_timeout(queue) })
     }
 
     fn virtual_host(&self) -> Option<String> {

@@ -1,28 +1,17 @@
 //! The product and version of the broker, on which the production defaults rely.
-//!
-//! lapin drops these properties of the broker's greeting. So a second socket reads the greeting, and closes before
-//! the login.
 
 use std::{
-    sync::atomic::{AtomicBool, Ordering::Relaxed},
+    sync::{
+        OnceLock,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
 use queuey_core::{Envelope, QueueConfig, QueueKind};
-use tokio::{
-    io::{AsyncReadExt, AsyncWriteExt},
-    sync::OnceCell,
-    time::timeout,
-};
 use tracing::{info, warn};
 
 use super::Shared;
-use crate::amqp::connection::LiveConnection;
-
-const GREETING_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Maximum size of a frame before the client and the broker have agreed on another.
-const MAX_GREETING_BYTES: u32 = 8_192;
 
 /// First version of RabbitMQ whose quorum queues deliver strictly by priority.
 const STRICT_PRIORITIES: (u32, u32) = (4, 3);
@@ -36,18 +25,18 @@ const CONSUMER_ACK_TIMEOUTS: (u32, u32) = (4, 3);
 #[derive(Default)]
 pub(super) struct Server {
     /// Major and minor version. `None` for another product, and if the greeting was unreadable.
-    version: OnceCell<Option<(u32, u32)>>,
+    version: OnceLock<Option<(u32, u32)>>,
     /// True from the greeting of an older broker until the warning.
     must_warn_of_priorities: AtomicBool,
 }
 
 impl Shared {
     /// Logs the broker's product and version once, if one of `queues` depends on them.
-    pub(super) async fn identify_server(&self, queues: &[QueueConfig]) {
+    pub(super) fn identify_server(&self, queues: &[QueueConfig]) {
         let is_needed = queues.iter().any(|queue| queue.production || queue.ack_timeout.is_some());
         if is_needed
-            && !self.server.version.initialized()
-            && self.version().await.is_some_and(|it| it < OWN_ACK_TIMEOUTS)
+            && self.server.version.get().is_none()
+            && self.version().is_some_and(|it| it < OWN_ACK_TIMEOUTS)
         {
             for queue in queues.iter().filter(|queue| queue.ack_timeout.is_some()) {
                 info!(
@@ -59,16 +48,16 @@ impl Shared {
     }
 
     /// Returns the ack timeout of a queue on this broker, if its node has the default settings.
-    pub(super) async fn ack_timeout(&self, queue: &QueueConfig) -> Option<Duration> {
-        ack_timeout(self.version().await.unwrap_or(OWN_ACK_TIMEOUTS), queue)
+    pub(super) fn ack_timeout(&self, queue: &QueueConfig) -> Option<Duration> {
+        ack_timeout(self.version().unwrap_or(OWN_ACK_TIMEOUTS), queue)
     }
 
-    async fn version(&self) -> Option<(u32, u32)> {
+    fn version(&self) -> Option<(u32, u32)> {
         let live = self.services.connection.state().live?;
-        let identify = async || {
-            let greeting = timeout(GREETING_TIMEOUT, read_greeting(&live)).await.ok()??;
+        let identify = || {
+            let greeting = live.intercepted.greeting.get()?;
             let [product, version] =
-                ["product", "version"].map(|name| text_property(&greeting, name).unwrap_or(""));
+                ["product", "version"].map(|name| text_property(greeting, name).unwrap_or(""));
             if !product.contains("RabbitMQ") {
                 warn!(
                     ?product,
@@ -81,7 +70,7 @@ impl Shared {
             self.server.must_warn_of_priorities.store(parse_version(version) < STRICT_PRIORITIES, Relaxed);
             Some(parse_version(version))
         };
-        *self.server.version.get_or_init(identify).await
+        *self.server.version.get_or_init(identify)
     }
 
     /// Warns of the first job whose priority the broker doesn't follow.
@@ -101,18 +90,6 @@ impl Shared {
             );
         }
     }
-}
-
-/// Returns the payload of the frame `connection.start`.
-async fn read_greeting(live: &LiveConnection) -> Option<Vec<u8>> {
-    let mut socket = live.peer.connect().await.ok()?;
-    socket.write_all(b"AMQP\x00\x00\x09\x01").await.ok()?;
-    socket.flush().await.ok()?;
-    // The size follows the frame's type and channel.
-    socket.read_exact(&mut [0; 3]).await.ok()?;
-    let mut payload = vec![0; socket.read_u32().await.ok()?.min(MAX_GREETING_BYTES) as usize];
-    socket.read_exact(&mut payload).await.ok()?;
-    Some(payload)
 }
 
 /// Finds a long string in an encoded table.

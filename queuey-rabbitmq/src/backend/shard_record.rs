@@ -50,7 +50,7 @@ impl RabbitMqBackend {
         let message = Message::raw(record, properties, Vec::new()).ok()?;
         let live = self.0.services.connection.ready().await.ok()?;
         let channel = live.confirm_channel().await.ok()?;
-        let expected = live.returns.expect(channel.id(), record);
+        let expected = live.intercepted.returns.expect(channel.id(), record);
         channel.publish(&message, true).await.ok()?;
         Some(expected.has_arrived())
     }

@@ -22,8 +22,7 @@ use super::{
     inbound::{self, Inbound},
     pace::Pace,
     peer::Peer,
-    repair::Repair,
-    returns::ExpectedReturns,
+    repair::{Intercepted, Repair},
 };
 use crate::{
     address::Address,
@@ -224,15 +223,15 @@ impl Dialler {
         let properties = ConnectionProperties::default().with_connection_name(self.name.as_str().into());
         let tls = address.read_tls_config().await?;
         let socket = Socket::default();
-        let returns = Arc::<ExpectedReturns>::default();
-        let (opened, paced, expected) = (socket.clone(), pace.clone(), returns.clone());
+        let intercepted = Arc::<Intercepted>::default();
+        let (opened, paced, shared) = (socket.clone(), pace.clone(), intercepted.clone());
         let guard = ShutdownOnDrop(Some(socket));
         let uri = address.uri(self.heartbeat);
         let dialling = Connection::connector(
             uri,
             inbound::runtime(tokio.clone()),
             async move |uri, _| {
-                let (host, repair) = (uri.authority.host, Repair::new(expected.clone()));
+                let (host, repair) = (uri.authority.host, Repair::new(shared.clone()));
                 let opening = async {
                     let stream = AsyncTcpStream::connect(&tokio, socket_address).await?;
                     if let AsyncTcpStream::Plain(plain) = &stream {
@@ -253,7 +252,10 @@ impl Dialler {
         match tokio::time::timeout(timeout, dialling).await {
             Ok(Ok(connection)) => {
                 let peer = Peer { address: address.clone(), socket_address };
-                Ok(LiveConnection { returns, ..LiveConnection::new(connection, guard.disarm(), peer, pace) })
+                Ok(LiveConnection {
+                    intercepted,
+                    ..LiveConnection::new(connection, guard.disarm(), peer, pace)
+                })
             }
             Ok(Err(error)) if address.uses_tls() => Err(tls_dial_error(&address.display_host(), &error)),
             Ok(Err(error)) => Err(dial_error(&address.display_host(), &error)),

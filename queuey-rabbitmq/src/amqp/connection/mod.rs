@@ -121,7 +121,7 @@ pub(crate) struct LiveConnection {
     pub(crate) large_publishes: Arc<()>,
     pub(crate) peer: peer::Peer,
     pub(crate) pace: Arc<pace::Pace>,
-    pub(crate) returns: Arc<returns::ExpectedReturns>,
+    pub(crate) intercepted: Arc<repair::Intercepted>,
     socket: Socket,
     since: Instant,
     /// Socket address of the connected node. `None` if the host name resolves to only one node.
@@ -141,7 +141,7 @@ impl LiveConnection {
             large_publishes: Arc::default(),
             peer,
             pace,
-            returns: Arc::default(),
+            intercepted: Arc::default(),
             socket,
             since: Instant::now(),
             node_address: None,

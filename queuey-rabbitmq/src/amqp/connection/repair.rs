@@ -1,8 +1,11 @@
-//! Repairs the frames of other programs' messages, and leaves out expected returns. No I/O.
+//! Repairs the frames of other programs' messages, leaves out expected returns, and keeps the greeting. No I/O.
 //!
 //! lapin ends its connection at a short string that is no UTF-8, and at deeply nested headers. The broker passes both on.
 
-use std::{fmt::Write, sync::Arc};
+use std::{
+    fmt::Write,
+    sync::{Arc, OnceLock},
+};
 
 use lapin::types::MAX_FIELD_NESTING;
 use tracing::warn;
@@ -14,6 +17,7 @@ const METHOD_FRAME: u8 = 1;
 const HEADER_FRAME: u8 = 2;
 
 /// Numbers of the class and the method.
+const START: [u8; 4] = [0, 10, 0, 10];
 const RETURN: [u8; 4] = [0, 60, 0, 50];
 const DELIVER: [u8; 4] = [0, 60, 0, 60];
 
@@ -23,6 +27,14 @@ const HEADER_START: usize = 12;
 /// The flag of the headers among the properties.
 const HEADERS: u16 = 1 << 13;
 
+/// The parts of a connection's frames that lapin doesn't pass on.
+#[derive(Default)]
+pub(crate) struct Intercepted {
+    /// The payload of the frame `connection.start`.
+    pub(crate) greeting: OnceLock<Vec<u8>>,
+    pub(crate) returns: ExpectedReturns,
+}
+
 /// The frames of one connection, on their way to lapin.
 #[derive(Default)]
 pub(super) struct Repair {
@@ -31,12 +43,12 @@ pub(super) struct Repair {
     output: Vec<u8>,
     /// Size of the part of `output` that lapin has.
     taken: usize,
-    returns: Arc<ExpectedReturns>,
+    intercepted: Arc<Intercepted>,
 }
 
 impl Repair {
-    pub(super) fn new(returns: Arc<ExpectedReturns>) -> Self {
-        Repair { returns, ..Repair::default() }
+    pub(super) fn new(intercepted: Arc<Intercepted>) -> Self {
+        Repair { intercepted, ..Repair::default() }
     }
 
     /// Adds bytes of the socket. Call it only after [`take`](Self::take) has returned zero.
@@ -74,11 +86,13 @@ impl Repair {
         let (start, payload) =
             (self.output.len(), frame.get(FRAME_HEAD..frame.len() - 1).unwrap_or_default());
         let channel = u16::from_be_bytes([frame[1], frame[2]]);
+        let Intercepted { greeting, returns } = &*self.intercepted;
         match frame[0] {
-            METHOD_FRAME if payload.starts_with(&RETURN) && self.returns.take_return(channel, payload) => {
+            METHOD_FRAME if payload.starts_with(&START) => _ = greeting.set(payload.to_vec()),
+            METHOD_FRAME if payload.starts_with(&RETURN) && returns.take_return(channel, payload) => {
                 return;
             }
-            HEADER_FRAME if self.returns.take_header(channel) => return,
+            HEADER_FRAME if returns.take_header(channel) => return,
             _ => {}
         }
         for keeps_headers in [true, false] {
