@@ -82,23 +82,16 @@ impl Replies {
         if !address.starts_with(DIRECT_REPLY_TO) {
             return Err(failure(format!("the reply address does not begin with `{DIRECT_REPLY_TO}`")));
         }
-        match self.publisher.publish(Message::with_id(address, job_id, body)?).await {
-            // Older brokers return a reply although they have delivered it.
-            Ok(()) | Err(Error::Unroutable { .. }) => Ok(()),
-            Err(error) => Err(error),
-        }
+        self.publisher.publish(Message::reply(address, job_id, body)?).await
     }
 }
 
 impl Subscription {
     /// Subscribes to replies, and tries again if the connection breaks meanwhile.
     async fn open(connection: &ConnectionHandle) -> Result<(Arc<Self>, Consumer)> {
-        // No queue has an empty name, so the broker returns this message.
-        let probe =
-            Message::raw("", BasicProperties::default().with_reply_to(DIRECT_REPLY_TO.into()), Vec::new())?;
         loop {
             let live = connection.ready().await?;
-            match live.lost.run_until_cancelled(subscribe(&live, &probe)).await {
+            match live.lost.run_until_cancelled(subscribe(&live)).await {
                 Some(Ok((channel, consumer, address))) => {
                     let address =
                         address.ok_or_else(|| failure("the broker does not support direct reply-to"))?;
@@ -152,13 +145,12 @@ impl Drop for Subscription {
 }
 
 /// Opens a channel with a reply consumer. Also returns the consumer's address, if the broker reveals it.
-async fn subscribe(
-    live: &LiveConnection,
-    probe: &Message,
-) -> lapin::Result<(Channel, Consumer, Option<ShortString>)> {
+async fn subscribe(live: &LiveConnection) -> lapin::Result<(Channel, Consumer, Option<ShortString>)> {
     let channel = live.confirm_channel().await?;
     let consumer = channel.consume_replies().await?;
-    let returned = channel.publish(probe, true).await?.take_message();
-    let address = returned.and_then(|message| message.properties.reply_to().clone());
+    // No queue has an empty name, so the broker returns this message.
+    let probe = BasicProperties::default().with_reply_to(DIRECT_REPLY_TO.into());
+    let address =
+        live.publish_for_return(&channel, "", probe).await?.and_then(|returned| returned.reply_to().clone());
     Ok((channel, consumer, address.filter(|address| address.as_str() != DIRECT_REPLY_TO)))
 }

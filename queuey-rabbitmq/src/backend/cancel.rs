@@ -86,6 +86,13 @@ impl CancelStreams for Streams {
         }))
     }
 
+    fn probe<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let is_missing = self.0.0.services.connection.lacks_queue(queue).await;
+            if is_missing { Err(Error::NoQueue(queue.to_owned())) } else { Ok(()) }
+        })
+    }
+
     fn announce<'a>(&'a self, queue: &'a str, time: Duration) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
             let failed = |error| stream_error(queue, &error);

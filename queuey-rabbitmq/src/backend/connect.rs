@@ -115,7 +115,7 @@ impl RabbitMqBackend {
             consume_connect_failure: Mutex::default(),
             consumers,
             shard_counts: Default::default(),
-            found_records: Default::default(),
+            found_queues: Default::default(),
             locks: Arc::default(),
             server: server::Server::default(),
             watched_queues: Arc::default(),

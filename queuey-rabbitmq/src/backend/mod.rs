@@ -33,7 +33,7 @@ mod partitions;
 mod permits;
 mod probes;
 mod server;
-mod shard_record;
+mod rare_queues;
 mod shard_counts;
 mod shards;
 
@@ -44,7 +44,7 @@ use crate::{
     },
     consumer::Consumers,
     context::BackendContext,
-    control::{is_marked, join_control, prepare_control},
+    control::{join_control, prepare_control},
     delay::DelayRequest,
     delivery::{ConsumeTarget, SettleServices},
     error::{failure, format_error_chain},
@@ -95,7 +95,7 @@ struct Shared {
     intakes: SideConnection,
     intake_bodies: Arc<queuey_core::__private::Spill>,
     shard_counts: shard_counts::ShardCounts,
-    found_records: shard_record::FoundRecords,
+    found_queues: rare_queues::FoundQueues,
     locks: Arc<locks::OwnLocks>,
     server: server::Server,
     watched_queues: partitions::WatchedQueues,
@@ -328,7 +328,7 @@ impl Backend for RabbitMqBackend {
     }
 
     fn is_marked<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>> {
-        Box::pin(self.with_timeout(is_marked(&self.0.services.connection, queue)))
+        Box::pin(self.with_timeout(self.has_pause_marker(queue)))
     }
 
     fn shard_transport(&self) -> Option<Arc<dyn ShardTransport>> {

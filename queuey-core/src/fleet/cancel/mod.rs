@@ -54,8 +54,7 @@ pub(crate) fn append_records(
             streams.append(&log, CancelMessage::new(records.to_vec()).to_bytes()).await.map_err(explain)?;
         }
         // A worker that announces its slow link after this probe has yet to read the log.
-        let (stored_at, probe) =
-            (Instant::now(), timeout(SLOW_LEASE, streams.append(&slow_link, Vec::new())).await);
+        let (stored_at, probe) = (Instant::now(), timeout(SLOW_LEASE, streams.probe(&slow_link)).await);
         let lease = if matches!(probe, Ok(Err(Error::NoQueue(_)))) { LEASE } else { SLOW_LEASE };
         sleep_until(stored_at + lease + LEASE_MARGIN).await;
         Ok(())

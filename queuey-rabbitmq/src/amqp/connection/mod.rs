@@ -22,6 +22,7 @@ mod returns;
 mod repair;
 mod inbound;
 mod dial;
+mod existence;
 mod outage;
 mod password_renewal;
 mod side;
@@ -122,6 +123,8 @@ pub(crate) struct LiveConnection {
     pub(crate) peer: peer::Peer,
     pub(crate) pace: Arc<pace::Pace>,
     pub(crate) intercepted: Arc<repair::Intercepted>,
+    /// The channel that all probes for missing queues share. `None` before the first.
+    existence_channel: tokio::sync::Mutex<Option<Channel>>,
     socket: Socket,
     since: Instant,
     /// Socket address of the connected node. `None` if the host name resolves to only one node.
@@ -142,6 +145,7 @@ impl LiveConnection {
             peer,
             pace,
             intercepted: Arc::default(),
+            existence_channel: Default::default(),
             socket,
             since: Instant::now(),
             node_address: None,

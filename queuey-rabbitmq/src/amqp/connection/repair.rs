@@ -92,7 +92,9 @@ impl Repair {
             METHOD_FRAME if payload.starts_with(&RETURN) && returns.take_return(channel, payload) => {
                 return;
             }
-            HEADER_FRAME if returns.take_header(channel) => return,
+            HEADER_FRAME if returns.take_header(channel, payload.get(HEADER_START..).unwrap_or_default()) => {
+                return;
+            }
             _ => {}
         }
         for keeps_headers in [true, false] {

@@ -126,8 +126,9 @@ impl Writer {
             // The liveness probe is suspended while a large body is in flight.
             let large = (message.body.len() > LARGE_BODY_BYTES).then(|| lease.live.large_publishes.clone());
             self.window.push(request, now, async move {
-                let confirmation =
-                    channel.publish(&message, message.purpose != Purpose::OptionalEvent).await?;
+                let confirmation = channel
+                    .publish(&message, matches!(message.purpose, Purpose::Queue | Purpose::Event))
+                    .await?;
                 drop(large);
                 let acked = confirmation.is_ack();
                 let returned = confirmation.take_message().map(|returned| job_id(&returned.properties));

@@ -45,6 +45,11 @@ pub trait CancelStreams: Send + Sync {
         let _ = (queue, time);
         Box::pin(async { Ok(false) })
     }
+
+    /// Fails with `NoQueue` only if the queue of an [announcement](Self::announce) is missing. The default tries an append.
+    fn probe<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<()>> {
+        self.append(queue, Vec::new())
+    }
 }
 
 /// A subscription to one of the [`CancelStreams`].
