@@ -6,6 +6,7 @@ use queuey_syntax::auxiliary::{Auxiliary, INTAKE_INFIX};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::lock::Lock;
 use crate::{
     BoxFuture, Error, QueueConfig, Result,
     job::{
@@ -237,6 +238,18 @@ pub trait IntakeTransport: Send + Sync {
     fn unbind<'a>(&'a self, queue: &'a str, binding: &'a Binding) -> BoxFuture<'a, Result<()>> {
         let _ = (queue, binding);
         Box::pin(async { Err(Error::backend("this backend can't remove bindings")) })
+    }
+
+    /// Returns a guard under which this worker should try the `lock` of a source, or `None` if the try would be refused. If the
+    /// worker `has_waited` a moment ago, a cheap sign of another worker suffices. The default always returns a guard.
+    fn turn_to_lock<'a>(
+        &'a self,
+        intake: &'a Intake,
+        lock: &'a str,
+        has_waited: bool,
+    ) -> BoxFuture<'a, Option<Lock>> {
+        let _ = (intake, lock, has_waited);
+        Box::pin(async { Some(Lock::new(())) })
     }
 
     /// Subscribes to an intake queue, with a prefetch of at most [`INTAKE_PREFETCH`].

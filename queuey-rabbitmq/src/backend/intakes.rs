@@ -6,7 +6,7 @@ use lapin::types::{AMQPValue, FieldTable};
 use queuey_core::{
     __private::Spill,
     BoxFuture, Error, QueueKind, Result,
-    backend::{INTAKE_PREFETCH, Intake, IntakeConsumer, IntakeOwner, IntakeTransport},
+    backend::{INTAKE_PREFETCH, Intake, IntakeConsumer, IntakeOwner, IntakeTransport, Lock},
     events::{self, Binding, ExchangeKind},
 };
 use tracing::info;
@@ -133,6 +133,15 @@ impl IntakeTransport for RabbitMqBackend {
             channel.close().await;
             Ok(())
         }))
+    }
+
+    fn turn_to_lock<'a>(
+        &'a self,
+        intake: &'a Intake,
+        lock: &'a str,
+        has_waited: bool,
+    ) -> BoxFuture<'a, Option<Lock>> {
+        Box::pin(self.0.turn_to_lock(intake, lock, has_waited))
     }
 
     fn consume_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Box<dyn IntakeConsumer>>> {

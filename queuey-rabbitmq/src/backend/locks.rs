@@ -206,7 +206,7 @@ impl Drop for ExclusiveQueue {
 }
 
 /// Returns a name that is at most as long as that of a hold queue.
-fn lock_queue_name(queue: &str, lock: &str) -> String {
+pub(super) fn lock_queue_name(queue: &str, lock: &str) -> String {
     let hash = Uuid::new_v5(&Uuid::nil(), lock.as_bytes()).simple().to_string();
     Auxiliary::RunLock(&hash[..10]).name(queue)
 }

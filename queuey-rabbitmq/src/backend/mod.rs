@@ -28,6 +28,7 @@ mod health;
 mod cancel;
 mod intakes;
 mod locks;
+mod source_locks;
 mod operate;
 mod partitions;
 mod permits;

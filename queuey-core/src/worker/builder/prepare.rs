@@ -43,7 +43,7 @@ pub(super) async fn prepare_broker(
     for one in schedules {
         if one.scheduled.iter().any(|entry| !entry.schedule.may_overlap()) {
             // Checks the permission, with a name that no run has.
-            backend.try_lock(queues[one.queue].name, "").await?;
+            backend.try_lock(queues[one.queue].name, &uuid::Uuid::now_v7().to_string()).await?;
         }
     }
     // Any handler can delay its job, whatever the retry policy. A queue without handlers needs no delays.

@@ -91,8 +91,8 @@ pub(super) async fn prepare_sources(
         failed.filter(|error| !is_missing_exchange(intake, error)).try_for_each(Err)?;
         transport.check_intake(intake).await?;
         if *needs_lock {
-            // Checks the permission, with a name that no source has.
-            backend.try_lock(&intake.queue.name, "").await?;
+            // Checks the permission, with a name that no other worker has.
+            backend.try_lock(&intake.queue.name, &uuid::Uuid::now_v7().to_string()).await?;
         }
     }
     Ok(())

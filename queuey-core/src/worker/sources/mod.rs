@@ -35,7 +35,7 @@ const REBIND_INTERVAL: Duration = Duration::from_secs(60);
 /// The same interval while a binding fails.
 const FAILED_REBIND_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Interval at which a worker asks for the lock of a source that another worker moves.
+/// Longest interval at which a worker asks for the lock of a source that another worker moves.
 const LOCK_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Interval at which a quiet source checks a problem of the memory, which all sources share.
@@ -121,7 +121,7 @@ impl Mover<'_> {
                 // The wait for the lock is outside `next`, because it would prolong an outage that is over.
                 state.tries.end_subscription();
                 is_declared = Instant::now() < state.rebind_at;
-                self.until_shutdown(sleep(LOCK_INTERVAL)).await;
+                self.until_shutdown(sleep(LOCK_INTERVAL.mul_f64(1.0 - fastrand::f64() / 2.0))).await;
                 continue;
             };
             let yielded_at = state.yielded_at;
@@ -156,12 +156,15 @@ impl Mover<'_> {
         }
     }
 
-    /// Also returns the errors of single bindings, unless the queue `is_declared`.
+    /// Also returns the errors of single bindings, unless the queue `is_declared` because the worker waits for its lock.
     async fn subscribe(self, is_declared: bool) -> Result<(Subscription, Option<Vec<Error>>)> {
         let (intake, mut lock) = (&self.source.intake, None);
         let failed = if is_declared { None } else { Some(self.transport.bind_intake(intake).await?) };
         if self.source.needs_lock {
-            lock = self.backend.try_lock(&intake.queue.name, &format!("source {}", intake.name)).await?;
+            let name = format!("source {}", intake.name);
+            if let Some(_turn) = self.transport.turn_to_lock(intake, &name, is_declared).await {
+                lock = self.backend.try_lock(&intake.queue.name, &name).await?;
+            }
             if lock.is_none() {
                 return Ok((None, failed));
             }

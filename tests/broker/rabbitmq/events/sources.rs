@@ -50,11 +50,12 @@ async fn one_worker_at_a_time_moves_keyed_jobs_and_the_waiting_worker_is_healthy
     publish().await;
     runs.at_least(1).await;
 
-    // The broker refuses a lock by closing the channel.
+    // A waiting worker counts the source's consumers with a passive declare.
     let (second_proxy, second) = start().await;
-    let refusals = || count(&second_proxy, Direction::ToClient, "channel.close");
-    let before = refusals();
-    eventually("the second worker has tried", async || refusals() > before || consumers().await > 1).await;
+    until("the second worker runs", || second.handle.health().ready).await;
+    let polls = || count(&second_proxy, Direction::ToClient, "queue.declare-ok");
+    let before = polls();
+    eventually("the second worker has polled", async || polls() > before + 1 || consumers().await > 1).await;
     assert_eq!(consumers().await, 1);
 
     first_proxy.refuse_new().await;

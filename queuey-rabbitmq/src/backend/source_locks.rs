@@ -1,0 +1,62 @@
+//! Keeps workers from trying the lock of a source in vain, because the broker logs each refusal as an error.
+//!
+//! Only the lock itself protects the order. After any failure here, a worker simply tries it.
+
+use std::time::Duration;
+
+use lapin::types::FieldTable;
+use queuey_core::backend::{Intake, Lock};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::{Shared, locks::lock_queue_name};
+use crate::topology::{announcement_spec, declare_queue};
+
+/// Time in which a worker that has the lock subscribes to the source, or releases the lock.
+const HANDOVER_TIMEOUT: Duration = Duration::from_secs(5);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Time for which the queue of the rivals outlasts its last use.
+const RIVALS_EXPIRY: Duration = Duration::from_secs(10);
+
+impl Shared {
+    /// Returns a guard if the lock is free and no other worker is about to try it, or if its holder doesn't consume the source.
+    pub(super) async fn turn_to_lock(&self, intake: &Intake, lock: &str, has_waited: bool) -> Option<Lock> {
+        if has_waited && self.is_consumed(intake).await {
+            return None;
+        }
+        let (name, began) = (lock_queue_name(&intake.queue.name, lock), Instant::now());
+        while !self.services.connection.lacks_queue(&name).await {
+            if self.is_consumed(intake).await {
+                return None;
+            }
+            if began.elapsed() >= HANDOVER_TIMEOUT {
+                return Some(Lock::new(()));
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+        let rivals = lock_queue_name(&intake.queue.name, &format!("rivals for {lock}"));
+        match timeout(REQUEST_TIMEOUT, self.join_rivals(&rivals)).await {
+            Ok(Some((_, 2..))) => None,
+            // A rival may have come and gone since the last check.
+            Ok(Some((guard, _))) => self.services.connection.lacks_queue(&name).await.then_some(guard),
+            _ => Some(Lock::new(())),
+        }
+    }
+
+    async fn is_consumed(&self, intake: &Intake) -> bool {
+        matches!(timeout(REQUEST_TIMEOUT, self.count(&intake.name)).await, Ok(Ok((_, 1..))))
+    }
+
+    /// Consumes an empty queue until the guard is dropped. Also returns the number of its consumers.
+    async fn join_rivals(&self, queue: &str) -> Option<(Lock, u32)> {
+        let channel = self.consume_connection().await.ok()?.live().await.ok()?.channel().await.ok()?;
+        let spec = announcement_spec(queue, RIVALS_EXPIRY).ok()?;
+        declare_queue(&channel, &spec).await.ok()?;
+        let consumer = channel.consume(queue, "", 1, FieldTable::default()).await.ok()?;
+        let rivals = channel.declare_passive(spec.name).await.ok()?.consumer_count();
+        Some((Lock::new((consumer, channel)), rivals))
+    }
+}
