@@ -23,8 +23,9 @@
 //!     let producer = Producer::<Shop>::new(backend.clone()).await?;
 //!     producer.enqueue(&SendMail { to: "ada@example.org".into() }).await?;
 //!
-//!     let worker = Worker::<Shop>::builder(backend).discover_handlers().build().await?;
+//!     let worker = Worker::<Shop>::builder(backend.clone()).discover_handlers().build().await?;
 //!     worker.run_until_signal().await?;
+//!     backend.close().await?;
 //!     std::process::exit(0) // Returning would wait for any `spawn_blocking` threads.
 //! }
 //! ```

@@ -7,7 +7,7 @@ use std::{
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::{
     Backend, BackendProbe, BoxFuture, Envelope, QueueConfig, RunReport,
@@ -59,6 +59,8 @@ pub(crate) struct WorkerShared {
     pub(crate) stop_now: Signal,
     /// Report of the run, set after the drain.
     pub(crate) report: OnceLock<RunReport>,
+    /// The time at which a shutdown that has begun aborts the jobs.
+    pub(crate) shutdown_deadline: OnceLock<Instant>,
 }
 
 impl WorkerShared {
@@ -123,6 +125,7 @@ impl WorkerShared {
             shutdown,
             stop_now: Signal::default(),
             report: OnceLock::new(),
+            shutdown_deadline: OnceLock::new(),
         }
     }
 

@@ -22,8 +22,11 @@ const FLUSH_TIMEOUT: Duration = Duration::from_millis(250);
 /// deliver one stop as two signals.
 const SIGNAL_DEBOUNCE: Duration = Duration::from_secs(1);
 
-/// Time limit for closing a backend, so that a shutdown takes one second more than its own limit at most.
-const CLOSE_TIMEOUT: Duration = Duration::from_millis(300);
+/// Time limit for closing a backend.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The same after the deadline or a forced stop, so that a shutdown takes one second more than its own limit at most.
+const LATE_CLOSE_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// Cancels the consumers, requeues the backlog, waits for running jobs, and flushes the settlements. Jobs are
 /// aborted after `shutdown_timeout`, or on a forced stop.
@@ -33,7 +36,8 @@ pub(crate) async fn drain(
     consumers: Consumers,
     mut executor: Executor,
 ) -> RunReport {
-    let deadline = clock::deadline_after(shared.settings.shutdown_timeout);
+    let deadline =
+        *shared.shutdown_deadline.get_or_init(|| clock::deadline_after(shared.settings.shutdown_timeout));
     executor.return_unstarted(consumers);
     info!("worker shuts down");
     let in_time = tokio::select! {
@@ -89,7 +93,9 @@ pub(crate) async fn close_backend(backend: &dyn Backend, shared: &WorkerShared) 
     if !shared.settings.close_backend {
         return;
     }
-    match tokio::time::timeout(CLOSE_TIMEOUT, backend.close()).await {
+    let deadline = shared.shutdown_deadline.get().filter(|_| !shared.stop_now.is_cancelled());
+    let left = deadline.map_or(Duration::ZERO, |deadline| deadline.saturating_duration_since(Instant::now()));
+    match tokio::time::timeout(left.clamp(LATE_CLOSE_TIMEOUT, CLOSE_TIMEOUT), backend.close()).await {
         Ok(Ok(())) => {}
         Ok(Err(error)) => error!(error = format_error_chain(&error), "the backend was closed with an error"),
         Err(_) => error!("the backend did not close in time"),

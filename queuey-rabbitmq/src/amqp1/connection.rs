@@ -93,7 +93,7 @@ impl Connections {
             heartbeat_interval: required.unwrap_or(heartbeat) / 2,
         };
         let closed = live.lost.child_token();
-        tokio::spawn(driver.run(closed.clone()));
+        self.dialler.closers.spawn(driver.run(closed.clone()));
 
         let (valid_for, renewed) = (credentials.and_then(|login| login.valid_for), sessions.clone());
         self.dialler.spawn_password_renewal(LABEL, valid_for, closed, move |password| {

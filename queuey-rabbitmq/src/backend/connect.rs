@@ -85,6 +85,7 @@ impl RabbitMqBackend {
             failed: FailedAddresses::default(),
             unresponsive: Unresponsive::default(),
             open: OpenConnections::default(),
+            closers: Default::default(),
         };
         let options = Arc::new(options);
         let closed = CancellationToken::new();

@@ -391,6 +391,8 @@ impl Backend for RabbitMqBackend {
             if let Some(connection) = self.0.consuming.get() {
                 connection.closed().await;
             }
+            self.0.dialler.closers.close();
+            self.0.dialler.closers.wait().await;
             Ok(())
         })
     }

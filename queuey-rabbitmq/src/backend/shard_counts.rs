@@ -8,7 +8,6 @@
 
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::Arc,
     time::Duration,
 };
 
@@ -29,7 +28,7 @@ use tracing::warn;
 
 use super::RabbitMqBackend;
 use crate::{
-    amqp::{channels::Channel, connection::LiveConnection, message::Message},
+    amqp::{channels::Channel, connection::Side, message::Message},
     error::{failure, format_error_chain},
     topology::{DeclareError, MAX_COUNT_MESSAGES, QueueSpec, declare_queue, shard_counts_spec},
 };
@@ -110,7 +109,7 @@ impl RabbitMqBackend {
                 switches.push((config, declared.counts.in_order()));
             }
             if let Some(link) = link.take_if(|_| !was_connected) {
-                link.live.close().await;
+                link.side.live.close().await;
             }
             // A switch waits for a connection, and must not keep the backend open meanwhile.
             let services = backend.0.services.clone();
@@ -182,7 +181,7 @@ impl RabbitMqBackend {
                 | Err(DeclareError::Refused { missing: true, .. }) => {
                     declared.refused_at = Some(Instant::now());
                     declared.add_pending();
-                    link.live.close().await;
+                    link.side.live.close().await;
                 }
                 Err(error) => {
                     return Err(failure(format!("could not read queue `{}`: {}", spec.name, error.why())));
@@ -199,30 +198,23 @@ impl RabbitMqBackend {
         self.0.ensure_open()?;
         let live = self.0.dialler.named("shard counts").dial_with_renewal("shard counts").await?;
         self.0.dialler.abort_if_unresponsive(&live);
-        let (weak, lost, closed) = (Arc::downgrade(&live), live.lost.clone(), self.0.context.closed.clone());
-        tokio::spawn(async move {
-            lost.run_until_cancelled(closed.cancelled()).await;
-            if let Some(live) = weak.upgrade().filter(|_| !lost.is_cancelled()) {
-                live.close().await;
-            }
-        });
-        Ok(Link { live, channel: None })
+        Ok(Link { side: Side::new(live, &self.0.dialler, &self.0.context.closed), channel: None })
     }
 }
 
 /// The connection for records.
 struct Link {
-    live: Arc<LiveConnection>,
+    side: Side,
     channel: Option<Channel>,
 }
 
 impl Link {
     fn is_usable(&self) -> bool {
-        self.live.is_connected() && !self.is_blocked()
+        self.side.live.is_connected() && !self.is_blocked()
     }
 
     fn is_blocked(&self) -> bool {
-        self.live.channels.connection.status().blocked()
+        self.side.live.channels.connection.status().blocked()
     }
 
     async fn update(
@@ -319,15 +311,9 @@ impl Link {
     async fn channel(&mut self) -> lapin::Result<Channel> {
         let channel = match self.channel.take().filter(|channel| channel.status().connected()) {
             Some(channel) => channel,
-            None => self.live.confirm_channel().await?,
+            None => self.side.live.confirm_channel().await?,
         };
         Ok(self.channel.insert(channel).clone())
-    }
-}
-
-impl Drop for Link {
-    fn drop(&mut self) {
-        self.live.abort();
     }
 }
 

@@ -15,7 +15,7 @@ use parking_lot::Mutex;
 use queuey_core::{Error, Result};
 use socket2::{SockRef, Socket as RawSocket};
 use tokio::net::lookup_host;
-use tokio_util::sync::CancellationToken;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::{
     LiveConnection, OpenConnections,
@@ -46,6 +46,8 @@ pub(crate) struct Dialler {
     pub(crate) failed: FailedAddresses,
     pub(crate) unresponsive: Unresponsive,
     pub(crate) open: OpenConnections,
+    /// The tasks that close connections without a supervisor. They end soon after the backend is closed.
+    pub(crate) closers: TaskTracker,
 }
 
 /// Socket addresses that did not connect, in the order of their last failure. A host name may have several
@@ -298,6 +300,11 @@ impl Socket {
         Ok(())
     }
 
+    /// Drops this handle of the socket, which then closes when lapin drops its own.
+    pub(super) fn leave_to_lapin(&self) {
+        *self.raw.lock() = None;
+    }
+
     /// Shuts the socket down immediately, or aborts the connect in progress.
     pub(crate) fn shutdown(&self) {
         self.shutdown.cancel();
@@ -338,6 +345,7 @@ mod tests {
         let timeout = Duration::from_millis(400);
         let address = Address::parse("amqp://several").expect("an address");
         let dialler = Dialler {
+            closers: TaskTracker::new(),
             addresses: vec![address.clone()].into(),
             credentials: None,
             name: "test".to_owned(),

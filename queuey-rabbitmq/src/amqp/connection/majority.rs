@@ -132,7 +132,7 @@ impl MajorityProbes {
     async fn connect(&self, node: &Peer) -> Result<(Side, Channel)> {
         // A refused login is transient here: the password may be about to change.
         let live = self.dialler.dial_peer(node).await.map_err(|error| failure(error.to_string()))?;
-        let side = Side::new(Arc::new(live), &self.closed);
+        let side = Side::new(Arc::new(live), &self.dialler, &self.closed);
         let channel = side.live.channel().await.map_err(probe_error)?;
         Ok((side, channel))
     }

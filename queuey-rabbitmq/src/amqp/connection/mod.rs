@@ -12,7 +12,7 @@ use std::{
 use futures_util::{Stream, StreamExt, stream::BoxStream};
 use lapin::options::ConfirmSelectOptions;
 use queuey_core::{BoxFuture, Error, Reconnecting, Result, observe::ConnectionState};
-use tokio::sync::watch;
+use tokio::sync::{OnceCell, watch};
 use tokio_util::sync::CancellationToken;
 
 mod report;
@@ -127,6 +127,7 @@ pub(crate) struct LiveConnection {
     existence_channel: tokio::sync::Mutex<Option<Channel>>,
     socket: Socket,
     since: Instant,
+    closed: OnceCell<()>,
     /// Socket address of the connected node. `None` if the host name resolves to only one node.
     node_address: Option<SocketAddr>,
     /// Time for which the password was valid when the connection was made. `None` if the password does not
@@ -148,6 +149,7 @@ impl LiveConnection {
             existence_channel: Default::default(),
             socket,
             since: Instant::now(),
+            closed: OnceCell::new(),
             node_address: None,
             valid_for: None,
         }
@@ -221,12 +223,19 @@ impl LiveConnection {
         !self.accepts_publishes() || Arc::strong_count(&self.large_publishes) > 1
     }
 
-    /// Closes the connection gracefully within a time limit, then shuts the socket down.
+    /// Closes the connection gracefully within a time limit, and otherwise aborts it. Concurrent calls wait for the first call.
     pub(crate) async fn close(&self) {
-        let closing = self.channels.close();
-        let timeout = if self.accepts_publishes() { CLOSE_TIMEOUT } else { BLOCKED_CLOSE_TIMEOUT };
-        let _ = tokio::time::timeout(timeout, closing).await;
-        self.abort();
+        let close = || async {
+            let timeout = if self.accepts_publishes() { CLOSE_TIMEOUT } else { BLOCKED_CLOSE_TIMEOUT };
+            if self.is_connected()
+                && matches!(tokio::time::timeout(timeout, self.channels.close()).await, Ok(Ok(())))
+            {
+                // lapin may read once more, and would log the end of the socket as an error.
+                self.socket.leave_to_lapin();
+            }
+            self.abort();
+        };
+        self.closed.get_or_init(close).await;
     }
 
     /// Marks the connection as lost and shuts the socket down without a handshake.

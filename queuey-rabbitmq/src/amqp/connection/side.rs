@@ -27,10 +27,10 @@ pub(crate) struct Side {
 
 impl Side {
     /// Takes over a connection, which also closes when `closed` fires.
-    pub(super) fn new(live: Arc<LiveConnection>, closed: &CancellationToken) -> Self {
+    pub(crate) fn new(live: Arc<LiveConnection>, dialler: &Dialler, closed: &CancellationToken) -> Self {
         let closed = closed.child_token();
         let side = Side { live: live.clone(), _close_guard: closed.clone().drop_guard() };
-        tokio::spawn(async move {
+        dialler.closers.spawn(async move {
             closed.cancelled().await;
             live.close().await;
         });
@@ -56,7 +56,11 @@ impl SideConnection {
         if let Some(side) = current.upgrade().filter(is_usable) {
             return Ok(side);
         }
-        let side = Arc::new(Side::new(self.dialler.dial_with_renewal(self.label).await?, &self.closed));
+        let side = Arc::new(Side::new(
+            self.dialler.dial_with_renewal(self.label).await?,
+            &self.dialler,
+            &self.closed,
+        ));
         *current = Arc::downgrade(&side);
         Ok(side)
     }
