@@ -24,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     fallback::Fallback,
     handshake::{OpenError, handshake, reason},
-    password::update_password,
+    management::{queue_type, update_password},
     session::{Session, Sessions},
 };
 use crate::{
@@ -52,11 +52,17 @@ pub(crate) struct Connections {
     pub(crate) fallback: Fallback,
     dialler: Dialler,
     open: Mutex<Vec<(Weak<LiveConnection>, Arc<Sessions>)>>,
+    type_turn: Mutex<()>,
 }
 
 impl Connections {
     pub(crate) fn new(dialler: &Dialler) -> Self {
-        Connections { fallback: Fallback::default(), dialler: dialler.named(LABEL), open: Mutex::default() }
+        Connections {
+            fallback: Fallback::default(),
+            dialler: dialler.named(LABEL),
+            open: Mutex::default(),
+            type_turn: Mutex::default(),
+        }
     }
 
     /// Begins a session on a connection that belongs to `live`.
@@ -68,13 +74,28 @@ impl Connections {
             return Ok(session);
         }
         let late = |_| OpenError::Lost(format!("no answer within {:?}", self.dialler.timeout));
-        let sessions = timeout(self.dialler.timeout, self.connect(live)).await.map_err(late)??;
+        let sessions = timeout(self.dialler.timeout, self.connect(live, live.lost.child_token()))
+            .await
+            .map_err(late)??;
         open.push((Arc::downgrade(live), sessions.clone()));
         sessions.begin(0).ok_or_else(|| OpenError::Lost("the connection is closed".to_owned()))
     }
 
-    /// Connects to the address of `live`, and spawns the tasks of the connection.
-    async fn connect(&self, live: &Arc<LiveConnection>) -> Result<Arc<Sessions>, OpenError> {
+    /// Asks for the type of a queue, on a connection of its own. Returns `None` if that fails, as it does during an alarm.
+    pub(crate) async fn queue_type(&self, live: &LiveConnection, queue: &str) -> Option<String> {
+        let closed = live.lost.child_token();
+        let _close_guard = closed.clone().drop_guard();
+        // The lock keeps a worker with many sources from opening as many connections at once.
+        let _turn = self.type_turn.lock().await;
+        queue_type(self.connect(live, closed).await.ok()?.begin(0)?, queue).await
+    }
+
+    /// Connects to the address of `live`, and spawns the tasks of a connection that ends when `closed` fires.
+    async fn connect(
+        &self,
+        live: &LiveConnection,
+        closed: CancellationToken,
+    ) -> Result<Arc<Sessions>, OpenError> {
         let lost = |error| OpenError::Lost(format_error_chain(&error));
         let credentials = self.dialler.current_credentials().await.map_err(lost)?;
         let address = live.peer.address.with_credentials(credentials.as_ref());
@@ -92,7 +113,6 @@ impl Connections {
             max_silence: heartbeat * 2,
             heartbeat_interval: required.unwrap_or(heartbeat) / 2,
         };
-        let closed = live.lost.child_token();
         self.dialler.closers.spawn(driver.run(closed.clone()));
 
         let (valid_for, renewed) = (credentials.and_then(|login| login.valid_for), sessions.clone());

@@ -10,7 +10,7 @@
 
 mod handshake;
 mod session;
-mod password;
+mod management;
 mod fallback;
 mod connection;
 mod sections;

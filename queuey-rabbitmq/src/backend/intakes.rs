@@ -11,7 +11,7 @@ use queuey_core::{
 };
 use tracing::info;
 
-use super::RabbitMqBackend;
+use super::{RabbitMqBackend, server::has_consumer_timeouts};
 use crate::{
     amqp::{
         barrier::Barrier,
@@ -48,25 +48,47 @@ fn to_error(error: DeclareError) -> Error {
     error.into_error(|lost| failure(describe(&lost)))
 }
 
-/// Returns `true` for a quorum queue, and fails for a stream.
-///
-/// Only a stream takes a consumer with an offset. The refusal names the type of any other queue.
-async fn is_quorum(live: &LiveConnection, intake: &Intake) -> Result<bool> {
-    if intake.owner == IntakeOwner::Subscription {
-        return Ok(intake.queue.kind == QueueKind::Quorum);
-    }
-    let channel = live.channel().await.map_err(|error| failure(describe(&error)))?;
-    let mut arguments = FieldTable::default();
-    arguments.insert("x-stream-offset".into(), AMQPValue::LongString("next".into()));
-    match channel.consume(&intake.name, "", 1, arguments).await {
-        Ok(_consumer) => {
-            channel.close().await;
+impl RabbitMqBackend {
+    /// Returns `true` for a quorum queue, and fails for a stream.
+    async fn is_quorum_intake(&self, live: &LiveConnection, intake: &Intake) -> Result<bool> {
+        if intake.owner == IntakeOwner::Subscription {
+            return Ok(intake.queue.kind == QueueKind::Quorum);
+        }
+        let mut kind = None;
+        if has_consumer_timeouts(live) {
+            // Most of the caller's time limit remains for the other way.
+            let limit = self.0.context.options.publish_timeout / 6;
+            kind = tokio::time::timeout(limit, self.0.services.amqp1.queue_type(live, &intake.name))
+                .await
+                .ok()
+                .flatten();
+        }
+        let kind = match &kind {
+            Some(kind) => kind,
+            None => type_from_refusal(live, &intake.name).await?,
+        };
+        if kind == "stream" {
             let why = "it is a stream, from which each worker would read only the messages that arrive while it runs; \
                        bind a queue to its exchange instead";
-            Err(Error::InvalidQueue { name: intake.name.clone(), why: why.to_owned() })
+            return Err(Error::InvalidQueue { name: intake.name.clone(), why: why.to_owned() });
+        }
+        Ok(kind == "quorum")
+    }
+}
+
+/// Returns the type of a queue over AMQP 0-9-1, at the price of an error in the logs.
+///
+/// Only a stream takes a consumer with an offset. The refusal names the type of any other queue.
+async fn type_from_refusal(live: &LiveConnection, queue: &str) -> Result<&'static str> {
+    let channel = live.channel().await.map_err(|error| failure(describe(&error)))?;
+    match channel.consume_stream(&short_name(queue)?, 1, AMQPValue::LongString("next".into())).await {
+        Ok(_consumer) => {
+            channel.close().await;
+            Ok("stream")
         }
         Err(error) => match Refusal::of(&error) {
-            Some(refusal) => Ok(refusal.text.contains("rabbit_quorum_queue")),
+            Some(refusal) if refusal.text.contains("rabbit_quorum_queue") => Ok("quorum"),
+            Some(_) => Ok("classic"),
             None => Err(failure(describe(&error))),
         },
     }
@@ -77,7 +99,9 @@ impl IntakeTransport for RabbitMqBackend {
         Box::pin(self.with_timeout(async move {
             let live = self.0.services.connection.ready().await?;
             let mut channel = live.channels.take_spare();
-            declare_exchange(&mut channel, &live.channels, name, kind).await.map_err(to_error)?;
+            declare_exchange(&mut channel, &live.channels, &self.0.context.topology, (name, kind))
+                .await
+                .map_err(to_error)?;
             live.channels.keep_spare(channel);
             Ok(())
         }))
@@ -90,16 +114,14 @@ impl IntakeTransport for RabbitMqBackend {
     fn bind_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Vec<Error>>> {
         Box::pin(self.with_timeout(async {
             let side = self.0.intakes.get().await?;
-            declare_intake(&side.live.channels, intake, self.0.context.options.topology)
-                .await
-                .map_err(to_error)
+            declare_intake(&side.live.channels, intake, &self.0.context.topology).await.map_err(to_error)
         }))
     }
 
     fn check_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<()>> {
         Box::pin(self.with_timeout(async {
             if intake.owner != IntakeOwner::Subscription {
-                is_quorum(&self.0.intakes.get().await?.live, intake).await?;
+                self.is_quorum_intake(&self.0.intakes.get().await?.live, intake).await?;
             }
             Ok(())
         }))
@@ -149,7 +171,7 @@ impl IntakeTransport for RabbitMqBackend {
             let side = self.0.intakes.get().await?;
             let failed = |error| to_error(DeclareError::of(error, &intake.name));
             // The broker's ack timeout would reorder the messages, as it would those of a shard.
-            let arguments = if is_quorum(&side.live, intake).await? {
+            let arguments = if self.is_quorum_intake(&side.live, intake).await? {
                 shard_consumer_arguments()
             } else {
                 FieldTable::default()

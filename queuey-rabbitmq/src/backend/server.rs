@@ -12,6 +12,7 @@ use queuey_core::{Envelope, QueueConfig, QueueKind};
 use tracing::{info, warn};
 
 use super::Shared;
+use crate::amqp::connection::LiveConnection;
 
 /// First version of RabbitMQ whose quorum queues deliver strictly by priority.
 const STRICT_PRIORITIES: (u32, u32) = (4, 3);
@@ -90,6 +91,12 @@ impl Shared {
             );
         }
     }
+}
+
+/// Returns `true` if the node of a connection applies a consumer's own ack timeout. queuey speaks AMQP 1.0 to such a node.
+pub(super) fn has_consumer_timeouts(live: &LiveConnection) -> bool {
+    let version = live.intercepted.greeting.get().and_then(|greeting| text_property(greeting, "version"));
+    version.is_some_and(|version| parse_version(version) >= CONSUMER_ACK_TIMEOUTS)
 }
 
 /// Finds a long string in an encoded table.

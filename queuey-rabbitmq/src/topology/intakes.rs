@@ -1,4 +1,9 @@
 //! Declares intake queues, their bindings, and exchanges on request. Nothing of another program is ever changed.
+//!
+//! The broker logs an error for the passive declare of a missing name, and for a declare with other settings. So a backend
+//! begins with a declare, and afterwards checks first.
+
+use std::collections::BTreeSet;
 
 use lapin::{
     options::{ExchangeDeclareOptions, QueueBindOptions, QueueDeclareOptions},
@@ -13,6 +18,7 @@ use queuey_core::{
 use super::{
     arguments::intake_spec,
     queue_declare::{DeclareError, declare_queue, ensure_channel, local_refusal},
+    registry::Topology,
 };
 use crate::{
     amqp::{
@@ -28,49 +34,65 @@ use crate::{
 pub(crate) async fn declare_intake(
     channels: &Channels,
     intake: &Intake,
-    mode: TopologyMode,
+    topology: &Topology,
 ) -> Result<Vec<Error>, DeclareError> {
-    if mode == TopologyMode::Assume {
-        return Ok(Vec::new());
-    }
     // Each call has a new channel, because lapin remembers every bind until its channel closes.
-    let (mut channel, name) = (None, short_name(&intake.name).map_err(local_refusal)?);
-    let (may_declare, failed) =
-        (mode == TopologyMode::Declare, |error| DeclareError::of(error, &intake.name));
-    if may_declare {
-        refuse_new_without_exchange(&mut channel, channels, intake).await?;
+    let (channel, mut errors) = (&mut None, Vec::new());
+    match topology.options.topology {
+        TopologyMode::Assume => return Ok(errors),
+        TopologyMode::Verify => return require_queue(channel, channels, intake).await.map(|()| errors),
+        TopologyMode::Declare => refuse_new_without_exchange(channel, channels, intake).await?,
     }
-    if may_declare && intake.owner == IntakeOwner::Subscription {
-        let spec = intake_spec(intake).map_err(local_refusal)?;
-        declare_queue(ensure_channel(&mut channel, channels).await?, &spec).await?;
-    } else {
-        match ensure_channel(&mut channel, channels)
-            .await?
-            .declare_passive(name.clone())
-            .await
-            .map_err(failed)
-        {
-            Err(DeclareError::Refused { missing: true, .. })
-                if may_declare && intake.owner == IntakeOwner::Either =>
-            {
-                let durable = QueueDeclareOptions { durable: true, ..QueueDeclareOptions::default() };
-                let opened = ensure_channel(&mut channel, channels).await?;
-                opened.queue_declare(name.clone(), durable, arguments(intake)).await.map_err(failed)?;
-            }
-            Err(DeclareError::Refused { missing: true, .. }) => {
-                return Err(local_refusal(intake.missing_queue()));
-            }
-            found => drop(found?),
+    match intake.owner {
+        IntakeOwner::Subscription => {
+            let spec = intake_spec(intake).map_err(local_refusal)?;
+            declare_queue(ensure_channel(channel, channels).await?, &spec).await?;
         }
+        IntakeOwner::Either => declare_source(channel, channels, topology, intake).await?,
+        _ => require_queue(channel, channels, intake).await?,
     }
-    let mut errors = Vec::new();
-    for binding in intake.bindings.iter().filter(|_| may_declare) {
-        match bind(&mut channel, channels, intake, binding).await {
+    for binding in &intake.bindings {
+        match bind(channel, channels, topology, (intake, binding)).await {
             Err(DeclareError::Refused { error, .. }) => errors.push(error),
             bound => bound?,
         }
     }
     Ok(errors)
+}
+
+/// Creates the queue of a source if it is missing. An existing queue may have any settings.
+async fn declare_source(
+    channel: &mut Option<Channel>,
+    channels: &Channels,
+    topology: &Topology,
+    intake: &Intake,
+) -> Result<(), DeclareError> {
+    let is_first = topology.tried_sources.lock().insert(intake.name.clone());
+    if !is_first && has_queue(channel, channels, &intake.name).await? {
+        return Ok(());
+    }
+    let name = short_name(&intake.name).map_err(local_refusal)?;
+    let durable = QueueDeclareOptions { durable: true, ..QueueDeclareOptions::default() };
+    let declared =
+        ensure_channel(channel, channels).await?.queue_declare(name, durable, arguments(intake)).await;
+    match declared {
+        Err(error) if !has_queue(channel, channels, &intake.name).await? => {
+            Err(DeclareError::of(error, &intake.name))
+        }
+        _ => Ok(()),
+    }
+}
+
+async fn require_queue(
+    channel: &mut Option<Channel>,
+    channels: &Channels,
+    intake: &Intake,
+) -> Result<(), DeclareError> {
+    if has_queue(channel, channels, &intake.name).await? {
+        Ok(())
+    } else {
+        Err(local_refusal(intake.missing_queue()))
+    }
 }
 
 /// Fails if the queue and one of its exchanges are missing. The queue must stay missing, so that the next start fails too.
@@ -79,35 +101,53 @@ async fn refuse_new_without_exchange(
     channels: &Channels,
     intake: &Intake,
 ) -> Result<(), DeclareError> {
-    let is_missing =
-        |error| matches!(DeclareError::of(error, &intake.name), DeclareError::Refused { missing: true, .. });
-    let is_declared =
-        |exchange| intake.bindings.iter().any(|it| it.exchange == exchange && it.declare.is_some());
-    for binding in intake.bindings.iter().filter(|binding| !is_declared(binding.exchange.clone())) {
-        let name = short_name(&intake.name).map_err(local_refusal)?;
-        if !ensure_channel(channel, channels).await?.declare_passive(name).await.is_err_and(is_missing) {
-            break;
-        }
-        let exchange = short_name(&binding.exchange).map_err(local_refusal)?;
-        let passive = ExchangeDeclareOptions { passive: true, ..ExchangeDeclareOptions::default() };
-        let opened = ensure_channel(channel, channels).await?;
-        let found =
-            opened.exchange_declare(exchange, lapin::ExchangeKind::Direct, passive, FieldTable::default());
-        if found.await.is_err_and(is_missing) {
+    let declared = intake.bindings.iter().filter(|binding| binding.declare.is_some());
+    let mut checked = BTreeSet::from_iter(declared.map(|binding| &*binding.exchange));
+    for binding in &intake.bindings {
+        if checked.insert(&binding.exchange)
+            && matches!(has_exchange(channel, channels, &binding.exchange).await, Ok(false))
+            && matches!(has_queue(channel, channels, &intake.name).await, Ok(false))
+        {
             return Err(local_refusal(intake.missing_exchange(binding)));
         }
     }
     Ok(())
 }
 
+async fn has_queue(
+    channel: &mut Option<Channel>,
+    channels: &Channels,
+    name: &str,
+) -> Result<bool, DeclareError> {
+    let queue = short_name(name).map_err(local_refusal)?;
+    is_found(ensure_channel(channel, channels).await?.declare_passive(queue).await, name)
+}
+
+async fn has_exchange(
+    channel: &mut Option<Channel>,
+    channels: &Channels,
+    name: &str,
+) -> Result<bool, DeclareError> {
+    let exchange = short_name(name).map_err(local_refusal)?;
+    is_found(request_exchange(ensure_channel(channel, channels).await?, &exchange, None).await, name)
+}
+
+/// Converts the reply to a passive declare.
+fn is_found<T>(reply: lapin::Result<T>, name: &str) -> Result<bool, DeclareError> {
+    match reply.map_err(|error| DeclareError::of(error, name)) {
+        Err(DeclareError::Refused { missing: true, .. }) => Ok(false),
+        found => found.map(|_| true),
+    }
+}
+
 async fn bind(
     channel: &mut Option<Channel>,
     channels: &Channels,
-    intake: &Intake,
-    binding: &Binding,
+    topology: &Topology,
+    (intake, binding): (&Intake, &Binding),
 ) -> Result<(), DeclareError> {
     if let Some(kind) = binding.declare {
-        declare_exchange(channel, channels, &binding.exchange, kind).await?;
+        declare_exchange(channel, channels, topology, (&binding.exchange, kind)).await?;
     }
     let [name, exchange, key] =
         [&*intake.name, &binding.exchange, &binding.key].map(|name| short_name(name).map_err(local_refusal));
@@ -135,18 +175,18 @@ fn arguments(intake: &Intake) -> FieldTable {
 pub(crate) async fn declare_exchange(
     channel: &mut Option<Channel>,
     channels: &Channels,
-    name: &str,
-    kind: ExchangeKind,
+    topology: &Topology,
+    (name, kind): (&str, ExchangeKind),
 ) -> Result<(), DeclareError> {
+    let is_first = topology.tried_exchanges.lock().insert(name.to_owned());
+    if !is_first && has_exchange(channel, channels, name).await? {
+        return Ok(());
+    }
     let exchange = short_name(name).map_err(local_refusal)?;
-    let failed = |error| DeclareError::of(error, name);
-    match request_exchange(ensure_channel(channel, channels).await?, &exchange, None).await.map_err(failed) {
-        Err(DeclareError::Refused { missing: true, .. }) => {
-            request_exchange(ensure_channel(channel, channels).await?, &exchange, Some(kind))
-                .await
-                .map_err(failed)
-        }
-        found => found,
+    let declared = request_exchange(ensure_channel(channel, channels).await?, &exchange, Some(kind)).await;
+    match declared {
+        Err(error) if !has_exchange(channel, channels, name).await? => Err(DeclareError::of(error, name)),
+        _ => Ok(()),
     }
 }
 

@@ -31,6 +31,9 @@ pub(crate) struct Topology {
     pub(super) named_dead_queues: Mutex<BTreeMap<String, String>>,
     /// Queues for which a warning about outdated arguments was logged.
     logged_drawbacks: Mutex<BTreeSet<ShortString>>,
+    /// The sources and the exchanges that this backend has tried to create. Other programs may own them.
+    pub(super) tried_sources: Mutex<BTreeSet<String>>,
+    pub(super) tried_exchanges: Mutex<BTreeSet<String>>,
 }
 
 #[derive(Debug, Clone)]
@@ -48,8 +51,8 @@ pub(crate) struct Suspension {
 
 impl Topology {
     pub(crate) fn new(options: Arc<RabbitMqOptions>) -> Self {
-        let (known, named_dead_queues, logged_drawbacks) = Default::default();
-        Topology { options, known, named_dead_queues, logged_drawbacks }
+        let (known, named_dead_queues, logged_drawbacks, tried_sources, tried_exchanges) = Default::default();
+        Topology { options, known, named_dead_queues, logged_drawbacks, tried_sources, tried_exchanges }
     }
 
     /// Validates queue configurations and checks for name collisions, without contacting the broker.

@@ -1,0 +1,133 @@
+//! Requests to RabbitMQ's management address, which needs no plugin.
+
+use bytes::Bytes;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use ramqp_core::{
+    codec::{Value, from_bytes, to_bytes},
+    types::{
+        definitions::{Role, SenderSettleMode},
+        messaging::{Body, Message, MessageId, Properties, Source, Target},
+        performatives::{Attach, Flow, Performative, Transfer},
+    },
+};
+
+use super::{
+    handshake::{fields, reason},
+    session::Session,
+};
+
+const MANAGEMENT_ADDRESS: &str = "/management";
+/// Handle of the link that carries the request.
+const REQUESTS: u32 = 0;
+/// Handle of the link that carries the reply.
+const REPLIES: u32 = 1;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OnAlarm {
+    Wait,
+    Fail,
+}
+
+/// Sends a renewed password or token over a new session, and waits for the reply.
+pub(super) async fn update_password(session: Session, password: &str) -> Result<(), String> {
+    let body = Value::Binary(password.to_owned().into());
+    call(session, request("PUT", "/auth/tokens".to_owned(), body), OnAlarm::Wait).await.map(drop)
+}
+
+/// Returns the type of a queue, such as `quorum`, or `None` if the request fails.
+pub(super) async fn queue_type(session: Session, queue: &str) -> Option<String> {
+    let path = format!("/queues/{}", utf8_percent_encode(queue, NON_ALPHANUMERIC));
+    let Ok(Body::Value(Value::Map(fields))) =
+        call(session, request("GET", path, Value::Null), OnAlarm::Fail).await
+    else {
+        return None;
+    };
+    fields.iter().find_map(|field| match field {
+        (Value::String(name), Value::String(kind)) if name == "type" => Some(kind.clone()),
+        _ => None,
+    })
+}
+
+fn request(method: &str, path: String, body: Value) -> Message {
+    let mut request = Message::value(body);
+    request.properties = Some(Properties {
+        message_id: Some(MessageId::Ulong(0)),
+        to: Some(path),
+        subject: Some(method.to_owned()),
+        reply_to: Some("$me".to_owned()),
+        ..Properties::default()
+    });
+    request
+}
+
+/// Sends a request over a new session, and returns the body of its reply.
+async fn call(mut session: Session, request: Message, on_alarm: OnAlarm) -> Result<Body, String> {
+    session.queue(&attach(REQUESTS, Role::Sender), None);
+    session.queue(&attach(REPLIES, Role::Receiver), None);
+    let (mut window, mut has_credit, mut unsent) = (0, false, Some(request));
+    loop {
+        // The broker keeps the window of a session at zero during an alarm.
+        if let Some(request) = unsent.take_if(|_| has_credit && window > 0) {
+            queue_request(&mut session, &request);
+        }
+        session.send();
+        match session.receive().await? {
+            (Performative::Begin(begin), _) if begin.incoming_window == 0 && on_alarm == OnAlarm::Fail => {
+                return Err("the broker has an alarm".to_owned());
+            }
+            (Performative::Begin(begin), _) => window = begin.incoming_window,
+            (Performative::Flow(flow), _) => {
+                window = flow.incoming_window;
+                has_credit |= flow.handle == Some(REQUESTS);
+            }
+            (Performative::Transfer(_), reply) => return check_reply(reply.unwrap_or_default()),
+            (Performative::Detach(detach), _) => return Err(reason(detach.error)),
+            (Performative::End(end), _) => return Err(reason(end.error)),
+            _ => {}
+        }
+    }
+}
+
+fn attach(handle: u32, role: Role) -> Performative {
+    Performative::Attach(Attach {
+        name: "management".to_owned(),
+        handle,
+        role,
+        snd_settle_mode: SenderSettleMode::Settled,
+        source: Some(Source::new(MANAGEMENT_ADDRESS)),
+        target: Some(Target::new(MANAGEMENT_ADDRESS).into()),
+        initial_delivery_count: Some(0),
+        properties: Some(fields([("paired", Value::Bool(true))])),
+        ..Attach::default()
+    })
+}
+
+/// Queues the credit for the reply, and then the request.
+fn queue_request(session: &mut Session, request: &Message) {
+    session.queue_flow(Flow {
+        handle: Some(REPLIES),
+        delivery_count: Some(0),
+        link_credit: Some(1),
+        ..Flow::default()
+    });
+    let transfer = Transfer {
+        handle: REQUESTS,
+        delivery_id: Some(0),
+        delivery_tag: Some(Bytes::new()),
+        message_format: Some(0),
+        settled: Some(true),
+        ..Transfer::default()
+    };
+    session.queue(&Performative::Transfer(transfer), Some(&to_bytes(request)));
+}
+
+/// Checks the subject of the reply, which is an HTTP status code.
+fn check_reply(reply: Bytes) -> Result<Body, String> {
+    let reply = from_bytes::<Message>(reply).unwrap_or_default();
+    let status = reply.properties.and_then(|properties| properties.subject).unwrap_or_default();
+    if status.starts_with('2') {
+        Ok(reply.body)
+    } else {
+        Err(format!("the broker answers with status {status}"))
+    }
+}
