@@ -6,3 +6,4 @@ mod earlier_versions;
 mod modes;
 mod plans_and_changes;
 mod policies;
+mod restarted_levels;
