@@ -21,6 +21,7 @@ mod sqlite;
 mod memory;
 mod report;
 mod slow_links;
+mod quiet;
 mod events;
 
 use std::{collections::BTreeMap, ops::Range, sync::Mutex, thread};

@@ -34,7 +34,7 @@ const MAX_DECLARES_PER_CHANNEL: u32 = 1_000;
 const LOCK_PRUNE_THRESHOLD: usize = 256;
 
 /// Time after which an unanswered declare is reported as a blocked settlement.
-const SLOW_DECLARE_THRESHOLD: Duration = Duration::from_secs(1);
+const SLOW_DECLARE_THRESHOLD: Duration = Duration::from_secs(5);
 
 /// Maximum number of retries of a publish whose delay queue has disappeared.
 pub(super) const MAX_UNROUTABLE_RETRIES: u32 = 5;

@@ -54,8 +54,8 @@ impl ShardRoute {
 
 /// Declares the route into the shards of `config`. The exchange and the queue of level 0 must exist.
 ///
-/// The queue comes first, because tools find the exchanges by it. The bindings to level 0 come last, so that
-/// their targets are complete.
+/// The broker warns of a queue whose dead-letter exchange is missing. The bindings to level 0 come last, so
+/// that their targets are complete.
 pub(super) async fn declare_shard_routes(
     channel: &Channel,
     config: &QueueConfig,
@@ -63,10 +63,10 @@ pub(super) async fn declare_shard_routes(
     let spec = keyed_level_spec(&config.name).map_err(local_refusal)?;
     let (keyed, lowest) = (&spec.name, checked(&delay_level_name(&config.name, 0))?);
     let failed = |error| DeclareError::of(error, keyed.as_str());
-    declare_queue(channel, &spec).await?;
     declare_exchanges(channel, keyed, &checked(&unbound_shards_exchange_name(keyed.as_str()))?, &lowest)
         .await
         .map_err(failed)?;
+    declare_queue(channel, &spec).await?;
     bind_shards(channel, keyed, config).await?;
     bind_queue(channel, keyed, &lowest, "#.k1".into()).await.map_err(failed)?;
     let (options, none) = (ExchangeBindOptions::default(), FieldTable::default());

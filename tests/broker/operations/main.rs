@@ -12,6 +12,7 @@ mod dashboard;
 mod health;
 mod neighbours;
 mod publishers;
+mod quiet;
 mod security;
 mod test_support;
 mod topology;

@@ -1,0 +1,5 @@
+//! Without a fault, health and all logs are quiet.
+
+mod application;
+mod fleet;
+mod slow_levels;
