@@ -201,7 +201,7 @@ async fn wait_until_applied(
         if is_pause {
             // A hung worker sends no report, but the broker still counts its consumer.
             let known = (of_fleet.workers - of_fleet.done) as u64;
-            reached.workers += count_unresponsive_consumers(backend, queues, known).await?;
+            reached.workers += count_unresponsive_consumers(backend, fleet, queues, known).await?;
         }
         reached.workers += of_fleet.workers;
         reached.done += of_fleet.done;
@@ -212,7 +212,12 @@ async fn wait_until_applied(
 
 /// Estimates the number of workers that still consume the paused `queues` and did not reply. Subtracts
 /// `known`, the consumers of workers that replied, from the highest consumer count of any queue.
-async fn count_unresponsive_consumers(backend: &dyn Operate, queues: &[String], known: u64) -> Result<usize> {
+async fn count_unresponsive_consumers(
+    backend: &dyn Operate,
+    fleet: &mut Fleet,
+    queues: &[String],
+    known: u64,
+) -> Result<usize> {
     let mut most = 0;
     for queue in queues {
         let mut left = 0;
@@ -223,6 +228,12 @@ async fn count_unresponsive_consumers(backend: &dyn Operate, queues: &[String], 
                 break;
             }
             tokio::time::sleep(CONSUMER_POLL_INTERVAL).await;
+        }
+        if left > 0 {
+            // A quorum queue counts it until its jobs are settled.
+            let reports = fleet.workers().await?;
+            let stopped: u64 = reports.iter().filter_map(|it| it.queues.get(queue)?.stopped_consumers).sum();
+            left = backend.level(queue).await?.consumers.saturating_sub(known + stopped);
         }
         most = most.max(left);
     }

@@ -2,7 +2,7 @@
 
 use std::process::{Command, Stdio};
 
-use queuey::QueueSet;
+use queuey::{QueueKind, QueueSet};
 use queuey_broker_tests::{Admin, ClosedPort, Direction, Proxy, eventually};
 use serde_json::Value;
 use tokio::task::spawn_blocking;
@@ -210,4 +210,29 @@ async fn an_interrupted_pause_command_reports_that_the_pause_is_in_effect() {
         worker.stop().await;
     }
     place.clear::<Mixed>().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pause_of_a_quorum_queue_succeeds_while_a_job_runs() {
+    queue_set!(Quorum { Work: |queue| queue.kind(QueueKind::Quorum) });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Quorum::Work, name = "endless")]
+    struct Endless;
+    let url = shared_broker();
+    let place = Place::broker(&url);
+    let handler = FnHandler::<Endless, _>::new(async |_, ctx: JobContext| {
+        ctx.cancelled().await;
+        Ok(())
+    });
+    let builder = Worker::<Quorum>::builder(place.backend().await).control(true).handler(handler);
+    let worker = Running::start(builder).await;
+    Producer::<Quorum>::new(place.backend().await).await.unwrap().enqueue(&Endless).await.unwrap();
+    until("the job runs", || worker.stats().in_flight == 1).await;
+
+    // A quorum queue counts a cancelled consumer until its jobs are settled.
+    let pause = async || run(&url, &["queue", "pause", Quorum::Work.name(), "--yes"]).await;
+    let (code, told, talk) = repeat_until(pause, |code, _| code == 0).await;
+    assert_eq!((code, &told[0]["workers"], &told[0]["running"]), (0, &1.into(), &1.into()), "{talk}");
+    worker.stop().await;
+    place.clear::<Quorum>().await;
 }
