@@ -71,6 +71,8 @@ struct OpenChannel {
     /// Number of acks so far.
     acks: AtomicUsize,
     barrier: Mutex<Option<Barrier>>,
+    /// Consumers that end with the channel.
+    consumers: Mutex<Vec<Consumer>>,
     closed: OnceCell<()>,
 }
 
@@ -145,8 +147,8 @@ impl Channels {
     pub(crate) async fn open(&self) -> lapin::Result<Channel> {
         let channel = self.connection.create_channel().await?;
         let frame_max = self.connection.configuration().frame_max() as usize;
-        let (acks, barrier, closed) = Default::default();
-        let new = Arc::new(OpenChannel { channel, frame_max, acks, barrier, closed });
+        let (acks, barrier, consumers, closed) = Default::default();
+        let new = Arc::new(OpenChannel { channel, frame_max, acks, barrier, consumers, closed });
         let mut open = self.open.lock();
         open.retain(|open| open.is_alive());
         open.push(new.clone());
@@ -213,13 +215,20 @@ impl Channel {
     ) -> lapin::Result<Consumer> {
         let mut arguments = FieldTable::default();
         arguments.insert(STREAM_OFFSET.into(), offset);
-        self.consume(stream.as_str(), "", prefetch, arguments).await
+        Ok(self.keep_until_close(self.consume(stream.as_str(), "", prefetch, arguments).await?))
     }
 
     /// Consumes the replies to this channel's requests. A channel can have only one such consumer.
     pub(crate) async fn consume_replies(&self) -> lapin::Result<Consumer> {
         let options = BasicConsumeOptions { no_ack: true, ..BasicConsumeOptions::default() };
-        self.basic_consume(DIRECT_REPLY_TO.into(), "".into(), options, FieldTable::default()).await
+        let replies = self.basic_consume(DIRECT_REPLY_TO.into(), "".into(), options, FieldTable::default());
+        Ok(self.keep_until_close(replies.await?))
+    }
+
+    /// Keeps lapin from cancelling `consumer` on drop. A cancel that meets the close of its channel ends the connection.
+    pub(crate) fn keep_until_close(&self, consumer: Consumer) -> Consumer {
+        self.0.0.consumers.lock().push(consumer.clone());
+        consumer
     }
 
     /// Returns the counts of a queue without creating the queue. A refusal closes the channel.
@@ -269,6 +278,7 @@ impl OpenChannel {
             let _consumer = OptionFuture::from(barrier.map(|barrier| barrier.pass(&self.channel))).await;
             // The channel may be closed already.
             let _ = self.channel.close(200, "done".into()).await;
+            self.consumers.lock().clear();
         };
         self.closed.get_or_init(close).await;
     }

@@ -55,8 +55,8 @@ impl Shared {
         let channel = self.consume_connection().await.ok()?.live().await.ok()?.channel().await.ok()?;
         let spec = announcement_spec(queue, RIVALS_EXPIRY).ok()?;
         declare_queue(&channel, &spec).await.ok()?;
-        let consumer = channel.consume(queue, "", 1, FieldTable::default()).await.ok()?;
+        channel.keep_until_close(channel.consume(queue, "", 1, FieldTable::default()).await.ok()?);
         let rivals = channel.declare_passive(spec.name).await.ok()?.consumer_count();
-        Some((Lock::new((consumer, channel)), rivals))
+        Some((Lock::new(channel), rivals))
     }
 }

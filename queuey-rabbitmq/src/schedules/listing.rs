@@ -72,7 +72,8 @@ async fn ask_leader(channel: &Channel, schedules: &ShortString) -> lapin::Result
 /// channel requeues the records.
 async fn browse_firings(channel: &Channel, schedules: ShortString) -> lapin::Result<Listing> {
     let options = BasicConsumeOptions::default();
-    let mut left = channel.basic_consume(schedules, "".into(), options, FieldTable::default()).await?;
+    let left = channel.basic_consume(schedules, "".into(), options, FieldTable::default()).await?;
+    let mut left = channel.keep_until_close(left);
     let mut firings = Vec::new();
     while let Ok(Some(message)) = tokio::time::timeout(IDLE_TIMEOUT, left.next()).await {
         let message = message?;

@@ -236,3 +236,30 @@ async fn a_pause_of_a_quorum_queue_succeeds_while_a_job_runs() {
     worker.stop().await;
     place.clear::<Quorum>().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_command_ends_its_consumers_by_closing_their_channels() {
+    queue_set!(Idle { Work });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Idle::Work, name = "absent")]
+    struct Absent;
+    let url = shared_broker();
+    let (place, proxy) = (Place::broker(&url), Proxy::start(&url).await);
+    let handler = FnHandler::<Absent, _>::new(async |_, _| Ok(()));
+    let worker =
+        Running::start(Worker::<Idle>::builder(place.backend().await).control(true).handler(handler)).await;
+
+    run(proxy.url(), &["queue", "pause", Idle::Work.name(), "--yes"]).await;
+
+    let sent = |method| {
+        proxy
+            .frames()
+            .iter()
+            .filter(|frame| (frame.direction, frame.name) == (Direction::ToBroker, method))
+            .count()
+    };
+    assert!(sent("basic.consume") > 1);
+    assert_eq!(sent("basic.cancel"), 0, "a cancel that meets a close would end the connection");
+    worker.stop().await;
+    place.clear::<Idle>().await;
+}
