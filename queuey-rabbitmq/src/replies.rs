@@ -82,7 +82,7 @@ impl Replies {
         if !address.starts_with(DIRECT_REPLY_TO) {
             return Err(failure(format!("the reply address does not begin with `{DIRECT_REPLY_TO}`")));
         }
-        self.publisher.publish(Message::reply(address, job_id, body)?).await
+        self.publisher.publish(Message::optional(address, job_id, body)?).await
     }
 }
 

@@ -39,8 +39,8 @@ pub(crate) enum Purpose {
     Event,
     /// Only its exchange.
     OptionalEvent,
-    /// None, because the asker may be gone. Older brokers would even return a reply that they have delivered.
-    Reply,
+    /// None. This suits a reply: the asker may be gone, and older brokers return even a reply that they have delivered.
+    Optional,
 }
 
 impl Message {
@@ -68,9 +68,9 @@ impl Message {
         Self::raw(queue, BasicProperties::default().with_message_id(id.to_string().into()), body)
     }
 
-    /// Creates the reply to the message `id`. Fails as [`Self::raw`] does.
-    pub(crate) fn reply(address: &str, id: Uuid, body: Vec<u8>) -> Result<Self> {
-        Ok(Message { purpose: Purpose::Reply, ..Self::with_id(address, id, body)? })
+    /// Creates a message that the broker drops if `address` is unknown. Fails as [`Self::raw`] does.
+    pub(crate) fn optional(address: &str, id: Uuid, body: Vec<u8>) -> Result<Self> {
+        Ok(Message { purpose: Purpose::Optional, ..Self::with_id(address, id, body)? })
     }
 
     pub(crate) fn properties(&self) -> BasicProperties {
@@ -122,7 +122,7 @@ impl Message {
     /// Returns the error for a missing destination queue.
     pub(crate) fn unroutable(&self) -> Error {
         let queue = match self.purpose {
-            Purpose::Queue | Purpose::Reply => self.queue().to_string(),
+            Purpose::Queue | Purpose::Optional => self.queue().to_string(),
             Purpose::Event | Purpose::OptionalEvent => format!("exchange:{}", self.exchange),
         };
         Error::Unroutable { job_id: self.id, queue }

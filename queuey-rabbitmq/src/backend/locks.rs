@@ -168,7 +168,7 @@ impl Shared {
 async fn reply(mut asks: Consumer, publisher: Publisher) {
     while let Some(Ok(ask)) = asks.next().await {
         let address = String::from_utf8_lossy(&ask.data);
-        if let Ok(message) = Message::reply(&address, job_id(&ask.properties), Vec::new())
+        if let Ok(message) = Message::optional(&address, job_id(&ask.properties), Vec::new())
             && address.starts_with(DIRECT_REPLY_TO)
         {
             let _ = publisher.publish(message).await;

@@ -117,8 +117,8 @@ impl SettleServices {
         if last_alarm_probe.is_some_and(|at| at.elapsed() < MIN_PROBE_INTERVAL) {
             return;
         }
-        if let Ok(probe) = Message::with_id(NONEXISTENT_QUEUE, Uuid::now_v7(), Vec::new()) {
-            // Without an alarm, the broker returns the probe as unroutable.
+        if let Ok(probe) = Message::optional(NONEXISTENT_QUEUE, Uuid::now_v7(), Vec::new()) {
+            // Without an alarm, the broker confirms the probe. lapin would log a warning if it came back.
             let _ = self.publisher.publish_until(probe, self.republish_timeout()).await;
         }
         *last_alarm_probe = Some(Instant::now());
