@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 use crate::{
     jobs::{HOUR, MOMENT, Order, Work, envelope, memory, worker},
-    test_database::{Db, Store, add_fact, connect},
+    test_database::{Db, Store, add_fact, connect, is_mariadb, mariadb_grant_tables, numbers},
 };
 
 on_each_database!(without_tables:
@@ -395,17 +395,17 @@ async fn write_during<DB: Db>(
 #[tokio::test]
 #[ignore = "long: scripts/test --all"]
 async fn a_million_rows_and_keys_migrate_beside_writers_on_postgres() {
-    migrate_a_million::<Postgres>("generate_series(1, 1000000) seq").await;
+    migrate_a_million::<Postgres>().await;
 }
 
 #[tokio::test]
 #[ignore = "long: scripts/test --all"]
 async fn a_million_rows_and_keys_migrate_beside_writers_on_mysql() {
-    migrate_a_million::<MySql>("seq_1_to_1000000").await;
+    migrate_a_million::<MySql>().await;
 }
 
-/// `numbers` is a table with the column `seq`.
-async fn migrate_a_million<DB: Db>(numbers: &str) {
+async fn migrate_a_million<DB: Db>() {
+    let numbers = numbers::<DB>(1, 1_000_000);
     let store = Store::<DB>::without_tables().await;
     restore(&store).await;
     let (later, job) = (4_000_000_000_000_u64, String::from_utf8(envelope(0).to_bytes().to_vec()).unwrap());
@@ -439,17 +439,12 @@ async fn grants_on_the_tables_suffice_for_a_store_on_postgres() {
 #[tokio::test]
 async fn grants_on_the_tables_suffice_for_a_store_on_mysql() {
     let store = Store::<MySql>::dedicated().await;
-    // The server starts without grant tables, and checks privileges once it has loaded them.
-    let script = ["/usr/share/mysql/mysql_system_tables.sql", "/usr/share/mariadb/mariadb_system_tables.sql"]
-        .into_iter()
-        .find_map(|path| std::fs::read_to_string(path).ok())
-        .expect("MariaDB has installed the script of its system tables");
+    let set_up = if is_mariadb(&store.pool).await { mariadb_grant_tables() } else { String::new() };
     let database = &store.sql("select database()").await[0];
     let grants = String::from_iter(["outbox", "once", "schema", "jobs", "groups", "cursors"].map(|table| {
         format!("; grant select, insert, update, delete on {database}.queuey_{table} to app@localhost")
     }));
-    let user = "flush privileges; create user app@localhost";
-    store.sql(&format!("create database mysql; use mysql;\n{script}\n{user}{grants}")).await;
+    store.sql(&format!("{set_up} create user app@localhost{grants}")).await;
     check_limited_store::<MySql>(&store.url.replace("root@", "app@")).await;
 }
 

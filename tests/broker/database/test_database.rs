@@ -10,7 +10,7 @@ use std::{
 use queuey::prelude::*;
 use queuey_broker_tests::DatabaseServer;
 use queuey_sqlx::{Outbox, Unique, UniqueJob, migrate};
-use sqlx::{Pool, pool::PoolOptions};
+use sqlx::{MySql, Pool, pool::PoolOptions};
 use uuid::Uuid;
 
 pub(crate) use crate::raw_sql::Db;
@@ -116,6 +116,34 @@ pub(crate) fn connect<DB: Db>(url: &str) -> Pool<DB> {
         _ => options,
     };
     options.connect_lazy(url).unwrap()
+}
+
+/// Returns `true` on MariaDB, and `false` on Oracle MySQL.
+pub(crate) async fn is_mariadb(pool: &Pool<MySql>) -> bool {
+    let version: String = sqlx::query_scalar("select version()").fetch_one(pool).await.unwrap();
+    version.contains("MariaDB")
+}
+
+/// Returns the SQL after which MariaDB checks the privileges of new connections. That server starts without grant tables.
+pub(crate) fn mariadb_grant_tables() -> String {
+    let script = ["/usr/share/mysql/mysql_system_tables.sql", "/usr/share/mariadb/mariadb_system_tables.sql"]
+        .into_iter()
+        .find_map(|path| fs::read_to_string(path).ok())
+        .expect("MariaDB has installed the script of its system tables");
+    format!("create database mysql; use mysql;\n{script}\nflush privileges;")
+}
+
+/// Returns a table whose column `seq` has the numbers from `first` to `last`.
+pub(crate) fn numbers<DB: Db>(first: usize, last: usize) -> String {
+    if DB::KIND == "postgres" {
+        return format!("generate_series({first}, {last}) seq");
+    }
+    // MySQL and MariaDB end a recursion after 1,000 steps.
+    assert!(last - first < 1_000_000);
+    let thousand = "with recursive n(i) as (select 0 union all select i + 1 from n where i < 999)";
+    let seq = format!("{first} + a.i * 1000 + b.i");
+    let condition = format!("{first} + a.i * 1000 <= {last} and {seq} <= {last}");
+    format!("({thousand} select {seq} as seq from n a, n b where {condition}) numbers")
 }
 
 pub(crate) async fn add_fact<DB: Db>(

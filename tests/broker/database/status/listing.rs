@@ -9,7 +9,7 @@ use uuid::Uuid;
 
 use crate::{
     jobs::{HOUR, MOMENT},
-    test_database::{Db, Store},
+    test_database::{Db, Store, numbers},
     tracked_application::{AWKWARD, Export, Plain, Shop, Site, Summary, fatal, late_retry, link},
 };
 
@@ -37,18 +37,9 @@ pub(super) async fn ids<DB: Db>(tracker: &Tracker<DB>, filter: JobFilter) -> Vec
 }
 
 /// Inserts succeeded jobs as version 3 has stored them, older than all others. Each thousandth is dead.
-pub(super) async fn insert_many<DB: Db>(store: &Store<DB>, numbers: std::ops::Range<usize>) {
-    let (first, last) = (numbers.start, numbers.end - 1);
-    let (numbers, digits) = match DB::KIND {
-        "postgres" => (format!("generate_series({first}, {last}) seq"), "lpad(concat(seq), 12, '0')"),
-        "mysql" => (format!("seq_{first}_to_{last}"), "lpad(seq, 12, '0')"),
-        _ => (
-            format!(
-                "(with recursive n(seq) as (select {first} union all select seq + 1 from n where seq < {last}) select * from n)"
-            ),
-            "printf('%012d', seq)",
-        ),
-    };
+pub(super) async fn insert_many<DB: Db>(store: &Store<DB>, range: std::ops::Range<usize>) {
+    let numbers = numbers::<DB>(range.start, range.end - 1);
+    let digits = if DB::KIND == "sqlite" { "printf('%012d', seq)" } else { "lpad(concat(seq), 12, '0')" };
     let columns = "id, group_id, job_type, queue, state, errors, answer, run, attempt, replays, cancelling, due_at, \
         done, total, updated_at, expires_at";
     let values = format!(
