@@ -50,7 +50,12 @@ fn parse<T: FromStr<Err: Display>>(url: &str) -> Result<T> {
 
 async fn connect<DB: Database>(options: <DB::Connection as Connection>::Options) -> Result<Box<dyn Pool>> {
     // A pool would repeat a refused connection until its timeout, and then hide the cause.
-    let probe = async { DB::Connection::connect_with(&options).await?.close().await };
+    let probe = async {
+        let connection = DB::Connection::connect_with(&options).await?;
+        // The login has worked. Oracle MySQL may close its socket before the client has ended the TLS session.
+        let _ = connection.close().await;
+        Ok::<_, sqlx::Error>(())
+    };
     let why = match timeout(CONNECT_TIMEOUT, probe).await {
         Ok(Ok(())) => {
             return Ok(Box::new(

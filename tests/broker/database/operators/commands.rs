@@ -6,7 +6,7 @@ use queuey::prelude::*;
 use queuey_broker_tests::{Admin, ClosedPort, eventually};
 use queuey_sqlx::{Outbox, Unique};
 use serde_json::json;
-use sqlx::Sqlite;
+use sqlx::{MySql, Sqlite};
 use uuid::Uuid;
 
 use super::{Cli, HOSTILE, Service, enqueue_unique, set_all_aside};
@@ -56,6 +56,16 @@ async fn rows_and_keys_are_shown_and_changed_without_a_broker<DB: Db>(store: Sto
     assert_eq!(cli.json("outbox rm --queue other --all --yes", 0).await[0]["removed"], 2);
     cli.run("outbox rm 1 --yes", 1).await;
     assert_eq!(store.count("queuey_outbox").await, 1);
+}
+
+/// Oracle MySQL often closes its Unix socket before the client has ended the TLS session.
+#[tokio::test]
+async fn a_command_connects_although_mysql_closes_the_probe_first() {
+    let store = Store::<MySql>::shared().await;
+    let cli = Cli::new(&store.url);
+    for _ in 0..30 {
+        cli.run("outbox", 0).await;
+    }
 }
 
 #[tokio::test]
