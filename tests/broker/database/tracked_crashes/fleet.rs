@@ -127,8 +127,13 @@ impl<'a, DB: Db> Fleet<'a, DB> {
     /// Runs all remaining jobs and duplicates, and deletes the queues.
     pub(super) async fn drain(mut self) -> Records {
         let (admin, store) = (Admin::new(&self.broker), self.store);
-        let is_empty =
-            || async { store.count("queuey_outbox").await == 0 && admin.ready(Work.name()).await == 0 };
+        // A retry and the copy of a superseded run both wait for a second, even if another copy has ended their job.
+        let hold_queue = format!("{}.deferred.{}", Work.name(), RETRY_DELAY.as_millis());
+        let is_empty = || async {
+            store.count("queuey_outbox").await == 0
+                && admin.ready(&hold_queue).await == 0
+                && admin.ready(Work.name()).await == 0
+        };
         for round in 1.. {
             let process = Role { has_relay: true, ..self.role(1) }.start();
             self.until("all jobs end", |fleet| fleet.open() == 0).await;
