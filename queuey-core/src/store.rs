@@ -55,6 +55,17 @@
 //! 6. Start a job with a [`key_limit`](Tracking::key_limit) only while its key has room. Otherwise store its envelope,
 //!    return [`held`], and publish the job when a run of the key has ended. A relay may hold such jobs in advance.
 //!
+//! # Health
+//!
+//! Each part has one [`HealthCheck`], which the worker reads at each probe. A degraded check affects no readiness.
+//!
+//! | check | the store reports through | the problem ends |
+//! |---|---|---|
+//! | any name, such as `outbox` | [`CheckReporter::report`] | with a report that is ok |
+//! | `tracker` | an error of [`before_settle`](Layer::before_settle), or [`Tracking::report`] | when a job's end is recorded or after 15 s, unless a settlement still waits |
+//! | `tracker` | [`ProblemReporter::set`], outside a delivery | with `None` |
+//! | `once` | [`StoreLayer::failure`] | when that method returns `None` |
+//!
 //! # Operators
 //!
 //! The command line and the dashboard read and repair the tables through [`OutboxTables`].

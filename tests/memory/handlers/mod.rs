@@ -9,6 +9,7 @@ mod error_reasons;
 mod handlerless_queues;
 mod layers;
 mod repeated_failures;
+mod store_layers;
 mod unknown_jobs;
 mod unusual_failures;
 mod wrapped_errors;

@@ -32,7 +32,7 @@ pub struct WorkerHealth {
 #[non_exhaustive]
 pub struct Check {
     /// Subject of the check: `worker`, `dispatcher`, `connection`, `alarm`, `slots`, `queue <name>`, `outbox` for
-    /// a relay, or `tracker` while outcomes can't be recorded.
+    /// a relay, `tracker` while outcomes can't be recorded, or `once` while jobs can't be claimed or marked.
     pub name: String,
     /// Outcome of the check.
     pub state: CheckState,

@@ -37,7 +37,7 @@ use crate::{Backend, Health, backend::WeakBackend, clock};
 /// ```
 pub struct BackendProbe {
     pub(crate) backend: WeakBackend,
-    /// Checks of components on other backends.
+    /// Checks of a worker's layers, and of components on any backend.
     pub(crate) given: Vec<HealthCheck>,
     /// Time at which each current problem was first observed.
     first_seen: Mutex<HashMap<Problem, Instant>>,
@@ -101,6 +101,8 @@ impl BackendProbe {
             connection: connection_status(health, lasted),
             blocked: blocked.map(|why| (lasted(Problem::Blocked), why)),
         };
+        // A check may call a layer, which is code of the application.
+        drop(first_seen);
         let mut health = evaluate(&facts, clock::now());
         health.checks.extend(reported_checks(&self.backend, &self.given));
         health

@@ -1,8 +1,9 @@
-//! Checks of components beside a worker, such as an outbox relay.
+//! Checks of components beside a worker's main loop, such as an outbox relay or the layers of a store.
 //!
-//! A worker gets such a check as a value. The global record is the fallback for the probes of the component's backend.
+//! Each of them is a [`HealthCheck`], which a worker's probe gets as a value. The global record is the fallback for the
+//! probes of a reporter's backend.
 
-use std::sync::{Arc, Weak};
+use std::{fmt, sync::Arc};
 
 use parking_lot::Mutex;
 
@@ -13,30 +14,36 @@ static CHECKS: Mutex<Vec<(WeakBackend, HealthCheck)>> = Mutex::new(Vec::new());
 
 /// Guard that adds a check to all probes of a backend until it is dropped. The check affects no readiness.
 #[derive(Debug)]
-pub struct CheckReporter(Arc<Mutex<Check>>);
+pub struct CheckReporter {
+    result: Arc<Mutex<Check>>,
+    check: HealthCheck,
+}
 
 /// The check of a [`CheckReporter`], for [`WorkerBuilder::health_check`](crate::WorkerBuilder::health_check).
-#[derive(Debug, Clone)]
-pub struct HealthCheck(Weak<Mutex<Check>>);
+#[derive(Clone)]
+pub struct HealthCheck(Arc<dyn Fn() -> Option<Check> + Send + Sync>);
 
 impl CheckReporter {
     /// Adds a check that is ok.
     pub fn new<B: Backend + ?Sized>(backend: &Arc<B>, name: String) -> Self {
-        let check = Check { name, state: CheckState::Ok, since: None, detail: String::new() };
-        let (reporter, mut checks) = (CheckReporter(Arc::new(Mutex::new(check))), CHECKS.lock());
-        checks.retain(|(_, check)| check.0.strong_count() > 0);
-        checks.push((WeakBackend::of(backend), reporter.check()));
-        reporter
+        let ok = Check { name, state: CheckState::Ok, since: None, detail: String::new() };
+        let result = Arc::new(Mutex::new(ok));
+        let weak = Arc::downgrade(&result);
+        let check = HealthCheck::new(move || Some(weak.upgrade()?.lock().clone()));
+        let mut checks = CHECKS.lock();
+        checks.retain(|(_, check)| check.read().is_some());
+        checks.push((WeakBackend::of(backend), check.clone()));
+        CheckReporter { result, check }
     }
 
     /// Returns the check, for a worker on any backend.
     pub fn check(&self) -> HealthCheck {
-        HealthCheck(Arc::downgrade(&self.0))
+        self.check.clone()
     }
 
     /// Replaces the result. Returns `true` if the state has changed.
     pub fn report(&self, is_degraded: bool, detail: String) -> bool {
-        let mut check = self.0.lock();
+        let mut check = self.result.lock();
         let state = if is_degraded { CheckState::Degraded } else { CheckState::Ok };
         check.since = is_degraded.then(|| check.since.unwrap_or_else(clock::now));
         check.detail = detail;
@@ -44,10 +51,35 @@ impl CheckReporter {
     }
 }
 
-/// Returns the checks that belong to `backend` or are `given`, the oldest first.
+impl HealthCheck {
+    /// Creates a check that calls `read` at each probe. Health omits the check while `read` returns `None`.
+    pub(crate) fn new(read: impl Fn() -> Option<Check> + Send + Sync + 'static) -> Self {
+        HealthCheck(Arc::new(read))
+    }
+
+    fn read(&self) -> Option<Check> {
+        (self.0)()
+    }
+
+    fn is_among(&self, checks: &[HealthCheck]) -> bool {
+        checks.iter().any(|other| Arc::ptr_eq(&self.0, &other.0))
+    }
+}
+
+impl fmt::Debug for HealthCheck {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("HealthCheck")
+    }
+}
+
+/// Reads each check that belongs to `backend` or is `given`: those of reporters by their age, and then the others.
 pub(super) fn reported_checks(backend: &WeakBackend, given: &[HealthCheck]) -> Vec<Check> {
-    let checks = CHECKS.lock();
-    let own =
-        checks.iter().filter(|(of, check)| of == backend || given.iter().any(|it| it.0.ptr_eq(&check.0)));
-    own.filter_map(|(_, check)| Some(check.0.upgrade()?.lock().clone())).collect()
+    let mut checks = Vec::new();
+    for (owner, check) in CHECKS.lock().iter() {
+        if owner == backend || check.is_among(given) {
+            checks.push(check.clone());
+        }
+    }
+    let others = given.iter().filter(|check| !check.is_among(&checks));
+    checks.iter().chain(others).filter_map(HealthCheck::read).collect()
 }

@@ -45,6 +45,7 @@ use crate::{
             registry::{RegisteredHandler, Registry},
         },
         health::heartbeat::touch_with_timeout,
+        health::stores::store_checks,
         schedules::table::collect_schedules,
         settings::{ConsumedQueue, Settings},
         shared::WorkerShared,
@@ -246,6 +247,7 @@ impl WorkerOptions {
             raise_prefetches(&mut settings);
             watch_held_jobs(&settings);
             probe.given = self.checks;
+            probe.given.extend(store_checks(&settings));
             Ok(WorkerShared::new(settings, schedules, control, cancellations, probe))
         })
     }

@@ -4,3 +4,4 @@ pub(crate) mod liveness;
 pub(crate) mod monitor;
 mod stalls;
 pub(crate) mod heartbeat;
+pub(crate) mod stores;

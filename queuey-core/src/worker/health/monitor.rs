@@ -9,7 +9,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::{
-    BackendProbe, Check, CheckState, Health, Stats, WorkerHealth, clock,
+    BackendProbe, Health, Stats, WorkerHealth, clock,
     monitoring::health::{Lasted, Phase, Problem, QueueFacts, RunCounts, SlotUsage, WorkerFacts},
     signal::Signal,
     worker::{
@@ -71,15 +71,7 @@ impl HealthMonitor {
     /// Evaluates the worker's health and updates the history. Durations count from the first check that saw a
     /// condition, so a running worker calls this regularly.
     pub(crate) fn check(&self) -> WorkerHealth {
-        let mut health = self.probe.check(|health, lasted| Some(self.facts(health, lasted)));
-        health.checks.extend(self.settings.tracker_health.check());
-        if let Some((since_ms, detail)) =
-            self.settings.layers.iter().find_map(|layer| layer.store()?.failure())
-        {
-            let since = Some(std::time::UNIX_EPOCH + Duration::from_millis(since_ms));
-            health.checks.push(Check { name: "once".to_owned(), state: CheckState::Degraded, since, detail });
-        }
-        health
+        self.probe.check(|health, lasted| Some(self.facts(health, lasted)))
     }
 
     fn facts(&self, health: Option<&Health>, lasted: Lasted<'_>) -> WorkerFacts {

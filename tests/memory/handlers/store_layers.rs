@@ -1,0 +1,67 @@
+//! The layers of a store for another database library.
+
+use queuey::{
+    BackendProbe, BoxError, CheckState, Settling, WorkerHealth,
+    store::{Application, Cancellation, CheckReporter, StoreLayer},
+};
+
+use crate::fixtures::scripted_backend::*;
+
+queue_set!(Set { Work });
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Set::Work, name = "plain")]
+struct Plain;
+
+/// A layer whose database is down.
+struct Down;
+
+impl Layer for Down {
+    async fn call(&self, ctx: JobContext, next: Next) -> JobResult {
+        next.run(ctx).await
+    }
+
+    async fn before_settle(&self, _: &Settling<'_>) -> Result<(), BoxError> {
+        Err("down".into())
+    }
+
+    fn as_store(&self) -> Option<&dyn StoreLayer> {
+        Some(self)
+    }
+}
+
+impl StoreLayer for Down {
+    fn scope(&self) -> Option<&str> {
+        None
+    }
+
+    fn on_cancelled(&self, _: &Arc<Application>, _: &[Cancellation]) {}
+
+    fn failure(&self) -> Option<(u64, String)> {
+        Some((1, "down".to_owned()))
+    }
+}
+
+fn degraded(health: WorkerHealth) -> Vec<String> {
+    assert!(health.ready);
+    let checks = health.checks.into_iter().filter(|check| check.state == CheckState::Degraded);
+    checks.map(|check| check.name).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn health_shows_each_part_of_a_store_once_and_in_order() {
+    let backend = Arc::new(MemoryBackend::new());
+    let given = CheckReporter::new(&backend, "given".to_owned());
+    let handler = FnHandler::<Plain, _>::new(async |_, _| Ok(()));
+    let builder = Worker::<Set, _>::builder(backend.clone()).handler(handler);
+    let worker = Running::start(builder.layer(Down).health_check(given.check())).await;
+    let later = CheckReporter::new(&backend, "later".to_owned());
+    given.report(true, String::new());
+    later.report(true, String::new());
+    backend.publish(&Envelope::new(&Plain).unwrap(), None).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert_eq!(degraded(worker.handle.health()), ["given", "later", "tracker", "once"]);
+    assert_eq!(degraded(BackendProbe::new(&backend).health()), ["given", "later"]);
+    drop(given);
+    assert_eq!(degraded(worker.handle.health()), ["later", "tracker", "once"]);
+}
