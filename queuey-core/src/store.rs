@@ -40,7 +40,8 @@
 //!
 //! # The tracker
 //!
-//! The tracker is a [`Layer`] whose name ends with [`TRACKER_SUFFIX`]. A worker without such a layer runs no tracked job.
+//! The tracker is a [`Layer`] whose [`is_tracker`](Layer::is_tracker) returns `true`. A worker without such a layer runs
+//! no tracked job.
 //!
 //! 1. At an enqueue, add a status for each job that [is tracked](Envelope::is_tracked), also in the
 //!    [rest of a chain](Envelope::rest_of_chain). Producers call [`Track`] for that. [`mark_tracked`] tracks a job of

@@ -7,7 +7,7 @@ use std::{fmt, future::Future, sync::Arc};
 
 use uuid::Uuid;
 
-use super::tracking::{ProblemReporter, Tracking};
+use super::tracking::{ProblemReporter, TRACKER_SUFFIX, Tracking};
 use crate::{
     BoxError, BoxFuture, DeadLetter, Envelope, Job, JobContext, JobResult, Settlement,
     envelope::tags::Cancellation, observe::JobOutcome, queue::application::Application,
@@ -80,6 +80,12 @@ pub trait Layer: Send + Sync + 'static {
     /// Returns the name by which a library can [require](crate::require_layer) this layer. Default: `None`.
     fn layer_name(&self) -> Option<&'static str> {
         None
+    }
+
+    /// Returns `true` if the layer records [tracked jobs](crate::store#the-tracker). A layer that wraps a tracker should
+    /// forward this call. Default: `true` if the layer's [name](Self::layer_name) ends with [`TRACKER_SUFFIX`].
+    fn is_tracker(&self) -> bool {
+        self.layer_name().is_some_and(|name| name.ends_with(TRACKER_SUFFIX))
     }
 
     /// Returns the layer as a part of a [store](crate::store). A layer that wraps another should forward this call.
@@ -198,6 +204,7 @@ pub(crate) trait ErasedLayer: Send + Sync {
     fn cancellations(&self, application: &Arc<Application>, cancellations: &[Cancellation]);
     fn store(&self) -> Option<&dyn StoreLayer>;
     fn name(&self) -> Option<&'static str>;
+    fn tracks(&self) -> bool;
 }
 
 impl<L: Layer> ErasedLayer for L {
@@ -230,5 +237,9 @@ impl<L: Layer> ErasedLayer for L {
 
     fn name(&self) -> Option<&'static str> {
         self.layer_name()
+    }
+
+    fn tracks(&self) -> bool {
+        self.is_tracker()
     }
 }

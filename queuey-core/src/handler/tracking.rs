@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::{Check, CheckState, Envelope, clock, envelope::key_limit::KeyLimit};
 
-/// End of the [name](crate::Layer::layer_name) of each layer that records tracked jobs.
+/// End of the [name](crate::Layer::layer_name) by which a layer [is a tracker](crate::Layer::is_tracker) by default.
 pub const TRACKER_SUFFIX: &str = "::Tracker";
 
 /// Time for which health reports a problem for which no settlement waits.

@@ -1,7 +1,7 @@
 //! The layers of a store for another database library.
 
 use queuey::{
-    BackendProbe, BoxError, CheckState, Settling, WorkerHealth,
+    BackendProbe, BoxError, BuildError, CheckState, Settling, WorkerHealth,
     store::{Application, Cancellation, CheckReporter, StoreLayer},
 };
 
@@ -64,4 +64,45 @@ async fn health_shows_each_part_of_a_store_once_and_in_order() {
     assert_eq!(degraded(BackendProbe::new(&backend).health()), ["given", "later"]);
     drop(given);
     assert_eq!(degraded(worker.handle.health()), ["later", "tracker", "once"]);
+}
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Set::Work, name = "export", tracked)]
+struct Export;
+
+struct Declared;
+
+impl Layer for Declared {
+    async fn call(&self, ctx: JobContext, next: Next) -> JobResult {
+        next.run(ctx).await
+    }
+
+    fn is_tracker(&self) -> bool {
+        true
+    }
+}
+
+struct Named(&'static str);
+
+impl Layer for Named {
+    async fn call(&self, ctx: JobContext, next: Next) -> JobResult {
+        next.run(ctx).await
+    }
+
+    fn layer_name(&self) -> Option<&'static str> {
+        Some(self.0)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_layer_is_a_tracker_by_its_declaration_or_by_its_name() {
+    let builder = || {
+        let handler = FnHandler::<Export, _>::new(async |_, _| Ok(()));
+        Worker::<Set, _>::builder(Arc::new(MemoryBackend::new())).handler(handler)
+    };
+    drop(builder().layer(Declared).build().await.unwrap());
+    drop(builder().layer(Named("other::Tracker")).build().await.unwrap());
+    let built = builder().layer(Named("other::Once")).build().await;
+    let Err(Error::Build(errors)) = built else { panic!("the worker was built") };
+    assert!(matches!(errors[..], [BuildError::MissingLayer { job: "export", .. }]), "{errors:?}");
 }

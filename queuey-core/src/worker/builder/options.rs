@@ -18,7 +18,7 @@ use crate::{
     events::ErasedSource,
     handler::{
         extract::States, job_error::classify::duplicate_classifiers, layer::ErasedLayer,
-        required_layers::register_layers, tracking::TRACKER_SUFFIX,
+        required_layers::register_layers,
     },
     job::{JobRegistration, NamedQueue, name_queues},
     observe::{Observers, Scope},
@@ -163,7 +163,7 @@ impl WorkerOptions {
             let names: Vec<&str> = queues.iter().map(|queue| queue.name).collect();
             let schedules = collect_schedules(set.id, &names, &registry, added, &mut errors);
             let layers = Vec::from_iter(self.layers.iter().filter_map(|layer| layer.name()));
-            let has_tracker = layers.iter().any(|name| name.ends_with(TRACKER_SUFFIX));
+            let has_tracker = self.layers.iter().any(|layer| layer.tracks());
             for handler in registry.iter().filter(|handler| names.contains(&handler.queue)) {
                 let lacks_tracker = BuildError::MissingLayer { job: handler.job, layer: TRACKER_LAYER };
                 errors.extend(match handler.is_tracked && !has_tracker {
