@@ -178,6 +178,36 @@ impl Intake {
     }
 }
 
+/// The failure of one binding, from [`IntakeTransport::try_bindings`].
+#[derive(Debug)]
+#[non_exhaustive]
+pub enum BindFailure {
+    /// The exchange doesn't exist. A worker starts nevertheless, and reports the error in its health.
+    MissingExchange(Error),
+    /// The broker has refused the binding for another reason. A worker isn't built.
+    Refused(Error),
+}
+
+impl BindFailure {
+    /// Returns the error of either kind.
+    pub fn into_error(self) -> Error {
+        match self {
+            Self::MissingExchange(error) | Self::Refused(error) => error,
+        }
+    }
+
+    /// Classifies an error of a backend that implements only [`IntakeTransport::bind_intake`].
+    fn from_untyped(intake: &Intake, error: Error) -> Self {
+        let text = error.to_string();
+        let is_missing = |binding| intake.missing_exchange(binding).to_string() == text;
+        if intake.bindings.iter().any(is_missing) {
+            Self::MissingExchange(error)
+        } else {
+            Self::Refused(error)
+        }
+    }
+}
+
 /// A backend's access to exchanges and intake queues.
 pub trait IntakeTransport: Send + Sync {
     /// Creates a durable exchange, unless an exchange has that name.
@@ -203,6 +233,19 @@ pub trait IntakeTransport: Send + Sync {
     /// As `declare_intake`. A new queue isn't created if one of its exchanges is missing.
     fn bind_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Vec<Error>>> {
         Box::pin(async { self.declare_intake(intake).await.map(|()| Vec::new()) })
+    }
+
+    /// Does the same as [`bind_intake`](Self::bind_intake), and returns the kind of each failure. The default calls that
+    /// method, and recognizes the errors of [`Intake::missing_exchange`].
+    ///
+    /// # Errors
+    ///
+    /// As `bind_intake`.
+    fn try_bindings<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Vec<BindFailure>>> {
+        Box::pin(async {
+            let errors = self.bind_intake(intake).await?;
+            Ok(errors.into_iter().map(|error| BindFailure::from_untyped(intake, error)).collect())
+        })
     }
 
     /// Checks that workers can share the messages of an existing queue. The default accepts each queue.
@@ -294,4 +337,18 @@ pub trait IntakeConsumer: Send {
 
     /// Ends the subscription, and waits until the broker has its acknowledgements.
     fn close(self: Box<Self>) -> BoxFuture<'static, ()>;
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_missing_exchange_is_recognized_among_untyped_errors() {
+        let bindings = [Binding::new("events", "key")];
+        let intake = Intake::of_job("job", QueueConfig::new("work"), &bindings);
+        let classify = |error| BindFailure::from_untyped(&intake, error);
+        assert!(matches!(classify(intake.missing_exchange(&bindings[0])), BindFailure::MissingExchange(_)));
+        assert!(matches!(classify(intake.missing_queue()), BindFailure::Refused(_)));
+    }
 }

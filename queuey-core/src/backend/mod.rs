@@ -51,7 +51,7 @@ pub use delivery::{Continuation, Delivery, DeliveryStream, SettleError, Settleme
 pub(crate) use erased::{WeakBackend, erase};
 pub use inbox::Inbox;
 pub(crate) use inbox::{Reply, Unexpectable};
-pub use intake::{INTAKE_PREFETCH, Intake, IntakeConsumer, IntakeOwner, IntakeTransport};
+pub use intake::{BindFailure, INTAKE_PREFETCH, Intake, IntakeConsumer, IntakeOwner, IntakeTransport};
 pub use lock::{LocalLocks, Lock};
 pub use queuey_syntax::queue::{SHARD_COUNTS_SUFFIX, shard_counts_name, shard_owner, shard_state_name};
 pub use retry_pause::RetryPause;

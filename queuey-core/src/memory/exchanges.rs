@@ -10,7 +10,9 @@ use tokio::sync::watch;
 use super::{MemoryBackend, body::Body, queue::check_size};
 use crate::{
     BoxFuture, Envelope, Error, Result,
-    backend::{EventRoute, INTAKE_PREFETCH, Intake, IntakeConsumer, IntakeOwner, IntakeTransport},
+    backend::{
+        BindFailure, EventRoute, INTAKE_PREFETCH, Intake, IntakeConsumer, IntakeOwner, IntakeTransport,
+    },
     error::EXCHANGE_PREFIX,
     events::{Binding, ExchangeKind, Message},
     job::binding::matches,
@@ -86,7 +88,7 @@ impl State {
     }
 
     /// Returns the errors of single bindings, if the queue has existed before.
-    fn declare(&mut self, intake: &Intake) -> Result<Vec<Error>> {
+    fn declare(&mut self, intake: &Intake) -> Result<Vec<BindFailure>> {
         let (exists, mut failed) = (self.queues.contains_key(&intake.name), Vec::new());
         if intake.owner == IntakeOwner::Other && !exists {
             return Err(intake.missing_queue());
@@ -108,7 +110,7 @@ impl State {
                     return Err(Error::InvalidQueue { name: intake.name.clone(), why });
                 }
                 Some(_) => bindable.push(binding),
-                None if exists => failed.push(intake.missing_exchange(binding)),
+                None if exists => failed.push(BindFailure::MissingExchange(intake.missing_exchange(binding))),
                 None => return Err(intake.missing_exchange(binding)),
             }
         }
@@ -211,6 +213,13 @@ impl IntakeTransport for MemoryBackend {
     }
 
     fn bind_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Vec<Error>>> {
+        Box::pin(async {
+            let failures = self.try_bindings(intake).await?;
+            Ok(failures.into_iter().map(BindFailure::into_error).collect())
+        })
+    }
+
+    fn try_bindings<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Vec<BindFailure>>> {
         Box::pin(async {
             self.0.ensure_open().and_then(|()| change(&self.0.exchanges, |state| state.declare(intake)))
         })

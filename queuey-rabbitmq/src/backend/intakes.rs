@@ -6,7 +6,7 @@ use lapin::types::{AMQPValue, FieldTable};
 use queuey_core::{
     __private::Spill,
     BoxFuture, Error, QueueKind, Result,
-    backend::{INTAKE_PREFETCH, Intake, IntakeConsumer, IntakeOwner, IntakeTransport, Lock},
+    backend::{BindFailure, INTAKE_PREFETCH, Intake, IntakeConsumer, IntakeOwner, IntakeTransport, Lock},
     events::{self, Binding, ExchangeKind},
 };
 use tracing::info;
@@ -112,6 +112,13 @@ impl IntakeTransport for RabbitMqBackend {
     }
 
     fn bind_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Vec<Error>>> {
+        Box::pin(async {
+            let failures = self.try_bindings(intake).await?;
+            Ok(failures.into_iter().map(BindFailure::into_error).collect())
+        })
+    }
+
+    fn try_bindings<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Vec<BindFailure>>> {
         Box::pin(self.with_timeout(async {
             let side = self.0.intakes.get().await?;
             declare_intake(&side.live.channels, intake, &self.0.context.topology).await.map_err(to_error)

@@ -10,8 +10,7 @@ use lapin::{
     types::{AMQPValue, FieldTable, ShortString},
 };
 use queuey_core::{
-    Error,
-    backend::{Intake, IntakeOwner},
+    backend::{BindFailure, Intake, IntakeOwner},
     events::{Binding, ExchangeKind},
 };
 
@@ -35,7 +34,7 @@ pub(crate) async fn declare_intake(
     channels: &Channels,
     intake: &Intake,
     topology: &Topology,
-) -> Result<Vec<Error>, DeclareError> {
+) -> Result<Vec<BindFailure>, DeclareError> {
     // Each call has a new channel, because lapin remembers every bind until its channel closes.
     let (channel, mut errors) = (&mut None, Vec::new());
     match topology.options.topology {
@@ -53,7 +52,10 @@ pub(crate) async fn declare_intake(
     }
     for binding in &intake.bindings {
         match bind(channel, channels, topology, (intake, binding)).await {
-            Err(DeclareError::Refused { error, .. }) => errors.push(error),
+            Err(DeclareError::Refused { missing: true, .. }) => {
+                errors.push(BindFailure::MissingExchange(intake.missing_exchange(binding)));
+            }
+            Err(DeclareError::Refused { error, .. }) => errors.push(BindFailure::Refused(error)),
             bound => bound?,
         }
     }
@@ -153,10 +155,7 @@ async fn bind(
         [&*intake.name, &binding.exchange, &binding.key].map(|name| short_name(name).map_err(local_refusal));
     let opened = ensure_channel(channel, channels).await?;
     let bound = opened.queue_bind(name?, exchange?, key?, QueueBindOptions::default(), FieldTable::default());
-    bound.await.map_err(|error| match DeclareError::of(error, &intake.name) {
-        DeclareError::Refused { missing: true, .. } => local_refusal(intake.missing_exchange(binding)),
-        other => other,
-    })
+    bound.await.map_err(|error| DeclareError::of(error, &intake.name))
 }
 
 fn arguments(intake: &Intake) -> FieldTable {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::{
     Backend, Error, QueueConfig, Result,
-    backend::Intake,
+    backend::{BindFailure, Intake},
     events::{ErasedSource, Reader},
     worker::{
         handlers::registry::Registry,
@@ -86,9 +86,13 @@ pub(super) async fn prepare_sources(
         backend.declare(&others).await?;
     }
     for ConsumedSource { intake, needs_lock, .. } in sources {
-        // The owner may have deleted one exchange of a working subscription. Its mover reports that.
-        let failed = transport.bind_intake(intake).await?.into_iter();
-        failed.filter(|error| !is_missing_exchange(intake, error)).try_for_each(Err)?;
+        for failure in transport.try_bindings(intake).await? {
+            match failure {
+                // The owner may have deleted one exchange of a working subscription. Its mover reports that.
+                BindFailure::MissingExchange(_) => {}
+                BindFailure::Refused(error) => return Err(error),
+            }
+        }
         transport.check_intake(intake).await?;
         if *needs_lock {
             // Checks the permission, with a name that no other worker has.
@@ -96,8 +100,4 @@ pub(super) async fn prepare_sources(
         }
     }
     Ok(())
-}
-
-fn is_missing_exchange(intake: &Intake, error: &Error) -> bool {
-    intake.bindings.iter().any(|binding| intake.missing_exchange(binding).to_string() == error.to_string())
 }
