@@ -1,7 +1,7 @@
 //! Items for the expansions of queuey-macros and for the other crates of this project. They may change in any
 //! release.
 
-pub use crate::backend::spill::{Place as BodyPlace, Spill};
+pub use crate::backend::spill::{BodyPlace, Spill};
 pub use core::{
     assert,
     clone::Clone,

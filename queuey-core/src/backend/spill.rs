@@ -35,7 +35,7 @@ pub struct Spill {
 
 /// The place of a body, which counts until it is dropped.
 #[derive(Debug)]
-pub struct Place {
+pub struct BodyPlace {
     bytes: usize,
     kind: Kind,
 }
@@ -58,7 +58,7 @@ impl Spill {
     }
 
     /// Counts a body from `queue`, or copies it to a file. The caller must then free its own copy.
-    pub fn add(&self, queue: &str, body: &[u8]) -> Place {
+    pub fn add(&self, queue: &str, body: &[u8]) -> BodyPlace {
         let bytes = body.len();
         if bytes > SMALL_BODY && self.in_memory.load(Relaxed) + bytes > self.budget {
             let written = self.write(body);
@@ -67,7 +67,7 @@ impl Spill {
                 written.as_ref().err().map(io::Error::to_string),
             );
             match written {
-                Ok(kind) => return Place { bytes, kind },
+                Ok(kind) => return BodyPlace { bytes, kind },
                 Err(error) if before.is_none() => {
                     warn!(queue, %error, "waiting messages exceed their memory budget; set TMPDIR to a writable folder");
                 }
@@ -75,7 +75,7 @@ impl Spill {
             }
         }
         self.in_memory.fetch_add(bytes, Relaxed);
-        Place { bytes, kind: Kind::Memory(self.in_memory.clone()) }
+        BodyPlace { bytes, kind: Kind::Memory(self.in_memory.clone()) }
     }
 
     /// Describes the reason for which bodies exceed the budget. Returns `None` if they don't.
@@ -102,7 +102,7 @@ impl Spill {
     }
 }
 
-impl Place {
+impl BodyPlace {
     /// Returns the size of the body if it is in a file, and otherwise zero.
     pub fn moved_bytes(&self) -> usize {
         if let Kind::File(..) = self.kind { self.bytes } else { 0 }
@@ -121,7 +121,7 @@ impl Place {
     }
 }
 
-impl Drop for Place {
+impl Drop for BodyPlace {
     fn drop(&mut self) {
         if let Kind::Memory(total) = &self.kind {
             total.fetch_sub(self.bytes, Relaxed);

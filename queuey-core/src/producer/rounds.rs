@@ -48,13 +48,13 @@ pub(super) struct Rounds {
     /// All jobs, until the first round.
     members: Vec<Member>,
     envelopes: Vec<Envelope>,
-    lanes: Vec<Lane>,
+    lanes: Vec<PublishLane>,
     /// Indices of the lanes that may have jobs left.
     open: Vec<usize>,
 }
 
 #[derive(Default)]
-struct Lane {
+struct PublishLane {
     jobs: VecDeque<(usize, Envelope)>,
     has_failed: bool,
 }
@@ -133,7 +133,7 @@ impl Rounds {
 
     fn add_lane(&mut self) -> usize {
         self.open.push(self.lanes.len());
-        self.lanes.push(Lane::default());
+        self.lanes.push(PublishLane::default());
         self.lanes.len() - 1
     }
 }

@@ -28,11 +28,11 @@ const MAX_GROUP_BYTES: usize = 512 << 10;
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A delivery with the place of its body, or the reason for the end of the consumer.
-type Arrival = Result<(Delivery, BodyPlace), String>;
+type IntakeDelivery = Result<(Delivery, BodyPlace), String>;
 
 pub(crate) struct IntakeSubscription {
     queue: String,
-    arrivals: mpsc::UnboundedReceiver<Arrival>,
+    arrivals: mpsc::UnboundedReceiver<IntakeDelivery>,
     /// The task that owns the consumer, and ends with it.
     task: AbortOnDropHandle<()>,
     channel: Channel,

@@ -35,8 +35,8 @@ pub(crate) struct Backlog<T> {
 
 /// Waiting deliveries of one queue.
 struct QueueBacklog<T> {
-    /// All jobs except suspected poison jobs, grouped by [`Lane`]. Each group is in order of arrival.
-    lanes: Vec<(Lane, VecDeque<Entry<T>>)>,
+    /// All jobs except suspected poison jobs, grouped by [`LaneKey`]. Each group is in order of arrival.
+    lanes: Vec<(LaneKey, VecDeque<Entry<T>>)>,
     /// Number of this queue's entries in `Backlog::suspects`.
     suspect_count: usize,
     is_paused: bool,
@@ -45,7 +45,7 @@ struct QueueBacklog<T> {
 /// Key that groups deliveries by handler limit, priority and redelivery state. The scheduler only has to
 /// check the oldest delivery of each group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Lane {
+struct LaneKey {
     limit_index: Option<usize>,
     /// Pair of `goes_first` and `priority`. The highest rank starts first.
     rank: (bool, u8),
@@ -124,7 +124,7 @@ impl<T> Backlog<T> {
         let Arrival { limit_index, goes_first, priority, poison_risk, .. } = arrival;
         let batch_role = arrival.batch_role();
         self.has_batches |= batch_role.is_some();
-        let lane = queue.lane(Lane { limit_index, batch_role, rank: (goes_first, priority), poison_risk });
+        let lane = queue.lane(LaneKey { limit_index, batch_role, rank: (goes_first, priority), poison_risk });
         if entry.sequence == self.next_sequence {
             // The head of a lane decides when a batch is due, so a job with a shorter wait shortens all before it.
             if let Some(Batching { due_at, .. }) = arrival.batching {
@@ -301,7 +301,7 @@ impl<T> Backlog<T> {
 
 impl<T> QueueBacklog<T> {
     /// Returns the entries of a lane, and creates the lane if it is missing.
-    fn lane(&mut self, wanted: Lane) -> &mut VecDeque<Entry<T>> {
+    fn lane(&mut self, wanted: LaneKey) -> &mut VecDeque<Entry<T>> {
         let at = self.lanes.iter().position(|(lane, _)| *lane == wanted).unwrap_or_else(|| {
             // Drop empty lanes to keep the search short: few priorities are in use at a time.
             self.lanes.retain(|(_, entries)| !entries.is_empty());

@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     BoxFuture, Delivery, Envelope, Error, MAX_DELAY, SettleError, Settlement,
-    backend::spill::{Place, Spill},
+    backend::spill::{BodyPlace, Spill},
     clock,
     worker::lease::Lease,
 };
@@ -37,10 +37,14 @@ pub(crate) fn accept_from_shard(delivery: &dyn Delivery) -> Option<Arc<Lease>> {
 }
 
 /// A delivery as it has arrived. The place of its payload is `None` unless the shard has grown.
-pub(super) type Arrival = (Box<dyn Delivery>, Option<Place>);
+pub(super) type ShardDelivery = (Box<dyn Delivery>, Option<BodyPlace>);
 
 /// Counts the payload of a waiting job, or moves it to a file. Returns `None` if the backend can't move it.
-pub(super) fn store_payload(spill: &Spill, shard: &ShardState, delivery: &mut dyn Delivery) -> Option<Place> {
+pub(super) fn store_payload(
+    spill: &Spill,
+    shard: &ShardState,
+    delivery: &mut dyn Delivery,
+) -> Option<BodyPlace> {
     let payload = delivery.payload_mut()?;
     let place = spill.add(&shard.name, payload.get().as_bytes());
     if place.moved_bytes() > 0 {
@@ -50,15 +54,15 @@ pub(super) fn store_payload(spill: &Spill, shard: &ShardState, delivery: &mut dy
 }
 
 /// Returns the size of a job, wherever its payload is.
-pub(super) fn size_of_job(delivery: &dyn Delivery, place: Option<&Place>) -> usize {
-    delivery.envelope().estimated_size() + place.map_or(0, Place::moved_bytes)
+pub(super) fn size_of_job(delivery: &dyn Delivery, place: Option<&BodyPlace>) -> usize {
+    delivery.envelope().estimated_size() + place.map_or(0, BodyPlace::moved_bytes)
 }
 
 /// An unacknowledged delivery from a shard.
 pub(super) struct ShardJob {
     pub(super) delivery: Box<dyn Delivery>,
     /// The place of the payload while the job waits in a grown shard.
-    pub(super) place: Option<Place>,
+    pub(super) place: Option<BodyPlace>,
     pub(super) shard: Arc<ShardState>,
     pub(super) received_at: Instant,
     pub(super) not_before_ms: Option<u64>,
@@ -68,7 +72,7 @@ pub(super) struct ShardJob {
 
 impl ShardJob {
     /// Applies the shard's loaded state to a delivery.
-    pub(super) fn receive((mut delivery, place): Arrival, shard: Arc<ShardState>) -> Keyed<Self> {
+    pub(super) fn receive((mut delivery, place): ShardDelivery, shard: Arc<ShardState>) -> Keyed<Self> {
         let (saved, is_redelivered) = shard.receive(&*delivery);
         if let Some(saved) = &saved {
             let next = saved.applied_to(delivery.envelope().clone());
@@ -92,7 +96,7 @@ impl ShardJob {
 
     /// Puts the payload back into the envelope, if it is in a file.
     pub(super) fn restore_payload(&mut self) -> Result<(), crate::BoxError> {
-        let json = self.place.take().map(Place::read).transpose()?.flatten();
+        let json = self.place.take().map(BodyPlace::read).transpose()?.flatten();
         if let Some((json, payload)) = json.zip(self.delivery.payload_mut()) {
             *payload = RawValue::from_string(String::from_utf8(json)?)?;
         }

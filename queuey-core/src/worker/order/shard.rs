@@ -9,7 +9,7 @@ use std::{cmp::Reverse, collections::VecDeque, sync::Arc, time::Duration};
 use tokio::time::Instant;
 
 use super::{
-    delivery::{Arrival, ShardJob, size_of_job},
+    delivery::{ShardDelivery, ShardJob, size_of_job},
     lanes::{Keyed, Lanes},
     state::ShardState,
     width::enough_for,
@@ -44,7 +44,7 @@ pub(super) struct Shard {
     /// Size of the jobs that have arrived during the takeover.
     pub(super) first_bytes: usize,
     /// Deliveries that have arrived during the takeover.
-    gathered: Vec<Arrival>,
+    gathered: Vec<ShardDelivery>,
     /// True once a message has arrived for the first time. The returned messages precede it.
     has_new_message: bool,
 }
@@ -134,7 +134,7 @@ impl Shard {
     }
 
     /// Counts a delivery, and adds it to `lanes` unless the shard is being taken over.
-    pub(super) fn receive(&mut self, (delivery, place): Arrival, lanes: &mut Lanes<ShardJob>) {
+    pub(super) fn receive(&mut self, (delivery, place): ShardDelivery, lanes: &mut Lanes<ShardJob>) {
         // The broker doesn't announce a takeover. After a partition, it may even reactivate this consumer.
         let is_reactivated = self.unsettled == 0 && self.has_new_message && delivery.redelivered();
         if self.phase == Phase::Standby || (is_reactivated && self.handover.is_none()) {

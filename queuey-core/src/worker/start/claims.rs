@@ -32,7 +32,7 @@ use crate::{
 const MAX_BUFFERED_MESSAGES: usize = 16;
 
 /// A job that needs a permit.
-pub(super) struct Claim {
+pub(super) struct PermitClaim {
     pub(super) entry: Entry<Pending>,
     pub(super) slot: Slot,
     /// `None` if only the queue's rate applies.
@@ -53,7 +53,7 @@ pub(super) struct QueueClaims {
     /// Shared rate of the queue. `None` if only jobs have limits.
     pub(super) rate: Option<Rate>,
     /// Claims in the order of their start. The request in flight covers a prefix.
-    pub(super) waiting: Vec<Claim>,
+    pub(super) waiting: Vec<PermitClaim>,
     /// Id of the request in flight, and the end of its lease.
     pub(super) in_flight: Option<(Uuid, Instant)>,
     /// True if the last request got no reply in time.

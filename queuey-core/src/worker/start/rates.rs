@@ -23,7 +23,7 @@ use crate::{
         settle::operations::notify_if_lost,
         shared::WorkerShared,
         start::{
-            claims::{Claim, Claims, QueueClaims},
+            claims::{Claims, PermitClaim, QueueClaims},
             decide::Skip,
         },
     },
@@ -109,7 +109,7 @@ impl Rates {
             .handler
             .and_then(|handler| key_limit(settings.registry.get(handler), job.delivery.envelope()));
         let claims = self.claims.queues.get_mut(&queue).expect("the job needs a permit");
-        claims.waiting.push(Claim { entry, slot, limit });
+        claims.waiting.push(PermitClaim { entry, slot, limit });
         let burst = settings.queues[queue].config.rate.map_or(MAX_CLAIMS, |rate| rate.batch(MAX_CLAIMS));
         if claims.waiting.len() >= burst {
             blocks.set(queue, Block::Permits);
@@ -122,7 +122,7 @@ impl Rates {
         queue: usize,
         reply: &Reply,
         scheduler: &mut Scheduler<Pending>,
-    ) -> Vec<(Claim, Option<Skip>)> {
+    ) -> Vec<(PermitClaim, Option<Skip>)> {
         let now = Instant::now();
         let claims = &self.claims.queues[&queue];
         if claims.share().is_some_and(|mut share| share.on_reply(reply)) {
@@ -187,7 +187,7 @@ impl Rates {
         reply: &Reply,
         scheduler: &mut Scheduler<Pending>,
         now: Instant,
-    ) -> Vec<(Claim, Option<Skip>)> {
+    ) -> Vec<(PermitClaim, Option<Skip>)> {
         if reply.wait_ms > 0 {
             self.notify_limited(queue, "queue");
         }
@@ -220,7 +220,7 @@ impl Rates {
     }
 
     /// Ends the request in flight, and takes the queue's claims.
-    fn end_request(&mut self, queue: usize, has_timed_out: bool) -> Vec<Claim> {
+    fn end_request(&mut self, queue: usize, has_timed_out: bool) -> Vec<PermitClaim> {
         let claims = self.claims.queues.get_mut(&queue).expect("the queue has made a request");
         (claims.in_flight, claims.has_timed_out) = (None, has_timed_out);
         claims.deferring.take_if(|_| !has_timed_out);

@@ -27,7 +27,7 @@ mod writer;
 
 use crate::amqp::{connection::ConnectionHandle, message::Message};
 use pool::ChannelPool;
-use request::{Claim, Reply, WaitLimit};
+use request::{Reply, SendClaim, WaitLimit};
 use request_queue::{RequestQueue, Routes};
 use writer::Writer;
 
@@ -77,7 +77,7 @@ impl Publisher {
         message: Message,
         cancel: impl Future<Output = Error>,
     ) -> Result<()> {
-        let (job_id, claim) = (message.id, Claim::default());
+        let (job_id, claim) = (message.id, SendClaim::default());
         let mut reply = self.route(&message).push(Arc::new(message), WaitLimit::Caller(claim.clone()));
         tokio::select! {
             biased;

@@ -48,12 +48,12 @@ pub(super) enum WaitLimit {
     /// The writer enforces the timeouts, which saves a timer for each message.
     Timeouts { checked_at: Instant, unblocked: Duration, blocked: Duration },
     /// The caller cancels the request.
-    Caller(Claim),
+    Caller(SendClaim),
 }
 
 /// Decides the race between the writer, which sends a message, and the caller, which cancels it.
 #[derive(Clone, Default)]
-pub(super) struct Claim(Arc<AtomicBool>);
+pub(super) struct SendClaim(Arc<AtomicBool>);
 
 impl PublishRequest {
     pub(super) fn new(message: Arc<Message>, limit: WaitLimit, load: Arc<()>) -> (Self, Reply) {
@@ -146,7 +146,7 @@ impl WaitLimit {
     }
 }
 
-impl Claim {
+impl SendClaim {
     /// Returns true for the first call among all clones.
     pub(super) fn take(&self) -> bool {
         !self.0.swap(true, SeqCst)
@@ -171,8 +171,8 @@ mod tests {
         }
     }
 
-    fn cancellable() -> (PublishRequest, Claim, Reply) {
-        let ((mut request, reply), claim) = (PublishRequest::example(1, 0), Claim::default());
+    fn cancellable() -> (PublishRequest, SendClaim, Reply) {
+        let ((mut request, reply), claim) = (PublishRequest::example(1, 0), SendClaim::default());
         request.limit = WaitLimit::Caller(claim.clone());
         (request, claim, reply)
     }
