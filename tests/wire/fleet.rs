@@ -5,7 +5,7 @@ use serde_json::Value;
 use super::golden;
 
 #[allow(dead_code, unreachable_pub, reason = "the tests use only the names and times")]
-#[path = "../../queuey-core/src/fleet/cancel/log/transport.rs"]
+#[path = "../../queuey-core/src/fleet/cancel_log/transport.rs"]
 mod cancel;
 #[allow(dead_code, reason = "the tests use only the messages")]
 #[path = "../../queuey-core/src/fleet/permits/message.rs"]

@@ -6,7 +6,7 @@ use super::{
     json::{Json, Path},
     reader::Reader,
 };
-use crate::{contract::generate::TEXTS, raw_json::pointer};
+use crate::{payload_probes::generate::TEXTS, raw_json::pointer};
 
 /// Adds the payloads that follow from `samples`. The error describes the first part that still needs a sample.
 pub(super) fn complete(of: Reader, samples: &mut Vec<Json>) -> Result<(), String> {

@@ -20,8 +20,6 @@ use crate::{
     queue::arguments::fixed_arguments,
 };
 
-pub(crate) mod generate;
-pub(crate) mod variants;
 mod json;
 mod file;
 mod reader;

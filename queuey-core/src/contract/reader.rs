@@ -1,7 +1,7 @@
 //! Experiments on the `Deserialize` and `Serialize` of a job type.
 
 use super::{file::Format, json::Json};
-use crate::{contract::variants::NO_VARIANT, job::payload_type::PayloadType};
+use crate::{job::payload_type::PayloadType, payload_probes::variants::NO_VARIANT};
 
 /// Maximum number of comparisons of two readings. A random default with few values can spoil one comparison.
 const MAX_COMPARISONS: usize = 8;

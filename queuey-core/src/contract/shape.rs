@@ -11,7 +11,7 @@ use super::{
     reader::Reader,
 };
 use crate::{
-    contract::generate::{TEXTS, Values, generate},
+    payload_probes::generate::{TEXTS, Values, generate},
     raw_json::pointer,
 };
 

@@ -2,6 +2,6 @@
 //! implement for it. The tasks that speak them are in `worker`.
 
 pub mod recurring;
-pub mod control;
-pub mod cancel;
+pub(crate) mod control_log;
+pub(crate) mod cancel_log;
 pub mod permits;

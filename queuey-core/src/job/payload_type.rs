@@ -3,7 +3,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use super::{Job, payload::read_payload};
-use crate::contract::{
+use crate::payload_probes::{
     generate::{Failure, Generator},
     variants::{Variants, find_variants},
 };

@@ -11,7 +11,7 @@ use tokio::sync::{Notify, mpsc};
 
 use crate::{
     BoxFuture, Error, Result,
-    control::log::{Answers, Entry, Joined, Line, Message},
+    fleet::control_log::{Answers, Entry, Joined, Line, Message},
     signal::Signal,
 };
 

@@ -6,10 +6,10 @@ use uuid::Uuid;
 
 use crate::{
     Backend, BoxFuture, EnqueueOptions, Envelope, Error, Job, MAX_DELAY, Producer, QueueSet, Result, SameSet,
-    cancel::log::record::{MAX_CANCEL_DELAY, id_with_due_time},
     clock,
     envelope::ChainStep,
     envelope::tags::TAG_PREFIX,
+    fleet::cancel_log::record::{MAX_CANCEL_DELAY, id_with_due_time},
     producer::options::{PublishMode, refuse_tags},
 };
 

@@ -5,11 +5,10 @@ use std::time::{Duration, SystemTime};
 use uuid::Uuid;
 
 use crate::{
-    Envelope, Error, Job, QueueConfig, QueueSet, Result,
-    cancel::log::record::{MAX_CANCEL_DELAY, id_with_due_time},
-    clock,
+    Envelope, Error, Job, QueueConfig, QueueSet, Result, clock,
     envelope::event::warn_once,
     envelope::tags::TAG_PREFIX,
+    fleet::cancel_log::record::{MAX_CANCEL_DELAY, id_with_due_time},
     job::binding::Event,
     monitoring::observe::Operation,
     producer::hooks::Hooks,

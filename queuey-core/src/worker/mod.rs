@@ -20,7 +20,7 @@ use crate::{
             heartbeat::{RunGuard, next_heartbeat},
             liveness::RunStage,
         },
-        prefetch::tuner::Tuner,
+        prefetch_tuner::Tuner,
         receive::{Consumers, handlerless::watch_handlerless},
         run::{executor::Executor, reconciler::PauseReconciler},
         schedules::task::spawn_schedule_tasks,
@@ -39,6 +39,7 @@ mod lease;
 mod subscription;
 mod watchdog;
 mod slots;
+mod prefetch_window;
 mod handlers;
 mod settings;
 mod backlog;
@@ -57,6 +58,7 @@ mod shared;
 mod settle;
 mod start;
 mod run;
+mod prefetch_tuner;
 mod handle;
 mod shutdown;
 mod builder;

@@ -4,7 +4,7 @@ use crate::{
     Prefetch,
     worker::{
         handlers::registry::Registry,
-        prefetch::window::Bounds,
+        prefetch_window::Bounds,
         settings::ConsumedQueue,
         slots::{QueueSlots, kept_free},
     },

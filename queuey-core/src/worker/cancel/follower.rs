@@ -20,12 +20,10 @@ use super::{
 };
 use crate::{
     Backend, Error, Result,
-    cancel::{
-        CancelStreams, cancel_stream_names,
-        log::{record::CancelMessage, transport::slow_link_name},
-    },
+    cancel::{CancelStreams, cancel_stream_names},
     clock::scale_for_paused_clock,
     error::format_error_chain,
+    fleet::cancel_log::{record::CancelMessage, transport::slow_link_name},
     handler::layer::Layers,
     observe::{Observation, Observers},
     queue::application::Application,

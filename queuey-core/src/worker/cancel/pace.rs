@@ -4,7 +4,7 @@ use std::{ops::Range, time::Duration};
 
 use tokio::time::Instant;
 
-use crate::cancel::log::transport::{ANNOUNCEMENT_TIME, LEASE, SLOW_LEASE};
+use crate::fleet::cancel_log::transport::{ANNOUNCEMENT_TIME, LEASE, SLOW_LEASE};
 
 /// Interval of the announcements of a slow link.
 const ANNOUNCEMENT_INTERVAL: Duration = Duration::from_secs(2 * 60);

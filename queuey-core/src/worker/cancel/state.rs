@@ -10,9 +10,8 @@ use tokio::sync::{Notify, futures::Notified};
 use tracing::error;
 
 use crate::{
-    Envelope,
-    cancel::log::{record::Record, set::CancelSet, transport::LEASE},
-    clock,
+    Envelope, clock,
+    fleet::cancel_log::{record::Record, set::CancelSet, transport::LEASE},
     handler::layer::Layers,
     observe::StallReason,
     queue::application::Application,

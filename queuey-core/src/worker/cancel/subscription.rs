@@ -14,15 +14,13 @@ use super::{
 };
 use crate::{
     Backend, Error, Result,
-    cancel::{
-        CancelStreams, StreamReader, cancel_stream_names,
-        log::{
-            record::{CancelMessage, MAX_RECORDS},
-            transport::{ANNOUNCEMENT_TIME, slow_link_name},
-        },
-    },
+    cancel::{CancelStreams, StreamReader, cancel_stream_names},
     clock::scale_for_paused_clock,
     error::format_error_chain,
+    fleet::cancel_log::{
+        record::{CancelMessage, MAX_RECORDS},
+        transport::{ANNOUNCEMENT_TIME, slow_link_name},
+    },
 };
 
 /// Time after which a new subscription without a message counts as empty.

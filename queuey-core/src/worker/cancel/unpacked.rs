@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use uuid::Uuid;
 
-use crate::cancel::log::record::{CancelMessage, MAX_RECORDS};
+use crate::fleet::cancel_log::record::{CancelMessage, MAX_RECORDS};
 
 /// Messages in the order of the log, each with its offset.
 #[derive(Default)]

@@ -9,9 +9,8 @@ use futures_util::future::{OptionFuture, select_all};
 use tokio::{sync::oneshot, time::Instant};
 
 use crate::{
-    Backend, BoxFuture, Delivery,
-    cancel::log::transport::LEASE,
-    clock,
+    Backend, BoxFuture, Delivery, clock,
+    fleet::cancel_log::transport::LEASE,
     observe::StallReason,
     permits::message::{Decision, Reply},
     worker::{

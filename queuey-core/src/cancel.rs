@@ -7,19 +7,17 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout};
 use uuid::Uuid;
 
-pub use crate::fleet::cancel::log::transport::{
+pub use crate::fleet::cancel_log::transport::{
     CANCEL_RETENTION, CancelStreams, StreamReader, cancel_stream_names,
 };
 use crate::{
     Backend, BoxFuture, Error, Result, clock,
     envelope::tags::key_of_tag,
-    fleet::cancel::log::{
+    fleet::cancel_log::{
         record::{CancelMessage, MAX_RECORDS, Record, is_due_too_late},
         transport::{LEASE, SLOW_LEASE, slow_link_name},
     },
 };
-
-pub(crate) mod log;
 
 /// Time that a cancellation waits beyond the workers' lease. It covers the lag of a stream's replicas, and
 /// the step from a worker's check to the handler.

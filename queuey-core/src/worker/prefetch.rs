@@ -15,10 +15,7 @@ use std::{
 
 use parking_lot::Mutex;
 
-pub(crate) mod window;
-pub(crate) mod tuner;
-
-use crate::worker::{prefetch::window::MAX_RESERVE_JOBS, settings::ConsumedQueue};
+use crate::worker::{prefetch_window::MAX_RESERVE_JOBS, settings::ConsumedQueue};
 
 /// Maximum number of unsettled deliveries of a queue, as a multiple of its prefetch.
 const MAX_UNSETTLED_FACTOR: usize = 4;

@@ -16,7 +16,7 @@ use crate::{
             redelivery::{Admission, PoisonRisk},
         },
         delivery::Pending,
-        prefetch::window::{Action, Controller, Sample},
+        prefetch_window::{Action, Controller, Sample},
         receive::{Consumers, Received},
         run::executor::Executor,
         shared::WorkerShared,

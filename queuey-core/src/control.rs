@@ -25,13 +25,11 @@ use futures_util::StreamExt;
 use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 
-pub use crate::fleet::control::log::{
+pub use crate::fleet::control_log::{
     Answers, BlockedKey, Change, ControlState, Entry, Heard, JobQuery, JobReport, JobStage, JobsReport,
     Joined, Joining, Line, Message, Minute, QueueReport, Request, WorkerReport, control_name, control_names,
 };
 use crate::{Backend, Error, Result, clock};
-
-pub(crate) mod log;
 
 /// Time limit for reading a log to its end, and for publishing a change and reading it back.
 const CONTROL_LOG_TIMEOUT: Duration = Duration::from_secs(10);
