@@ -2,17 +2,23 @@
 """Fails if a public item of a release is missing from this checkout, or has changed.
 
     scripts/interface-check.py [COMMIT…]
+    scripts/interface-check.py --record [COMMIT…]
 
 rustdoc's JSON of both versions becomes a set of facts, such as the signature of a method or an implemented
 trait. Each fact of the release must still hold.
+
+`--record` stores a digest of each fact of a release in tests/interface/. The check then builds that release
+only if a digest has no current fact. Record again for a new release, a new kind of fact or a new JSON format.
 """
 
+import hashlib
 import json
 import os
 import re
 import subprocess
 import sys
 import tempfile
+import textwrap
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
@@ -21,6 +27,7 @@ from typing import Any
 RELEASES = ["6f2723ef"]
 
 CHECKOUT = Path(__file__).resolve().parent.parent
+RECORDS = CHECKOUT / "tests" / "interface"
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", CHECKOUT / "target")).resolve()
 
 # Only rustdoc gets the variable, because it would make cargo compile the dependencies again. Tests
@@ -168,6 +175,29 @@ def use_current_dependencies(manifest: Path) -> None:
     manifest.write_text(dependency.sub(lambda line: current.get(line[1], line[0]), manifest.read_text()))
 
 
+def digests(facts: set[str]) -> set[str]:
+    return {hashlib.sha256(fact.encode()).hexdigest()[:12] for fact in facts}
+
+
+def record(commit: str, work: Path) -> None:
+    """Stores the digests of the facts of a release."""
+    extract(commit, work / commit)
+    released = digests(interface(work / commit, work, ""))
+    RECORDS.mkdir(exist_ok=True)
+    (RECORDS / f"{commit}.txt").write_text(textwrap.fill(" ".join(sorted(released)), 110) + "\n")
+
+
+def matches_record(commit: str, current: set[str]) -> bool:
+    """Returns true if a release has a record, and each of its facts holds."""
+    file = RECORDS / f"{commit}.txt"
+    recorded = set(file.read_text().split()) if file.exists() else set()
+    if recorded and recorded <= digests(current):
+        print(f"all {len(recorded)} recorded facts about the interface of {commit} hold")
+        return True
+    print(f"no record of {commit} matches, so that release is built; if its facts hold, use --record")
+    return False
+
+
 def is_compatible(commit: str, current: set[str], work: Path) -> bool:
     """Compares the facts of a release with the current facts, and prints the result."""
     if subprocess.run(["git", "cat-file", "-e", commit], cwd=CHECKOUT, check=False).returncode != 0:
@@ -182,13 +212,18 @@ def is_compatible(commit: str, current: set[str], work: Path) -> bool:
     return bool(released) and not broken
 
 
-def main(commits: list[str]) -> int:
+def main(arguments: list[str]) -> int:
+    commits = [argument for argument in arguments if argument != "--record"] or RELEASES
     with tempfile.TemporaryDirectory() as folder:
         work = Path(folder)
+        if "--record" in arguments:
+            for commit in commits:
+                record(commit, work)
+            return 0
         current = interface(CHECKOUT, work, "--document-hidden-items")
-        results = [is_compatible(commit, current, work) for commit in commits]
+        results = [matches_record(it, current) or is_compatible(it, current, work) for it in commits]
     return 0 if all(results) else 1
 
 
 if __name__ == "__main__":
-    sys.exit(main(sys.argv[1:] or RELEASES))
+    sys.exit(main(sys.argv[1:]))
