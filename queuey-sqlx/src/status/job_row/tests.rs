@@ -35,6 +35,19 @@ fn end(by: Option<Reporter>, state: JobState) -> Change {
     }
 }
 
+fn cancelled(by: Option<Reporter>, is_provisional: bool) -> Change {
+    Change::End {
+        by,
+        is_redelivery: false,
+        is_provisional,
+        state: JobState::Cancelled,
+        attempt: 1,
+        replays: 0,
+        reason: String::new(),
+    }
+}
+
+/// Returns the changes that deliveries, chains and groups cause.
 fn changes() -> Vec<Change> {
     let mut all = vec![start(0, false), start(0, true), start(1, false)];
     for by in [None, Some(run(1)), Some(run(2))] {
@@ -50,6 +63,93 @@ fn changes() -> Vec<Change> {
         Change::Lapse { state: JobState::Cancelled, reason: "late" },
     ]);
     all
+}
+
+/// Returns those changes, and the changes of limits, copies, debounces and cancellations.
+fn all_changes() -> Vec<Change> {
+    let mut all = changes();
+    let newest = NewestCopy { enqueued_at: 2, due_at: 7 };
+    for by in [None, Some(run(1))] {
+        all.push(cancelled(by, true));
+        all.push(cancelled(by, false));
+        all.push(Change::Leave { by, has_run: by.is_some(), newest });
+    }
+    all.extend([
+        Change::Renew { by: run(1), lease: 0 },
+        Change::Yield { replays: 0, trip_ms: None },
+        Change::Postpone { due_at: 9 },
+        Change::Block { is_blocked: true },
+        Change::Block { is_blocked: false },
+        Change::Cancel(Cause::Id, 0),
+        Change::Cancel(Cause::Id, 9),
+        Change::Cancel(Cause::Tag { enqueued_at_ms: 0 }, 9),
+    ]);
+    all
+}
+
+/// Calls `check` with each change of each row that up to three changes lead to, and with the changed row.
+fn for_each_step(mut check: impl FnMut(&JobRow, &Change, &JobRow)) {
+    let later_in_chain = JobRow::waiting(Uuid::nil(), None, None, 1);
+    let member = JobRow::waiting(Uuid::nil(), Some(Uuid::max()), Some(0), 1);
+    let mut rows = vec![waiting(), later_in_chain, member];
+    let mut seen = std::collections::HashSet::new();
+    for _ in 0..4 {
+        for row in std::mem::take(&mut rows) {
+            for change in all_changes() {
+                // A key lets a job yield only in place of a start.
+                if matches!(change, Change::Yield { .. }) && !would_run(&row) {
+                    continue;
+                }
+                let mut next = row.clone();
+                next.apply(&change, 2, RETENTION);
+                check(&row, &change, &next);
+                if next != row && seen.insert(format!("{next:?}")) {
+                    rows.push(next);
+                }
+            }
+        }
+    }
+}
+
+fn would_run(row: &JobRow) -> bool {
+    matches!(row.clone().apply(&start(0, true), 2, RETENTION), Some(Admission::Run(_)))
+}
+
+#[test]
+fn each_change_keeps_its_promise_in_every_state() {
+    for_each_step(|row, change, next| {
+        let is_running = row.visible_state(2, NEVER) == JobState::Running;
+        let has_ended = next.state.is_final() && !row.state.is_final();
+        let is_kept = match change {
+            _ if row.state == JobState::Succeeded => next == row,
+            Change::Yield { .. } | Change::Leave { by: None, .. } if is_running => next == row,
+            Change::Yield { .. } => matches!(next.state, JobState::Waiting | JobState::Retrying),
+            Change::Leave { .. } => next.state.is_final() == row.state.is_final(),
+            Change::Postpone { .. } if row.run > 0 => next == row,
+            Change::Postpone { .. } => next.state == row.state && next.due_at >= row.due_at,
+            Change::Block { .. } if row.due_at > 0 || row.state != JobState::Waiting => next == row,
+            Change::Block { is_blocked } => {
+                (next.visible_state(2, NEVER) == JobState::Blocked) == *is_blocked
+            }
+            Change::Cancel(..) if is_running => next.state == JobState::Running,
+            Change::Cancel(Cause::Group, _) if !row.state.is_final() => has_ended && !would_run(next),
+            Change::Cancel(Cause::Id, 0) if has_ended => !would_run(next),
+            Change::Cancel(Cause::Id, 9) => next.state.is_final(),
+            Change::End { state: JobState::Cancelled, is_provisional: false, .. } if has_ended => {
+                !would_run(next)
+            }
+            Change::End { is_provisional: true, .. }
+            | Change::Cancel(Cause::Tag { .. }, _)
+            | Change::Lapse { .. }
+                if has_ended =>
+            {
+                would_run(next) != next.is_cancelling
+            }
+            Change::Start { .. } => !row.is_waived() || next.run == row.run,
+            _ => next.state.is_final() || !row.state.is_final(),
+        };
+        assert!(is_kept, "{change:?} turns {row:?} into {next:?}");
+    });
 }
 
 /// Checks every sequence of `depth` more changes on the only member of `group`.
