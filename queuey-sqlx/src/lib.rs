@@ -14,6 +14,7 @@
 
 mod error;
 mod counters;
+mod database;
 mod db;
 mod status;
 mod once;
@@ -22,9 +23,9 @@ mod tables;
 mod tracker;
 mod store;
 
+pub use database::schema::Schema;
 pub use db::Database;
 pub use db::migration::migrate;
-pub use db::schema::Schema;
 pub use error::{Error, Result};
 pub use once::unique::{Unique, UniqueJob};
 pub use once::{Begun, Once};

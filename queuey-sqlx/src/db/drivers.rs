@@ -10,10 +10,12 @@ use crate::{
 
 #[cfg(feature = "postgres")]
 impl Dialect for sqlx::Postgres {
-    const SCHEMA: &str =
-        concat!(include_str!("schema/postgres_restored.sql"), include_str!("schema/postgres.sql"));
+    const SCHEMA: &str = concat!(
+        include_str!("../database/schema/postgres_restored.sql"),
+        include_str!("../database/schema/postgres.sql")
+    );
     const UPDATES: &[(Table, &str)] = &[
-        (Table::Outbox, include_str!("schema/postgres_2_outbox.sql")),
+        (Table::Outbox, include_str!("../database/schema/postgres_2_outbox.sql")),
         (Table::Once, Schema::postgres_v2()),
     ];
     const STATUS_TABLES: &str = Schema::postgres_v3();
@@ -106,13 +108,13 @@ impl Dialect for sqlx::Sqlite {
 impl Dialect for sqlx::MySql {
     const SCHEMA: &str = Schema::mysql();
     const UPDATES: &[(Table, &str)] = &[
-        (Table::Outbox, include_str!("schema/mysql_2_outbox.sql")),
-        (Table::Once, include_str!("schema/mysql_2_once.sql")),
+        (Table::Outbox, include_str!("../database/schema/mysql_2_outbox.sql")),
+        (Table::Once, include_str!("../database/schema/mysql_2_once.sql")),
     ];
     const STATUS_TABLES: &str = Schema::mysql_v3();
     const STATUS_UPDATES: &[(Table, &str)] = &[
-        (Table::Jobs, include_str!("schema/mysql_4_jobs.sql")),
-        (Table::Tags, include_str!("schema/mysql_4_tags.sql")),
+        (Table::Jobs, include_str!("../database/schema/mysql_4_jobs.sql")),
+        (Table::Tags, include_str!("../database/schema/mysql_4_tags.sql")),
     ];
     // Only MariaDB runs the comment, and allows no wait.
     const LOCK_WAITS: Option<[&str; 3]> = Some([

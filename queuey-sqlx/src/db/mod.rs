@@ -9,11 +9,10 @@ use queuey_core::BoxFuture;
 use sqlx::{Pool, Transaction, pool::PoolConnection};
 use tokio::sync::Notify;
 
-pub(crate) mod schema;
 #[cfg(any(feature = "postgres", feature = "sqlite", feature = "mysql"))]
 mod drivers;
 pub(crate) mod migration;
-pub(crate) mod json;
+pub(crate) use crate::database::text as json;
 pub(crate) mod write;
 pub(crate) mod batcher;
 
