@@ -10,11 +10,12 @@
 //!
 //! The manual introduces them in `docs/guide/database.md`, and its reference has examples
 //! and the guarantees.
-//! The tests use PostgreSQL 15 and MariaDB 10.11.
 
 mod error;
 mod counters;
+#[allow(unused, unreachable_pub, reason = "not all parts use it yet")]
 mod database;
+#[allow(unused, reason = "`database` replaces it")]
 mod db;
 mod status;
 mod once;
@@ -23,19 +24,21 @@ mod tables;
 mod tracker;
 mod store;
 
-pub use database::schema::Schema;
+pub use database::{migration::migrate, schema::Schema};
 pub use db::Database;
-pub use db::migration::migrate;
 pub use error::{Error, Result};
-pub use once::unique::{Unique, UniqueJob};
-pub use once::{Begun, Once};
-pub use outbox::Outbox;
-pub use outbox::relay::{Relay, RelayHandle};
-pub use outbox::rows::{OutboxStats, SetAside};
+pub use once::{
+    Begun, Once,
+    unique::{Unique, UniqueJob},
+};
+pub use outbox::{
+    Outbox,
+    relay::{Relay, RelayHandle},
+    rows::{OutboxStats, SetAside},
+};
 pub use queuey_core::status::{
     Fraction, GroupState, GroupStatus, JobFilter, JobPage, JobState, PageToken, Status,
 };
 pub use store::{Store, StoreBuilder};
 pub use tables::Tables;
-pub use tracker::group::Group;
-pub use tracker::{Answers, Progress, Tracker};
+pub use tracker::{Answers, Progress, Tracker, group::Group};

@@ -1,4 +1,29 @@
-//! The lowest floor: the way to a database.
+//! The lowest floor: connections, transactions, batches, leases and the migration.
+//!
+//! Statements use `?` for parameters and `NOW_MS` for the time. All times are milliseconds of the database's clock, so
+//! the clocks of producers, relays and workers may differ.
 
-pub(crate) mod schema;
 pub(crate) mod text;
+pub(crate) mod schema;
+pub(crate) mod failure;
+mod dialect;
+mod connection;
+pub(crate) mod records;
+mod driver;
+mod pool;
+mod transaction;
+pub(crate) mod version;
+pub(crate) mod migration;
+pub(crate) mod bulk;
+pub(crate) mod lease;
+pub(crate) mod batcher;
+
+pub(crate) use bulk::{MAX_ROWS, columns};
+pub(crate) use connection::{Value, values};
+pub(crate) use dialect::{Dialect, LockWait, Mode};
+pub use driver::Database;
+pub(crate) use failure::TIMEOUT;
+pub(crate) use pool::Pool;
+pub(crate) use records::record;
+pub(crate) use transaction::{Transaction, transact};
+pub(crate) use version::Version;

@@ -1,6 +1,16 @@
-//! JSON that a database of any encoding can store. No I/O.
+//! Texts and JSON that a database of any encoding can store. No I/O.
 
 use std::fmt::Write;
+
+use crate::Result;
+
+/// Returns a text that every database accepts. PostgreSQL refuses a zero byte.
+pub(crate) fn storable(text: &str, max_characters: usize) -> String {
+    text.chars()
+        .take(max_characters)
+        .map(|character| if character == '\0' { ' ' } else { character })
+        .collect()
+}
 
 /// Escapes each character of a JSON text that is not ASCII.
 pub(crate) fn to_ascii(json: String) -> String {

@@ -28,7 +28,7 @@ pub(crate) const MAX_ROWS: usize = 512;
 #[diagnostic::on_unimplemented(
     note = "enable the feature `postgres`, `sqlite` or `mysql` of queuey-sqlx, and use sqlx 0.9"
 )]
-pub trait Database: Dialect + Driver {}
+pub trait Database: Dialect + Driver + crate::database::Database {}
 
 /// A table whose columns depend on its version.
 #[derive(Debug, Clone, Copy)]

@@ -1,0 +1,235 @@
+//! The task that commits one batch after the other.
+//!
+//! A writer has a task while it has work, and its next batch has whatever arrived during the previous batch. A batch that
+//! fails for one of its rows leaves the writer, and is halved until that row is alone.
+
+use std::{collections::VecDeque, iter, mem, sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use tokio::{
+    runtime::Handle,
+    sync::{Notify, Semaphore, oneshot},
+    time::{Instant, sleep, timeout},
+};
+
+use crate::{
+    Error,
+    database::{
+        batcher::{Batcher, Reply, Request},
+        bulk::{MAX_ROWS, halve},
+        dialect::{LockWait, Mode},
+        failure::{Failure, TIMEOUT},
+        lease::Route,
+        pool::Pool,
+        transaction::transact,
+    },
+};
+
+/// Pause between two tries of a locked row.
+const LOCKED_PAUSE: Duration = Duration::from_millis(100);
+
+/// Time without a request after which a writer's task ends, and so returns its connection.
+const REST_AFTER: Duration = Duration::from_millis(5);
+
+/// Time after which a busy writer returns its connection, because the pool retires old connections.
+const MAX_KEPT_TIME: Duration = Duration::from_secs(1);
+
+/// Requests with the senders of their replies.
+type Entries<R> = Vec<(R, oneshot::Sender<Reply<R>>)>;
+
+pub(super) struct Writer<R: Request> {
+    route: Route,
+    inbox: Mutex<Inbox<R>>,
+    wake: Notify,
+    /// The one connection that the parts of failed batches share.
+    turn: Arc<Semaphore>,
+}
+
+#[derive_where::derive_where(Default)]
+struct Inbox<R: Request> {
+    /// The prefetch bounds these, because a job waits for the reply to its request.
+    requests: VecDeque<(R, oneshot::Sender<Reply<R>>)>,
+    /// True if the next batch is written even without a request.
+    needs_probe: bool,
+    has_task: bool,
+}
+
+impl<R: Request> Writer<R> {
+    pub(super) fn new(route: Route, turn: Arc<Semaphore>) -> Arc<Self> {
+        Arc::new(Writer { route, inbox: Mutex::default(), wake: Notify::new(), turn })
+    }
+
+    pub(super) fn push_back(
+        self: &Arc<Self>,
+        batcher: &Arc<Batcher<R>>,
+        request: R,
+    ) -> oneshot::Receiver<Reply<R>> {
+        let (sender, reply) = oneshot::channel();
+        self.add(batcher, |inbox| inbox.requests.push_back((request, sender)));
+        reply
+    }
+
+    /// Queues a request ahead of any backlog.
+    pub(super) fn push_front(
+        self: &Arc<Self>,
+        batcher: &Arc<Batcher<R>>,
+        request: R,
+    ) -> oneshot::Receiver<Reply<R>> {
+        let (sender, reply) = oneshot::channel();
+        self.add(batcher, |inbox| inbox.requests.push_front((request, sender)));
+        reply
+    }
+
+    pub(super) fn probe(self: &Arc<Self>, batcher: &Arc<Batcher<R>>) {
+        self.add(batcher, |inbox| inbox.needs_probe = true);
+    }
+
+    fn add(self: &Arc<Self>, batcher: &Arc<Batcher<R>>, add: impl FnOnce(&mut Inbox<R>)) {
+        let Ok(runtime) = Handle::try_current() else { return };
+        let mut inbox = self.inbox.lock();
+        add(&mut inbox);
+        let has_task = mem::replace(&mut inbox.has_task, true);
+        drop(inbox);
+        if has_task {
+            self.wake.notify_one();
+        } else {
+            runtime
+                .spawn(WriterTask { batcher: batcher.clone(), writer: self.clone(), has_ended: false }.run());
+        }
+    }
+
+    /// Waits a moment for the next batch. After `None`, the task must end.
+    async fn next_batch(&self) -> Option<Entries<R>> {
+        let mut has_waited = false;
+        loop {
+            {
+                let mut inbox = self.inbox.lock();
+                let wanted =
+                    iter::from_fn(|| inbox.requests.pop_front()).filter(|(_, sender)| !sender.is_closed());
+                let batch = Vec::from_iter(wanted.take(MAX_ROWS));
+                if mem::take(&mut inbox.needs_probe) || !batch.is_empty() {
+                    return Some(batch);
+                }
+                if has_waited {
+                    inbox.has_task = false;
+                    return None;
+                }
+            }
+            has_waited = timeout(REST_AFTER, self.wake.notified()).await.is_err();
+        }
+    }
+
+    fn pool(&self, batcher: &Batcher<R>) -> Pool {
+        match self.route {
+            Route::Regular => batcher.pool.clone(),
+            Route::Rescue => batcher.pool.spare(),
+        }
+    }
+
+    /// Writes a batch, and sends its replies. Returns the batch instead if one of its rows has caused an error.
+    async fn try_write(
+        &self,
+        batcher: &Batcher<R>,
+        pool: &Pool,
+        batch: Entries<R>,
+        wait: LockWait,
+    ) -> Option<(Entries<R>, Error)> {
+        let (requests, senders): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
+        let writing = || {
+            transact!(pool, Mode::Write(wait), |tx| match self.route {
+                Route::Regular => batcher.storage.write(tx, &requests).await,
+                Route::Rescue => batcher.storage.rescue(tx, &requests).await,
+            })
+        };
+        let written = pool.repeat_while_locked(wait, writing).await;
+        if self.route == Route::Regular {
+            *batcher.outage.lock() = match &written {
+                Err(error) if Failure::of(error) == Failure::Timeout => {
+                    Some((Instant::now(), error.to_string()))
+                }
+                _ => None,
+            };
+        }
+        match written {
+            Ok(replies) => {
+                for (sender, reply) in senders.into_iter().zip(replies) {
+                    let _ = sender.send(Ok(reply));
+                }
+            }
+            Err(error) if Failure::of(&error).concerns_a_row() => {
+                return Some((requests.into_iter().zip(senders).collect(), error));
+            }
+            Err(error) => {
+                for sender in senders {
+                    let _ = sender.send(Err(error.to_string()));
+                }
+            }
+        }
+        None
+    }
+
+    /// Halves a batch until each part succeeds, or is one faulty row. A locked row is tried until [`TIMEOUT`].
+    async fn write_in_parts(self: Arc<Self>, batcher: Arc<Batcher<R>>, batch: Entries<R>) {
+        let pool = self.pool(&batcher);
+        let deadline = Instant::now() + TIMEOUT;
+        let mut parts = VecDeque::from([batch]);
+        while let Some(mut part) = parts.pop_front() {
+            let turn = self.turn.acquire().await;
+            part.retain(|(_, sender)| !sender.is_closed());
+            if part.is_empty() {
+                continue;
+            }
+            let Some((mut part, error)) = self.try_write(&batcher, &pool, part, LockWait::Minimal).await
+            else {
+                continue;
+            };
+            drop(turn);
+            if part.len() > 1 {
+                let second = halve(&mut part, |(request, _)| request.shared_row())
+                    .unwrap_or_else(|| part.split_off(part.len() / 2));
+                parts.extend([part, second]);
+            } else if Failure::of(&error) == Failure::Locked && Instant::now() < deadline {
+                sleep(LOCKED_PAUSE / (1 + parts.len() as u32)).await;
+                parts.push_back(part);
+            } else if let Some((_, sender)) = part.pop() {
+                let _ = sender.send(Err(error.to_string()));
+            }
+        }
+    }
+}
+
+struct WriterTask<R: Request> {
+    batcher: Arc<Batcher<R>>,
+    writer: Arc<Writer<R>>,
+    /// True if the task has ended by itself, and not with its runtime.
+    has_ended: bool,
+}
+
+impl<R: Request> WriterTask<R> {
+    async fn run(mut self) {
+        let WriterTask { batcher, writer, .. } = &self;
+        let mut pool = writer.pool(batcher).keeping();
+        let mut kept_since = Instant::now();
+        while let Some(batch) = writer.next_batch().await {
+            if kept_since.elapsed() >= MAX_KEPT_TIME {
+                pool = writer.pool(batcher).keeping();
+                kept_since = Instant::now();
+                batcher.storage.tick();
+            }
+            if let Some((batch, _)) = writer.try_write(batcher, &pool, batch, LockWait::Brief).await {
+                tokio::spawn(writer.clone().write_in_parts(batcher.clone(), batch));
+            }
+            // The jobs that were just woken can then join the next batch.
+            tokio::task::yield_now().await;
+        }
+        self.has_ended = true;
+    }
+}
+
+impl<R: Request> Drop for WriterTask<R> {
+    fn drop(&mut self) {
+        if !self.has_ended {
+            *self.writer.inbox.lock() = Inbox::default();
+        }
+    }
+}

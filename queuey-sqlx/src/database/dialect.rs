@@ -1,0 +1,184 @@
+//! The differences between the databases that concern all tables. No I/O.
+
+use std::{borrow::Cow, fmt::Write};
+
+use queuey_core::store::paused_now_ms;
+
+/// The kind of a database.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Dialect {
+    /// PostgreSQL.
+    Postgres,
+    /// MySQL and MariaDB.
+    MySql,
+    /// SQLite.
+    Sqlite,
+}
+
+/// The use of a transaction, from which its settings follow.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Mode {
+    /// Reads that need no common lock. Only PostgreSQL begins a transaction for them, because a pooler could otherwise send
+    /// a statement and its values to different sessions.
+    Read,
+    /// Statements that follow the order of an index, such as those of a relay.
+    Scan,
+    /// Changes of rows by their primary keys, for which running jobs may wait.
+    Write(LockWait),
+    /// Changes of the tables. Their statements have no time limit.
+    Migration,
+}
+
+/// The time for which a transaction waits for a locked row.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum LockWait {
+    /// The least that the database allows.
+    Minimal,
+    /// Longer than another batch takes.
+    Brief,
+    /// Longer than a usual transaction of the application takes.
+    Second,
+    /// Longer than a stopped process can keep the lock of a write.
+    Full,
+}
+
+/// Seconds of silence after which the server ends a write, and so frees the locks of a client that has vanished.
+const IDLE_WRITE_SECONDS: u64 = 5;
+
+/// The same time for a scan.
+pub(super) const IDLE_SCAN_SECONDS: u64 = 15;
+
+impl Mode {
+    pub(crate) const WRITE: Mode = Mode::Write(LockWait::Full);
+}
+
+impl Dialect {
+    /// Returns `false` for a database that is locked as a whole.
+    pub(crate) fn locks_rows(self) -> bool {
+        self != Dialect::Sqlite
+    }
+
+    /// Returns the end of a query that locks its rows.
+    pub(crate) fn for_update(self) -> &'static str {
+        if self.locks_rows() { "for update" } else { "" }
+    }
+
+    /// Returns the end of a query that locks its rows, and leaves out those that are locked.
+    pub(crate) fn skip_locked(self) -> &'static str {
+        if self.locks_rows() { "for update skip locked" } else { "" }
+    }
+
+    /// Returns the hint that makes a locking search use the primary key.
+    pub(crate) fn by_primary_key(self) -> &'static str {
+        if self == Dialect::MySql { "force index (primary)" } else { "" }
+    }
+
+    /// Returns the number of rows that an update or a delete may name. With a list, MariaDB 10.11 also waits for rows outside
+    /// the list, even with an index hint.
+    pub(crate) fn max_changed_rows(self) -> usize {
+        if self == Dialect::MySql { 1 } else { usize::MAX }
+    }
+
+    /// Returns the script that begins a transaction. It may be empty.
+    pub(super) fn begin(self, mode: Mode) -> String {
+        match (self, mode) {
+            (Dialect::Postgres, Mode::Read) => begin_on_postgres(LockWait::Second, 10, &[]),
+            // An outbox is usually empty, so its statistics suggest a table scan just when a backlog has built up.
+            // A backlog also makes the planner compile each query, which takes longer than the batch.
+            (Dialect::Postgres, Mode::Scan) => begin_on_postgres(
+                LockWait::Full,
+                IDLE_SCAN_SECONDS,
+                &["enable_seqscan", "enable_bitmapscan", "enable_sort", "jit"],
+            ),
+            // A plan that was cached for an empty table would otherwise scan it.
+            (Dialect::Postgres, Mode::Write(wait)) => {
+                begin_on_postgres(wait, IDLE_WRITE_SECONDS, &["enable_seqscan", "enable_bitmapscan", "jit"])
+            }
+            // A stricter level would take its snapshot before the script's lock.
+            (Dialect::Postgres, Mode::Migration) => "begin isolation level read committed".to_owned(),
+            (Dialect::MySql | Dialect::Sqlite, Mode::Read) => String::new(),
+            (Dialect::MySql, Mode::Scan) => begin_on_mysql(LockWait::Full, IDLE_SCAN_SECONDS),
+            (Dialect::MySql, Mode::Write(wait)) => begin_on_mysql(wait, IDLE_WRITE_SECONDS),
+            (Dialect::MySql, Mode::Migration) => "set @queuey_table_wait = @@lock_wait_timeout".to_owned(),
+            (Dialect::Sqlite, Mode::Scan) => "begin".to_owned(),
+            (Dialect::Sqlite, Mode::Write(_) | Mode::Migration) => "begin immediate".to_owned(),
+        }
+    }
+
+    /// Returns the script that ends a transaction with `commit` or `rollback`, and restores the session's settings.
+    pub(super) fn end(self, mode: Mode, verb: &str) -> String {
+        match (self, mode) {
+            (Dialect::MySql | Dialect::Sqlite, Mode::Read) => String::new(),
+            (Dialect::MySql, Mode::Migration) => {
+                format!("{verb}; set lock_wait_timeout = @queuey_table_wait")
+            }
+            (Dialect::MySql, _) => {
+                format!(
+                    "{verb}; set wait_timeout = @queuey_idle, innodb_lock_wait_timeout = @queuey_lock_wait"
+                )
+            }
+            _ => verb.to_owned(),
+        }
+    }
+
+    /// Rewrites `NOW_MS` and `?`.
+    pub(super) fn translate(self, sql: &str) -> String {
+        let sql = sql.replace("NOW_MS", &self.now_ms());
+        if self != Dialect::Postgres {
+            return sql;
+        }
+        let mut numbered = String::with_capacity(sql.len() * 2);
+        for (number, part) in sql.split('?').enumerate() {
+            if number > 0 {
+                let _ = write!(numbered, "${number}");
+            }
+            numbered += part;
+        }
+        numbered
+    }
+
+    /// Returns the expression for the milliseconds since the Unix epoch. It is constant within a statement.
+    fn now_ms(self) -> Cow<'static, str> {
+        match self {
+            Dialect::Postgres => "(extract(epoch from statement_timestamp()) * 1000)::bigint".into(),
+            Dialect::MySql => "(timestampdiff(microsecond, '1970-01-01', utc_timestamp(3)) div 1000)".into(),
+            // Like the memory backend, a database inside the process follows tokio's paused clock.
+            Dialect::Sqlite => match paused_now_ms() {
+                Some(paused) => paused.to_string().into(),
+                None => "cast(round((julianday('now') - 2440587.5) * 86400000) as integer)".into(),
+            },
+        }
+    }
+}
+
+fn begin_on_postgres(wait: LockWait, idle_seconds: u64, turned_off: &[&str]) -> String {
+    let wait = match wait {
+        LockWait::Minimal => "10ms",
+        LockWait::Brief => "250ms",
+        LockWait::Second => "1s",
+        LockWait::Full => "7s",
+    };
+    let mut script = format!(
+        "begin isolation level read committed; set local lock_timeout = '{wait}'; \
+         set local idle_in_transaction_session_timeout = '{idle_seconds}s'"
+    );
+    for setting in turned_off {
+        let _ = write!(script, "; set local {setting} = off");
+    }
+    script
+}
+
+fn begin_on_mysql(wait: LockWait, idle_seconds: u64) -> String {
+    let wait = match wait {
+        // Only MariaDB runs the comment, and allows no wait.
+        LockWait::Minimal => "1 /*M! - 1 */",
+        LockWait::Brief | LockWait::Second => "1",
+        LockWait::Full => "7",
+    };
+    // The default level locks gaps, so enqueues would wait while the relay waits for the broker.
+    format!(
+        "set @queuey_idle = @@wait_timeout, @queuey_lock_wait = @@innodb_lock_wait_timeout, \
+         wait_timeout = {idle_seconds}, innodb_lock_wait_timeout = {wait}; \
+         set transaction isolation level read committed; begin"
+    )
+}

@@ -1,0 +1,86 @@
+//! [`Connection`] for the three databases of sqlx.
+
+use queuey_core::BoxFuture;
+use sqlx::{AssertSqlSafe, Encode, Executor, Row, Type, query::Query};
+
+use crate::database::{
+    connection::{Connection, Rows, Statement, Value},
+    dialect::Dialect,
+    driver::{Database, Driver},
+};
+
+macro_rules! impl_driver {
+    ($database:ident, $connection:ty, $row:ty $(, $listen:path)?) => {
+        impl Database for sqlx::$database {}
+
+        impl Driver for sqlx::$database {
+            const QUEUEY_DIALECT: Dialect = Dialect::$database;
+
+            fn erase_connection(connection: &mut $connection) -> &mut dyn Connection {
+                connection
+            }
+
+            $(fn listen_for_commits<'a>(
+                pool: &'a sqlx::Pool<Self>,
+                wake: &'a tokio::sync::Notify,
+            ) -> BoxFuture<'a, crate::Result<()>> {
+                Box::pin($listen(pool, wake))
+            })?
+        }
+
+        impl Connection for $connection {
+            fn dialect(&self) -> Dialect {
+                Dialect::$database
+            }
+
+            fn script(&mut self, sql: String) -> BoxFuture<'_, sqlx::Result<()>> {
+                let running = Executor::execute(self, sqlx::raw_sql(AssertSqlSafe(sql)));
+                Box::pin(async { running.await.map(drop) })
+            }
+
+            fn execute(&mut self, statement: Statement<'_>) -> BoxFuture<'_, sqlx::Result<u64>> {
+                let running = Executor::execute(self, bind::<sqlx::$database>(statement));
+                Box::pin(async { Ok(running.await?.rows_affected()) })
+            }
+
+            fn query(&mut self, statement: Statement<'_>) -> BoxFuture<'_, sqlx::Result<Box<dyn Rows>>> {
+                let running = self.fetch_all(bind::<sqlx::$database>(statement));
+                Box::pin(async { Ok(Box::new(running.await?) as Box<dyn Rows>) })
+            }
+        }
+
+        impl Rows for Vec<$row> {
+            fn count(&self) -> usize {
+                self.len()
+            }
+
+            fn integer(&self, row: usize, column: usize) -> sqlx::Result<Option<i64>> {
+                self[row].try_get(column)
+            }
+
+            fn text(&self, row: usize, column: usize) -> sqlx::Result<Option<&str>> {
+                self[row].try_get(column)
+            }
+        }
+    };
+}
+
+#[cfg(feature = "postgres")]
+impl_driver!(Postgres, sqlx::PgConnection, sqlx::postgres::PgRow, super::listener::listen);
+#[cfg(feature = "sqlite")]
+impl_driver!(Sqlite, sqlx::SqliteConnection, sqlx::sqlite::SqliteRow);
+#[cfg(feature = "mysql")]
+impl_driver!(MySql, sqlx::MySqlConnection, sqlx::mysql::MySqlRow);
+
+fn bind<'a, DB>(statement: Statement<'a>) -> Query<'static, DB, DB::Arguments>
+where
+    DB: sqlx::Database + sqlx::database::HasStatementCache,
+    i64: Encode<'a, DB> + Type<DB>,
+    &'a str: Encode<'a, DB> + Type<DB>,
+{
+    let query = sqlx::query(AssertSqlSafe(statement.sql)).persistent(statement.is_cached);
+    statement.values.iter().fold(query, |query, value| match value {
+        Value::Integer(integer) => query.bind(*integer),
+        Value::Text(text) => query.bind(&**text),
+    })
+}

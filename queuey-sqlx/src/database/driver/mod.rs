@@ -1,0 +1,144 @@
+//! The adapter for sqlx. It keeps the database's type and sqlx's many trait bounds out of all other signatures.
+
+use std::{future::pending, iter, sync::Arc, time::Duration};
+
+use queuey_core::BoxFuture;
+use sqlx::pool::PoolConnection;
+use tokio::{runtime::Handle, sync::Notify, time::timeout};
+
+use crate::{
+    Result,
+    database::{connection::Connection, dialect::Dialect},
+};
+
+#[cfg(any(feature = "postgres", feature = "sqlite", feature = "mysql"))]
+mod connections;
+#[cfg(feature = "postgres")]
+mod listener;
+
+/// Time within which a connection must answer the ping that precedes its return to the pool.
+const PING_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A supported database: sqlx's `Postgres`, `Sqlite` or `MySql`. This trait is sealed.
+#[diagnostic::on_unimplemented(
+    note = "enable the feature `postgres`, `sqlite` or `mysql` of queuey-sqlx, and use sqlx 0.9"
+)]
+pub trait Database: Driver {}
+
+/// The calls that depend on the database's type.
+pub trait Driver: sqlx::Database {
+    /// The kind of the database.
+    const QUEUEY_DIALECT: Dialect;
+
+    /// Returns a connection without its type.
+    fn erase_connection(connection: &mut Self::Connection) -> &mut dyn Connection;
+
+    /// Notifies `wake` of each commit that adds outbox rows, until the connection fails. The default waits forever.
+    fn listen_for_commits<'a>(_pool: &'a sqlx::Pool<Self>, _wake: &'a Notify) -> BoxFuture<'a, Result<()>> {
+        Box::pin(pending())
+    }
+}
+
+/// A pool of sqlx without its type.
+pub(super) trait AnyPool: Send + Sync {
+    fn dialect(&self) -> Dialect;
+
+    fn max_connections(&self) -> u32;
+
+    fn is_closed(&self) -> bool;
+
+    /// Returns `true` if all connections are in use.
+    fn is_exhausted(&self) -> bool;
+
+    fn acquire(&self) -> BoxFuture<'_, Result<Box<dyn Pooled>>>;
+
+    /// Takes the idle connections without testing them.
+    fn take_idle(&self) -> Vec<Box<dyn Pooled>>;
+
+    /// Returns a further pool of one connection, with the same hooks.
+    fn spare(&self) -> Arc<dyn AnyPool>;
+
+    fn listen<'a>(&'a self, wake: &'a Notify) -> BoxFuture<'a, Result<()>>;
+}
+
+/// A connection of a pool. After a drop, it returns to the pool if it answers a ping, and is otherwise closed.
+pub(super) trait Pooled: Send {
+    fn connection(&mut self) -> &mut dyn Connection;
+
+    fn close(self: Box<Self>);
+}
+
+impl<DB: Database> AnyPool for sqlx::Pool<DB> {
+    fn dialect(&self) -> Dialect {
+        DB::QUEUEY_DIALECT
+    }
+
+    fn max_connections(&self) -> u32 {
+        self.options().get_max_connections()
+    }
+
+    fn is_closed(&self) -> bool {
+        sqlx::Pool::is_closed(self)
+    }
+
+    fn is_exhausted(&self) -> bool {
+        self.num_idle() == 0 && self.size() >= self.max_connections()
+    }
+
+    fn acquire(&self) -> BoxFuture<'_, Result<Box<dyn Pooled>>> {
+        Box::pin(async { Ok(Acquired::boxed(sqlx::Pool::acquire(self).await?)) })
+    }
+
+    fn take_idle(&self) -> Vec<Box<dyn Pooled>> {
+        iter::from_fn(|| self.try_acquire()).map(Acquired::boxed).collect()
+    }
+
+    fn spare(&self) -> Arc<dyn AnyPool> {
+        let options = self
+            .options()
+            .clone()
+            .min_connections(0)
+            .max_connections(1)
+            .idle_timeout(None)
+            .max_lifetime(None);
+        Arc::new(options.connect_lazy_with((*self.connect_options()).clone()))
+    }
+
+    fn listen<'a>(&'a self, wake: &'a Notify) -> BoxFuture<'a, Result<()>> {
+        DB::listen_for_commits(self, wake)
+    }
+}
+
+struct Acquired<DB: Database> {
+    connection: PoolConnection<DB>,
+    is_closing: bool,
+}
+
+impl<DB: Database> Acquired<DB> {
+    fn boxed(connection: PoolConnection<DB>) -> Box<dyn Pooled> {
+        Box::new(Acquired { connection, is_closing: false })
+    }
+}
+
+impl<DB: Database> Pooled for Acquired<DB> {
+    fn connection(&mut self) -> &mut dyn Connection {
+        DB::erase_connection(&mut self.connection)
+    }
+
+    fn close(mut self: Box<Self>) {
+        self.is_closing = true;
+    }
+}
+
+impl<DB: Database> Drop for Acquired<DB> {
+    fn drop(&mut self) {
+        if self.is_closing {
+            self.connection.close_on_drop();
+        } else if DB::QUEUEY_DIALECT != Dialect::Sqlite
+            && let Ok(runtime) = Handle::try_current()
+        {
+            // The ping of sqlx has no time limit, so a silent connection would keep its place in the pool.
+            runtime.spawn(timeout(PING_TIMEOUT, self.connection.return_to_pool()));
+        }
+    }
+}

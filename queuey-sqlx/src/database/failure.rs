@@ -1,0 +1,105 @@
+//! The time limit of a statement, and the kinds of errors.
+
+use std::{io, time::Duration};
+
+use sqlx::error::{DatabaseError, ErrorKind};
+use tokio::time::timeout;
+
+use crate::{Error, Result};
+
+/// Time limit of a statement. It exceeds the time for which a stopped process can keep the lock of a write.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The cause of an error, as far as a caller can act on it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Failure {
+    /// The database or the pool has not replied in time.
+    Timeout,
+    /// The server accepts no writes, as a standby or a former primary.
+    ReadOnly,
+    /// A lock timeout or a deadlock.
+    Locked,
+    MissingTable,
+    MissingColumn,
+    /// The user lacks a privilege.
+    Denied,
+    DuplicateKey,
+    /// A constraint or a trigger refuses a row, or a value is malformed.
+    BadRow,
+    Other,
+}
+
+impl Failure {
+    pub(crate) fn of(error: &Error) -> Self {
+        match error {
+            Error::Database(sqlx::Error::Io(error)) if error.kind() == io::ErrorKind::TimedOut => {
+                Failure::Timeout
+            }
+            Error::Database(sqlx::Error::PoolTimedOut) => Failure::Timeout,
+            Error::Database(sqlx::Error::Database(refusal)) => Self::of_refusal(&**refusal),
+            Error::Database(sqlx::Error::Decode(_) | sqlx::Error::ColumnDecode { .. }) => Failure::BadRow,
+            Error::Queue(_) | Error::NoTagTable => Failure::BadRow,
+            Error::NoStatusTables => Failure::MissingTable,
+            _ => Failure::Other,
+        }
+    }
+
+    /// Returns `true` if one row of a statement can be the cause.
+    pub(crate) fn concerns_a_row(self) -> bool {
+        matches!(self, Failure::Locked | Failure::DuplicateKey | Failure::BadRow)
+    }
+
+    fn of_refusal(refusal: &dyn DatabaseError) -> Self {
+        #[cfg(feature = "mysql")]
+        if let Some(refusal) = refusal.try_downcast_ref::<sqlx::mysql::MySqlDatabaseError>() {
+            match refusal.number() {
+                // MariaDB has 1180 for a row that `skip locked` meets in a transaction that may not wait.
+                1205 | 1213 | 1180 => return Failure::Locked,
+                1142 | 1143 => return Failure::Denied,
+                1290 | 1836 => return Failure::ReadOnly,
+                _ => {}
+            }
+        }
+        // SQLite has one code for several errors, and never translates its texts.
+        let text = refusal.message();
+        match &*refusal.code().unwrap_or_default() {
+            "25006" => Failure::ReadOnly,
+            "55P03" | "40P01" => Failure::Locked,
+            "42P01" | "42S02" => Failure::MissingTable,
+            "42703" | "42S22" => Failure::MissingColumn,
+            "42501" => Failure::Denied,
+            _ if text.contains("database is locked") => Failure::Locked,
+            _ if text.contains("no such table") => Failure::MissingTable,
+            _ if text.contains("no such column") || text.contains("has no column") => Failure::MissingColumn,
+            _ if refusal.is_unique_violation() => Failure::DuplicateKey,
+            _ if refusal.kind() != ErrorKind::Other => Failure::BadRow,
+            // SQLite's code for a trigger that refuses a row.
+            "1811" => Failure::BadRow,
+            state if state.len() == 5 && matches!(state.get(..2), Some("22" | "23" | "45" | "54" | "P0")) => {
+                Failure::BadRow
+            }
+            _ => Failure::Other,
+        }
+    }
+}
+
+/// Runs `work` with a time limit, because sqlx waits forever for a server that has vanished.
+pub(crate) async fn within<T>(limit: Duration, work: impl Future<Output = Result<T>>) -> Result<T> {
+    timeout(limit, work).await.unwrap_or_else(|_| {
+        let text =
+            format!("timed out: the database or its pool has not replied within {} s", limit.as_secs());
+        Err(sqlx::Error::Io(io::Error::new(io::ErrorKind::TimedOut, text)).into())
+    })
+}
+
+/// Converts the error of a statement. For a missing table of statuses, the result says what to run.
+pub(super) fn explain(error: sqlx::Error) -> Error {
+    let error = Error::from(error);
+    let is_named = |table: &&str| error.to_string().contains(table);
+    if Failure::of(&error) == Failure::MissingTable
+        && ["queuey_jobs", "queuey_groups", "queuey_cursors"].iter().any(is_named)
+    {
+        return Error::NoStatusTables;
+    }
+    error
+}

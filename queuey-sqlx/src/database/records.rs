@@ -1,0 +1,197 @@
+//! Reads the rows of a query into typed records.
+
+use queuey_core::{BoxError, Envelope};
+use serde::de::DeserializeOwned;
+use uuid::Uuid;
+
+use crate::{
+    Error, Result,
+    database::{connection::Rows, version::Version},
+};
+
+/// The type of a query's rows: a struct of [`record!`], a [`Field`], or a pair of records.
+pub(crate) trait Record: Sized + Send {
+    /// The version that has added some of the columns. In earlier tables, they read as null.
+    const SINCE: Option<Version> = None;
+
+    /// Returns the text that replaces `COLUMNS` in a query. It is empty if the query names the columns.
+    fn columns(_has_version: bool) -> &'static str {
+        ""
+    }
+
+    fn read(row: &mut RowReader<'_>) -> Result<Self>;
+}
+
+/// The type of one column.
+pub(crate) trait Field: Sized + Send {
+    fn read_field(row: &mut RowReader<'_>) -> Result<Self>;
+}
+
+/// Reads the columns of one row in their order.
+pub(crate) struct RowReader<'a> {
+    rows: &'a dyn Rows,
+    row: usize,
+    column: usize,
+}
+
+/// Declares a [`Record`]. A field reads the column with its name, or the expression behind its `=`. The fields in
+/// `since V4 { … }` are columns of that version.
+macro_rules! record {
+    (
+        $(#[$meta:meta])* $vis:vis struct $name:ident {
+            $($(#[$doc:meta])* $field:ident: $type:ty $(= $sql:literal)?,)+
+        }
+        $(since $version:ident { $($(#[$later_doc:meta])* $later:ident: $later_type:ty $(= $later_sql:literal)?,)+ })?
+    ) => {
+        $(#[$meta])* $vis struct $name {
+            $($(#[$doc])* $vis $field: $type,)+
+            $($($(#[$later_doc])* $vis $later: $later_type,)+)?
+        }
+
+        impl $crate::database::records::Record for $name {
+            $(const SINCE: Option<$crate::database::Version> = Some($crate::database::Version::$version);)?
+
+            fn columns(has_version: bool) -> &'static str {
+                let all = concat!(
+                    $(", ", record!(@column $field $($sql)?),)+
+                    $($(", ", record!(@column $later $($later_sql)?),)+)?
+                );
+                let earlier = concat!(
+                    $(", ", record!(@column $field $($sql)?),)+
+                    $($(", ", record!(@column $later "null"),)+)?
+                );
+                if has_version { all } else { earlier }.trim_start_matches(", ")
+            }
+
+            fn read(row: &mut $crate::database::records::RowReader<'_>) -> $crate::Result<Self> {
+                Ok($name { $($field: row.field()?,)+ $($($later: row.field()?,)+)? })
+            }
+        }
+    };
+    (@column $field:ident) => { stringify!($field) };
+    (@column $field:ident $sql:literal) => { $sql };
+}
+pub(crate) use record;
+
+pub(super) fn read_all<R: Record>(rows: &dyn Rows) -> Result<Vec<R>> {
+    (0..rows.count()).map(|row| R::read(&mut RowReader { rows, row, column: 0 })).collect()
+}
+
+/// Returns the error for a value that no version stores.
+pub(crate) fn malformed(cause: impl Into<BoxError>) -> Error {
+    sqlx::Error::Decode(cause.into()).into()
+}
+
+impl<'a> RowReader<'a> {
+    pub(crate) fn field<F: Field>(&mut self) -> Result<F> {
+        F::read_field(self)
+    }
+
+    /// Reads a text, which is empty for a null.
+    pub(crate) fn text(&mut self) -> Result<&'a str> {
+        let text = self.rows.text(self.row, self.column);
+        self.column += 1;
+        Ok(text?.unwrap_or_default())
+    }
+
+    /// Reads the name of an enum's variant.
+    pub(crate) fn variant<E: DeserializeOwned>(&mut self) -> Result<E> {
+        E::deserialize(serde::de::value::StrDeserializer::<serde::de::value::Error>::new(self.text()?))
+            .map_err(malformed)
+    }
+}
+
+impl<F: Field> Record for F {
+    fn read(row: &mut RowReader<'_>) -> Result<Self> {
+        row.field()
+    }
+}
+
+/// A field that the query names before the columns of a record.
+impl<F: Field, R: Record> Record for (F, R) {
+    const SINCE: Option<Version> = R::SINCE;
+
+    fn columns(has_version: bool) -> &'static str {
+        R::columns(has_version)
+    }
+
+    fn read(row: &mut RowReader<'_>) -> Result<Self> {
+        Ok((row.field()?, R::read(row)?))
+    }
+}
+
+/// A record that may be malformed without failing its query.
+impl<R: Record> Record for Result<R> {
+    const SINCE: Option<Version> = R::SINCE;
+
+    fn columns(has_version: bool) -> &'static str {
+        R::columns(has_version)
+    }
+
+    fn read(row: &mut RowReader<'_>) -> Result<Self> {
+        Ok(R::read(row))
+    }
+}
+
+/// A row of which only the existence matters.
+impl Record for () {
+    fn read(_: &mut RowReader<'_>) -> Result<Self> {
+        Ok(())
+    }
+}
+
+impl Field for Option<i64> {
+    fn read_field(row: &mut RowReader<'_>) -> Result<Self> {
+        let integer = row.rows.integer(row.row, row.column);
+        row.column += 1;
+        Ok(integer?)
+    }
+}
+
+/// A null reads as zero.
+impl Field for i64 {
+    fn read_field(row: &mut RowReader<'_>) -> Result<Self> {
+        Ok(row.field::<Option<i64>>()?.unwrap_or(0))
+    }
+}
+
+/// A negative number reads as zero.
+impl Field for u64 {
+    fn read_field(row: &mut RowReader<'_>) -> Result<Self> {
+        Ok(row.field::<i64>()?.try_into().unwrap_or(0))
+    }
+}
+
+impl Field for String {
+    fn read_field(row: &mut RowReader<'_>) -> Result<Self> {
+        Ok(row.text()?.to_owned())
+    }
+}
+
+/// An empty text reads as `None`.
+impl Field for Option<String> {
+    fn read_field(row: &mut RowReader<'_>) -> Result<Self> {
+        let text = row.text()?;
+        Ok((!text.is_empty()).then(|| text.to_owned()))
+    }
+}
+
+impl Field for Uuid {
+    fn read_field(row: &mut RowReader<'_>) -> Result<Self> {
+        Uuid::parse_str(row.text()?).map_err(malformed)
+    }
+}
+
+/// Any text but an id reads as `None`.
+impl Field for Option<Uuid> {
+    fn read_field(row: &mut RowReader<'_>) -> Result<Self> {
+        Ok(Uuid::try_parse(row.text()?).ok())
+    }
+}
+
+/// A malformed job reads as `None`.
+impl Field for Option<Envelope> {
+    fn read_field(row: &mut RowReader<'_>) -> Result<Self> {
+        Ok(Envelope::from_bytes(row.text().unwrap_or_default().as_bytes()).ok())
+    }
+}

@@ -1,0 +1,295 @@
+//! The one transaction type, through which every statement runs.
+
+use std::{io, time::Duration};
+
+use queuey_core::BoxFuture;
+use tokio::{runtime::Handle, sync::Notify, time::timeout};
+
+use crate::{
+    Result,
+    database::{
+        connection::{Connection, Statement, Value},
+        dialect::{Dialect, IDLE_SCAN_SECONDS, Mode},
+        driver::{Database, Pooled},
+        failure::{Failure, TIMEOUT, explain, within},
+        pool::Pool,
+        records::{Record, read_all},
+        version::{SchemaCache, Version},
+    },
+};
+
+/// Interval of the statements that keep the server from ending a scan.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(IDLE_SCAN_SECONDS / 5);
+
+/// A transaction of the application, or one that this crate has begun.
+///
+/// In the latter, each statement has a time limit. Its connection is closed after a timeout, after a read-only error, and
+/// if it is dropped before its [end](Self::finish).
+pub(crate) struct Transaction<'a> {
+    link: Link<'a>,
+    pub(crate) dialect: Dialect,
+    schema: &'a SchemaCache,
+    /// The versions that this transaction has found missing. A later one asks again.
+    missing: Vec<Version>,
+    /// False on SQLite until the transaction has the right to write.
+    may_write: bool,
+}
+
+enum Link<'a> {
+    Application(&'a mut dyn Connection),
+    Own(Own<'a>),
+}
+
+struct Own<'a> {
+    pool: &'a Pool,
+    /// `None` once the connection is released or given up.
+    connection: Option<Box<dyn Pooled>>,
+    mode: Mode,
+    time_limit: Duration,
+}
+
+/// Returns the future of one transaction: `transact!(pool, Mode::Read, |tx| body)`. It commits if the body returns `Ok`. An
+/// async closure would keep the compiler from proving that the future is `Send`.
+macro_rules! transact {
+    ($pool:expr, $mode:expr, |$tx:ident| $body:expr) => {
+        async {
+            let mut transaction = $crate::database::Transaction::begin($pool, $mode).await?;
+            let $tx = &mut transaction;
+            let result: $crate::Result<_> = async { $body }.await;
+            transaction.finish(result).await
+        }
+    };
+}
+pub(crate) use transact;
+
+impl<'a> Transaction<'a> {
+    /// Joins a transaction that the application has begun, and is going to end.
+    pub(crate) fn join<DB: Database>(tx: &'a mut sqlx::Transaction<'_, DB>, schema: &'a SchemaCache) -> Self {
+        Self::new(Link::Application(DB::erase_connection(tx)), DB::QUEUEY_DIALECT, schema)
+    }
+
+    pub(crate) async fn begin(pool: &'a Pool, mode: Mode) -> Result<Self> {
+        let connection = match mode {
+            // A program may start before its database does.
+            Mode::Migration => pool.acquire_within(Duration::MAX).await?,
+            _ => pool.acquire(mode == Mode::Scan).await?,
+        };
+        let time_limit = if mode == Mode::Migration { Duration::MAX } else { TIMEOUT };
+        let own = Own { pool, connection: Some(connection), mode, time_limit };
+        let mut tx = Self::new(Link::Own(own), pool.dialect(), &pool.schema);
+        tx.script(&pool.dialect().begin(mode)).await?;
+        Ok(tx)
+    }
+
+    /// Commits an own transaction after `Ok`, and otherwise rolls it back. Returns the first error.
+    pub(crate) async fn finish<T>(mut self, result: Result<T>) -> Result<T> {
+        let Link::Own(Own { mode, .. }) = self.link else { return result };
+        let script = self.dialect.end(mode, if result.is_ok() { "commit" } else { "rollback" });
+        if let Err(error) = self.script(&script).await {
+            return result.and(Err(error));
+        }
+        if let Link::Own(own) = &mut self.link
+            && let Some(connection) = own.connection.take()
+        {
+            own.pool.release(connection);
+        }
+        result
+    }
+
+    /// Replaces the time limit, for statements whose duration grows with a table.
+    pub(crate) fn set_time_limit(&mut self, time_limit: Duration) {
+        if let Link::Own(own) = &mut self.link {
+            own.time_limit = time_limit;
+        }
+    }
+
+    /// Awaits work outside the database, and meanwhile keeps the locks of a scan. The next statement reports a lost connection.
+    pub(crate) async fn keep_alive_during<T>(&mut self, work: impl Future<Output = T>) -> T {
+        let done = Notify::new();
+        let working = async {
+            let output = work.await;
+            done.notify_one();
+            output
+        };
+        let pinging = async {
+            while timeout(KEEP_ALIVE_INTERVAL, done.notified()).await.is_err() {
+                let _ = self.script("select 1").await;
+            }
+        };
+        tokio::join!(working, pinging).0
+    }
+
+    /// Takes the right to write on SQLite, where a transaction that has only read so far can't wait for it.
+    pub(crate) async fn prepare_to_write(&mut self) -> Result<()> {
+        if !self.may_write {
+            self.execute("delete from queuey_once where name = ''", &[]).await?;
+            self.may_write = true;
+        }
+        Ok(())
+    }
+
+    /// Runs any number of statements without parameters.
+    pub(crate) async fn script(&mut self, sql: &str) -> Result<()> {
+        if sql.is_empty() {
+            return Ok(());
+        }
+        let sql = self.dialect.translate(sql);
+        self.call(|connection| connection.script(sql)).await
+    }
+
+    /// Runs a statement, and returns the number of affected rows.
+    pub(crate) async fn execute(&mut self, sql: &str, values: &[Value<'_>]) -> Result<u64> {
+        self.execute_as(true, sql, values).await
+    }
+
+    /// Runs a statement that may be too rare for the connection's cache.
+    pub(crate) async fn execute_as(
+        &mut self,
+        is_cached: bool,
+        sql: &str,
+        values: &[Value<'_>],
+    ) -> Result<u64> {
+        let statement = Statement { sql: self.dialect.translate(sql), values, is_cached };
+        self.call(|connection| connection.execute(statement)).await
+    }
+
+    /// Runs a query, in which `COLUMNS` stands for the columns of the record.
+    pub(crate) async fn query<R: Record>(&mut self, sql: &str, values: &[Value<'_>]) -> Result<Vec<R>> {
+        self.query_as(true, sql, values).await
+    }
+
+    /// Runs a query whose text is unlikely to occur again.
+    pub(crate) async fn query_uncached<R: Record>(
+        &mut self,
+        sql: &str,
+        values: &[Value<'_>],
+    ) -> Result<Vec<R>> {
+        self.query_as(false, sql, values).await
+    }
+
+    /// Runs a query that has at most one row.
+    pub(crate) async fn query_optional<R: Record>(
+        &mut self,
+        sql: &str,
+        values: &[Value<'_>],
+    ) -> Result<Option<R>> {
+        Ok(self.query(sql, values).await?.pop())
+    }
+
+    /// Runs a query that has exactly one row.
+    pub(crate) async fn query_one<R: Record>(&mut self, sql: &str, values: &[Value<'_>]) -> Result<R> {
+        Ok(self.query_optional(sql, values).await?.ok_or(sqlx::Error::RowNotFound)?)
+    }
+
+    /// Returns `true` if a query has a row.
+    pub(crate) async fn exists(&mut self, sql: &str, values: &[Value<'_>]) -> Result<bool> {
+        Ok(self.query_optional::<()>(sql, values).await?.is_some())
+    }
+
+    fn new(link: Link<'a>, dialect: Dialect, schema: &'a SchemaCache) -> Self {
+        Transaction { link, dialect, schema, missing: Vec::new(), may_write: dialect.locks_rows() }
+    }
+
+    async fn query_as<R: Record>(
+        &mut self,
+        is_cached: bool,
+        sql: &str,
+        values: &[Value<'_>],
+    ) -> Result<Vec<R>> {
+        let has_version = match R::SINCE {
+            Some(version) => self.has(version).await?,
+            None => true,
+        };
+        self.fetch(is_cached, &sql.replace("COLUMNS", R::columns(has_version)), values).await
+    }
+
+    async fn fetch<R: Record>(&mut self, is_cached: bool, sql: &str, values: &[Value<'_>]) -> Result<Vec<R>> {
+        let statement = Statement { sql: self.dialect.translate(sql), values, is_cached };
+        read_all(&*self.call(|connection| connection.query(statement)).await?)
+    }
+
+    async fn call<T>(
+        &mut self,
+        send: impl FnOnce(&mut dyn Connection) -> BoxFuture<'_, sqlx::Result<T>>,
+    ) -> Result<T> {
+        let own = match &mut self.link {
+            Link::Application(connection) => return send(*connection).await.map_err(explain),
+            Link::Own(own) => own,
+        };
+        let Some(pooled) = &mut own.connection else {
+            return Err(
+                sqlx::Error::Io(io::Error::other("the connection has not replied, and is closed")).into()
+            );
+        };
+        let reply = send(pooled.connection());
+        let result = within(own.time_limit, async { reply.await.map_err(explain) }).await;
+        if let Err(error) = &result
+            && matches!(Failure::of(error), Failure::Timeout | Failure::ReadOnly)
+        {
+            own.give_up();
+            own.pool.recover_from(error);
+        }
+        result
+    }
+}
+
+/// The one check of the schema.
+impl Transaction<'_> {
+    /// Returns `true` if the tables have a version. Once they do, no transaction with the same cache asks again.
+    pub(crate) async fn has(&mut self, version: Version) -> Result<bool> {
+        match self.knows(version) {
+            Some(has_version) => Ok(has_version),
+            None => Ok(self.probe(version).await?.is_some()),
+        }
+    }
+
+    /// Returns the time of the database, in milliseconds since the Unix epoch.
+    pub(crate) async fn now(&mut self) -> Result<i64> {
+        // Most callers go on to write a status, so this saves them a round trip.
+        if self.knows(Version::V4).is_none()
+            && let Some(now) = self.probe(Version::V4).await?
+        {
+            return Ok(now);
+        }
+        self.query_one("select NOW_MS", &[]).await
+    }
+
+    fn knows(&self, version: Version) -> Option<bool> {
+        // The answer must stay the same within a transaction, although another may see the migration.
+        if self.missing.contains(&version) { Some(false) } else { self.schema.has(version).then_some(true) }
+    }
+
+    /// Returns the time if the tables have a version.
+    async fn probe(&mut self, version: Version) -> Result<Option<i64>> {
+        let now = match self.fetch(true, &version.probe(self.dialect), &[]).await {
+            Ok(mut rows) => rows.pop(),
+            Err(error) if version.is_refuted_by(Failure::of(&error)) => None,
+            Err(error) => return Err(error),
+        };
+        match now {
+            Some(_) => self.schema.add(version),
+            None => self.missing.push(version),
+        }
+        Ok(now)
+    }
+}
+
+impl Own<'_> {
+    /// Ends the transaction without waiting for the database.
+    fn give_up(&mut self) {
+        let Some(mut pooled) = self.connection.take() else { return };
+        match Handle::try_current() {
+            // Closing could end a database that exists only in memory. The rollback fails if nothing has begun.
+            Ok(runtime) if self.pool.dialect() == Dialect::Sqlite => {
+                runtime.spawn(async move { pooled.connection().script("rollback".to_owned()).await });
+            }
+            _ => pooled.close(),
+        }
+    }
+}
+
+impl Drop for Own<'_> {
+    fn drop(&mut self) {
+        self.give_up();
+    }
+}
