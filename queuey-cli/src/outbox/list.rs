@@ -12,6 +12,7 @@ use crate::{
     Context, Exit, Failure, Result,
     database::{Database, database_failure},
     dead::format_details,
+    output::sanitize_line,
     time::format_time,
 };
 
@@ -34,6 +35,9 @@ pub(super) struct ListArgs {
 
 pub(super) async fn count(database: &Database, context: &Context) -> Result<Exit> {
     let survey = database.survey().await?;
+    if let Some(split) = &survey.split {
+        message!("{}", sanitize_line(split));
+    }
     if survey.queues.is_empty() {
         message!("the outbox is empty");
     }

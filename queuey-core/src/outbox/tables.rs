@@ -92,6 +92,9 @@ pub struct OutboxSurvey {
     pub needs_migration: bool,
     /// True if the relays of several virtual hosts take the same rows.
     pub is_contested: bool,
+    /// A sentence that names the schemas and the repair, if PostgreSQL finds the tables in several schemas. `None` if the
+    /// tables are in one schema.
+    pub split: Option<String>,
     /// The keys that hold the most jobs, the fullest first, and the keys that have their own limit.
     pub keys: Vec<LimitedKey>,
 }

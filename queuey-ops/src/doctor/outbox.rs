@@ -68,6 +68,7 @@ fn check(survey: &OutboxSurvey, missing: &BTreeSet<&str>) -> Vec<Finding> {
          for each application"
             .to_owned()
     }));
+    problems.extend(survey.split.clone());
     let mut findings =
         Vec::from_iter(problems.into_iter().map(|detail| finding(Severity::Problem, ABOUT, detail)));
     if findings.is_empty() {
