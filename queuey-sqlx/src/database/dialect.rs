@@ -95,11 +95,19 @@ impl Dialect {
                 begin_on_postgres(wait, IDLE_WRITE_SECONDS, &["enable_seqscan", "enable_bitmapscan", "jit"])
             }
             // A stricter level would take its snapshot before the script's lock.
-            (Dialect::Postgres, Mode::Migration) => "begin isolation level read committed".to_owned(),
+            // A script waits for open transactions within one statement. `transaction_timeout` exists from PostgreSQL 17.
+            (Dialect::Postgres, Mode::Migration) => "begin isolation level read committed; \
+                 set local statement_timeout = 0; \
+                 select set_config('transaction_timeout', '0', true) \
+                 where current_setting('transaction_timeout', true) is not null"
+                .to_owned(),
             (Dialect::MySql | Dialect::Sqlite, Mode::Read) => String::new(),
             (Dialect::MySql, Mode::Scan) => begin_on_mysql(LockWait::Full, IDLE_SCAN_SECONDS),
             (Dialect::MySql, Mode::Write(wait)) => begin_on_mysql(wait, IDLE_WRITE_SECONDS),
-            (Dialect::MySql, Mode::Migration) => "set @queuey_table_wait = @@lock_wait_timeout".to_owned(),
+            // Only MariaDB runs the comment. The timeout of Oracle MySQL applies only to queries.
+            (Dialect::MySql, Mode::Migration) => "set @queuey_table_wait = @@lock_wait_timeout \
+                 /*M! , @queuey_statement_time = @@max_statement_time, max_statement_time = 0 */"
+                .to_owned(),
             (Dialect::Sqlite, Mode::Scan) => "begin".to_owned(),
             (Dialect::Sqlite, Mode::Write(_) | Mode::Migration) => "begin immediate".to_owned(),
         }
@@ -110,7 +118,10 @@ impl Dialect {
         match (self, mode) {
             (Dialect::MySql | Dialect::Sqlite, Mode::Read) => String::new(),
             (Dialect::MySql, Mode::Migration) => {
-                format!("{verb}; set lock_wait_timeout = @queuey_table_wait")
+                format!(
+                    "{verb}; set lock_wait_timeout = @queuey_table_wait \
+                     /*M! , max_statement_time = @queuey_statement_time */"
+                )
             }
             (Dialect::MySql, _) => {
                 format!(
