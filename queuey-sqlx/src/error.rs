@@ -78,6 +78,16 @@ pub enum Error {
     /// The limit in [`set_concurrency`](crate::Tracker::set_concurrency) is too large.
     #[error("the concurrency of a key is at most 10000")]
     ConcurrencyTooLarge,
+    /// PostgreSQL's search path leads to tables in several schemas, which form no set. The migration has changed nothing.
+    #[error(
+        "the search path mixes queuey's tables of several schemas ({tables}): move one set of tables into one \
+         schema, and migrate with only that schema in the search path"
+    )]
+    #[non_exhaustive]
+    MixedSchemas {
+        /// A description of the tables in each schema.
+        tables: String,
+    },
 }
 
 pub(crate) const MIGRATION_HINT: &str = "call `queuey_sqlx::migrate`, or run `queuey outbox migrate`";

@@ -13,6 +13,7 @@ use crate::{
         failure::Failure,
         pool::Pool,
         schema::Schema,
+        search_path,
         transaction::transact,
         version::{SchemaCache, Version},
     },
@@ -28,6 +29,9 @@ const LOCK_PAUSE: Duration = Duration::from_secs(1);
 ///
 /// If the tables have the current version, the call changes nothing, and needs only the right to read them.
 ///
+/// On PostgreSQL, the call updates the tables that the search path leads to, in their schema. If there are none, it creates
+/// them in the current schema. It logs a warning for a set that is split between schemas.
+///
 /// An update waits until no open transaction uses the tables, for up to ten minutes. Writers continue meanwhile.
 ///
 /// Each try holds writers up for at most a second while it waits. On PostgreSQL, they also wait while an
@@ -38,28 +42,19 @@ const LOCK_PAUSE: Duration = Duration::from_secs(1);
 ///
 /// [`Error::MigrationDenied`] if the database user may not change the tables. For tables of version 3, the call only
 /// logs a warning then. [`Error::Database`] if the database is unreachable, the user may not create the tables, or
-/// the wait ends.
+/// the wait ends. [`Error::MixedSchemas`] if the search path leads to tables of several schemas that form no set.
 pub async fn migrate<DB: Database>(pool: &sqlx::Pool<DB>) -> Result<()> {
     migrate_tables(&Pool::new(pool.clone())).await
 }
 
 async fn migrate_tables(pool: &Pool) -> Result<()> {
-    let scripts = Scripts::of(pool.dialect());
-    match recorded_versions(pool).await {
-        Ok(versions) if versions == [1, 2, 3, 4] && has(pool, Version::V4).await? => return Ok(()),
-        Ok(versions) if versions.starts_with(&[1, 2, 3]) => {}
-        // A table may be missing, or unreadable for this user.
-        Ok(_) | Err(Error::Database(sqlx::Error::Database(_))) => {
-            migrate_to_version_3(pool, &scripts).await?
-        }
-        Err(error) => return Err(error),
+    let migration = Migration::prepare(pool).await?;
+    if !migration.has_version_3().await? {
+        migration.update_to_version_3().await?;
     }
-    let updating = async {
-        run_updates(pool, &scripts.v4).await?;
-        record_version(pool, 4).await.map_err(explain_denial)
-    };
-    match updating.await {
-        Ok(()) if has(pool, Version::V4).await? => {}
+    migration.restore_records(&[1, 2, 3]).await?;
+    match migration.run_updates(&migration.scripts.v4).await {
+        Ok(()) if migration.has(Version::V4).await? => migration.restore_records(&[4]).await?,
         Ok(()) | Err(Error::MigrationDenied(_)) => {
             warn!(
                 "{}; until then, jobs can't have a concurrency or be listed by tag, and scopes share statuses",
@@ -69,6 +64,132 @@ async fn migrate_tables(pool: &Pool) -> Result<()> {
         Err(error) => return Err(error),
     }
     Ok(())
+}
+
+/// The migration of one set of tables.
+struct Migration<'a> {
+    pool: &'a Pool,
+    scripts: Scripts,
+    /// The search path of all statements. `None` keeps the session's path.
+    path: Option<String>,
+}
+
+impl<'a> Migration<'a> {
+    /// Chooses the set of tables, and warns if it is split.
+    async fn prepare(pool: &'a Pool) -> Result<Self> {
+        let path = transact!(pool, reading_mode(pool), |tx| {
+            let path = search_path::for_migration(tx).await?;
+            if let Some(split) = search_path::describe_split(tx).await? {
+                warn!("{split}");
+            }
+            Ok(path)
+        })
+        .await?;
+        Ok(Migration { pool, scripts: Scripts::of(pool.dialect()), path })
+    }
+
+    /// Returns `true` if the tables have the columns of versions 1 to 3.
+    async fn has_version_3(&self) -> Result<bool> {
+        for version in [Version::V3, Version::V2Outbox, Version::V2] {
+            match self.has(version).await {
+                Ok(true) => {}
+                // A table may be missing, or unreadable for this user.
+                Ok(false) | Err(Error::Database(sqlx::Error::Database(_))) => return Ok(false),
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(true)
+    }
+
+    async fn update_to_version_3(&self) -> Result<()> {
+        self.run_script(self.scripts.v1).await?;
+        self.run_updates(&self.scripts.v2).await?;
+        // Even with `if not exists`, creating an index would wait for the table's writers.
+        if self.has(Version::V3).await? {
+            return Ok(());
+        }
+        self.run_script(self.scripts.v3).await.map_err(explain_denial)
+    }
+
+    /// Runs each script whose version is missing.
+    async fn run_updates(&self, updates: &[(Version, &str)]) -> Result<()> {
+        let deadline = Instant::now() + MAX_LOCK_WAIT;
+        // Writers queue up behind a statement that waits for a table.
+        let limit = if self.pool.dialect() == Dialect::MySql { "set lock_wait_timeout = 1; " } else { "" };
+        for (version, script) in updates {
+            while !self.has(*version).await? {
+                let Err(error) = self.run_script(&format!("{limit}{script}")).await else { break };
+                // Another process may have been faster.
+                if !self.has(*version).await? {
+                    if Failure::of(&error) != Failure::Locked || Instant::now() > deadline {
+                        return Err(explain_denial(error));
+                    }
+                    warn!("the migration waits for open transactions on the tables of queuey");
+                    sleep(LOCK_PAUSE).await;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the versions that `queuey_schema` lacks, as after a dump without data. A missing privilege is no error, because
+    /// only earlier releases and the first script depend on these rows.
+    async fn restore_records(&self, versions: &[i64]) -> Result<()> {
+        match self.record_missing(versions).await {
+            Err(error) if Failure::of(&error) == Failure::Denied => Ok(()),
+            result => result,
+        }
+    }
+
+    async fn record_missing(&self, versions: &[i64]) -> Result<()> {
+        let recorded = match self.recorded_versions().await {
+            Err(error) if Failure::of(&error) == Failure::MissingTable => {
+                self.run_script(self.scripts.v1).await?;
+                Vec::new()
+            }
+            result => result?,
+        };
+        for version in versions.iter().filter(|version| !recorded.contains(version)) {
+            let sql = match self.pool.dialect() {
+                Dialect::MySql => format!("insert ignore into queuey_schema values ({version})"),
+                _ => format!("insert into queuey_schema values ({version}) on conflict do nothing"),
+            };
+            self.run_script(&sql).await?;
+        }
+        Ok(())
+    }
+
+    async fn recorded_versions(&self) -> Result<Vec<i64>> {
+        transact!(self.pool, reading_mode(self.pool), |tx| {
+            search_path::set_local(tx, self.path.as_deref()).await?;
+            tx.query("select version from queuey_schema", &[]).await
+        })
+        .await
+    }
+
+    /// Asks the database, and not the cache, whose answer may stem from another search path.
+    async fn has(&self, version: Version) -> Result<bool> {
+        let mut pool = self.pool.clone();
+        pool.schema = SchemaCache::default();
+        transact!(&pool, reading_mode(&pool), |tx| {
+            search_path::set_local(tx, self.path.as_deref()).await?;
+            tx.has(version).await
+        })
+        .await
+    }
+
+    async fn run_script(&self, script: &str) -> Result<()> {
+        transact!(self.pool, Mode::Migration, |tx| {
+            search_path::set_local(tx, self.path.as_deref()).await?;
+            tx.script(script).await
+        })
+        .await
+    }
+}
+
+fn reading_mode(pool: &Pool) -> Mode {
+    // On SQLite, the transaction of a migration would wait for all writers.
+    if pool.locks_rows() { Mode::Migration } else { Mode::Read }
 }
 
 /// The scripts of one database. An update comes with the version that shows whether it has run.
@@ -114,77 +235,6 @@ impl Scripts {
             },
         }
     }
-}
-
-async fn migrate_to_version_3(pool: &Pool, scripts: &Scripts) -> Result<()> {
-    run_script(pool, scripts.v1).await?;
-    run_updates(pool, &scripts.v2).await?;
-    // A restored schema has its tables, but no version.
-    record_version(pool, 2).await?;
-    // Even with `if not exists`, creating an index would wait for the table's writers.
-    if has(pool, Version::V3).await? {
-        return record_version(pool, 3).await;
-    }
-    run_script(pool, scripts.v3).await.map_err(explain_denial)
-}
-
-/// Runs each script whose version is missing.
-async fn run_updates(pool: &Pool, updates: &[(Version, &str)]) -> Result<()> {
-    let deadline = Instant::now() + MAX_LOCK_WAIT;
-    // Writers queue up behind a statement that waits for a table.
-    let limit = if pool.dialect() == Dialect::MySql { "set lock_wait_timeout = 1; " } else { "" };
-    for (version, script) in updates {
-        while !has(pool, *version).await? {
-            let Err(error) = run_script(pool, &format!("{limit}{script}")).await else { break };
-            // Another process may have been faster.
-            if !has(pool, *version).await? {
-                if Failure::of(&error) != Failure::Locked || Instant::now() > deadline {
-                    return Err(explain_denial(error));
-                }
-                warn!("the migration waits for open transactions on the tables of queuey");
-                sleep(LOCK_PAUSE).await;
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Returns the known versions in `queuey_schema`, or none if the tables lack a part of version 3. A migration records a
-/// version as its last step.
-async fn recorded_versions(pool: &Pool) -> Result<Vec<i64>> {
-    for version in [Version::V3, Version::V2Outbox, Version::V2] {
-        if !has(pool, version).await? {
-            return Ok(Vec::new());
-        }
-    }
-    let mut sql = "select version from queuey_schema where version between 1 and 4".to_owned();
-    if pool.dialect() == Dialect::Postgres {
-        // PostgreSQL also finds the tables of later schemas in the search path.
-        sql += " and to_regclass(quote_ident(current_schema()) || '.queuey_schema') is not null";
-    }
-    sql += " order by version";
-    transact!(pool, Mode::Read, |tx| tx.query(&sql, &[]).await).await
-}
-
-async fn record_version(pool: &Pool, version: u8) -> Result<()> {
-    let sql = match pool.dialect() {
-        Dialect::MySql => format!("insert ignore into queuey_schema values ({version})"),
-        _ => format!("insert into queuey_schema values ({version}) on conflict do nothing"),
-    };
-    run_script(pool, &sql).await
-}
-
-/// Asks the database, and not the cache, because a new table can hide one that was found before.
-async fn has(pool: &Pool, version: Version) -> Result<bool> {
-    let mut pool = pool.clone();
-    pool.schema = SchemaCache::default();
-    // On SQLite, the transaction of a migration would wait for all writers.
-    let mode = if pool.locks_rows() { Mode::Migration } else { Mode::Read };
-    transact!(&pool, mode, |tx| tx.has(version).await).await
-}
-
-async fn run_script(pool: &Pool, script: &str) -> Result<()> {
-    transact!(pool, Mode::Migration, |tx| tx.script(script).await).await
 }
 
 /// Converts a missing privilege into the error that says what to run.

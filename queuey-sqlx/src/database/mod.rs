@@ -13,6 +13,7 @@ mod driver;
 mod pool;
 mod transaction;
 pub(crate) mod version;
+pub(crate) mod search_path;
 pub(crate) mod migration;
 pub(crate) mod bulk;
 pub(crate) mod lease;

@@ -87,4 +87,5 @@ mod operators;
 mod crashes;
 mod tracked_crashes;
 mod migration;
+mod schemas;
 mod drivers;

@@ -460,13 +460,3 @@ async fn check_limited_store<DB: Db>(url: &str) {
     until("the row is published", || backend.pending(Work).len() == 1).await;
     store.stop().await;
 }
-
-#[tokio::test]
-async fn the_tables_of_a_later_schema_in_the_search_path_do_not_replace_the_migration() {
-    let store = Store::<Postgres>::shared().await;
-    store.sql("create schema tenant").await;
-    migrate(&connect::<Postgres>(&format!("{}&options[search_path]=tenant,public", store.url)))
-        .await
-        .unwrap();
-    assert_eq!(store.count("tenant.queuey_outbox").await, 0);
-}
