@@ -9,6 +9,7 @@ mod list;
 mod change;
 mod keys;
 mod limits;
+mod scripts;
 
 pub(crate) use keys::release_cancelled;
 
@@ -70,13 +71,18 @@ enum OutboxCommand {
     ///
     /// No other command creates a SQLite file. `doctor` doesn't report missing tables for tracked jobs and
     /// groups, without which `job` and the dashboard show no statuses
-    Migrate,
+    Migrate(scripts::PrintArgs),
     /// Publishes the rows of `--scope`, or the rows without a scope, until Ctrl-C or SIGTERM. First declares the
     /// queues of `--spec`, whose renames and shards the relay then follows
     Relay,
 }
 
 pub(crate) async fn run(args: &OutboxArgs, context: &Context) -> Result<Exit> {
+    if let Some(OutboxCommand::Migrate(args)) = &args.command
+        && let Some(kind) = args.print
+    {
+        return scripts::print(kind, args.from, context);
+    }
     let database = context.database()?;
     match &args.command {
         None => list::count(database, context).await,
@@ -94,7 +100,7 @@ pub(crate) async fn run(args: &OutboxArgs, context: &Context) -> Result<Exit> {
         }
         Some(OutboxCommand::Limits) => limits::list(database, context).await,
         Some(OutboxCommand::Limit(args)) => unless_interrupted(limits::set(args, database, context)).await,
-        Some(OutboxCommand::Migrate) => unless_interrupted(migrate(database, context)).await,
+        Some(OutboxCommand::Migrate(_)) => unless_interrupted(migrate(database, context)).await,
         Some(OutboxCommand::Relay) => relay(database, context).await,
     }
 }

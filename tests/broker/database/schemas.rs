@@ -14,6 +14,7 @@ use crate::{
     concurrency::{Sync, Tenants, sync},
     jobs::{HOUR, Order, Work, memory},
     migration::{check_migrated, scripts},
+    operators::Cli,
     test_database::{Db, Store, connect, is_mariadb, mariadb_grant_tables},
     tracked_application::{Remote, pass},
 };
@@ -283,4 +284,24 @@ async fn migrate_behind_a_reader<DB: Db>(setting: &'static str) -> Store<DB> {
     check_migrated(&store).await;
     store.pool = pool;
     store
+}
+
+on_each_database!(without_tables: a_store_starts_on_the_printed_sql);
+
+async fn a_store_starts_on_the_printed_sql<DB: Db>(empty: Store<DB>) {
+    let cli = Cli::without_database();
+    let print = format!("outbox migrate --print {}", DB::KIND);
+    empty.sql(&cli.run(&print, 0).await.out).await;
+    check_migrated(&empty).await;
+    check_start(&empty, empty.pool.clone()).await;
+    for version in 1..4 {
+        let store = with_version::<DB>(version).await;
+        store.sql(&cli.run(&format!("{print} --from {version}"), 0).await.out).await;
+        check_migrated(&store).await;
+        check_start(&store, store.pool.clone()).await;
+    }
+    assert_eq!(cli.json(&format!("{print} --from 3"), 0).await[0]["sql"], scripts::<DB>()[4]);
+    assert_eq!(cli.run(&format!("{print} --from 4"), 0).await.out, "");
+    cli.run(&format!("{print} --from 5"), 2).await;
+    Cli::new(&empty.url).run("outbox migrate --from 3 --yes", 2).await;
 }

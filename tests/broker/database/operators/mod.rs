@@ -23,25 +23,29 @@ use crate::{
 const HOSTILE: &str = "<img src=x onerror=alert(1)>\u{1b}[31m\nred";
 
 /// The command line with a database, and without the management API.
-struct Cli {
+pub(crate) struct Cli {
     database: Option<String>,
     broker: Option<String>,
     management: ClosedPort,
 }
 
 #[derive(Debug)]
-struct Ran {
+pub(crate) struct Ran {
     code: i32,
-    out: String,
-    err: String,
+    pub(crate) out: String,
+    pub(crate) err: String,
 }
 
 impl Cli {
-    fn new(database: &str) -> Self {
+    pub(crate) fn new(database: &str) -> Self {
         Cli { database: Some(database.to_owned()), broker: None, management: ClosedPort::new() }
     }
 
-    fn with_broker(database: &str) -> (Self, String) {
+    pub(crate) fn without_database() -> Self {
+        Cli { database: None, broker: None, management: ClosedPort::new() }
+    }
+
+    pub(crate) fn with_broker(database: &str) -> (Self, String) {
         let url = shared_broker();
         (Cli { broker: Some(url.clone()), ..Cli::new(database) }, url)
     }
@@ -57,7 +61,7 @@ impl Cli {
     }
 
     /// Runs a command, and checks its exit code.
-    async fn run(&self, arguments: &str, code: i32) -> Ran {
+    pub(crate) async fn run(&self, arguments: &str, code: i32) -> Ran {
         let mut command = self.command(arguments);
         let output = tokio::task::spawn_blocking(move || command.output().unwrap()).await.unwrap();
         let [out, err] = [output.stdout, output.stderr].map(|bytes| String::from_utf8(bytes).unwrap());
@@ -66,7 +70,7 @@ impl Cli {
         ran
     }
 
-    async fn json(&self, arguments: &str, code: i32) -> Vec<Value> {
+    pub(crate) async fn json(&self, arguments: &str, code: i32) -> Vec<Value> {
         let ran = self.run(&format!("{arguments} --json"), code).await;
         ran.out.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
     }
