@@ -13,8 +13,10 @@
 
 mod error;
 mod counters;
-#[allow(unused, unreachable_pub, reason = "not all parts use it yet")]
+#[allow(dead_code, unreachable_pub, reason = "not all parts use it yet")]
 mod database;
+#[allow(dead_code, unreachable_pub, reason = "not all parts use it yet")]
+mod table;
 #[allow(unused, reason = "`database` replaces it")]
 mod db;
 mod status;

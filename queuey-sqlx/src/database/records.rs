@@ -6,7 +6,7 @@ use uuid::Uuid;
 
 use crate::{
     Error, Result,
-    database::{connection::Rows, version::Version},
+    database::{connection::Rows, text::from_ascii, version::Version},
 };
 
 /// The type of a query's rows: a struct of [`record!`], a [`Field`], or a pair of records.
@@ -193,5 +193,17 @@ impl Field for Option<Uuid> {
 impl Field for Option<Envelope> {
     fn read_field(row: &mut RowReader<'_>) -> Result<Self> {
         Ok(Envelope::from_bytes(row.text().unwrap_or_default().as_bytes()).ok())
+    }
+}
+
+/// A JSON text, which is stored as [ASCII](super::text::to_ascii).
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Json(pub(crate) String);
+
+/// An empty text reads as `None`.
+impl Field for Option<Json> {
+    fn read_field(row: &mut RowReader<'_>) -> Result<Self> {
+        let text = row.text()?;
+        Ok((!text.is_empty()).then(|| Json(from_ascii(text))))
     }
 }

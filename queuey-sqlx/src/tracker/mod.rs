@@ -24,6 +24,7 @@ pub(crate) mod group;
 
 pub use answers::Answers;
 pub use progress::Progress;
+use writer::Writer;
 
 use crate::{
     Database, Result,
@@ -39,7 +40,6 @@ use crate::{
         jobs,
     },
 };
-use writer::Writer;
 
 const DEFAULT_LEASE: Duration = Duration::from_secs(30);
 const MIN_LEASE: Duration = Duration::from_millis(100);

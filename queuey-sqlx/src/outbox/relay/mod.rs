@@ -29,6 +29,9 @@ mod gate;
 mod batch;
 mod watch;
 
+use gate::Gate;
+use lanes::{Lanes, Place, Task};
+
 use crate::{
     Database, Error, OutboxStats, Result, SetAside,
     counters::{count_error, describe},
@@ -44,8 +47,6 @@ use crate::{
     },
     status::{Statuses, sweep::SWEEP_FAILED},
 };
-use gate::Gate;
-use lanes::{Lanes, Place, Task};
 
 /// Largest batch that the RabbitMQ backend publishes within one publish timeout.
 const MAX_BATCH_SIZE: usize = 1_000;

@@ -11,6 +11,10 @@ mod release;
 mod upkeep;
 mod survey;
 
+use key_row::KeyRow;
+pub(crate) use survey::fullest_keys;
+pub(crate) use upkeep::Applicant;
+
 use super::identity::Limited;
 use crate::{
     Database, Result,
@@ -22,9 +26,6 @@ use crate::{
     },
     outbox::held::KeyId,
 };
-use key_row::KeyRow;
-pub(crate) use survey::fullest_keys;
-pub(crate) use upkeep::Applicant;
 
 const COLUMNS: [&str; 11] = [
     "id",

@@ -1,0 +1,163 @@
+//! The table `queuey_jobs`, which has the status of each tracked job.
+
+use std::collections::BTreeMap;
+
+use uuid::Uuid;
+
+use crate::{
+    Error, Result,
+    database::{
+        MAX_ROWS, Transaction, Version,
+        bulk::{Existing, Table, for_keys, query_keys},
+        record,
+        records::Record,
+        values,
+    },
+    table::{
+        cursors,
+        jobs::job_row::{JobRow, Success, parse_list},
+        tags,
+    },
+};
+
+pub(crate) mod job_row;
+pub(crate) mod view;
+pub(crate) mod search;
+
+const JOBS: Table = Table { name: "queuey_jobs", primary_key: &["id"], from_now: None };
+
+/// The columns that never change.
+const FIXED: &[&str] = &["group_id", "job_type", "queue", "job_id", "tags", "enqueued_at"];
+
+record! {
+    pub(crate) struct MemberAnswer {
+        id: Uuid,
+        job_type: String,
+        /// JSON.
+        answer: String,
+    }
+}
+
+/// Returns `true` if the tables of statuses exist.
+pub(crate) async fn is_usable(tx: &mut Transaction<'_>) -> Result<bool> {
+    tx.has(Version::V3).await
+}
+
+/// Inserts rows, and returns the number of affected rows.
+pub(crate) async fn insert(tx: &mut Transaction<'_>, rows: &[JobRow], existing: Existing) -> Result<u64> {
+    let has_version_4 = tx.has(Version::V4).await?;
+    if !has_version_4 && rows.iter().any(|row| row.limit.is_some()) {
+        return Err(Error::NoTagTable);
+    }
+    let rows = Vec::from_iter(rows.iter().map(|row| row.to_columns(has_version_4)));
+    JOBS.insert(tx, &rows, existing).await
+}
+
+/// Writes locked rows.
+pub(crate) async fn update(tx: &mut Transaction<'_>, rows: &[JobRow]) -> Result<()> {
+    insert(tx, rows, Existing::ReplaceExcept(FIXED)).await.map(drop)
+}
+
+pub(crate) async fn read(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<Vec<JobRow>> {
+    select(tx, "COLUMNS", ids, "").await
+}
+
+/// Reads rows except the malformed ones, which concern only their own jobs.
+pub(crate) async fn read_well_formed(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<Vec<JobRow>> {
+    Ok(select::<Result<JobRow>>(tx, "COLUMNS", ids, "").await?.into_iter().flatten().collect())
+}
+
+pub(crate) async fn read_success(tx: &mut Transaction<'_>, id: Uuid) -> Result<Success> {
+    Ok(select(tx, "COLUMNS", &[id], "").await?.pop().unwrap_or_default())
+}
+
+/// Reads the tags of rows that were found through a tag.
+pub(crate) async fn read_tags(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<BTreeMap<Uuid, Vec<String>>> {
+    let rows = select(tx, "id, tags", ids, "").await?;
+    Ok(rows.into_iter().map(|(id, tags)| (id, parse_list(tags))).collect())
+}
+
+pub(crate) async fn lock(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<Vec<JobRow>> {
+    select(tx, "COLUMNS", ids, tx.dialect.for_update()).await
+}
+
+/// Locks those of the rows that no other transaction has locked, and returns their ids.
+pub(crate) async fn lock_unlocked(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<Vec<Uuid>> {
+    select(tx, "id", ids, tx.dialect.skip_locked()).await
+}
+
+/// Deletes locked rows with their cursors and tags.
+pub(crate) async fn delete(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<()> {
+    tx.script(&for_keys(tx.dialect, "delete from queuey_jobs where id IN_KEYS", ids)).await?;
+    cursors::delete(tx, ids).await?;
+    tags::delete(tx, ids).await
+}
+
+/// Deletes those of the rows that exist. On MySQL, deleting a missing row would lock its neighbours.
+pub(crate) async fn delete_existing(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<()> {
+    let existing = select(tx, "id", ids, "").await?;
+    delete(tx, &existing).await
+}
+
+/// Takes members out of their group, and keeps them from running for `retention_ms` after their due time.
+pub(crate) async fn detach(tx: &mut Transaction<'_>, ids: &[Uuid], retention_ms: i64) -> Result<()> {
+    let sql = format!(
+        "update queuey_jobs set group_id = '', cancelling = 1, \
+         expires_at = case when due_at > NOW_MS then due_at else NOW_MS end + {retention_ms} where id IN_KEYS"
+    );
+    tx.script(&for_keys(tx.dialect, &sql, ids)).await
+}
+
+/// Returns up to [`MAX_ROWS`] rows whose retention is over.
+pub(crate) async fn expired(tx: &mut Transaction<'_>) -> Result<Vec<Uuid>> {
+    let sql =
+        format!("select id from queuey_jobs where expires_at <= NOW_MS order by expires_at limit {MAX_ROWS}");
+    tx.query(&sql, &[]).await
+}
+
+/// Returns up to [`MAX_ROWS`] members of a group.
+pub(crate) async fn first_members(tx: &mut Transaction<'_>, group: Uuid) -> Result<Vec<Uuid>> {
+    tx.query(&members_query("id", "", MAX_ROWS), &values![group, ""]).await
+}
+
+/// Returns up to [`MAX_ROWS`] members that have yet to end, and whose ids follow `after`.
+pub(crate) async fn open_members(
+    tx: &mut Transaction<'_>,
+    group: Uuid,
+    after: Option<Uuid>,
+) -> Result<Vec<JobRow>> {
+    let sql = members_query("COLUMNS", "and state in ('waiting', 'running', 'retrying')", MAX_ROWS);
+    tx.query(&sql, &values![group, after]).await
+}
+
+/// Returns the answers of members whose ids follow `after`.
+pub(crate) async fn answers(
+    tx: &mut Transaction<'_>,
+    group: Uuid,
+    after: Option<Uuid>,
+    limit: usize,
+) -> Result<Vec<MemberAnswer>> {
+    tx.query(&members_query("COLUMNS", "and answer <> ''", limit), &values![group, after]).await
+}
+
+fn members_query(columns: &str, condition: &str, limit: usize) -> String {
+    format!(
+        "select {columns} from queuey_jobs where group_id > '' and group_id = ? and id > ? {condition} \
+         order by group_id, id limit {limit}"
+    )
+}
+
+async fn select<R: Record>(
+    tx: &mut Transaction<'_>,
+    columns: &str,
+    ids: &[Uuid],
+    lock: &str,
+) -> Result<Vec<R>> {
+    let hint = tx.dialect.by_primary_key();
+    query_keys(
+        tx,
+        &format!("select {columns} from queuey_jobs {hint} where id IN_KEYS order by id {lock}"),
+        ids,
+    )
+    .await
+}

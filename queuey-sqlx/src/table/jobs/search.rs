@@ -1,0 +1,193 @@
+//! The statements that list statuses, the newest first.
+//!
+//! A list follows one index: that of a tag, of a group, or of the ids. An index on the state would slow every update,
+//! so the other parts of a filter apply to a *window* of that index.
+//!
+//! Most ids start with their time. The others have a [place](crate::table::time::place) under a tag of their own. Those that
+//! an earlier version has stored lack it, and so end the list.
+
+use std::{cmp::Reverse, iter, ops::Range, time::Duration};
+
+use queuey_core::{
+    status::{JobFilter, JobState},
+    store::{key_of_tag, sql_millis as millis},
+};
+use tracing::warn;
+use uuid::Uuid;
+
+use crate::{
+    Error, Result,
+    database::{Transaction, Value, Version, bulk::join, text::storable},
+    table::{
+        jobs::{
+            job_row::{BLOCKED, owner_column},
+            view::{JobView, held_condition, view_columns},
+        },
+        tags::IndexEntry,
+        time::end_of_timed_ids,
+    },
+};
+
+/// The statements for one filter.
+pub(crate) struct Search {
+    /// The place at which the list begins. Any places above it come last.
+    pub(crate) start: Uuid,
+    /// The indexes, each with a further condition for its rows.
+    indexes: Vec<(Index, String)>,
+    columns: String,
+    conditions: String,
+    values: Vec<Value<'static>>,
+}
+
+/// The matches in a part of the indexes.
+pub(crate) struct Window {
+    /// The jobs with their places, the highest first.
+    pub(crate) jobs: Vec<(Uuid, JobView)>,
+    /// The lowest place that all indexes have reached.
+    pub(crate) lowest: Uuid,
+}
+
+/// An index whose entries are ordered by their places.
+#[derive(Clone, Copy)]
+enum Index {
+    Ids,
+    Members(Uuid),
+    Tag(Uuid),
+}
+
+impl Search {
+    /// Plans the search in a scope, or in all scopes with `None`.
+    pub(crate) async fn plan(
+        tx: &mut Transaction<'_>,
+        filter: &JobFilter,
+        scope: Option<&str>,
+        overdue_after: Duration,
+    ) -> Result<Self> {
+        let now = tx.now().await?;
+        let has_version_4 = tx.has(Version::V4).await?;
+        let indexes = choose_indexes(filter, has_version_4)?;
+        let start = if let (Index::Ids, _) = indexes[0] { end_of_timed_ids(now) } else { Uuid::max() };
+        let mut search = Search {
+            start,
+            indexes,
+            columns: view_columns(has_version_4),
+            conditions: String::new(),
+            values: Vec::new(),
+        };
+        search.allow("job_type", &filter.job_types);
+        search.allow("queue", &filter.queues);
+        if has_version_4 && filter.group.is_none() {
+            match scope {
+                // A row without an owner was enqueued without a scope.
+                Some("") => search.allow("owner", &[owner_column(scope), owner_column(None)]),
+                Some(_) => search.allow("owner", &[owner_column(scope)]),
+                None => {}
+            }
+        }
+        if !filter.states.is_empty() {
+            let overdue = now.saturating_sub(millis(overdue_after)).max(0);
+            let states = filter
+                .states
+                .iter()
+                .map(|state| condition(*state, now, overdue, held_condition(has_version_4)));
+            search.conditions += &format!(" and ({})", Vec::from_iter(states).join(" or "));
+        }
+        Ok(search)
+    }
+
+    /// Reads up to `size` entries of each index from the top of `places`, until one index has `wanted` matches.
+    pub(crate) async fn read_window(
+        &self,
+        tx: &mut Transaction<'_>,
+        mut places: Range<Uuid>,
+        size: usize,
+        wanted: usize,
+    ) -> Result<Window> {
+        for (index, _) in &self.indexes {
+            let sql = format!("{} limit 1 offset {size}", index.query("", &places, None));
+            if let Some(last) = tx.query_uncached(&sql, &[]).await?.pop() {
+                places.start = last;
+            }
+        }
+        let mut jobs = Vec::new();
+        for (index, condition) in &self.indexes {
+            let columns = format!(", id, {}", self.columns);
+            let conditions = format!("{}{condition}", self.conditions);
+            let sql = format!("{} limit {wanted}", index.query(&columns, &places, Some(&conditions)));
+            let rows: Vec<(Uuid, (String, Result<JobView>))> = tx.query_uncached(&sql, &self.values).await?;
+            if let Some((last, _)) = rows.get(wanted - 1) {
+                places.start = *last;
+            }
+            for (place, (row, job)) in rows {
+                match job {
+                    Ok(job) => jobs.push((place, job)),
+                    Err(error) => warn!(%error, row, "a status is malformed, and is not listed"),
+                }
+            }
+        }
+        jobs.retain(|(place, _)| *place >= places.start);
+        jobs.sort_unstable_by_key(|(place, _)| Reverse(*place));
+        Ok(Window { jobs, lowest: places.start })
+    }
+
+    /// Allows only these texts in a column, unless there are none.
+    fn allow(&mut self, column: &str, texts: &[String]) {
+        if !texts.is_empty() {
+            self.conditions += &format!(" and {column} in ({})", join(iter::repeat_n("?", texts.len())));
+            self.values.extend(texts.iter().map(|text| storable(text, usize::MAX).into()));
+        }
+    }
+}
+
+impl Index {
+    /// Returns the query for the place and further `columns` of entries. With `conditions`, it can use the statuses.
+    fn query(self, columns: &str, Range { start, end }: &Range<Uuid>, conditions: Option<&str>) -> String {
+        let join = if conditions.is_some() { "join queuey_jobs on id = tagged" } else { "" };
+        let entries = match self {
+            Index::Ids => "queuey_jobs where".to_owned(),
+            Index::Members(id) => format!("queuey_jobs where group_id > '' and group_id = '{id}' and"),
+            Index::Tag(key) => format!("queuey_tags {join} where tag = '{key}' and"),
+        };
+        let order = match self {
+            Index::Ids => "queuey_jobs.id desc",
+            Index::Members(_) => "group_id desc, queuey_jobs.id desc",
+            Index::Tag(_) => "tag desc, place desc",
+        };
+        let place = if let Index::Tag(_) = self { "place" } else { "id" };
+        format!(
+            "select {place}{columns} from {entries} {place} >= '{start}' and {place} < '{end}'{} order by {order}",
+            conditions.unwrap_or_default()
+        )
+    }
+}
+
+fn choose_indexes(filter: &JobFilter, has_tags: bool) -> Result<Vec<(Index, String)>> {
+    Ok(match (&filter.tag, filter.group) {
+        (Some(_), _) if !has_tags => return Err(Error::NoTagTable),
+        (Some(tag), Some(group)) => vec![(Index::Tag(key_of_tag(tag)), format!(" and group_id = '{group}'"))],
+        (Some(tag), None) => vec![(Index::Tag(key_of_tag(tag)), String::new())],
+        (None, Some(group)) => vec![(Index::Members(group), String::new())],
+        (None, None) if !has_tags => vec![(Index::Ids, String::new())],
+        (None, None) => vec![
+            (Index::Ids, " and job_id = ''".to_owned()),
+            (Index::Tag(IndexEntry::UntimedJob.tag()), " and job_id <> ''".to_owned()),
+        ],
+    })
+}
+
+/// Returns the condition for the rows that a reader sees in a state. A job that was due before `overdue` is overdue.
+fn condition(state: JobState, now: i64, overdue: i64, is_held: &str) -> String {
+    let is_overdue = format!("(due_at > 0 and due_at < {overdue})");
+    match state {
+        JobState::Held => is_held.to_owned(),
+        JobState::Waiting => {
+            format!("state = 'waiting' and due_at <> {BLOCKED} and not {is_overdue} and not {is_held}")
+        }
+        JobState::Retrying => format!("state = 'retrying' and not {is_overdue} and not {is_held}"),
+        JobState::Overdue => format!("state in ('waiting', 'retrying') and {is_overdue} and not {is_held}"),
+        JobState::Blocked => format!("state = 'waiting' and due_at = {BLOCKED}"),
+        JobState::Running => format!("state = 'running' and due_at > {now}"),
+        JobState::Interrupted => format!("state = 'running' and due_at <= {now}"),
+        state => format!("state = '{state}'"),
+    }
+}

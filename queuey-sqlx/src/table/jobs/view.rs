@@ -1,0 +1,73 @@
+//! A status with everything that a reader sees.
+
+use serde_json::value::RawValue;
+use uuid::Uuid;
+
+use super::select;
+use crate::{
+    Result,
+    database::{
+        Transaction, Version, record,
+        records::{Json, Record, RowReader},
+    },
+    table::jobs::job_row::{JobRow, parse_list},
+};
+
+/// Condition for a row whose job is held. A write for each held job would double the cost of a backlog.
+const IS_HELD: &str = "(limit_id <> '' and state in ('waiting', 'retrying') and due_at > 0 and due_at <= NOW_MS \
+    and exists (select 1 from queuey_limits where queuey_limits.id = limit_id and held_lines <> '' \
+    and replace(places, queuey_jobs.id, '') = places))";
+
+pub(crate) struct JobView {
+    pub(crate) row: JobRow,
+    pub(crate) job_id: Uuid,
+    pub(crate) answer: Option<Box<RawValue>>,
+    pub(crate) tags: Vec<String>,
+    pub(crate) enqueued_at_ms: Option<u64>,
+    pub(crate) is_held: bool,
+}
+
+record! {
+    struct Rest {
+        answer: Option<Json>,
+    }
+    since V4 {
+        job_id: Option<Uuid>,
+        tags: Option<String>,
+        enqueued_at: u64,
+    }
+}
+
+/// Reads the [`view_columns`].
+impl Record for JobView {
+    fn read(columns: &mut RowReader<'_>) -> Result<Self> {
+        let row = JobRow::read(columns)?;
+        let rest = Rest::read(columns)?;
+        Ok(JobView {
+            job_id: rest.job_id.unwrap_or(row.id),
+            row,
+            answer: rest.answer.map(|Json(answer)| RawValue::from_string(answer)).transpose()?,
+            tags: parse_list(rest.tags),
+            enqueued_at_ms: (rest.enqueued_at > 0).then_some(rest.enqueued_at),
+            is_held: !columns.text()?.is_empty(),
+        })
+    }
+}
+
+pub(crate) async fn read_views(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<Vec<JobView>> {
+    let columns = view_columns(tx.has(Version::V4).await?);
+    select(tx, &columns, ids, "").await
+}
+
+pub(super) fn view_columns(has_version_4: bool) -> String {
+    format!(
+        "{}, {}, case when {} then state else '' end",
+        JobRow::columns(has_version_4),
+        Rest::columns(has_version_4),
+        held_condition(has_version_4)
+    )
+}
+
+pub(super) fn held_condition(has_version_4: bool) -> &'static str {
+    if has_version_4 { IS_HELD } else { "(1 = 0)" }
+}

@@ -1,0 +1,108 @@
+//! The statements on the claims and marks of many jobs.
+
+use std::{collections::HashMap, time::Duration};
+
+use queuey_core::store::sql_millis as millis;
+use uuid::Uuid;
+
+use crate::{
+    Result,
+    database::{
+        Transaction, Version,
+        bulk::{Existing, Table, for_keys, one_of, query_keys},
+        columns,
+    },
+    table::once::{keys::Holder, names::RowName},
+};
+
+pub(super) const ONCE: Table =
+    Table { name: "queuey_once", primary_key: &["name"], from_now: Some("expires_at") };
+
+/// A claim or a mark of one delivery.
+#[derive(Clone, Copy)]
+pub(crate) struct OwnRow<'a> {
+    pub(crate) name: RowName,
+    /// Random value that distinguishes deliveries with the same job id.
+    pub(crate) token: Uuid,
+    pub(crate) job_id: Uuid,
+    pub(crate) lifetime: Duration,
+    /// `None` for a claim.
+    pub(crate) mark: Option<MarkDetails<'a>>,
+}
+
+#[derive(Clone, Copy, Default)]
+pub(crate) struct MarkDetails<'a> {
+    pub(crate) scope: &'a str,
+    pub(crate) job_type: &'a str,
+    pub(crate) queues: &'a str,
+}
+
+/// The holders of rows, including those that have expired.
+pub(crate) type Holders = HashMap<RowName, Holder>;
+
+/// Inserts the rows that are missing, and returns `true` if all were. It locks no other row on PostgreSQL.
+pub(crate) async fn insert_missing(tx: &mut Transaction<'_>, new: &[OwnRow<'_>]) -> Result<bool> {
+    let has_details = tx.has(Version::V2).await?;
+    let mut rows = Vec::with_capacity(new.len());
+    for row in new {
+        let mark = row.mark.unwrap_or_default();
+        let mut columns =
+            columns! { name: row.name, token: row.token, job_id: row.job_id, expires_at: row.lifetime };
+        if has_details {
+            columns.extend(columns! { scope: mark.scope, job_type: mark.job_type, queues: mark.queues });
+        }
+        rows.push(columns);
+    }
+    Ok(ONCE.insert(tx, &rows, Existing::Skip).await? == new.len() as u64)
+}
+
+pub(crate) async fn read(tx: &mut Transaction<'_>, names: &[RowName]) -> Result<Holders> {
+    select(tx, names, "").await
+}
+
+/// Reads and locks those of the rows that no other transaction has locked.
+pub(super) async fn lock_unlocked(tx: &mut Transaction<'_>, names: &[RowName]) -> Result<Holders> {
+    select(tx, names, tx.dialect.skip_locked()).await
+}
+
+pub(crate) async fn delete_if_expired(tx: &mut Transaction<'_>, names: &[RowName]) -> Result<()> {
+    let sql = "delete from queuey_once where expires_at <= NOW_MS and name IN_KEYS";
+    tx.script(&for_keys(tx.dialect, sql, names)).await
+}
+
+/// Deletes the claims that their deliveries still hold.
+pub(crate) async fn release(tx: &mut Transaction<'_>, claims: &[OwnRow<'_>]) -> Result<()> {
+    change_own(tx, "delete from queuey_once", claims).await
+}
+
+/// Extends the claims that their deliveries still hold. A wait for a locked row would let the other leases expire.
+pub(crate) async fn renew(tx: &mut Transaction<'_>, mut claims: Vec<OwnRow<'_>>) -> Result<()> {
+    let unlocked = lock_unlocked(tx, &names_of(&claims)).await?;
+    claims.retain(|claim| unlocked.contains_key(&claim.name));
+    while let Some(lifetime) = claims.first().map(|claim| claim.lifetime) {
+        let alike = Vec::from_iter(claims.extract_if(.., |claim| claim.lifetime == lifetime));
+        let statement = format!("update queuey_once set expires_at = NOW_MS + {}", millis(lifetime));
+        change_own(tx, &statement, &alike).await?;
+    }
+    Ok(())
+}
+
+pub(crate) fn names_of(rows: &[OwnRow<'_>]) -> Vec<RowName> {
+    rows.iter().map(|row| row.name).collect()
+}
+
+async fn select(tx: &mut Transaction<'_>, names: &[RowName], lock: &str) -> Result<Holders> {
+    let hint = tx.dialect.by_primary_key();
+    let sql = format!("select name, COLUMNS from queuey_once {hint} where name IN_KEYS {lock}");
+    Ok(Holders::from_iter(query_keys(tx, &sql, names).await?))
+}
+
+async fn change_own(tx: &mut Transaction<'_>, statement: &str, claims: &[OwnRow<'_>]) -> Result<()> {
+    let mut script = String::new();
+    for claims in claims.chunks(tx.dialect.max_changed_rows()) {
+        let names = one_of(tx.dialect, &names_of(claims));
+        let tokens = one_of(tx.dialect, &Vec::from_iter(claims.iter().map(|claim| claim.token)));
+        script += &format!("{statement} where name {names} and token {tokens};");
+    }
+    tx.script(&script).await
+}

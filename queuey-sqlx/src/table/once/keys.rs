@@ -1,0 +1,148 @@
+//! Takes one row of `queuey_once`, and keeps it locked until the transaction ends.
+
+use std::time::Duration;
+
+use queuey_core::{outbox::KeyMode, store::sql_millis as millis};
+use uuid::Uuid;
+
+use crate::{
+    Result,
+    database::{Dialect, Transaction, Version, bulk::join, columns, record, text::storable, values},
+    table::{
+        once::names::{RowName, Subject},
+        owner::Owner,
+    },
+};
+
+/// Length to which the text of a key is cut in its row.
+pub(super) const MAX_KEY_CHARACTERS: usize = 255;
+
+/// One job's try to take a row.
+#[derive(Debug)]
+pub(crate) struct Key<'a> {
+    pub(crate) name: RowName,
+    /// A key with a lifetime of zero only locks its row.
+    lifetime: Duration,
+    pub(crate) details: Option<Details<'a>>,
+    /// Random value that distinguishes the tries of one job id.
+    token: Uuid,
+    job_id: Uuid,
+}
+
+/// The facts that a row records [if it can](super::has_details).
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Details<'a> {
+    pub(crate) subject: Subject<'a>,
+    pub(crate) owner: Owner<'a>,
+    /// `None` unless the key is a unique key.
+    pub(crate) mode: Option<KeyMode>,
+    /// Time from now after which the holder is due, if the key must know it.
+    pub(crate) due_after: Option<Duration>,
+    /// Time from now beyond which no debounce postpones the holder.
+    pub(crate) latest_after: Option<Duration>,
+}
+
+record! {
+    /// The job that has a row.
+    #[derive(Debug, Clone)]
+    pub(crate) struct Holder {
+        job_id: Uuid,
+        token: Option<Uuid>,
+        /// Time until the row expires.
+        left_ms: i64 = "expires_at - NOW_MS",
+    }
+    since V2 {
+        /// See [`Owner::queues`]. Empty for a row without details.
+        queues: String,
+    }
+}
+
+impl Holder {
+    pub(crate) fn is_live(&self) -> bool {
+        self.left_ms > 0
+    }
+}
+
+impl Key<'_> {
+    pub(crate) fn new(name: RowName, job_id: Uuid, lifetime: Duration) -> Self {
+        Key { name, lifetime, details: None, token: Uuid::now_v7(), job_id }
+    }
+
+    /// Takes the key if it is free or expired, and returns `None`. Otherwise returns the other holder.
+    pub(crate) async fn acquire(&self, tx: &mut Transaction<'_>) -> Result<Option<Holder>> {
+        // A plain read on MySQL would return the transaction's snapshot.
+        let sql = format!("select COLUMNS from queuey_once where name = ? {}", tx.dialect.for_update());
+        // Outside a transaction, the holder can release the key between the two statements.
+        loop {
+            // Under `serializable`, the read would make unrelated keys conflict. MySQL also counts a row that it leaves.
+            if self.insert(tx).await? > 0 && tx.dialect != Dialect::MySql {
+                return Ok(None);
+            }
+            if let Some(holder) = tx.query_optional::<Holder>(&sql, &values![self.name]).await? {
+                return Ok((holder.token != Some(self.token)).then_some(holder));
+            }
+        }
+    }
+
+    /// Takes the key if it is free or expired, and returns the number of affected rows. Waits for any open
+    /// transaction that has written the key.
+    pub(crate) async fn insert(&self, tx: &mut Transaction<'_>) -> Result<u64> {
+        tx.prepare_to_write().await?;
+        let mut columns = columns! { name: self.name, token: self.token, job_id: self.job_id };
+        if let Some(details) = self.details
+            && tx.has(Version::V2).await?
+        {
+            let key = if details.mode.is_some() { details.subject.key } else { "" };
+            columns.extend(columns! {
+                scope: details.subject.scope,
+                job_type: storable(details.subject.job_type, MAX_KEY_CHARACTERS),
+                queues: details.owner.queues(),
+                key_text: storable(key, MAX_KEY_CHARACTERS),
+                key_mode: details.mode.map_or("", |mode| mode.as_str()),
+                due_at: details.due_after.map_or(-1, millis),
+                latest_at: details.latest_after.map_or(-1, millis),
+            });
+        }
+        // On MySQL, each assignment sees the earlier assignments, so this must come last.
+        columns.extend(columns! { expires_at: self.lifetime });
+        let (names, values): (Vec<_>, Vec<_>) = columns.into_iter().unzip();
+        let places = join(names.iter().map(|name| match *name {
+            "key_mode" => "nullif(?, '')",
+            "due_at" | "latest_at" => "NOW_MS + nullif(?, -1)",
+            // The database's clock may be set back, which must not revive a key without a lifetime.
+            "expires_at" if !self.lifetime.is_zero() => "NOW_MS + ?",
+            _ => "?",
+        }));
+        let on_conflict = replace_expired(tx.dialect, &names[1..]);
+        let sql = format!("insert into queuey_once ({}) values ({places}) {on_conflict}", names.join(", "));
+        tx.execute(&sql, &values).await
+    }
+
+    /// Keeps the key of any holder for at least this lifetime.
+    pub(crate) async fn outlast(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        let sql = "update queuey_once set expires_at = NOW_MS + ? where name = ? and expires_at < NOW_MS + ?";
+        tx.execute(sql, &values![self.lifetime, self.name, self.lifetime]).await.map(drop)
+    }
+
+    /// Deletes the key if this try has taken it.
+    pub(crate) async fn release(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        let sql = "delete from queuey_once where name = ? and token = ?";
+        tx.execute(sql, &values![self.name, self.token]).await.map(drop)
+    }
+}
+
+/// Returns the job that holds a key, if any, without locking it.
+pub(crate) async fn holder_of(tx: &mut Transaction<'_>, name: RowName) -> Result<Option<Uuid>> {
+    let sql = "select job_id from queuey_once where name = ? and expires_at > NOW_MS";
+    tx.query_optional(sql, &values![name]).await
+}
+
+/// Returns the clause of an insert that replaces these columns of an expired key, and locks a live key.
+fn replace_expired(dialect: Dialect, names: &[&str]) -> String {
+    if dialect == Dialect::MySql {
+        let change = |name| format!("{name} = if(expires_at <= NOW_MS, values({name}), {name})");
+        return format!("on duplicate key update {}", join(names.iter().map(change)));
+    }
+    let changes = join(names.iter().map(|name| format!("{name} = excluded.{name}")));
+    format!("on conflict (name) do update set {changes} where queuey_once.expires_at <= NOW_MS")
+}

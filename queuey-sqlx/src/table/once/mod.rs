@@ -1,0 +1,42 @@
+//! The table `queuey_once`: rows that have one holder each, and expire. [`names::Purpose`] lists their kinds.
+
+use crate::{
+    Result,
+    database::{Dialect, Transaction, Version, values},
+};
+
+pub(crate) mod names;
+pub(crate) mod keys;
+pub(crate) mod claims;
+pub(crate) mod unique_keys;
+pub(crate) mod held_keys;
+pub(crate) mod relays;
+
+/// Number of expired rows that one transaction deletes.
+const MAX_DELETED: usize = 1_000;
+
+/// Returns `true` if rows can record their owner and their due time.
+pub(crate) async fn has_details(tx: &mut Transaction<'_>) -> Result<bool> {
+    tx.has(Version::V2).await
+}
+
+/// Deletes some expired rows, except those that are locked. Returns `true` if more may be left.
+pub(crate) async fn delete_expired(tx: &mut Transaction<'_>) -> Result<bool> {
+    let expired = format!(
+        "select name from queuey_once where expires_at <= NOW_MS order by expires_at limit {MAX_DELETED} {}",
+        tx.dialect.skip_locked()
+    );
+    let test = match tx.dialect {
+        Dialect::Postgres => format!("= any(array({expired}))"),
+        Dialect::Sqlite => format!("in ({expired})"),
+        // A single statement would wait for locked rows.
+        Dialect::MySql => {
+            let names: Vec<String> = tx.query(&expired, &[]).await?;
+            for name in &names {
+                tx.execute("delete from queuey_once where name = ?", &values![name]).await?;
+            }
+            return Ok(names.len() == MAX_DELETED);
+        }
+    };
+    Ok(tx.execute(&format!("delete from queuey_once where name {test}"), &[]).await? == MAX_DELETED as u64)
+}

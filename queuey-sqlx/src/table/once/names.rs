@@ -1,0 +1,224 @@
+//! The names of the rows in `queuey_once`. No I/O.
+//!
+//! Each [`Purpose`] has its own row. So a leftover claim can't be read as a success, and renewing a claim
+//! doesn't conflict with the handler's transaction. The rows of [relays](super::relays) have names of another form.
+
+use std::{fmt, fmt::Display};
+
+use uuid::Uuid;
+
+use crate::{
+    Result,
+    database::{
+        Value,
+        bulk::PlainKey,
+        records::{Field, RowReader, malformed},
+    },
+    table::owner::Owner,
+};
+
+/// Condition for the rows of unique keys. It uses the primary key under every collation.
+pub(super) const UNIQUE_NAMES: &str = "name >= 'un' and name < 'uo'";
+
+/// The meaning of a row.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Purpose {
+    /// A worker runs the job.
+    Claim,
+    /// The job has succeeded or was discarded.
+    Done,
+    /// The handler has committed its transaction.
+    Effect,
+    /// A unique job exists.
+    Unique,
+    /// A unique job has yet to start. A holder in another mode could be running or finished.
+    Unstarted,
+    /// A job with a chosen id has asked to replace the holder of a unique key.
+    Asked,
+    /// A newer job has replaced a holder of a unique key.
+    Replaced,
+    /// A member of a group was the first to add members under a name.
+    Members,
+}
+
+/// The name of a row. Names sort like their texts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct RowName {
+    prefix: &'static str,
+    hash: Uuid,
+}
+
+/// A key as the application sees it.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Subject<'a> {
+    /// Empty without a scope.
+    pub(crate) scope: &'a str,
+    pub(crate) job_type: &'a str,
+    pub(crate) key: &'a str,
+}
+
+impl Purpose {
+    const ALL: [Self; 8] = [
+        Self::Claim,
+        Self::Done,
+        Self::Effect,
+        Self::Unique,
+        Self::Unstarted,
+        Self::Asked,
+        Self::Replaced,
+        Self::Members,
+    ];
+
+    fn prefix(self) -> &'static str {
+        match self {
+            Purpose::Claim => "claim",
+            Purpose::Done => "done",
+            Purpose::Effect => "effect",
+            Purpose::Unique => "unique",
+            Purpose::Unstarted => "unstarted",
+            Purpose::Asked => "asked",
+            Purpose::Replaced => "replaced",
+            Purpose::Members => "members",
+        }
+    }
+}
+
+impl RowName {
+    pub(crate) fn new(purpose: Purpose, hash: Uuid) -> Self {
+        RowName { prefix: purpose.prefix(), hash }
+    }
+
+    /// Reads the name of a unique key. Returns `None` for a text that names no such key.
+    pub(crate) fn of_unique_key(text: &str) -> Option<Self> {
+        Self::parse(text, &[Purpose::Unique, Purpose::Unstarted])
+    }
+
+    /// Returns the name of the same key's row for another purpose.
+    pub(crate) fn with_purpose(self, purpose: Purpose) -> Self {
+        Self::new(purpose, self.hash)
+    }
+
+    /// Returns the name of the row which says that a newer job has replaced this holder of a unique key.
+    pub(crate) fn replacement_of(self, holder: Uuid) -> Self {
+        Self::new(Purpose::Replaced, Uuid::new_v5(&holder, self.to_string().as_bytes()))
+    }
+
+    pub(crate) fn random_byte(self) -> u8 {
+        self.hash.as_bytes()[15]
+    }
+
+    fn parse(text: &str, purposes: &[Purpose]) -> Option<Self> {
+        let (prefix, hash) = text.split_once(':')?;
+        let purpose = purposes.iter().find(|purpose| purpose.prefix() == prefix)?;
+        Some(Self::new(*purpose, hash.parse().ok()?))
+    }
+}
+
+impl Display for RowName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.prefix, self.hash)
+    }
+}
+
+impl PlainKey for RowName {}
+
+impl From<RowName> for Value<'_> {
+    fn from(name: RowName) -> Self {
+        name.to_string().into()
+    }
+}
+
+impl Field for RowName {
+    fn read_field(row: &mut RowReader<'_>) -> Result<Self> {
+        Self::parse(row.text()?, &Purpose::ALL).ok_or_else(|| malformed("a key has a malformed name"))
+    }
+}
+
+impl Subject<'_> {
+    /// Returns the name of the key's row. A hash makes it independent of length limits and collations.
+    pub(crate) fn name(self, purpose: Purpose) -> RowName {
+        RowName::new(purpose, self.hash_within(self.namespace()))
+    }
+
+    /// Returns the name of the row that `owner` uses while another queue set holds the first row.
+    pub(crate) fn spare_name(self, purpose: Purpose, owner: Owner<'_>) -> RowName {
+        let namespace = Uuid::new_v5(&self.namespace(), ["\0", owner.set_name()].concat().as_bytes());
+        RowName::new(purpose, self.hash_within(namespace))
+    }
+
+    fn namespace(self) -> Uuid {
+        if self.scope.is_empty() { Uuid::nil() } else { Uuid::new_v5(&Uuid::max(), self.scope.as_bytes()) }
+    }
+
+    fn hash_within(self, namespace: Uuid) -> Uuid {
+        Uuid::new_v5(&Uuid::new_v5(&namespace, self.job_type.as_bytes()), self.key.as_bytes())
+    }
+}
+
+/// Returns the name and the aliases of a job type, in the order in which all releases lock their rows.
+pub(crate) fn sorted_names<'a>(name: &'a str, aliases: &[&'a str]) -> Vec<&'a str> {
+    let mut names = [&[name], aliases].concat();
+    names.sort_unstable();
+    names
+}
+
+#[cfg(test)]
+mod tests {
+    use queuey_core::{QueueConfig, QueueSet, store::QueueNames};
+
+    use super::*;
+
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+    struct Mails;
+
+    impl QueueSet for Mails {
+        fn all() -> &'static [Self] {
+            &[Mails]
+        }
+
+        fn name(&self) -> &'static str {
+            "shop.mails"
+        }
+
+        fn config(&self) -> QueueConfig {
+            QueueConfig::new(self.name()).drains("former")
+        }
+
+        fn from_name(name: &str) -> Option<Self> {
+            (name == Mails.name()).then_some(Mails)
+        }
+    }
+
+    const SHOP: Owner<'_> = Owner { queue: "shop.mails", set: QueueNames::of::<Mails>() };
+
+    #[test]
+    fn stored_names_never_change() {
+        let subject = Subject { scope: "", job_type: "reindex", key: "7" };
+        let names = [Purpose::Claim, Purpose::Done, Purpose::Effect, Purpose::Unique, Purpose::Unstarted]
+            .map(|purpose| subject.name(purpose).to_string());
+        assert_eq!(
+            names,
+            ["claim", "done", "effect", "unique", "unstarted"]
+                .map(|prefix| format!("{prefix}:b158162a-995c-59c9-9d2b-03ed9d6ba586"))
+        );
+        assert_eq!(
+            Subject { scope: "eu", ..subject }.name(Purpose::Done).to_string(),
+            "done:448ddf88-b6ae-5416-9dd8-dd7ea2eac794"
+        );
+        assert_eq!(
+            subject.spare_name(Purpose::Done, SHOP).to_string(),
+            "done:4ccb8349-b72d-552d-a5cb-45fc53be626d"
+        );
+    }
+
+    #[test]
+    fn a_set_owns_the_keys_of_its_prefix_and_of_its_former_queues() {
+        for queue in ["", "shop.mails", "shop.gone", "former", "store.mails\nshop.mails"] {
+            assert!(SHOP.owns(queue), "{queue}");
+        }
+        for queue in ["billing.mails", "shop", "shop.eu.mails", "mails"] {
+            assert!(!SHOP.owns(queue), "{queue}");
+        }
+        assert!(!Owner { queue: "mails", ..SHOP }.owns("reports"));
+    }
+}

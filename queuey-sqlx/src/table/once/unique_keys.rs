@@ -1,0 +1,189 @@
+//! The statements on unique keys that have a holder.
+
+use std::time::Duration;
+
+use queuey_core::store::sql_millis as millis;
+use uuid::Uuid;
+
+use crate::{
+    Result,
+    database::{
+        Transaction, Version,
+        bulk::{for_keys, query_keys},
+        record, values,
+    },
+    table::once::{
+        claims,
+        claims::Holders,
+        names::{RowName, UNIQUE_NAMES},
+    },
+};
+
+/// A change of a unique key. It applies only while its job holds the key, so a late duplicate or a replay leaves the key of a
+/// newer job alone.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct KeyChange {
+    pub(crate) name: RowName,
+    pub(crate) job_id: Uuid,
+    pub(crate) effect: KeyEffect,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum KeyEffect {
+    Release,
+    /// The key lasts for this time from now on.
+    Keep(Duration),
+}
+
+/// The result of a try to lock the keys of many changes. A change whose job holds no key is in neither list.
+#[derive(Default)]
+pub(crate) struct KeyLocks {
+    pub(crate) own: Vec<KeyChange>,
+    /// The changes whose keys another transaction has locked.
+    pub(crate) blocked: Vec<KeyChange>,
+}
+
+record! {
+    pub(crate) struct KeyTimes {
+        now: i64 = "NOW_MS",
+        expires_at: i64,
+        due_at: Option<i64>,
+        /// The upper bound of a debounce.
+        latest_at: Option<i64>,
+    }
+}
+
+record! {
+    /// A key that the end of its job would release.
+    pub(crate) struct Releasable {
+        name: RowName,
+        job_id: Uuid,
+        scope: String,
+        queues: String,
+    }
+}
+
+impl KeyChange {
+    pub(crate) fn release(name: RowName, job_id: Uuid) -> Self {
+        KeyChange { name, job_id, effect: KeyEffect::Release }
+    }
+
+    /// Applies the change, and waits for any open transaction that has locked the key.
+    pub(crate) async fn apply(self, tx: &mut Transaction<'_>) -> Result<()> {
+        let KeyEffect::Keep(lifetime) = self.effect else {
+            let sql = "delete from queuey_once where name = ? and job_id = ?";
+            return tx.execute(sql, &values![self.name, self.job_id]).await.map(drop);
+        };
+        let sql = "update queuey_once set expires_at = NOW_MS + ? where name = ? and job_id = ?";
+        tx.execute(sql, &values![lifetime, self.name, self.job_id]).await.map(drop)
+    }
+
+    fn applies_to(&self, holders: &Holders) -> bool {
+        holders.get(&self.name).is_some_and(|holder| holder.job_id == self.job_id)
+    }
+}
+
+impl KeyLocks {
+    /// Locks the keys that the jobs hold, without waiting.
+    pub(crate) async fn take(tx: &mut Transaction<'_>, mut changes: Vec<KeyChange>) -> Result<Self> {
+        let locked = claims::lock_unlocked(tx, &changed_names(&changes)).await?;
+        let own = Vec::from_iter(changes.extract_if(.., |change| change.applies_to(&locked)));
+        changes.retain(|change| !locked.contains_key(&change.name));
+        let skipped = claims::read(tx, &changed_names(&changes)).await?;
+        changes.retain(|change| change.applies_to(&skipped));
+        Ok(KeyLocks { own, blocked: changes })
+    }
+
+    pub(crate) fn blocks(&self, change: Option<KeyChange>) -> bool {
+        change.is_some_and(|change| self.blocked.contains(&change))
+    }
+
+    /// Applies the changes of the own keys.
+    pub(crate) async fn apply(&self, tx: &mut Transaction<'_>) -> Result<()> {
+        let mut released = Vec::new();
+        let mut script = String::new();
+        for KeyChange { name, effect, .. } in &self.own {
+            match effect {
+                KeyEffect::Release => released.push(*name),
+                KeyEffect::Keep(lifetime) => {
+                    let ms = millis(*lifetime);
+                    script +=
+                        &format!("update queuey_once set expires_at = NOW_MS + {ms} where name = '{name}';");
+                }
+            }
+        }
+        script += &for_keys(tx.dialect, "delete from queuey_once where name IN_KEYS", &released);
+        tx.script(&script).await
+    }
+}
+
+impl Releasable {
+    pub(crate) fn queue(&self) -> &str {
+        self.queues.lines().next().unwrap_or_default()
+    }
+}
+
+/// Applies the changes whose keys no other transaction has locked.
+pub(crate) async fn change_unless_locked(
+    tx: &mut Transaction<'_>,
+    changes: Vec<KeyChange>,
+) -> Result<KeyLocks> {
+    tx.prepare_to_write().await?;
+    let locks = KeyLocks::take(tx, changes).await?;
+    locks.apply(tx).await?;
+    Ok(locks)
+}
+
+/// Locks a key that exists, and returns its times.
+pub(crate) async fn lock_times(tx: &mut Transaction<'_>, name: RowName) -> Result<KeyTimes> {
+    let sql = format!("select COLUMNS from queuey_once where name = ? {}", tx.dialect.for_update());
+    tx.query_one(&sql, &values![name]).await
+}
+
+/// Returns `true` if the transaction's snapshot has this holder.
+pub(crate) async fn is_visible(tx: &mut Transaction<'_>, name: RowName, holder: Uuid) -> Result<bool> {
+    tx.exists("select 1 from queuey_once where name = ? and job_id = ?", &values![name, holder]).await
+}
+
+/// Makes the holder of a debounced key due after `quiet`, but no later than its upper bound. A key that `lapses` with its
+/// job follows the due time, unless the job may have left the outbox.
+pub(crate) async fn postpone(
+    tx: &mut Transaction<'_>,
+    name: RowName,
+    quiet: Duration,
+    lapses: bool,
+) -> Result<()> {
+    let due = "case when NOW_MS + ? < latest_at then NOW_MS + ? else latest_at end";
+    let values = values![quiet, quiet, name];
+    if lapses {
+        let sql = format!(
+            "update queuey_once set expires_at = expires_at - due_at + {due} \
+             where name = ? and due_at < latest_at and due_at > NOW_MS"
+        );
+        tx.execute(&sql, &values).await?;
+    }
+    let sql = format!("update queuey_once set due_at = {due} where name = ? and due_at < latest_at");
+    tx.execute(&sql, &values).await.map(drop)
+}
+
+/// Returns the holders of these debounced keys that are due later, each with its due time.
+pub(crate) async fn postponed(tx: &mut Transaction<'_>, names: &[RowName]) -> Result<Vec<(Uuid, i64)>> {
+    query_keys(tx, "select job_id, due_at from queuey_once where name IN_KEYS and due_at > NOW_MS", names)
+        .await
+}
+
+/// Returns the keys that these jobs would release. Finds no key without details.
+pub(crate) async fn held_by(tx: &mut Transaction<'_>, job_ids: &[Uuid]) -> Result<Vec<Releasable>> {
+    if !tx.has(Version::V2).await? {
+        return Ok(Vec::new());
+    }
+    let sql = format!(
+        "select COLUMNS from queuey_once where {UNIQUE_NAMES} and job_id IN_KEYS \
+         and key_mode in ('until_started', 'until_ended')"
+    );
+    query_keys(tx, &sql, job_ids).await
+}
+
+fn changed_names(changes: &[KeyChange]) -> Vec<RowName> {
+    changes.iter().map(|change| change.name).collect()
+}

@@ -1,0 +1,173 @@
+//! The table `queuey_outbox`.
+//!
+//! Rows are changed only by their ids, never by a range, because a row with a lower id can commit later.
+
+use std::iter;
+
+use queuey_core::{Envelope, outbox::OutboxRow, store::GROUP_KEY};
+use uuid::Uuid;
+
+use crate::{
+    Error, Result,
+    database::{
+        Dialect, MAX_ROWS, Transaction,
+        bulk::{cut, join},
+        failure::Failure,
+        record, values,
+    },
+    table::{key_id::HELD, outbox::selection::Selection},
+};
+
+pub(crate) mod selection;
+pub(crate) mod due;
+pub(crate) mod held;
+pub(crate) mod survey;
+
+/// Maximum number of rows in one insert. Databases limit the number of parameters.
+const MAX_INSERTED_ROWS: usize = 1_000;
+
+record! {
+    pub(crate) struct StoredJob {
+        row: i64 = "id",
+        /// `None` if the row is malformed.
+        job: Option<Envelope> = "envelope",
+    }
+}
+
+/// Inserts rows. Without a scope, the statement also works on tables of version 1. If a relay polls for the rows,
+/// their commit notifies none.
+pub(crate) async fn insert(
+    tx: &mut Transaction<'_>,
+    rows: &[OutboxRow],
+    scope: &str,
+    is_polled: bool,
+) -> Result<()> {
+    let start = if is_polled { "/* polled */ " } else { "" };
+    let (columns, tuple) = match scope {
+        "" => ("due_at, envelope", "(NOW_MS + ?, ?)"),
+        _ => ("due_at, envelope, scope", "(NOW_MS + ?, ?, ?)"),
+    };
+    for rows in cut(rows, MAX_INSERTED_ROWS, |row| row.envelope.len()) {
+        let mut values = Vec::new();
+        for row in rows {
+            values.extend(values![row.delay_ms, &row.envelope]);
+            if !scope.is_empty() {
+                values.push(scope.into());
+            }
+        }
+        let tuples = join(iter::repeat_n(tuple, rows.len()));
+        let sql = format!("{start}insert into queuey_outbox ({columns}) values {tuples}");
+        match tx.execute_as(rows.len().is_power_of_two(), &sql, &values).await {
+            Err(error) if !scope.is_empty() && Failure::of(&error) == Failure::MissingColumn => {
+                return Err(Error::NotMigrated { feature: "a scope" });
+            }
+            inserted => inserted?,
+        };
+    }
+    Ok(())
+}
+
+/// Wakes the relays at the commit, if the database can.
+pub(crate) async fn notify_relays(tx: &mut Transaction<'_>) -> Result<()> {
+    tx.script(if tx.dialect == Dialect::Postgres { "notify queuey_outbox" } else { "" }).await
+}
+
+/// Locks a row. Returns `None` if the row is missing or locked.
+pub(crate) async fn try_lock(
+    tx: &mut Transaction<'_>,
+    selection: &Selection,
+    row: i64,
+) -> Result<Option<StoredJob>> {
+    let mut values = values![row].to_vec();
+    let conditions = selection.conditions(tx.dialect, &mut values);
+    let lock = tx.dialect.skip_locked();
+    tx.query_optional(&format!("select COLUMNS from queuey_outbox where id = ?{conditions} {lock}"), &values)
+        .await
+}
+
+/// Returns the rows that are due between two times, and that mention an id.
+pub(crate) async fn find_due_between(
+    tx: &mut Transaction<'_>,
+    from: i64,
+    to: i64,
+    id: Uuid,
+) -> Result<Vec<StoredJob>> {
+    let sql = "select COLUMNS from queuey_outbox where due_at >= ? and due_at <= ? and envelope like ?";
+    tx.query(sql, &values![from, to, format!("%{id}%")]).await
+}
+
+/// Returns up to [`MAX_ROWS`] rows that follow the row `after`, mention a group, and are held or due after a delay.
+pub(crate) async fn find_delayed_of_group(
+    tx: &mut Transaction<'_>,
+    group: Uuid,
+    delay_ms: i64,
+    after: i64,
+) -> Result<Vec<StoredJob>> {
+    let sql = format!(
+        "select COLUMNS from queuey_outbox where id > ? and due_at > NOW_MS + {delay_ms} \
+         and envelope like ? order by id limit {MAX_ROWS}"
+    );
+    tx.query(&sql, &values![after, format!(r#"%"{GROUP_KEY}":"{group}"%"#)]).await
+}
+
+/// Replaces the job of a locked row. A held row becomes due, so that a relay holds it in its new line.
+pub(crate) async fn replace_job(tx: &mut Transaction<'_>, row: i64, job: &Envelope) -> Result<()> {
+    let sql = format!(
+        "update queuey_outbox set envelope = ?, error = null, \
+         due_at = case when due_at >= {HELD} then NOW_MS else due_at end where id = ?"
+    );
+    tx.execute(&sql, &values![text_of(job), row]).await.map(drop)
+}
+
+/// Makes a row due again. Returns `false` unless the row was set aside.
+pub(crate) async fn put_back(tx: &mut Transaction<'_>, row: i64) -> Result<bool> {
+    let sql =
+        "update queuey_outbox set due_at = NOW_MS, tries = 0, error = null where id = ? and due_at is null";
+    Ok(tx.execute(sql, &values![row]).await? > 0)
+}
+
+/// Deletes rows. It may miss one that another transaction is changing.
+pub(crate) async fn delete(tx: &mut Transaction<'_>, rows: &[i64]) -> Result<()> {
+    tx.script(&for_rows(tx.dialect, "delete from queuey_outbox where", rows)).await
+}
+
+/// Deletes a row even if another transaction is changing it.
+pub(crate) async fn delete_unlocked(tx: &mut Transaction<'_>, row: i64) -> Result<()> {
+    tx.execute("delete from queuey_outbox where id = ?", &values![row]).await.map(drop)
+}
+
+/// Deletes a row if it still has this job. After a failover, a new row may have the id of a lost row.
+pub(crate) async fn delete_if_job(tx: &mut Transaction<'_>, row: i64, job_id: Uuid) -> Result<()> {
+    let statement = format!("delete from queuey_outbox where envelope like '%{job_id}%' and");
+    tx.script(&for_rows(tx.dialect, &statement, &[row])).await
+}
+
+fn text_of(job: &Envelope) -> String {
+    String::from_utf8_lossy(&job.to_bytes()).into_owned()
+}
+
+/// Returns a script that runs a statement for these rows. The statement ends before its last condition.
+fn for_rows(dialect: Dialect, statement: &str, rows: &[i64]) -> String {
+    let for_part = |rows| format!("{statement} {};", with_ids(dialect, &format!("in ({})", join(rows))));
+    rows.chunks(dialect.max_changed_rows()).map(for_part).collect()
+}
+
+/// Returns the condition of a statement that changes the rows whose id passes a `test`, such as `in (1, 2)`. It may miss a row
+/// that another transaction is changing.
+fn with_ids(dialect: Dialect, test: &str) -> String {
+    if dialect != Dialect::Postgres {
+        return format!("id {test}");
+    }
+    // If the statistics say that the table is empty, the planner may read the whole index of due times for each id.
+    // An order makes it choose the primary key. The second test tells partitions apart, and suits no index.
+    format!("ctid = any(array(select ctid from queuey_outbox where id {test} order by id)) and id + 0 {test}")
+}
+
+/// Returns the table for reading in the order of due times. On MySQL, a table scan would wait for the rows of other relays
+/// and of open transactions.
+fn by_due_time(dialect: Dialect) -> &'static str {
+    match dialect {
+        Dialect::MySql => "queuey_outbox force index (queuey_outbox_due)",
+        _ => "queuey_outbox",
+    }
+}

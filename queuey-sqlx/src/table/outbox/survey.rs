@@ -1,0 +1,199 @@
+//! Counts and lists the outbox rows for health and for operators.
+
+use std::{
+    collections::BTreeMap,
+    time::{Duration, UNIX_EPOCH},
+};
+
+use queuey_core::{
+    Envelope,
+    outbox::{QueueRows, RowFilter, RowState, StoredRow},
+    store::sql_millis as millis,
+};
+
+use crate::{
+    Result,
+    database::{Transaction, Version, bulk::join, record, values},
+    table::{
+        key_id::HELD,
+        outbox::selection::{Selection, label, label_expression},
+        time::duration_of,
+    },
+};
+
+/// Time limit of a statement that may read a whole table.
+pub(crate) const SURVEY_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Maximum number of queues in a survey. Each malformed row could name another queue.
+const MAX_QUEUES: usize = 10_000;
+
+/// Number of rows that one statement of a survey reads. Without WAL, a reader blocks the writers of SQLite.
+const SURVEYED_ROWS: i64 = 20_000;
+
+/// An outbox row that the relay has stopped publishing after ten permanent failures.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct SetAside {
+    /// Id of the row, for [`Relay::put_back`](crate::Relay::put_back).
+    pub row: i64,
+    /// The job. `None` if the row is malformed.
+    pub envelope: Option<Envelope>,
+    /// The last error.
+    pub error: String,
+}
+
+/// The state of the outbox table.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct OutboxStats {
+    /// Time for which the oldest due row has been due. Zero if no row is due.
+    pub lag: Duration,
+    /// Number of rows that are set aside.
+    pub set_aside: u64,
+}
+
+record! {
+    struct Listed {
+        id: i64,
+        due_at: Option<i64>,
+        tries: u64,
+        envelope: Option<Envelope>,
+        error: Option<String>,
+    }
+    since V2Outbox {
+        scope: String,
+    }
+}
+
+record! {
+    /// The rows of one queue. The parameters are now, the time before which a row is late, and [`HELD`].
+    struct Counts {
+        all: u64 = "count(*)",
+        waiting: u64 = "count(case when due_at <= ? then 1 end)",
+        late: u64 = "count(case when due_at <= ? then 1 end)",
+        held: u64 = "count(case when due_at >= ? then 1 end)",
+        set_aside: u64 = "count(*) - count(due_at)",
+        first_due_at: Option<i64> = "min(due_at)",
+        error: Option<String> = "max(substr(error, 1, 500))",
+    }
+}
+
+pub(crate) async fn stats(tx: &mut Transaction<'_>, selection: &Selection) -> Result<OutboxStats> {
+    let mut values = Vec::new();
+    // With `min`, a PostgreSQL plan that was cached for an empty table reads the whole backlog.
+    let sql = format!(
+        "select NOW_MS - (select due_at from queuey_outbox where due_at <= NOW_MS{} order by due_at limit 1), \
+         (select count(*) from queuey_outbox where due_at is null{})",
+        selection.conditions(tx.dialect, &mut values),
+        selection.conditions(tx.dialect, &mut values)
+    );
+    let (lag_ms, set_aside) = tx.query_one(&sql, &values).await?;
+    Ok(OutboxStats { lag: Duration::from_millis(lag_ms), set_aside })
+}
+
+pub(crate) async fn list_set_aside(
+    tx: &mut Transaction<'_>,
+    selection: &Selection,
+    limit: u32,
+) -> Result<Vec<SetAside>> {
+    let mut values = Vec::new();
+    let sql = format!(
+        "select COLUMNS from queuey_outbox where due_at is null{} order by due_at, id limit {limit}",
+        selection.conditions(tx.dialect, &mut values)
+    );
+    let convert =
+        |row: Listed| SetAside { row: row.id, envelope: row.envelope, error: row.error.unwrap_or_default() };
+    Ok(tx.query(&sql, &values).await?.into_iter().map(convert).collect())
+}
+
+pub(crate) async fn list_rows(
+    tx: &mut Transaction<'_>,
+    scope: Option<&str>,
+    filter: &RowFilter,
+    limit: u32,
+) -> Result<Vec<StoredRow>> {
+    let mut selection = Selection::of_scope(tx, scope).await?;
+    selection.only = filter.queue.as_deref().map(|queue| vec![label(queue)]);
+    let now = tx.now().await?;
+    let mut values = values![filter.after.unwrap_or(i64::MIN)].to_vec();
+    let mut conditions = selection.conditions(tx.dialect, &mut values);
+    match filter.state {
+        Some(RowState::Waiting) => conditions += &format!(" and due_at <= {now}"),
+        Some(RowState::Delayed) => conditions += &format!(" and due_at > {now} and due_at < {HELD}"),
+        Some(RowState::Held) => conditions += &format!(" and due_at >= {HELD}"),
+        Some(_) => conditions += " and due_at is null",
+        None => {}
+    }
+    if let Some(id) = filter.job_id {
+        values.push(format!(r#"%"job_id":"{id}"%"#).into());
+        conditions += " and envelope like ?";
+    }
+    if !filter.rows.is_empty() {
+        conditions += &format!(" and id in ({})", join(&filter.rows));
+    }
+    let sql = format!("select COLUMNS from queuey_outbox where id > ?{conditions} order by id limit {limit}");
+    Ok(tx.query_uncached(&sql, &values).await?.into_iter().map(|row| stored_row(row, now)).collect())
+}
+
+/// Counts the rows by their scope and their queue.
+pub(crate) async fn count_by_queue(
+    tx: &mut Transaction<'_>,
+    selection: &Selection,
+) -> Result<Vec<QueueRows>> {
+    let now = tx.now().await?;
+    let scope = if tx.has(Version::V2Outbox).await? { "scope" } else { "trim(' ')" };
+    let mut queues = BTreeMap::<_, QueueRows>::new();
+    let mut after = i64::MIN;
+    while after < i64::MAX {
+        let sql = "select id from queuey_outbox where id > ? order by id limit 1 offset ?";
+        let last = tx.query_optional(sql, &values![after, SURVEYED_ROWS]).await?.unwrap_or(i64::MAX);
+        let mut values = values![now, now - millis(QueueRows::LATE_AFTER), HELD, after, last].to_vec();
+        let sql = format!(
+            "select {scope}, {}, COLUMNS from queuey_outbox where id > ? and id <= ?{} group by 1, 2",
+            label_expression(tx.dialect),
+            selection.conditions(tx.dialect, &mut values)
+        );
+        for (scope, (queue, counts)) in tx.query::<(String, (String, Counts))>(&sql, &values).await? {
+            let name = (scope.clone(), queue.clone());
+            if queues.len() < MAX_QUEUES || queues.contains_key(&name) {
+                let rows = queues.entry(name).or_default();
+                rows.scope = scope;
+                rows.queue = queue;
+                counts.add_to(rows, now);
+            }
+        }
+        after = last;
+    }
+    Ok(queues.into_values().collect())
+}
+
+impl Counts {
+    fn add_to(self, rows: &mut QueueRows, now: i64) {
+        rows.waiting += self.waiting;
+        rows.late += self.late;
+        rows.delayed += self.all - self.waiting - self.held - self.set_aside;
+        rows.held += self.held;
+        rows.set_aside += self.set_aside;
+        rows.lag = rows.lag.max(duration_of(now.saturating_sub(self.first_due_at.unwrap_or(now))));
+        rows.error = rows.error.take().or(self.error);
+    }
+}
+
+fn stored_row(listed: Listed, now: i64) -> StoredRow {
+    let mut stored = StoredRow::default();
+    stored.row = listed.id;
+    stored.scope = listed.scope;
+    stored.state = match listed.due_at {
+        None => RowState::SetAside,
+        Some(HELD..) => RowState::Held,
+        Some(due_at) if due_at > now => RowState::Delayed,
+        Some(_) => RowState::Waiting,
+    };
+    if let Some(due_at @ ..HELD) = listed.due_at {
+        stored.due = UNIX_EPOCH.checked_add(duration_of(due_at));
+    }
+    stored.tries = listed.tries;
+    stored.envelope = listed.envelope;
+    stored.error = listed.error;
+    stored
+}

@@ -1,0 +1,298 @@
+//! The table `queuey_tags`, through which lists and cancellations find jobs.
+//!
+//! A row has the id of a status, a unique job or a group, the key of a tag, and a [`place`]. Besides the application's tags,
+//! there are the rows of an [`IndexEntry`] and of a [`Mark`]. Without the table, nothing is written or found.
+
+use std::collections::BTreeMap;
+
+use queuey_core::store::{Cancellation, key_of_tag};
+use uuid::Uuid;
+
+use crate::{
+    Result,
+    database::{
+        MAX_ROWS, Transaction, Version,
+        bulk::{Existing, Table, for_keys, query_keys},
+        columns, record, values,
+    },
+    table::{
+        once::{names::RowName, unique_keys},
+        time::{place, signed},
+    },
+};
+
+const TAGS: Table = Table { name: "queuey_tags", primary_key: &["tagged", "tag"], from_now: None };
+
+/// Interval of the checks whether a row has outlasted its status, which an earlier version may have deleted.
+pub(crate) const ORPHAN_CHECK_MS: i64 = 30 * 86_400_000;
+
+/// Maximum number of spare rows that a search by id reads.
+const MAX_SPARE_ROWS: usize = 100;
+
+/// A row that only helps to find a status or a group.
+#[derive(Clone, Copy)]
+pub(crate) enum IndexEntry {
+    /// The id of the status doesn't start with the time of its creation.
+    UntimedJob,
+    /// The same for a group.
+    UntimedGroup,
+    /// The status is a spare row of the job with this id.
+    SpareOf(Uuid),
+}
+
+/// A row with the time of the newest copy of an id that was enqueued more than once.
+#[derive(Clone, Copy)]
+pub(crate) enum Mark {
+    Status,
+    /// The copy has taken this unique key.
+    Key(RowName),
+}
+
+/// The kind of a [`Mark`], which its row has as its place.
+#[derive(Clone, Copy)]
+pub(crate) enum MarkKind {
+    Status = 0,
+    Key = 1,
+}
+
+/// The latest enqueue of an id that was enqueued more than once.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct NewestCopy {
+    /// By the producer's clock.
+    pub(crate) enqueued_at: i64,
+    pub(crate) due_at: i64,
+}
+
+record! {
+    /// An id that has a tag. The parameter is the kind of its mark.
+    pub(crate) struct TaggedId {
+        id: Uuid = "tagged",
+        place: Uuid,
+        /// Time of the tagged enqueue. `None` for an [`IndexEntry`].
+        enqueued_at: Option<i64> = "nullif(tagged_at, 0)",
+        /// Time of the newest copy, if that has a mark.
+        newest_at: Option<i64> =
+            "(select nullif(min(m.tagged_at), 0) from queuey_tags m where m.tagged = t.tagged and m.place = ?)",
+    }
+}
+
+record! {
+    #[derive(Clone, Copy)]
+    struct TagRow {
+        place: Uuid,
+        tagged_at: i64,
+        check_at: i64,
+    }
+}
+
+/// Rows to insert, by their ids and their tags.
+#[derive(Default)]
+pub(crate) struct NewTags(BTreeMap<(Uuid, Uuid), TagRow>);
+
+impl IndexEntry {
+    pub(super) fn tag(self) -> Uuid {
+        match self {
+            IndexEntry::UntimedJob => Uuid::from_u128(0x7175_6575_6579_8000_8000_0000_6a6f_6273),
+            IndexEntry::UntimedGroup => Uuid::from_u128(0x7175_6575_6579_8000_8000_6772_6f75_7073),
+            IndexEntry::SpareOf(job_id) => job_id,
+        }
+    }
+}
+
+impl Mark {
+    fn tag(self, id: Uuid) -> Uuid {
+        match self {
+            Mark::Status => Uuid::new_v5(&id, b""),
+            Mark::Key(name) => Uuid::new_v5(&id, name.to_string().as_bytes()),
+        }
+    }
+
+    fn kind(self) -> MarkKind {
+        match self {
+            Mark::Status => MarkKind::Status,
+            Mark::Key(_) => MarkKind::Key,
+        }
+    }
+}
+
+impl MarkKind {
+    fn place(self) -> Uuid {
+        Uuid::from_u128(self as u128)
+    }
+}
+
+impl NewTags {
+    /// Adds the application's tags of an id that was created at `created_at`. They are deleted from `check_at` on, unless
+    /// the id has a status.
+    pub(crate) fn add_tags(
+        &mut self,
+        id: Uuid,
+        tags: &[String],
+        enqueued_at_ms: u64,
+        created_at: i64,
+        check_at: i64,
+    ) {
+        let row = TagRow { place: place(id, created_at), tagged_at: signed(enqueued_at_ms), check_at };
+        self.0.extend(tags.iter().map(|tag| ((id, key_of_tag(tag)), row)));
+    }
+
+    /// Marks the newest copy of an id. The mark is kept until at least `until`, which for a status is the due time.
+    pub(crate) fn add_mark(&mut self, id: Uuid, mark: Mark, enqueued_at_ms: u64, until: i64) {
+        let row = TagRow {
+            place: mark.kind().place(),
+            tagged_at: signed(enqueued_at_ms),
+            check_at: until.saturating_add(ORPHAN_CHECK_MS),
+        };
+        self.0.insert((id, mark.tag(id)), row);
+    }
+
+    pub(crate) fn add_entry(&mut self, id: Uuid, entry: IndexEntry, now: i64) {
+        self.0.insert(
+            (id, entry.tag()),
+            TagRow { place: place(id, now), tagged_at: 0, check_at: now + ORPHAN_CHECK_MS },
+        );
+    }
+
+    pub(crate) async fn insert(self, tx: &mut Transaction<'_>) -> Result<()> {
+        self.write(tx, Existing::ReplaceExcept(&[])).await
+    }
+
+    async fn write(self, tx: &mut Transaction<'_>, existing: Existing) -> Result<()> {
+        let rows = Vec::from_iter(self.0.into_iter().map(|((id, tag), row)| {
+            columns! { tagged: id, tag: tag, place: row.place, tagged_at: row.tagged_at, check_at: row.check_at }
+        }));
+        if !rows.is_empty() && is_usable(tx).await? {
+            TAGS.insert(tx, &rows, existing).await?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns `true` if the table exists, and this user may use it.
+pub(crate) async fn is_usable(tx: &mut Transaction<'_>) -> Result<bool> {
+    tx.has(Version::V4).await
+}
+
+/// Locks the marks of locked statuses. The missing ones are inserted, which waits for an uncommitted enqueue.
+pub(crate) async fn lock_marks(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<BTreeMap<Uuid, NewestCopy>> {
+    if ids.is_empty() || !is_usable(tx).await? {
+        return Ok(BTreeMap::new());
+    }
+    let mut missing = NewTags::default();
+    for id in ids {
+        missing.add_mark(*id, Mark::Status, 0, 0);
+    }
+    missing.write(tx, Existing::Skip).await?;
+    let sql = format!(
+        "select tagged, COLUMNS from queuey_tags {} where tag IN_KEYS {}",
+        tx.dialect.by_primary_key(),
+        tx.dialect.for_update()
+    );
+    let rows: Vec<(Uuid, TagRow)> = query_keys(tx, &sql, &marks_of(ids)).await?;
+    let newest =
+        |row: TagRow| NewestCopy { enqueued_at: row.tagged_at, due_at: row.check_at - ORPHAN_CHECK_MS };
+    Ok(rows.into_iter().map(|(id, row)| (id, newest(row))).collect())
+}
+
+/// Deletes the locked marks of statuses.
+pub(crate) async fn delete_marks(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<()> {
+    tx.script(&for_keys(tx.dialect, "delete from queuey_tags where tag IN_KEYS", &marks_of(ids))).await
+}
+
+/// Returns `true` if a copy of a job that was enqueued after this time has taken a unique key.
+pub(crate) async fn has_newer_holder(
+    tx: &mut Transaction<'_>,
+    name: RowName,
+    id: Uuid,
+    enqueued_at_ms: u64,
+) -> Result<bool> {
+    let sql = "select 1 from queuey_tags where tag = ? and tagged_at > ?";
+    Ok(is_usable(tx).await? && tx.exists(sql, &values![Mark::Key(name).tag(id), enqueued_at_ms]).await?)
+}
+
+/// Returns the tags of the holder of a unique key, each with the time of its enqueue. Omits those of earlier copies.
+pub(crate) async fn of_holder(
+    tx: &mut Transaction<'_>,
+    name: RowName,
+    holder: Uuid,
+) -> Result<Vec<(Uuid, u64)>> {
+    if !is_usable(tx).await? {
+        return Ok(Vec::new());
+    }
+    // Only a locking read sees past a snapshot of MySQL, but it also locks the neighbours.
+    let lock = if unique_keys::is_visible(tx, name, holder).await? { "" } else { tx.dialect.for_update() };
+    let sql = format!("select tag, tagged_at from queuey_tags where tagged = ? {lock}");
+    let mut tags: Vec<(Uuid, u64)> = tx.query(&sql, &values![holder]).await?;
+    if let Some(&(_, newest)) = tags.iter().find(|(tag, _)| *tag == Mark::Key(name).tag(holder)) {
+        tags.retain(|(_, at)| *at >= newest);
+    }
+    Ok(tags)
+}
+
+/// Returns the spare rows of all jobs with this id.
+pub(crate) async fn spare_rows(tx: &mut Transaction<'_>, job_id: Uuid) -> Result<Vec<Uuid>> {
+    if !is_usable(tx).await? {
+        return Ok(Vec::new());
+    }
+    let sql = format!("select tagged from queuey_tags where tag = ? limit {MAX_SPARE_ROWS}");
+    tx.query(&sql, &values![IndexEntry::SpareOf(job_id).tag()]).await
+}
+
+/// Returns those of the tags that some row has.
+pub(crate) async fn in_use(tx: &mut Transaction<'_>, tags: &[Uuid]) -> Result<Vec<Uuid>> {
+    if !is_usable(tx).await? {
+        return Ok(Vec::new());
+    }
+    query_keys(tx, "select distinct tag from queuey_tags where tag IN_KEYS", tags).await
+}
+
+/// Returns up to [`MAX_ROWS`] ids to which the cancellation of a tag in use applies, and whose places follow `after`.
+pub(crate) async fn cancelled_by(
+    tx: &mut Transaction<'_>,
+    cancellation: Cancellation,
+    kind: MarkKind,
+    after: Option<Uuid>,
+) -> Result<Vec<TaggedId>> {
+    let sql = format!(
+        "select COLUMNS from queuey_tags t where tag = ? and place > ? and tagged_at <= ? \
+         order by tag, place limit {MAX_ROWS}"
+    );
+    tx.query(&sql, &values![kind.place(), cancellation.key, after, cancellation.at_ms]).await
+}
+
+/// Returns up to [`MAX_ROWS`] ids whose rows are due for a check, each with its number of statuses and groups.
+pub(crate) async fn due_for_check(tx: &mut Transaction<'_>) -> Result<Vec<(Uuid, u64)>> {
+    if !is_usable(tx).await? {
+        return Ok(Vec::new());
+    }
+    let sql = format!(
+        "select tagged, (select count(*) from queuey_jobs where id = tagged) \
+         + (select count(*) from queuey_groups where id = tagged) \
+         from queuey_tags where check_at <= NOW_MS order by check_at limit {MAX_ROWS}"
+    );
+    tx.query(&sql, &[]).await
+}
+
+/// Deletes the due rows of the ids that have no status or group, and postpones the others.
+pub(crate) async fn delete_orphans(tx: &mut Transaction<'_>, due: &[(Uuid, u64)]) -> Result<()> {
+    let mut script = String::new();
+    for (id, owners) in due {
+        let change = match owners {
+            0 => "delete from queuey_tags".to_owned(),
+            _ => format!("update queuey_tags set check_at = NOW_MS + {ORPHAN_CHECK_MS}"),
+        };
+        script += &format!("{change} where tagged = '{id}' and check_at <= NOW_MS;");
+    }
+    tx.script(&script).await
+}
+
+pub(super) async fn delete(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<()> {
+    if ids.is_empty() || !is_usable(tx).await? {
+        return Ok(());
+    }
+    tx.script(&for_keys(tx.dialect, "delete from queuey_tags where tagged IN_KEYS", ids)).await
+}
+
+fn marks_of(statuses: &[Uuid]) -> Vec<Uuid> {
+    statuses.iter().map(|id| Mark::Status.tag(*id)).collect()
+}
