@@ -12,11 +12,13 @@
 //! and the guarantees.
 
 mod error;
-mod counters;
 #[allow(dead_code, unreachable_pub, reason = "not all parts use it yet")]
 mod database;
 #[allow(dead_code, unreachable_pub, reason = "not all parts use it yet")]
 mod table;
+#[allow(dead_code, unreachable_pub, reason = "not all parts use it yet")]
+mod feature;
+use feature::counters;
 #[allow(unused, reason = "`database` replaces it")]
 mod db;
 mod status;

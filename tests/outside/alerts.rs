@@ -29,7 +29,7 @@ fn named(text: &str) -> BTreeSet<&str> {
 
 /// Returns the names of all metrics. `queuey-sqlx` has no public list, so its source is read.
 fn emitted() -> BTreeSet<String> {
-    let source = read("queuey-sqlx/src/counters.rs");
+    let source = read("queuey-sqlx/src/feature/counters.rs");
     let literals = source.split('"').skip(1).step_by(2).filter(|text| text.starts_with("queuey_"));
     ALL.iter().map(|metric| metric.name).chain(literals).map(str::to_owned).collect()
 }

@@ -1,0 +1,126 @@
+//! The effect of a job's change on its key. Pure.
+
+use crate::{
+    feature::{
+        concurrency::{LockedLimits, places::Approach},
+        status::{
+            change::{Change, Reporter, Start, Verdict},
+            identity::{Identity, Limited},
+            request::StatusRequest,
+        },
+    },
+    table::{
+        cursors::RunId,
+        jobs::job_row::JobRow,
+        key_id::{KeyId, LineAddress},
+        limits::key_row::KeyRow,
+        outbox::held::{NewRow, Turn},
+    },
+};
+
+/// Time after which the copy of a running job applies for a place again.
+const COPY_DELAY_MS: i64 = 5_000;
+
+impl LockedLimits {
+    /// Applies a change to a row like [`JobRow::apply`], and to its key. `job` is `None` if the request names only the row.
+    pub(crate) fn apply(
+        &mut self,
+        row: &mut JobRow,
+        job: Option<&Identity>,
+        change: &Change,
+        retention: i64,
+    ) -> Option<Verdict> {
+        let ids = keys_of(row, job);
+        let was_final = row.state.is_final();
+        let verdict = match (change, job) {
+            (Change::Start(start), Some(job)) => self.start(row, job, *start, retention),
+            (Change::Hold(_), Some(job)) => {
+                self.rows.contains_key(&job.start_key()?).then_some(Verdict::Held)
+            }
+            _ => row.apply(change, retention),
+        };
+        for id in ids.into_iter().flatten() {
+            if let Some(key) = self.rows.get_mut(&id) {
+                follow(key, row, job, change, was_final);
+            }
+        }
+        verdict
+    }
+
+    /// Records a job that a worker holds in its key, and returns its outbox row.
+    pub(super) fn hold<'a>(&mut self, request: &'a StatusRequest) -> Option<NewRow<'a>> {
+        let Change::Hold(held) = &request.change else { return None };
+        let limited = request.job()?.limit.as_ref()?;
+        let key = self.rows.get_mut(&limited.key.id)?;
+        let turn = match held.rank {
+            Some(rank) => {
+                Turn::Held(LineAddress { key: limited.key.id, position: key.hold(limited.line) }, rank)
+            }
+            None => Turn::At(key.now + COPY_DELAY_MS),
+        };
+        Some(NewRow { turn, scope: &limited.key.scope, job: &held.job })
+    }
+
+    /// Starts a job if both its row and its key allow that.
+    fn start(&mut self, row: &mut JobRow, job: &Identity, start: Start, retention: i64) -> Option<Verdict> {
+        let unstarted = job.limit.as_ref().map(|limited| (limited, row.clone()));
+        let mut verdict = row.apply(&Change::Start(start), retention);
+        let Some(Verdict::Run(run)) = verdict else { return verdict };
+        if let Some((limited, unstarted)) = unstarted {
+            let key = self.rows.get_mut(&limited.key.id)?;
+            key.job_limit = limited.key.limit.limit;
+            let trip_ms = key.trip_ms(job.job_id);
+            if !key.start(job.job_id, run, start.lease, approach(job, limited, start)) {
+                *row = unstarted;
+                verdict = row.apply(&Change::Yield { replays: start.replays, trip_ms }, retention);
+            }
+        }
+        row.limit = job.start_key();
+        verdict
+    }
+}
+
+/// Returns the keys in which a job may have a place. A deploy may have changed its key since its reservation.
+pub(super) fn keys_of(row: &JobRow, job: Option<&Identity>) -> [Option<KeyId>; 3] {
+    [row.limit, job.and_then(|job| job.enqueued_key), job.and_then(Identity::start_key)]
+}
+
+fn approach(job: &Identity, limited: &Limited, start: Start) -> Approach {
+    if start.is_redelivery {
+        Approach::Redelivery
+    } else if limited.key.limit.is_admitted {
+        Approach::Return(limited.line)
+    } else if job.has_rate {
+        Approach::Permitted(limited.line)
+    } else {
+        Approach::First(limited.line)
+    }
+}
+
+/// Extends or frees the places of a job whose row has just had this change.
+fn follow(key: &mut KeyRow, row: &JobRow, job: Option<&Identity>, change: &Change, was_final: bool) {
+    let job_id = job.map_or(row.id, |job| job.job_id);
+    let run_of = |by: Reporter| RunId { row: row.id, number: by.run };
+    match change {
+        Change::Renew { by, lease } => key.renew(run_of(*by), *lease, row.is_run_by(by)),
+        Change::Wait { by: None, delay, error: None }
+            if !row.state.is_final() && job.is_none_or(|job| job.keeps_reservation) =>
+        {
+            key.postpone(job_id, *delay);
+        }
+        // The reservation may be that of the newest copy, and the earlier one has yet to arrive.
+        Change::Leave { .. } if job.is_none() => {}
+        Change::Wait { .. } | Change::Succeed { .. } | Change::End(_) | Change::Leave { .. } => {
+            if let Some(by) = change.reporter() {
+                key.renew(run_of(by), 0, false);
+            }
+            key.unreserve(job_id);
+        }
+        Change::Start(_) | Change::Lapse { .. } => key.unreserve(job_id),
+        Change::Hold(_) => {}
+        // A repeated cancellation says nothing about a job that is leaving.
+        Change::Cancel(..) if was_final => {}
+        _ if row.state.is_final() => key.unreserve(job_id),
+        _ => {}
+    }
+}

@@ -1,0 +1,130 @@
+//! The first and the spare row of a key, by the rule of [`owner`](crate::table::owner). Two queue sets may
+//! use the same key for job types of the same name.
+
+use std::time::Duration;
+
+use uuid::Uuid;
+
+use crate::{
+    Result,
+    database::Transaction,
+    table::{
+        once,
+        once::{
+            keys::{Details, Holder, Key},
+            names::{Purpose, RowName, Subject, sorted_names},
+        },
+        owner::Owner,
+    },
+};
+
+/// One job's request for a key of its queue set.
+#[derive(Clone, Copy)]
+pub(crate) struct OwnedKey<'a> {
+    pub(crate) purpose: Purpose,
+    pub(crate) job_id: Uuid,
+    pub(crate) lifetime: Duration,
+    pub(crate) details: Details<'a>,
+}
+
+/// A row that the transaction has locked.
+pub(crate) struct LockedKey {
+    pub(crate) name: RowName,
+    /// The job that held the key before, and still does. `None` if the request has taken the key.
+    pub(crate) holder: Option<Uuid>,
+}
+
+impl<'a> OwnedKey<'a> {
+    pub(crate) fn new(
+        purpose: Purpose,
+        subject: Subject<'a>,
+        owner: Owner<'a>,
+        job_id: Uuid,
+        lifetime: Duration,
+    ) -> Self {
+        let details = Details { subject, owner, mode: None, due_after: None, latest_after: None };
+        OwnedKey { purpose, job_id, lifetime, details }
+    }
+
+    /// Returns the request that locks the same key without keeping it.
+    pub(crate) fn only_locking(self) -> Self {
+        let details = Details { due_after: None, latest_after: None, ..self.details };
+        OwnedKey { lifetime: Duration::ZERO, details, ..self }
+    }
+
+    /// Locks the key, and takes it unless a job holds it.
+    pub(crate) async fn acquire(self, tx: &mut Transaction<'_>) -> Result<LockedKey> {
+        let first = self.first_row();
+        match first.acquire(tx).await? {
+            Some(holder) if self.details.owner.owns(&holder.queues) => {
+                Ok(LockedKey::of(&first, Some(&holder)))
+            }
+            Some(_) => {
+                let spare = self.spare_row();
+                Ok(LockedKey::of(&spare, spare.acquire(tx).await?.as_ref()))
+            }
+            None if !once::has_details(tx).await? => Ok(LockedKey::of(&first, None)),
+            None => {
+                // The spare row may have outlasted the other set's key. A read in place of this write would make
+                // unrelated keys conflict under `serializable`, and lock a gap on MySQL.
+                let probe = Key::new(self.spare_row().name, self.job_id, Duration::ZERO);
+                let Some(holder) = probe.acquire(tx).await? else { return Ok(LockedKey::of(&first, None)) };
+                first.release(tx).await?;
+                Ok(LockedKey::of(&probe, Some(&holder)))
+            }
+        }
+    }
+
+    /// Takes a key that only its expiry frees, with one statement unless another set holds it. Returns `false` if a job
+    /// holds the key.
+    pub(crate) async fn acquire_mark(self, tx: &mut Transaction<'_>) -> Result<bool> {
+        let first = self.first_row();
+        let Some(holder) = first.acquire(tx).await? else { return Ok(true) };
+        if self.details.owner.owns(&holder.queues) || self.spare_row().acquire(tx).await?.is_some() {
+            return Ok(false);
+        }
+        // The spare row is found only while the first row lasts.
+        first.outlast(tx).await?;
+        Ok(true)
+    }
+
+    /// Takes the key like [`acquire`](Self::acquire), unless a job holds it under a former name of its type.
+    pub(crate) async fn acquire_after(
+        self,
+        tx: &mut Transaction<'_>,
+        aliases: &[&'a str],
+    ) -> Result<LockedKey> {
+        if !aliases.is_empty() {
+            // The own name is locked in its turn too, because another release may have it as an alias.
+            for job_type in sorted_names(self.details.subject.job_type, aliases) {
+                let mut probe = self.only_locking();
+                probe.details.subject.job_type = job_type;
+                let key = probe.acquire(tx).await?;
+                if key.holder.is_some() {
+                    return Ok(key);
+                }
+            }
+        }
+        self.acquire(tx).await
+    }
+
+    fn first_row(self) -> Key<'a> {
+        self.row(self.details.subject.name(self.purpose))
+    }
+
+    fn spare_row(self) -> Key<'a> {
+        self.row(self.details.subject.spare_name(self.purpose, self.details.owner))
+    }
+
+    fn row(self, name: RowName) -> Key<'a> {
+        let mut key = Key::new(name, self.job_id, self.lifetime);
+        key.details = Some(self.details);
+        key
+    }
+}
+
+impl LockedKey {
+    fn of(key: &Key<'_>, holder: Option<&Holder>) -> Self {
+        LockedKey { name: key.name, holder: holder.map(|holder| holder.job_id) }
+    }
+}

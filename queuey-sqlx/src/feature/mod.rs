@@ -1,0 +1,10 @@
+//! The third floor: the rules of each feature, and its transactions.
+
+pub(crate) mod counters;
+pub(crate) mod cancellations;
+pub(crate) mod duplicates;
+pub(crate) mod status;
+pub(crate) mod concurrency;
+pub(crate) mod group;
+pub(crate) mod tracking;
+pub(crate) mod unique;

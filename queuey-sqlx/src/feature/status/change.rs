@@ -1,0 +1,142 @@
+//! The requests to change the row of a tracked job, and their replies.
+
+use std::sync::Arc;
+
+use queuey_core::{
+    Envelope,
+    status::{Fraction, JobState},
+};
+
+use crate::table::{cursors::RunId, jobs::job_row::Success, key_id::Rank, tags::NewestCopy};
+
+/// The run that reports a change, with its latest progress.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Reporter {
+    pub(crate) run: i64,
+    pub(crate) progress: Option<Fraction>,
+}
+
+/// A request to change a row. A change without a reporter comes from a delivery that started no run.
+#[derive(Debug, Clone)]
+pub(crate) enum Change {
+    /// A producer has enqueued the job. It only adds a row. `delay` is `None` later in a chain.
+    Enqueue { delay: Option<i64> },
+    /// A delivery asks to run.
+    Start(Start),
+    /// A delivery may not start, because its key has no place for it. `trip_ms` is the age of its reservation, if any.
+    Yield { replays: i64, trip_ms: Option<i64> },
+    /// That delivery leaves the broker. Only its key changes.
+    Hold(Arc<HeldJob>),
+    /// An earlier copy of the job is cancelled or has expired. The row now stands for the newest copy.
+    Leave { by: Option<Reporter>, has_run: bool, newest: NewestCopy },
+    /// A run extends its lease, or ends it with zero.
+    Renew { by: Reporter, lease: i64 },
+    /// The job runs again after `delay`. A retry has the attempt that failed, and its error.
+    Wait { by: Option<Reporter>, delay: i64, error: Option<(i64, String)> },
+    /// A run has succeeded.
+    Succeed { by: Option<Reporter>, success: Success },
+    /// A delivery has another final outcome.
+    End(Ending),
+    /// A job that never started has expired, was replaced, or has lost the earlier job of its chain.
+    Lapse { state: JobState, reason: &'static str },
+    /// An earlier job of the chain has expired. If this job is already due, that was a duplicate.
+    ExpireChain,
+    /// An operator has deleted the job's outbox row.
+    Remove,
+    /// An enqueue has moved the due time of a debounced job.
+    Postpone { due_at: i64 },
+    /// An earlier job of the chain has become a dead letter, or its replay has succeeded.
+    Block { is_blocked: bool },
+    /// The job was cancelled, wherever its delivery is. The time of that is zero if unknown.
+    Cancel(Cause, u64),
+    /// An operator counts a member as discarded.
+    Waive,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Start {
+    pub(crate) attempt: i64,
+    pub(crate) replays: i64,
+    /// True if the job's earlier delivery is lost. This one then replaces its run, unless it `waits_for_lease`.
+    pub(crate) is_redelivery: bool,
+    pub(crate) waits_for_lease: bool,
+    pub(crate) lease: i64,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Ending {
+    pub(crate) by: Option<Reporter>,
+    pub(crate) is_redelivery: bool,
+    /// True if the end may spare a later job with the same id.
+    pub(crate) is_provisional: bool,
+    pub(crate) state: JobState,
+    pub(crate) attempt: i64,
+    pub(crate) replays: i64,
+    pub(crate) reason: String,
+}
+
+/// A job that a worker takes off the broker.
+#[derive(Debug)]
+pub(crate) struct HeldJob {
+    /// `None` for the copy of a running job, which is delayed instead.
+    pub(crate) rank: Option<Rank>,
+    pub(crate) job: Envelope,
+}
+
+/// The part of a job that was cancelled.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Cause {
+    Id,
+    /// Another copy of the job may be newer, or lack the tag.
+    Tag {
+        enqueued_at_ms: u64,
+    },
+    Group,
+}
+
+impl Change {
+    /// Returns the run from which the change comes, if any. A run knows its row.
+    pub(crate) fn reporter(&self) -> Option<Reporter> {
+        match self {
+            Change::Renew { by, .. } => Some(*by),
+            Change::Wait { by, .. }
+            | Change::Succeed { by, .. }
+            | Change::Leave { by, .. }
+            | Change::End(Ending { by, .. }) => *by,
+            _ => None,
+        }
+    }
+}
+
+/// The reply to a change whose sender depends on the state of the row.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    /// The job runs with this row and this number.
+    Run(RunId),
+    /// Another copy of the job runs.
+    Busy,
+    /// An open transaction has locked the job's unique key, so nothing has changed.
+    KeyLocked,
+    /// A newer job has taken over the job's unique key.
+    Replaced,
+    /// The job is stored until its key has a place.
+    Held,
+    /// The job must be held.
+    Full {
+        trip_ms: Option<i64>,
+    },
+    /// The job has succeeded in this row, whose newest run has this number.
+    Succeeded(RunId),
+    /// The job is cancelled, and so are the other members if `is_of_group`.
+    Cancelled {
+        is_of_group: bool,
+    },
+    /// The job is dead or discarded, with this last error.
+    Ended(JobState, String),
+    /// Another copy has started, so the job has not lapsed.
+    Started,
+    Waived,
+}
+
+/// The error of a job that never becomes due.
+pub(crate) const CHAIN_ENDED: &str = "an earlier job has ended its chain";

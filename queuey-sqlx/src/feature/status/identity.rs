@@ -1,0 +1,226 @@
+//! The rows that belong to a tracked job, by the rule of [`owner`](crate::table::owner). Pure.
+
+use queuey_core::{
+    Envelope, Job, QueueSet,
+    store::{Application, KeyLimit, QueueNames, Tracking, group_of},
+};
+use uuid::Uuid;
+
+use crate::{
+    database::text::storable,
+    table::{
+        jobs::job_row::{JobRow, spare_row_id},
+        key_id::{KeyId, Line, line_of},
+        limits::ScopedKey,
+        owner::Owner,
+        time::orders_by_time,
+    },
+};
+
+/// Metadata entry of a tracked job with the scope of its outbox. A worker may know no scope.
+pub(crate) const SCOPE_METADATA: &str = "queuey.scope";
+
+const MAX_NAME_CHARACTERS: usize = 1_000;
+
+/// Returns `true` unless another scope owns the row.
+pub(crate) fn is_in_scope(row: &JobRow, scope: &str) -> bool {
+    row.scope.as_ref().is_none_or(|owner| owner == scope)
+}
+
+/// The key of a job with a concurrency, and the job's line within that key.
+#[derive(Debug, Clone)]
+pub(crate) struct Limited {
+    pub(crate) key: ScopedKey,
+    pub(crate) line: Line,
+}
+
+impl Limited {
+    pub(crate) fn new(scope: Option<&str>, limit: KeyLimit, job: &Envelope) -> Self {
+        Limited { key: ScopedKey::new(scope, limit), line: line_of(job) }
+    }
+}
+
+/// A tracked job, as its status knows it.
+#[derive(Debug, Clone)]
+pub(crate) struct Identity {
+    pub(crate) job_id: Uuid,
+    /// The group of a member or a follow-up.
+    pub(crate) group: Option<Uuid>,
+    pub(crate) job_type: String,
+    /// Further names of the job type.
+    aliases: Vec<&'static str>,
+    queue: String,
+    set: QueueNames,
+    /// `None` if the scope is unknown, as in a producer.
+    pub(crate) scope: Option<String>,
+    pub(crate) tags: Vec<String>,
+    /// Time of the enqueue by the producer's clock, with which the cancellation of a tag compares.
+    pub(crate) enqueued_at_ms: u64,
+    /// The key in the job's message, if it has one.
+    pub(crate) enqueued_key: Option<KeyId>,
+    /// The key under which a worker starts the job. `None` for a job without a concurrency, and before its start.
+    pub(crate) limit: Option<Box<Limited>>,
+    /// False if a deferral before the start says nothing about the next job of the key.
+    pub(crate) keeps_reservation: bool,
+    /// True if a worker has spent a permit on the job.
+    pub(crate) has_rate: bool,
+    /// True if the message is a retry or a deferral.
+    pub(crate) has_run: bool,
+}
+
+impl Identity {
+    /// Describes a job outside a worker. `scope` applies unless the job has its own.
+    pub(crate) fn new(job: &Envelope, scope: Option<&str>) -> Self {
+        let scope = Self::scope_of(job, scope);
+        Identity {
+            job_id: job.job_id,
+            group: group_of(job),
+            job_type: storable(&job.job_type, MAX_NAME_CHARACTERS),
+            aliases: Vec::new(),
+            queue: storable(&job.queue, MAX_NAME_CHARACTERS),
+            set: QueueNames::UNKNOWN,
+            scope: scope.map(str::to_owned),
+            tags: job.tags().map(str::to_owned).collect(),
+            enqueued_at_ms: job.enqueued_at_ms,
+            enqueued_key: job.key_limit().map(|limit| KeyId::new(scope.unwrap_or_default(), &limit)),
+            limit: None,
+            keeps_reservation: true,
+            has_rate: false,
+            has_run: job.attempt > 1 || job.deferrals > 0,
+        }
+    }
+
+    /// Returns the scope of a job's outbox, or otherwise `scope`.
+    pub(crate) fn scope_of<'a>(job: &'a Envelope, scope: Option<&'a str>) -> Option<&'a str> {
+        job.metadata.get(SCOPE_METADATA).map(String::as_str).or(scope)
+    }
+
+    /// Describes a job in a worker. A later job of a chain has no `tracking`.
+    pub(crate) fn in_worker(job: &Envelope, application: &Application, tracking: Option<&Tracking>) -> Self {
+        let names = tracking.into_iter().flat_map(Tracking::job_names);
+        let aliases = names.filter(|name| *name != job.job_type).collect();
+        let has_rate = tracking.is_some_and(Tracking::has_rate);
+        Identity { aliases, set: application.queues, has_rate, ..Self::new(job, Some(&application.scope)) }
+    }
+
+    /// Describes a job in a program that knows its type and its scope.
+    pub(crate) fn typed<J: Job>(job: &Envelope, scope: &str) -> Self {
+        Identity {
+            aliases: J::ALIASES.to_vec(),
+            set: QueueNames::of::<J::Queue>(),
+            ..Self::new(job, Some(scope))
+        }
+    }
+
+    /// Returns the id of the key in [`limit`](Self::limit).
+    pub(crate) fn start_key(&self) -> Option<KeyId> {
+        self.limit.as_ref().map(|limited| limited.key.id)
+    }
+
+    /// Returns the job with this id that is otherwise the same.
+    pub(crate) fn with_id(&self, job_id: Uuid) -> Self {
+        Identity { job_id, ..self.clone() }
+    }
+
+    /// Describes the job of type `J` that a reader asks for, once for each of the type's queues.
+    pub(crate) fn of_type<J: Job>(job_id: Uuid, scope: &str) -> Vec<Self> {
+        let on_queue = |queue: &J::Queue| {
+            Self::typed::<J>(&Envelope::raw(J::NAME, queue.name(), Box::default()), scope).with_id(job_id)
+        };
+        [J::QUEUE].iter().chain(J::OTHER_QUEUES).map(on_queue).collect()
+    }
+
+    /// Returns `true` if a row under one of the job's ids has its type and its queue set.
+    pub(crate) fn resembles(&self, row: &JobRow) -> bool {
+        self.names().any(|name| name == row.job_type) && self.owner().owns(&row.queue)
+    }
+
+    /// Returns `true` if a row under one of the job's ids is the job's status.
+    pub(crate) fn owns(&self, row: &JobRow) -> bool {
+        (row.group.is_some() && row.group == self.group)
+            || (self.resembles(row) && self.scope.as_ref().is_none_or(|scope| is_in_scope(row, scope)))
+    }
+
+    /// Returns the id of the spare row that this job creates.
+    pub(crate) fn spare_id(&self) -> Uuid {
+        spare_row_id(self.job_id, self.scope.as_deref(), self.owner(), &self.job_type)
+    }
+
+    /// Returns the ids of the spare rows that any release may have created for this job.
+    pub(crate) fn spare_ids(&self) -> Vec<Uuid> {
+        let mut ids = Vec::new();
+        for queue in self.owner().queues().lines() {
+            for name in self.names() {
+                let id = |scope| spare_row_id(self.job_id, scope, Owner { queue, set: self.set }, name);
+                ids.extend([id(self.scope.as_deref()), id(None)]);
+            }
+        }
+        ids.sort_unstable();
+        ids.dedup();
+        ids
+    }
+
+    /// Returns the row of the waiting job under one of its ids. `delay` is `None` for a later job of a chain.
+    pub(crate) fn new_row(&self, id: Uuid, group: Option<Uuid>, delay: Option<i64>, now: i64) -> JobRow {
+        JobRow {
+            job_id: (!orders_by_time(id, now)).then_some(self.job_id),
+            scope: self.scope.clone(),
+            job_type: self.job_type.clone(),
+            queue: self.queue.clone(),
+            tags: self.tags.clone(),
+            limit: self.enqueued_key,
+            ..JobRow::waiting(id, group, delay, now)
+        }
+    }
+
+    fn names(&self) -> impl Iterator<Item = &str> {
+        [&*self.job_type].into_iter().chain(self.aliases.iter().copied())
+    }
+
+    fn owner(&self) -> Owner<'_> {
+        Owner { queue: &self.queue, set: self.set }
+    }
+}
+
+/// Returns the key by which a job prefers one of several rows that it owns. It gets a second row when the row of
+/// another owner has expired, or when only its worker knows its scope.
+pub(crate) fn precedence(row: &JobRow) -> (Option<i64>, Uuid) {
+    (row.is_untouched().then_some(row.updated_at), row.id)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn job(job_type: &str, queue: &str, scope: Option<&str>) -> Identity {
+        let mut job = Envelope::raw(job_type, queue, Box::default());
+        job.job_id = Uuid::from_u128(7);
+        Identity::new(&job, scope)
+    }
+
+    #[test]
+    fn a_row_belongs_to_a_job_unless_a_known_part_of_the_identity_differs() {
+        let row = |job: Identity| job.new_row(job.job_id, None, None, 0);
+        let own = job("export", "shop.work", Some(""));
+        for (other, is_owned) in [
+            (job("export", "shop.gone", Some("")), true),
+            (job("export", "shop.work", None), true),
+            (job("export", "shop.work", Some("staging")), false),
+            (job("export", "billing.work", Some("")), false),
+            (job("export", "shop.eu.work", Some("")), false),
+            (job("import", "shop.work", Some("")), false),
+        ] {
+            assert_eq!((own.owns(&row(other.clone())), other.owns(&row(own.clone()))), (is_owned, is_owned));
+            assert_eq!(own.spare_ids().contains(&other.spare_id()), is_owned, "{other:?}");
+        }
+        assert!(!job("export", "mails", None).owns(&row(job("export", "reports", None))));
+    }
+
+    #[test]
+    fn stored_ids_never_change() {
+        assert_eq!(
+            job("export", "shop.work", Some("eu")).spare_id().to_string(),
+            "7a4b14a4-d9cc-5bb7-bd86-d33104483e7d"
+        );
+    }
+}

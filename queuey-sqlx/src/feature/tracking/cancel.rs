@@ -1,0 +1,145 @@
+//! Cancels waiting jobs and groups, and waives members.
+
+use std::sync::Arc;
+
+use queuey_core::{
+    BoxError, Envelope,
+    status::{GroupState, JobState},
+    store::{Cancellation, group_of, key_of_tag},
+};
+use uuid::Uuid;
+
+use crate::{
+    Result,
+    database::{MAX_ROWS, Mode, batcher::Batcher, transact},
+    feature::{
+        cancellations::{Cancelled, TagSearch},
+        status::{
+            change::{Cause, Change, Verdict},
+            request::{StatusRequest, Target},
+        },
+        tracking::{Statuses, changes::apply_changes},
+    },
+    table::{
+        groups,
+        groups::{FollowUp, GroupRow},
+        jobs, outbox,
+        outbox::StoredJob,
+        tags::{MarkKind, TaggedId},
+        time::{NEVER, unsigned},
+    },
+};
+
+/// Remaining delay from which a cancelled member is deleted from the outbox. No relay is publishing such a row.
+const MIN_DELETED_DELAY_MS: i64 = 60_000;
+
+impl Statuses {
+    /// Ends the waiting jobs to which cancellations apply, by their ids and by their tags.
+    pub(crate) async fn cancel_jobs(
+        &self,
+        batches: &Arc<Batcher<StatusRequest>>,
+        cancelled: Cancelled,
+    ) -> Result<(), BoxError> {
+        let target = cancelled.application.map_or(Target::Row, Target::RowOf);
+        let cancel = |id, cause, at_ms| StatusRequest::new(id, target.clone(), Change::Cancel(cause, at_ms));
+        let by_id = cancelled.cancellations.iter().map(|it| cancel(it.key, Cause::Id, it.at_ms)).collect();
+        batches.request_all(by_id).await?;
+        let mut search = TagSearch::start(&self.pool, &cancelled.cancellations).await?;
+        while let Some((Cancellation { key, at_ms }, page)) = search.next_page(MarkKind::Status).await? {
+            let ids = Vec::from_iter(page.iter().map(|tagged| tagged.id));
+            let tags = transact!(&self.pool, Mode::Read, |tx| jobs::read_tags(tx, &ids).await).await?;
+            let request = |tagged: &TaggedId| {
+                Some(cancel(tagged.id, cause_of(tagged, key, tags.get(&tagged.id)?)?, at_ms))
+            };
+            let by_tag = page.iter().filter_map(request).collect();
+            batches.request_all(by_tag).await?;
+        }
+        Ok(())
+    }
+
+    /// Cancels a group and its open members. Returns `false` if the group is unknown, has succeeded or has another scope.
+    pub(crate) async fn cancel_group(&self, id: Uuid, scope: Option<&str>) -> Result<bool> {
+        if scope.is_some() {
+            let own = transact!(&self.pool, Mode::Read, |tx| groups::scope_of(tx, id).await).await?;
+            if own.as_deref() != scope {
+                return Ok(false);
+            }
+        }
+        if self.change_group(id, GroupRow::cancel).await? != Some(GroupState::Cancelled) {
+            return Ok(false);
+        }
+        self.cancel_members(id).await?;
+        Ok(true)
+    }
+
+    /// Counts a member as discarded. Returns `false` if the job's row doesn't allow that.
+    pub(crate) async fn waive(&self, member: Uuid) -> Result<bool> {
+        Ok(self.commit(&[StatusRequest::of_row(member, Change::Waive)]).await? == [Some(Verdict::Waived)])
+    }
+
+    /// Cancels the open members of a cancelled group.
+    pub(super) async fn cancel_members(&self, group: Uuid) -> Result<()> {
+        let mut after = None;
+        let mut has_delayed = false;
+        loop {
+            let members =
+                transact!(&self.pool, Mode::Read, |tx| jobs::open_members(tx, group, after).await).await?;
+            let Some(last) = members.last() else { break };
+            after = Some(last.id);
+            has_delayed |= members
+                .iter()
+                .any(|row| row.run == 0 && row.timing.time() > Some(row.now + MIN_DELETED_DELAY_MS));
+            let requests = Vec::from_iter(
+                members.iter().map(|row| StatusRequest::of_row(row.id, Change::Cancel(Cause::Group, 0))),
+            );
+            self.commit(&requests).await?;
+        }
+        self.change_group(group, |group| group.check_at = NEVER).await?;
+        if has_delayed {
+            // The members are cancelled. Those that stay in the outbox end when they arrive.
+            let _ = self.delete_delayed_members(group).await;
+        }
+        Ok(())
+    }
+
+    async fn delete_delayed_members(&self, group: Uuid) -> Result<()> {
+        let mut next = Some(i64::MIN);
+        while let Some(after) = next {
+            let finding = transact!(&self.pool, Mode::Read, |tx| outbox::find_delayed_of_group(
+                tx,
+                group,
+                MIN_DELETED_DELAY_MS,
+                after
+            )
+            .await);
+            let page = finding.await?;
+            next = page.get(MAX_ROWS - 1).map(|last| last.row);
+            let mut rows = Vec::new();
+            let mut requests = Vec::new();
+            for StoredJob { row, job } in page {
+                let Some(job) = job.filter(|job| is_member(job, group)) else { continue };
+                let lapse = Change::Lapse { state: JobState::Cancelled, reason: "the job was cancelled" };
+                rows.push(row);
+                requests.push(StatusRequest::of_row(job.job_id, lapse));
+            }
+            let deleting = transact!(&self.pool, Mode::WRITE, |tx| {
+                outbox::delete(tx, &rows).await?;
+                apply_changes(tx, &requests, self.terms()).await
+            });
+            deleting.await?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns the cause for a status with these tags, unless the cancelled tag is that of a unique job with the same id.
+fn cause_of(tagged: &TaggedId, key: Uuid, tags: &[String]) -> Option<Cause> {
+    // The id of the job of a spare row covers all copies.
+    let Some(at) = tagged.enqueued_at else { return Some(Cause::Tag { enqueued_at_ms: u64::MAX }) };
+    let is_own = tagged.newest_at == Some(at) || tags.iter().any(|tag| key_of_tag(tag) == key);
+    is_own.then_some(Cause::Tag { enqueued_at_ms: unsigned(at) })
+}
+
+fn is_member(job: &Envelope, group: Uuid) -> bool {
+    job.is_tracked() && group_of(job) == Some(group) && FollowUp::of(group, job.job_id).is_none()
+}

@@ -1,0 +1,68 @@
+//! The unique keys of the tracked jobs that start or end in a transaction.
+
+use crate::{
+    Result,
+    database::Transaction,
+    feature::status::{
+        change::{Change, Verdict},
+        request::StatusRequest,
+    },
+    table::once::{
+        claims,
+        claims::Holders,
+        unique_keys::{KeyChange, KeyEffect, KeyLocks},
+    },
+};
+
+pub(super) struct KeyCheck {
+    locks: KeyLocks,
+    replacements: Holders,
+}
+
+impl KeyCheck {
+    /// Locks the keys without waiting. Each transaction that has replaced a job has committed once its key is free.
+    pub(super) async fn lock(tx: &mut Transaction<'_>, requests: &[StatusRequest]) -> Result<Self> {
+        let changes = requests.iter().filter_map(|request| request.key_change).collect();
+        let locks = KeyLocks::take(tx, changes).await?;
+        let names = Vec::from_iter(requests.iter().filter_map(|request| request.replacement));
+        Ok(KeyCheck { locks, replacements: claims::read(tx, &names).await? })
+    }
+
+    /// Returns the verdict on a request that must leave its status alone.
+    pub(super) fn refusal(&self, request: &StatusRequest) -> Option<Verdict> {
+        if self.locks.blocks(request.key_change) {
+            return Some(Verdict::KeyLocked);
+        }
+        self.replacements.get(&request.replacement?)?.is_live().then_some(Verdict::Replaced)
+    }
+
+    /// Changes the keys, as far as the verdicts allow that.
+    pub(super) async fn finish(
+        mut self,
+        tx: &mut Transaction<'_>,
+        requests: &[StatusRequest],
+        verdicts: &[Option<Verdict>],
+    ) -> Result<()> {
+        let allowed = Vec::from_iter(
+            requests
+                .iter()
+                .zip(verdicts)
+                .filter_map(|(request, verdict)| allowed_change(request, verdict.as_ref())),
+        );
+        self.locks.own.retain(|change| allowed.contains(change));
+        self.locks.apply(tx).await
+    }
+}
+
+fn allowed_change(request: &StatusRequest, verdict: Option<&Verdict>) -> Option<KeyChange> {
+    let change = request.key_change?;
+    match (&request.change, verdict, change.effect) {
+        // A held job has not started, so its key still lapses with it. A redelivery may have run, and never expires.
+        (Change::Start(start), Some(Verdict::Full { .. }), KeyEffect::Keep(_)) if !start.is_redelivery => {
+            None
+        }
+        // The key belongs to the run that continues.
+        (Change::End(_), Some(Verdict::Busy), _) => None,
+        _ => Some(change),
+    }
+}

@@ -1,0 +1,49 @@
+//! The cancellations that a store's own producer has lately made.
+//!
+//! A cancellation can't free a unique key that is locked or uncommitted, or whose database is down. The enqueue that
+//! follows it therefore asks whether the key's holder is cancelled.
+
+use std::{collections::VecDeque, sync::Arc};
+
+use parking_lot::Mutex;
+use queuey_core::store::{Cancellation, QueueNames};
+use uuid::Uuid;
+
+use crate::{
+    Result,
+    database::Transaction,
+    feature::cancellations::may_be_of_tag,
+    table::{once::names::RowName, tags},
+};
+
+/// Number of cancellations that are remembered. The workers free the keys of older ones.
+const MAX_REMEMBERED: usize = 4_096;
+
+/// Cancellations with their queue sets, the newest first.
+#[derive(Clone, Default)]
+pub(crate) struct OwnCancellations(Arc<Mutex<VecDeque<(QueueNames, Cancellation)>>>);
+
+impl OwnCancellations {
+    pub(crate) fn add(&self, queues: QueueNames, cancellations: &[Cancellation]) {
+        let mut known = self.0.lock();
+        cancellations.iter().for_each(|it| known.push_front((queues, *it)));
+        known.truncate(MAX_REMEMBERED.max(cancellations.len()));
+    }
+
+    /// Returns `true` if the holder of a locked key of `queue` is cancelled, by its id or by a tag.
+    pub(crate) async fn cover(
+        &self,
+        tx: &mut Transaction<'_>,
+        queue: &str,
+        name: RowName,
+        holder: Uuid,
+    ) -> Result<bool> {
+        let mut keys = vec![(holder, 0)];
+        if self.0.lock().iter().any(|(_, it)| may_be_of_tag(it)) {
+            keys.extend(tags::of_holder(tx, name, holder).await?);
+        }
+        let applies =
+            |it: &Cancellation| keys.iter().any(|&(key, since_ms)| key == it.key && since_ms <= it.at_ms);
+        Ok(self.0.lock().iter().any(|(queues, it)| applies(it) && queues.covers(queue)))
+    }
+}

@@ -1,0 +1,255 @@
+//! The steps of an enqueue under a unique key.
+
+use std::time::Duration;
+
+use queuey_core::{Envelope, status::JobState, store::sql_millis as millis};
+use tracing::warn;
+use uuid::Uuid;
+
+use crate::{
+    Error, Result,
+    database::Transaction,
+    feature::{
+        duplicates::owned::{LockedKey, OwnedKey},
+        status::{DEFAULT_RETENTION, change::Change, copies, identity::Identity, request::StatusRequest},
+        tracking::changes::{Terms, apply_changes},
+        unique::{cancelled::OwnCancellations, job_key::JobKey, options::Unique},
+    },
+    table::{
+        once,
+        once::{
+            keys::{Key, holder_of},
+            names::{Purpose, RowName, Subject},
+            unique_keys,
+            unique_keys::{KeyChange, KeyTimes},
+        },
+        outbox,
+        owner::Owner,
+        tags::{Mark, NewTags},
+        time::duration_of,
+    },
+};
+
+/// Largest difference between the due times of a key and of its job's row. No relay is publishing a row that is due
+/// later than this.
+const DUE_MARGIN_MS: i64 = 2_000;
+
+tokio::task_local! {
+    /// Id of the job that runs inside the layer `Once`.
+    pub(crate) static RUNNING_JOB: Uuid;
+}
+
+/// A job that asks for a unique key.
+pub(crate) struct UniqueEnqueue<'a> {
+    pub(crate) unique: Unique,
+    /// `None` for an outbox without a scope.
+    pub(crate) scope: Option<&'a str>,
+    pub(crate) job_type: &'static str,
+    pub(crate) aliases: &'static [&'static str],
+    pub(crate) owner: Owner<'static>,
+    pub(crate) job_id: Uuid,
+    /// True if the application has chosen the id, so that it may come again.
+    pub(crate) may_repeat: bool,
+    /// The delay in the job's options.
+    pub(crate) own_delay: Duration,
+    /// The time within which the job must start, if any.
+    pub(crate) expires_after: Option<Duration>,
+    /// `None` for an untracked job.
+    pub(crate) tracked: Option<Identity>,
+    /// `None` outside a store.
+    pub(crate) cancellations: Option<&'a OwnCancellations>,
+}
+
+impl UniqueEnqueue<'_> {
+    pub(crate) fn delay(&self) -> Duration {
+        self.own_delay.max(self.unique.debounce.map_or(Duration::ZERO, |debounce| debounce.quiet))
+    }
+
+    /// Locks the key, and takes it unless its holder stays. Returns `None` for the repeat of a job that a worker would drop.
+    pub(crate) async fn acquire(&mut self, tx: &mut Transaction<'_>) -> Result<Option<LockedKey>> {
+        tx.prepare_to_write().await?;
+        if self.request().details.due_after.is_some() && !once::has_details(tx).await? {
+            return Err(Error::NotMigrated {
+                feature: if self.unique.replaces { "`replace`" } else { "a debounce" },
+            });
+        }
+        if self.may_repeat
+            && self.unique.replaces
+            && (self.has_asked_before(tx).await? || self.is_spent(tx, self.job_id).await?)
+        {
+            return Ok(None);
+        }
+        let key = self.displace_holders(tx).await?;
+        let may_be_replaced = key.holder.is_none() && self.may_repeat && self.unique.ends_at_start;
+        if may_be_replaced && holder_of(tx, key.name.replacement_of(self.job_id)).await?.is_some() {
+            KeyChange::release(key.name, self.job_id).apply(tx).await?;
+            return Ok(None);
+        }
+        Ok(Some(key))
+    }
+
+    /// Leaves the work to the holder of the key, which a debounce postpones.
+    pub(crate) async fn yield_to(&self, tx: &mut Transaction<'_>, name: RowName, job_id: Uuid) -> Result<()> {
+        if RUNNING_JOB.try_with(|running| *running == job_id).unwrap_or(false) {
+            warn!(%job_id, "this job holds the unique key, so its successor is not enqueued; use `Unique::until_started`");
+        }
+        let Some(debounce) = self.unique.debounce else { return Ok(()) };
+        unique_keys::postpone(tx, name, debounce.quiet, self.expires_after.is_some()).await
+    }
+
+    /// Tells the workers of a job which key they release.
+    pub(crate) fn store_key_in(&self, job: &mut Envelope, name: RowName) {
+        if self.unique.period.is_none() {
+            let lifetime = self.expires_after.and(Some(self.unique.expiry));
+            JobKey { name, job_id: self.job_id, ends_at_start: self.unique.ends_at_start, lifetime }
+                .store_in(job);
+        }
+    }
+
+    /// Makes a new holder findable by its tags, and marks it as the newest copy of its id. Call it after the job's insert,
+    /// which may delete the status of an earlier copy with all its tags.
+    pub(crate) async fn index_holder(
+        &self,
+        tx: &mut Transaction<'_>,
+        job: &Envelope,
+        name: RowName,
+    ) -> Result<()> {
+        // The status of a tracked job has its tags.
+        let tags = if job.is_tracked() { Vec::new() } else { job.tags().map(str::to_owned).collect() };
+        if self.unique.period.is_some() || tags.is_empty() && !self.may_repeat {
+            return Ok(());
+        }
+        let now = tx.now().await?;
+        let until = now + millis(self.request().lifetime);
+        let mut rows = NewTags::default();
+        rows.add_tags(self.job_id, &tags, job.enqueued_at_ms, now, until);
+        if self.may_repeat {
+            rows.add_mark(self.job_id, Mark::Key(name), job.enqueued_at_ms, until);
+        }
+        rows.insert(tx).await
+    }
+
+    /// Gives the status of a debounced holder the due time of its key.
+    pub(crate) async fn show_due_time(&self, tx: &mut Transaction<'_>, name: RowName) -> Result<()> {
+        if let Some(job) = &self.tracked
+            && self.unique.debounce.is_some()
+            && let Some((holder, due_at)) = unique_keys::postponed(tx, &[name]).await?.pop()
+        {
+            let mut holder = job.with_id(holder);
+            // The workers of an outbox without a scope may have one, and must still find this status.
+            holder.scope = self.scope.map(str::to_owned);
+            change_status(tx, holder, Change::Postpone { due_at }).await?;
+        }
+        Ok(())
+    }
+
+    fn request(&self) -> OwnedKey<'_> {
+        let unique = &self.unique;
+        let delay = self.delay();
+        let latest = unique.debounce.map(|debounce| delay.max(debounce.at_most));
+        let lapses_after = delay.saturating_add(self.expires_after.unwrap_or(Duration::MAX));
+        let mut request = unique.lock_request(self.scope.unwrap_or_default(), self.job_type, self.owner);
+        request.job_id = self.job_id;
+        request.lifetime =
+            unique.period.unwrap_or(latest.unwrap_or(delay).saturating_add(unique.expiry).min(lapses_after));
+        if unique.replaces {
+            // The due time in the key leads the next replacement to the job's outbox row.
+            request.details.due_after = Some(delay);
+            request.details.latest_after = latest;
+        } else if let Some(debounce) = unique.debounce {
+            request.details.due_after = Some(debounce.quiet);
+            request.details.latest_after = Some(debounce.at_most);
+        }
+        request
+    }
+
+    /// Asks for the key until it is free, or has a holder that stays.
+    async fn displace_holders(&mut self, tx: &mut Transaction<'_>) -> Result<LockedKey> {
+        loop {
+            let key = self.request().acquire_after(tx, self.aliases).await?;
+            let Some(holder) = key.holder else { return Ok(key) };
+            if self.unique.replaces && holder != self.job_id {
+                self.replace(tx, key.name, holder).await?;
+            } else if !self.is_stale(tx, key.name, holder).await? {
+                return Ok(key);
+            }
+            KeyChange::release(key.name, holder).apply(tx).await?;
+        }
+    }
+
+    /// Returns `true` for a holder that should have released its key already.
+    async fn is_stale(&self, tx: &mut Transaction<'_>, name: RowName, holder: Uuid) -> Result<bool> {
+        if self.unique.period.is_some() || self.unique.replaces {
+            return Ok(false);
+        }
+        if let Some(known) = self.cancellations
+            && known.cover(tx, self.owner.queue, name, holder).await?
+        {
+            return Ok(true);
+        }
+        Ok(holder != self.job_id && self.is_spent(tx, holder).await?)
+    }
+
+    async fn is_spent(&self, tx: &mut Transaction<'_>, id: Uuid) -> Result<bool> {
+        let Some(job) = &self.tracked else { return Ok(false) };
+        copies::is_spent(tx, &job.with_id(id), self.unique.ends_at_start).await
+    }
+
+    /// Records that the job has asked for the key, and returns `true` if it has done so before. The repeat would
+    /// replace a newer job, and then be dropped as a duplicate.
+    async fn has_asked_before(&self, tx: &mut Transaction<'_>) -> Result<bool> {
+        let request = self.request();
+        let key = format!("{}/{}", self.job_id, request.details.subject.key);
+        let subject = Subject { key: &key, ..request.details.subject };
+        let lifetime = request.lifetime.saturating_add(DEFAULT_RETENTION);
+        let record = OwnedKey::new(Purpose::Asked, subject, self.owner, self.job_id, lifetime);
+        Ok(record.acquire(tx).await?.holder.is_some())
+    }
+
+    /// Cancels the unstarted holder of a locked key, and inherits its upper bound. A holder beyond that bound stays, or a
+    /// backlog would keep all jobs of the key from running.
+    async fn replace(&mut self, tx: &mut Transaction<'_>, name: RowName, holder: Uuid) -> Result<()> {
+        let times = unique_keys::lock_times(tx, name).await?;
+        let left = times.latest_at.map(|latest_at| duration_of(latest_at - times.now));
+        if left == Some(Duration::ZERO) {
+            return Ok(());
+        }
+        if !delete_delayed_row(tx, name, holder, &times).await? {
+            let lifetime = duration_of(times.expires_at - times.now) + DEFAULT_RETENTION;
+            Key::new(name.replacement_of(holder), self.job_id, lifetime).insert(tx).await?;
+        }
+        if let Some(job) = &self.tracked {
+            let lapse = Change::Lapse { state: JobState::Cancelled, reason: "a newer job has replaced it" };
+            change_status(tx, job.with_id(holder), lapse).await?;
+        }
+        if let Some((debounce, left)) = self.unique.debounce.as_mut().zip(left) {
+            debounce.quiet = debounce.quiet.min(left);
+            debounce.at_most = debounce.at_most.min(left);
+        }
+        Ok(())
+    }
+}
+
+/// Deletes the outbox row of a key's holder. Returns `false` if the job may have left the outbox.
+async fn delete_delayed_row(
+    tx: &mut Transaction<'_>,
+    name: RowName,
+    holder: Uuid,
+    times: &KeyTimes,
+) -> Result<bool> {
+    let Some(due_at) = times.due_at.filter(|due_at| *due_at > times.now + DUE_MARGIN_MS) else {
+        return Ok(false);
+    };
+    let mut found = outbox::find_due_between(tx, due_at, due_at + DUE_MARGIN_MS, holder).await?;
+    found.retain(|stored| {
+        stored.job.as_ref().and_then(JobKey::of).is_some_and(|key| key.name == name && key.job_id == holder)
+    });
+    for stored in &found {
+        outbox::delete_unlocked(tx, stored.row).await?;
+    }
+    Ok(!found.is_empty())
+}
+
+async fn change_status(tx: &mut Transaction<'_>, job: Identity, change: Change) -> Result<()> {
+    Box::pin(apply_changes(tx, &[StatusRequest::of_job(job, change)], Terms::OUTSIDE_WORKER)).await.map(drop)
+}

@@ -1,0 +1,86 @@
+//! The unique key in a job's metadata, and its changes at the job's start and end. Pure.
+
+use std::time::Duration;
+
+use queuey_core::{Envelope, JobContext, store::sql_millis as millis};
+use uuid::Uuid;
+
+use crate::table::{
+    once::{
+        names::RowName,
+        unique_keys::{KeyChange, KeyEffect},
+    },
+    time::duration_of,
+};
+
+/// Metadata entry with the name of the key that a worker releases when the job has finished.
+const UNIQUE_METADATA: &str = "queuey.unique";
+
+/// Metadata entry of a job whose key is released at its start instead.
+const UNTIL_STARTED_METADATA: &str = "queuey.until-started";
+
+/// Metadata entry of a job whose key has its due time.
+pub(crate) const DEBOUNCED_METADATA: &str = "queuey.debounced";
+
+/// Metadata entry of a job whose key lapses with the job's expiry, with the key's lifetime from the job's start in
+/// milliseconds.
+const KEY_LIFETIME_METADATA: &str = "queuey.key-lifetime";
+
+/// The key that a worker releases for a job.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct JobKey {
+    pub(crate) name: RowName,
+    pub(crate) job_id: Uuid,
+    /// True if the job's start releases the key.
+    pub(crate) ends_at_start: bool,
+    /// The key's lifetime from the job's start, if the key lapses with an unstarted job.
+    pub(super) lifetime: Option<Duration>,
+}
+
+impl JobKey {
+    pub(crate) fn of(job: &Envelope) -> Option<Self> {
+        Self::read(job.job_id, |entry| job.metadata.get(entry))
+    }
+
+    pub(crate) fn of_running(ctx: &JobContext) -> Option<Self> {
+        Self::read(ctx.job_id, |entry| ctx.metadata.get(entry))
+    }
+
+    pub(crate) fn release(self) -> KeyChange {
+        KeyChange::release(self.name, self.job_id)
+    }
+
+    /// Returns what the start of the job does: it releases the key, or keeps it from lapsing.
+    pub(crate) fn change_at_start(self) -> Option<KeyChange> {
+        let effect = if self.ends_at_start { KeyEffect::Release } else { KeyEffect::Keep(self.lifetime?) };
+        Some(KeyChange { effect, ..self.release() })
+    }
+
+    /// Returns what the end of a started job does.
+    pub(crate) fn change_at_end(self) -> Option<KeyChange> {
+        (!self.ends_at_start).then(|| self.release())
+    }
+
+    /// Returns the row that would say that a newer job has replaced this one, if any can.
+    pub(crate) fn replacement(self) -> Option<RowName> {
+        self.ends_at_start.then(|| self.name.replacement_of(self.job_id))
+    }
+
+    pub(super) fn store_in(self, job: &mut Envelope) {
+        job.metadata.insert(UNIQUE_METADATA.to_owned(), self.name.to_string());
+        if self.ends_at_start {
+            job.metadata.insert(UNTIL_STARTED_METADATA.to_owned(), String::new());
+        } else if let Some(lifetime) = self.lifetime {
+            job.metadata.insert(KEY_LIFETIME_METADATA.to_owned(), millis(lifetime).to_string());
+        }
+    }
+
+    fn read<'a>(job_id: Uuid, entry: impl Fn(&str) -> Option<&'a String>) -> Option<Self> {
+        Some(JobKey {
+            name: RowName::of_unique_key(entry(UNIQUE_METADATA)?)?,
+            job_id,
+            ends_at_start: entry(UNTIL_STARTED_METADATA).is_some(),
+            lifetime: entry(KEY_LIFETIME_METADATA).and_then(|ms| ms.parse().ok()).map(duration_of),
+        })
+    }
+}

@@ -1,0 +1,143 @@
+//! The options of a unique key, and the result of its enqueue.
+
+use std::{fmt::Display, time::Duration};
+
+use queuey_core::outbox::KeyMode;
+use uuid::Uuid;
+
+use crate::{
+    feature::duplicates::owned::OwnedKey,
+    table::{
+        once::names::{Purpose, Subject},
+        owner::Owner,
+    },
+};
+
+const DEFAULT_EXPIRY: Duration = Duration::from_secs(86_400);
+
+/// The times after which a debounced job is due.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Debounce {
+    /// Time from the last enqueue.
+    pub(crate) quiet: Duration,
+    /// Time from the first enqueue.
+    pub(crate) at_most: Duration,
+}
+
+/// The key of a unique job, for [`Outbox::enqueue_unique`](crate::Outbox::enqueue_unique).
+///
+/// A key limits enqueues. It is not a lock that makes jobs run one at a time.
+#[derive(Debug, Clone)]
+#[must_use = "a key does nothing until it is given to `enqueue_unique`"]
+pub struct Unique {
+    key: String,
+    /// Fixed lifetime of the key. `None` if a worker releases the key.
+    pub(crate) period: Option<Duration>,
+    /// True if a worker releases the key before the job runs.
+    pub(crate) ends_at_start: bool,
+    pub(crate) debounce: Option<Debounce>,
+    /// True if a new job takes the key from its holder.
+    pub(crate) replaces: bool,
+    pub(crate) expiry: Duration,
+}
+
+impl Unique {
+    /// Allows one job of a type with this key, until that job succeeds, is discarded or becomes a dead
+    /// letter. Its workers need the layer [`Once`](crate::Once), which releases the key.
+    ///
+    /// If the running job enqueues its successor under its own key, the call adds no job and logs a warning.
+    /// Use [`until_started`](Self::until_started) for such a job.
+    pub fn key(key: impl Display) -> Self {
+        Unique {
+            key: key.to_string(),
+            period: None,
+            ends_at_start: false,
+            debounce: None,
+            replaces: false,
+            expiry: DEFAULT_EXPIRY,
+        }
+    }
+
+    /// Frees the key when the job starts instead. [`UniqueJob::Exists`] then means that a run starts after the
+    /// caller's commit, so the job misses no change. Replaces [`for_`](Self::for_), and
+    /// shares no keys with the other modes.
+    pub fn until_started(self) -> Self {
+        Unique { period: None, ends_at_start: true, ..self }
+    }
+
+    /// Makes the job due `quiet` after the last enqueue with this key, and at most `at_most` after the first. The
+    /// job has the payload of the first enqueue, unless you add [`replace`](Self::replace). Includes [`until_started`](Self::until_started).
+    ///
+    /// An enqueue fails if `quiet` is longer than `at_most`.
+    ///
+    /// A relay publishes a due job at its next poll, after which an enqueue no longer postpones the job.
+    pub fn debounce(self, quiet: Duration, at_most: Duration) -> Self {
+        Unique { debounce: Some(Debounce { quiet, at_most }), ..self.until_started() }
+    }
+
+    /// Makes the newest enqueue win, with its payload, its options and its due time. Includes
+    /// [`until_started`](Self::until_started).
+    ///
+    /// The call returns [`UniqueJob::Enqueued`] with a new id, and the unstarted job that held the key is cancelled. With
+    /// a [`debounce`](Self::debounce), the upper bound still counts from the first enqueue, and a job that has reached it is
+    /// no longer replaced. Only a repeat of a chosen [id](queuey_core::EnqueueOptions::job_id) returns `Exists`, with that id.
+    pub fn replace(self) -> Self {
+        Unique { replaces: true, ..self.until_started() }
+    }
+
+    /// Keeps the key for `period` from the enqueue instead, regardless of the job's outcome. Needs no layer.
+    pub fn for_(self, period: Duration) -> Self {
+        Unique { period: Some(period), ends_at_start: false, debounce: None, replaces: false, ..self }
+    }
+
+    /// Sets the time from the job's due time until an unreleased key expires. Default: 24 hours.
+    ///
+    /// The expiry frees the key of a job that ends outside a worker, for example in a purge. It has no effect
+    /// together with [`for_`](Self::for_). The key of an unstarted job also lapses with the job's
+    /// [`expires_after`](queuey_core::EnqueueOptions::expires_after).
+    pub fn free_after(self, expiry: Duration) -> Self {
+        Unique { expiry, ..self }
+    }
+
+    /// Calls [`free_after`](Self::free_after).
+    #[deprecated(note = "use `free_after`")]
+    pub fn expire_after(self, expiry: Duration) -> Self {
+        self.free_after(expiry)
+    }
+
+    /// Returns the request that locks the key, without a job that would keep it.
+    pub(crate) fn lock_request<'a>(
+        &'a self,
+        scope: &'a str,
+        job_type: &'a str,
+        owner: Owner<'a>,
+    ) -> OwnedKey<'a> {
+        let mode = match self.period {
+            Some(_) => KeyMode::ForPeriod,
+            None if self.ends_at_start => KeyMode::UntilStarted,
+            None => KeyMode::UntilEnded,
+        };
+        let purpose = if self.ends_at_start { Purpose::Unstarted } else { Purpose::Unique };
+        let subject = Subject { scope, job_type, key: &self.key };
+        let mut request = OwnedKey::new(purpose, subject, owner, Uuid::nil(), Duration::ZERO);
+        request.details.mode = Some(mode);
+        request
+    }
+}
+
+/// The result of enqueuing a unique job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum UniqueJob {
+    /// The key was free, or its holder was [replaced](Unique::replace). The new job has this id.
+    Enqueued(Uuid),
+    /// The job with this id holds the key, so nothing was enqueued.
+    Exists(Uuid),
+}
+
+impl UniqueJob {
+    /// Returns the id of the job that holds the key.
+    pub fn id(self) -> Uuid {
+        let (UniqueJob::Enqueued(id) | UniqueJob::Exists(id)) = self;
+        id
+    }
+}
