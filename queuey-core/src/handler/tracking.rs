@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use serde_json::value::RawValue;
 use tokio::time::Instant;
 
-use crate::{Check, CheckState, Envelope, clock, envelope::key_limit::KeyLimit};
+use crate::{Check, CheckState, Envelope, clock, envelope::key_limit::KeyLimit, status::JobState};
 
 /// End of the [name](crate::Layer::layer_name) by which a layer [is a tracker](crate::Layer::is_tracker) by default.
 pub const TRACKER_SUFFIX: &str = "::Tracker";
@@ -35,6 +35,8 @@ pub struct Tracking {
     run: OnceLock<Arc<dyn Any + Send + Sync>>,
     pub(crate) answer: Mutex<Option<Answer>>,
     pub(crate) is_superseded: AtomicBool,
+    ended_as: OnceLock<JobState>,
+    exclusion: OnceLock<Duration>,
     health: Arc<TrackerHealth>,
     /// `None` if the job has no handler.
     job_type: Option<HandledType>,
@@ -53,6 +55,8 @@ impl Tracking {
             run: OnceLock::new(),
             answer: Mutex::default(),
             is_superseded: AtomicBool::new(false),
+            ended_as: OnceLock::new(),
+            exclusion: OnceLock::new(),
             health: health.clone(),
             job_type,
             has_rate,
@@ -96,6 +100,27 @@ impl Tracking {
     /// Returns the attached record, or `None` if the tracker has started no run.
     pub fn run<T: Any + Send + Sync>(&self) -> Option<Arc<T>> {
         self.run.get()?.clone().downcast().ok()
+    }
+
+    /// Records that the tracker keeps this delivery from the handler, because the job had ended in this state.
+    pub fn mark_duplicate(&self, state: JobState) {
+        let _ = self.ended_as.set(state);
+    }
+
+    /// Returns the state of [`mark_duplicate`](Self::mark_duplicate), or `None` if the job had not ended.
+    pub fn ended_as(&self) -> Option<JobState> {
+        self.ended_as.get().copied()
+    }
+
+    /// Asks the tracker to let a redelivery wait for a running copy, until that copy has been silent for `lease`. An outer
+    /// layer calls it in place of taking a lease of its own.
+    pub fn exclude_redeliveries(&self, lease: Duration) {
+        let _ = self.exclusion.set(lease);
+    }
+
+    /// Returns the length of [`exclude_redeliveries`](Self::exclude_redeliveries), if any.
+    pub fn exclusion(&self) -> Option<Duration> {
+        self.exclusion.get().copied()
     }
 
     /// Returns the answer that the handler has set, if any.

@@ -66,4 +66,6 @@ pub struct Application {
     pub scope: String,
     /// The worker's queue set.
     pub queues: QueueNames,
+    /// The [name](crate::Layer::layer_name) of the worker's tracker, if it has one.
+    pub tracker: Option<&'static str>,
 }

@@ -209,8 +209,9 @@ impl WorkerOptions {
                 .find_map(|layer| layer.store()?.scope())
                 .unwrap_or_default()
                 .to_owned();
-            let (application, layers) =
-                (Arc::new(Application { scope, queues: set.queue_names }), self.layers.into());
+            let tracker = self.layers.iter().filter(|layer| layer.tracks()).find_map(|layer| layer.name());
+            let application = Arc::new(Application { scope, queues: set.queue_names, tracker });
+            let layers = self.layers.into();
             let cancellations = match control.as_ref().and_then(|log| log.name.as_deref()) {
                 Some(log) => prepare_cancellations(&*backend, log, (&layers, &application)).await?,
                 None => None,

@@ -120,7 +120,7 @@ mod tests {
     use crate::queue::application::QueueNames;
 
     fn without_layers() -> Cancellations {
-        let application = Application { scope: String::new(), queues: QueueNames::UNKNOWN };
+        let application = Application { scope: String::new(), queues: QueueNames::UNKNOWN, tracker: None };
         Cancellations::new(String::new(), Layers::default(), Arc::new(application))
     }
 
