@@ -12,37 +12,27 @@
 //! and the guarantees.
 
 mod error;
-#[allow(dead_code, unreachable_pub, reason = "not all parts use it yet")]
 mod database;
-#[allow(dead_code, unreachable_pub, reason = "not all parts use it yet")]
 mod table;
-#[allow(dead_code, unreachable_pub, reason = "not all parts use it yet")]
 mod feature;
-use feature::counters;
-#[allow(unused, reason = "`database` replaces it")]
-mod db;
-mod status;
 mod once;
-mod outbox;
 mod tables;
+mod outbox;
 mod tracker;
 mod store;
 
-pub use database::{migration::migrate, schema::Schema};
-pub use db::Database;
+pub use database::{Database, migration::migrate, schema::Schema};
 pub use error::{Error, Result};
-pub use once::{
-    Begun, Once,
-    unique::{Unique, UniqueJob},
-};
+pub use feature::unique::options::{Unique, UniqueJob};
+pub use once::{Begun, Once};
 pub use outbox::{
     Outbox,
     relay::{Relay, RelayHandle},
-    rows::{OutboxStats, SetAside},
 };
 pub use queuey_core::status::{
     Fraction, GroupState, GroupStatus, JobFilter, JobPage, JobState, PageToken, Status,
 };
 pub use store::{Store, StoreBuilder};
+pub use table::outbox::survey::{OutboxStats, SetAside};
 pub use tables::Tables;
 pub use tracker::{Answers, Progress, Tracker, group::Group};

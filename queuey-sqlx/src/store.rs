@@ -4,14 +4,22 @@ use std::{fmt, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use queuey_core::{Backend, Producer, QueueSet, Worker, WorkerBuilder, store::LayerRequirement};
-use sqlx::Pool;
 use tokio::{
     task::JoinSet,
     time::{sleep, timeout},
 };
 use tracing::warn;
 
-use crate::{Database, Error, Once, Outbox, Relay, RelayHandle, Result, Tracker, migrate};
+use crate::{
+    Error, Result,
+    database::{Database, migration::migrate},
+    once::Once,
+    outbox::{
+        Outbox,
+        relay::{Relay, RelayHandle},
+    },
+    tracker::Tracker,
+};
 
 /// Width of the column `scope` on MySQL.
 const MAX_SCOPE_CHARACTERS: usize = 255;
@@ -29,7 +37,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 #[derive_where::derive_where(Clone; Q)]
 pub struct Store<Q, DB: Database> {
     /// The application's pool.
-    pub pool: Pool<DB>,
+    pub pool: sqlx::Pool<DB>,
     /// Enqueues inside a transaction.
     pub outbox: Outbox<Q>,
     /// Enqueues without a transaction, also tracked jobs.
@@ -49,12 +57,12 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     /// # Errors
     ///
     /// The errors of [`migrate`] and of [`Producer::new`].
-    pub async fn start(pool: Pool<DB>, backend: Arc<dyn Backend>) -> Result<Self> {
+    pub async fn start(pool: sqlx::Pool<DB>, backend: Arc<dyn Backend>) -> Result<Self> {
         Self::builder(pool, backend).start().await
     }
 
     /// Returns the builder of a store with options.
-    pub fn builder(pool: Pool<DB>, backend: Arc<dyn Backend>) -> StoreBuilder<Q, DB> {
+    pub fn builder(pool: sqlx::Pool<DB>, backend: Arc<dyn Backend>) -> StoreBuilder<Q, DB> {
         let mut outbox = Outbox::new();
         outbox.workers = LayerRequirement::on(&backend);
         StoreBuilder {
@@ -73,7 +81,7 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     /// # Errors
     ///
     /// See [`start`](Self::start).
-    pub async fn without_relay(pool: Pool<DB>, backend: Arc<dyn Backend>) -> Result<Self> {
+    pub async fn without_relay(pool: sqlx::Pool<DB>, backend: Arc<dyn Backend>) -> Result<Self> {
         Self::builder(pool, backend).without_relay().start().await
     }
 
@@ -119,7 +127,7 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
 /// The options of a [`Store`]: `Store::builder(pool, backend).scope("staging").start().await`.
 #[must_use = "a store is started by `start()`"]
 pub struct StoreBuilder<Q, DB: Database> {
-    pool: Pool<DB>,
+    pool: sqlx::Pool<DB>,
     outbox: Outbox<Q>,
     producer: Producer<Q>,
     once: Once<DB>,
@@ -190,13 +198,16 @@ impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
             outbox = outbox.scope("");
         }
         migrate(&pool).await?;
-        let (backend, mut declaring) = (producer.backend().clone(), JoinSet::new());
+        let backend = producer.backend().clone();
+        let mut declaring = JoinSet::new();
         if waits_for_broker {
             Producer::<Q>::new(backend).await?;
         } else {
             declaring.spawn(declare::<Q>(backend));
         }
-        let (producer, declaring) = (producer.with_tracker(tracker.clone()), Arc::new(Mutex::new(declaring)));
+        let producer = producer.with_tracker(tracker.clone());
+        let declaring = Arc::new(Mutex::new(declaring));
+        outbox.schema = Some(tracker.statuses.pool.schema.clone());
         outbox.cancellations = Some(tracker.own_cancellations.clone());
         if let Some(relay) = &mut relay {
             relay.statuses.retention = tracker.statuses.retention;

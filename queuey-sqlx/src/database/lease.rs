@@ -14,8 +14,8 @@ use tokio::time::Instant;
 /// Longest time between two checks of a lease.
 pub(super) const MAX_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Age from which news bring a renewal forward. With the checks, that is once a second.
-const NEWS_AGE: Duration = Duration::from_millis(750);
+/// Time after a renewal from which news or a failure cause the next. With the checks, that is once a second.
+const RENEWAL_PAUSE: Duration = Duration::from_millis(750);
 
 /// The way of a renewal to the database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,7 +26,7 @@ pub(super) enum Route {
 
 /// The renewals of a row that expires unless its holder is alive.
 pub(crate) struct Lease {
-    pub(crate) duration: Duration,
+    duration: Duration,
     /// The state of each [`Route`].
     routes: Mutex<[Renewals; 2]>,
     has_ended: AtomicBool,
@@ -36,13 +36,15 @@ pub(crate) struct Lease {
 struct Renewals {
     /// Start of the last renewal that has succeeded.
     confirmed_at: Instant,
-    /// Start of the renewal whose reply is awaited. A second one of a locked row would hold up a batch at each check.
-    awaited_since: Option<Instant>,
+    /// Start of the last renewal.
+    tried_at: Instant,
+    /// True until its reply. A second renewal of a locked row would hold up a batch at each check.
+    is_awaited: bool,
 }
 
 impl Lease {
     pub(crate) fn new(duration: Duration, now: Instant) -> Self {
-        let renewals = Renewals { confirmed_at: now, awaited_since: None };
+        let renewals = Renewals { confirmed_at: now, tried_at: now, is_awaited: false };
         Lease { duration, routes: Mutex::new([renewals; 2]), has_ended: AtomicBool::new(false) }
     }
 
@@ -63,15 +65,11 @@ impl Lease {
         }
         let [regular, rescue] = &mut *self.routes.lock();
         let age = now - regular.confirmed_at;
-        if regular.awaited_since.is_none() && (age >= self.duration / 3 || has_news && age >= NEWS_AGE) {
-            regular.awaited_since = Some(now);
+        let is_needed = age >= self.duration / 3 || has_news && age >= RENEWAL_PAUSE;
+        if is_needed && regular.begin_after(RENEWAL_PAUSE.min(self.duration / 10), now) {
             due.push(Route::Regular);
         }
-        if rescue.awaited_since.is_none()
-            && age >= self.duration / 2
-            && now - rescue.confirmed_at >= self.duration / 6
-        {
-            rescue.awaited_since = Some(now);
+        if age >= self.duration / 2 && rescue.begin_after(self.duration / 6, now) {
             due.push(Route::Rescue);
         }
         due
@@ -79,11 +77,22 @@ impl Lease {
 
     pub(super) fn finish_renewal(&self, route: Route, has_succeeded: bool) {
         let renewals = &mut self.routes.lock()[route as usize];
-        if let Some(began) = renewals.awaited_since.take()
-            && has_succeeded
-        {
-            renewals.confirmed_at = began;
+        renewals.is_awaited = false;
+        if has_succeeded {
+            renewals.confirmed_at = renewals.tried_at;
         }
+    }
+}
+
+impl Renewals {
+    /// Begins a renewal and returns `true`, unless the last one is awaited or more recent than `pause`.
+    fn begin_after(&mut self, pause: Duration, now: Instant) -> bool {
+        if self.is_awaited || now - self.tried_at < pause {
+            return false;
+        }
+        self.tried_at = now;
+        self.is_awaited = true;
+        true
     }
 }
 
@@ -100,7 +109,7 @@ mod tests {
             [9, 10, 14, 15, 16].map(at),
             [vec![], vec![Route::Regular], vec![], vec![Route::Rescue], vec![]]
         );
-        lease.finish_renewal(Route::Rescue, true);
+        lease.finish_renewal(Route::Rescue, false);
         lease.finish_renewal(Route::Regular, false);
         assert_eq!([17, 20].map(at), [[Route::Regular], [Route::Rescue]]);
         lease.finish_renewal(Route::Regular, true);

@@ -29,8 +29,8 @@ pub(crate) struct Transaction<'a> {
     link: Link<'a>,
     pub(crate) dialect: Dialect,
     schema: &'a SchemaCache,
-    /// The versions that this transaction has found missing. A later one asks again.
-    missing: Vec<Version>,
+    /// The results of this transaction's probes.
+    probed: Vec<(Version, bool)>,
     /// False on SQLite until the transaction has the right to write.
     may_write: bool,
 }
@@ -187,7 +187,7 @@ impl<'a> Transaction<'a> {
     }
 
     fn new(link: Link<'a>, dialect: Dialect, schema: &'a SchemaCache) -> Self {
-        Transaction { link, dialect, schema, missing: Vec::new(), may_write: dialect.locks_rows() }
+        Transaction { link, dialect, schema, probed: Vec::new(), may_write: dialect.locks_rows() }
     }
 
     async fn query_as<R: Record>(
@@ -235,7 +235,8 @@ impl<'a> Transaction<'a> {
 
 /// The one check of the schema.
 impl Transaction<'_> {
-    /// Returns `true` if the tables have a version. Once they do, no transaction with the same cache asks again.
+    /// Returns `true` if the tables have a version. Only a missing version is probed again by later transactions
+    /// that [share](Self::shares) the cache.
     pub(crate) async fn has(&mut self, version: Version) -> Result<bool> {
         match self.knows(version) {
             Some(has_version) => Ok(has_version),
@@ -256,7 +257,15 @@ impl Transaction<'_> {
 
     fn knows(&self, version: Version) -> Option<bool> {
         // The answer must stay the same within a transaction, although another may see the migration.
-        if self.missing.contains(&version) { Some(false) } else { self.schema.has(version).then_some(true) }
+        if let Some((_, has_version)) = self.probed.iter().find(|(probed, _)| *probed == version) {
+            return Some(*has_version);
+        }
+        (self.shares(version) && self.schema.has(version)).then_some(true)
+    }
+
+    /// Returns `false` for the version that depends on privileges, if the application may have changed its role.
+    fn shares(&self, version: Version) -> bool {
+        version != Version::V4 || matches!(self.link, Link::Own(_))
     }
 
     /// Returns the time if the tables have a version.
@@ -266,9 +275,9 @@ impl Transaction<'_> {
             Err(error) if version.is_refuted_by(Failure::of(&error)) => None,
             Err(error) => return Err(error),
         };
-        match now {
-            Some(_) => self.schema.add(version),
-            None => self.missing.push(version),
+        self.probed.push((version, now.is_some()));
+        if now.is_some() && self.shares(version) {
+            self.schema.add(version);
         }
         Ok(now)
     }

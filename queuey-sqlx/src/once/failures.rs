@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use queuey_core::store::now_ms;
 use tokio::time::Instant;
 
-use crate::{counters::count_once, db::TIMEOUT};
+use crate::{database::TIMEOUT, feature::counters::count_once};
 
 /// Time for which a failure counts. A waiting job fails again sooner.
 const LIFETIME: Duration = TIMEOUT.saturating_add(Duration::from_secs(2));

@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, HashMap},
     fmt,
+    marker::PhantomData,
     sync::Arc,
     time::Duration,
 };
@@ -13,40 +14,32 @@ use queuey_core::{
     events::BODY_HASH_KEY,
     store::{QueueNames, aliases, application, read_payload},
 };
-use sqlx::{Pool, Transaction};
 use tokio::time::Instant;
 
-pub(crate) mod owner;
-pub(crate) mod names;
-pub(crate) mod keys;
-pub(crate) mod owned;
-pub(crate) mod unique;
-pub(crate) mod cancelled;
-mod decide;
-mod failures;
-mod batch;
-mod claim;
-mod layer;
-pub(crate) mod release;
-
 use crate::{
-    Database, Error, Result,
-    counters::describe,
-    db::{Table, migration::Version},
-    once::{
-        failures::Failures,
-        names::{Purpose, Subject, sorted_names},
-        owned::OwnedKey,
+    Error, Result,
+    database::{Database, Pool, Transaction, batcher::Batcher},
+    feature::{
+        counters::describe,
+        duplicates::{
+            batch::{ClaimRequest, ClaimStorage},
+            owned::OwnedKey,
+        },
+        group::GENERATION_METADATA,
+        unique::release::Releaser,
+    },
+    once::failures::Failures,
+    table::{
+        once::names::{Purpose, Subject, sorted_names},
         owner::Owner,
-        release::Releaser,
     },
 };
 
+mod failures;
+mod layer;
+
 /// Name by which unique jobs require the layer.
 pub(crate) const LAYER_NAME: &str = "queuey_sqlx::Once";
-
-/// Metadata entry that distinguishes the follow-ups of two groups with the same chosen id.
-pub(crate) const GENERATION_METADATA: &str = "queuey.generation";
 
 const DEFAULT_LEASE: Duration = Duration::from_secs(30);
 
@@ -69,12 +62,12 @@ type KeyFn = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
 /// The claims and marks of concurrent jobs share their transactions.
 ///
 /// A requeued job waits up to a second without a slot, keeps its priority, and uses up no deferral. The layer
-/// leaves a tracked job to the [`Tracker`](crate::Tracker), unless the job is unique or has a
+/// leaves a tracked job to the [`Tracker`](crate::Tracker), unless the job has a
 /// [`key`](Self::key). If a process enqueues a unique job and runs it without the layer, `build()` or
 /// `enqueue_unique` fails, whichever comes second.
 #[derive_where::derive_where(Clone)]
 pub struct Once<DB: Database> {
-    pool: Pool<DB>,
+    pool: Pool,
     scope: Arc<str>,
     /// `None` for the defaults.
     lease: Option<Duration>,
@@ -88,8 +81,9 @@ pub struct Once<DB: Database> {
     /// Time at which the layer has last met a replaced job.
     replaced_at: Arc<Mutex<Option<Instant>>>,
     failures: Arc<Failures>,
-    version: Version,
-    releaser: Releaser<DB>,
+    batches: Arc<Batcher<ClaimRequest>>,
+    releaser: Releaser,
+    database: PhantomData<fn() -> DB>,
 }
 
 /// The result of [`Once::begin`].
@@ -103,7 +97,7 @@ pub enum Begun {
 }
 
 /// The identity of a job, which its duplicates share.
-struct Identity {
+struct DuplicateKey {
     key: String,
     owner: Owner<'static>,
     /// True if the key is the job's id.
@@ -112,10 +106,12 @@ struct Identity {
 
 impl<DB: Database> Once<DB> {
     /// Creates the layer. The key of a job is its id and its number of replays.
-    pub fn new(pool: Pool<DB>) -> Self {
+    pub fn new(pool: sqlx::Pool<DB>) -> Self {
         describe();
+        let pool = Pool::new(pool);
         Once {
-            releaser: Releaser::for_claims(pool.clone(), ORDERED_LEASE),
+            releaser: Releaser::new(pool.clone()),
+            batches: Batcher::new(&pool, ClaimStorage),
             pool,
             scope: Arc::default(),
             lease: None,
@@ -125,7 +121,7 @@ impl<DB: Database> Once<DB> {
             queues: Arc::default(),
             replaced_at: Arc::default(),
             failures: Arc::default(),
-            version: Version::new(Table::Once),
+            database: PhantomData,
         }
     }
 
@@ -133,8 +129,7 @@ impl<DB: Database> Once<DB> {
     /// marks yet. Default: none.
     #[must_use]
     pub fn scope(self, name: &str) -> Self {
-        let releaser = Releaser::for_claims(self.pool.clone(), self.lease.unwrap_or(ORDERED_LEASE));
-        Once { scope: name.into(), releaser, ..self }
+        Once { scope: name.into(), releaser: Releaser::new(self.pool.clone()), ..self }
     }
 
     /// Identifies jobs of type `J` by their fields instead: `.key(|job: &Charge| job.order)`.
@@ -166,8 +161,7 @@ impl<DB: Database> Once<DB> {
     /// three times per lease. Default: 30 s, and 5 s on an ordered queue. Minimum: 100 ms.
     #[must_use]
     pub fn lease(self, lease: Duration) -> Self {
-        let lease = lease.max(MIN_LEASE);
-        Once { lease: Some(lease), releaser: Releaser::for_claims(self.pool.clone(), lease), ..self }
+        Once { lease: Some(lease.max(MIN_LEASE)), ..self }
     }
 
     /// Sets the time for which duplicates of a finished job are detected. Default: 7 days.
@@ -187,23 +181,23 @@ impl<DB: Database> Once<DB> {
     ///
     /// [`Error::Database`]. For a job with a [`key`](Self::key), also [`Error::MissingLayer`] and
     /// [`Error::UnreadableKey`].
-    pub async fn begin(&self, tx: &mut Transaction<'_, DB>, ctx: &JobContext) -> Result<Begun> {
+    pub async fn begin(&self, tx: &mut sqlx::Transaction<'_, DB>, ctx: &JobContext) -> Result<Begun> {
+        let tx = &mut Transaction::join(tx, &self.pool.schema);
         let identity = self.identify(ctx, || ctx.job_id.to_string())?;
         let mut is_done = false;
         for subject in self.subjects(&identity, ctx) {
-            let mark = self.owned(Purpose::Effect, subject, identity.owner, ctx);
+            let mark = OwnedKey::new(Purpose::Effect, subject, identity.owner, ctx.job_id, self.retention);
             is_done |= if identity.is_by_id {
-                let is_migrated = self.version.is_migrated_for_write::<DB>(tx).await?;
-                !mark.acquire_mark::<DB>(tx, is_migrated).await?
+                !mark.acquire_mark(tx).await?
             } else {
-                mark.acquire::<DB>(tx).await?.1.is_some()
+                mark.acquire(tx).await?.holder.is_some()
             };
         }
         Ok(if is_done { Begun::AlreadyDone } else { Begun::First })
     }
 
     /// Reads the key from the job's fields. A job type without a key function gets the key `by_id`.
-    fn identify(&self, ctx: &JobContext, by_id: impl FnOnce() -> String) -> Result<Identity> {
+    fn identify(&self, ctx: &JobContext, by_id: impl FnOnce() -> String) -> Result<DuplicateKey> {
         let job = ctx.job_type;
         let known = self.keys.get(job).map_or(&[][..], Vec::as_slice);
         let own = known.iter().rfind(|(owner, _)| owner.owns(ctx.queue));
@@ -213,34 +207,22 @@ impl<DB: Database> Once<DB> {
             let parts =
                 [BODY_HASH_KEY, GENERATION_METADATA].into_iter().filter_map(|it| ctx.metadata.get(it));
             let key = parts.fold(by_id(), |id, part| format!("{id}/{part}"));
-            return Ok(Identity { key, owner, is_by_id: true });
+            return Ok(DuplicateKey { key, owner, is_by_id: true });
         };
         let key = read(ctx.raw_payload().ok_or(Error::MissingLayer { job })?)
             .ok_or(Error::UnreadableKey { job })?;
-        Ok(Identity { key, owner, is_by_id: false })
+        Ok(DuplicateKey { key, owner, is_by_id: false })
     }
 
     /// Returns the job's key under each name of its type, so that two releases see each other's claims and marks.
-    fn subjects<'a>(&'a self, identity: &'a Identity, ctx: &JobContext) -> Vec<Subject<'a>> {
+    fn subjects<'a>(&'a self, identity: &'a DuplicateKey, ctx: &JobContext) -> Vec<Subject<'a>> {
         let subject = |job_type| Subject { scope: &self.scope, job_type, key: &identity.key };
         sorted_names(ctx.job_type, aliases(ctx)).into_iter().map(subject).collect()
     }
 
-    /// Returns a mark of the queue set `owner`.
-    fn owned<'a>(
-        &self,
-        purpose: Purpose,
-        subject: Subject<'a>,
-        owner: Owner<'a>,
-        ctx: &JobContext,
-    ) -> OwnedKey<'a> {
-        let (job_id, lifetime) = (ctx.job_id, self.retention);
-        OwnedKey { purpose, subject, owner, job_id, lifetime, mode: None, due: None }
-    }
-
     /// Waits until the claims of aborted runs are released.
     pub(crate) async fn flush(&self) {
-        self.releaser.flush().await;
+        self.batches.flush().await;
     }
 }
 

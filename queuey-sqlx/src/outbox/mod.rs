@@ -15,22 +15,22 @@ use queuey_core::{
     propagator::Propagator,
     store::{Hooks, LayerRequirement},
 };
-use sqlx::Transaction;
 use tracing::{Instrument, Span, error};
 use uuid::Uuid;
 
-pub(crate) mod rows;
-pub(crate) mod held;
-pub(crate) mod peers;
+use crate::{
+    Result,
+    database::{Database, Transaction, version::SchemaCache},
+    feature::{
+        status::{adding::record_enqueued, identity::SCOPE_METADATA},
+        unique::cancelled::OwnCancellations,
+    },
+    table::{outbox, outbox::selection::EVENT_LABEL},
+};
+
 pub(crate) mod relay;
 pub(crate) mod stream;
 mod unique;
-
-use crate::{
-    Database, Result,
-    once::cancelled::OwnCancellations,
-    status::{identity::SCOPE_METADATA, jobs},
-};
 
 /// Enqueues the jobs of a queue set inside your transaction. A [`Relay`](crate::Relay) publishes them after
 /// the commit. Cheap to clone.
@@ -58,6 +58,8 @@ pub struct Outbox<Q> {
     pub(crate) stream: Option<Arc<stream::Stream>>,
     /// `None` outside a store.
     pub(crate) cancellations: Option<OwnCancellations>,
+    /// `None` outside a store, where each call may come with another database.
+    pub(crate) schema: Option<SchemaCache>,
     set: PhantomData<fn() -> Q>,
 }
 
@@ -72,6 +74,7 @@ impl<Q: QueueSet> Outbox<Q> {
             workers: LayerRequirement::ALL_WORKERS,
             stream: None,
             cancellations: None,
+            schema: None,
             set: PhantomData,
         }
     }
@@ -117,7 +120,7 @@ impl<Q: QueueSet> Outbox<Q> {
     /// Adds a job to the transaction, and returns the job's id.
     pub async fn enqueue<J: Job<Queue: SameSet<Q>>>(
         &self,
-        tx: &mut Transaction<'_, impl Database>,
+        tx: &mut sqlx::Transaction<'_, impl Database>,
         job: &J,
     ) -> Result<Uuid> {
         self.enqueue_with(tx, job, EnqueueOptions::now()).await
@@ -126,20 +129,20 @@ impl<Q: QueueSet> Outbox<Q> {
     /// Adds a job with options. A delay counts from this call, and the job waits in the table.
     pub async fn enqueue_with<J: Job<Queue: SameSet<Q>>>(
         &self,
-        tx: &mut Transaction<'_, impl Database>,
+        tx: &mut sqlx::Transaction<'_, impl Database>,
         job: &J,
         options: EnqueueOptions,
     ) -> Result<Uuid> {
         let (envelope, delay) = self.prepare(job, options)?;
         let job_id = envelope.job_id;
-        self.insert(tx, vec![envelope], delay, self.max_job_size).await.map(|()| job_id)
+        self.insert(tx, vec![envelope], delay).await.map(|()| job_id)
     }
 
     /// Adds jobs with one statement for each 1,000 jobs or megabyte, and returns their ids in order. Adds none
     /// if any job is invalid.
     pub async fn enqueue_many<J: Job<Queue: SameSet<Q>>>(
         &self,
-        tx: &mut Transaction<'_, impl Database>,
+        tx: &mut sqlx::Transaction<'_, impl Database>,
         jobs: &[J],
     ) -> Result<Vec<Uuid>> {
         self.enqueue_many_with(tx, jobs, EnqueueOptions::now()).await
@@ -148,7 +151,7 @@ impl<Q: QueueSet> Outbox<Q> {
     /// Adds jobs like [`enqueue_many`](Self::enqueue_many), each with these options. They can't share an id.
     pub async fn enqueue_many_with<J: Job<Queue: SameSet<Q>>>(
         &self,
-        tx: &mut Transaction<'_, impl Database>,
+        tx: &mut sqlx::Transaction<'_, impl Database>,
         jobs: &[J],
         options: EnqueueOptions,
     ) -> Result<Vec<Uuid>> {
@@ -157,14 +160,14 @@ impl<Q: QueueSet> Outbox<Q> {
         let (envelopes, delays): (Vec<Envelope>, Vec<Duration>) = prepared.collect::<Result<_>>()?;
         let ids = envelopes.iter().map(|envelope| envelope.job_id).collect();
         let delay = delays.into_iter().max().unwrap_or_default();
-        self.insert(tx, envelopes, delay, self.max_job_size).await.map(|()| ids)
+        self.insert(tx, envelopes, delay).await.map(|()| ids)
     }
 
     /// Adds an event for other services, and returns its `message-id`. Events with the same
     /// [order key](Event::event_order) keep their order.
     pub async fn publish<E: Event>(
         &self,
-        tx: &mut Transaction<'_, impl Database>,
+        tx: &mut sqlx::Transaction<'_, impl Database>,
         event: &E,
     ) -> Result<Uuid> {
         self.publish_with(tx, event, EnqueueOptions::now()).await
@@ -173,30 +176,30 @@ impl<Q: QueueSet> Outbox<Q> {
     /// Adds an event with the options of [`Producer::publish_with`](queuey_core::Producer::publish_with), or a delay.
     pub async fn publish_with<E: Event>(
         &self,
-        tx: &mut Transaction<'_, impl Database>,
+        tx: &mut sqlx::Transaction<'_, impl Database>,
         event: &E,
         options: EnqueueOptions,
     ) -> Result<Uuid> {
         let (mut envelope, delay) = options.into_event(event, &self.hooks)?;
         // An event with an order keeps its place after a failure, so each exchange of such events has its own lane.
         if envelope.event_route().is_none_or(|route| route.order.is_none()) {
-            rows::EVENT_LABEL.clone_into(&mut envelope.queue);
+            EVENT_LABEL.clone_into(&mut envelope.queue);
         }
         let id = envelope.job_id;
-        self.insert(tx, vec![envelope], delay, self.max_job_size).await.map(|()| id)
+        self.insert(tx, vec![envelope], delay).await.map(|()| id)
     }
 
     /// Adds a chain as one row, and returns the ids of its jobs in order.
     pub async fn enqueue_chain(
         &self,
-        tx: &mut Transaction<'_, impl Database>,
+        tx: &mut sqlx::Transaction<'_, impl Database>,
         chain: Chain<Q>,
     ) -> Result<Vec<Uuid>> {
         let (first, delay) = chain.into_envelope()?;
         let first = self.hooks.apply(Ok(first))?;
         let rest = first.rest_of_chain().map_err(queuey_core::Error::backend)?;
         let ids = [&first].into_iter().chain(&rest).map(|job| job.job_id).collect();
-        self.insert(tx, vec![first], delay, self.max_job_size).await.map(|()| ids)
+        self.insert(tx, vec![first], delay).await.map(|()| ids)
     }
 
     fn prepare<J: Job>(&self, job: &J, options: EnqueueOptions) -> Result<(Envelope, Duration)> {
@@ -207,21 +210,26 @@ impl<Q: QueueSet> Outbox<Q> {
         self.scope.as_deref().unwrap_or_default()
     }
 
-    async fn insert<DB: Database>(
+    pub(crate) fn schema(&self) -> SchemaCache {
+        self.schema.clone().unwrap_or_default()
+    }
+
+    async fn insert(
         &self,
-        tx: &mut Transaction<'_, DB>,
-        mut envelopes: Vec<Envelope>,
+        tx: &mut sqlx::Transaction<'_, impl Database>,
+        mut jobs: Vec<Envelope>,
         delay: Duration,
-        max_size: usize,
     ) -> Result<()> {
-        self.insert_rows::<DB>(tx, &mut envelopes, delay, max_size).await?;
-        jobs::record_enqueued::<DB>(tx, &Vec::from_iter(&envelopes), None).await
+        let schema = self.schema();
+        let tx = &mut Transaction::join(tx, &schema);
+        self.insert_rows(tx, &mut jobs, delay, self.max_job_size).await?;
+        record_enqueued(tx, &jobs, None).await
     }
 
     /// Inserts the outbox rows of jobs, without their statuses.
-    pub(crate) async fn insert_rows<DB: Database>(
+    pub(crate) async fn insert_rows(
         &self,
-        connection: &mut DB::Connection,
+        tx: &mut Transaction<'_>,
         envelopes: &mut [Envelope],
         delay: Duration,
         max_size: usize,
@@ -229,14 +237,16 @@ impl<Q: QueueSet> Outbox<Q> {
         let span = self.trace(envelopes);
         let rows = envelopes.iter().map(|envelope| OutboxRow::from_envelope(envelope, delay, max_size));
         let rows = rows.collect::<Result<Vec<_>, _>>()?;
-        let is_polled =
-            DB::POLLED_INSERT.is_some() && self.stream.as_ref().is_some_and(|stream| stream.join());
-        rows::insert::<DB>(connection, &rows, self.scope_name(), is_polled).instrument(span).await
+        let is_polled = self.stream.as_ref().is_some_and(|stream| stream.join());
+        outbox::insert(tx, &rows, self.scope_name(), is_polled).instrument(span).await
     }
 
     /// Stores the caller's trace context in jobs, and returns the span of their enqueue.
     pub(crate) fn trace(&self, envelopes: &mut [Envelope]) -> Span {
-        let Some(propagator) = self.propagator.as_ref().filter(|_| !envelopes.is_empty()) else {
+        if envelopes.is_empty() {
+            return Span::none();
+        }
+        let Some(propagator) = &self.propagator else {
             return Span::none();
         };
         let Ok((span, trace)) = catch_unwind(AssertUnwindSafe(|| propagator.enqueue(envelopes))) else {

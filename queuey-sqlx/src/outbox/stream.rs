@@ -36,7 +36,8 @@ pub(crate) struct Follower<'a>(&'a Stream);
 impl Stream {
     /// Records an enqueue, and returns `true` if the relay is going to poll for it.
     pub(crate) fn join(&self) -> bool {
-        let (mut state, now) = (self.state.lock(), Instant::now());
+        let mut state = self.state.lock();
+        let now = Instant::now();
         let is_silent =
             state.last_enqueue.replace(now).is_some_and(|last| now - last <= MAX_GAP) && state.relays > 0;
         if is_silent && state.last_silent.replace(now).is_none_or(|last| now - last >= STREAM_INTERVAL) {

@@ -2,8 +2,7 @@
 //!
 //! A row has the id of a status, a unique job or a group, the key of a tag, and a [`place`]. Besides the application's tags,
 //! there are the rows of an [`IndexEntry`] and of a [`Mark`]. Without the table, nothing is written or found.
-
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, ops::Range};
 
 use queuey_core::store::{Cancellation, key_of_tag};
 use uuid::Uuid;
@@ -122,17 +121,14 @@ impl MarkKind {
 }
 
 impl NewTags {
-    /// Adds the application's tags of an id that was created at `created_at`. They are deleted from `check_at` on, unless
+    /// Adds the application's tags of an id. The `lifetime` starts with the id's creation. At its end, they are deleted unless
     /// the id has a status.
-    pub(crate) fn add_tags(
-        &mut self,
-        id: Uuid,
-        tags: &[String],
-        enqueued_at_ms: u64,
-        created_at: i64,
-        check_at: i64,
-    ) {
-        let row = TagRow { place: place(id, created_at), tagged_at: signed(enqueued_at_ms), check_at };
+    pub(crate) fn add_tags(&mut self, id: Uuid, tags: &[String], enqueued_at_ms: u64, lifetime: Range<i64>) {
+        let row = TagRow {
+            place: place(id, lifetime.start),
+            tagged_at: signed(enqueued_at_ms),
+            check_at: lifetime.end,
+        };
         self.0.extend(tags.iter().map(|tag| ((id, key_of_tag(tag)), row)));
     }
 

@@ -3,14 +3,12 @@
 use std::{collections::VecDeque, fmt, marker::PhantomData};
 
 use queuey_core::{Question, store::is_name_of};
-use sqlx::Pool;
 use uuid::Uuid;
 
 use crate::{
-    Database, Error, Result,
-    db::Value::Text,
-    once::keys::job_id,
-    status::{jobs::members_after, sql},
+    Error, Result,
+    database::{Database, Mode, Pool, Transaction, transact},
+    table::{groups, jobs, jobs::MemberAnswer},
 };
 
 /// Number of answers in memory.
@@ -19,17 +17,18 @@ const PAGE: usize = 256;
 /// The answers of a group's succeeded members of type `J`, in the order of their ids. Created by
 /// [`Tracker::answers`](crate::Tracker::answers).
 pub struct Answers<J, DB: Database> {
-    pool: Pool<DB>,
+    pool: Pool,
     group: Uuid,
-    /// Id of the last member that was read. `None` after the last page.
-    after: Option<String>,
-    page: VecDeque<(Uuid, String)>,
-    job: PhantomData<fn() -> J>,
+    /// Id of the last member that was read.
+    after: Option<Uuid>,
+    has_more: bool,
+    page: VecDeque<MemberAnswer>,
+    job: PhantomData<fn() -> (J, DB)>,
 }
 
 impl<J: Question, DB: Database> Answers<J, DB> {
-    pub(super) fn new(pool: Pool<DB>, group: Uuid) -> Self {
-        Answers { pool, group, after: Some(String::new()), page: VecDeque::new(), job: PhantomData }
+    pub(super) fn new(pool: Pool, group: Uuid) -> Self {
+        Answers { pool, group, after: None, has_more: true, page: VecDeque::new(), job: PhantomData }
     }
 
     /// Returns the next member's id and answer, or `None` after the last.
@@ -39,25 +38,15 @@ impl<J: Question, DB: Database> Answers<J, DB> {
     /// The errors of [`Tracker::status`](crate::Tracker::status), after which the next call continues.
     /// [`Error::UnknownGroup`] in place of the end, because the answers may have been deleted with the group.
     pub async fn next(&mut self) -> Result<Option<(Uuid, J::Answer)>> {
-        while let Some(after) = self.after.as_ref().filter(|_| self.page.is_empty()) {
-            let sql = format!("select id, job_type, answer {}", members_after("and answer <> ''", PAGE));
-            let rows = sql::read(&self.pool, &sql, &[Text(&self.group.to_string()), Text(after)]).await?;
-            // A group is deleted after its members, and is due for that before.
-            let sql = "select 1 from queuey_groups where id = ? and expires_at > NOW_MS";
-            if rows.len() < PAGE
-                && sql::read(&self.pool, sql, &[Text(&self.group.to_string())]).await?.is_empty()
-            {
-                return Err(Error::UnknownGroup(self.group));
-            }
-            for row in &rows {
-                if is_name_of::<J>(DB::text(row, 1)?) {
-                    self.page.push_back((job_id::<DB>(row, 0)?, DB::text(row, 2)?.to_owned()));
-                }
-            }
-            self.after = rows.get(PAGE - 1).map(|last| DB::text(last, 0).map(str::to_owned)).transpose()?;
+        while self.page.is_empty() && self.has_more {
+            let page =
+                transact!(&self.pool, Mode::Read, |tx| read_page(tx, self.group, self.after).await).await?;
+            self.has_more = page.len() == PAGE;
+            self.after = page.last().map(|last| last.id);
+            self.page.extend(page.into_iter().filter(|member| is_name_of::<J>(&member.job_type)));
         }
-        let Some((id, answer)) = self.page.pop_front() else { return Ok(None) };
-        Ok(Some((id, serde_json::from_str(&answer)?)))
+        let Some(member) = self.page.pop_front() else { return Ok(None) };
+        Ok(Some((member.id, serde_json::from_str(&member.answer)?)))
     }
 }
 
@@ -65,4 +54,13 @@ impl<J, DB: Database> fmt::Debug for Answers<J, DB> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Answers").field("group", &self.group).finish_non_exhaustive()
     }
+}
+
+async fn read_page(tx: &mut Transaction<'_>, group: Uuid, after: Option<Uuid>) -> Result<Vec<MemberAnswer>> {
+    let page = jobs::answers(tx, group, after, PAGE).await?;
+    // A group is deleted after its members, and is due for that before.
+    if page.len() < PAGE && groups::read(tx, group).await?.is_none_or(|row| row.expires_at <= row.now) {
+        return Err(Error::UnknownGroup(group));
+    }
+    Ok(page)
 }

@@ -1,6 +1,6 @@
 //! Groups: jobs that run side by side, with follow-ups for their end.
 
-use std::{collections::VecDeque, fmt, iter, marker::PhantomData, time::Duration};
+use std::{collections::VecDeque, fmt, iter, marker::PhantomData, slice, time::Duration};
 
 use queuey_core::{
     EnqueueOptions, Envelope, Job, JobContext, QueueSet, SameSet,
@@ -8,33 +8,29 @@ use queuey_core::{
     status::{GROUP_KEY, GroupState},
     store::{has_fixed_time, has_own_id, mark_tracked, sql_millis as millis},
 };
-use sqlx::{Connection, Transaction};
 use uuid::Uuid;
 
 use crate::{
-    Database, Error, Outbox, Result, Tracker,
-    db::{
-        MAX_ROWS, lock_sqlite,
-        migration::{is_unique_violation, probe},
-        storable, transact,
+    Error, Result,
+    database::{
+        Database, MAX_ROWS, Mode, Transaction, bulk::Load, failure::Failure, text::storable, transact,
     },
-    once::{GENERATION_METADATA, keys::Key},
-    status::{
-        group_row::{FollowUp, GroupRow},
-        groups::{self, DELAY_METADATA},
+    feature::{
+        group::{DELAY_METADATA, GENERATION_METADATA, advance_group, create_group, seed_of_members},
+        status::adding::record_enqueued,
+    },
+    outbox::Outbox,
+    table::{
+        groups,
+        groups::{FollowUp, GroupRow},
         jobs,
-        sql::{Write, explain},
+        time::unsigned,
     },
+    tracker::Tracker,
 };
-
-/// Time for which a name of added members remembers the member that has used it first.
-const NAME_LIFETIME: Duration = Duration::from_secs(30 * 86_400);
 
 const DEFAULT_DEADLINE: Duration = Duration::from_secs(86_400);
 const MAX_NAME_CHARACTERS: usize = 255;
-
-/// Size of payloads from which members are written before more are serialized.
-const MAX_BUFFERED_BYTES: usize = 1 << 20;
 
 const TAKEN_ID: &str = "a member of a group needs a new id, and a job of some type or scope has this one";
 
@@ -168,21 +164,25 @@ impl<'a, Q: QueueSet> Group<'a, Q> {
     pub async fn enqueue<DB: Database>(
         self,
         outbox: &Outbox<Q>,
-        tx: &mut Transaction<'_, DB>,
+        tx: &mut sqlx::Transaction<'_, DB>,
     ) -> Result<Uuid> {
-        let (id, mut savepoint) = (self.id.unwrap_or_else(Uuid::now_v7), Connection::begin(&mut **tx).await?);
-        match self.insert::<DB>(outbox, &mut savepoint, id).await {
+        let id = self.id.unwrap_or_else(Uuid::now_v7);
+        let mut savepoint = sqlx::Connection::begin(&mut **tx).await?;
+        let inserted =
+            self.insert(outbox, &mut Transaction::join(&mut savepoint, &outbox.schema()), id).await;
+        match inserted {
             Ok(()) => Ok(savepoint.commit().await.map(|()| id)?),
             Err(error) => {
                 // The first error explains more.
                 let _ = savepoint.rollback().await;
-                Err(explain(error))
+                Err(if Failure::of(&error) == Failure::MissingTable { Error::NoStatusTables } else { error })
             }
         }
     }
 
     fn follow_up<J: Job>(mut self, kind: FollowUp, job: &J, options: EnqueueOptions) -> Self {
-        let (is_fixed, has_id) = (has_fixed_time(&options), has_own_id(&options));
+        let is_fixed = has_fixed_time(&options);
+        let has_id = has_own_id(&options);
         let prepared = options.into_envelope(job).and_then(|(mut job, delay)| {
             if has_id {
                 let why =
@@ -198,72 +198,74 @@ impl<'a, Q: QueueSet> Group<'a, Q> {
         self
     }
 
-    async fn insert<DB: Database>(
-        mut self,
-        outbox: &Outbox<Q>,
-        connection: &mut DB::Connection,
-        id: Uuid,
-    ) -> Result<()> {
-        let mut follow_ups: [String; 3] = Default::default();
-        for kind in FollowUp::ALL {
-            let Some(prepared) = self.follow_ups[kind as usize].take() else { continue };
-            let (job, delay) = prepared?;
-            let mut job = [join(outbox, job, id, Some(kind.job_id(id)))?];
-            job[0]
-                .metadata
-                .extend(self.id.map(|_| (GENERATION_METADATA.to_owned(), Uuid::now_v7().to_string())));
-            drop(outbox.trace(&mut job));
-            follow_ups[kind as usize] =
-                OutboxRow::from_envelope(&job[0], delay, outbox.max_job_size)?.envelope;
-        }
-        lock_sqlite::<DB>(connection).await?;
-        if self.id.is_some() && groups::exists::<DB>(connection, id).await? {
+    async fn insert(mut self, outbox: &Outbox<Q>, tx: &mut Transaction<'_>, id: Uuid) -> Result<()> {
+        let follow_ups = self.serialize_follow_ups(outbox, id)?;
+        tx.prepare_to_write().await?;
+        if self.id.is_some() && groups::scope_of(tx, id).await?.is_some() {
             return Err(Error::GroupExists(id));
         }
-        let mut group = GroupRow::default();
-        match self.insert_members::<DB>(outbox, connection, id, None).await {
-            Err(error) if is_unique_violation(&error) => {
-                let (job_type, why) = (self.name.unwrap_or_default(), TAKEN_ID.to_owned());
-                return Err(queuey_core::Error::InvalidOption { job_type, why }.into());
+        let members = match self.insert_members(outbox, tx, id, None).await {
+            Err(error) if Failure::of(&error) == Failure::DuplicateKey => {
+                let job_type = self.name.unwrap_or_default();
+                return Err(queuey_core::Error::InvalidOption { job_type, why: TAKEN_ID.to_owned() }.into());
             }
-            count => group.add(count?),
-        }
-        let (status, probe) = (&mut group.status, probe::<DB>(connection).await?);
+            count => count?,
+        };
         if self.id.is_some() {
             // The follow-ups of a deleted group may have outlasted it.
-            jobs::forget::<DB>(connection, probe.has_tags, &FollowUp::ALL.map(|it| it.job_id(id))).await?;
+            jobs::delete_existing(tx, &FollowUp::ALL.map(|follow_up| follow_up.job_id(id))).await?;
         }
-        (status.id, status.name) = (id, storable(&self.name.unwrap_or_default(), MAX_NAME_CHARACTERS));
-        [status.created_at_ms, status.deadline_ms] =
-            [probe.now, probe.now + millis(self.deadline)].map(i64::unsigned_abs);
-        groups::create::<DB>(connection, group, (outbox.scope_name(), probe), &follow_ups).await
+        let mut group = GroupRow { now: tx.now().await?, ..GroupRow::default() };
+        group.add(members);
+        group.status.id = id;
+        group.status.name = storable(&self.name.unwrap_or_default(), MAX_NAME_CHARACTERS);
+        group.status.created_at_ms = unsigned(group.now);
+        group.status.deadline_ms = unsigned(group.now + millis(self.deadline));
+        create_group(tx, group, outbox.scope_name(), &follow_ups).await
+    }
+
+    fn serialize_follow_ups(&mut self, outbox: &Outbox<Q>, id: Uuid) -> Result<[Option<String>; 3]> {
+        let mut envelopes = [None, None, None];
+        for kind in FollowUp::ALL {
+            let Some((job, delay)) = self.follow_ups[kind as usize].take().transpose()? else { continue };
+            let mut job = join(outbox, job, id, Some(kind.job_id(id)))?;
+            if self.id.is_some() {
+                job.metadata.insert(GENERATION_METADATA.to_owned(), Uuid::now_v7().to_string());
+            }
+            drop(outbox.trace(slice::from_mut(&mut job)));
+            envelopes[kind as usize] =
+                Some(OutboxRow::from_envelope(&job, delay, outbox.max_job_size)?.envelope);
+        }
+        Ok(envelopes)
     }
 
     /// Writes the rows of the members, and returns their number. With a `seed`, the ids derive from it.
-    async fn insert_members<DB: Database>(
+    async fn insert_members(
         &mut self,
         outbox: &Outbox<Q>,
-        connection: &mut DB::Connection,
+        tx: &mut Transaction<'_>,
         group: Uuid,
         seed: Option<Uuid>,
     ) -> Result<u64> {
-        let (mut count, mut chunk, mut bytes, mut chunk_delay) = (0_u64, Vec::new(), 0, Duration::ZERO);
-        loop {
-            let next = self.next_member().transpose()?;
-            let is_full = chunk.len() >= MAX_ROWS || bytes >= MAX_BUFFERED_BYTES;
-            if !chunk.is_empty() && (is_full || next.as_ref().is_none_or(|(_, delay)| *delay != chunk_delay))
-            {
-                outbox.insert_rows::<DB>(connection, &mut chunk, chunk_delay, outbox.max_job_size).await?;
-                jobs::record_enqueued::<DB>(connection, &Vec::from_iter(&chunk), Some(group)).await?;
-                (chunk, bytes) = (Vec::new(), 0);
+        let mut count = 0_u64;
+        let mut next = self.next_member().transpose()?;
+        while let Some((_, delay)) = next {
+            let mut jobs = Vec::new();
+            let mut load = Load::default();
+            while let Some((mut job, _)) = next.take_if(|(_, own)| *own == delay && !load.is_full(MAX_ROWS)) {
+                mark_tracked(&mut job);
+                let job =
+                    join(outbox, job, group, seed.map(|seed| Uuid::new_v5(&seed, &count.to_be_bytes())))?;
+                self.name.get_or_insert_with(|| job.job_type.clone());
+                count += 1;
+                load.add(job.payload.get().len());
+                jobs.push(job);
+                next = self.next_member().transpose()?;
             }
-            let Some((mut job, delay)) = next else { return Ok(count) };
-            mark_tracked(&mut job);
-            let job = join(outbox, job, group, seed.map(|seed| Uuid::new_v5(&seed, &count.to_be_bytes())))?;
-            self.name.get_or_insert_with(|| job.job_type.clone());
-            (count, bytes, chunk_delay) = (count + 1, bytes + job.payload.get().len(), delay);
-            chunk.push(job);
+            outbox.insert_rows(tx, &mut jobs, delay, outbox.max_job_size).await?;
+            record_enqueued(tx, &jobs, Some(group)).await?;
         }
+        Ok(count)
     }
 
     fn next_member(&mut self) -> Option<Prepared> {
@@ -299,30 +301,20 @@ impl<DB: Database> Tracker<DB> {
             return Err(queuey_core::Error::InvalidOption { job_type: ctx.job_type.to_owned(), why }.into());
         }
         let mut is_cancelled = false;
-        let adding = transact!(Write::begin(&self.statuses.pool), |connection| {
-            // Earlier versions derive the ids from the name alone. The first member with a name agrees with them.
-            let mut seed = Uuid::new_v5(&group, format!("members {name}").as_bytes());
-            let first = Key::new(format!("members:{seed}"), ctx.job_id, NAME_LIFETIME);
-            let holder = match first.holder::<DB>(connection).await? {
-                None => first.acquire::<DB>(connection).await?,
-                holder => holder,
-            };
-            if holder.is_some_and(|holder| holder.job_id != ctx.job_id) {
-                seed = Uuid::new_v5(&seed, ctx.job_id.as_bytes());
-            }
-            let count = members.insert_members::<DB>(outbox, connection, group, Some(seed)).await?;
+        let adding = transact!(&self.statuses.pool, Mode::WRITE, |tx| {
+            let seed = seed_of_members(tx, group, ctx.job_id, name).await?;
+            let count = members.insert_members(outbox, tx, group, Some(seed)).await?;
             // The lock comes last, because the ends of all members wait for it.
-            let (mut row, now) =
-                groups::lock::<DB>(connection, &[group]).await?.pop().ok_or(Error::NoOpenGroup)?;
+            let mut row = groups::lock(tx, &[group]).await?.pop().ok_or(Error::NoOpenGroup)?;
             is_cancelled = row.status.state == GroupState::Cancelled;
             if is_cancelled || row.status.has_ended() || row.status.state == GroupState::Succeeded {
                 return Err(Error::NoOpenGroup);
             }
             row.add(count);
-            groups::advance::<DB>(connection, (row, now), self.statuses.retention).await.map(|()| count)
+            advance_group(tx, row, self.statuses.retention).await.map(|()| count)
         });
         match adding.await {
-            Err(error) if is_unique_violation(&error) => Ok(0),
+            Err(error) if Failure::of(&error) == Failure::DuplicateKey => Ok(0),
             Err(Error::NoOpenGroup) if is_cancelled => Ok(0),
             added => added,
         }

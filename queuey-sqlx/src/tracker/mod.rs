@@ -1,6 +1,6 @@
 //! The tracker: its options, and the calls that read statuses.
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::{fmt, marker::PhantomData, sync::Arc, time::Duration};
 
 use queuey_core::{
     BoxError, BoxFuture, Envelope, Job, Question,
@@ -8,44 +8,50 @@ use queuey_core::{
     store::{Cancellation, KeyLimit, QueueNames},
 };
 use serde::de::DeserializeOwned;
-use sqlx::Pool;
 use tokio::time::{Instant, sleep};
 use uuid::Uuid;
 
-mod rescue;
-mod writer;
+use crate::{
+    Result,
+    database::{Database, MAX_ROWS, Pool, batcher::Batcher},
+    feature::{
+        cancellations::Pending,
+        concurrency::upkeep::set_limit,
+        status::{
+            adding::for_each_tracked,
+            change::{Change, Verdict},
+            identity::Identity,
+            reading::StatusReader,
+            request::StatusRequest,
+        },
+        tracking::Statuses,
+        unique::{cancelled::OwnCancellations, release::Releaser},
+    },
+    table::{limits::ScopedKey, once::unique_keys::KeyEffect, owner::Owner},
+};
+
 mod run;
 mod progress;
 mod answers;
 mod outcome;
 mod watch;
+mod start;
+mod end;
 mod layer;
 pub(crate) mod group;
 
 pub use answers::Answers;
 pub use progress::Progress;
-use writer::Writer;
-
-use crate::{
-    Database, Result,
-    db::MAX_ROWS,
-    once::{cancelled::OwnCancellations, owner::Owner, release::Releaser},
-    status::{
-        Statuses,
-        changes::Request,
-        ending::Pending,
-        groups,
-        identity::{Identity, Limited},
-        job_row::Change,
-        jobs,
-    },
-};
 
 const DEFAULT_LEASE: Duration = Duration::from_secs(30);
 const MIN_LEASE: Duration = Duration::from_millis(100);
 
 /// First and longest pause between two reads of a wait.
-const POLL_PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::from_millis(500));
+const MIN_POLL_PAUSE: Duration = Duration::from_millis(10);
+const MAX_POLL_PAUSE: Duration = Duration::from_millis(500);
+
+/// Longest pause before the requeue of a job that can't start.
+const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 /// Stores and reads the statuses of [tracked](Tracked) jobs and of [groups](crate::Group). Cheap to clone.
 ///
@@ -61,56 +67,62 @@ const POLL_PAUSES: (Duration, Duration) = (Duration::from_millis(10), Duration::
 /// [`Error::NoStatusTables`](crate::Error::NoStatusTables) before the migration.
 #[derive_where::derive_where(Clone)]
 pub struct Tracker<DB: Database> {
-    pub(crate) statuses: Statuses<DB>,
-    writer: Arc<Writer>,
+    pub(crate) statuses: Statuses,
+    reader: StatusReader,
+    batches: Arc<Batcher<StatusRequest>>,
+    lease: Duration,
     cancelled: Pending,
     pub(crate) own_cancellations: OwnCancellations,
-    releaser: Releaser<DB>,
+    releaser: Releaser,
+    database: PhantomData<fn() -> DB>,
 }
 
 impl<DB: Database> Tracker<DB> {
     /// Creates a tracker on the tables in `pool`.
-    pub fn new(pool: Pool<DB>) -> Self {
-        Self::with(Statuses::new(pool), DEFAULT_LEASE)
-    }
-
-    fn with(statuses: Statuses<DB>, lease: Duration) -> Self {
-        let (writer, releaser) = (Writer::new(statuses.clone(), lease), Releaser::new(statuses.pool.clone()));
+    pub fn new(pool: sqlx::Pool<DB>) -> Self {
+        let pool = Pool::new(pool);
+        let statuses = Statuses::new(pool.clone());
         Tracker {
+            batches: statuses.batcher(),
             statuses,
-            writer,
+            reader: StatusReader::new(pool.clone(), None),
+            lease: DEFAULT_LEASE,
             cancelled: Pending::default(),
             own_cancellations: OwnCancellations::default(),
-            releaser,
+            releaser: Releaser::new(pool),
+            database: PhantomData,
         }
     }
 
     /// Keeps the statuses of this application apart, like [`Outbox::scope`](crate::Outbox::scope). Default: none. A
     /// worker then uses the scope of its [`Once`](crate::Once), and lists have only the jobs without a scope.
     #[must_use]
-    pub fn scope(self, name: &str) -> Self {
-        Self::with(Statuses { scope: Some(name.to_owned()), ..self.statuses }, self.writer.lease)
+    pub fn scope(mut self, name: &str) -> Self {
+        self.reader.scope = Some(name.to_owned());
+        Tracker { own_cancellations: OwnCancellations::default(), ..self }
     }
 
     /// Sets the time after which the job of a vanished worker reads as interrupted. A running job renews its lease
     /// three times per lease. Default: 30 s. Minimum: 100 ms.
     #[must_use]
     pub fn lease(self, lease: Duration) -> Self {
-        Self::with(self.statuses, lease.max(MIN_LEASE))
+        Tracker { lease: lease.max(MIN_LEASE), ..self }
     }
 
     /// Sets the time for which the jobs and groups that this tracker ends keep their status. Default: 7 days.
     #[must_use]
     pub fn retention(self, retention: Duration) -> Self {
-        Self::with(Statuses { retention, ..self.statuses }, self.writer.lease)
+        let statuses = Statuses { retention, ..self.statuses };
+        Tracker { batches: statuses.batcher(), statuses, cancelled: Pending::default(), ..self }
     }
 
     /// Sets the time after its due time from which a waiting job reads as overdue. Default: 15 minutes.
     ///
     /// The value of the reading tracker counts.
     #[must_use]
-    pub fn overdue_after(self, overdue_after: Duration) -> Self {
-        Tracker { statuses: Statuses { overdue_after, ..self.statuses }, ..self }
+    pub fn overdue_after(mut self, overdue_after: Duration) -> Self {
+        self.reader.overdue_after = overdue_after;
+        self
     }
 
     /// Returns the status of a job. `None` if the id is unknown, belongs to another job type or application, or
@@ -120,12 +132,13 @@ impl<DB: Database> Tracker<DB> {
     ///
     /// See [`Tracker`], and [`Error::Json`](crate::Error::Json) if the stored answer doesn't fit its type.
     pub async fn status<J: Tracked>(&self, id: Uuid) -> Result<Option<Status<J::Answer>>> {
-        self.statuses.of_type::<J>(id).await?.map(decode).transpose()
+        let jobs = Identity::of_type::<J>(id, self.reader.scope_name());
+        self.reader.of_type(id, &jobs).await?.map(decode).transpose()
     }
 
     /// Returns the status of a job of any type, with its answer as JSON. Of several jobs with this id, it returns the first.
     pub async fn raw_status(&self, id: Uuid) -> Result<Option<Status>> {
-        self.statuses.of_any_type(id, self.statuses.scope.is_some()).await
+        self.reader.of_any_type(id, self.reader.scope.is_some()).await
     }
 
     /// Returns a page of the jobs of type `J` that match a filter, the newest first. `J` replaces the filter's job types.
@@ -137,15 +150,17 @@ impl<DB: Database> Tracker<DB> {
     ///
     /// See [`status`](Self::status), and [`Error::NoTagTable`](crate::Error::NoTagTable) for a tag.
     pub async fn list<J: Tracked>(&self, filter: JobFilter) -> Result<JobPage<J::Answer>> {
-        let (raw, mut page) = (self.list_of::<J>(filter).await?, JobPage::default());
-        (page.next, page.has_stopped) = (raw.next, raw.has_stopped);
+        let raw = self.list_of::<J>(filter).await?;
+        let mut page = JobPage::default();
+        page.next = raw.next;
+        page.has_stopped = raw.has_stopped;
         page.jobs = raw.jobs.into_iter().map(decode).collect::<Result<_>>()?;
         Ok(page)
     }
 
     /// Returns a page of jobs of any type like [`list`](Self::list), with their answers as JSON.
     pub async fn raw_list(&self, filter: JobFilter) -> Result<JobPage> {
-        self.statuses.list(&filter, Some(self.scope_name()), &|_| true).await
+        self.reader.list(&filter, Some(self.reader.scope_name()), None).await
     }
 
     /// Returns a page of the members of a group like [`raw_list`](Self::raw_list).
@@ -160,7 +175,7 @@ impl<DB: Database> Tracker<DB> {
 
     /// Returns the state of a group and its counts. `None` if the id is unknown or has passed its retention time.
     pub async fn group(&self, id: Uuid) -> Result<Option<GroupStatus>> {
-        groups::status(&self.statuses.pool, id).await
+        self.reader.group(id).await
     }
 
     /// Returns a [`group`](Self::group) as soon as all its members have ended, and otherwise after `limit`.
@@ -181,7 +196,7 @@ impl<DB: Database> Tracker<DB> {
     ///
     /// After a dropped future or an error, the group may be cancelled. A relay then cancels the remaining members.
     pub async fn cancel_group(&self, id: Uuid) -> Result<bool> {
-        self.statuses.cancel_group(id).await
+        self.statuses.cancel_group(id, self.reader.scope.as_deref()).await
     }
 
     /// Counts a member as discarded, so that its group can succeed without it. Use it for a dead member that doesn't
@@ -214,39 +229,61 @@ impl<DB: Database> Tracker<DB> {
             );
         };
         let key = KeyLimit::of::<J>(|| Some(key.to_string()))
-            .map(|key| Limited::new(self.statuses.scope.as_deref(), key, None));
+            .map(|key| ScopedKey::new(self.reader.scope.as_deref(), key));
         async move {
             let Some(key) = key else { return Ok(()) };
-            self.statuses.set_limit(key.id, Some(&key), limit).await.map(drop)
+            set_limit(&self.statuses.pool, key.id, Some(&key), limit).await.map(drop)
         }
     }
 
     async fn list_of<J: Job>(&self, mut filter: JobFilter) -> Result<JobPage> {
         filter.job_types = [J::NAME].iter().chain(J::ALIASES).map(|name| (*name).to_owned()).collect();
         let owner = Owner::of::<J>();
-        self.statuses.list(&filter, Some(self.scope_name()), &move |job| owner.owns(&job.queue)).await
+        self.reader.list(&filter, Some(self.reader.scope_name()), Some(owner)).await
     }
 
-    fn scope_name(&self) -> &str {
-        self.statuses.scope.as_deref().unwrap_or_default()
+    /// Commits the request of a delivery. A unique key that an open transaction has locked is changed by itself, so that the
+    /// batches continue. Only a start that releases its key depends on that change.
+    async fn commit(
+        &self,
+        request: StatusRequest,
+        job_type: &'static str,
+    ) -> Result<Option<Verdict>, String> {
+        let Some(key_change) = request.key_change else { return self.batches.request(request).await };
+        let verdict = self.batches.request(request.clone()).await?;
+        if verdict != Some(Verdict::KeyLocked) {
+            return Ok(verdict);
+        }
+        let without_key = StatusRequest { key_change: None, ..request.clone() };
+        if matches!(request.change, Change::Start(_)) && key_change.effect == KeyEffect::Release {
+            let is_released = self.releaser.try_change_for(job_type, key_change).await;
+            return if is_released { self.batches.request(without_key).await } else { Ok(verdict) };
+        }
+        let verdict = self.batches.request(without_key).await?;
+        if let Some(change) = request.key_change_after(verdict.as_ref()) {
+            self.releaser.change_now_or_later(job_type, change).await;
+        }
+        Ok(verdict)
     }
 
     /// Waits until the leases of aborted runs have ended.
     pub(crate) async fn flush(&self) {
-        self.writer.batches.flush().await;
+        self.batches.flush().await;
     }
 }
 
 impl<DB: Database> Track for Tracker<DB> {
     fn record_enqueued<'a>(&'a self, jobs: &'a [&'a Envelope]) -> BoxFuture<'a, Result<(), BoxError>> {
         let mut requests = Vec::with_capacity(jobs.len());
-        jobs::for_each_tracked(jobs, |job, delay| {
-            requests.push(Request::new(
-                Identity::new(job, self.statuses.scope.as_deref()),
-                Change::Enqueue { delay },
-            ));
-        });
-        Box::pin(async { Ok(self.writer.batches.request_all(requests).await?) })
+        for job in jobs {
+            for_each_tracked(job, |job, delay| {
+                requests.push(StatusRequest::of_job(
+                    Identity::new(job, self.reader.scope.as_deref()),
+                    Change::Enqueue { delay },
+                ));
+            });
+        }
+        Box::pin(async { Ok(self.batches.request_all(requests).await?) })
     }
 
     fn record_cancelled<'a>(
@@ -257,7 +294,7 @@ impl<DB: Database> Track for Tracker<DB> {
         self.own_cancellations.add(queues, cancellations);
         Box::pin(async move {
             for cancellations in cancellations.chunks(MAX_ROWS) {
-                self.releaser.free(cancellations, self.scope_name(), queues).await?;
+                self.releaser.free(cancellations, self.reader.scope_name(), queues).await?;
             }
             Ok(())
         })
@@ -270,14 +307,16 @@ async fn poll<T, F: Future<Output = Result<Option<T>>>>(
     read: impl Fn() -> F,
     has_ended: fn(&T) -> bool,
 ) -> Result<Option<T>> {
-    let (started, mut pause) = (Instant::now(), POLL_PAUSES.0);
+    let started = Instant::now();
+    let mut pause = MIN_POLL_PAUSE;
     loop {
-        let (value, left) = (read().await?, limit.saturating_sub(started.elapsed()));
+        let value = read().await?;
+        let left = limit.saturating_sub(started.elapsed());
         if left.is_zero() || value.as_ref().is_none_or(has_ended) {
             return Ok(value);
         }
         sleep(pause.min(left)).await;
-        pause = (pause * 2).min(POLL_PAUSES.1);
+        pause = (pause * 2).min(MAX_POLL_PAUSE);
     }
 }
 
@@ -289,8 +328,8 @@ fn decode<A: DeserializeOwned>(mut raw: Status) -> Result<Status<A>> {
 impl<DB: Database> fmt::Debug for Tracker<DB> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Tracker")
-            .field("scope", &self.statuses.scope)
-            .field("lease", &self.writer.lease)
+            .field("scope", &self.reader.scope)
+            .field("lease", &self.lease)
             .field("retention", &self.statuses.retention)
             .finish_non_exhaustive()
     }

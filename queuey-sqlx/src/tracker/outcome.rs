@@ -9,43 +9,50 @@ use queuey_core::{
     store::{Tracking, sql_millis as millis},
 };
 
-use super::{Progress, run::Run};
 use crate::{
-    db::json::to_ascii,
-    once::unique::UNTIL_STARTED_METADATA,
-    status::{
-        changes::Request,
-        identity::Identity,
-        job_row::{CHAIN_ENDED, Change},
-        jobs::for_each_tracked,
+    Result,
+    database::records::Json,
+    feature::{
+        status::{
+            adding::for_each_tracked,
+            change::{CHAIN_ENDED, Change, Ending},
+            identity::Identity,
+            request::StatusRequest,
+        },
+        unique::job_key::JobKey,
     },
+    table::jobs::job_row::Success,
+    tracker::{progress::Progress, run::Run},
 };
 
 /// Returns the change of the settled job, or `None` if its row stays as it is.
 pub(super) fn own_change(settling: &Settling<'_>, tracking: &Tracking, run: Option<&Run>) -> Option<Change> {
-    let (by, Settling { job, reason, .. }) = (run.map(Run::reporter), settling);
+    let by = run.map(Run::reporter);
+    let Settling { job, reason, .. } = settling;
     // A replacement and the cancellation of a tag spare a later job with the same id.
-    let may_spare = || job.tags().next().is_some() || job.metadata.contains_key(UNTIL_STARTED_METADATA);
+    let may_spare = || job.tags().next().is_some() || JobKey::of(job).is_some_and(|key| key.ends_at_start);
     let is_provisional = settling.outcome == JobOutcome::Cancelled && may_spare();
-    let (attempt, replays) = (job.attempt.into(), job.replays.into());
+    let attempt = job.attempt.into();
+    let replays = job.replays.into();
     let is_redelivery = tracking.is_redelivery();
-    let end = |state| Change::End {
-        by,
-        is_redelivery,
-        is_provisional,
-        state,
-        attempt,
-        replays,
-        reason: (*reason).to_owned(),
+    let end = |state| {
+        Change::End(Ending {
+            by,
+            is_redelivery,
+            is_provisional,
+            state,
+            attempt,
+            replays,
+            reason: (*reason).to_owned(),
+        })
     };
     let wait = |delay: &Duration, error| Change::Wait { by, delay: millis(*delay), error };
     Some(match (settling.outcome, settling.settlement) {
         (JobOutcome::Succeeded, _) => {
             let answer = tracking.answer().and_then(Result::ok).map(|answer| answer.get().to_owned());
-            let answer =
-                answer.filter(|it| it.len() <= Progress::MAX_BYTES).map(to_ascii).unwrap_or_default();
+            let answer = answer.filter(|it| it.len() <= Progress::MAX_BYTES).map(Json);
             let successor = run.map(|run| run.state.lock().successor.clone()).unwrap_or_default();
-            Change::Succeed { by, answer, successor }
+            Change::Succeed { by, success: Success { answer, successor } }
         }
         (JobOutcome::Dead(_), _) => end(JobState::Dead),
         (JobOutcome::Discarded, _) => end(JobState::Discarded),
@@ -68,18 +75,20 @@ pub(super) fn keeps_reservation(settling: &Settling<'_>) -> bool {
 }
 
 /// Returns the changes of the later tracked jobs of a chain: the next is due, or all share the end of the settled job.
-pub(super) fn later_changes(settling: &Settling<'_>) -> Vec<Request> {
-    let request =
-        |job: &Envelope, change| Request::new(Identity::in_worker(job, settling.application, None), change);
+pub(super) fn later_changes(settling: &Settling<'_>) -> Vec<StatusRequest> {
+    let request = |job: &Envelope, change| {
+        StatusRequest::of_job(Identity::in_worker(job, settling.application, None), change)
+    };
     let lapse = |state| Change::Lapse { state, reason: CHAIN_ENDED };
-    let (mut requests, mut last_changed) = (Vec::new(), settling.job);
+    let mut requests = Vec::new();
+    let mut last_changed = settling.job;
     let change = match (settling.outcome, settling.settlement) {
         (_, Settlement::Continue(chain)) => {
             let wait = Change::Wait { by: None, delay: millis(chain.delay), error: None };
             requests.extend(chain.next.is_tracked().then(|| request(&chain.next, wait)));
             if settling.job.replays > 0 {
                 // The jobs that share a tag with a replay count as enqueued with it, so they are no longer cancelled.
-                for_each_tracked(&[&chain.next], |job, delay| {
+                for_each_tracked(&chain.next, |job, delay| {
                     let is_renewed = Some(job.enqueued_at_ms) == settling.job.due_at_ms;
                     requests.extend(is_renewed.then(|| request(job, Change::Enqueue { delay })));
                 });

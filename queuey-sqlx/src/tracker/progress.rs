@@ -1,6 +1,6 @@
 //! A handler's access to the progress and the cursor of its job.
 
-use std::{fmt, io, sync::Arc};
+use std::{fmt, sync::Arc};
 
 use parking_lot::Mutex;
 use queuey_core::{
@@ -9,13 +9,12 @@ use queuey_core::{
     store::{HandlerArg, Source, States, tracking},
 };
 use serde::{Serialize, de::DeserializeOwned};
-use sqlx::Transaction;
 
-use super::run::{Certainty, FailedSave, Run, RunState};
 use crate::{
-    Database, Error, Result,
-    db::{json::to_ascii, migration::is_lock_timeout},
-    status::cursors::{self, Save},
+    Error, Result,
+    database::{Database, Mode, Transaction, failure::Failure, transact},
+    table::{cursors, cursors::RunId},
+    tracker::run::{Certainty, FailedSave, MAX_JSON_BYTES, Run, RunState},
 };
 
 /// The progress and the cursor of a running [tracked](queuey_core::status::Tracked) job. Cheap to clone.
@@ -34,7 +33,7 @@ pub struct Progress {
 
 impl Progress {
     /// Maximum size of the JSON of a cursor or an answer.
-    pub const MAX_BYTES: usize = 64 * 1024;
+    pub const MAX_BYTES: usize = MAX_JSON_BYTES;
 
     /// Returns the progress of a running job. It stores nothing unless a tracker runs the job.
     pub fn of(ctx: &JobContext) -> Self {
@@ -44,7 +43,8 @@ impl Progress {
     /// Reports that `done` of `total` units are finished. The tracker stores the latest values once a second, and
     /// with the job's outcome. A negative number counts as zero.
     pub fn set(&self, done: impl TryInto<u64>, total: impl TryInto<u64>) {
-        let (done, total) = (done.try_into().unwrap_or(0), total.try_into().unwrap_or(0));
+        let done = done.try_into().unwrap_or(0);
+        let total = total.try_into().unwrap_or(0);
         self.state().lock().progress = Some(Fraction { done, total });
     }
 
@@ -78,9 +78,10 @@ impl Progress {
     /// [`Error::Database`], or [`Error::Json`] if the cursor doesn't fit `T`.
     pub async fn committed_cursor<T: DeserializeOwned>(&self) -> Result<Option<T>> {
         if let Some(run) = &self.run {
-            let cursor = run.writer.cursors.read(run.key.0).await?;
+            let cursor = run.committed_cursor().await?;
             let mut state = run.state.lock();
-            (state.cursor, state.certainty) = (cursor, Certainty::Committed);
+            state.cursor = cursor;
+            state.certainty = Certainty::Committed;
         }
         self.cursor()
     }
@@ -96,8 +97,9 @@ impl Progress {
         let cursor = encode(cursor)?;
         if let Some(run) = &self.run {
             let follows = followed(run, &cursor)?;
-            let save = Save { cursor: &cursor, follows: follows.as_deref() };
-            note_failure(run, run.writer.cursors.save(run.key, Some(save)).await)?;
+            let saving =
+                transact!(&run.pool, Mode::WRITE, |tx| save_cursor(tx, run.id, &cursor, follows).await);
+            note_failure(run, saving.await)?;
         }
         self.remember(cursor, Certainty::Committed);
         Ok(())
@@ -111,14 +113,14 @@ impl Progress {
     /// The errors of [`save`](Self::save). Roll the transaction back.
     pub async fn save_in<DB: Database>(
         &self,
-        tx: &mut Transaction<'_, DB>,
+        tx: &mut sqlx::Transaction<'_, DB>,
         cursor: &(impl Serialize + Sync + ?Sized),
     ) -> Result<()> {
         let cursor = encode(cursor)?;
         if let Some(run) = &self.run {
             let follows = followed(run, &cursor)?;
-            let save = Save { cursor: &cursor, follows: follows.as_deref() };
-            match cursors::save_in::<DB>(tx, run.key, Some(save)).await {
+            let tx = &mut Transaction::join(tx, &run.pool.schema);
+            match save_cursor(tx, run.id, &cursor, follows).await {
                 // An earlier statement of the handler may have broken the transaction, which must count as an attempt.
                 Err(error @ Error::Database(sqlx::Error::Database(_))) => return Err(error),
                 saved => note_failure(run, saved)?,
@@ -130,7 +132,8 @@ impl Progress {
 
     fn remember(&self, cursor: String, certainty: Certainty) {
         let mut state = self.state().lock();
-        (state.cursor, state.certainty) = (Some(cursor), certainty);
+        state.cursor = Some(cursor);
+        state.certainty = certainty;
     }
 
     fn state(&self) -> &Mutex<RunState> {
@@ -138,12 +141,25 @@ impl Progress {
     }
 }
 
+/// Stores a cursor, unless the one that it `follows` was rolled back.
+async fn save_cursor(
+    tx: &mut Transaction<'_>,
+    run: RunId,
+    cursor: &str,
+    follows: Option<String>,
+) -> Result<()> {
+    if follows.is_some() && cursors::take_over(tx, run).await? != follows {
+        return Err(Error::RolledBack);
+    }
+    cursors::save(tx, run, cursor).await
+}
+
 fn encode(cursor: &(impl Serialize + ?Sized)) -> Result<String> {
     let cursor = serde_json::to_string(cursor)?;
     if cursor.len() > Progress::MAX_BYTES {
         Err(Error::CursorTooLarge { size: cursor.len() })
     } else {
-        Ok(to_ascii(cursor))
+        Ok(cursors::normalize(&cursor))
     }
 }
 
@@ -165,11 +181,7 @@ fn note_failure<T>(run: &Run, saved: Result<T>) -> Result<()> {
     }
     state.failed_save = saved.as_ref().err().map(|error| match error {
         Error::Superseded => FailedSave::Superseded,
-        Error::Database(sqlx::Error::Io(error)) if error.kind() == io::ErrorKind::TimedOut => {
-            FailedSave::TimedOut
-        }
-        Error::Database(sqlx::Error::PoolTimedOut) => FailedSave::TimedOut,
-        _ if is_lock_timeout(error) => FailedSave::TimedOut,
+        _ if matches!(Failure::of(error), Failure::Timeout | Failure::Locked) => FailedSave::TimedOut,
         _ => FailedSave::Outage,
     });
     saved.map(drop)

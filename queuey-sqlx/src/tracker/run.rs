@@ -1,39 +1,47 @@
 //! One run of a tracked job: its lease, its progress and its cursor.
 
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use queuey_core::{status::Fraction, store::sql_millis as millis};
-use tokio::{
-    sync::oneshot::{self, error::TryRecvError},
-    time::Instant,
+use queuey_core::{
+    JobContext, JobError, JobErrorKind, JobResult,
+    status::Fraction,
+    store::{Tracking, changed_next_job, sql_millis as millis, tracking},
+};
+use tracing::warn;
+
+use super::MAX_PAUSE;
+use crate::{
+    Error, Result,
+    database::{
+        Mode, Pool,
+        batcher::{Batcher, LeaseHolder},
+        lease::Lease,
+        transact,
+    },
+    feature::status::{
+        change::{Change, Reporter, Verdict},
+        identity::Identity,
+        request::{StatusRequest, Target},
+    },
+    table::{cursors, cursors::RunId, jobs::job_row::Successor},
 };
 
-use super::{rescue::Rescue, writer::Writer};
-use crate::{
-    db::batcher::{Entry, Lease, Reply},
-    status::{
-        changes::Request,
-        identity::Identity,
-        job_row::{Change, Reporter, RunKey},
-    },
-};
+/// Maximum size of the JSON of a cursor or an answer.
+pub(super) const MAX_JSON_BYTES: usize = 64 * 1024;
 
 /// One run of a job. It keeps its lease until it is dropped or has reported its outcome.
 pub(super) struct Run {
-    pub(super) writer: Arc<Writer>,
+    pub(super) pool: Pool,
+    pub(super) batches: Arc<Batcher<StatusRequest>>,
     pub(super) job: Arc<Identity>,
-    pub(super) key: RunKey,
+    pub(super) id: RunId,
+    pub(super) lease: Lease,
+    /// The time that each renewal stores. A run that excludes redeliveries may renew more often than this needs.
+    pub(super) stored_lease: Duration,
     /// True if the job has succeeded before, and runs again only to continue its chain.
     pub(super) is_repeat: bool,
     pub(super) state: Mutex<RunState>,
-    pub(super) has_ended: AtomicBool,
 }
 
 /// The values of a run that its handler changes.
@@ -41,19 +49,13 @@ pub(super) struct Run {
 pub(super) struct RunState {
     pub(super) cursor: Option<String>,
     pub(super) certainty: Certainty,
-    /// See [`JobRow::successor`](crate::status::job_row::JobRow::successor).
-    pub(super) successor: String,
+    pub(super) successor: Successor,
     pub(super) progress: Option<Fraction>,
+    /// The progress in the last renewal, unless that has failed.
+    reported: Option<Fraction>,
     /// `None` unless the last save of a cursor has failed.
     pub(super) failed_save: Option<FailedSave>,
-    /// The last renewal that has succeeded.
-    renewed: Option<Renewal>,
-    /// The renewal whose reply is awaited, if any.
-    renewing: Option<(Renewal, oneshot::Receiver<Reply<Request>>)>,
 }
-
-/// Time and progress of a renewal.
-type Renewal = (Instant, Option<Fraction>);
 
 /// The knowledge whether the cursor in memory is the stored one. The tracker doesn't see a handler's commits.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -78,60 +80,113 @@ pub(super) enum FailedSave {
 }
 
 impl Run {
-    pub(super) fn new(writer: Arc<Writer>, job: Arc<Identity>, key: RunKey, is_repeat: bool) -> Self {
-        let state = Mutex::new(RunState { renewed: Some((Instant::now(), None)), ..RunState::default() });
-        Run { writer, job, key, is_repeat, state, has_ended: AtomicBool::new(is_repeat) }
-    }
-
     pub(super) fn reporter(&self) -> Reporter {
-        Reporter { run: self.key.1, progress: self.state.lock().progress }
+        Reporter { run: self.id.number, progress: self.state.lock().progress }
     }
 
-    fn renew(&self, lease: i64) -> Request {
-        Request::of_row(self.key.0, Change::Renew { by: self.reporter(), lease })
+    /// Excludes the earlier runs from the cursor, and returns it.
+    pub(super) async fn take_over_cursor(&self) -> Result<Option<String>> {
+        Box::pin(transact!(&self.pool, Mode::WRITE, |tx| cursors::take_over(tx, self.id).await)).await
     }
-}
 
-impl RunState {
-    /// Takes the reply to the last renewal if it has arrived. Returns the age of the lease that the database has.
-    fn lease_age(&mut self) -> Duration {
-        match self.renewing.as_mut().map(|(_, reply)| reply.try_recv()) {
-            None | Some(Err(TryRecvError::Empty)) => {}
-            Some(Ok(Ok(_))) => self.renewed = self.renewing.take().map(|(renewal, _)| renewal),
-            Some(_) => self.renewing = None,
+    pub(super) async fn committed_cursor(&self) -> Result<Option<String>> {
+        Box::pin(transact!(&self.pool, Mode::Read, |tx| cursors::read(tx, self.id.row).await)).await
+    }
+
+    /// Returns the result of the run, which its cursor may overrule. Fails if the job must wait for the database.
+    pub(super) async fn judge(&self, ctx: &JobContext, result: JobResult) -> Result<JobResult, String> {
+        if result.as_ref().is_err_and(|error| error.kind() != JobErrorKind::Retryable) {
+            return Ok(result);
         }
-        self.renewed.map_or(Duration::MAX, |(at, _)| at.elapsed())
-    }
-}
-
-impl Lease<Request> for Run {
-    fn renewal(self: Arc<Self>) -> Option<Entry<Request>> {
-        let mut state = self.state.lock();
-        let is_due = state.lease_age() >= self.writer.lease / 3
-            || state.renewed.is_some_and(|(_, progress)| progress != state.progress);
-        // A second renewal of a locked row would hold up its lane at each tick.
-        if !is_due || state.renewing.is_some() || self.has_ended.load(Relaxed) {
-            return None;
+        if self.is_misled(&result).await.map_err(|error| error.to_string())? {
+            warn!("{}; call `committed_cursor` after a rollback", Error::RolledBack);
+            return Ok(Err(JobError::deferred_msg(MAX_PAUSE, Error::RolledBack.to_string())));
         }
-        let (sender, reply) = oneshot::channel();
-        state.renewing = Some(((Instant::now(), state.progress), reply));
-        drop(state);
-        Some((self.renew(millis(self.writer.lease)), Some(sender)))
+        if let Err(error) = result {
+            return self.judge_failure(error).await.map(Err);
+        }
+        if ctx.has_next_job() {
+            self.state.lock().successor = Successor::new(changed_next_job(ctx).as_ref());
+        }
+        Ok(tracking(ctx).map_or(Ok(()), check_answer))
+    }
+
+    /// Returns `true` if the result rests on a cursor that was rolled back.
+    async fn is_misled(&self, result: &JobResult) -> Result<bool> {
+        let certainty = self.state.lock().certainty;
+        if certainty == Certainty::Followed && result.is_ok() {
+            let committed = self.committed_cursor().await?;
+            return Ok(committed != self.state.lock().cursor);
+        }
+        Ok(certainty == Certainty::Misled)
+    }
+
+    async fn judge_failure(&self, error: JobError) -> Result<JobError, String> {
+        let failed_save = self.state.lock().failed_save;
+        match failed_save {
+            None => Ok(error),
+            // The newer run may have lost its delivery, so this may be the job's only message. A deferral resets the
+            // redeliveries, without which two copies would replace each other for ever.
+            Some(FailedSave::Superseded) => {
+                Ok(JobError::deferred_msg(MAX_PAUSE, "a newer run of the job has started"))
+            }
+            // The handler has blocked its own save, and would do so again.
+            Some(FailedSave::TimedOut) if self.take_over_cursor().await.is_ok() => Ok(error),
+            Some(_) => Err(error.to_string()),
+        }
+    }
+
+    fn renew_for(&self, lease: Duration) -> StatusRequest {
+        let by = self.reporter();
+        self.state.lock().reported = by.progress;
+        StatusRequest::new(
+            self.id.row,
+            Target::RunOf(self.job.clone()),
+            Change::Renew { by, lease: millis(lease) },
+        )
     }
 }
 
-impl Lease<Rescue> for Run {
-    fn renewal(self: Arc<Self>) -> Option<Entry<Rescue>> {
-        let is_late = self.state.lock().lease_age() >= self.writer.lease / 2 && !self.has_ended.load(Relaxed);
-        is_late.then_some((Rescue { key: self.job.limit.as_ref().map(|it| it.id), run: self.key }, None))
+impl LeaseHolder<StatusRequest> for Run {
+    fn lease(&self) -> &Lease {
+        &self.lease
+    }
+
+    fn renewal(&self) -> StatusRequest {
+        self.renew_for(self.stored_lease)
+    }
+
+    fn has_news(&self) -> bool {
+        let state = self.state.lock();
+        state.progress != state.reported
+    }
+
+    fn on_renewal(&self, reply: Result<Option<Verdict>, String>) {
+        if reply.is_err() {
+            self.state.lock().reported = None;
+        }
     }
 }
 
 impl Drop for Run {
     /// Ends the lease of a run that was aborted or has lost its delivery.
     fn drop(&mut self) {
-        if !self.has_ended.load(Relaxed) {
-            self.writer.batches.send_in(self.job.lane(), self.renew(0));
+        if self.lease.end() {
+            self.batches.send(self.renew_for(Duration::ZERO));
         }
     }
+}
+
+/// Fails for an answer that can't be stored. A follow-up would otherwise miss it without notice.
+fn check_answer(tracking: &Tracking) -> JobResult {
+    let why = match tracking.answer() {
+        Some(Err(why)) => format!("does not survive JSON: {why}"),
+        Some(Ok(answer)) if answer.get().len() > MAX_JSON_BYTES => format!(
+            "has {} bytes, and {} is the maximum: store the data elsewhere, and answer with its key",
+            answer.get().len(),
+            MAX_JSON_BYTES
+        ),
+        _ => return Ok(()),
+    };
+    Err(JobError::fatal_msg(format!("the handler succeeded, but its answer {why}")))
 }

@@ -22,6 +22,17 @@ impl Gate {
         Box::leak(Box::new(Gate { step: step.to_owned(), ..Gate::default() }))
     }
 
+    /// Returns a gate that stops no task before [`close`](Self::close).
+    pub(crate) fn later_at(step: &str) -> &'static Self {
+        let gate = Self::at(step);
+        gate.is_used.store(true, SeqCst);
+        gate
+    }
+
+    pub(crate) fn close(&self) {
+        self.is_used.store(false, SeqCst);
+    }
+
     pub(crate) async fn pass(&self, step: &str) {
         if step == self.step && !self.is_used.swap(true, SeqCst) {
             self.reached.cancel();

@@ -86,6 +86,7 @@ mod concurrency;
 mod operators;
 mod crashes;
 mod tracked_crashes;
+mod failover;
 mod migration;
 mod schemas;
 mod drivers;

@@ -218,3 +218,19 @@ async fn retries_and_replays_after_a_commit_repeat_no_follow_up_job<DB: Db>(stor
     running.until_ended(3).await;
     assert_eq!((backend.dead_letters(Work).len(), store.count("queuey_outbox").await), (3, 1));
 }
+
+#[tokio::test]
+async fn a_claim_outlasts_its_lease_while_the_application_uses_the_whole_pool() {
+    const LEASE: Duration = Duration::from_secs(6);
+    let store = Store::<sqlx::Postgres>::shared().await;
+    let pool = sqlx::postgres::PgPoolOptions::new().max_connections(1).connect_lazy(&store.url).unwrap();
+    let (backend, running, gate) = gated(Once::new(pool.clone()).lease(LEASE), || Ok(())).await;
+    backend.publish(&envelope(0), None).await.unwrap();
+    gate.reached().await;
+    let connection = pool.acquire().await.unwrap();
+    tokio::time::sleep(LEASE + MOMENT).await;
+    assert_eq!(store.count(&format!("{CLAIMS} and expires_at > extract(epoch from now()) * 1000")).await, 1);
+    drop(connection);
+    gate.open();
+    running.until_ended(1).await;
+}

@@ -305,3 +305,24 @@ async fn a_store_starts_on_the_printed_sql<DB: Db>(empty: Store<DB>) {
     cli.run(&format!("{print} --from 5"), 2).await;
     Cli::new(&empty.url).run("outbox migrate --from 3 --yes", 2).await;
 }
+
+#[tokio::test]
+async fn health_and_the_command_line_report_split_tables() {
+    let mut database = with_version(4).await;
+    split(&mut database).await;
+    let (cli, _) = Cli::with_broker(&database.url);
+    let counted = cli.run("outbox", 0).await;
+    assert!(names_the_split(&counted.err), "{counted:?}");
+    let findings = cli.json("doctor", 3).await;
+    let finding = findings.iter().find(|finding| finding["about"] == "outbox").unwrap();
+    assert!(names_the_split(finding["detail"].as_str().unwrap()), "{finding}");
+
+    let backend = memory().await;
+    let probe = queuey::BackendProbe::new(&backend);
+    let relay = Relay::new(database.pool.clone(), backend).spawn();
+    let check = || probe.health().checks.into_iter().find(|check| check.name == "outbox");
+    until("health names the split", || check().is_some_and(|check| names_the_split(&check.detail))).await;
+    assert_eq!(check().unwrap().state, queuey::CheckState::Degraded);
+    assert!(probe.health().ready);
+    relay.stop().await;
+}

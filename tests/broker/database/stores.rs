@@ -104,8 +104,8 @@ async fn a_store_enqueues_before_its_broker_is_up() {
 
 #[tokio::test]
 async fn a_store_behind_a_pooler_leaves_no_listener_on_its_connections() {
-    let database = Store::<sqlx::Postgres>::shared().await;
-    let pool = connect::<sqlx::Postgres>(&format!("{}&port=6432&statement-cache-capacity=0", database.url));
+    let database = Store::<Postgres>::shared().await;
+    let pool = connect::<Postgres>(&format!("{}&port=6432&statement-cache-capacity=0", database.url));
     let builder = queuey_sqlx::Store::<Shop, _>::builder(pool, broker().await);
     let store = builder.relay(|relay| relay.listen(false).poll_interval(MOMENT)).start().await.unwrap();
     let mut tx = store.pool.begin().await.unwrap();
@@ -117,10 +117,7 @@ async fn a_store_behind_a_pooler_leaves_no_listener_on_its_connections() {
     // The open transactions take all of the pooler's sessions.
     let sessions = futures_util::future::try_join_all([(); 4].map(|()| store.pool.begin())).await.unwrap();
     for mut session in sessions {
-        assert_eq!(
-            sqlx::Postgres::run(&mut session, "select pg_listening_channels()").await.unwrap(),
-            [""; 0]
-        );
+        assert_eq!(Postgres::run(&mut session, "select pg_listening_channels()").await.unwrap(), [""; 0]);
     }
     store.stop().await;
 }
@@ -169,4 +166,19 @@ async fn a_relay_that_stops_after_a_stream_wakes_the_other_relays() {
     store.stop().await;
     tables.sql(r#"notify "end""#).await;
     assert_eq!(listener.recv().await.unwrap().channel(), "queuey_outbox");
+}
+
+#[tokio::test]
+async fn a_transaction_under_a_role_without_access_to_tags_can_enqueue() {
+    let database = Store::<Postgres>::shared().await;
+    let store = Application::without_relay(database.pool.clone(), memory().await).await.unwrap();
+    database.sql("create role without_tags; grant all on queuey_outbox, queuey_once to without_tags").await;
+    for role in ["none", "without_tags"] {
+        let mut tx = store.pool.begin().await.unwrap();
+        Postgres::run(&mut tx, &format!("set local role {role}")).await.unwrap();
+        let options = EnqueueOptions::now().tag("tenant");
+        store.outbox.enqueue_unique_with(&mut tx, &Order(0), Unique::key(role), options).await.unwrap();
+        tx.commit().await.unwrap();
+    }
+    assert_eq!(database.count("queuey_outbox").await, 2);
 }

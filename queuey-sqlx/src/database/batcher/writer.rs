@@ -28,6 +28,9 @@ use crate::{
 /// Pause between two tries of a locked row.
 const LOCKED_PAUSE: Duration = Duration::from_millis(100);
 
+/// Pause after a read-only error. Each try costs the server a new connection.
+const READ_ONLY_PAUSE: Duration = Duration::from_secs(1);
+
 /// Time without a request after which a writer's task ends, and so returns its connection.
 const REST_AFTER: Duration = Duration::from_millis(5);
 
@@ -162,6 +165,9 @@ impl<R: Request> Writer<R> {
             Err(error) => {
                 for sender in senders {
                     let _ = sender.send(Err(error.to_string()));
+                }
+                if Failure::of(&error) == Failure::ReadOnly {
+                    sleep(READ_ONLY_PAUSE).await;
                 }
             }
         }

@@ -13,9 +13,11 @@ macro_rules! impl_driver {
     ($database:ident, $connection:ty, $row:ty $(, $listen:path)?) => {
         impl Database for sqlx::$database {}
 
-        impl Driver for sqlx::$database {
+        impl super::sealed::Dialect for sqlx::$database {
             const QUEUEY_DIALECT: Dialect = Dialect::$database;
+        }
 
+        impl Driver for sqlx::$database {
             fn erase_connection(connection: &mut $connection) -> &mut dyn Connection {
                 connection
             }

@@ -23,13 +23,18 @@ const PING_TIMEOUT: Duration = Duration::from_secs(5);
 #[diagnostic::on_unimplemented(
     note = "enable the feature `postgres`, `sqlite` or `mysql` of queuey-sqlx, and use sqlx 0.9"
 )]
-pub trait Database: Driver {}
+pub trait Database: sealed::Dialect + Driver {}
+
+mod sealed {
+    /// A database type of sqlx with its dialect.
+    pub trait Dialect {
+        /// The kind of the database.
+        const QUEUEY_DIALECT: super::Dialect;
+    }
+}
 
 /// The calls that depend on the database's type.
 pub trait Driver: sqlx::Database {
-    /// The kind of the database.
-    const QUEUEY_DIALECT: Dialect;
-
     /// Returns a connection without its type.
     fn erase_connection(connection: &mut Self::Connection) -> &mut dyn Connection;
 

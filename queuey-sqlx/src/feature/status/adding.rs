@@ -113,7 +113,7 @@ impl<'a> Addition<'a> {
         for new in round {
             match stored.get(&new.id) {
                 Some(other) if new.id == new.job.job_id && !new.job.owns(other) => {
-                    self.open.push(NewStatus { id: new.job.spare_id(), ..new })
+                    self.open.push(NewStatus { id: new.job.spare_id(), ..new });
                 }
                 Some(earlier) if earlier.is_withdrawn() => _ = self.withdrawn.insert(new.id, new),
                 Some(earlier) if earlier.updated_at != self.now => self.share(new, earlier),
@@ -153,7 +153,7 @@ impl<'a> Addition<'a> {
 
     /// Makes a new row findable.
     fn index(&mut self, NewStatus { id, job, .. }: NewStatus<'_>) {
-        self.tags.add_tags(id, &job.tags, job.enqueued_at_ms, self.now, self.now + ORPHAN_CHECK_MS);
+        self.tags.add_tags(id, &job.tags, job.enqueued_at_ms, self.now..self.now + ORPHAN_CHECK_MS);
         if !orders_by_time(id, self.now) {
             self.tags.add_entry(id, IndexEntry::UntimedJob, self.now);
         }
@@ -163,7 +163,7 @@ impl<'a> Addition<'a> {
     }
 
     fn tag_copy(&mut self, new: NewStatus<'_>, earlier: &JobRow) {
-        self.tags.add_tags(new.id, &new.job.tags, new.job.enqueued_at_ms, earlier.updated_at, self.now);
+        self.tags.add_tags(new.id, &new.job.tags, new.job.enqueued_at_ms, earlier.updated_at..self.now);
     }
 
     fn mark(&mut self, new: NewStatus<'_>) {

@@ -57,9 +57,10 @@ pub(crate) enum Change {
 pub(crate) struct Start {
     pub(crate) attempt: i64,
     pub(crate) replays: i64,
-    /// True if the job's earlier delivery is lost. This one then replaces its run, unless it `waits_for_lease`.
+    /// True if the job's earlier delivery is lost. This one then replaces its run.
     pub(crate) is_redelivery: bool,
-    pub(crate) waits_for_lease: bool,
+    /// Time for which that run must have been silent before, if it must.
+    pub(crate) exclusion: Option<i64>,
     pub(crate) lease: i64,
 }
 

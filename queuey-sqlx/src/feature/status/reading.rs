@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuey_core::{
-    status::{JobFilter, JobPage, JobState, PageToken, Status},
+    status::{GroupStatus, JobFilter, JobPage, JobState, PageToken, Status},
     store::sql_millis as millis,
 };
 use uuid::Uuid;
@@ -13,6 +13,7 @@ use crate::{
     database::{Mode, Pool, TIMEOUT, Transaction, failure::within, transact},
     feature::status::identity::{Identity, is_in_scope, precedence},
     table::{
+        groups,
         jobs::{
             search::Search,
             view::{JobView, read_views},
@@ -72,6 +73,11 @@ impl StatusReader {
             found.retain(|view| view.row.job_type == first.job_type && view.row.queue == first.queue);
         }
         Ok(self.choose(id, found, is_strict))
+    }
+
+    pub(crate) async fn group(&self, id: Uuid) -> Result<Option<GroupStatus>> {
+        let group = transact!(&self.pool, Mode::Read, |tx| groups::read(tx, id).await).await?;
+        Ok(group.map(|group| group.status))
     }
 
     /// Returns a page of the jobs of a scope, or of all scopes with `None`. An `owner` restricts it to one queue set.

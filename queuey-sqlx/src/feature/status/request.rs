@@ -13,7 +13,10 @@ use crate::{
     },
     table::{
         key_id::KeyId,
-        once::{names::RowName, unique_keys::KeyChange},
+        once::{
+            names::RowName,
+            unique_keys::{KeyChange, KeyEffect},
+        },
     },
 };
 
@@ -58,6 +61,20 @@ impl StatusRequest {
 
     pub(crate) fn job(&self) -> Option<&Identity> {
         if let Target::Job(job) = &self.target { Some(job) } else { None }
+    }
+
+    /// Returns the change of the unique key, unless the verdict rules it out.
+    pub(crate) fn key_change_after(&self, verdict: Option<&Verdict>) -> Option<KeyChange> {
+        let change = self.key_change?;
+        match (&self.change, verdict, change.effect) {
+            // The key of a held job still lapses with that job, unless the job may have run before.
+            (Change::Start(start), Some(Verdict::Full { .. }), KeyEffect::Keep(_)) => {
+                (start.is_redelivery || self.job()?.has_run).then_some(change)
+            }
+            // The key belongs to the run that continues.
+            (Change::End(_), Some(Verdict::Busy), _) => None,
+            _ => Some(change),
+        }
     }
 
     /// Returns the scope that owns the row after this request has changed it.

@@ -3,15 +3,8 @@
 use crate::{
     Result,
     database::Transaction,
-    feature::status::{
-        change::{Change, Verdict},
-        request::StatusRequest,
-    },
-    table::once::{
-        claims,
-        claims::Holders,
-        unique_keys::{KeyChange, KeyEffect, KeyLocks},
-    },
+    feature::status::{change::Verdict, request::StatusRequest},
+    table::once::{claims, claims::Holders, unique_keys::KeyLocks},
 };
 
 pub(super) struct KeyCheck {
@@ -47,22 +40,9 @@ impl KeyCheck {
             requests
                 .iter()
                 .zip(verdicts)
-                .filter_map(|(request, verdict)| allowed_change(request, verdict.as_ref())),
+                .filter_map(|(request, verdict)| request.key_change_after(verdict.as_ref())),
         );
         self.locks.own.retain(|change| allowed.contains(change));
         self.locks.apply(tx).await
-    }
-}
-
-fn allowed_change(request: &StatusRequest, verdict: Option<&Verdict>) -> Option<KeyChange> {
-    let change = request.key_change?;
-    match (&request.change, verdict, change.effect) {
-        // A held job has not started, so its key still lapses with it. A redelivery may have run, and never expires.
-        (Change::Start(start), Some(Verdict::Full { .. }), KeyEffect::Keep(_)) if !start.is_redelivery => {
-            None
-        }
-        // The key belongs to the run that continues.
-        (Change::End(_), Some(Verdict::Busy), _) => None,
-        _ => Some(change),
     }
 }

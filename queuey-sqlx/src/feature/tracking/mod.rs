@@ -22,6 +22,9 @@ mod cancel;
 pub(crate) mod sweep;
 pub(crate) mod storage;
 
+/// Name of the layer that runs these transactions.
+pub(crate) const TRACKER_NAME: &str = "queuey_sqlx::Tracker";
+
 /// The statuses in a pool, for a program that changes them.
 #[derive(Clone)]
 pub(crate) struct Statuses {

@@ -122,7 +122,7 @@ impl UniqueEnqueue<'_> {
         let now = tx.now().await?;
         let until = now + millis(self.request().lifetime);
         let mut rows = NewTags::default();
-        rows.add_tags(self.job_id, &tags, job.enqueued_at_ms, now, until);
+        rows.add_tags(self.job_id, &tags, job.enqueued_at_ms, now..until);
         if self.may_repeat {
             rows.add_mark(self.job_id, Mark::Key(name), job.enqueued_at_ms, until);
         }

@@ -82,6 +82,13 @@ impl Releaser {
         false
     }
 
+    /// Tries to change the key of a job in a worker, and leaves it to a task after a failure.
+    pub(crate) async fn change_now_or_later(&self, job_type: &'static str, change: KeyChange) {
+        if !self.try_change_for(job_type, change).await {
+            self.spawn_change(change);
+        }
+    }
+
     /// Changes a key in a task, because an open transaction can outlast the time limit of a hook.
     pub(crate) fn spawn_change(&self, change: KeyChange) -> JoinHandle<()> {
         let releaser = self.clone();

@@ -18,25 +18,31 @@ use tokio::time::Instant;
 use tracing::{error, warn};
 use uuid::Uuid;
 
-use super::{
-    Relay,
-    judge::{Case, is_partly_delivered, judge},
-    lanes::{Flow, Flows, Task},
-    routes::Routes,
-};
 use crate::{
-    Database, Result,
-    counters::{count_error, count_published},
-    db::begin,
-    once::{
-        keys,
-        unique::{DEBOUNCED_METADATA, UNIQUE_METADATA},
+    Result,
+    database::{Database, LockWait, Mode, TIMEOUT, Transaction, transact},
+    feature::{
+        concurrency::upkeep::{Applicant, withdraw},
+        counters::{count_error, count_published},
+        status::identity::Identity,
+        unique::job_key::{DEBOUNCED_METADATA, JobKey},
     },
-    outbox::{
-        held::{ADMITTED, KeyId},
-        rows::{self, DueRow, End, Penalty, Selection, Taken},
+    outbox::relay::{
+        Relay,
+        judge::{Case, is_partly_delivered, judge},
+        lanes::{Flow, Flows, Task},
+        routes::Routes,
     },
-    status::identity::Identity,
+    table::{
+        key_id::KeyId,
+        once::unique_keys,
+        outbox,
+        outbox::{
+            due,
+            due::{Content, DueRow, End, Penalty, Taken, Tries},
+            selection::{EVENT_LABEL, Selection},
+        },
+    },
 };
 
 /// Time after which a running relay leaves the further jobs of a key to a later batch.
@@ -61,6 +67,10 @@ pub(super) struct Outcomes {
     postponed: Vec<(i64, i64)>,
     /// The keys and the ids of those among them that have a reservation.
     withdrawn: Vec<(KeyId, Uuid)>,
+    /// The rows that need a place of their key.
+    applicants: Vec<Applicant>,
+    /// True if the batch has read the start of a longer backlog.
+    has_backlog: bool,
     pub(super) flows: Flows,
     /// True if rows have been admitted or held instead of being published.
     pub(super) has_gated: bool,
@@ -90,13 +100,72 @@ impl Outcomes {
 }
 
 impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
-    pub(super) async fn move_batch(&self, task: &Task) -> Result<Outcomes> {
+    pub(super) async fn move_batch(&self, task: &Task, search_limit: &mut Duration) -> Result<Outcomes> {
+        // 1. Delete the rows that an earlier batch has published.
         self.delete_undeleted().await?;
+
+        // 2. Take rows, publish their jobs, and record the results.
+        let mut outcomes = Outcomes::default();
+        if let Err(error) = self.take_and_publish(task, search_limit, &mut outcomes).await {
+            self.undeleted.lock().await.extend(outcomes.confirmed);
+            return Err(error);
+        }
+        self.state.lanes.lock().update(task, &outcomes.flows, self.retry_pause, Instant::now());
+
+        // 3. Admit or hold the jobs with a concurrency.
+        self.apply_limits(task, &mut outcomes).await?;
+        outcomes.closed.take().map_or(Ok(outcomes), |error| Err(error.into()))
+    }
+
+    async fn take_and_publish(
+        &self,
+        task: &Task,
+        search_limit: &mut Duration,
+        outcomes: &mut Outcomes,
+    ) -> Result<()> {
+        if self.pool.locks_rows() {
+            let moving = transact!(&self.pool, Mode::Scan, |tx| {
+                let entries = self.take_entries(tx, task, search_limit, outcomes).await?;
+                tx.keep_alive_during(self.publish(entries, task, outcomes)).await;
+                record(tx, outcomes).await
+            });
+            return moving.await;
+        }
+        // An open transaction on SQLite could block all writers while the relay waits for the broker.
+        let entries =
+            transact!(&self.pool, Mode::Scan, |tx| self.take_entries(tx, task, search_limit, outcomes).await)
+                .await?;
+        self.publish(entries, task, outcomes).await;
+        transact!(&self.pool, Mode::Scan, |tx| record(tx, outcomes).await).await
+    }
+
+    /// Searches within a limit that follows the last search, which may have read past a large backlog of other queues.
+    async fn take_entries(
+        &self,
+        tx: &mut Transaction<'_>,
+        task: &Task,
+        search_limit: &mut Duration,
+        outcomes: &mut Outcomes,
+    ) -> Result<Vec<Entry>> {
+        let began = Instant::now();
+        tx.set_time_limit(*search_limit);
+        let entries = self.search(tx, task, outcomes).await;
+        tx.set_time_limit(TIMEOUT);
+        *search_limit = TIMEOUT.max(2 * began.elapsed());
+        entries
+    }
+
+    /// Locks due rows, and returns those that may be published now.
+    async fn search(
+        &self,
+        tx: &mut Transaction<'_>,
+        task: &Task,
+        outcomes: &mut Outcomes,
+    ) -> Result<Vec<Entry>> {
         let routes = Routes([self.sets.concat(), self.backend.declared_queues()].concat());
-        let mut tx = begin(&self.pool).await?;
-        let mut selection = self.selection(&mut tx).await?;
-        let closed = self.state.lanes.lock().closed_to(task, Instant::now());
-        selection.except = closed.iter().flat_map(|lane| routes.labels(lane)).collect();
+        let mut selection = self.selection(tx).await?;
+        outcomes.flows.closed = self.state.lanes.lock().closed_to(task, Instant::now());
+        selection.except = outcomes.flows.closed.iter().flat_map(|lane| routes.labels(lane)).collect();
         if let Task::Side(lane) = task {
             selection = selection.within(routes.labels(lane));
         }
@@ -104,79 +173,80 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         if end == End::Newest {
             selection.except.extend(routes.ordered_labels());
         }
-        let (due, has_more) = rows::take_due::<DB>(&mut tx, &selection, (end, self.batch_size)).await?;
-        let flows = Flows { closed, has_more: has_more || end == End::Newest, ..Flows::default() };
-        let mut outcomes = Outcomes { flows, ..Outcomes::default() };
-        let mut entries = self.sort_out(due, &routes, &mut outcomes);
+
+        let taken = due::take(tx, &selection, end, self.batch_size).await?;
+        outcomes.flows.has_more = taken.has_more || end == End::Newest;
+        outcomes.has_backlog = taken.has_more && end == End::Oldest;
+        let mut entries = self.sort_out(taken, &routes, outcomes);
         entries.retain(|entry| end == End::Oldest || entry.key.is_none());
+
         // SQLite has one relay.
-        if DB::LOCKS_ROWS {
+        if self.pool.locks_rows() {
             if let Task::Side(lane) = task
                 && end == End::Oldest
                 && entries.is_empty()
-                && !rows::oldest::<DB>(&mut tx, &selection, None, 1).await?.is_empty()
+                && !due::oldest(tx, &selection, None, 1).await?.is_empty()
             {
                 outcomes.flows.lanes.insert(lane.clone(), (Flow::Behind, false));
             }
-            leave_overtaking::<DB>(&mut tx, &mut entries, &selection, &routes, &mut outcomes).await?;
+            leave_overtaking(tx, &mut entries, &selection, &routes, outcomes).await?;
         }
-        leave_debounced::<DB>(&mut tx, &mut entries, &self.scope, &mut outcomes).await?;
-        let mut applicants = Vec::new();
-        entries.retain_mut(|it| self.applicant(&it.row, &mut it.job).map(|it| applicants.push(it)).is_none());
-        // An open transaction on SQLite could block all writers while the relay waits for the broker.
-        let tx = if DB::LOCKS_ROWS { Some(tx) } else { tx.commit().await.map(|()| None)? };
-        self.publish(entries, task, &mut outcomes).await;
-        let recording = async {
-            let mut tx = match tx {
-                Some(tx) => tx,
-                None => begin(&self.pool).await?,
-            };
-            record::<DB>(&mut tx, &outcomes).await?;
-            Ok(tx.commit().await?)
-        };
-        if let Err(error) = recording.await {
-            self.undeleted.lock().await.extend(outcomes.confirmed);
-            return Err(error);
+        leave_debounced(tx, &mut entries, &self.scope, outcomes).await?;
+        entries.retain_mut(|entry| {
+            let Some(applicant) = self.applicant(&entry.row, &mut entry.job) else { return true };
+            outcomes.applicants.push(applicant);
+            false
+        });
+        Ok(entries)
+    }
+
+    async fn apply_limits(&self, task: &Task, outcomes: &mut Outcomes) -> Result<()> {
+        if !outcomes.withdrawn.is_empty() {
+            let withdrawing =
+                transact!(&self.pool, Mode::Write(LockWait::Brief), |tx| withdraw(tx, &outcomes.withdrawn)
+                    .await);
+            // After a failure, the reservations expire.
+            outcomes.has_gated = withdrawing.await.is_ok();
         }
-        self.state.lanes.lock().update(task, &outcomes.flows, self.retry_pause, Instant::now());
-        // After a failure, the reservations expire.
-        if !outcomes.withdrawn.is_empty() && self.statuses.withdraw(&outcomes.withdrawn).await.is_ok() {
-            (outcomes.has_gated, outcomes.flows.has_more) = (true, true);
-        }
-        if !applicants.is_empty() {
-            let held = self.pass_gate(applicants).await?;
-            if held > 0 && has_more && end == End::Oldest && *task != Task::Once {
+        if !outcomes.applicants.is_empty() {
+            let held = self.pass_gate(take(&mut outcomes.applicants)).await?;
+            if held > 0 && outcomes.has_backlog && *task != Task::Once {
                 self.state.gate.lock().turned.push(task.clone());
             }
-            (outcomes.has_gated, outcomes.flows.has_more) = (true, true);
+            outcomes.has_gated = true;
         }
-        outcomes.closed.take().map_or(Ok(outcomes), |error| Err(error.into()))
+        outcomes.flows.has_more |= outcomes.has_gated;
+        Ok(())
     }
 
     async fn delete_undeleted(&self) -> Result<()> {
         let mut undeleted = self.undeleted.lock().await;
         if !undeleted.is_empty() {
-            let mut tx = begin(&self.pool).await?;
-            rows::delete_jobs::<DB>(&mut tx, &undeleted).await?;
-            tx.commit().await?;
+            let deleting = transact!(&self.pool, Mode::Scan, |tx| {
+                for (row, job_id) in undeleted.iter() {
+                    outbox::delete_if_job(tx, *row, *job_id).await?;
+                }
+                Ok(())
+            });
+            deleting.await?;
             undeleted.clear();
         }
         Ok(())
     }
 
     /// Addresses the jobs, and fails the malformed rows.
-    fn sort_out(&self, due: Vec<Taken>, routes: &Routes, outcomes: &mut Outcomes) -> Vec<Entry> {
-        let (mut entries, mut lanes) = (Vec::with_capacity(due.len()), BTreeMap::new());
-        for (mut row, job) in due {
+    fn sort_out(&self, taken: Taken, routes: &Routes, outcomes: &mut Outcomes) -> Vec<Entry> {
+        let mut entries = Vec::with_capacity(taken.rows.len());
+        let mut lanes = BTreeMap::new();
+        for (Content { label, job }, row) in taken.rows {
             let Some(mut job) = job else {
                 count_error("malformed");
                 let penalty = judge(None, self.case(&row, false));
                 outcomes.failed.push((row.id, "malformed envelope".to_owned(), penalty));
                 continue;
             };
-            routes.readdress(&mut job, row.tries > 0);
-            let lane =
-                lanes.entry(take(&mut row.label)).or_insert_with_key(|label| routes.lane(label)).clone();
+            routes.readdress(&mut job, row.tries.failures() > 0);
+            let lane = lanes.entry(label).or_insert_with_key(|label| routes.lane(label)).clone();
             let key = job.order_key().or_else(|| job.event_route()?.order);
             entries.push(Entry { row, lane, key, job });
         }
@@ -186,7 +256,8 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
 
     /// Publishes in rounds that have one job of each key. A failed job stops its key.
     async fn publish(&self, mut entries: Vec<Entry>, task: &Task, outcomes: &mut Outcomes) {
-        let (started, mut first_error) = (Instant::now(), None);
+        let started = Instant::now();
+        let mut first_error = None;
         while !entries.is_empty() && (*task == Task::Once || started.elapsed() < MAX_PUBLISH_TIME) {
             let mut keys = HashSet::new();
             let is_next = |entry: &mut Entry| {
@@ -210,7 +281,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
                     entries.retain(|entry| (&entry.lane, &entry.key) != (&lane, &key));
                 }
                 outcomes.worsen(&lane, Flow::Slow);
-                let is_event = lane.starts_with(rows::EVENT_LABEL);
+                let is_event = lane.starts_with(EVENT_LABEL);
                 outcomes.fail(&lane, error, Case { is_event, ..self.case(&row, key.is_some()) });
             }
         }
@@ -237,7 +308,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
 /// Describes a failed publish. The usual text for a missing queue advises another enqueue, which would add a duplicate.
 fn describe(error: &QueueError) -> String {
     match error {
-        QueueError::Unroutable { queue, .. } if !queue.starts_with(rows::EVENT_LABEL) => {
+        QueueError::Unroutable { queue, .. } if !queue.starts_with(EVENT_LABEL) => {
             format!("there is no queue `{queue}`; declare it (`Producer::new`)")
         }
         error => format_error_chain(error),
@@ -245,8 +316,8 @@ fn describe(error: &QueueError) -> String {
 }
 
 /// Leaves the jobs with keys that come after a row of their lane which is missing from this batch.
-async fn leave_overtaking<DB: Database>(
-    connection: &mut DB::Connection,
+async fn leave_overtaking(
+    tx: &mut Transaction<'_>,
     entries: &mut Vec<Entry>,
     selection: &Selection,
     routes: &Routes,
@@ -258,7 +329,7 @@ async fn leave_overtaking<DB: Database>(
         let own = entries.iter().filter(|entry| entry.lane == lane).map(|entry| entry.row.id);
         let own: HashSet<_> = own.chain(outcomes.failed.iter().map(|malformed| malformed.0)).collect();
         let of_lane = selection.within(routes.labels(&lane));
-        let oldest = rows::oldest::<DB>(connection, &of_lane, Some(due_at), own.len()).await?;
+        let oldest = due::oldest(tx, &of_lane, Some(due_at), own.len()).await?;
         let free: HashSet<_> = oldest.into_iter().take_while(|id| own.contains(id)).collect();
         let count = entries.len();
         entries.retain(|entry| entry.lane != lane || entry.key.is_none() || free.contains(&entry.row.id));
@@ -270,8 +341,8 @@ async fn leave_overtaking<DB: Database>(
 }
 
 /// Leaves the debounced jobs that a later enqueue has postponed.
-async fn leave_debounced<DB: Database>(
-    connection: &mut DB::Connection,
+async fn leave_debounced(
+    tx: &mut Transaction<'_>,
     entries: &mut Vec<Entry>,
     scope: &str,
     outcomes: &mut Outcomes,
@@ -280,29 +351,32 @@ async fn leave_debounced<DB: Database>(
     for Entry { job, .. } in
         entries.iter_mut().filter(|entry| entry.job.metadata.contains_key(DEBOUNCED_METADATA))
     {
-        names.extend(job.metadata.get(UNIQUE_METADATA).cloned());
+        names.extend(JobKey::of(job).map(|key| key.name));
         // The job's age must not include the debounce.
         job.due_at_ms = Some(now_ms());
     }
     if !names.is_empty() {
-        for (job_id, due_at) in keys::postponed::<DB>(connection, &names).await? {
+        for (job_id, due_at) in unique_keys::postponed(tx, &names).await? {
             for Entry { row, job, .. } in entries.extract_if(.., |entry| entry.job.job_id == job_id) {
                 outcomes.postponed.push((row.id, due_at));
-                let key = Identity::new(&job, Some(scope)).enqueued_key.filter(|_| row.tries == ADMITTED);
-                outcomes.withdrawn.extend(key.map(|key| (key, job_id)));
+                if row.tries == Tries::Admitted
+                    && let Some(key) = Identity::new(&job, Some(scope)).enqueued_key
+                {
+                    outcomes.withdrawn.push((key, job_id));
+                }
             }
         }
     }
     Ok(())
 }
 
-async fn record<DB: Database>(connection: &mut DB::Connection, outcomes: &Outcomes) -> Result<()> {
-    rows::delete::<DB>(connection, &Vec::from_iter(outcomes.confirmed.iter().map(|(row, _)| *row))).await?;
+async fn record(tx: &mut Transaction<'_>, outcomes: &Outcomes) -> Result<()> {
+    outbox::delete(tx, &Vec::from_iter(outcomes.confirmed.iter().map(|(row, _)| *row))).await?;
     for (row, due_at) in &outcomes.postponed {
-        rows::postpone::<DB>(connection, *row, *due_at).await?;
+        due::postpone(tx, *row, *due_at).await?;
     }
     for (row, error, penalty) in &outcomes.failed {
-        rows::record_failure::<DB>(connection, *row, error, *penalty).await?;
+        due::record_failure(tx, *row, error, *penalty).await?;
         if *penalty == Penalty::SetAside {
             error!(row, error, "outbox row set aside: fix the cause and run `queuey outbox put-back`");
         }

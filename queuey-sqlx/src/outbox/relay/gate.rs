@@ -9,19 +9,25 @@ use queuey_core::{Backend, Envelope, store::sql_millis as millis};
 use tokio::time::Instant;
 use tracing::warn;
 
-use super::{Relay, lanes::Task};
 use crate::{
-    Database, Result,
-    counters::count_error,
-    db::{LockWait, Step, migration::concerns_a_row, now, transact},
+    Result,
+    database::{Database, LockWait, Mode, bulk::halve, failure::Failure, transact},
+    feature::{
+        concurrency::upkeep::{Applicant, admit_or_hold},
+        counters::count_error,
+        status::identity::{Identity, Limited},
+    },
     outbox::{
-        held,
-        rows::{self, DueRow, End, Penalty},
+        relay::{Relay, lanes::Task},
         stream::STREAM_INTERVAL,
     },
-    status::{
-        identity::{Identity, Limited},
-        limits::Applicant,
+    table::{
+        key_id::Rank,
+        outbox::{
+            due,
+            due::{DueRow, End, Penalty, Tries},
+            held,
+        },
     },
 };
 
@@ -46,7 +52,8 @@ impl Gate {
         if self.turned.extract_if(.., |it| it == task).count() > 0 { End::Newest } else { End::Oldest }
     }
 
-    /// Returns the longest pause of a relay that gets no notifications. The end of a published job releases the next.
+    /// Returns the longest pause of a relay. The end of a published job releases the next, and its notification may
+    /// get lost.
     pub(super) fn pause(&self) -> Duration {
         self.published_at.map_or(Duration::MAX, |at| (at.elapsed() / PAUSES_PER_RUN).max(STREAM_INTERVAL / 2))
     }
@@ -56,39 +63,38 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     /// Returns the request for a place, or `None` if the row is to be published. Marks an admitted job for the workers.
     pub(super) fn applicant(&self, row: &DueRow, job: &mut Envelope) -> Option<Applicant> {
         let mut limit = job.key_limit()?;
-        if row.tries != 0 {
+        if row.tries != Tries::Untried {
             limit.is_admitted = true;
             limit.apply_to(job);
             self.state.gate.lock().published_at = Some(Instant::now());
             return None;
         }
-        let key = Limited::new(Identity::scope_of(job, Some(&self.scope)), limit, Some(job));
+        let limited = Limited::new(Identity::scope_of(job, Some(&self.scope)), limit, job);
         Some(Applicant {
             row: row.id,
             job_id: job.job_id,
             due_at: row.due_at,
-            rank: held::rank(job, None),
-            key,
+            rank: Rank::of(job, None),
+            limited,
         })
     }
 
     /// Admits or holds rows, and returns the number of held rows. A failure postpones only the rows of its key.
-    pub(super) async fn pass_gate(&self, mut applicants: Vec<Applicant>) -> Result<usize> {
-        applicants.sort_by_key(|it| it.key.id);
-        let (mut parts, mut wait, mut held) = (vec![&applicants[..]], LockWait::Brief, 0);
-        while let Some(part) = parts.pop() {
-            match self.statuses.admit(part, wait).await {
+    pub(super) async fn pass_gate(&self, applicants: Vec<Applicant>) -> Result<usize> {
+        let mut parts = vec![applicants];
+        let mut wait = LockWait::Brief;
+        let mut held = 0;
+        while let Some(mut part) = parts.pop() {
+            let admitting = || transact!(&self.pool, Mode::Write(wait), |tx| admit_or_hold(tx, &part).await);
+            match self.pool.repeat_while_locked(wait, admitting).await {
                 Ok(count) => held += count,
                 Err(error) => {
-                    let key = part[part.len() / 2].key.id;
-                    let ends = [
-                        part.partition_point(|it| it.key.id < key),
-                        part.partition_point(|it| it.key.id <= key),
-                    ];
-                    match ends.into_iter().find(|end| (1..part.len()).contains(end) && concerns_a_row(&error))
+                    if Failure::of(&error).concerns_a_row()
+                        && let Some(second) = halve(&mut part, |applicant| applicant.limited.key.id)
                     {
-                        Some(end) => parts.extend([&part[..end], &part[end..]]),
-                        None => self.postpone(part, &error.to_string()).await?,
+                        parts.extend([part, second]);
+                    } else {
+                        self.postpone(&part, &error.to_string()).await?;
                     }
                     wait = LockWait::Minimal;
                 }
@@ -100,12 +106,12 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     async fn postpone(&self, applicants: &[Applicant], error: &str) -> Result<()> {
         count_error("database");
         warn!(error, "the relay cannot check the concurrency of some jobs; they stay in the outbox");
-        transact!(Step::of_relay(&self.pool), |connection| {
-            let due_at = now::<DB>(connection).await? + millis(FAULTY_KEY_PAUSE);
+        transact!(&self.pool, Mode::Scan, |tx| {
+            let due_at = tx.now().await? + millis(FAULTY_KEY_PAUSE);
             let ids = Vec::from_iter(applicants.iter().map(|it| it.row));
-            for row in held::lock_unadmitted::<DB>(connection, &ids).await? {
-                rows::postpone::<DB>(connection, row, due_at).await?;
-                rows::record_failure::<DB>(connection, row, error, Penalty::None).await?;
+            for row in held::lock_unadmitted(tx, &ids).await? {
+                due::postpone(tx, row, due_at).await?;
+                due::record_failure(tx, row, error, Penalty::None).await?;
             }
             Ok(())
         })

@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use queuey_core::Error;
 
-use crate::outbox::rows::{DueRow, EVENT_LABEL, Penalty};
+use crate::table::outbox::{
+    due::{DueRow, Penalty},
+    selection::EVENT_LABEL,
+};
 
 /// Number of permanent failures after which a row is set aside.
 const MAX_TRIES: i64 = 10;
@@ -36,7 +39,7 @@ pub(super) fn judge(
     error: Option<&Error>,
     Case { row, has_key, is_event, is_contested, retry_pause }: Case<'_>,
 ) -> Penalty {
-    let failures = row.tries.saturating_add(1).max(1);
+    let failures = row.tries.failures().saturating_add(1);
     // Each try of an event repeats it for the healthy subscribers, so its pauses grow faster.
     let event_pause =
         |most| Penalty::Pause(retry_pause.saturating_mul(3u32.pow(failures.min(most) as u32 - 1)));
@@ -69,7 +72,7 @@ mod tests {
     use super::*;
 
     fn penalty(error: &Error, tries: i64, has_key: bool) -> Penalty {
-        let row = &DueRow { id: 1, tries, due_at: 0, label: String::new() };
+        let row = &DueRow { id: 1, tries: crate::table::outbox::due::Tries::Failed(tries), due_at: 0 };
         judge(
             Some(error),
             Case { row, has_key, is_event: false, is_contested: false, retry_pause: Duration::from_secs(1) },

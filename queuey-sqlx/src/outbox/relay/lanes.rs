@@ -15,9 +15,9 @@ const DOUBLINGS: u32 = 4;
 
 const MAX_PAUSE: Duration = Duration::from_secs(86_400);
 
-/// A task of a running relay.
+/// The kind of lanes that one task of a running relay serves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum Pace {
     Main,
     Slow,
     Failing,
@@ -62,7 +62,7 @@ pub(super) struct Lanes(BTreeMap<String, Lane>);
 
 #[derive(Clone, Copy)]
 struct Lane {
-    place: Place,
+    pace: Pace,
     paused_until: Instant,
     /// Number of batches in a row without a confirmed job.
     streak: u32,
@@ -73,19 +73,19 @@ impl Lanes {
     pub(super) fn closed_to(&self, task: &Task, now: Instant) -> Vec<String> {
         let is_closed = |lane: &Lane| match task {
             Task::Once => lane.paused_until > now,
-            Task::Main => lane.paused_until > now || lane.place != Place::Main,
+            Task::Main => lane.paused_until > now || lane.pace != Pace::Main,
             Task::Side(_) => false,
         };
         self.0.iter().filter(|(_, lane)| is_closed(lane)).map(|(name, _)| name.clone()).collect()
     }
 
-    pub(super) fn place(&self, lane: &str) -> Place {
-        self.0.get(lane).map_or(Place::Main, |lane| lane.place)
+    pub(super) fn pace(&self, lane: &str) -> Pace {
+        self.0.get(lane).map_or(Pace::Main, |lane| lane.pace)
     }
 
     /// Returns the lane of a task whose pause ends first, and that time.
-    pub(super) fn next(&self, place: Place) -> Option<(String, Instant)> {
-        let lanes = self.0.iter().filter(|(_, lane)| lane.place == place);
+    pub(super) fn next(&self, pace: Pace) -> Option<(String, Instant)> {
+        let lanes = self.0.iter().filter(|(_, lane)| lane.pace == pace);
         lanes.min_by_key(|(_, lane)| lane.paused_until).map(|(name, lane)| (name.clone(), lane.paused_until))
     }
 
@@ -97,17 +97,19 @@ impl Lanes {
             _ => flows.closed.contains(name),
         });
         for ((name, &(flow, has_advanced)), before) in flows.lanes.iter().zip(before) {
-            let place = before.map_or(Place::Main, |lane| lane.place);
-            let streak =
-                before.filter(|_| !has_advanced).map_or(0, |lane| (lane.streak + 1).min(2 * DOUBLINGS));
-            let (place, pause) = match flow {
-                Flow::Free if place == Place::Main || !flows.has_more => continue,
-                Flow::Free | Flow::Slow => (Place::Slow, Duration::ZERO),
-                Flow::Behind if place == Place::Failing && has_advanced => (Place::Slow, MIN_BEHIND_PAUSE),
-                Flow::Behind => (place, MIN_BEHIND_PAUSE * (1 << streak)),
-                Flow::Failed => (Place::Failing, retry_pause / (1 << DOUBLINGS.saturating_sub(streak))),
+            let pace = before.map_or(Pace::Main, |lane| lane.pace);
+            let streak = match before {
+                Some(lane) if !has_advanced => (lane.streak + 1).min(2 * DOUBLINGS),
+                _ => 0,
             };
-            self.0.insert(name.clone(), Lane { place, paused_until: now + pause.min(MAX_PAUSE), streak });
+            let (pace, pause) = match flow {
+                Flow::Free if pace == Pace::Main || !flows.has_more => continue,
+                Flow::Free | Flow::Slow => (Pace::Slow, Duration::ZERO),
+                Flow::Behind if pace == Pace::Failing && has_advanced => (Pace::Slow, MIN_BEHIND_PAUSE),
+                Flow::Behind => (pace, MIN_BEHIND_PAUSE * (1 << streak)),
+                Flow::Failed => (Pace::Failing, retry_pause / (1 << DOUBLINGS.saturating_sub(streak))),
+            };
+            self.0.insert(name.clone(), Lane { pace, paused_until: now + pause.min(MAX_PAUSE), streak });
         }
     }
 }
@@ -127,28 +129,31 @@ mod tests {
 
     #[test]
     fn a_failing_lane_stays_aside_with_growing_pauses_until_its_backlog_is_gone() {
-        let (lanes, now, side) = (&mut Lanes::default(), Instant::now(), Task::Side("q".to_owned()));
+        let lanes = &mut Lanes::default();
+        let now = Instant::now();
+        let side = Task::Side("q".to_owned());
         apply(lanes, &Task::Main, Some((Flow::Failed, false)), now);
         for seconds in [1, 2, 4, 8, 16, 16] {
-            assert_eq!(lanes.next(Place::Failing), Some(("q".to_owned(), now + SECOND * seconds)));
+            assert_eq!(lanes.next(Pace::Failing), Some(("q".to_owned(), now + SECOND * seconds)));
             apply(lanes, &side, Some((Flow::Failed, false)), now);
         }
         apply(lanes, &side, Some((Flow::Behind, false)), now);
-        assert_eq!(lanes.place("q"), Place::Failing);
+        assert_eq!(lanes.pace("q"), Pace::Failing);
         apply(lanes, &side, Some((Flow::Free, true)), now);
         apply(lanes, &Task::Main, None, now);
-        assert!(lanes.place("q") == Place::Slow && lanes.closed_to(&Task::Once, now).is_empty());
+        assert!(lanes.pace("q") == Pace::Slow && lanes.closed_to(&Task::Once, now).is_empty());
         apply(lanes, &side, None, now);
         assert!(lanes.closed_to(&Task::Main, now).is_empty());
     }
 
     #[test]
     fn a_lane_behind_another_relay_pauses_in_the_main_task() {
-        let (lanes, now) = (&mut Lanes::default(), Instant::now());
+        let lanes = &mut Lanes::default();
+        let now = Instant::now();
         apply(lanes, &Task::Main, Some((Flow::Behind, false)), now);
         apply(lanes, &Task::Main, None, now);
-        assert_eq!((lanes.closed_to(&Task::Main, now).len(), lanes.place("q")), (1, Place::Main));
+        assert_eq!((lanes.closed_to(&Task::Main, now).len(), lanes.pace("q")), (1, Pace::Main));
         apply(lanes, &Task::Main, None, now + SECOND);
-        assert_eq!(lanes.next(Place::Main), None);
+        assert_eq!(lanes.next(Pace::Main), None);
     }
 }

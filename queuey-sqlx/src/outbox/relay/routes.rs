@@ -2,7 +2,7 @@
 
 use queuey_core::{Envelope, QueueConfig, store::readdress};
 
-use crate::outbox::rows::label;
+use crate::table::outbox::selection::label;
 
 /// The queues that a relay knows. If a name occurs twice, the first applies.
 pub(super) struct Routes(pub(super) Vec<QueueConfig>);

@@ -1,6 +1,6 @@
 //! Reports the state of a relay's outbox to health, the log and the metrics.
 
-use std::{collections::BTreeSet, sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{collections::BTreeSet, mem, sync::atomic::Ordering::Relaxed, time::Duration};
 
 use queuey_core::{
     Backend,
@@ -10,13 +10,15 @@ use queuey_core::{
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
-use super::{MAINTENANCE_INTERVAL, Relay, TRANSACTION_TIMEOUT};
+use super::MAINTENANCE_INTERVAL;
 use crate::{
-    Database, Result, Tables,
-    counters::{set_gauges, set_rows},
-    db::{begin, within},
+    Result,
+    database::{Database, Mode, transact},
     error::MIGRATION_HINT,
-    outbox::{peers, rows::EVENT_LABEL},
+    feature::counters::{set_gauges, set_rows},
+    outbox::relay::Relay,
+    table::{once::relays, outbox::selection::EVENT_LABEL},
+    tables::survey_tables,
 };
 
 /// Shortest interval between two surveys. A failed publish ends the rest of the interval.
@@ -34,48 +36,82 @@ const MAX_DESCRIBED_KEYS: usize = 3;
 const CONTESTED: &str = "relays of several virtual hosts take the same rows, so jobs may run in the wrong \
     application: give each application its own `scope`, or each relay its `queues`";
 
+/// The state of a relay's surveys.
+struct Surveys {
+    latest: Result<OutboxSurvey>,
+    next_at: Instant,
+    gauged_queues: BTreeSet<String>,
+    /// True once the log has advised a migration.
+    has_advised: bool,
+}
+
 impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     pub(super) async fn watch(&self, check: CheckReporter) {
-        let tables = Tables::new(self.pool.clone()).scope(&self.scope);
-        let (mut next_survey, mut reported, mut has_advised) = (Instant::now(), BTreeSet::new(), false);
+        let mut surveys = Surveys {
+            latest: Ok(OutboxSurvey::default()),
+            next_at: Instant::now(),
+            gauged_queues: BTreeSet::new(),
+            has_advised: false,
+        };
         loop {
-            if let Err(error) = within(TRANSACTION_TIMEOUT, self.register()).await {
-                debug!(%error, "the relay cannot register in the database");
+            tokio::select! {
+                biased;
+                () = self.renew(&mut surveys) => {}
+                () = self.report_batches(&check) => {}
             }
-            let started = Instant::now();
-            if started >= next_survey {
-                let (is_degraded, detail) = match within(TRANSACTION_TIMEOUT, tables.count_rows()).await {
-                    Ok(mut survey) => {
-                        next_survey = started + started.elapsed() * SURVEY_PAUSE_FACTOR;
-                        if survey.needs_migration && !std::mem::replace(&mut has_advised, true) {
-                            warn!(
-                                "queuey's tables have version 1, in which queue sets share their keys: {MIGRATION_HINT}"
-                            );
-                        }
-                        self.publish_survey(&mut survey, &mut reported);
-                        let batch = self.state.failure.lock().clone();
-                        describe(&survey, [batch, self.state.sweep_failure.lock().clone()])
-                    }
-                    Err(error) => (true, format!("the relay cannot read the tables: {error}")),
-                };
-                match check.report(is_degraded, detail.clone()) {
-                    true if is_degraded => warn!("the outbox needs attention: {detail}"),
-                    true => info!("the outbox is healthy again"),
-                    false => {}
+            match &surveys.latest {
+                Ok(survey) => {
+                    let failures =
+                        [self.state.failure.lock().clone(), self.state.sweep_failure.lock().clone()];
+                    let (is_degraded, detail) = describe(survey, failures);
+                    report(&check, is_degraded, &detail);
                 }
+                Err(error) => report(&check, true, &format!("the relay cannot read the tables: {error}")),
             }
             sleep(MIN_SURVEY_INTERVAL).await;
             let _ = timeout(MAINTENANCE_INTERVAL - MIN_SURVEY_INTERVAL, self.state.failed.notified()).await;
         }
     }
 
+    /// Reports failed batches while a survey waits, as it does for a silent database.
+    async fn report_batches(&self, check: &CheckReporter) {
+        loop {
+            sleep(MIN_SURVEY_INTERVAL).await;
+            if let Some(failure) = &*self.state.failure.lock() {
+                report(check, true, failure);
+            }
+        }
+    }
+
+    /// Registers the relay, and surveys the tables if that is due.
+    async fn renew(&self, surveys: &mut Surveys) {
+        if let Err(error) = self.register().await {
+            debug!(%error, "the relay cannot register in the database");
+        }
+        if Instant::now() < surveys.next_at {
+            return;
+        }
+        let surveying = transact!(&self.pool, Mode::Read, |tx| {
+            let started = Instant::now();
+            let survey = survey_tables(tx, Some(&self.scope)).await?;
+            surveys.next_at = started + started.elapsed() * SURVEY_PAUSE_FACTOR;
+            Ok(survey)
+        });
+        surveys.latest = surveying.await;
+        let Ok(survey) = &mut surveys.latest else { return };
+        if survey.needs_migration && !mem::replace(&mut surveys.has_advised, true) {
+            warn!("queuey's tables have version 1, in which queue sets share their keys: {MIGRATION_HINT}");
+        }
+        self.publish_survey(survey, &mut surveys.gauged_queues);
+    }
+
     async fn register(&self) -> Result<()> {
         let Some(virtual_host) = self.backend.virtual_host() else { return Ok(()) };
         let sets = self.sets.iter().filter_map(|set| set.iter().map(|queue| &*queue.name).min());
         for queue in Vec::from_iter(sets.chain(self.sets.is_empty().then_some(""))) {
-            let mut tx = begin(&self.pool).await?;
-            peers::register::<DB>(&mut tx, &self.scope, queue, &virtual_host).await?;
-            tx.commit().await?;
+            transact!(&self.pool, Mode::Scan, |tx| relays::register(tx, &self.scope, queue, &virtual_host)
+                .await)
+            .await?;
         }
         Ok(())
     }
@@ -100,6 +136,14 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     }
 }
 
+fn report(check: &CheckReporter, is_degraded: bool, detail: &str) {
+    match check.report(is_degraded, detail.to_owned()) {
+        true if is_degraded => warn!("the outbox needs attention: {detail}"),
+        true => info!("the outbox is healthy again"),
+        false => {}
+    }
+}
+
 /// Returns `true` if the outbox needs attention, and the detail of its check. `failures` are those of the last batch and sweep.
 fn describe(survey: &OutboxSurvey, failures: [Option<String>; 2]) -> (bool, String) {
     let is_troubled = |rows: &QueueRows| rows.late + rows.set_aside > 0 || rows.error.is_some();
@@ -107,6 +151,7 @@ fn describe(survey: &OutboxSurvey, failures: [Option<String>; 2]) -> (bool, Stri
         Vec::from_iter(survey.queues.iter().filter(|rows| rows.waiting + rows.held > 0 || is_troubled(rows)));
     queues.sort_by_key(|rows| !is_troubled(rows));
     let mut parts = Vec::from_iter(survey.is_contested.then(|| CONTESTED.to_owned()));
+    parts.extend(survey.split.clone());
     parts.extend(failures.into_iter().flatten());
     let is_degraded = !parts.is_empty() || queues.iter().any(|rows| is_troubled(rows));
     parts.extend(queues.iter().take(MAX_DESCRIBED_QUEUES).map(|rows| {

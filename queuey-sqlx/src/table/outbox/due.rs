@@ -206,7 +206,11 @@ async fn search_and_lock(
     let mut after = values![start, start, start];
     loop {
         let page: Vec<(i64, i64)> = tx.query(&search, &[&selected[..], &after].concat()).await?;
-        let Some(&(last_due, last_id)) = page.last() else { return Ok(Taken::default()) };
+        let Some(&(last_due, last_id)) = page.last() else {
+            // Only a write reveals a read-only server, whose outbox may lack the rows of the primary.
+            tx.script("delete from queuey_outbox where 1 = 0").await?;
+            return Ok(Taken::default());
+        };
         after = values![last_due, last_due, last_id];
         let mut ids = Vec::from_iter(page.iter().map(|(_, id)| Value::from(*id)));
         ids.resize(ids.len().next_power_of_two(), last_id.into());

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use queuey::prelude::*;
 use queuey_broker_tests::eventually;
-use queuey_sqlx::{JobState, Tracker, Unique};
+use queuey_sqlx::{JobState, Tracker};
 use sqlx::{MySql, Postgres, pool::PoolOptions};
 use tokio::time::sleep;
 
@@ -19,12 +19,11 @@ const LEASE: Duration = Duration::from_secs(9);
 #[tokio::test]
 async fn a_failed_renewal_is_repeated_before_the_lease_ends() {
     let app = App::with_lease(Store::<Postgres>::shared().await, LEASE * 2).await;
-    let mut tx = app.pool.begin().await.unwrap();
-    app.store.outbox.enqueue_unique(&mut tx, &sync("a", 0), Unique::key(0)).await.unwrap();
-    tx.commit().await.unwrap();
+    app.commit([sync("a", 0)]).await;
     app.publish().await;
-    let builder =
-        Worker::builder(app.store.producer.backend().clone()).layer(app.store.once.clone().lease(LEASE * 2));
+    // A tracked job has a claim only if its fields identify it.
+    let once = app.store.once.clone().lease(LEASE * 2).key(|_: &super::Sync| 0);
+    let builder = Worker::builder(app.store.producer.backend().clone()).layer(once);
     let mut worker = App::<Postgres>::worker_of(builder.layer(app.store.tracker.clone())).await;
     let _run = worker.next().await;
     for (table, end) in [("queuey_jobs", "due_at"), ("queuey_once", "expires_at")] {

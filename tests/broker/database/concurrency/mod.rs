@@ -6,6 +6,7 @@ mod turns;
 mod endings;
 mod copies;
 mod leases;
+mod unique_keys;
 mod crashes;
 
 use std::{ops::Deref, time::Duration};

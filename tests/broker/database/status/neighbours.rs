@@ -130,3 +130,27 @@ async fn batches_of_many_sizes_leave_room_for_the_statements_of_the_application_
     }
     assert!(tx.cached_statements_size() <= 20, "{} statements", tx.cached_statements_size());
 }
+
+#[tokio::test]
+async fn serializable_transactions_that_save_the_cursors_of_distinct_jobs_do_not_conflict() {
+    let site = Site::new(Store::<Postgres>::shared().await).await;
+    site.export(0).await;
+    site.export(1).await;
+    let mut worker = site.worker().await;
+    let runs = worker.take::<2>().await;
+    for page in 0..3_u32 {
+        let mut open = Vec::new();
+        for run in &runs {
+            assert_eq!(run.progress.cursor().unwrap(), page.checked_sub(1));
+            let mut tx = site.pool.begin_with("begin isolation level serializable").await.unwrap();
+            run.progress.save_in(&mut tx, &page).await.unwrap();
+            open.push(tx);
+        }
+        for tx in open {
+            tx.commit().await.unwrap();
+        }
+        // The planner prefers a scan once it knows that the table is small.
+        site.sql("analyze queuey_cursors").await;
+    }
+    assert_eq!(site.sql("select saved from queuey_cursors").await, ["2", "2"]);
+}

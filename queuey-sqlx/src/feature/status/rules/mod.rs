@@ -113,7 +113,7 @@ impl JobRow {
             Change::Lapse { .. } | Change::ExpireChain | Change::Remove
                 if self.state == JobState::Cancelled =>
             {
-                self.timing = Timing::None
+                self.timing = Timing::None;
             }
             Change::Lapse { state, reason } => return self.lapse(*state, reason),
             Change::ExpireChain => return self.expire_with_chain(),
@@ -121,7 +121,7 @@ impl JobRow {
             Change::Postpone { due_at }
                 if is_waiting && self.run == 0 && self.timing.time() < Some(*due_at) =>
             {
-                self.timing = Timing::Due(*due_at)
+                self.timing = Timing::Due(*due_at);
             }
             Change::Block { is_blocked } if is_waiting && self.timing.time().is_none() => {
                 self.timing = if *is_blocked { Timing::Blocked } else { Timing::None };
@@ -134,7 +134,8 @@ impl JobRow {
     }
 
     fn start(&mut self, start: &Start) -> Verdict {
-        if self.is_taken(start.is_redelivery && !start.waits_for_lease, self.is_cancelling) {
+        let is_excluded = start.exclusion.is_some_and(|exclusion| self.now - self.updated_at < exclusion);
+        if self.is_taken(start.is_redelivery && !is_excluded, self.is_cancelling) {
             return Verdict::Busy;
         }
         let is_open = self.is_open_to(start.replays);

@@ -34,7 +34,7 @@ fn waiting() -> JobRow {
 }
 
 fn start(replays: i64, is_redelivery: bool) -> Change {
-    Change::Start(Start { attempt: 1, replays, is_redelivery, lease: LEASE, waits_for_lease: false })
+    Change::Start(Start { attempt: 1, replays, is_redelivery, lease: LEASE, exclusion: None })
 }
 
 /// Returns a run whose progress is its number.
@@ -179,7 +179,10 @@ fn each_change_keeps_its_promise_in_every_state() {
 
 /// Checks every sequence of `depth` more changes on the only member of `group`.
 fn explore(row: &JobRow, group: &GroupRow, fired: &[FollowUp], depth: usize) {
-    for change in changes().iter().filter(|_| depth > 0) {
+    if depth == 0 {
+        return;
+    }
+    for change in &changes() {
         let mut next = row.clone();
         let mut group = group.clone();
         let admission = next.apply_at(change, 2);
@@ -286,4 +289,20 @@ fn a_cancelled_group_never_succeeds_and_a_late_group_still_can() {
             (is_cancelled, Some(&FollowUp::End))
         );
     }
+}
+
+#[test]
+fn an_excluded_redelivery_takes_over_only_from_a_silent_run() {
+    let redelivery = Change::Start(Start {
+        attempt: 1,
+        replays: 0,
+        is_redelivery: true,
+        exclusion: Some(5),
+        lease: LEASE,
+    });
+    let mut row = waiting();
+    row.apply_at(&start(0, false), 1);
+    row.apply_at(&Change::Renew { by: run(1), lease: LEASE }, 4);
+    assert_eq!(row.apply_at(&redelivery, 8), Some(Verdict::Busy));
+    assert!(matches!(row.apply_at(&redelivery, 9), Some(Verdict::Run(_))));
 }

@@ -1,0 +1,161 @@
+//! The loops of a running relay.
+
+use std::time::Duration;
+
+use queuey_core::Backend;
+use tokio::{
+    sync::Notify,
+    time::{Instant, sleep, timeout},
+};
+use tokio_util::sync::CancellationToken;
+use tracing::{error, warn};
+
+use super::{BATCH_TIMEOUT, MAINTENANCE_INTERVAL};
+use crate::{
+    Error,
+    database::{Database, Mode, TIMEOUT, failure::within, transact},
+    feature::{counters::count_error, tracking::sweep::SWEEP_FAILED},
+    outbox::{
+        relay::{
+            Relay,
+            lanes::{Pace, Task},
+        },
+        stream::STREAM_INTERVAL,
+    },
+    table::{jobs, once, outbox},
+};
+
+/// Pause after a batch in which rows failed and none was confirmed. It limits the load from such a backlog.
+const FAILED_BATCH_PAUSE: Duration = Duration::from_millis(50);
+
+const NO_BROKER: &str = "the relay has no connection to the broker, and leaves its rows to other relays";
+
+/// Time limit of the notification with which a relay that stops hands over to the others.
+const LAST_NOTIFY_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
+    pub(super) async fn run_main(&self, stop: &CancellationToken) {
+        let [main, sides @ ..] = &self.state.wake;
+        let follower = self.stream.follow();
+        let mut search_limit = TIMEOUT;
+        while !stop.is_cancelled() {
+            let has_more = self.run_batch(&Task::Main, &mut search_limit, stop).await;
+            sides.iter().for_each(Notify::notify_one);
+            if !has_more {
+                let next = self.state.lanes.lock().next(Pace::Main);
+                let pause = next.map_or(Duration::MAX, |(_, until)| until - Instant::now());
+                let pause = pause.min(self.state.gate.lock().pause());
+                let woken = async {
+                    tokio::select! {
+                        () = main.notified() => {}
+                        () = self.stream.wake.notified() => {}
+                    }
+                };
+                stop.run_until_cancelled(timeout(self.poll_interval.min(pause).min(follower.pause()), woken))
+                    .await;
+            }
+        }
+        // The other relays have not heard of the latest commits.
+        if follower.leave() {
+            let notifying = transact!(&self.pool, Mode::Scan, |tx| outbox::notify_relays(tx).await);
+            let _ = within(LAST_NOTIFY_TIMEOUT, notifying).await;
+        }
+    }
+
+    pub(super) async fn run_side(&self, pace: Pace, stop: &CancellationToken) {
+        let mut search_limit = TIMEOUT;
+        while !stop.is_cancelled() {
+            let next = self.state.lanes.lock().next(pace);
+            match next.map(|(lane, until)| (lane, until - Instant::now())) {
+                Some((lane, Duration::ZERO)) => {
+                    self.run_batch(&Task::Side(lane.clone()), &mut search_limit, stop).await;
+                    self.state.wake[self.state.lanes.lock().pace(&lane) as usize].notify_one();
+                }
+                next => {
+                    let pause = next.map_or(Duration::MAX, |(_, pause)| pause);
+                    stop.run_until_cancelled(timeout(pause, self.state.wake[pace as usize].notified())).await;
+                }
+            }
+        }
+    }
+
+    /// Moves a batch, and pauses after a failure. Returns `true` if the next batch should follow at once.
+    async fn run_batch(&self, task: &Task, search_limit: &mut Duration, stop: &CancellationToken) -> bool {
+        // The batch would keep its rows from the other relays for the whole publish timeout.
+        if self.backend.health().await.publishes_wait && !self.pool.is_closed() {
+            if self.state.failure.lock().replace(NO_BROKER.to_owned()).is_none() {
+                self.state.failed.notify_one();
+            }
+            stop.run_until_cancelled(sleep(FAILED_BATCH_PAUSE)).await;
+            return true;
+        }
+        let began = Instant::now();
+        let moved = within(BATCH_TIMEOUT, self.move_batch(task, search_limit)).await;
+        *self.state.failure.lock() =
+            moved.as_ref().err().map(|error| format!("the relay cannot use the outbox table: {error}"));
+        if moved.as_ref().map_or(true, |batch| !batch.failed.is_empty()) {
+            self.state.failed.notify_one();
+        }
+        match moved {
+            Ok(batch) => {
+                if batch.confirmed.is_empty() && !batch.failed.is_empty() {
+                    sleep(FAILED_BATCH_PAUSE).await;
+                } else if batch.confirmed.len() > 1
+                    && !batch.flows.has_more
+                    && *task == Task::Main
+                    && self.state.gate.lock().published_at < Some(began)
+                {
+                    // Under a stream of commits, fewer batches leave the database more time. The places of a key would stay empty.
+                    sleep(STREAM_INTERVAL).await;
+                }
+                return batch.flows.has_more;
+            }
+            Err(_) if self.pool.is_closed() => stop.cancel(),
+            Err(Error::Queue(error)) => {
+                error!(%error, "the relay has stopped; jobs stay in the outbox until another relay runs");
+                stop.cancel();
+            }
+            Err(error) => {
+                count_error("database");
+                warn!(%error, "the relay cannot use the outbox table; retrying");
+                stop.run_until_cancelled(sleep(self.retry_pause)).await;
+            }
+        }
+        true
+    }
+
+    pub(super) async fn wake_at_commits(&self) {
+        loop {
+            if let Err(error) = self.pool.listen(&self.state.wake[Pace::Main as usize]).await {
+                warn!(%error, "the relay cannot listen for commits; polling until it can");
+            }
+            sleep(MAINTENANCE_INTERVAL).await;
+        }
+    }
+
+    /// Applies the deadlines of groups, refills keys, and deletes old statuses.
+    pub(super) async fn sweep_statuses(&self) {
+        loop {
+            sleep(MAINTENANCE_INTERVAL.min(self.poll_interval.saturating_mul(10))).await;
+            if let Ok(true) = transact!(&self.pool, Mode::Read, |tx| jobs::is_usable(tx).await).await {
+                let failure =
+                    self.statuses.sweep().await.err().map(|error| format!("{SWEEP_FAILED}: {error}"));
+                if std::mem::replace(&mut *self.state.sweep_failure.lock(), failure.clone()) != failure {
+                    self.state.failed.notify_one();
+                }
+            }
+        }
+    }
+
+    pub(super) async fn delete_expired_keys(&self) {
+        loop {
+            let deleting = transact!(&self.pool, Mode::Scan, |tx| once::delete_expired(tx).await);
+            match deleting.await {
+                Ok(true) => continue,
+                Ok(false) => {}
+                Err(error) => warn!(%error, "the relay cannot delete old keys; retrying"),
+            }
+            sleep(MAINTENANCE_INTERVAL).await;
+        }
+    }
+}

@@ -1,0 +1,216 @@
+//! The start of a tracked job.
+
+use std::{
+    ops::{
+        ControlFlow,
+        ControlFlow::{Break, Continue},
+    },
+    sync::Arc,
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use queuey_core::{
+    Envelope, JobContext, JobError, JobResult,
+    status::JobState,
+    store::{
+        CancelledWith, Tracking, application, cancelled, has_asker, mark_started, read_envelope,
+        repeat_success, requeue_after, sql_millis as millis,
+    },
+};
+use serde_json::value::RawValue;
+use tokio::time::Instant;
+
+use super::MAX_PAUSE;
+use crate::{
+    Error, Result,
+    database::{Database, Mode, lease::Lease, records::Json, transact},
+    feature::{
+        status::{
+            change::{Change, HeldJob, Start, Verdict},
+            identity::{Identity, Limited},
+            request::StatusRequest,
+        },
+        unique::job_key::JobKey,
+    },
+    table::{cursors::RunId, jobs, key_id::Rank},
+    tracker::{Tracker, run::Run},
+};
+
+/// A step's value, or the result of a delivery that doesn't reach its handler. An error means that the job waits for the database.
+type Step<T> = Result<ControlFlow<JobResult, T>, String>;
+
+/// A delivery that asks to run.
+pub(super) struct Starter<'a, DB: Database> {
+    pub(super) tracker: &'a Tracker<DB>,
+    pub(super) ctx: &'a JobContext,
+    pub(super) tracking: &'a Tracking,
+}
+
+impl<DB: Database> Starter<'_, DB> {
+    pub(super) async fn start(&self) -> Step<Arc<Run>> {
+        // 1. Read the job's identity and its limit from the message.
+        let Some(job) = self.identify() else { return Ok(Break(self.requeue())) };
+
+        // 2. Record the start, if the job's status, its unique key and its limit allow that.
+        let verdict = self.ask_to_start(&job).await?;
+
+        // 3. Hold, requeue or drop a delivery that may not run.
+        let run = match self.follow(verdict, job).await? {
+            Continue(run) => run,
+            Break(result) => return Ok(Break(result)),
+        };
+
+        // 4. Keep the lease until the outcome is recorded.
+        self.tracker.batches.keep(&run);
+
+        // 5. Take over the cursor of an earlier run.
+        self.resume(run).await
+    }
+
+    pub(super) fn requeue(&self) -> JobResult {
+        Err(requeue_after(MAX_PAUSE.min(self.lease() / 10)))
+    }
+
+    fn identify(&self) -> Option<Arc<Identity>> {
+        let application = application(self.ctx)?;
+        read_envelope(self.ctx, |message| {
+            let mut job = Identity::in_worker(message, application, Some(self.tracking));
+            if let Some(limit) = self.tracking.key_limit(message) {
+                job.limit = Some(Box::new(Limited::new(job.scope.as_deref(), limit, message)));
+            }
+            Arc::new(job)
+        })
+    }
+
+    async fn ask_to_start(&self, job: &Arc<Identity>) -> Result<Option<Verdict>, String> {
+        let key = JobKey::of_running(self.ctx);
+        // Waiting copies of such a job would hold up the other keys of its limit.
+        let may_pile_up = job.limit.is_some() && key.is_some_and(|key| key.ends_at_start);
+        let start = Start {
+            attempt: self.ctx.attempt.into(),
+            replays: self.ctx.replays.into(),
+            is_redelivery: self.ctx.redeliveries > 0,
+            exclusion: if may_pile_up { None } else { self.tracking.exclusion().map(millis) },
+            lease: millis(self.tracker.lease),
+        };
+        let mut request = StatusRequest::of_job(job.clone(), Change::Start(start));
+        // Each transaction that got `Exists` has locked the key, so the run follows its commit.
+        request.key_change = key.and_then(JobKey::change_at_start);
+        request.replacement = key.and_then(JobKey::replacement);
+        self.tracker.batches.check_outage()?;
+        self.tracker.commit(request, self.ctx.job_type).await
+    }
+
+    async fn follow(&self, verdict: Option<Verdict>, job: Arc<Identity>) -> Step<Arc<Run>> {
+        let result = match verdict.unwrap_or(Verdict::Busy) {
+            Verdict::Run(id) => return Ok(Continue(self.new_run(job, id, false))),
+            Verdict::Succeeded(id) => return Box::pin(self.repeat(job, id)).await,
+            Verdict::Cancelled { is_of_group } => {
+                let with = if is_of_group { CancelledWith::Group } else { CancelledWith::Nothing };
+                self.duplicate(JobState::Cancelled, Err(cancelled(with)))
+            }
+            // The first delivery may have crashed before it published the dead letter.
+            Verdict::Ended(JobState::Dead, error) => {
+                self.duplicate(JobState::Dead, Err(JobError::fatal_msg(error)))
+            }
+            Verdict::Ended(state, _) => self.discard(state),
+            Verdict::Replaced => Err(cancelled(CancelledWith::Nothing)),
+            full @ Verdict::Full { .. } => Box::pin(self.hold(job, full)).await?,
+            // Copies that waited in the worker would fill its prefetch, and hold up the other keys.
+            Verdict::Busy if job.limit.is_some() && !self.tracking.is_redelivery() => {
+                Box::pin(self.hold(job, Verdict::Busy)).await?
+            }
+            Verdict::Busy | Verdict::KeyLocked | Verdict::Held | Verdict::Started | Verdict::Waived => {
+                self.requeue()
+            }
+        };
+        Ok(Break(result))
+    }
+
+    async fn resume(&self, run: Arc<Run>) -> Step<Arc<Run>> {
+        if run.id.number > 1 || run.is_repeat {
+            match run.take_over_cursor().await {
+                Ok(cursor) => run.state.lock().cursor = cursor,
+                Err(Error::Superseded) => return Ok(Break(self.requeue())),
+                Err(error) => return Err(error.to_string()),
+            }
+        }
+        self.tracking.attach(run.clone());
+        Ok(Continue(run))
+    }
+
+    /// Moves a job whose key has no place for it, or the copy of a running job, from the broker into the outbox.
+    async fn hold(&self, job: Arc<Identity>, cause: Verdict) -> Result<JobResult, String> {
+        let Starter { ctx, tracking, .. } = self;
+        let Some((limited, mut message)) = job.limit.as_ref().zip(read_envelope(ctx, Envelope::clone)) else {
+            return Ok(self.requeue());
+        };
+        // The job's former queue may be gone when its turn comes.
+        ctx.queue.clone_into(&mut message.queue);
+        message.redeliveries = ctx.redeliveries;
+        limited.key.limit.apply_to(&mut message);
+        if tracking.is_redelivery() {
+            mark_started(&mut message);
+        }
+        let has_had_turn = limited.key.limit.is_admitted || job.has_run || tracking.is_redelivery();
+        let rank = match cause {
+            Verdict::Full { trip_ms } => Some(Rank::of(&message, trip_ms.or(has_had_turn.then_some(0)))),
+            _ => None,
+        };
+        let change = Change::Hold(Arc::new(HeldJob { rank, job: message }));
+        let verdict = self.tracker.batches.request(StatusRequest::of_job(job, change)).await?;
+        Ok(if verdict == Some(Verdict::Held) { Err(queuey_core::store::held()) } else { self.requeue() })
+    }
+
+    /// Handles the duplicate of a succeeded job, whose first run may have crashed before it published its answer or the next
+    /// job. If that job is unknown, the handler must run again.
+    async fn repeat(&self, job: Arc<Identity>, id: RunId) -> Step<Arc<Run>> {
+        if !self.ctx.has_next_job() && read_envelope(self.ctx, has_asker) != Some(true) {
+            return Ok(Break(self.discard(JobState::Succeeded)));
+        }
+        let reading =
+            transact!(&self.tracker.statuses.pool, Mode::Read, |tx| jobs::read_success(tx, id.row).await);
+        let success = reading.await.map_err(|error| error.to_string())?;
+        let changed = match success.successor.changed_job() {
+            Ok(changed) => changed,
+            Err(_) if self.ctx.has_next_job() => return Ok(Continue(self.new_run(job, id, true))),
+            Err(_) => None,
+        };
+        let answer = success.answer.map(|Json(answer)| RawValue::from_string(answer)).transpose();
+        repeat_success(self.ctx, answer.map_err(|error| error.to_string())?, changed);
+        Ok(Break(self.duplicate(JobState::Succeeded, Ok(()))))
+    }
+
+    fn new_run(&self, job: Arc<Identity>, id: RunId, is_repeat: bool) -> Arc<Run> {
+        let lease = Lease::new(self.lease(), Instant::now());
+        if is_repeat {
+            lease.end();
+        }
+        let Tracker { statuses, batches, .. } = self.tracker;
+        Arc::new(Run {
+            pool: statuses.pool.clone(),
+            batches: batches.clone(),
+            job,
+            id,
+            lease,
+            stored_lease: self.tracker.lease,
+            is_repeat,
+            state: Mutex::default(),
+        })
+    }
+
+    fn discard(&self, state: JobState) -> JobResult {
+        self.duplicate(state, Err(JobError::discard_msg(format!("the job's status is already `{state}`"))))
+    }
+
+    fn duplicate(&self, state: JobState, result: JobResult) -> JobResult {
+        self.tracking.mark_duplicate(state);
+        result
+    }
+
+    /// Returns the time within which a run must renew its lease.
+    fn lease(&self) -> Duration {
+        self.tracker.lease.min(self.tracking.exclusion().unwrap_or(Duration::MAX))
+    }
+}
