@@ -37,31 +37,57 @@ impl Graph {
         Graph(imports.collect())
     }
 
-    /// Returns the shortest chain of imports that leaves the folder of `start` and returns to `start`, or
-    /// `None` if there is no such cycle.
-    pub(crate) fn cycle(&self, start: &str) -> Option<String> {
-        let (mut open, mut seen) = (VecDeque::from([(start, false, start.to_owned())]), BTreeSet::new());
-        while let Some((file, has_left, chain)) = open.pop_front() {
-            for next in &self.0[file] {
-                let has_left = has_left || self.folder(next) != self.folder(start);
-                if next == start && has_left {
-                    return Some(format!("{chain} → {next}"));
+    /// Returns the shortest cycle of imports between a whole folder and the folders and files beside it. Returns `None`
+    /// if there is no such cycle, or if `folder` names a plain file.
+    pub(crate) fn cycle(&self, folder: &str) -> Option<String> {
+        if !self.is_folder(folder) {
+            return None;
+        }
+        let parent = parent_of(folder);
+        let mut open = VecDeque::from([(folder, Vec::new())]);
+        let mut seen = BTreeSet::new();
+        while let Some((entry, chain)) = open.pop_front() {
+            for (file, import) in self.imports().filter(|(file, _)| entry_of(parent, file) == Some(entry)) {
+                let Some(next) = entry_of(parent, import) else { continue };
+                if next == entry || !seen.insert(next) {
+                    continue;
                 }
-                if seen.insert((next, has_left)) {
-                    open.push_back((next, has_left, format!("{chain} → {next}")));
+                let mut chain = chain.clone();
+                chain.push(format!("{file} → {import}"));
+                if next == folder {
+                    return Some(chain.join(", "));
                 }
+                open.push_back((next, chain));
             }
         }
         None
     }
 
-    /// Returns the folder of a file. A `mod.rs` has the name of its folder.
-    fn folder<'a>(&self, file: &'a str) -> &'a str {
-        let inside = format!("{file}/");
-        let is_folder =
-            self.0.range(inside.clone()..).next().is_some_and(|(name, _)| name.starts_with(&inside));
-        if is_folder { file } else { file.rsplit_once('/').map_or("", |(folder, _)| folder) }
+    fn is_folder(&self, name: &str) -> bool {
+        let inside = format!("{name}/");
+        self.0.keys().any(|file| file.starts_with(&inside))
     }
+
+    /// Returns each pair of a file and a file that it imports.
+    fn imports(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0
+            .iter()
+            .flat_map(|(file, imports)| imports.iter().map(|import| (file.as_str(), import.as_str())))
+    }
+}
+
+/// Returns the file or subfolder of `folder` that is or contains `file`, or `None` if `file` is outside. A `mod.rs` is
+/// a file of its folder, and has that folder's name.
+fn entry_of<'a>(folder: &str, file: &'a str) -> Option<&'a str> {
+    if file == folder || parent_of(file) == folder {
+        return Some(file);
+    }
+    let (parent, _) = file.rsplit_once('/')?;
+    entry_of(folder, parent)
+}
+
+fn parent_of(file: &str) -> &str {
+    file.rsplit_once('/').map_or("", |(parent, _)| parent)
 }
 
 /// Returns the file that defines `path`, as written in the file `from`. Follows re-exports. Returns `from` for a local
@@ -73,7 +99,7 @@ fn resolve(files: &BTreeMap<String, Paths>, from: &str, path: &[String]) -> Stri
     match (first.as_str(), files[from].imported.get(first)) {
         ("crate", _) => resolve(files, "", rest),
         ("self", _) => resolve(files, from, rest),
-        ("super", _) => resolve(files, from.rsplit_once('/').map_or("", |(parent, _)| parent), rest),
+        ("super", _) => resolve(files, parent_of(from), rest),
         _ if files.contains_key(child) => resolve(files, child, rest),
         (_, Some(origin)) if origin[0] != *first => resolve(files, from, &[origin, rest].concat()),
         _ => from.to_owned(),
@@ -149,8 +175,22 @@ fn a_cycle_is_found_through_super_and_re_exports() {
         ("b", "use super::a::X; pub struct B(Box<X>);"),
     ];
     let graph = Graph::new(files.map(|(name, text)| (name.to_owned(), text.to_owned())));
-    assert_eq!(graph.cycle("b").as_deref(), Some("b → a/x → a/y → b"));
-    assert_eq!(graph.cycle("a"), None);
+    assert_eq!(graph.cycle("a").as_deref(), Some("a/y → b, b → a/x"));
+}
+
+#[test]
+fn nested_folders_form_a_cycle_although_their_files_form_none() {
+    let files = [
+        ("", "mod top; pub use top::b::B;"),
+        ("top", "pub mod a; pub mod b;"),
+        ("top/a", "mod x; pub struct A;"),
+        ("top/a/x", "struct X(crate::B);"),
+        ("top/b", "mod y; pub struct B;"),
+        ("top/b/y", "struct Y(crate::top::a::A);"),
+    ];
+    let graph = Graph::new(files.map(|(name, text)| (name.to_owned(), text.to_owned())));
+    assert_eq!(graph.cycle("top/a").as_deref(), Some("top/a/x → top/b, top/b/y → top/a"));
+    assert_eq!(graph.cycle("top"), None);
 }
 
 #[test]

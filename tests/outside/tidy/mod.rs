@@ -6,6 +6,7 @@ mod graph;
 mod imports;
 mod manual;
 mod seams;
+mod sql;
 
 use std::fs;
 
