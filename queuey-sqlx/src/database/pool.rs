@@ -53,6 +53,11 @@ impl Pool {
         self.connections.is_closed()
     }
 
+    /// Returns `true` if all connections are in use.
+    pub(crate) fn is_exhausted(&self) -> bool {
+        self.connections.is_exhausted()
+    }
+
     /// Returns `false` for a database that is locked as a whole.
     pub(crate) fn locks_rows(&self) -> bool {
         self.dialect().locks_rows()

@@ -33,6 +33,9 @@ const MAX_DESCRIBED_QUEUES: usize = 10;
 /// Number of the fullest keys that the check describes.
 const MAX_DESCRIBED_KEYS: usize = 3;
 
+const EXHAUSTED: &str = "; all connections of the pool are in use: if that outlasts a failover, restart the \
+    process, and see \"Timeouts and failovers\" in docs/reference/transactions.md";
+
 const CONTESTED: &str = "relays of several virtual hosts take the same rows, so jobs may run in the wrong \
     application: give each application its own `scope`, or each relay its `queues`";
 
@@ -66,7 +69,9 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
                     let (is_degraded, detail) = describe(survey, failures);
                     report(&check, is_degraded, &detail);
                 }
-                Err(error) => report(&check, true, &format!("the relay cannot read the tables: {error}")),
+                Err(error) => {
+                    self.report_failure(&check, &format!("the relay cannot read the tables: {error}"));
+                }
             }
             sleep(MIN_SURVEY_INTERVAL).await;
             let _ = timeout(MAINTENANCE_INTERVAL - MIN_SURVEY_INTERVAL, self.state.failed.notified()).await;
@@ -78,9 +83,14 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         loop {
             sleep(MIN_SURVEY_INTERVAL).await;
             if let Some(failure) = &*self.state.failure.lock() {
-                report(check, true, failure);
+                self.report_failure(check, failure);
             }
         }
+    }
+
+    fn report_failure(&self, check: &CheckReporter, failure: &str) {
+        let advice = if self.pool.is_exhausted() { EXHAUSTED } else { "" };
+        report(check, true, &format!("{failure}{advice}"));
     }
 
     /// Registers the relay, and surveys the tables if that is due.
