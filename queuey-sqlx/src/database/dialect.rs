@@ -58,6 +58,11 @@ impl Dialect {
         self != Dialect::Sqlite
     }
 
+    /// Returns `true` if a deadlock may abort the application's transaction before a batch has given up its wait.
+    pub(crate) fn ends_deadlocks_at_once(self) -> bool {
+        self == Dialect::MySql
+    }
+
     /// Returns the end of a query that locks its rows.
     pub(crate) fn for_update(self) -> &'static str {
         if self.locks_rows() { "for update" } else { "" }

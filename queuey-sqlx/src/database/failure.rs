@@ -54,7 +54,7 @@ impl Failure {
         if let Some(refusal) = refusal.try_downcast_ref::<sqlx::mysql::MySqlDatabaseError>() {
             match refusal.number() {
                 // MariaDB has 1180 for a row that `skip locked` meets in a transaction that may not wait.
-                1205 | 1213 | 1180 => return Failure::Locked,
+                1205 | 1213 | 1180 | 3572 => return Failure::Locked,
                 1142 | 1143 => return Failure::Denied,
                 1290 | 1836 => return Failure::ReadOnly,
                 _ => {}

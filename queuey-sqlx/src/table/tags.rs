@@ -2,6 +2,7 @@
 //!
 //! A row has the id of a status, a unique job or a group, the key of a tag, and a [`place`]. Besides the application's tags,
 //! there are the rows of an [`IndexEntry`] and of a [`Mark`]. Without the table, nothing is written or found.
+
 use std::{collections::BTreeMap, ops::Range};
 
 use queuey_core::store::{Cancellation, key_of_tag};

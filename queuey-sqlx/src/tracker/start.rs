@@ -20,6 +20,7 @@ use queuey_core::{
 };
 use serde_json::value::RawValue;
 use tokio::time::Instant;
+use uuid::Uuid;
 
 use super::MAX_PAUSE;
 use crate::{
@@ -33,7 +34,15 @@ use crate::{
         },
         unique::job_key::JobKey,
     },
-    table::{cursors::RunId, jobs, key_id::Rank},
+    table::{
+        cursors::RunId,
+        jobs,
+        key_id::Rank,
+        once::{
+            claims::OwnRow,
+            names::{Purpose, Subject},
+        },
+    },
     tracker::{Tracker, run::Run},
 };
 
@@ -79,8 +88,22 @@ impl<DB: Database> Starter<'_, DB> {
             if let Some(limit) = self.tracking.key_limit(message) {
                 job.limit = Some(Box::new(Limited::new(job.scope.as_deref(), limit, message)));
             }
+            job.claim = self.claim(&application.scope);
             Arc::new(job)
         })
+    }
+
+    /// Returns the rows of the claim that `Once` has left to the tracker.
+    fn claim(&self, scope: &str) -> Vec<OwnRow<'static>> {
+        let Some(lifetime) = self.tracking.exclusion() else { return Vec::new() };
+        let job_id = self.ctx.job_id;
+        let key = format!("{job_id}/{}", self.ctx.replays);
+        let token = Uuid::now_v7();
+        let row = |job_type| {
+            let name = Subject { scope, job_type, key: &key }.name(Purpose::Claim);
+            OwnRow { name, token, job_id, lifetime, mark: None }
+        };
+        self.tracking.job_names().map(row).collect()
     }
 
     async fn ask_to_start(&self, job: &Arc<Identity>) -> Result<Option<Verdict>, String> {

@@ -37,6 +37,12 @@ pub(crate) trait Request: Send + Sync + 'static {
     /// Returns a random number that all requests of the job share. It chooses their writer.
     fn affinity(&self) -> u8;
 
+    /// Returns `true` if the request locks a unique key, and other requests may wait for the application. In one batch,
+    /// they could deadlock with it.
+    fn locks_key(&self) -> bool {
+        false
+    }
+
     /// Returns the id of a row that the request shares with those of other jobs.
     fn shared_row(&self) -> Option<Uuid> {
         None

@@ -17,7 +17,7 @@ use crate::{
     database::{
         batcher::{Batcher, Reply, Request},
         bulk::{MAX_ROWS, halve},
-        dialect::{LockWait, Mode},
+        dialect::{Dialect, LockWait, Mode},
         failure::{Failure, TIMEOUT},
         lease::Route,
         pool::Pool,
@@ -222,8 +222,10 @@ impl<R: Request> WriterTask<R> {
                 kept_since = Instant::now();
                 batcher.storage.tick();
             }
-            if let Some((batch, _)) = writer.try_write(batcher, &pool, batch, LockWait::Brief).await {
-                tokio::spawn(writer.clone().write_in_parts(batcher.clone(), batch));
+            for batch in divide::<R>(batch, pool.dialect()) {
+                if let Some((batch, _)) = writer.try_write(batcher, &pool, batch, LockWait::Brief).await {
+                    tokio::spawn(writer.clone().write_in_parts(batcher.clone(), batch));
+                }
             }
             // The jobs that were just woken can then join the next batch.
             tokio::task::yield_now().await;
@@ -238,4 +240,14 @@ impl<R: Request> Drop for WriterTask<R> {
             *self.writer.inbox.lock() = Inbox::default();
         }
     }
+}
+
+/// Gives the requests that [lock keys](Request::locks_key) a transaction of their own, if the database needs that.
+fn divide<R: Request>(mut batch: Entries<R>, dialect: Dialect) -> Vec<Entries<R>> {
+    let with_keys = batch.iter().filter(|(request, _)| request.locks_key()).count();
+    if !dialect.ends_deadlocks_at_once() || with_keys == 0 || with_keys == batch.len() {
+        return vec![batch];
+    }
+    let with_keys = batch.extract_if(.., |(request, _)| request.locks_key()).collect();
+    vec![batch, with_keys]
 }

@@ -12,6 +12,7 @@ use crate::{
         jobs::job_row::{JobRow, spare_row_id},
         key_id::{KeyId, Line, line_of},
         limits::ScopedKey,
+        once::claims::OwnRow,
         owner::Owner,
         time::orders_by_time,
     },
@@ -66,6 +67,8 @@ pub(crate) struct Identity {
     pub(crate) has_rate: bool,
     /// True if the message is a retry or a deferral.
     pub(crate) has_run: bool,
+    /// The rows that mirror the lease of a unique job's run.
+    pub(crate) claim: Vec<OwnRow<'static>>,
 }
 
 impl Identity {
@@ -86,6 +89,7 @@ impl Identity {
             limit: None,
             keeps_reservation: true,
             has_rate: false,
+            claim: Vec::new(),
             has_run: job.attempt > 1 || job.deferrals > 0,
         }
     }

@@ -45,6 +45,7 @@ impl<'a> LockedRows<'a> {
     pub(crate) async fn lock_or_create(
         tx: &mut Transaction<'_>,
         requests: Vec<(usize, &'a StatusRequest)>,
+        has_keys: bool,
     ) -> Result<Self> {
         let mut new = Vec::new();
         let mut seekers = Vec::new();
@@ -57,7 +58,12 @@ impl<'a> LockedRows<'a> {
         let mut rows = LockedRows::default();
         for _ in 0..MAX_ADDITIONS {
             let wanted = Vec::from_iter(seekers.iter().flat_map(Seeker::candidates));
-            rows.stored.extend(jobs::lock(tx, &wanted).await?.into_iter().map(|row| (row.id, row)));
+            let locked = if has_keys {
+                jobs::lock_after_keys(tx, &wanted).await
+            } else {
+                jobs::lock(tx, &wanted).await
+            };
+            rows.stored.extend(locked?.into_iter().map(|row| (row.id, row)));
             let enqueued = BTreeSet::from_iter(new.iter().map(|new| new.job.job_id));
             for seeker in mem::take(&mut seekers) {
                 if let Some(id) = rows.locate(&seeker) {

@@ -96,6 +96,10 @@ impl Request for StatusRequest {
         job.start_key().or(job.enqueued_key).map_or(job.job_id.as_bytes()[15], KeyId::random_byte)
     }
 
+    fn locks_key(&self) -> bool {
+        self.key_change.is_some()
+    }
+
     fn shared_row(&self) -> Option<Uuid> {
         let (Target::Job(job) | Target::RunOf(job)) = &self.target else { return None };
         job.start_key().map(KeyId::as_uuid).or(job.group)

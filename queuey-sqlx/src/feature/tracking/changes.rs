@@ -14,7 +14,7 @@ use crate::{
         status::{
             DEFAULT_RETENTION, change::Verdict, copies::Copies, locking::LockedRows, request::StatusRequest,
         },
-        tracking::key_check::KeyCheck,
+        tracking::{claims::mirror_leases, key_check::KeyCheck},
     },
     table::{jobs, jobs::job_row::JobRow},
 };
@@ -57,7 +57,7 @@ pub(crate) async fn apply_changes(
         requests.iter().enumerate().filter(|(position, _)| verdicts[*position].is_none()).collect();
 
     // 2. Lock the statuses, and then the rows that they depend on.
-    let rows = LockedRows::lock_or_create(tx, accepted).await?;
+    let rows = LockedRows::lock_or_create(tx, accepted, unique_keys.are_locked()).await?;
     let mut related = Related::lock(tx, &rows, terms).await?;
 
     // 3. Decide, without I/O.
@@ -67,6 +67,7 @@ pub(crate) async fn apply_changes(
     jobs::update(tx, &changed).await?;
     related.copies.finish(tx).await?;
     unique_keys.finish(tx, requests, &verdicts).await?;
+    mirror_leases(tx, requests, &verdicts).await?;
 
     // 5. Hold the jobs that have no place, and release those that have one now.
     related.limits.store_held(tx, requests).await?;

@@ -2,13 +2,14 @@
 
 use crate::{
     Result,
-    database::Transaction,
+    database::{Transaction, batcher::Request},
     feature::status::{change::Verdict, request::StatusRequest},
     table::once::{claims, claims::Holders, unique_keys::KeyLocks},
 };
 
 pub(super) struct KeyCheck {
     locks: KeyLocks,
+    has_changes: bool,
     replacements: Holders,
 }
 
@@ -18,7 +19,12 @@ impl KeyCheck {
         let changes = requests.iter().filter_map(|request| request.key_change).collect();
         let locks = KeyLocks::take(tx, changes).await?;
         let names = Vec::from_iter(requests.iter().filter_map(|request| request.replacement));
-        Ok(KeyCheck { locks, replacements: claims::read(tx, &names).await? })
+        let has_changes = requests.iter().any(StatusRequest::locks_key);
+        Ok(KeyCheck { locks, has_changes, replacements: claims::read(tx, &names).await? })
+    }
+
+    pub(super) fn are_locked(&self) -> bool {
+        self.has_changes
     }
 
     /// Returns the verdict on a request that must leave its status alone.

@@ -17,6 +17,7 @@ use crate::{
 };
 
 mod key_check;
+mod claims;
 pub(crate) mod changes;
 mod cancel;
 pub(crate) mod sweep;

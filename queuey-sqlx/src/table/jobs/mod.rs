@@ -81,6 +81,13 @@ pub(crate) async fn lock(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<Vec<J
     select(tx, "COLUMNS", ids, tx.dialect.for_update()).await
 }
 
+/// Locks rows in a transaction that has locked unique keys. The application may have a row, and want such a key.
+pub(crate) async fn lock_after_keys(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<Vec<JobRow>> {
+    let lock =
+        if tx.dialect.ends_deadlocks_at_once() { "for update nowait" } else { tx.dialect.for_update() };
+    select(tx, "COLUMNS", ids, lock).await
+}
+
 /// Locks those of the rows that no other transaction has locked, and returns their ids.
 pub(crate) async fn lock_unlocked(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<Vec<Uuid>> {
     select(tx, "id", ids, tx.dialect.skip_locked()).await

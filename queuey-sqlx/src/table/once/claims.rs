@@ -19,7 +19,7 @@ pub(super) const ONCE: Table =
     Table { name: "queuey_once", primary_key: &["name"], from_now: Some("expires_at") };
 
 /// A claim or a mark of one delivery.
-#[derive(Clone, Copy)]
+#[derive(Debug, Clone, Copy)]
 pub(crate) struct OwnRow<'a> {
     pub(crate) name: RowName,
     /// Random value that distinguishes deliveries with the same job id.
@@ -30,7 +30,7 @@ pub(crate) struct OwnRow<'a> {
     pub(crate) mark: Option<MarkDetails<'a>>,
 }
 
-#[derive(Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct MarkDetails<'a> {
     pub(crate) scope: &'a str,
     pub(crate) job_type: &'a str,
@@ -42,6 +42,18 @@ pub(crate) type Holders = HashMap<RowName, Holder>;
 
 /// Inserts the rows that are missing, and returns `true` if all were. It locks no other row on PostgreSQL.
 pub(crate) async fn insert_missing(tx: &mut Transaction<'_>, new: &[OwnRow<'_>]) -> Result<bool> {
+    Ok(insert(tx, new, Existing::Skip).await? == new.len() as u64)
+}
+
+/// Writes rows, whoever holds them.
+pub(crate) async fn overwrite(tx: &mut Transaction<'_>, rows: &[OwnRow<'_>]) -> Result<()> {
+    insert(tx, rows, Existing::ReplaceExcept(&[])).await.map(drop)
+}
+
+async fn insert(tx: &mut Transaction<'_>, new: &[OwnRow<'_>], existing: Existing) -> Result<u64> {
+    if new.is_empty() {
+        return Ok(0);
+    }
     let has_details = tx.has(Version::V2).await?;
     let mut rows = Vec::with_capacity(new.len());
     for row in new {
@@ -53,7 +65,7 @@ pub(crate) async fn insert_missing(tx: &mut Transaction<'_>, new: &[OwnRow<'_>])
         }
         rows.push(columns);
     }
-    Ok(ONCE.insert(tx, &rows, Existing::Skip).await? == new.len() as u64)
+    ONCE.insert(tx, &rows, existing).await
 }
 
 pub(crate) async fn read(tx: &mut Transaction<'_>, names: &[RowName]) -> Result<Holders> {

@@ -1,18 +1,31 @@
 //! The tracker changes the unique key of its job.
 
 use queuey::{Layer, Next, prelude::*};
-use queuey_broker_tests::eventually;
-use queuey_sqlx::{JobState, Unique};
-use sqlx::{Postgres, Transaction};
+use queuey_broker_tests::{eventually, until};
+use queuey_sqlx::{Group, JobState, Unique};
+use sqlx::{MySql, Postgres, Transaction};
 use uuid::Uuid;
 
-use super::{App, run_all, sync};
+use super::{App, Tenants, run_all, sync};
 use crate::{
-    jobs::HOUR,
+    jobs::{HOUR, MOMENT},
     test_database::{Db, Store},
 };
 
 const KEYS: &str = "queuey_once where name like 'unique:%' and expires_at > 0";
+
+/// The tracker of another crate. Beside it, `Once` claims each unique job, as earlier releases do.
+struct Other;
+
+impl Layer for Other {
+    async fn call(&self, ctx: JobContext, next: Next) -> JobResult {
+        next.run(ctx).await
+    }
+
+    fn layer_name(&self) -> Option<&'static str> {
+        Some("other::Tracker")
+    }
+}
 
 /// Returns an application with a published unique job.
 async fn with_job() -> (App<Postgres>, Uuid) {
@@ -31,15 +44,48 @@ async fn lock_keys(app: &App<Postgres>) -> Transaction<'static, Postgres> {
 }
 
 #[tokio::test]
-async fn a_tracked_unique_job_has_only_the_lease_of_its_tracker() {
+async fn a_tracked_unique_job_keeps_out_a_worker_that_knows_only_claims() {
     let (app, _) = with_job().await;
+    let copy = app.backend.pending(Tenants::Work).remove(0).redelivered();
     let mut worker = app.worker().await;
     let run = worker.next().await;
-    let kinds = "select split_part(name, ':', 1) from queuey_once where expires_at > 0";
-    assert_eq!(app.sql(kinds).await, ["unique"]);
     assert_eq!(app.count(&format!("queuey_jobs where due_at - updated_at >= {}", HOUR.as_millis())).await, 1);
+
+    let backend: Arc<dyn Backend> = Arc::new(MemoryBackend::new());
+    let builder = Worker::builder(backend.clone()).layer(app.store.once.clone()).layer(Other);
+    let earlier = App::<Postgres>::worker_of(builder).await;
+    backend.publish(&copy, None).await.unwrap();
+    until("the copy runs or waits", || !earlier.is_quiet() || earlier.running.stats().requeued > 0).await;
+    assert!(earlier.is_quiet());
+    earlier.running.stop().await;
+
     worker.end(run, Ok(())).await;
-    assert_eq!(app.sql(kinds).await, [""; 0]);
+    assert_eq!(app.count("queuey_once where expires_at > 0").await, 0);
+}
+
+#[tokio::test]
+async fn a_batch_with_a_key_waits_for_no_status_or_group_on_mysql() {
+    let app = App::new(Store::<MySql>::dedicated().await).await;
+    app.store.tracker.set_concurrency::<super::Sync>("a", Some(2)).await.unwrap();
+    let mut worker = app.worker().await;
+    for table in ["queuey_jobs", "queuey_groups"] {
+        let mut tx = app.pool.begin().await.unwrap();
+        app.store.outbox.enqueue_unique(&mut tx, &sync("a", 0), Unique::key(table)).await.unwrap();
+        Group::new().job(&sync("a", 1)).enqueue(&app.store.outbox, &mut tx).await.unwrap();
+        tx.commit().await.unwrap();
+        app.publish().await;
+        let runs = worker.take::<2>().await;
+
+        let mut open = app.pool.begin().await.unwrap();
+        MySql::run(&mut open, &format!("select state from {table} for update")).await.unwrap();
+        runs.into_iter().for_each(|run| run.end(Ok(())));
+        tokio::time::sleep(MOMENT * 30).await;
+        app.store.outbox.enqueue_unique(&mut open, &sync("a", 0), Unique::key(table)).await.unwrap();
+        open.rollback().await.unwrap();
+        until("both jobs have ended", || app.backend.is_idle(&[Tenants::Work])).await;
+        let deadlocks = "information_schema.innodb_metrics where name = 'lock_deadlocks' and count > 0";
+        assert_eq!(app.count(deadlocks).await, 0, "{table}");
+    }
 }
 
 #[tokio::test]
@@ -72,18 +118,6 @@ async fn a_locked_key_still_lapses_with_a_job_that_is_held() {
 
 #[tokio::test]
 async fn once_releases_the_key_beside_the_tracker_of_another_crate() {
-    struct Other;
-
-    impl Layer for Other {
-        async fn call(&self, ctx: JobContext, next: Next) -> JobResult {
-            next.run(ctx).await
-        }
-
-        fn layer_name(&self) -> Option<&'static str> {
-            Some("other::Tracker")
-        }
-    }
-
     let (app, _) = with_job().await;
     let builder =
         Worker::builder(app.store.producer.backend().clone()).layer(app.store.once.clone()).layer(Other);
