@@ -55,6 +55,7 @@
 //! 5. Check with [`is_name_of`] that a stored status has the job type that its reader expects.
 //! 6. Start a job with a [`key_limit`](Tracking::key_limit) only while its key has room. Otherwise store its envelope,
 //!    return [`held`], and publish the job when a run of the key has ended. A relay may hold such jobs in advance.
+//!    [`StoreLayer::reserve_place`] spares them the permit of a rate. Neither [`held`] nor [`requeue_after`] counts as a start.
 //!
 //! # Health
 //!
@@ -186,4 +187,14 @@ pub fn has_fixed_time(options: &EnqueueOptions) -> bool {
 /// Returns `true` if the options choose the job's id.
 pub fn has_own_id(options: &EnqueueOptions) -> bool {
     options.has_own_id()
+}
+
+/// Returns the priority by which a job waits for a place. A deferral doesn't raise it.
+pub fn held_priority(job: &Envelope) -> u8 {
+    job.priority.min(job.own_priority())
+}
+
+/// Returns the lock of a run whose schedule has `overlap = false`, unless the run may have started.
+pub fn lock_of_unstarted_run(job: &Envelope) -> Option<String> {
+    job.run_lock().filter(|_| !job.has_started() && job.redeliveries == 0)
 }

@@ -14,7 +14,7 @@ use uuid::Uuid;
 use super::tracking::Tracking;
 use crate::{
     AttemptError, BoxFuture, Envelope, Job, QueueSet, monitoring::observe::Subject,
-    queue::application::Application,
+    queue::application::Application, signal::Signal,
 };
 
 /// Id, counters, metadata and cancellation signal of a running job. Cheap to clone.
@@ -99,6 +99,9 @@ pub enum Cancelled {
     /// The job was [cancelled](crate::Producer::cancel). The worker discards the job in place of a retry, a
     /// deferral or a requeue. All other results have their usual effect.
     Requested,
+    /// The job's lease has expired, and another run has taken its place under its [`Concurrency`](crate::Concurrency).
+    /// Return [`JobError::requeue()`](crate::JobError::requeue) to wait for a place. All results have their usual effect.
+    Displaced,
 }
 
 /// The signals behind [`JobContext::cancelled`].
@@ -157,7 +160,7 @@ impl CancelSignals {
         CancelSignals { source: Some((source, run)), ..Self::default() }
     }
 
-    async fn cancelled(self) -> Cancelled {
+    async fn cancelled(self, displaced: Option<Arc<Signal>>) -> Cancelled {
         if let Some(why) = self.preset_reason {
             return why;
         }
@@ -166,6 +169,7 @@ impl CancelSignals {
         tokio::select! {
             biased;
             Some(why) = source => why,
+            Some(()) = OptionFuture::from(displaced.as_deref().map(Signal::cancelled)) => Cancelled::Displaced,
             Some(()) = time_limit => Cancelled::TimeLimit,
             else => std::future::pending().await,
         }
@@ -358,9 +362,10 @@ impl JobContext {
     /// - the job is [cancelled](crate::Producer::cancel)
     /// - a tenth of the timeout remains, or one second if that is less
     /// - the delivery is lost, so that the broker will redeliver the job
+    /// - another run has taken the place of a job with a concurrency
     /// - the run has ended, which lets tasks that the handler spawned stop too
     pub fn cancelled(&self) -> impl Future<Output = Cancelled> + Send + 'static + use<> {
-        self.signals.clone().cancelled()
+        self.signals.clone().cancelled(self.tracking.as_ref().map(|tracking| tracking.displacement()))
     }
 }
 

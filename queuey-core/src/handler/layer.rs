@@ -3,7 +3,7 @@
 //! [`Next`] is an owned value without a lifetime. This lets a plain async closure be a layer, and ensures
 //! that a layer runs the handler at most once.
 
-use std::{fmt, future::Future, sync::Arc};
+use std::{fmt, future::Future, sync::Arc, time::Duration};
 
 use uuid::Uuid;
 
@@ -110,6 +110,30 @@ pub trait StoreLayer {
         None
     }
 
+    /// Asks for the place of a job that has both a [limit](Tracking::key_limit) and a rate, as soon as the job arrives. After
+    /// `false`, the job passes the layers [without a permit](Tracking::lacks_permit). The job's queue waits for the future, so
+    /// it must end within a second. Returns `None` by default, for no doubt.
+    fn reserve_place(
+        &self,
+        job: &Envelope,
+        tracking: &Tracking,
+        application: &Application,
+    ) -> Option<BoxFuture<'static, bool>> {
+        let _ = (job, tracking, application);
+        None
+    }
+
+    /// Is called before a failed job is retried after `delay`. If the future returns the id of another job that is going to do
+    /// the same work, the worker discards the failed job instead. Returns `None` by default.
+    fn find_equal_retry<'a>(
+        &'a self,
+        job: &'a Envelope,
+        delay: Duration,
+    ) -> Option<BoxFuture<'a, Option<Uuid>>> {
+        let _ = (job, delay);
+        None
+    }
+
     /// Returns the reason for which the layer lately couldn't claim or mark jobs, with the time of the first failure in
     /// [milliseconds](crate::store::now_ms). Health shows it as the check `once`. Returns `None` by default.
     fn failure(&self) -> Option<(u64, String)> {
@@ -172,16 +196,23 @@ pub struct Next {
     /// Index of the next layer to run.
     pub(crate) index: usize,
     handler: HandlerCall,
+    /// A function that runs once the job has passed this number of layers.
+    pub(crate) on_passed: Option<(usize, OnPassed)>,
 }
+
+pub(crate) type OnPassed = Box<dyn FnOnce() + Send>;
 
 impl Next {
     pub(crate) fn new(layers: Layers, handler: HandlerCall) -> Self {
-        Next { layers, index: 0, handler }
+        Next { layers, index: 0, handler, on_passed: None }
     }
 
     /// Runs the remaining layers and the handler with `ctx`, including any changes that the caller made to
     /// it.
-    pub fn run(self, ctx: JobContext) -> BoxFuture<'static, JobResult> {
+    pub fn run(mut self, ctx: JobContext) -> BoxFuture<'static, JobResult> {
+        if let Some((_, call)) = self.on_passed.take_if(|(layers, _)| *layers == self.index) {
+            call();
+        }
         match self.layers.get(self.index) {
             Some(layer) => layer.clone().call_boxed(ctx, Next { index: self.index + 1, ..self }),
             None => (self.handler)(ctx),

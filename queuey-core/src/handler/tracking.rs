@@ -13,7 +13,9 @@ use parking_lot::Mutex;
 use serde_json::value::RawValue;
 use tokio::time::Instant;
 
-use crate::{Check, CheckState, Envelope, clock, envelope::key_limit::KeyLimit, status::JobState};
+use crate::{
+    Check, CheckState, Envelope, clock, envelope::key_limit::KeyLimit, signal::Signal, status::JobState,
+};
 
 /// End of the [name](crate::Layer::layer_name) by which a layer [is a tracker](crate::Layer::is_tracker) by default.
 pub const TRACKER_SUFFIX: &str = "::Tracker";
@@ -35,6 +37,10 @@ pub struct Tracking {
     run: OnceLock<Arc<dyn Any + Send + Sync>>,
     pub(crate) answer: Mutex<Option<Answer>>,
     pub(crate) is_superseded: AtomicBool,
+    pub(crate) lacks_permit: AtomicBool,
+    pub(crate) may_have_run: AtomicBool,
+    displaced: OnceLock<Arc<Signal>>,
+    at_end: OnceLock<fn(&Tracking)>,
     ended_as: OnceLock<JobState>,
     exclusion: OnceLock<Duration>,
     health: Arc<TrackerHealth>,
@@ -55,6 +61,10 @@ impl Tracking {
             run: OnceLock::new(),
             answer: Mutex::default(),
             is_superseded: AtomicBool::new(false),
+            lacks_permit: AtomicBool::new(false),
+            may_have_run: AtomicBool::new(false),
+            displaced: OnceLock::new(),
+            at_end: OnceLock::new(),
             ended_as: OnceLock::new(),
             exclusion: OnceLock::new(),
             health: health.clone(),
@@ -87,6 +97,26 @@ impl Tracking {
         self.has_rate
     }
 
+    /// Returns `true` if the job got no permit, because it [had no place](crate::store::StoreLayer::reserve_place). The
+    /// tracker must hold, requeue or drop it.
+    pub fn lacks_permit(&self) -> bool {
+        self.lacks_permit.load(Relaxed)
+    }
+
+    /// Keeps a requeued job from expiring, because its status may say that it has started.
+    pub fn mark_recorded(&self) {
+        self.may_have_run.store(true, Relaxed);
+    }
+
+    /// Resolves the run's [`cancelled`](crate::JobContext::cancelled) with [`Displaced`](crate::Cancelled::Displaced).
+    pub fn mark_displaced(&self) {
+        self.displacement().cancel();
+    }
+
+    pub(crate) fn displacement(&self) -> Arc<Signal> {
+        self.displaced.get_or_init(Arc::default).clone()
+    }
+
     /// Returns `true` if an earlier delivery of this message was lost, so that its run may have crashed.
     pub fn is_redelivery(&self) -> bool {
         self.is_redelivery
@@ -95,6 +125,17 @@ impl Tracking {
     /// Keeps the tracker's record of this run until the delivery is settled, lost or aborted.
     pub fn attach(&self, run: Arc<dyn Any + Send + Sync>) {
         let _ = self.run.set(run);
+    }
+
+    /// Sets a function that runs once the delivery is settled, lost or aborted. A spawned task may keep the record longer.
+    pub fn call_at_end(&self, call: fn(&Tracking)) {
+        let _ = self.at_end.set(call);
+    }
+
+    pub(crate) fn end(&self) {
+        if let Some(call) = self.at_end.get() {
+            call(self);
+        }
     }
 
     /// Returns the attached record, or `None` if the tracker has started no run.

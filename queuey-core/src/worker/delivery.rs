@@ -39,11 +39,21 @@ pub(crate) struct Execution {
     pub(crate) call_guard: Option<Arc<CallGuard>>,
     /// `None` unless the job's queue has waited for a store's reply.
     pub(crate) screening: Option<Box<Screening>>,
+    /// True if the job has no place in its key, and passes the layers only to be held.
+    pub(crate) lacks_permit: bool,
 }
 
-/// The question to a store whether a job is cancelled.
+/// A store's reply on a job that is about to use a rate.
+pub(crate) enum Screened {
+    Clear,
+    Cancelled,
+    Placed,
+    NoPlace,
+}
+
+/// The question to a store whether a job may use a rate.
 pub(crate) struct Screening {
-    pub(crate) is_cancelled: oneshot::Receiver<bool>,
+    pub(crate) reply: oneshot::Receiver<Screened>,
     /// Held from the reply on.
     pub(crate) lease: Arc<Lease>,
 }

@@ -28,6 +28,7 @@ pub(crate) fn warn_of_risky_settings(settings: &Settings, overrides: &HashMap<&'
         warn_of_handlerless(queue);
         warn_of_limited_handlers(settings, queue);
         warn_of_shards_without_keys(settings, queue);
+        warn_of_unlimited_neighbours(settings, queue);
     }
 }
 
@@ -198,6 +199,19 @@ fn warn_of_limited_handlers(settings: &Settings, queue: &ConsumedQueue) {
                 "jobs at the limit of their handler can fill the prefetch, and then hold up all other jobs of the queue: give this job a queue of its own"
             );
         }
+    }
+}
+
+/// Warns of a queue that has jobs with a limit for each key, and jobs without one.
+fn warn_of_unlimited_neighbours(settings: &Settings, queue: &ConsumedQueue) {
+    let find = |is_limited| handlers(settings, queue).find(|it| it.job_concurrency.is_some() == is_limited);
+    if let Some((limited, other)) = find(true).zip(find(false)) {
+        warn!(
+            job = limited.job,
+            other = other.job,
+            queue = queue.name,
+            "the jobs of a key enter the queue in turn, so each waits behind the whole backlog of the other job: give jobs with a `concurrency` a queue without unlimited jobs"
+        );
     }
 }
 

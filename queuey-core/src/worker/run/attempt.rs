@@ -12,7 +12,6 @@ use std::{
 
 use futures_util::FutureExt;
 use tokio::time::Instant;
-use tracing::info;
 
 use crate::{
     BoxFuture, Delivery, JobContext, JobError, JobErrorKind, JobResult, Next, RetryPolicy,
@@ -27,6 +26,7 @@ use crate::{
         handlers::registry::{DecodedJob, RegisteredHandler},
         log::log,
         panic::{catch_panic, panic_message},
+        run::start_report::AttemptObserver,
         settle::{context::DeliveryContext, judge::Outcome},
         shared::WorkerShared,
         start::run_lock::LockedJob,
@@ -70,12 +70,13 @@ pub(super) async fn run_attempt(
         job = Box::new(LockedJob { job, lost: std::mem::replace(&mut lock.lost, Box::pin(pending())) });
     }
     let ctx = job_context(context, registered, in_flight, &*delivery);
-    let run = prepare(context, registered, in_flight, (job, ctx), call_guard);
-    let observer = AttemptObserver::begin(context, in_flight, delivery);
+    let observer = AttemptObserver::begin(context, in_flight, delivery, ctx.subject(), call_guard.clone());
+    let run = prepare(&observer, registered, in_flight, (job, ctx), call_guard);
     // A panic in the handler, a layer, an error's `Display` or a destructor becomes a failed attempt.
     let run = pin!(AssertUnwindSafe(async move { outcome_of(run.await) }).catch_unwind());
     let outcome = warn_of_blocking(observer.context, run).await;
     let outcome = outcome.unwrap_or_else(|panic| outcome_of(Err(JobError::panicked(panic_message(panic)))));
+    observer.on_outcome(&outcome);
     if !observer.context.shared.settings.layers.is_empty()
         && matches!(
             outcome,
@@ -127,12 +128,13 @@ fn job_context(
 
 /// Builds the future of a job's layers and handler.
 fn prepare(
-    context: &DeliveryContext<'_>,
+    observer: &AttemptObserver<'_, '_>,
     registered: &RegisteredHandler,
     in_flight: &Arc<InFlight>,
     (job, ctx): (Box<dyn DecodedJob>, JobContext),
     call_guard: Option<Arc<CallGuard>>,
 ) -> BoxFuture<'static, JobResult> {
+    let context = &*observer.context;
     let layers = &context.shared.settings.layers;
     let permit = registered.batch.as_ref().and_then(|_| in_flight.batch_permit().take());
     if registered.batch.is_some() && permit.is_none() {
@@ -152,7 +154,9 @@ fn prepare(
             (None, None) => run_handler(job, ctx, timeout),
         }
     });
-    Next::new(layers.clone(), call).run(ctx)
+    let mut next = Next::new(layers.clone(), call);
+    next.on_passed = observer.on_passed();
+    next.run(ctx)
 }
 
 /// Runs the handler with its timeout, and turns a panic into an error that the layers can see.
@@ -252,50 +256,6 @@ fn outcome_of(result: JobResult) -> Outcome {
                 pause: error.requeue_pause(),
             }
         }
-    }
-}
-
-/// Returns the time that a job has waited since its delay ended, or since its first attempt was due.
-///
-/// Returns `None` if that time is unknown, and for a redelivery, whose wait includes time in another worker.
-fn start_latency(delivery: &dyn Delivery) -> Option<Duration> {
-    let envelope = delivery.envelope();
-    let is_fresh = !delivery.redelivered() && envelope.redeliveries == 0;
-    let is_first = envelope.attempt == 1 && envelope.deferrals == 0;
-    delivery.overdue().or_else(|| is_first.then(|| envelope.age())).filter(|_| is_fresh)
-}
-
-/// Guard that reports the start of an attempt, and its end on drop, to the observers and to [`InFlight`].
-struct AttemptObserver<'a, 'b> {
-    context: &'a mut DeliveryContext<'b>,
-    in_flight: &'a InFlight,
-    started_at: Option<Instant>,
-}
-
-impl<'a, 'b> AttemptObserver<'a, 'b> {
-    /// Stores the delivery in `in_flight`. Reads the clock only for observers and control messages.
-    fn begin(
-        context: &'a mut DeliveryContext<'b>,
-        in_flight: &'a InFlight,
-        delivery: Box<dyn Delivery>,
-    ) -> Self {
-        info!("job started");
-        context.has_run = true;
-        let started_at =
-            (!context.observers.is_empty() || context.shared.control.is_some()).then(Instant::now);
-        let waited = started_at.and_then(|_| start_latency(&*delivery));
-        context.notify(&Observation::Started { job: context.job, waited });
-        *in_flight.attempt() = Some(RunningAttempt { delivery, started_at, output: None });
-        AttemptObserver { context, in_flight, started_at }
-    }
-}
-
-impl Drop for AttemptObserver<'_, '_> {
-    fn drop(&mut self) {
-        let context = &mut *self.context;
-        context.ran = self.started_at.map(|started_at| started_at.elapsed());
-        context.notify(&Observation::Finished { job: context.job, took: context.ran.unwrap_or_default() });
-        self.in_flight.mark_ended();
     }
 }
 

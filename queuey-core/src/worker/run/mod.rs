@@ -10,3 +10,4 @@ pub(crate) mod executor;
 pub(crate) mod reconciler;
 mod inspect;
 mod drain;
+mod start_report;

@@ -3,7 +3,10 @@
 //! The slot is released before settling, because a settlement may wait for a confirm, and for a dead-letter
 //! hook of up to 30 s. The futures of rare branches are boxed, so that a runner's future stays small.
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 
 use crate::{
     JobErrorKind,
@@ -105,10 +108,13 @@ impl Pipeline {
         };
 
         // 3. Decode the payload, and run the layers and the handler.
-        let Execution { delivery, queue, handler, call_guard, .. } = job;
+        let Execution { delivery, queue, handler, call_guard, lacks_permit, .. } = job;
         let handler = handler.expect("a job without a handler is skipped");
         let registered = shared.settings.registry.get(handler);
         let context = &mut DeliveryContext::new(shared, queue, Some(registered), registered.job, &*delivery);
+        if let Some(tracking) = &context.tracking {
+            tracking.lacks_permit.store(lacks_permit, Relaxed);
+        }
         let Some(attempt) =
             run_attempt(context, registered, &self.in_flight, delivery, (call_guard, lock.as_mut())).await
         else {
@@ -180,7 +186,7 @@ impl Pipeline {
             return Some(Obstacle::Shutdown);
         }
         match skip.map_or_else(|| decide(Facts::of(job, &self.shared, Duration::ZERO)), StartDecision::Skip) {
-            StartDecision::Run => None,
+            StartDecision::Run | StartDecision::Hold => None,
             StartDecision::Skip(skip) => Some(Obstacle::Skip(skip)),
             StartDecision::Wait(_) => Some(Obstacle::Wait),
         }

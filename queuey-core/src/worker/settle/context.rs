@@ -190,6 +190,14 @@ impl<'a> DeliveryContext<'a> {
     }
 }
 
+impl Drop for DeliveryContext<'_> {
+    fn drop(&mut self) {
+        if let Some(tracking) = &self.tracking {
+            tracking.end();
+        }
+    }
+}
+
 impl SettlementObserver<'_> {
     /// Records the settlement's delay and error, and restarts the timing to exclude earlier work such as the
     /// dead-letter hook.

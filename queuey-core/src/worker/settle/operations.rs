@@ -93,7 +93,10 @@ pub(crate) async fn apply_verdict(
     if context.queue.config.shards.is_some() && outlasts_question(delivery.envelope(), &verdict.settlement) {
         verdict = Verdict::discard(format!("its next run would be after the time limit: {}", verdict.reason));
     }
-    if context.queue.config.retry_keeps_priority {
+    // A deferred job waits for its place with its own priority.
+    let may_be_held = matches!(verdict.settlement, Settlement::Defer { .. })
+        && context.tracking.as_ref().is_some_and(|it| it.key_limit(delivery.envelope()).is_some());
+    if context.queue.config.retry_keeps_priority || may_be_held {
         keep_priority(delivery.envelope(), &mut verdict.settlement);
     }
     let is_republish = matches!(verdict.settlement, Settlement::Redeliver { .. } | Settlement::Rejoin { .. });

@@ -158,7 +158,7 @@ impl QueueClaims {
 
     /// Returns the guard that reports the permits of a request as used.
     pub(super) fn guard_request(&self, id: Uuid) -> Arc<CallGuard> {
-        Arc::new(CallGuard::Request { id, messages: self.messages.clone() })
+        Arc::new(CallGuard::Request { id, messages: self.messages.clone(), is_used: false.into() })
     }
 
     /// Publishes a message, or drops it if the buffer is full. The lease covers a lost request or report.

@@ -20,6 +20,8 @@ use crate::{
 pub(crate) enum StartDecision {
     /// The job runs as soon as its rates allow.
     Run,
+    /// The job has no place in its key. It goes to the tracker, and uses no rate.
+    Hold,
     /// The delivery is settled without the handler, and uses no rate.
     Skip(Skip),
     /// The job returns to the backlog, and its queue is blocked.

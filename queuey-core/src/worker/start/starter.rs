@@ -33,7 +33,7 @@ use crate::{
             batches::{BatchCalls, CallShare},
             decide::{Facts, Skip, StartDecision, decide},
             rates::{Permit, Rates},
-            screen::screen,
+            screen::{ask_for_place, screen},
             timer::Timer,
         },
         state::waits::Wait,
@@ -137,7 +137,7 @@ impl Starter {
         if let Some(handler) = handler {
             arrival.set_batching(registry.get(handler), consumed, &*delivery, now);
         }
-        let job = Execution {
+        let mut job = Execution {
             delivery,
             queue,
             handler,
@@ -146,7 +146,9 @@ impl Starter {
             shard_lease,
             call_guard: None,
             screening: None,
+            lacks_permit: false,
         };
+        job.screening = ask_for_place(&job, &self.shared);
         self.scheduler.push(arrival, (job, permit));
     }
 
@@ -234,6 +236,10 @@ impl Starter {
         match decision {
             StartDecision::Wait(block) => self.block(entry, slot, block),
             StartDecision::Skip(skip) => return self.start(entry.item, Some(skip), slot, now),
+            StartDecision::Hold => {
+                entry.item.0.lacks_permit = true;
+                return self.start(entry.item, None, slot, now);
+            }
             StartDecision::Run => match self.rates.permit(&entry.item.0, now) {
                 permit @ (Permit::Needless | Permit::InShare) => {
                     self.record_start(queue, now);

@@ -30,7 +30,7 @@ const UNBOUND_EVENT_TTL: Duration = Duration::from_secs(6 * 60);
 #[derive(Default)]
 pub(crate) struct QueueState {
     pub(crate) name: &'static str,
-    pub(crate) counters: Counters,
+    pub(crate) counters: Arc<Counters>,
     /// `None` if the worker ignores control messages.
     pub(crate) recent: Option<Mutex<RecentJobs>>,
     pub(crate) waits: Arc<Waits>,
@@ -76,7 +76,7 @@ impl QueueState {
 
 /// Reads the counters of all queues. `Stats::paused` stays empty.
 pub(crate) fn read_counters(states: &[QueueState]) -> Stats {
-    snapshot(states.iter().map(|state| (state.name, &state.counters)))
+    snapshot(states.iter().map(|state| (state.name, &*state.counters)))
 }
 
 /// Returns the number of slots that `running` jobs take.

@@ -104,6 +104,8 @@ impl Counts {
 #[derive(Default)]
 pub(crate) struct Counters {
     started: AtomicU64,
+    /// Deliveries that have entered the layers, and those that have left them. A store may keep one from starting.
+    entered: AtomicU64,
     ended: AtomicU64,
     succeeded: AtomicU64,
     retried: AtomicU64,
@@ -123,7 +125,15 @@ pub(crate) struct Counters {
 }
 
 impl Counters {
-    /// Counts an observation. Counters change only here, so they always agree with the observers.
+    pub(crate) fn enter_layers(&self) {
+        increment(&self.entered);
+    }
+
+    pub(crate) fn leave_layers(&self) {
+        increment(&self.ended);
+    }
+
+    /// Counts an observation. Starts and outcomes are counted only here, so they always agree with the observers.
     #[inline]
     pub(crate) fn observe(&self, observation: &Observation<'_>) {
         match observation {
@@ -134,7 +144,6 @@ impl Counters {
                     self.last_due_ms.store(clock::now_ms().saturating_sub(clock::millis(*waited)), Relaxed);
                 }
             }
-            Observation::Finished { .. } => increment(&self.ended),
             Observation::Malformed { .. } => increment(&self.malformed),
             Observation::Settled { outcome, .. } => increment(self.counter_for(*outcome)),
             _ => {}
@@ -164,7 +173,7 @@ impl Counters {
     }
 
     pub(crate) fn read(&self) -> Counts {
-        // Read before `started`, so that the difference is never below zero.
+        // Read before `entered`, so that the difference is never below zero.
         let ended = self.ended.load(Relaxed);
         let started = self.started.load(Relaxed);
         let dead = DeadLetterCause::ALL
@@ -183,7 +192,7 @@ impl Counters {
             requeued: self.requeued.load(Relaxed),
             redelivered: self.redelivered.load(Relaxed),
             settle_failures: self.settle_failures.load(Relaxed),
-            in_flight: started.saturating_sub(ended),
+            in_flight: self.entered.load(Relaxed).saturating_sub(ended),
             latency: self.latency_ms_plus_one.load(Relaxed).checked_sub(1).map(Duration::from_millis),
         }
     }

@@ -197,7 +197,7 @@ async fn a_cursor_commits_and_rolls_back_with_its_transaction_and_a_takeover_wai
     let mut tx = site.pool.begin().await.unwrap();
     second.progress.save_in(&mut tx, &3).await.unwrap();
     let mut other = site.worker_with_copy(&job).await;
-    until("the copy has arrived", || other.running.stats().started > 0).await;
+    until("the copy has arrived", || other.running.stats().in_flight > 0).await;
     // On SQLite, the transaction also holds up the new run's number.
     if DB::KIND != "sqlite" {
         eventually("the takeover has begun", async || site.status(job.job_id).await.runs >= 3).await;

@@ -1,0 +1,140 @@
+//! Reports the start and the end of an attempt.
+//!
+//! A delivery that a store holds or requeues has not started. In a worker with a store, the report therefore waits until the
+//! job has passed the store's layers, or has ended in another way.
+
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
+
+use parking_lot::Mutex;
+use tokio::time::Instant;
+use tracing::info;
+
+use crate::{
+    Delivery,
+    handler::layer::OnPassed,
+    observe::{Observation, Observers, Subject},
+    permits::guard::CallGuard,
+    worker::{
+        delivery::{InFlight, RunningAttempt},
+        settle::{context::DeliveryContext, judge::Outcome},
+        state::stats::Counters,
+    },
+};
+
+/// Guard that reports the start of an attempt, and its end on drop, to the observers and to [`InFlight`].
+pub(super) struct AttemptObserver<'a, 'b> {
+    pub(super) context: &'a mut DeliveryContext<'b>,
+    in_flight: &'a InFlight,
+    started_at: Option<Instant>,
+    /// `None` in a worker without a store.
+    pending: Option<Arc<PendingReport>>,
+}
+
+/// A report that is made at most once.
+struct PendingReport(Mutex<Option<(Start, Arc<Counters>, Observers)>>);
+
+struct Start {
+    job: Subject<'static>,
+    waited: Option<Duration>,
+    permit: Option<Arc<CallGuard>>,
+}
+
+impl<'a, 'b> AttemptObserver<'a, 'b> {
+    /// Stores the delivery in `in_flight`. Reads the clock only for observers and control messages.
+    pub(super) fn begin(
+        context: &'a mut DeliveryContext<'b>,
+        in_flight: &'a InFlight,
+        delivery: Box<dyn Delivery>,
+        job: Subject<'static>,
+        permit: Option<Arc<CallGuard>>,
+    ) -> Self {
+        let started_at =
+            (!context.observers.is_empty() || context.shared.control.is_some()).then(Instant::now);
+        let start = Start { job, waited: started_at.and_then(|_| start_latency(&*delivery)), permit };
+        let counters = &context.state.counters;
+        counters.enter_layers();
+        let pending = if innermost_store(context).is_some() {
+            Some(Arc::new(PendingReport(Mutex::new(Some((
+                start,
+                counters.clone(),
+                context.observers.clone(),
+            ))))))
+        } else {
+            start.report(counters, context.observers);
+            None
+        };
+        *in_flight.attempt() = Some(RunningAttempt { delivery, started_at, output: None });
+        AttemptObserver { context, in_flight, started_at, pending }
+    }
+
+    /// Returns the number of layers after which the job has started, and the function that reports that.
+    pub(super) fn on_passed(&self) -> Option<(usize, OnPassed)> {
+        let pending = self.pending.clone()?;
+        Some((innermost_store(self.context)? + 1, Box::new(move || pending.report())))
+    }
+
+    /// Reports the start of a job that has not passed the store, unless that has held or requeued it.
+    pub(super) fn on_outcome(&self, outcome: &Outcome) {
+        if let Some(pending) = &self.pending
+            && !matches!(outcome, Outcome::Held | Outcome::Failed { pause: Some(_), .. })
+        {
+            pending.report();
+        }
+    }
+}
+
+impl Drop for AttemptObserver<'_, '_> {
+    fn drop(&mut self) {
+        let context = &mut *self.context;
+        let has_started = self.pending.as_ref().is_none_or(|pending| pending.0.lock().take().is_none());
+        context.has_run =
+            has_started || context.tracking.as_ref().is_some_and(|it| it.may_have_run.load(Relaxed));
+        context.state.counters.leave_layers();
+        if has_started {
+            context.ran = self.started_at.map(|started_at| started_at.elapsed());
+            context
+                .notify(&Observation::Finished { job: context.job, took: context.ran.unwrap_or_default() });
+        }
+        self.in_flight.mark_ended();
+    }
+}
+
+impl PendingReport {
+    fn report(&self) {
+        let pending = self.0.lock().take();
+        if let Some((start, counters, observers)) = pending {
+            start.report(&counters, &observers);
+        }
+    }
+}
+
+impl Start {
+    fn report(self, counters: &Counters, observers: &Observers) {
+        info!(target: "queuey_core::worker::run::attempt", "job started");
+        let observation = Observation::Started { job: self.job, waited: self.waited };
+        counters.observe(&observation);
+        if !observers.is_empty() {
+            observers.tell(&observation);
+        }
+        if let Some(permit) = self.permit {
+            permit.mark_used();
+        }
+    }
+}
+
+fn innermost_store(context: &DeliveryContext<'_>) -> Option<usize> {
+    context.shared.settings.layers.iter().rposition(|layer| layer.store().is_some())
+}
+
+/// Returns the time that a job has waited since its delay ended, or since its first attempt was due.
+///
+/// Returns `None` if that time is unknown, and for a redelivery, whose wait includes time in another worker.
+fn start_latency(delivery: &dyn Delivery) -> Option<Duration> {
+    let envelope = delivery.envelope();
+    let is_fresh = !delivery.redelivered() && envelope.redeliveries == 0;
+    let is_first = envelope.attempt == 1 && envelope.deferrals == 0;
+    delivery.overdue().or_else(|| is_first.then(|| envelope.age())).filter(|_| is_fresh)
+}
