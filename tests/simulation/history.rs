@@ -120,6 +120,10 @@ pub(crate) enum Event {
     Beside {
         worker: WorkerId,
     },
+    /// The store has let a job run or has ended it, instead of holding or requeuing it.
+    Decided {
+        worker: WorkerId,
+    },
     /// A worker has discarded a question or a scheduled job.
     Dropped,
     /// An observer has seen a settlement with this outcome. A dead letter for lack of a handler has `no-handler`.
@@ -210,7 +214,6 @@ pub(crate) enum SqlEvent {
     /// A delivery has reached `Once`. `None` is a job of the schedule or a follow-up.
     Entered {
         job: Option<JobId>,
-        worker: WorkerId,
     },
     /// `Once` lets the delivery run whose [`SqlEvent::Entered`] has the position `entry` in the history.
     Admitted {
@@ -369,6 +372,7 @@ impl Event {
             ) => selects(*job),
             Event::Scheduled { .. }
             | Event::Beside { .. }
+            | Event::Decided { .. }
             | Event::Dropped
             | Event::Sql(SqlEvent::Entered { .. }) => false,
             _ => true,

@@ -103,3 +103,8 @@ pub(super) fn explain(error: sqlx::Error) -> Error {
     }
     error
 }
+
+/// Returns `true` if MySQL has rolled back the whole transaction to end a deadlock.
+pub(crate) fn is_deadlock(error: &Error) -> bool {
+    matches!(error, Error::Database(sqlx::Error::Database(refusal)) if refusal.code().as_deref() == Some("40001"))
+}

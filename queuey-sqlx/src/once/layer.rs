@@ -16,7 +16,7 @@ use uuid::Uuid;
 use super::{DEFAULT_LEASE, ORDERED_LEASE};
 use crate::{
     Result,
-    database::Database,
+    database::{Database, LockWait, Mode, transact},
     feature::{
         cancellations::of_ids,
         counters::count_once,
@@ -26,7 +26,7 @@ use crate::{
             decide::{Decision, Facts, decide},
         },
         tracking::TRACKER_NAME,
-        unique::{enqueue::RUNNING_JOB, job_key::JobKey},
+        unique::{enqueue::RUNNING_JOB, job_key::JobKey, retries::take_or_yield},
     },
     once::{LAYER_NAME, Once},
     table::{
@@ -40,6 +40,9 @@ const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 /// Time after a replaced job for which the jobs with a rate are screened. Other programs are spared that read.
 const SCREENING_TIME: Duration = Duration::from_secs(60);
+
+/// Time after which a job is retried without knowing whether an equal job waits.
+const YIELD_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The rows of one delivery.
 struct OnceRows {
@@ -100,6 +103,26 @@ impl<DB: Database> StoreLayer for Once<DB> {
 
     fn failure(&self) -> Option<(u64, String)> {
         self.failures.current()
+    }
+
+    fn find_equal_retry<'a>(
+        &'a self,
+        job: &'a Envelope,
+        delay: Duration,
+    ) -> Option<BoxFuture<'a, Option<Uuid>>> {
+        // An operator may have changed the payload of a replay.
+        let name = JobKey::of(job)?.retry.filter(|_| job.replays == 0)?;
+        Some(Box::pin(async move {
+            let asking = transact!(&self.pool, Mode::Write(LockWait::Brief), |tx| take_or_yield(
+                tx,
+                name,
+                job,
+                &self.scope,
+                delay
+            )
+            .await);
+            timeout(YIELD_TIMEOUT, asking).await.ok()?.ok()?
+        }))
     }
 
     fn screen(&self, job: &Envelope) -> Option<BoxFuture<'static, bool>> {

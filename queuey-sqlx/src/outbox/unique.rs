@@ -15,7 +15,7 @@ use crate::{
         duplicates::owned::LockedKey,
         status::{adding::record_enqueued, identity::Identity},
         unique::{
-            enqueue::UniqueEnqueue,
+            enqueue::{Acquired, UniqueEnqueue},
             job_key::DEBOUNCED_METADATA,
             options::{Unique, UniqueJob},
         },
@@ -70,7 +70,7 @@ impl<Q: QueueSet> Outbox<Q> {
         let mut was_held = false;
         // Each name of the job type may have a holder.
         while let LockedKey { name, holder: Some(holder) } = request.acquire_after(tx, J::ALIASES).await? {
-            KeyChange::release(name, holder).apply(tx).await?;
+            KeyChange::release(name, holder.job_id).apply(tx).await?;
             was_held = true;
         }
         Ok(was_held)
@@ -102,6 +102,7 @@ impl<Q: QueueSet> Outbox<Q> {
             aliases: J::ALIASES,
             owner: Owner::of::<J>(),
             job_id: envelope.job_id,
+            priority: envelope.priority,
             may_repeat,
             own_delay,
             expires_after: expires_after::<J>(&envelope),
@@ -118,16 +119,21 @@ impl<Q: QueueSet> Outbox<Q> {
         mut job: Envelope,
         mut enqueue: UniqueEnqueue<'_>,
     ) -> Result<UniqueJob> {
-        let Some(key) = enqueue.acquire(tx).await? else { return Ok(UniqueJob::Exists(job.job_id)) };
-        if let Some(holder) = key.holder {
-            enqueue.yield_to(tx, key.name, holder).await?;
-        } else {
-            enqueue.store_key_in(&mut job, key.name);
-            self.insert_rows(tx, slice::from_mut(&mut job), enqueue.delay(), usize::MAX).await?;
-            record_enqueued(tx, slice::from_ref(&job), None).await?;
-            enqueue.index_holder(tx, &job, key.name).await?;
-        }
-        enqueue.show_due_time(tx, key.name).await?;
-        Ok(key.holder.map_or(UniqueJob::Enqueued(job.job_id), UniqueJob::Exists))
+        let (name, result) = match enqueue.acquire(tx).await? {
+            Acquired::Repeat => return Ok(UniqueJob::Exists(job.job_id)),
+            Acquired::Held(name, holder) => {
+                enqueue.yield_to(tx, name, holder).await?;
+                (name, UniqueJob::Exists(holder))
+            }
+            Acquired::New(name) => {
+                enqueue.store_key_in(&mut job, name);
+                self.insert_rows(tx, slice::from_mut(&mut job), enqueue.delay(), usize::MAX).await?;
+                record_enqueued(tx, slice::from_ref(&job), None).await?;
+                enqueue.index_holder(tx, &job, name).await?;
+                (name, UniqueJob::Enqueued(job.job_id))
+            }
+        };
+        enqueue.show_due_time(tx, name).await?;
+        Ok(result)
     }
 }

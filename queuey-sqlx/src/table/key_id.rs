@@ -6,7 +6,10 @@
 
 use std::{fmt, fmt::Display};
 
-use queuey_core::{Envelope, store::KeyLimit};
+use queuey_core::{
+    Envelope,
+    store::{KeyLimit, held_priority},
+};
 use uuid::Uuid;
 
 use crate::{
@@ -117,7 +120,11 @@ impl Rank {
     /// passes the time of its latest trip over the broker, and its next reservation is firm for about twice as long.
     pub(crate) fn of(job: &Envelope, trip_ms: Option<i64>) -> Self {
         let covers = |turn: &i64| Rank(*turn).firm_ms() >= trip_ms.map(|trip| trip.saturating_mul(2));
-        Rank(i64::from(u8::MAX - job.priority) * TURNS + (0..TURNS).rev().find(covers).unwrap_or(0))
+        Rank(i64::from(u8::MAX - held_priority(job)) * TURNS + (0..TURNS).rev().find(covers).unwrap_or(0))
+    }
+
+    pub(crate) fn priority(self) -> u8 {
+        u8::MAX - (self.0 / TURNS) as u8
     }
 
     /// Returns the length of the job's firm reservation, or `None` unless the job has had its turn.

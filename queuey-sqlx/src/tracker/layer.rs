@@ -3,9 +3,9 @@
 use std::{ops::ControlFlow, sync::Arc};
 
 use queuey_core::{
-    BoxError, JobContext, JobResult, Layer, Next, Settling,
+    BoxError, BoxFuture, Envelope, JobContext, JobResult, Layer, Next, Settling,
     observe::JobOutcome,
-    store::{Application, Cancellation, ProblemReporter, StoreLayer, tracking},
+    store::{Application, Cancellation, ProblemReporter, StoreLayer, Tracking, tracking},
 };
 use tracing::warn;
 use uuid::Uuid;
@@ -14,7 +14,7 @@ use crate::{
     Result,
     database::Database,
     feature::{cancellations::of_ids, tracking::TRACKER_NAME},
-    tracker::{Tracker, start::Starter, watch::watch},
+    tracker::{Tracker, run::Run, start::Starter, watch::watch},
 };
 
 impl<DB: Database> Layer for Tracker<DB> {
@@ -22,7 +22,9 @@ impl<DB: Database> Layer for Tracker<DB> {
         let Some(tracking) = tracking(&ctx) else { return next.run(ctx).await };
         let starter = Starter { tracker: self, ctx: &ctx, tracking };
         let outcome = match starter.start().await {
-            Ok(ControlFlow::Continue(run)) => run.judge(&ctx, next.run(ctx.clone()).await).await,
+            Ok(ControlFlow::Continue(run)) => {
+                run.judge(&ctx, self.watch_place(&run, tracking, next.run(ctx.clone())).await).await
+            }
             Ok(ControlFlow::Break(result)) => Ok(result),
             Err(error) => Err(error),
         };
@@ -72,12 +74,39 @@ impl<DB: Database> StoreLayer for Tracker<DB> {
         self.end_cancelled(Some(application), cancellations);
     }
 
+    fn reserve_place(
+        &self,
+        job: &Envelope,
+        tracking: &Tracking,
+        application: &Application,
+    ) -> Option<BoxFuture<'static, bool>> {
+        self.ask_for_place(job, tracking, application)
+    }
+
     fn watch_held_jobs(&self, application: &Application, health: ProblemReporter) {
         tokio::spawn(watch(self.statuses.pool.clone(), application.scope.clone(), health));
     }
 }
 
 impl<DB: Database> Tracker<DB> {
+    /// Runs a handler, and tells it if another run takes its place.
+    async fn watch_place(
+        &self,
+        run: &Run,
+        tracking: &Tracking,
+        mut handler: BoxFuture<'static, JobResult>,
+    ) -> JobResult {
+        if self.excludes_other_runs(&run.job) {
+            tokio::select! {
+                biased;
+                result = &mut handler => return result,
+                () = run.displaced.notified() => tracking.mark_displaced(),
+            }
+            warn!("the job's lease has expired, and another run has taken its place");
+        }
+        handler.await
+    }
+
     /// Ends the waiting jobs in a task. A delayed job would otherwise read as waiting until it is due.
     fn end_cancelled(&self, application: Option<&Arc<Application>>, cancellations: &[Cancellation]) {
         if self.cancelled.add(application, cancellations) {

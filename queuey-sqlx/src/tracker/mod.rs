@@ -36,6 +36,7 @@ mod answers;
 mod outcome;
 mod watch;
 mod start;
+mod hold;
 mod end;
 mod layer;
 pub(crate) mod group;
@@ -71,6 +72,7 @@ pub struct Tracker<DB: Database> {
     reader: StatusReader,
     batches: Arc<Batcher<StatusRequest>>,
     lease: Duration,
+    is_exclusive: bool,
     cancelled: Pending,
     pub(crate) own_cancellations: OwnCancellations,
     releaser: Releaser,
@@ -87,6 +89,7 @@ impl<DB: Database> Tracker<DB> {
             statuses,
             reader: StatusReader::new(pool.clone(), None),
             lease: DEFAULT_LEASE,
+            is_exclusive: false,
             cancelled: Pending::default(),
             own_cancellations: OwnCancellations::default(),
             releaser: Releaser::new(pool),
@@ -107,6 +110,17 @@ impl<DB: Database> Tracker<DB> {
     #[must_use]
     pub fn lease(self, lease: Duration) -> Self {
         Tracker { lease: lease.max(MIN_LEASE), ..self }
+    }
+
+    /// Lets the redelivery of any tracked job wait while its earlier run has a [lease](Self::lease), as that of a job with a
+    /// `concurrency` does. A lost connection then causes no second run, but a job resumes later after a crash. Default: `false`.
+    #[must_use]
+    pub fn exclusive_runs(self, is_exclusive: bool) -> Self {
+        Tracker { is_exclusive, ..self }
+    }
+
+    fn excludes_other_runs(&self, job: &Identity) -> bool {
+        self.is_exclusive || job.limit.is_some()
     }
 
     /// Sets the time for which the jobs and groups that this tracker ends keep their status. Default: 7 days.

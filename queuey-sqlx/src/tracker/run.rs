@@ -8,6 +8,7 @@ use queuey_core::{
     status::Fraction,
     store::{Tracking, changed_next_job, sql_millis as millis, tracking},
 };
+use tokio::sync::Notify;
 use tracing::warn;
 
 use super::MAX_PAUSE;
@@ -41,6 +42,8 @@ pub(super) struct Run {
     pub(super) stored_lease: Duration,
     /// True if the job has succeeded before, and runs again only to continue its chain.
     pub(super) is_repeat: bool,
+    /// Fires when another run has taken its place.
+    pub(super) displaced: Notify,
     pub(super) state: Mutex<RunState>,
 }
 
@@ -82,6 +85,13 @@ pub(super) enum FailedSave {
 impl Run {
     pub(super) fn reporter(&self) -> Reporter {
         Reporter { run: self.id.number, progress: self.state.lock().progress }
+    }
+
+    /// Ends the lease of a run that was aborted or has lost its delivery.
+    pub(super) fn abandon(&self) {
+        if self.lease.end() {
+            self.batches.send(self.renew_for(Duration::ZERO));
+        }
     }
 
     /// Excludes the earlier runs from the cursor, and returns it.
@@ -162,18 +172,17 @@ impl LeaseHolder<StatusRequest> for Run {
     }
 
     fn on_renewal(&self, reply: Result<Option<Verdict>, String>) {
-        if reply.is_err() {
-            self.state.lock().reported = None;
+        match reply {
+            Ok(Some(Verdict::Displaced)) => self.displaced.notify_one(),
+            Ok(_) => {}
+            Err(_) => self.state.lock().reported = None,
         }
     }
 }
 
 impl Drop for Run {
-    /// Ends the lease of a run that was aborted or has lost its delivery.
     fn drop(&mut self) {
-        if self.lease.end() {
-            self.batches.send(self.renew_for(Duration::ZERO));
-        }
+        self.abandon();
     }
 }
 

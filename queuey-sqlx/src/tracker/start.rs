@@ -11,15 +11,15 @@ use std::{
 
 use parking_lot::Mutex;
 use queuey_core::{
-    Envelope, JobContext, JobError, JobResult,
+    JobContext, JobError, JobResult,
     status::JobState,
     store::{
-        CancelledWith, Tracking, application, cancelled, has_asker, mark_started, read_envelope,
-        repeat_success, requeue_after, sql_millis as millis,
+        CancelledWith, Tracking, application, cancelled, has_asker, read_envelope, repeat_success,
+        requeue_after, sql_millis as millis,
     },
 };
 use serde_json::value::RawValue;
-use tokio::time::Instant;
+use tokio::{sync::Notify, time::Instant};
 use uuid::Uuid;
 
 use super::MAX_PAUSE;
@@ -28,8 +28,8 @@ use crate::{
     database::{Database, Mode, lease::Lease, records::Json, transact},
     feature::{
         status::{
-            change::{Change, HeldJob, Start, Verdict},
-            identity::{Identity, Limited},
+            change::{Change, Start, Verdict, Wish},
+            identity::Identity,
             request::StatusRequest,
         },
         unique::job_key::JobKey,
@@ -37,11 +37,11 @@ use crate::{
     table::{
         cursors::RunId,
         jobs,
-        key_id::Rank,
         once::{
             claims::OwnRow,
             names::{Purpose, Subject},
         },
+        time::NEVER,
     },
     tracker::{Tracker, run::Run},
 };
@@ -84,10 +84,7 @@ impl<DB: Database> Starter<'_, DB> {
     fn identify(&self) -> Option<Arc<Identity>> {
         let application = application(self.ctx)?;
         read_envelope(self.ctx, |message| {
-            let mut job = Identity::in_worker(message, application, Some(self.tracking));
-            if let Some(limit) = self.tracking.key_limit(message) {
-                job.limit = Some(Box::new(Limited::new(job.scope.as_deref(), limit, message)));
-            }
+            let mut job = Identity::starting(message, application, self.tracking);
             job.claim = self.claim(&application.scope);
             Arc::new(job)
         })
@@ -108,13 +105,13 @@ impl<DB: Database> Starter<'_, DB> {
 
     async fn ask_to_start(&self, job: &Arc<Identity>) -> Result<Option<Verdict>, String> {
         let key = JobKey::of_running(self.ctx);
-        // Waiting copies of such a job would hold up the other keys of its limit.
-        let may_pile_up = job.limit.is_some() && key.is_some_and(|key| key.ends_at_start);
+        let is_exclusive = self.tracker.excludes_other_runs(job);
         let start = Start {
+            wish: if self.tracking.lacks_permit() { Wish::Hold } else { Wish::Run },
             attempt: self.ctx.attempt.into(),
             replays: self.ctx.replays.into(),
-            is_redelivery: self.ctx.redeliveries > 0,
-            exclusion: if may_pile_up { None } else { self.tracking.exclusion().map(millis) },
+            is_redelivery: self.ctx.redeliveries > 0 || is_exclusive && self.tracking.is_redelivery(),
+            exclusion: if is_exclusive { Some(NEVER) } else { self.tracking.exclusion().map(millis) },
             lease: millis(self.tracker.lease),
         };
         let mut request = StatusRequest::of_job(job.clone(), Change::Start(start));
@@ -122,7 +119,11 @@ impl<DB: Database> Starter<'_, DB> {
         request.key_change = key.and_then(JobKey::change_at_start);
         request.replacement = key.and_then(JobKey::replacement);
         self.tracker.batches.check_outage()?;
-        self.tracker.commit(request, self.ctx.job_type).await
+        let verdict = self.tracker.commit(request, self.ctx.job_type).await;
+        if job.recorded.get().is_some() {
+            self.tracking.mark_recorded();
+        }
+        verdict
     }
 
     async fn follow(&self, verdict: Option<Verdict>, job: Arc<Identity>) -> Step<Arc<Run>> {
@@ -144,9 +145,7 @@ impl<DB: Database> Starter<'_, DB> {
             Verdict::Busy if job.limit.is_some() && !self.tracking.is_redelivery() => {
                 Box::pin(self.hold(job, Verdict::Busy)).await?
             }
-            Verdict::Busy | Verdict::KeyLocked | Verdict::Held | Verdict::Started | Verdict::Waived => {
-                self.requeue()
-            }
+            _ => self.requeue(),
         };
         Ok(Break(result))
     }
@@ -160,30 +159,8 @@ impl<DB: Database> Starter<'_, DB> {
             }
         }
         self.tracking.attach(run.clone());
+        self.tracking.call_at_end(|tracking| tracking.run::<Run>().iter().for_each(|run| run.abandon()));
         Ok(Continue(run))
-    }
-
-    /// Moves a job whose key has no place for it, or the copy of a running job, from the broker into the outbox.
-    async fn hold(&self, job: Arc<Identity>, cause: Verdict) -> Result<JobResult, String> {
-        let Starter { ctx, tracking, .. } = self;
-        let Some((limited, mut message)) = job.limit.as_ref().zip(read_envelope(ctx, Envelope::clone)) else {
-            return Ok(self.requeue());
-        };
-        // The job's former queue may be gone when its turn comes.
-        ctx.queue.clone_into(&mut message.queue);
-        message.redeliveries = ctx.redeliveries;
-        limited.key.limit.apply_to(&mut message);
-        if tracking.is_redelivery() {
-            mark_started(&mut message);
-        }
-        let has_had_turn = limited.key.limit.is_admitted || job.has_run || tracking.is_redelivery();
-        let rank = match cause {
-            Verdict::Full { trip_ms } => Some(Rank::of(&message, trip_ms.or(has_had_turn.then_some(0)))),
-            _ => None,
-        };
-        let change = Change::Hold(Arc::new(HeldJob { rank, job: message }));
-        let verdict = self.tracker.batches.request(StatusRequest::of_job(job, change)).await?;
-        Ok(if verdict == Some(Verdict::Held) { Err(queuey_core::store::held()) } else { self.requeue() })
     }
 
     /// Handles the duplicate of a succeeded job, whose first run may have crashed before it published its answer or the next
@@ -197,6 +174,7 @@ impl<DB: Database> Starter<'_, DB> {
         let success = reading.await.map_err(|error| error.to_string())?;
         let changed = match success.successor.changed_job() {
             Ok(changed) => changed,
+            Err(_) if self.tracking.lacks_permit() => return Ok(Break(self.requeue())),
             Err(_) if self.ctx.has_next_job() => return Ok(Continue(self.new_run(job, id, true))),
             Err(_) => None,
         };
@@ -219,6 +197,7 @@ impl<DB: Database> Starter<'_, DB> {
             lease,
             stored_lease: self.tracker.lease,
             is_repeat,
+            displaced: Notify::new(),
             state: Mutex::default(),
         })
     }

@@ -14,11 +14,16 @@ use crate::{
 
 const INTERVAL: Duration = Duration::from_secs(2);
 
+/// Number of further checks that must find the same late row. The rows of a long transaction are late at its commit.
+const MIN_CHECKS: u64 = 2;
+
 const NO_RELAY: &str = "jobs with a `concurrency` wait in the outbox, and no relay publishes them: run a relay with \
     this worker's scope, or check the health of the one that runs";
 
 /// Runs until the worker is gone.
 pub(super) async fn watch(pool: Pool, scope: String, health: ProblemReporter) {
+    let mut stuck = None;
+    let mut checks = 0;
     loop {
         sleep(INTERVAL).await;
         if health.is_closed() || pool.is_closed() {
@@ -26,10 +31,11 @@ pub(super) async fn watch(pool: Pool, scope: String, health: ProblemReporter) {
         }
         // A relay checks the keys less often, and an earlier version never. The jobs themselves report an outage.
         while check_keys(&pool).await.unwrap_or(false) {}
-        if let Ok(is_late) =
-            transact!(&pool, Mode::Scan, |tx| held::has_late_releases(tx, &scope).await).await
-            && health.set(is_late.then(|| NO_RELAY.to_owned()))
-        {
+        let reading = transact!(&pool, Mode::Scan, |tx| held::first_late_release(tx, &scope).await);
+        let Ok(late) = reading.await else { continue };
+        checks = if late.is_some() && late == stuck { checks + 1 } else { 0 };
+        stuck = late;
+        if health.set((checks >= MIN_CHECKS).then(|| NO_RELAY.to_owned())) {
             warn!("{NO_RELAY}");
         }
     }

@@ -80,6 +80,7 @@ mod relays;
 mod debounce_and_claims;
 mod rows_and_keys;
 mod contention;
+mod until_started;
 mod status;
 mod groups;
 mod concurrency;

@@ -181,6 +181,7 @@ impl<'a> Timeline<'a> {
             Event::Finished { .. } => self.end = now.ms,
             Event::Scheduled { .. }
             | Event::Beside { .. }
+            | Event::Decided { .. }
             | Event::Dropped
             | Event::Retrying { .. }
             | Event::Searched { .. }

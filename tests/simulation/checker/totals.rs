@@ -1,7 +1,7 @@
 //! The statistics and the observer of each worker agree with the history.
 
 use super::{Report, Rule, timeline::Timeline};
-use crate::history::{Counts, Event, SqlEvent};
+use crate::history::{Counts, Event};
 
 pub(super) fn check(timeline: &Timeline<'_>, report: Report<'_>) {
     for (at, event) in timeline.events {
@@ -19,7 +19,7 @@ pub(super) fn check(timeline: &Timeline<'_>, report: Report<'_>) {
                 worker == id && timeline.scenario.outbox.is_none()
             }
             // `Once` keeps some jobs from their handlers.
-            Event::Sql(SqlEvent::Entered { worker, .. }) => worker == id,
+            Event::Decided { worker } => worker == id,
             _ => false,
         };
         let handled = timeline.events.iter().filter(is_start).count() as u64;

@@ -1,5 +1,7 @@
 //! The layers around `Once` and the tracker, which record their decisions and write the effect of each job.
 
+use std::cell::Cell;
+
 use futures_util::FutureExt;
 use queuey::{BoxError, JobErrorKind, Layer, Next, Settling, prelude::*};
 use queuey_sqlx::{Begun, Once};
@@ -17,6 +19,9 @@ const RETRY_PAUSE_MS: u64 = 100;
 tokio::task_local! {
     /// Position of the delivery's [`SqlEvent::Entered`] in the history.
     static ENTRY: usize;
+
+    /// True once the delivery has passed the store.
+    static HAS_PASSED: Cell<bool>;
 }
 
 pub(super) struct BeforeOnce(pub(super) Program);
@@ -25,8 +30,12 @@ impl Layer for BeforeOnce {
     async fn call(&self, ctx: JobContext, next: Next) -> JobResult {
         let (worker, recorder, job) = (self.0.worker, &self.0.recorder, number(&ctx));
         let entry = recorder.history().events.len();
-        recorder.record(Event::Sql(SqlEvent::Entered { job, worker }));
-        let result = ENTRY.scope(entry, next.run(ctx.clone())).await;
+        recorder.record(Event::Sql(SqlEvent::Entered { job }));
+        let running = async { (next.run(ctx.clone()).await, HAS_PASSED.with(Cell::get)) };
+        let (result, has_passed) = ENTRY.scope(entry, HAS_PASSED.scope(Cell::new(false), running)).await;
+        if !has_passed && !result.as_ref().is_err_and(|error| error.kind() == JobErrorKind::Requeue) {
+            recorder.record(Event::Decided { worker });
+        }
         // A discard that ends a chain gets no mark.
         let is_marked = |error: &JobError| {
             error.kind() == JobErrorKind::Discard && !error.is_cancelled() && !ctx.has_next_job()
@@ -57,6 +66,8 @@ pub(super) struct AfterOnce<DB: Db> {
 
 impl<DB: Db> Layer for AfterOnce<DB> {
     async fn call(&self, ctx: JobContext, next: Next) -> JobResult {
+        HAS_PASSED.with(|has_passed| has_passed.set(true));
+        self.program.recorder.record(Event::Decided { worker: self.program.worker });
         if let Some(job) = number(&ctx) {
             // A returned error would use up an attempt, for which the scenario has no cause.
             while self.write_effect(job, &ctx).await.is_err() {

@@ -26,6 +26,7 @@ mod interruptions;
 mod leases;
 mod missed_leaders;
 mod neighbours;
+mod ordinary_days;
 mod overlap;
 mod priorities;
 mod queue_lists;
@@ -39,7 +40,7 @@ mod unique_keys;
 /// Function that chooses the plan of a feature.
 pub(crate) type Generator = fn(&mut Rng, &Scenario) -> Rc<dyn Feature>;
 
-pub(crate) const GENERATORS: [Generator; 21] = [
+pub(crate) const GENERATORS: [Generator; 22] = [
     cursors::generate,
     exceptions::generate,
     expiry::generate,
@@ -61,6 +62,7 @@ pub(crate) const GENERATORS: [Generator; 21] = [
     handlerless::generate,
     leases::generate,
     retry_priorities::generate,
+    ordinary_days::generate,
 ];
 
 /// Name of each plan that needs the worker of the second application.

@@ -1,10 +1,16 @@
 //! The effect of a job's change on its key. Pure.
 
+use queuey_core::status::JobState;
+use uuid::Uuid;
+
 use crate::{
     feature::{
-        concurrency::{LockedLimits, places::Approach},
+        concurrency::{
+            LockedLimits,
+            places::{Approach, Ticket},
+        },
         status::{
-            change::{Change, Reporter, Start, Verdict},
+            change::{Change, Reporter, Start, Verdict, Wish},
             identity::{Identity, Limited},
             request::StatusRequest,
         },
@@ -32,7 +38,10 @@ impl LockedLimits {
     ) -> Option<Verdict> {
         let ids = keys_of(row, job);
         let was_final = row.state.is_final();
-        let verdict = match (change, job) {
+        let mut verdict = match (change, job) {
+            (Change::Start(start), Some(job)) if start.wish == Wish::Place => {
+                return self.reserve(row, job, *start);
+            }
             (Change::Start(start), Some(job)) => self.start(row, job, *start, retention),
             (Change::Hold(_), Some(job)) => {
                 self.rows.contains_key(&job.start_key()?).then_some(Verdict::Held)
@@ -41,8 +50,12 @@ impl LockedLimits {
         };
         for id in ids.into_iter().flatten() {
             if let Some(key) = self.rows.get_mut(&id) {
-                follow(key, row, job, change, was_final);
+                verdict = follow(key, row, job, change, was_final).or(verdict);
             }
+        }
+        self.seeks_ended |= matches!(change, Change::Cancel(..)) && !was_final;
+        if let (Some(Verdict::Run(_)), Some(job)) = (&verdict, job) {
+            let _ = job.recorded.set(());
         }
         verdict
     }
@@ -61,6 +74,18 @@ impl LockedLimits {
         Some(NewRow { turn, scope: &limited.key.scope, job: &held.job })
     }
 
+    /// Returns [`Verdict::Placed`] for a job that needs a permit. A succeeded job may run again to continue its chain.
+    fn reserve(&mut self, row: &JobRow, job: &Identity, start: Start) -> Option<Verdict> {
+        let limited = job.limit.as_ref()?;
+        let key = self.rows.get_mut(&limited.key.id)?;
+        key.job_limit = limited.key.limit.limit;
+        let is_placed = match row.clone().apply(&Change::Start(start), 0)? {
+            Verdict::Run(_) => !key.runs(row.id) && key.admit_to_rate(limited.ticket(job.job_id)),
+            verdict => matches!(verdict, Verdict::Succeeded(_)),
+        };
+        is_placed.then_some(Verdict::Placed)
+    }
+
     /// Starts a job if both its row and its key allow that.
     fn start(&mut self, row: &mut JobRow, job: &Identity, start: Start, retention: i64) -> Option<Verdict> {
         let unstarted = job.limit.as_ref().map(|limited| (limited, row.clone()));
@@ -69,8 +94,15 @@ impl LockedLimits {
         if let Some((limited, unstarted)) = unstarted {
             let key = self.rows.get_mut(&limited.key.id)?;
             key.job_limit = limited.key.limit.limit;
-            let trip_ms = key.trip_ms(job.job_id);
-            if !key.start(job.job_id, run, start.lease, approach(job, limited, start)) {
+            if key.runs(row.id) {
+                *row = unstarted;
+                return Some(Verdict::Busy);
+            }
+            let trip_ms =
+                key.trip_ms(job.job_id).or(has_had_turn(&unstarted, job, limited, start).then_some(0));
+            let approach = if trip_ms.is_some() { Approach::Return } else { Approach::First };
+            if start.wish == Wish::Hold || !key.start(limited.ticket(job.job_id), approach, run, start.lease)
+            {
                 *row = unstarted;
                 verdict = row.apply(&Change::Yield { replays: start.replays, trip_ms }, retention);
             }
@@ -85,24 +117,32 @@ pub(super) fn keys_of(row: &JobRow, job: Option<&Identity>) -> [Option<KeyId>; 3
     [row.limit, job.and_then(|job| job.enqueued_key), job.and_then(Identity::start_key)]
 }
 
-fn approach(job: &Identity, limited: &Limited, start: Start) -> Approach {
-    if start.is_redelivery {
-        Approach::Redelivery
-    } else if limited.key.limit.is_admitted {
-        Approach::Return(limited.line)
-    } else if job.has_rate {
-        Approach::Permitted(limited.line)
-    } else {
-        Approach::First(limited.line)
+impl Limited {
+    pub(super) fn ticket(&self, job_id: Uuid) -> Ticket {
+        Ticket { job_id, line: self.line, priority: self.priority }
     }
 }
 
+/// Returns `true` for a job that goes ahead of the held jobs. A deferral joins the back, because it can repeat without end.
+fn has_had_turn(row: &JobRow, job: &Identity, limited: &Limited, start: Start) -> bool {
+    let is_deferral = job.has_deferred && row.state == JobState::Waiting;
+    start.is_redelivery || !is_deferral && (limited.key.limit.is_admitted || job.has_run)
+}
+
 /// Extends or frees the places of a job whose row has just had this change.
-fn follow(key: &mut KeyRow, row: &JobRow, job: Option<&Identity>, change: &Change, was_final: bool) {
+fn follow(
+    key: &mut KeyRow,
+    row: &JobRow,
+    job: Option<&Identity>,
+    change: &Change,
+    was_final: bool,
+) -> Option<Verdict> {
     let job_id = job.map_or(row.id, |job| job.job_id);
     let run_of = |by: Reporter| RunId { row: row.id, number: by.run };
     match change {
-        Change::Renew { by, lease } => key.renew(run_of(*by), *lease, row.is_run_by(by)),
+        Change::Renew { by, lease } => {
+            return (!key.renew(run_of(*by), *lease, row.is_run_by(by))).then_some(Verdict::Displaced);
+        }
         Change::Wait { by: None, delay, error: None }
             if !row.state.is_final() && job.is_none_or(|job| job.keeps_reservation) =>
         {
@@ -123,4 +163,5 @@ fn follow(key: &mut KeyRow, row: &JobRow, job: Option<&Identity>, change: &Chang
         _ if row.state.is_final() => key.unreserve(job_id),
         _ => {}
     }
+    None
 }

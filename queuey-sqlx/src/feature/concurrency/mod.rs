@@ -21,6 +21,7 @@ use crate::{
 mod places;
 mod effects;
 mod release;
+pub(crate) mod schedules;
 pub(crate) mod upkeep;
 pub(crate) mod overview;
 
@@ -33,8 +34,8 @@ pub(crate) struct LockedLimits {
     pub(crate) rows: KeyRows,
     /// The rows as they are stored.
     stored: KeyRows,
-    /// True in a sweep, which also looks for the ended jobs of a key that is paused or busy.
-    is_sweep: bool,
+    /// True if held jobs may have ended, so that even the lines of a paused or busy key are read.
+    seeks_ended: bool,
 }
 
 impl LockedLimits {

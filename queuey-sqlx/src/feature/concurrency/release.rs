@@ -1,6 +1,11 @@
-//! Makes the held jobs due that have room. A job that has ended passes through a worker like any other.
+//! Makes the held jobs due that have room.
+//!
+//! A job that has ended is *dismissed*: it leaves its line at once, and later passes through a worker for its hooks.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+};
 
 use queuey_core::Envelope;
 use uuid::Uuid;
@@ -8,7 +13,10 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::{MAX_ROWS, Transaction},
-    feature::concurrency::{LockedLimits, places::MAX_LEAVING},
+    feature::{
+        concurrency::{LockedLimits, places::Ticket},
+        status::identity::Identity,
+    },
     table::{
         jobs,
         jobs::job_row::JobRow,
@@ -23,6 +31,12 @@ use crate::{
 
 /// Maximum number of held rows that a transaction reads at once. The next start or sweep continues.
 const MAX_READ: usize = 2 * MAX_ROWS;
+
+/// The numbers of rows that are read in turn from a line, while it has ended jobs at its front.
+const READS_BEHIND_ENDED: [usize; 4] = [16, 128, 384, MAX_ROWS];
+
+/// Number of a line's jobs that pass the reservations of lower priorities in one transaction.
+const MAX_OVERTAKING: usize = 8;
 
 /// The number of rows to read from each line.
 type Wanted = BTreeMap<LineAddress, usize>;
@@ -40,12 +54,17 @@ struct Released {
 impl LockedLimits {
     /// Releases the held jobs that have room, and returns their number. Also schedules the next check of each key.
     pub(super) async fn release(&mut self, tx: &mut Transaction<'_>) -> Result<usize> {
-        if self.is_sweep {
+        if self.seeks_ended {
             self.unreserve_ended(tx).await?;
         }
         let mut released = Released::default();
         self.release_heads(tx, self.wanted_first(), &mut released).await?;
-        self.release_heads(tx, self.wanted_behind(&released.behind_ended), &mut released).await?;
+        for count in READS_BEHIND_ENDED {
+            let wanted =
+                mem::take(&mut released.behind_ended).into_iter().map(|line| (line, count)).collect();
+            self.release_heads(tx, wanted, &mut released).await?;
+        }
+        released.unfinished.extend(released.behind_ended.iter().map(|line| line.key));
         for (id, key) in &mut self.rows {
             key.schedule();
             if released.unfinished.contains(id) {
@@ -59,8 +78,10 @@ impl LockedLimits {
     async fn unreserve_ended(&mut self, tx: &mut Transaction<'_>) -> Result<()> {
         let postponed =
             Vec::from_iter(self.rows.values().filter(|key| key.has_held()).flat_map(KeyRow::postponed));
-        for row in read_ended(tx, &postponed).await?.values() {
-            if let Some(key) = row.limit.and_then(|id| self.rows.get_mut(&id)) {
+        for row in jobs::read_well_formed(tx, &postponed).await? {
+            if row.state.is_final()
+                && let Some(key) = row.limit.and_then(|id| self.rows.get_mut(&id))
+            {
                 key.unreserve(row.id);
             }
         }
@@ -72,20 +93,12 @@ impl LockedLimits {
         for (id, key) in &self.rows {
             for (position, line) in key.lines.into_iter().enumerate() {
                 let Some(line) = line else { continue };
-                let seeks_ended = self.is_sweep || self.stored[id].leaving(line) > 0;
-                wanted.insert(LineAddress { key: *id, position }, key.room(line).max(seeks_ended.into()));
+                let overtaking = key.room(line, u8::MAX).min(MAX_OVERTAKING);
+                let count = key.room(line, 0).max(overtaking).max(self.seeks_ended.into());
+                wanted.insert(LineAddress { key: *id, position }, count);
             }
         }
         wanted
-    }
-
-    fn wanted_behind(&self, lines: &BTreeSet<LineAddress>) -> Wanted {
-        let with_count = |address: &LineAddress| {
-            let key = &self.rows[&address.key];
-            let line = key.lines[address.position]?;
-            Some((*address, key.room(line) + MAX_LEAVING.saturating_sub(key.leaving(line))))
-        };
-        lines.iter().filter_map(with_count).collect()
     }
 
     /// Reads the first rows of lines, makes those due that have room, and closes the lines that are empty then.
@@ -97,24 +110,28 @@ impl LockedLimits {
     ) -> Result<()> {
         let mut unread = cap(wanted, &mut released.unfinished);
         let heads = held::heads(tx, &unread).await?;
-        let job_ids = Vec::from_iter(heads.iter().filter_map(|head| head.job_id));
-        let ended = read_ended(tx, &job_ids).await?;
+        let ended = find_ended(tx, &heads).await?;
         let mut turns = Vec::new();
         for head in heads {
             let Some(key) = self.rows.get_mut(&head.line.key) else { continue };
             let Some(line) = key.lines[head.line.position] else { continue };
-            let has_ended = would_be_dropped(&head, &ended);
-            // A relay sets a malformed row aside.
-            if head.job_id.is_none_or(|id| key.release(id, line, has_ended, head.rank.firm_ms())) {
-                unread.entry(head.line).and_modify(|count| *count -= 1);
-                turns.push((head.row, Turn::At(key.now)));
-                if has_ended {
+            let ticket = head.job_id.map(|job_id| Ticket { job_id, line, priority: head.rank.priority() });
+            let due_at = match ticket {
+                _ if ended.contains(&head.row) => {
                     released.behind_ended.insert(head.line);
+                    key.dismiss()
                 }
-            } else {
-                unread.remove(&head.line);
-            }
+                Some(job) if !key.release(job, head.rank.firm_ms()) => {
+                    unread.remove(&head.line);
+                    continue;
+                }
+                // A relay sets a malformed row aside.
+                _ => key.now,
+            };
+            unread.entry(head.line).and_modify(|count| *count -= 1);
+            turns.push((head.row, Turn::At(due_at)));
         }
+        released.behind_ended.retain(|line| unread.get(line) == Some(&0));
         for (empty, _) in unread.into_iter().filter(|(_, count)| *count > 0) {
             self.rows.entry(empty.key).and_modify(|key| key.lines[empty.position] = None);
         }
@@ -137,16 +154,30 @@ fn cap(mut wanted: Wanted, unfinished: &mut BTreeSet<KeyId>) -> Wanted {
     wanted
 }
 
-/// Returns `true` if a worker would drop a job without a run. The age of a large job is unknown.
-fn would_be_dropped(head: &Head, ended: &BTreeMap<Uuid, JobRow>) -> bool {
+/// Returns the rows whose jobs a worker would drop without a run. The age of a large job is unknown.
+async fn find_ended(tx: &mut Transaction<'_>, heads: &[Head]) -> Result<BTreeSet<i64>> {
+    let candidates = Vec::from_iter(heads.iter().map(status_ids));
+    let statuses = jobs::read_well_formed(tx, &candidates.concat()).await?;
+    let ended =
+        BTreeMap::from_iter(statuses.iter().filter(|row| row.state.is_final()).map(|row| (row.id, row)));
     let has_lapsed = |job: &Envelope| job.key_limit().is_some_and(|limit| limit.has_lapsed(job));
-    // Another type of the group may have the same id.
-    let is_own = |row: &JobRow| row.limit == Some(head.line.key) && head.has_type(&row.job_type);
-    head.job.as_ref().is_some_and(has_lapsed) || head.job_id.and_then(|id| ended.get(&id)).is_some_and(is_own)
+    let mut rows = BTreeSet::new();
+    for (head, ids) in heads.iter().zip(candidates) {
+        // Another scope, or another type of the group, may have the same id.
+        let is_own = |row: &&JobRow| row.limit == Some(head.line.key) && head.has_type(&row.job_type);
+        if head.job.as_ref().is_some_and(has_lapsed) || ids.iter().filter_map(|id| ended.get(id)).any(is_own)
+        {
+            rows.insert(head.row);
+        }
+    }
+    Ok(rows)
 }
 
-/// Returns the final statuses among these.
-async fn read_ended(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<BTreeMap<Uuid, JobRow>> {
-    let rows = jobs::read_well_formed(tx, ids).await?;
-    Ok(rows.into_iter().filter(|row| row.state.is_final()).map(|row| (row.id, row)).collect())
+/// Returns the ids under which a held job may have its status. A generated id has no other owner.
+fn status_ids(head: &Head) -> Vec<Uuid> {
+    let mut ids = Vec::from_iter(head.job_id);
+    if let Some(job) = head.job.as_ref().filter(|job| job.job_id.get_version_num() != 7) {
+        ids.extend(Identity::new(job, Some(&head.scope)).spare_ids());
+    }
+    ids
 }

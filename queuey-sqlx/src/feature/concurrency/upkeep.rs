@@ -82,7 +82,7 @@ pub(crate) async fn check_keys(pool: &Pool) -> Result<bool> {
         return Ok(false);
     }
     let checking = transact!(pool, Mode::WRITE, |tx| {
-        let mut keys = LockedLimits { is_sweep: true, ..LockedLimits::default() };
+        let mut keys = LockedLimits { seeks_ended: true, ..LockedLimits::default() };
         keys.add(limits::lock_unlocked(tx, &due).await?);
         let is_full = keys.rows.len() > MAX_ROWS / 2;
         let idle = Vec::from_iter(keys.rows.extract_if(.., |_, key| key.is_idle()).map(|(id, _)| id));
@@ -96,7 +96,7 @@ impl Applicant {
     fn take_turn(&self, keys: &mut LockedLimits) -> Option<Turn> {
         let id = self.limited.key.id;
         let key = keys.rows.get_mut(&id)?;
-        if key.admit(self.job_id, self.limited.line) {
+        if key.admit(self.limited.ticket(self.job_id)) {
             return Some(Turn::At(self.due_at));
         }
         Some(Turn::Held(LineAddress { key: id, position: key.hold(self.limited.line) }, self.rank))

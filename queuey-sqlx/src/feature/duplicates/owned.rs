@@ -31,7 +31,7 @@ pub(crate) struct OwnedKey<'a> {
 pub(crate) struct LockedKey {
     pub(crate) name: RowName,
     /// The job that held the key before, and still does. `None` if the request has taken the key.
-    pub(crate) holder: Option<Uuid>,
+    pub(crate) holder: Option<Holder>,
 }
 
 impl<'a> OwnedKey<'a> {
@@ -42,7 +42,7 @@ impl<'a> OwnedKey<'a> {
         job_id: Uuid,
         lifetime: Duration,
     ) -> Self {
-        let details = Details { subject, owner, mode: None, due_after: None, latest_after: None };
+        let details = Details { subject, owner, mode: None, level: 0, due_after: None, latest_after: None };
         OwnedKey { purpose, job_id, lifetime, details }
     }
 
@@ -117,14 +117,12 @@ impl<'a> OwnedKey<'a> {
     }
 
     fn row(self, name: RowName) -> Key<'a> {
-        let mut key = Key::new(name, self.job_id, self.lifetime);
-        key.details = Some(self.details);
-        key
+        Key::new(name, self.job_id, self.lifetime).with_details(self.details)
     }
 }
 
 impl LockedKey {
     fn of(key: &Key<'_>, holder: Option<&Holder>) -> Self {
-        LockedKey { name: key.name, holder: holder.map(|holder| holder.job_id) }
+        LockedKey { name: key.name, holder: holder.cloned() }
     }
 }

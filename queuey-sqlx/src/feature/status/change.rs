@@ -55,6 +55,7 @@ pub(crate) enum Change {
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Start {
+    pub(crate) wish: Wish,
     pub(crate) attempt: i64,
     pub(crate) replays: i64,
     /// True if the job's earlier delivery is lost. This one then replaces its run.
@@ -62,6 +63,16 @@ pub(crate) struct Start {
     /// Time for which that run must have been silent before, if it must.
     pub(crate) exclusion: Option<i64>,
     pub(crate) lease: i64,
+}
+
+/// The most that a delivery asks for. A job without a limit always asks to run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Wish {
+    Run,
+    /// The job has yet to get the permit of its rate. Its status stays as it is.
+    Place,
+    /// The job has got no permit, because it had no place.
+    Hold,
 }
 
 #[derive(Debug, Clone)]
@@ -122,7 +133,11 @@ pub(crate) enum Verdict {
     Replaced,
     /// The job is stored until its key has a place.
     Held,
-    /// The job must be held.
+    /// The job may use a permit.
+    Placed,
+    /// Another run has taken the place of the run that renews its lease.
+    Displaced,
+    /// The job must be held. `trip_ms` is `None` unless it has had its turn.
     Full {
         trip_ms: Option<i64>,
     },

@@ -1,8 +1,10 @@
 //! The rows that belong to a tracked job, by the rule of [`owner`](crate::table::owner). Pure.
 
+use std::sync::OnceLock;
+
 use queuey_core::{
     Envelope, Job, QueueSet,
-    store::{Application, KeyLimit, QueueNames, Tracking, group_of},
+    store::{Application, KeyLimit, QueueNames, Tracking, group_of, held_priority},
 };
 use uuid::Uuid;
 
@@ -33,11 +35,12 @@ pub(crate) fn is_in_scope(row: &JobRow, scope: &str) -> bool {
 pub(crate) struct Limited {
     pub(crate) key: ScopedKey,
     pub(crate) line: Line,
+    pub(crate) priority: u8,
 }
 
 impl Limited {
     pub(crate) fn new(scope: Option<&str>, limit: KeyLimit, job: &Envelope) -> Self {
-        Limited { key: ScopedKey::new(scope, limit), line: line_of(job) }
+        Limited { key: ScopedKey::new(scope, limit), line: line_of(job), priority: held_priority(job) }
     }
 }
 
@@ -63,8 +66,10 @@ pub(crate) struct Identity {
     pub(crate) limit: Option<Box<Limited>>,
     /// False if a deferral before the start says nothing about the next job of the key.
     pub(crate) keeps_reservation: bool,
-    /// True if a worker has spent a permit on the job.
-    pub(crate) has_rate: bool,
+    /// True if the job has ever deferred itself.
+    pub(crate) has_deferred: bool,
+    /// Is set once a transaction has recorded the start of this delivery, even if its commit then fails.
+    pub(crate) recorded: OnceLock<()>,
     /// True if the message is a retry or a deferral.
     pub(crate) has_run: bool,
     /// The rows that mirror the lease of a unique job's run.
@@ -88,7 +93,8 @@ impl Identity {
             enqueued_key: job.key_limit().map(|limit| KeyId::new(scope.unwrap_or_default(), &limit)),
             limit: None,
             keeps_reservation: true,
-            has_rate: false,
+            has_deferred: job.deferrals > 0,
+            recorded: OnceLock::new(),
             claim: Vec::new(),
             has_run: job.attempt > 1 || job.deferrals > 0,
         }
@@ -103,8 +109,16 @@ impl Identity {
     pub(crate) fn in_worker(job: &Envelope, application: &Application, tracking: Option<&Tracking>) -> Self {
         let names = tracking.into_iter().flat_map(Tracking::job_names);
         let aliases = names.filter(|name| *name != job.job_type).collect();
-        let has_rate = tracking.is_some_and(Tracking::has_rate);
-        Identity { aliases, set: application.queues, has_rate, ..Self::new(job, Some(&application.scope)) }
+        Identity { aliases, set: application.queues, ..Self::new(job, Some(&application.scope)) }
+    }
+
+    /// Describes a job that asks to start, with the limit that its worker applies.
+    pub(crate) fn starting(message: &Envelope, application: &Application, tracking: &Tracking) -> Self {
+        let mut job = Self::in_worker(message, application, Some(tracking));
+        job.limit = tracking
+            .key_limit(message)
+            .map(|limit| Box::new(Limited::new(job.scope.as_deref(), limit, message)));
+        job
     }
 
     /// Describes a job in a program that knows its type and its scope.

@@ -71,6 +71,7 @@ impl StatusRequest {
             (Change::Start(start), Some(Verdict::Full { .. }), KeyEffect::Keep(_)) => {
                 (start.is_redelivery || self.job()?.has_run).then_some(change)
             }
+            (Change::Start(_), Some(Verdict::Full { .. }), KeyEffect::Release) => None,
             // The key belongs to the run that continues.
             (Change::End(_), Some(Verdict::Busy), _) => None,
             _ => Some(change),

@@ -14,6 +14,7 @@ use crate::{
     database::{MAX_ROWS, Mode, batcher::Batcher, transact},
     feature::{
         cancellations::{Cancelled, TagSearch},
+        concurrency::upkeep::check_keys,
         status::{
             change::{Cause, Change, Verdict},
             request::{StatusRequest, Target},
@@ -81,11 +82,13 @@ impl Statuses {
     pub(super) async fn cancel_members(&self, group: Uuid) -> Result<()> {
         let mut after = None;
         let mut has_delayed = false;
+        let mut has_limited = false;
         loop {
             let members =
                 transact!(&self.pool, Mode::Read, |tx| jobs::open_members(tx, group, after).await).await?;
             let Some(last) = members.last() else { break };
             after = Some(last.id);
+            has_limited |= members.iter().any(|row| row.limit.is_some());
             has_delayed |= members
                 .iter()
                 .any(|row| row.run == 0 && row.timing.time() > Some(row.now + MIN_DELETED_DELAY_MS));
@@ -95,6 +98,8 @@ impl Statuses {
             self.commit(&requests).await?;
         }
         self.change_group(group, |group| group.check_at = NEVER).await?;
+        // The last members may still be at the front of their keys. After a failure, a sweep dismisses them.
+        while has_limited && check_keys(&self.pool).await.unwrap_or(false) {}
         if has_delayed {
             // The members are cancelled. Those that stay in the outbox end when they arrive.
             let _ = self.delete_delayed_members(group).await;

@@ -24,7 +24,7 @@ pub(super) async fn mirror_leases(
     for (request, verdict) in requests.iter().zip(verdicts) {
         let (Target::Job(job) | Target::RunOf(job)) = &request.target else { continue };
         match (&request.change, verdict) {
-            (_, Some(Verdict::KeyLocked)) => {}
+            (_, Some(Verdict::KeyLocked | Verdict::Displaced)) => {}
             (_, Some(Verdict::Run(_))) | (Change::Renew { lease: 1.., .. }, _) => {
                 kept.extend(job.claim.iter().map(|row| (row.name, *row)));
             }

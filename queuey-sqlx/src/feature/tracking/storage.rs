@@ -95,8 +95,11 @@ async fn renew_without_waiting(
         }
     }
     limits.finish(tx).await?;
-    apply_changes(tx, &own, terms).await?;
-    Ok(vec![None; renewals.len()])
+    let mut verdicts = apply_changes(tx, &own, terms).await?.into_iter();
+    Ok(renewals
+        .iter()
+        .map(|renewal| if unlocked.contains(&renewal.id) { verdicts.next()? } else { None })
+        .collect())
 }
 
 fn key_of_run(renewal: &StatusRequest) -> Option<KeyId> {

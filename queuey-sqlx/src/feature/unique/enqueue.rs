@@ -13,15 +13,15 @@ use crate::{
         duplicates::owned::{LockedKey, OwnedKey},
         status::{DEFAULT_RETENTION, change::Change, copies, identity::Identity, request::StatusRequest},
         tracking::changes::{Terms, apply_changes},
-        unique::{cancelled::OwnCancellations, job_key::JobKey, options::Unique},
+        unique::{cancelled::OwnCancellations, job_key::JobKey, options::Unique, sharing::Access},
     },
     table::{
         once,
         once::{
-            keys::{Key, holder_of},
+            keys::{Holder, Key, holder_of},
             names::{Purpose, RowName, Subject},
             unique_keys,
-            unique_keys::{KeyChange, KeyTimes},
+            unique_keys::{DueTime, KeyChange, KeyTimes},
         },
         outbox,
         owner::Owner,
@@ -48,6 +48,7 @@ pub(crate) struct UniqueEnqueue<'a> {
     pub(crate) aliases: &'static [&'static str],
     pub(crate) owner: Owner<'static>,
     pub(crate) job_id: Uuid,
+    pub(crate) priority: u8,
     /// True if the application has chosen the id, so that it may come again.
     pub(crate) may_repeat: bool,
     /// The delay in the job's options.
@@ -60,13 +61,23 @@ pub(crate) struct UniqueEnqueue<'a> {
     pub(crate) cancellations: Option<&'a OwnCancellations>,
 }
 
+/// The result of asking for a key.
+pub(crate) enum Acquired {
+    /// The job is enqueued. It holds the key with this name.
+    New(RowName),
+    /// This job holds the key, and the transaction has locked that.
+    Held(RowName, Uuid),
+    /// The call repeats a job that a worker would drop.
+    Repeat,
+}
+
 impl UniqueEnqueue<'_> {
     pub(crate) fn delay(&self) -> Duration {
         self.own_delay.max(self.unique.debounce.map_or(Duration::ZERO, |debounce| debounce.quiet))
     }
 
-    /// Locks the key, and takes it unless its holder stays. Returns `None` for the repeat of a job that a worker would drop.
-    pub(crate) async fn acquire(&mut self, tx: &mut Transaction<'_>) -> Result<Option<LockedKey>> {
+    /// Locks the key, and takes it unless its holder stays.
+    pub(crate) async fn acquire(&mut self, tx: &mut Transaction<'_>) -> Result<Acquired> {
         tx.prepare_to_write().await?;
         if self.request().details.due_after.is_some() && !once::has_details(tx).await? {
             return Err(Error::NotMigrated {
@@ -77,15 +88,21 @@ impl UniqueEnqueue<'_> {
             && self.unique.replaces
             && (self.has_asked_before(tx).await? || self.is_spent(tx, self.job_id).await?)
         {
-            return Ok(None);
+            return Ok(Acquired::Repeat);
         }
-        let key = self.displace_holders(tx).await?;
-        let may_be_replaced = key.holder.is_none() && self.may_repeat && self.unique.ends_at_start;
-        if may_be_replaced && holder_of(tx, key.name.replacement_of(self.job_id)).await?.is_some() {
-            KeyChange::release(key.name, self.job_id).apply(tx).await?;
-            return Ok(None);
+        let LockedKey { name, holder } = match self.choose_access(tx).await? {
+            Access::Shared(name, holder) => return Ok(Acquired::Held(name, holder)),
+            Access::Busy(name) => self.acquire_side_key(tx, name).await?,
+            Access::Exclusive => self.displace_holders(tx).await?,
+        };
+        if let Some(holder) = holder {
+            return Ok(Acquired::Held(name, holder.job_id));
         }
-        Ok(Some(key))
+        if self.is_replaced(tx, name).await? {
+            KeyChange::release(name, self.job_id).apply(tx).await?;
+            return Ok(Acquired::Repeat);
+        }
+        Ok(Acquired::New(name))
     }
 
     /// Leaves the work to the holder of the key, which a debounce postpones.
@@ -100,8 +117,11 @@ impl UniqueEnqueue<'_> {
     /// Tells the workers of a job which key they release.
     pub(crate) fn store_key_in(&self, job: &mut Envelope, name: RowName) {
         if self.unique.period.is_none() {
+            // A newer version would cancel the retry to which it has yielded.
+            let retry = (self.unique.ends_at_start && !self.unique.replaces_retries)
+                .then(|| self.request().details.subject.name(Purpose::Unstarted).retry_of(job));
             let lifetime = self.expires_after.and(Some(self.unique.expiry));
-            JobKey { name, job_id: self.job_id, ends_at_start: self.unique.ends_at_start, lifetime }
+            JobKey { name, job_id: self.job_id, ends_at_start: self.unique.ends_at_start, retry, lifetime }
                 .store_in(job);
         }
     }
@@ -133,7 +153,8 @@ impl UniqueEnqueue<'_> {
     pub(crate) async fn show_due_time(&self, tx: &mut Transaction<'_>, name: RowName) -> Result<()> {
         if let Some(job) = &self.tracked
             && self.unique.debounce.is_some()
-            && let Some((holder, due_at)) = unique_keys::postponed(tx, &[name]).await?.pop()
+            && let Some(DueTime { job_id: holder, due_at, left_ms: 1.. }) =
+                unique_keys::due_times(tx, &[name]).await?.pop()
         {
             let mut holder = job.with_id(holder);
             // The workers of an outbox without a scope may have one, and must still find this status.
@@ -143,13 +164,14 @@ impl UniqueEnqueue<'_> {
         Ok(())
     }
 
-    fn request(&self) -> OwnedKey<'_> {
+    pub(super) fn request(&self) -> OwnedKey<'_> {
         let unique = &self.unique;
         let delay = self.delay();
         let latest = unique.debounce.map(|debounce| delay.max(debounce.at_most));
         let lapses_after = delay.saturating_add(self.expires_after.unwrap_or(Duration::MAX));
         let mut request = unique.lock_request(self.scope.unwrap_or_default(), self.job_type, self.owner);
         request.job_id = self.job_id;
+        request.details.level = self.priority;
         request.lifetime =
             unique.period.unwrap_or(latest.unwrap_or(delay).saturating_add(unique.expiry).min(lapses_after));
         if unique.replaces {
@@ -165,20 +187,56 @@ impl UniqueEnqueue<'_> {
 
     /// Asks for the key until it is free, or has a holder that stays.
     async fn displace_holders(&mut self, tx: &mut Transaction<'_>) -> Result<LockedKey> {
+        let mut displaced = None;
         loop {
             let key = self.request().acquire_after(tx, self.aliases).await?;
-            let Some(holder) = key.holder else { return Ok(key) };
-            if self.unique.replaces && holder != self.job_id {
-                self.replace(tx, key.name, holder).await?;
-            } else if !self.is_stale(tx, key.name, holder).await? {
+            let Some(holder) = &key.holder else {
+                if self.unique.replaces_retries {
+                    self.replace_started(tx, key.name, displaced).await?;
+                }
+                return Ok(key);
+            };
+            if self.unique.replaces && holder.job_id != self.job_id {
+                self.replace(tx, key.name, holder.job_id).await?;
+            } else if self.leaves_key_to(tx, key.name, holder).await? {
                 return Ok(key);
             }
-            KeyChange::release(key.name, holder).apply(tx).await?;
+            displaced = Some(holder.job_id);
+            KeyChange::release(key.name, holder.job_id).apply(tx).await?;
         }
     }
 
+    /// Records the job as the newest version, and cancels the previous one, unless that was the `unstarted` holder.
+    async fn replace_started(
+        &self,
+        tx: &mut Transaction<'_>,
+        name: RowName,
+        unstarted: Option<Uuid>,
+    ) -> Result<()> {
+        let lifetime = self.request().lifetime.saturating_add(DEFAULT_RETENTION);
+        let newest = Key::new(name.with_purpose(Purpose::Newest), self.job_id, lifetime);
+        let Some(Holder { job_id: previous, .. }) = newest.acquire(tx).await? else { return Ok(()) };
+        newest.take_from(tx, previous).await?;
+        if previous != self.job_id && Some(previous) != unstarted {
+            Key::new(name.replacement_of(previous), self.job_id, lifetime).insert(tx).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns `true` if the job's chosen id is that of a job which a newer one has replaced.
+    async fn is_replaced(&self, tx: &mut Transaction<'_>, name: RowName) -> Result<bool> {
+        Ok(self.may_repeat
+            && self.unique.ends_at_start
+            && holder_of(tx, name.replacement_of(self.job_id)).await?.is_some())
+    }
+
     /// Returns `true` for a holder that should have released its key already.
-    async fn is_stale(&self, tx: &mut Transaction<'_>, name: RowName, holder: Uuid) -> Result<bool> {
+    pub(super) async fn is_stale(
+        &self,
+        tx: &mut Transaction<'_>,
+        name: RowName,
+        holder: Uuid,
+    ) -> Result<bool> {
         if self.unique.period.is_some() || self.unique.replaces {
             return Ok(false);
         }

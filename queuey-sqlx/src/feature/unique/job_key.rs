@@ -16,7 +16,7 @@ use crate::table::{
 /// Metadata entry with the name of the key that a worker releases when the job has finished.
 const UNIQUE_METADATA: &str = "queuey.unique";
 
-/// Metadata entry of a job whose key is released at its start instead.
+/// Metadata entry of a job whose key is released at its start instead. It has [`JobKey::retry`], if any.
 const UNTIL_STARTED_METADATA: &str = "queuey.until-started";
 
 /// Metadata entry of a job whose key has its due time.
@@ -33,6 +33,8 @@ pub(crate) struct JobKey {
     pub(crate) job_id: Uuid,
     /// True if the job's start releases the key.
     pub(crate) ends_at_start: bool,
+    /// The key that one of the equal jobs holds while it waits for its retry.
+    pub(crate) retry: Option<RowName>,
     /// The key's lifetime from the job's start, if the key lapses with an unstarted job.
     pub(super) lifetime: Option<Duration>,
 }
@@ -47,7 +49,7 @@ impl JobKey {
     }
 
     pub(crate) fn release(self) -> KeyChange {
-        KeyChange::release(self.name, self.job_id)
+        KeyChange { retry: self.retry, ..KeyChange::release(self.name, self.job_id) }
     }
 
     /// Returns what the start of the job does: it releases the key, or keeps it from lapsing.
@@ -69,7 +71,10 @@ impl JobKey {
     pub(super) fn store_in(self, job: &mut Envelope) {
         job.metadata.insert(UNIQUE_METADATA.to_owned(), self.name.to_string());
         if self.ends_at_start {
-            job.metadata.insert(UNTIL_STARTED_METADATA.to_owned(), String::new());
+            job.metadata.insert(
+                UNTIL_STARTED_METADATA.to_owned(),
+                self.retry.map(|name| name.to_string()).unwrap_or_default(),
+            );
         } else if let Some(lifetime) = self.lifetime {
             job.metadata.insert(KEY_LIFETIME_METADATA.to_owned(), millis(lifetime).to_string());
         }
@@ -80,6 +85,7 @@ impl JobKey {
             name: RowName::of_unique_key(entry(UNIQUE_METADATA)?)?,
             job_id,
             ends_at_start: entry(UNTIL_STARTED_METADATA).is_some(),
+            retry: entry(UNTIL_STARTED_METADATA).and_then(|name| RowName::of_unique_key(name)),
             lifetime: entry(KEY_LIFETIME_METADATA).and_then(|ms| ms.parse().ok()).map(duration_of),
         })
     }

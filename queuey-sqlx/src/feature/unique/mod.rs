@@ -5,3 +5,5 @@ pub(crate) mod job_key;
 pub(crate) mod cancelled;
 pub(crate) mod enqueue;
 pub(crate) mod release;
+mod sharing;
+pub(crate) mod retries;

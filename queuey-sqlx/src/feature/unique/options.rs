@@ -38,6 +38,8 @@ pub struct Unique {
     pub(crate) debounce: Option<Debounce>,
     /// True if a new job takes the key from its holder.
     pub(crate) replaces: bool,
+    /// True if a new job also ends a version that has started.
+    pub(crate) replaces_retries: bool,
     pub(crate) expiry: Duration,
 }
 
@@ -54,6 +56,7 @@ impl Unique {
             ends_at_start: false,
             debounce: None,
             replaces: false,
+            replaces_retries: false,
             expiry: DEFAULT_EXPIRY,
         }
     }
@@ -61,6 +64,12 @@ impl Unique {
     /// Frees the key when the job starts instead. [`UniqueJob::Exists`] then means that a run starts after the
     /// caller's commit, so the job misses no change. Replaces [`for_`](Self::for_), and
     /// shares no keys with the other modes.
+    ///
+    /// An enqueue adds a further job if it has a higher priority than the holder, or if the holder is just starting. A job that
+    /// fails is discarded if one with the same payload, tags, queue and priority already waits for its retry.
+    ///
+    /// Open transactions wait only for the first job of a key that was quiet. They take turns if they choose their job's id,
+    /// under `serializable`, and under the `repeatable read` of PostgreSQL or of MariaDB's `innodb_snapshot_isolation`.
     pub fn until_started(self) -> Self {
         Unique { period: None, ends_at_start: true, ..self }
     }
@@ -85,9 +94,22 @@ impl Unique {
         Unique { replaces: true, ..self.until_started() }
     }
 
+    /// Replaces like [`replace`](Self::replace), and also cancels a version that has started: it ends its attempt, and is
+    /// neither retried nor resumed. Use it only if the newer version completes whatever the older one has left half done.
+    pub fn replace_retries(self) -> Self {
+        Unique { replaces_retries: true, ..self.replace() }
+    }
+
     /// Keeps the key for `period` from the enqueue instead, regardless of the job's outcome. Needs no layer.
     pub fn for_(self, period: Duration) -> Self {
-        Unique { period: Some(period), ends_at_start: false, debounce: None, replaces: false, ..self }
+        Unique {
+            period: Some(period),
+            ends_at_start: false,
+            debounce: None,
+            replaces: false,
+            replaces_retries: false,
+            ..self
+        }
     }
 
     /// Sets the time from the job's due time until an unreleased key expires. Default: 24 hours.

@@ -347,36 +347,43 @@ async fn leave_debounced(
     scope: &str,
     outcomes: &mut Outcomes,
 ) -> Result<()> {
-    let mut names = Vec::new();
-    for Entry { job, .. } in
-        entries.iter_mut().filter(|entry| entry.job.metadata.contains_key(DEBOUNCED_METADATA))
-    {
-        names.extend(JobKey::of(job).map(|key| key.name));
-        // The job's age must not include the debounce.
-        job.due_at_ms = Some(now_ms());
-    }
-    if !names.is_empty() {
-        for (job_id, due_at) in unique_keys::postponed(tx, &names).await? {
-            for Entry { row, job, .. } in entries.extract_if(.., |entry| entry.job.job_id == job_id) {
-                outcomes.postponed.push((row.id, due_at));
-                if row.tries == Tries::Admitted
-                    && let Some(key) = Identity::new(&job, Some(scope)).enqueued_key
-                {
-                    outcomes.withdrawn.push((key, job_id));
-                }
-            }
+    let is_debounced = |job: &Envelope| job.metadata.contains_key(DEBOUNCED_METADATA);
+    let keys =
+        entries.iter().filter(|entry| is_debounced(&entry.job)).filter_map(|entry| JobKey::of(&entry.job));
+    let names = Vec::from_iter(keys.map(|key| key.name));
+    let due_times = unique_keys::due_times(tx, &names).await?;
+    entries.retain_mut(|Entry { row, job, .. }| {
+        if !is_debounced(job) {
+            return true;
         }
-    }
+        let due = due_times.iter().find(|due| due.job_id == job.job_id);
+        if let Some(due) = due.filter(|due| due.left_ms > 0) {
+            outcomes.postponed.push((row.id, due.due_at));
+            if row.tries == Tries::Admitted
+                && let Some(key) = Identity::new(job, Some(scope)).enqueued_key
+            {
+                outcomes.withdrawn.push((key, job.job_id));
+            }
+            return false;
+        }
+        // The job's age includes the time for which it was held, but not the debounce.
+        if row.tries != Tries::Admitted {
+            job.due_at_ms = Some(now_ms());
+        } else if let Some(due) = due {
+            job.due_at_ms = job.due_at_ms.max(Some(now_ms().saturating_add_signed(due.left_ms)));
+        }
+        true
+    });
     Ok(())
 }
 
 async fn record(tx: &mut Transaction<'_>, outcomes: &Outcomes) -> Result<()> {
     outbox::delete(tx, &Vec::from_iter(outcomes.confirmed.iter().map(|(row, _)| *row))).await?;
     for (row, due_at) in &outcomes.postponed {
-        due::postpone(tx, *row, *due_at).await?;
+        due::postpone(tx, &[*row], *due_at).await?;
     }
     for (row, error, penalty) in &outcomes.failed {
-        due::record_failure(tx, *row, error, *penalty).await?;
+        due::record_failure(tx, &[*row], error, *penalty).await?;
         if *penalty == Penalty::SetAside {
             error!(row, error, "outbox row set aside: fix the cause and run `queuey outbox put-back`");
         }

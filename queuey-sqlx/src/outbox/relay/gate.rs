@@ -109,11 +109,9 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         transact!(&self.pool, Mode::Scan, |tx| {
             let due_at = tx.now().await? + millis(FAULTY_KEY_PAUSE);
             let ids = Vec::from_iter(applicants.iter().map(|it| it.row));
-            for row in held::lock_unadmitted(tx, &ids).await? {
-                due::postpone(tx, row, due_at).await?;
-                due::record_failure(tx, row, error, Penalty::None).await?;
-            }
-            Ok(())
+            let rows = Vec::from_iter(held::lock_unadmitted(tx, &ids).await?);
+            due::postpone(tx, &rows, due_at).await?;
+            due::record_failure(tx, &rows, error, Penalty::None).await
         })
         .await
     }

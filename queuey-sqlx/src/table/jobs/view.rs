@@ -16,7 +16,7 @@ use crate::{
 /// Condition for a row whose job is held. A write for each held job would double the cost of a backlog.
 const IS_HELD: &str = "(limit_id <> '' and state in ('waiting', 'retrying') and due_at > 0 and due_at <= NOW_MS \
     and exists (select 1 from queuey_limits where queuey_limits.id = limit_id and held_lines <> '' \
-    and replace(places, queuey_jobs.id, '') = places))";
+    and replace(places, coalesce(nullif(queuey_jobs.job_id, ''), queuey_jobs.id), '') = places))";
 
 pub(crate) struct JobView {
     pub(crate) row: JobRow,

@@ -15,7 +15,9 @@ use crate::{
     },
     table::{
         key_id::KeyId,
-        limits::key_row::{KeyRow, parse_lines, parse_places, write_lines, write_places},
+        limits::key_row::{
+            KeyRow, parse_dismissed_until, parse_lines, parse_places, write_lines, write_places,
+        },
     },
 };
 
@@ -164,6 +166,7 @@ async fn select(tx: &mut Transaction<'_>, ids: &[KeyId], lock: &str) -> Result<K
             lines: parse_lines(&stored.held_lines),
             patience: stored.patience,
             places: parse_places(&stored.places),
+            dismissed_until: parse_dismissed_until(&stored.places),
             check_at: stored.check_at,
             now: stored.now,
         };
@@ -183,7 +186,7 @@ fn columns_of(id: KeyId, names: KeyNames, key: &KeyRow) -> Columns<'static> {
         own_limit: key.own_limit.map_or(-1, i64::from),
         held_lines: write_lines(&key.lines),
         patience: key.patience,
-        places: write_places(&key.places),
+        places: write_places(key),
         check_at: key.check_at,
     }
 }

@@ -23,7 +23,7 @@ pub(crate) struct Key<'a> {
     pub(crate) name: RowName,
     /// A key with a lifetime of zero only locks its row.
     lifetime: Duration,
-    pub(crate) details: Option<Details<'a>>,
+    details: Option<Details<'a>>,
     /// Random value that distinguishes the tries of one job id.
     token: Uuid,
     job_id: Uuid,
@@ -36,6 +36,8 @@ pub(crate) struct Details<'a> {
     pub(crate) owner: Owner<'a>,
     /// `None` unless the key is a unique key.
     pub(crate) mode: Option<KeyMode>,
+    /// See [`Holder::level`].
+    pub(crate) level: u8,
     /// Time from now after which the holder is due, if the key must know it.
     pub(crate) due_after: Option<Duration>,
     /// Time from now beyond which no debounce postpones the holder.
@@ -58,14 +60,33 @@ record! {
 }
 
 impl Holder {
+    /// Returns the priority of an unstarted job, or the failed attempts of a retry. It is the first byte of a token with
+    /// version 8, and otherwise zero.
+    pub(crate) fn level(&self) -> u8 {
+        self.token.filter(|token| token.get_version_num() == 8).map_or(0, |token| token.as_bytes()[0])
+    }
+
     pub(crate) fn is_live(&self) -> bool {
         self.left_ms > 0
     }
 }
 
-impl Key<'_> {
+impl<'a> Key<'a> {
     pub(crate) fn new(name: RowName, job_id: Uuid, lifetime: Duration) -> Self {
         Key { name, lifetime, details: None, token: Uuid::now_v7(), job_id }
+    }
+
+    pub(crate) fn with_details(self, details: Details<'a>) -> Self {
+        let mut token = self.token.into_bytes();
+        token[0] = details.level;
+        Key { details: Some(details), token: uuid::Builder::from_custom_bytes(token).into_uuid(), ..self }
+    }
+
+    /// Takes a locked key from its holder.
+    pub(crate) async fn take_from(&self, tx: &mut Transaction<'_>, holder: Uuid) -> Result<()> {
+        tx.execute("delete from queuey_once where name = ? and job_id = ?", &values![self.name, holder])
+            .await?;
+        self.insert(tx).await.map(drop)
     }
 
     /// Takes the key if it is free or expired, and returns `None`. Otherwise returns the other holder.

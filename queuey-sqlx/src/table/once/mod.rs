@@ -9,6 +9,7 @@ pub(crate) mod names;
 pub(crate) mod keys;
 pub(crate) mod claims;
 pub(crate) mod unique_keys;
+pub(crate) mod shared_keys;
 pub(crate) mod held_keys;
 pub(crate) mod relays;
 

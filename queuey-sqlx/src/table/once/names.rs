@@ -3,8 +3,9 @@
 //! Each [`Purpose`] has its own row. So a leftover claim can't be read as a success, and renewing a claim
 //! doesn't conflict with the handler's transaction. The rows of [relays](super::relays) have names of another form.
 
-use std::{fmt, fmt::Display};
+use std::{collections::BTreeSet, fmt, fmt::Display};
 
+use queuey_core::Envelope;
 use uuid::Uuid;
 
 use crate::{
@@ -39,6 +40,14 @@ pub(crate) enum Purpose {
     Replaced,
     /// A member of a group was the first to add members under a name.
     Members,
+    /// A job has found its unique key locked at its start.
+    Knock,
+    /// The row that an enqueue locks before it takes such a key.
+    Gate,
+    /// A job is the newest version under a unique key that also replaces retries.
+    Newest,
+    /// A run of a schedule without overlap is held.
+    HeldRun,
 }
 
 /// The name of a row. Names sort like their texts.
@@ -58,7 +67,7 @@ pub(crate) struct Subject<'a> {
 }
 
 impl Purpose {
-    const ALL: [Self; 8] = [
+    const ALL: [Self; 12] = [
         Self::Claim,
         Self::Done,
         Self::Effect,
@@ -67,6 +76,10 @@ impl Purpose {
         Self::Asked,
         Self::Replaced,
         Self::Members,
+        Self::Knock,
+        Self::Gate,
+        Self::Newest,
+        Self::HeldRun,
     ];
 
     fn prefix(self) -> &'static str {
@@ -79,6 +92,10 @@ impl Purpose {
             Purpose::Asked => "asked",
             Purpose::Replaced => "replaced",
             Purpose::Members => "members",
+            Purpose::Knock => "knock",
+            Purpose::Gate => "gate",
+            Purpose::Newest => "newest",
+            Purpose::HeldRun => "run",
         }
     }
 }
@@ -101,6 +118,22 @@ impl RowName {
     /// Returns the name of the row which says that a newer job has replaced this holder of a unique key.
     pub(crate) fn replacement_of(self, holder: Uuid) -> Self {
         Self::new(Purpose::Replaced, Uuid::new_v5(&holder, self.to_string().as_bytes()))
+    }
+
+    /// Returns the name of the key that the waiting retry of a job, or of any equal job of this key, holds.
+    pub(crate) fn retry_of(self, job: &Envelope) -> Self {
+        let tags = BTreeSet::from_iter(job.tags());
+        let work = serde_json::to_vec(&(&job.queue, job.priority, tags, &job.payload)).unwrap_or_default();
+        Self::new(Purpose::Unstarted, Uuid::new_v5(&self.hash, &work))
+    }
+
+    /// Returns the name of the key that a connection uses while this one is locked.
+    pub(crate) fn side_key(self, connection: i64) -> Self {
+        Self::new(Purpose::Unstarted, Uuid::new_v5(&self.hash, &connection.to_be_bytes()))
+    }
+
+    pub(crate) fn has_purpose(self, purpose: Purpose) -> bool {
+        self.prefix == purpose.prefix()
     }
 
     pub(crate) fn random_byte(self) -> u8 {

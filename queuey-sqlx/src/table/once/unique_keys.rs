@@ -9,7 +9,7 @@ use crate::{
     Result,
     database::{
         Transaction, Version,
-        bulk::{for_keys, query_keys},
+        bulk::{for_keys, one_of, query_keys},
         record, values,
     },
     table::once::{
@@ -26,6 +26,8 @@ pub(crate) struct KeyChange {
     pub(crate) name: RowName,
     pub(crate) job_id: Uuid,
     pub(crate) effect: KeyEffect,
+    /// The key that the job releases too, if it has held that for its retry.
+    pub(crate) retry: Option<RowName>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,6 +43,8 @@ pub(crate) struct KeyLocks {
     pub(crate) own: Vec<KeyChange>,
     /// The changes whose keys another transaction has locked.
     pub(crate) blocked: Vec<KeyChange>,
+    /// The keys of retries with their jobs. No application locks those.
+    retries: Vec<(RowName, Uuid)>,
 }
 
 record! {
@@ -63,9 +67,18 @@ record! {
     }
 }
 
+record! {
+    pub(crate) struct DueTime {
+        job_id: Uuid,
+        due_at: i64,
+        /// Negative once the job is due.
+        left_ms: i64 = "due_at - NOW_MS",
+    }
+}
+
 impl KeyChange {
     pub(crate) fn release(name: RowName, job_id: Uuid) -> Self {
-        KeyChange { name, job_id, effect: KeyEffect::Release }
+        KeyChange { name, job_id, effect: KeyEffect::Release, retry: None }
     }
 
     /// Applies the change, and waits for any open transaction that has locked the key.
@@ -86,12 +99,13 @@ impl KeyChange {
 impl KeyLocks {
     /// Locks the keys that the jobs hold, without waiting.
     pub(crate) async fn take(tx: &mut Transaction<'_>, mut changes: Vec<KeyChange>) -> Result<Self> {
+        let retries = changes.iter().filter_map(|change| Some((change.retry?, change.job_id))).collect();
         let locked = claims::lock_unlocked(tx, &changed_names(&changes)).await?;
         let own = Vec::from_iter(changes.extract_if(.., |change| change.applies_to(&locked)));
         changes.retain(|change| !locked.contains_key(&change.name));
         let skipped = claims::read(tx, &changed_names(&changes)).await?;
         changes.retain(|change| change.applies_to(&skipped));
-        Ok(KeyLocks { own, blocked: changes })
+        Ok(KeyLocks { own, blocked: changes, retries })
     }
 
     pub(crate) fn blocks(&self, change: Option<KeyChange>) -> bool {
@@ -111,6 +125,14 @@ impl KeyLocks {
                         &format!("update queuey_once set expires_at = NOW_MS + {ms} where name = '{name}';");
                 }
             }
+        }
+        for retries in self.retries.chunks(tx.dialect.max_changed_rows()) {
+            let (names, jobs): (Vec<_>, Vec<_>) = retries.iter().copied().unzip();
+            script += &format!(
+                "delete from queuey_once where name {} and job_id {};",
+                one_of(tx.dialect, &names),
+                one_of(tx.dialect, &jobs)
+            );
         }
         script += &for_keys(tx.dialect, "delete from queuey_once where name IN_KEYS", &released);
         tx.script(&script).await
@@ -166,10 +188,9 @@ pub(crate) async fn postpone(
     tx.execute(&sql, &values).await.map(drop)
 }
 
-/// Returns the holders of these debounced keys that are due later, each with its due time.
-pub(crate) async fn postponed(tx: &mut Transaction<'_>, names: &[RowName]) -> Result<Vec<(Uuid, i64)>> {
-    query_keys(tx, "select job_id, due_at from queuey_once where name IN_KEYS and due_at > NOW_MS", names)
-        .await
+/// Returns the holders of these debounced keys with their due times.
+pub(crate) async fn due_times(tx: &mut Transaction<'_>, names: &[RowName]) -> Result<Vec<DueTime>> {
+    query_keys(tx, "select COLUMNS from queuey_once where name IN_KEYS and due_at is not null", names).await
 }
 
 /// Returns the keys that these jobs would release. Finds no key without details.

@@ -4,7 +4,7 @@ use std::{iter, time::Duration};
 
 use queuey_core::{Envelope, store::sql_millis as millis};
 
-use super::{by_due_time, for_rows, with_ids};
+use super::{by_due_time, for_rows, one_of_rows, with_ids};
 use crate::{
     Result,
     database::{
@@ -142,18 +142,18 @@ pub(crate) async fn oldest(
     tx.query(&sql, &values).await
 }
 
-/// Makes a row due at a time of the database. An admitted row then needs a place again.
-pub(crate) async fn postpone(tx: &mut Transaction<'_>, row: i64, due_at: i64) -> Result<()> {
+/// Makes rows due at a time of the database. An admitted row then needs a place again.
+pub(crate) async fn postpone(tx: &mut Transaction<'_>, rows: &[i64], due_at: i64) -> Result<()> {
     let statement = format!(
         "update queuey_outbox set due_at = {due_at}, \
          tries = case when tries = {ADMITTED} then 0 else tries end where"
     );
-    tx.script(&for_rows(tx.dialect, &statement, &[row])).await
+    tx.script(&for_rows(tx.dialect, &statement, rows)).await
 }
 
 pub(crate) async fn record_failure(
     tx: &mut Transaction<'_>,
-    row: i64,
+    rows: &[i64],
     error: &str,
     penalty: Penalty,
 ) -> Result<()> {
@@ -164,9 +164,17 @@ pub(crate) async fn record_failure(
         Penalty::Pause(pause) => format!("{tries}, due_at = NOW_MS + {}", millis(pause)),
         Penalty::SetAside => format!("{tries}, due_at = null"),
     };
-    let condition = with_ids(tx.dialect, &format!("= {row}"));
-    let sql = format!("update queuey_outbox set error = ?{changes} where {condition}");
-    tx.execute_as(false, &sql, &values![storable(error, MAX_ERROR_CHARACTERS)]).await.map(drop)
+    let error = values![storable(error, MAX_ERROR_CHARACTERS)];
+    for rows in rows.chunks(tx.dialect.max_changed_rows()) {
+        let condition = with_ids(tx.dialect, &one_of_rows(tx.dialect, rows));
+        tx.execute_as(
+            false,
+            &format!("update queuey_outbox set error = ?{changes} where {condition}"),
+            &error,
+        )
+        .await?;
+    }
+    Ok(())
 }
 
 async fn lock_in_search(

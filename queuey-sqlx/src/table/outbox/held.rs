@@ -8,12 +8,12 @@ use std::{
 use queuey_core::{Envelope, outbox::QueueRows, store::sql_millis as millis};
 use uuid::Uuid;
 
-use super::{by_due_time, for_rows, text_of, with_ids};
+use super::{by_due_time, for_rows, one_of_rows, text_of, with_ids};
 use crate::{
     Result,
     database::{
         Dialect, MAX_ROWS, Transaction,
-        bulk::{Existing, Table, array, join},
+        bulk::{Existing, Table, array},
         columns, record,
         records::{Record, RowReader},
         values,
@@ -30,7 +30,7 @@ use crate::{
 const OUTBOX: Table = Table { name: "queuey_outbox", primary_key: &["id"], from_now: None };
 
 /// Size of an envelope from which a release reads only its id and its name.
-const MAX_READ_BYTES: usize = 8_000;
+const MAX_READ_BYTES: usize = 32_000;
 
 /// Maximum number of lines in one query, on a database without arrays.
 const MAX_LINES_PER_QUERY: usize = 64;
@@ -55,6 +55,7 @@ pub(crate) struct Head {
     pub(crate) line: LineAddress,
     pub(crate) rank: Rank,
     pub(crate) row: i64,
+    pub(crate) scope: String,
     /// `None` if the row is malformed.
     pub(crate) job_id: Option<Uuid>,
     /// `None` for a large or malformed job.
@@ -91,12 +92,14 @@ impl Record for Head {
     fn read(columns: &mut RowReader<'_>) -> Result<Self> {
         let row = columns.field()?;
         let due_at = columns.field()?;
+        let scope = columns.field()?;
         let text = columns.text().unwrap_or_default();
         let job = Envelope::from_bytes(text.as_bytes()).ok();
         Ok(Head {
             line: LineAddress::of_due_time(due_at),
             rank: Rank::of_due_time(due_at),
             row,
+            scope,
             job_id: job.as_ref().map(|job| job.job_id).or_else(|| text.split('"').nth(3)?.parse().ok()),
             job,
             name: text.split('"').nth(7).unwrap_or_default().to_owned(),
@@ -163,9 +166,9 @@ pub(crate) async fn set_turns(tx: &mut Transaction<'_>, rows: &[(i64, Turn)]) ->
 /// Locks those of the rows that are still due and not admitted, and returns their ids. Skips locked rows.
 pub(crate) async fn lock_unadmitted(tx: &mut Transaction<'_>, ids: &[i64]) -> Result<BTreeSet<i64>> {
     let sql = format!(
-        "select COLUMNS from queuey_outbox {} where id in ({}) order by id {}",
+        "select COLUMNS from queuey_outbox {} where id {} order by id {}",
         tx.dialect.by_primary_key(),
-        join(ids),
+        one_of_rows(tx.dialect, ids),
         tx.dialect.skip_locked()
     );
     let mut rows: Vec<Unlocked> = tx.query_uncached(&sql, &[]).await?;
@@ -173,15 +176,16 @@ pub(crate) async fn lock_unadmitted(tx: &mut Transaction<'_>, ids: &[i64]) -> Re
     Ok(rows.iter().map(|row| row.id).collect())
 }
 
-/// Returns `true` if a job with a concurrency is among the oldest rows, and is late.
-pub(crate) async fn has_late_releases(tx: &mut Transaction<'_>, scope: &str) -> Result<bool> {
+/// Returns the first of the oldest rows that has a job with a concurrency, if that is late.
+pub(crate) async fn first_late_release(tx: &mut Transaction<'_>, scope: &str) -> Result<Option<i64>> {
     let sql = format!(
         "select id from (select id, scope, substr(envelope, 1, 200) head from {} where due_at <= NOW_MS - {} \
-         order by due_at limit {MAX_ROWS}) oldest where scope = ? and head like '%tracked:limited:%' limit 1",
+         order by due_at, id limit {MAX_ROWS}) oldest where scope = ? and head like '%tracked:limited:%' \
+         order by id limit 1",
         by_due_time(tx.dialect),
         millis(QueueRows::LATE_AFTER)
     );
-    tx.exists(&sql, &values![scope]).await
+    tx.query_optional(&sql, &values![scope]).await
 }
 
 /// Returns the keys that hold the most jobs, each with that number.
@@ -202,7 +206,7 @@ pub(crate) async fn count_by_key(
 
 fn head_query(dialect: Dialect, start: impl Display, count: impl Display) -> String {
     format!(
-        "select id, due_at, case when octet_length(envelope) <= {MAX_READ_BYTES} then envelope \
+        "select id, due_at, scope, case when octet_length(envelope) <= {MAX_READ_BYTES} then envelope \
          else substr(envelope, 1, 400) end job from {} where due_at >= {start} and due_at < {start} + {RANKS} \
          order by due_at, id limit {count}",
         by_due_time(dialect)

@@ -96,7 +96,7 @@ pub(crate) async fn find_due_between(
     tx.query(sql, &values![from, to, format!("%{id}%")]).await
 }
 
-/// Returns up to [`MAX_ROWS`] rows that follow the row `after`, mention a group, and are held or due after a delay.
+/// Returns up to [`MAX_ROWS`] rows that follow the row `after`, mention a group, and have been enqueued with a long delay.
 pub(crate) async fn find_delayed_of_group(
     tx: &mut Transaction<'_>,
     group: Uuid,
@@ -105,7 +105,7 @@ pub(crate) async fn find_delayed_of_group(
 ) -> Result<Vec<StoredJob>> {
     let sql = format!(
         "select COLUMNS from queuey_outbox where id > ? and due_at > NOW_MS + {delay_ms} \
-         and envelope like ? order by id limit {MAX_ROWS}"
+         and due_at < {HELD} and tries >= 0 and envelope like ? order by id limit {MAX_ROWS}"
     );
     tx.query(&sql, &values![after, format!(r#"%"{GROUP_KEY}":"{group}"%"#)]).await
 }
@@ -148,8 +148,16 @@ fn text_of(job: &Envelope) -> String {
 
 /// Returns a script that runs a statement for these rows. The statement ends before its last condition.
 fn for_rows(dialect: Dialect, statement: &str, rows: &[i64]) -> String {
-    let for_part = |rows| format!("{statement} {};", with_ids(dialect, &format!("in ({})", join(rows))));
+    let for_part = |rows| format!("{statement} {};", with_ids(dialect, &one_of_rows(dialect, rows)));
     rows.chunks(dialect.max_changed_rows()).map(for_part).collect()
+}
+
+/// Returns the test for these ids. PostgreSQL would ignore the order of [`with_ids`] for a list of one id.
+fn one_of_rows(dialect: Dialect, rows: &[i64]) -> String {
+    match dialect {
+        Dialect::Postgres => format!("= any('{{{}}}'::bigint[])", join(rows)),
+        _ => format!("in ({})", join(rows)),
+    }
 }
 
 /// Returns the condition of a statement that changes the rows whose id passes a `test`, such as `in (1, 2)`. It may miss a row

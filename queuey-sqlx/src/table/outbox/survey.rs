@@ -13,7 +13,7 @@ use queuey_core::{
 
 use crate::{
     Result,
-    database::{Transaction, Version, bulk::join, record, values},
+    database::{Dialect, Transaction, Version, bulk::join, record, values},
     table::{
         key_id::HELD,
         outbox::selection::{Selection, label, label_expression},
@@ -143,13 +143,16 @@ pub(crate) async fn count_by_queue(
     let now = tx.now().await?;
     let scope = if tx.has(Version::V2Outbox).await? { "scope" } else { "trim(' ')" };
     let mut queues = BTreeMap::<_, QueueRows>::new();
+    // With stale statistics, only an order makes PostgreSQL choose the primary key.
+    let order = if tx.dialect == Dialect::Postgres { " order by id" } else { "" };
     let mut after = i64::MIN;
     while after < i64::MAX {
         let sql = "select id from queuey_outbox where id > ? order by id limit 1 offset ?";
         let last = tx.query_optional(sql, &values![after, SURVEYED_ROWS]).await?.unwrap_or(i64::MAX);
         let mut values = values![now, now - millis(QueueRows::LATE_AFTER), HELD, after, last].to_vec();
         let sql = format!(
-            "select {scope}, {}, COLUMNS from queuey_outbox where id > ? and id <= ?{} group by 1, 2",
+            "select {scope}, {}, COLUMNS from (select * from queuey_outbox where id > ? and id <= ?{}{order}) queuey_outbox \
+             group by 1, 2",
             label_expression(tx.dialect),
             selection.conditions(tx.dialect, &mut values)
         );

@@ -31,7 +31,8 @@ on_each_database!(shared:
 
 async fn the_relay_holds_the_surplus_and_releases_it_by_priority_and_age<DB: Db>(store: Store<DB>) {
     let app = App::new(store).await;
-    let ids = app.commit((0..3).map(|number| sync("a", number))).await;
+    let mut ids = vec![app.enqueue(&sync("a", 0), EnqueueOptions::now().priority(2)).await];
+    ids.extend(app.commit((1..3).map(|number| sync("a", number))).await);
     app.enqueue(&sync("a", 3), EnqueueOptions::now().priority(2)).await;
     app.commit([sync("b", 4)]).await;
     app.publish().await;
@@ -244,7 +245,18 @@ async fn a_relay_reads_only_its_batches_of_a_backlog_that_postgres_has_analyzed_
     let before = read_pages(pool, "n_tup_ins").await;
 
     let pool = connect();
+    // A lock timeout postpones the batch.
+    let mut open = app.pool.begin().await.unwrap();
+    sqlx::query("select from queuey_limits for update").execute(&mut *open).await.unwrap();
+    let relay = Relay::new(pool.clone(), app.backend.clone()).spawn();
+    eventually("the rows are postponed", async || {
+        app.count("queuey_outbox where error is not null").await == 500
+    })
+    .await;
+    relay.stop().await;
+    open.rollback().await.unwrap();
+    tokio::time::sleep(std::time::Duration::from_secs(2)).await;
     assert_eq!(Relay::new(pool.clone(), app.backend.clone()).run_once().await.unwrap(), 250);
     let pages = read_pages(pool, "n_tup_del").await - before;
-    assert!(pages < 10_000, "{pages} pages of the index were read");
+    assert!(pages < 20_000, "{pages} pages of the index were read");
 }

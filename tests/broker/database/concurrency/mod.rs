@@ -8,6 +8,8 @@ mod copies;
 mod leases;
 mod unique_keys;
 mod crashes;
+mod exclusion;
+mod waiting;
 
 use std::{ops::Deref, time::Duration};
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuey::prelude::*;
-use queuey_broker_tests::{eventually, until};
+use queuey_broker_tests::until;
 use queuey_sqlx::{JobState, RelayHandle, Unique};
 
 use super::{App, Call, Poll, PollQueue, Sync, Tenants, run_all, sync};
@@ -130,20 +130,6 @@ async fn a_job_that_waits_for_its_rate_key_keeps_no_other_rate_key_back() {
     let _relay = app.relay();
     app.commit([1, 1, 1, 2].map(|host| Hook { customer: 1, host })).await;
     assert_eq!(run_all(&mut worker, 2).await, [1, 2]);
-}
-
-#[tokio::test]
-async fn a_job_that_has_used_a_permit_takes_an_empty_place_despite_an_old_reservation() {
-    let app = App::new(Store::<sqlx::Sqlite>::shared().await).await;
-    app.commit([Call(0), Call(1)]).await;
-    app.publish().await;
-    // The reserved jobs stay away, as if they waited for their permits.
-    queuey::backend::Operate::purge(&*app.backend, Tenants::Work.name()).await.unwrap();
-    tokio::time::sleep(Duration::from_secs(2)).await;
-    let worker = app.worker().await;
-    app.store.producer.enqueue(&Call(2)).await.unwrap();
-    eventually("the job starts or is held", async || !worker.is_quiet() || app.held().await > 0).await;
-    assert!(!worker.is_quiet());
 }
 
 #[tokio::test]

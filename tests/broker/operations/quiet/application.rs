@@ -32,6 +32,7 @@ enum Shop {
     #[queue(rate = "5/s", rate_over = "all workers")]
     Mails,
     Pages,
+    Exports,
     Others,
 }
 
@@ -64,7 +65,7 @@ jobs! {
     #[job(queue = Shop::Accounts, name = "book", key = 0)] Book: book, 2;
     #[job(queue = Shop::Mails, name = "mail")] Mail: mail, 0;
     #[job(queue = Shop::Others, name = "call", rate = "1/s", rate_by = 0)] Call: call, 0;
-    #[job(queue = Shop::Others, name = "export", concurrency = 1)] Export: export, 1;
+    #[job(queue = Shop::Exports, name = "export", concurrency = 1)] Export: export, 1;
     #[job(queue = Shop::Others, name = "step")] Step: step, 0;
     #[job(queue = Shop::Events, name = "import", key = 0)] Import: import, 0;
     #[job(queue = Shop::Events, name = "welcome", key = 0, on(exchange = "events", key = "user.*", declare = "topic"))]

@@ -1,8 +1,11 @@
 //! The rules by which jobs take and free the places of a key. Pure: the time is a field.
 //!
 //! A key lists its *places*, and keeps no counter, so freeing a place twice changes nothing. A run has a place for as
-//! long as its lease. A job on the broker has a *reservation*, which only keeps the held jobs back. The limit depends
-//! on the runs alone.
+//! long as its lease. A job on the broker has a *reservation*, which only keeps back the held jobs of its own or a lower
+//! priority. The limit depends on the runs alone.
+//!
+//! A sweep checks a key at the middle of each lease. The lease stands still while that check is overdue, because the
+//! database may be down. After an outage, a run therefore has half a lease to renew its place.
 //!
 //! A reserved job may be unable to start, because its queue is paused or its rate is used up. It then keeps back only
 //! the jobs of its own [`Line`]. If it arrives after another job has taken its place, its next reservation is *firm*:
@@ -35,33 +38,44 @@ const MAX_CHECK_INTERVAL_MS: i64 = 60_000;
 /// Time between two checks whether a postponed job has ended. An application's transaction locks no key.
 const POSTPONED_CHECK_MS: i64 = 5_000;
 
-/// Maximum number of a line's ended jobs that are on the broker. A cancelled backlog would otherwise fill the queue.
-pub(crate) const MAX_LEAVING: usize = 64;
+/// Time between two ended jobs of a key on their way to the broker. A cancelled backlog would otherwise fill the queue.
+const DISMISSAL_GAP_MS: i64 = 10;
+
+/// Time whose ended jobs go to the broker together.
+const DISMISSAL_STEP_MS: i64 = 640;
+
+/// Pause after the first such step. The jobs would wait in the workers while a large cancellation locks their key.
+const DISMISSAL_PAUSE_MS: i64 = 60_000;
 
 /// Maximum number of a key's late reservations, besides firm ones.
 const MAX_LATE: usize = 64;
 
 /// The way in which a delivery has reached its worker.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Approach {
     /// The job has not had its turn, so it leaves the places to the reserved and the held jobs.
-    First(Line),
-    /// Such a job has used a permit of a rate, so it leaves only the fresh and the firm reservations alone. Newcomers that
-    /// were held beside an empty place would use up the rate, and none would run.
-    Permitted(Line),
+    First,
     /// The job has had its turn, so it leaves only the firm reservations of other lines alone.
-    Return(Line),
-    Redelivery,
+    Return,
+}
+
+/// A job that wants a place.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Ticket {
+    pub(crate) job_id: Uuid,
+    pub(crate) line: Line,
+    pub(crate) priority: u8,
 }
 
 impl KeyRow {
     /// Frees the places whose time is over. Call this before the other rules.
     pub(crate) fn expire(&mut self) {
         let now = self.now;
+        self.extend_unchecked_leases();
         let expired = Vec::from_iter(self.places.extract_if(.., |_, place| place.until <= now));
         let mut room = MAX_LATE.saturating_sub(self.count(|_, stage, _| stage == Stage::Late));
         for ((id, stage), place) in expired {
-            if matches!(stage, Stage::Reserved | Stage::Leaving) {
+            if stage == Stage::Reserved {
                 self.patience = self.patience.max(place.until.saturating_sub(place.since).saturating_mul(2));
             }
             if stage == Stage::Reserved && (place.is_firm || room > 0) {
@@ -80,12 +94,15 @@ impl KeyRow {
         self.lines != [None; LINES]
     }
 
-    /// Returns the number of further jobs of a line that may go to the broker.
-    pub(crate) fn room(&self, line: Line) -> usize {
+    /// Returns the number of further jobs of a line and a priority that may go to the broker.
+    pub(crate) fn room(&self, line: Line, priority: u8) -> usize {
         let taken = self.count(|_, stage, place| match stage {
             Stage::Running(_) => true,
-            Stage::Reserved => place.line == Some(line) || place.is_firm || self.is_fresh(place),
-            Stage::Leaving | Stage::Late => false,
+            Stage::Reserved => {
+                place.priority >= priority
+                    && (place.line == Some(line) || place.is_firm || self.is_fresh(place))
+            }
+            Stage::Late => false,
         });
         (self.limit() as usize).saturating_sub(taken)
     }
@@ -94,8 +111,9 @@ impl KeyRow {
         self.count(|_, stage, _| matches!(stage, Stage::Running(_)))
     }
 
-    pub(crate) fn leaving(&self, line: Line) -> usize {
-        self.count(|_, stage, place| stage == Stage::Leaving && place.line == Some(line))
+    /// Returns `true` if a run of the job with this status has a place.
+    pub(crate) fn runs(&self, row: Uuid) -> bool {
+        self.places.range((row, Stage::Running(0))..=(row, Stage::Running(i64::MAX))).next().is_some()
     }
 
     /// Returns the time since the job went to the broker, or `None` if it has no reservation.
@@ -106,51 +124,61 @@ impl KeyRow {
     }
 
     /// Gives a run its place if fewer other jobs run than the limit allows, and returns `true` then.
-    pub(crate) fn start(&mut self, job_id: Uuid, run: RunId, lease: i64, approach: Approach) -> bool {
-        let reservation = self.places.remove(&(job_id, Stage::Reserved));
+    pub(crate) fn start(&mut self, job: Ticket, approach: Approach, run: RunId, lease: i64) -> bool {
+        let reservation = self.places.remove(&(job.job_id, Stage::Reserved));
         if let Some(KeyPlace { since, .. }) = reservation {
             self.patience = (self.now - since).saturating_mul(2).clamp(MIN_PATIENCE_MS, MAX_PATIENCE_MS);
         }
-        if let Approach::Return(line) = approach {
+        if approach == Approach::Return {
             // The line's queue moves, so its late jobs may have been purged.
             let late = self
                 .places
                 .iter_mut()
-                .filter(|((_, stage), place)| *stage == Stage::Late && place.line == Some(line));
+                .filter(|((_, stage), place)| *stage == Stage::Late && place.line == Some(job.line));
             late.for_each(|(_, place)| place.is_firm = false);
         }
-        let has_turn = match approach {
-            _ if reservation.is_some() => true,
-            Approach::First(line) => self.is_open_to(line),
-            // A held job that has room gets its reservation at the end of this transaction.
-            Approach::Permitted(_) => self.held_lines().all(|held| self.room(held) == 0),
-            Approach::Return(_) | Approach::Redelivery => true,
-        };
-        let taken = self.count(|id, stage, place| match stage {
-            _ if id == run.row => false,
+        let has_turn = reservation.is_some() || approach == Approach::Return || self.is_open_to(job);
+        let taken = self.count(|_, stage, place| match stage {
             Stage::Running(_) => true,
-            Stage::Reserved => reservation.is_none() && self.must_respect(approach, place),
-            Stage::Leaving | Stage::Late => false,
+            Stage::Reserved => {
+                reservation.is_none()
+                    && place.is_firm
+                    && place.line != Some(job.line)
+                    && place.priority >= job.priority
+            }
+            Stage::Late => false,
         });
         let may_start = has_turn && taken < self.limit() as usize;
         if may_start {
-            self.take(run.row, Stage::Running(run.number), lease, None);
+            self.occupy(run, lease);
         }
         may_start
     }
 
-    /// Extends the place of a run, or frees it with a `lease` of zero. The newest run of a job regains an expired place.
-    pub(crate) fn renew(&mut self, run: RunId, lease: i64, is_newest: bool) {
-        if (self.places.remove(&(run.row, Stage::Running(run.number))).is_some() || is_newest) && lease > 0 {
-            self.take(run.row, Stage::Running(run.number), lease, None);
+    /// Returns `true` if a job may use a permit of its rate. It takes no reserved place, whose job would waste its own permit.
+    pub(crate) fn admit_to_rate(&mut self, job: Ticket) -> bool {
+        if self.trip_ms(job.job_id).is_some() {
+            self.running() < self.limit() as usize
+        } else {
+            self.admit(job)
         }
     }
 
+    /// Extends the place of a run, or frees it with a `lease` of zero. The newest run of a job regains an expired place.
+    /// Returns `false` if another run has taken the place meanwhile.
+    pub(crate) fn renew(&mut self, run: RunId, lease: i64, is_newest: bool) -> bool {
+        let had_place = self.places.remove(&(run.row, Stage::Running(run.number))).is_some();
+        if (had_place || is_newest) && lease > 0 {
+            self.occupy(run, lease);
+        }
+        had_place || is_newest && self.running() <= self.limit().max(1) as usize
+    }
+
     /// Reserves a place for a job that has come due, and returns `true`, unless the job must be held.
-    pub(crate) fn admit(&mut self, job_id: Uuid, line: Line) -> bool {
-        let is_admitted = self.places.contains_key(&(job_id, Stage::Reserved)) || self.is_open_to(line);
+    pub(crate) fn admit(&mut self, job: Ticket) -> bool {
+        let is_admitted = self.places.contains_key(&(job.job_id, Stage::Reserved)) || self.is_open_to(job);
         if is_admitted {
-            self.take(job_id, Stage::Reserved, self.patience, Some(line));
+            self.reserve(job, None);
         }
         is_admitted
     }
@@ -165,30 +193,25 @@ impl KeyRow {
         position
     }
 
-    /// Lets a held job go to the broker if it has room there, and returns `true` then. An ended job takes no place.
-    pub(crate) fn release(
-        &mut self,
-        job_id: Uuid,
-        line: Line,
-        has_ended: bool,
-        firm_ms: Option<i64>,
-    ) -> bool {
-        if has_ended && self.leaving(line) < MAX_LEAVING {
-            self.take(job_id, Stage::Leaving, self.patience, Some(line));
-        } else if !has_ended && self.room(line) > 0 {
-            let is_late = self
-                .count(|_, stage, place| stage == Stage::Late && place.is_firm && place.line == Some(line))
-                > 0;
-            let firm_ms = if is_late { None } else { firm_ms };
-            let until = self.now + self.patience.max(firm_ms.unwrap_or(0));
-            self.places.insert(
-                (job_id, Stage::Reserved),
-                KeyPlace { since: self.now, until, line: Some(line), is_firm: firm_ms.is_some() },
-            );
-        } else {
-            return false;
+    /// Lets a held job go to the broker if it has room there, and returns `true` then.
+    pub(crate) fn release(&mut self, job: Ticket, firm_ms: Option<i64>) -> bool {
+        let has_room = self.room(job.line, job.priority) > 0;
+        if has_room {
+            let is_late = self.count(|_, stage, place| {
+                stage == Stage::Late && place.is_firm && place.line == Some(job.line)
+            }) > 0;
+            self.reserve(job, firm_ms.filter(|_| !is_late));
         }
-        true
+        has_room
+    }
+
+    /// Returns the time at which a job that has ended while it was held goes to the broker. It takes no place.
+    pub(crate) fn dismiss(&mut self) -> i64 {
+        self.dismissed_until = self.dismissed_until.max(self.now) + DISMISSAL_GAP_MS;
+        match (self.dismissed_until - self.now) / DISMISSAL_STEP_MS {
+            0 => self.now,
+            steps => self.now + DISMISSAL_PAUSE_MS + steps * DISMISSAL_STEP_MS,
+        }
     }
 
     /// Keeps the reservation of a job, if it has one, until the job returns after `delay`. It is no longer firm. The
@@ -209,7 +232,7 @@ impl KeyRow {
 
     /// Records that a job no longer waits on the broker.
     pub(crate) fn unreserve(&mut self, job_id: Uuid) {
-        for stage in [Stage::Reserved, Stage::Leaving, Stage::Late] {
+        for stage in [Stage::Reserved, Stage::Late] {
             self.places.remove(&(job_id, stage));
         }
     }
@@ -229,7 +252,7 @@ impl KeyRow {
             _ => place.until,
         };
         let latest = self.now + MAX_CHECK_INTERVAL_MS;
-        let needed = if self.held_lines().any(|line| self.room(line) > 0) {
+        let needed = if self.held_lines().any(|line| self.room(line, 0) > 0) {
             self.now + MIN_CHECK_INTERVAL_MS
         } else if self.has_held() {
             self.places.values().map(end).fold(latest, i64::min)
@@ -238,18 +261,24 @@ impl KeyRow {
         } else {
             latest
         };
+        let middles = self
+            .places
+            .values()
+            .filter(|place| place.line.is_none())
+            .map(|run| run.since.midpoint(run.until));
+        let needed = middles.filter(|middle| *middle > self.now).fold(needed, i64::min);
         if self.check_at <= self.now || needed < self.check_at {
             self.check_at = needed;
         }
     }
 
-    /// Returns `true` if a job without a reservation must leave that of another job alone.
-    fn must_respect(&self, approach: Approach, reservation: &KeyPlace) -> bool {
-        let is_firm_against = |line| reservation.is_firm && reservation.line != Some(line);
-        match approach {
-            Approach::Permitted(line) => is_firm_against(line) || self.is_fresh(reservation),
-            Approach::Return(line) => is_firm_against(line),
-            Approach::First(_) | Approach::Redelivery => false,
+    /// Gives each run the time that it had left when the check was due, up to half of its lease.
+    fn extend_unchecked_leases(&mut self) {
+        for run in self.places.values_mut().filter(|place| place.line.is_none()) {
+            let left = run.until.saturating_sub(self.check_at).min(run.until.saturating_sub(run.since) / 2);
+            let extension = self.now.saturating_add(left).saturating_sub(run.until).max(0);
+            run.since += extension;
+            run.until += extension;
         }
     }
 
@@ -261,16 +290,32 @@ impl KeyRow {
         self.lines.into_iter().flatten()
     }
 
-    /// Returns `true` if a line has room, and no held job could use it.
-    fn is_open_to(&self, line: Line) -> bool {
-        self.held_lines().all(|held| held != line && self.room(held) == 0) && self.room(line) > 0
+    /// Returns `true` if a job has room, and no held job could use it.
+    fn is_open_to(&self, job: Ticket) -> bool {
+        self.held_lines().all(|held| held != job.line && self.room(held, 0) == 0)
+            && self.room(job.line, job.priority) > 0
     }
 
-    fn take(&mut self, id: Uuid, stage: Stage, lifetime: i64, line: Option<Line>) {
-        self.places.insert(
-            (id, stage),
-            KeyPlace { since: self.now, until: self.now + lifetime, line, is_firm: false },
-        );
+    fn occupy(&mut self, run: RunId, lease: i64) {
+        let place = KeyPlace {
+            since: self.now,
+            until: self.now + lease,
+            line: None,
+            is_firm: false,
+            priority: u8::MAX,
+        };
+        self.places.insert((run.row, Stage::Running(run.number)), place);
+    }
+
+    fn reserve(&mut self, job: Ticket, firm_ms: Option<i64>) {
+        let place = KeyPlace {
+            since: self.now,
+            until: self.now + self.patience.max(firm_ms.unwrap_or(0)),
+            line: Some(job.line),
+            is_firm: firm_ms.is_some(),
+            priority: job.priority,
+        };
+        self.places.insert((job.job_id, Stage::Reserved), place);
     }
 
     /// Counts the jobs that have a place which `matches`.

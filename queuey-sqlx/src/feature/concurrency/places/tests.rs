@@ -7,8 +7,12 @@ fn nth(line: u32) -> Line {
     Line::new(line).unwrap()
 }
 
+fn ticket(job_id: Uuid, line: u32) -> Ticket {
+    Ticket { job_id, line: nth(line), priority: 0 }
+}
+
 fn key(job_limit: u32) -> KeyRow {
-    at(&KeyRow { job_limit, ..KeyRow::default() }, 0)
+    at(&KeyRow { job_limit, check_at: NEVER, ..KeyRow::default() }, 0)
 }
 
 /// Returns the row as a later transaction reads it.
@@ -19,7 +23,7 @@ fn at(key: &KeyRow, now: i64) -> KeyRow {
 }
 
 fn start(key: &mut KeyRow, job: usize, run: i64) -> bool {
-    key.start(JOBS[job], RunId { row: JOBS[job], number: run }, LEASE, Approach::Redelivery)
+    key.start(ticket(JOBS[job], 1), Approach::Return, RunId { row: JOBS[job], number: run }, LEASE)
 }
 
 #[test]
@@ -35,7 +39,8 @@ fn a_second_release_frees_no_second_place() {
 #[test]
 fn a_superseded_run_keeps_its_place_after_the_newer_run_has_ended() {
     let mut key = key(1);
-    assert!(start(&mut key, 0, 1) && start(&mut key, 0, 2));
+    assert!(start(&mut key, 0, 1));
+    assert!(key.renew(RunId { row: JOBS[0], number: 2 }, LEASE, true));
     key.renew(RunId { row: JOBS[0], number: 2 }, 0, true);
     key = at(&key, LEASE - 1);
     key.renew(RunId { row: JOBS[0], number: 1 }, LEASE, false);
@@ -46,14 +51,14 @@ fn a_superseded_run_keeps_its_place_after_the_newer_run_has_ended() {
 #[test]
 fn a_new_job_takes_no_place_from_a_reserved_or_a_held_job() {
     let may_start = |key: &KeyRow, line| {
-        key.clone().start(JOBS[2], RunId { row: JOBS[2], number: 1 }, LEASE, Approach::First(nth(line)))
+        key.clone().start(ticket(JOBS[2], line), Approach::First, RunId { row: JOBS[2], number: 1 }, LEASE)
     };
     let mut key = key(1);
     assert!(
         may_start(&key, 1)
-            && key.admit(JOBS[0], nth(1))
+            && key.admit(ticket(JOBS[0], 1))
             && !may_start(&key, 2)
-            && !key.admit(JOBS[1], nth(1))
+            && !key.admit(ticket(JOBS[1], 1))
     );
     key.hold(nth(1));
     assert!(!may_start(&at(&key, FRESH_MS), 1) && may_start(&at(&key, FRESH_MS), 2));
@@ -62,17 +67,31 @@ fn a_new_job_takes_no_place_from_a_reserved_or_a_held_job() {
 }
 
 #[test]
-fn a_new_job_with_a_permit_takes_only_the_place_of_an_old_or_postponed_reservation() {
-    let may_start = |key: &KeyRow| {
-        key.clone().start(JOBS[1], RunId { row: JOBS[1], number: 1 }, LEASE, Approach::Permitted(nth(1)))
-    };
+fn only_a_job_with_a_place_gets_a_permit() {
     let mut key = key(1);
-    assert!(key.admit(JOBS[0], nth(1)) && !may_start(&key) && may_start(&at(&key, FRESH_MS)));
+    assert!(key.admit_to_rate(ticket(JOBS[0], 1)));
     key.postpone(JOBS[0], 8_000);
-    assert!(may_start(&key));
-    key.hold(nth(1));
-    key.unreserve(JOBS[0]);
-    assert!(!may_start(&key));
+    assert!(!key.admit_to_rate(ticket(JOBS[1], 1)) && key.admit_to_rate(ticket(JOBS[0], 1)));
+    assert!(start(&mut key, 2, 1) && !key.admit_to_rate(ticket(JOBS[0], 1)));
+}
+
+#[test]
+fn a_lease_stands_still_while_its_check_is_overdue() {
+    let mut key = key(1);
+    assert!(start(&mut key, 0, 1));
+    key.schedule();
+    for checked_at in [LEASE / 2, 100 * LEASE] {
+        let mut key = at(&key, checked_at);
+        key.schedule();
+        assert_eq!([LEASE / 2 - 1, LEASE / 2].map(|later| at(&key, checked_at + later).running()), [1, 0]);
+    }
+}
+
+#[test]
+fn ended_jobs_leave_at_100_a_second_after_a_pause() {
+    let mut key = key(1);
+    let times = Vec::from_iter((0..2_560).map(|_| key.dismiss()));
+    assert_eq!((times[50], times[2_559], key.room(nth(1), 0)), (0, 85_600, 1));
 }
 
 #[test]
@@ -82,7 +101,7 @@ fn long_delays_of_a_rate_let_the_next_job_try_after_a_time_that_doubles() {
     for minute in 0..60 {
         key = at(&key, minute * 60_000);
         let id = Uuid::from_u64_pair(1, minute.unsigned_abs());
-        if key.release(id, nth(1), false, None) {
+        if key.release(ticket(id, 1), None) {
             key.postpone(id, 3_600_000);
             minutes.push(minute);
         }
@@ -93,23 +112,23 @@ fn long_delays_of_a_rate_let_the_next_job_try_after_a_time_that_doubles() {
 #[test]
 fn a_postponed_reservation_keeps_only_its_own_line_back() {
     let mut key = key(1);
-    assert!(key.release(JOBS[0], nth(1), false, Some(30_000)) && at(&key, FRESH_MS).room(nth(2)) == 0);
+    assert!(key.release(ticket(JOBS[0], 1), Some(30_000)) && at(&key, FRESH_MS).room(nth(2), 0) == 0);
     key.postpone(JOBS[0], 8_000);
-    assert_eq!([1, 2].map(|line| at(&key, FRESH_MS).room(nth(line))), [0, 1]);
+    assert_eq!([1, 2].map(|line| at(&key, FRESH_MS).room(nth(line), 0)), [0, 1]);
 }
 
 #[test]
 fn a_line_whose_job_was_purged_gets_firm_reservations_once_another_has_arrived() {
     let is_firm = |key: &KeyRow| {
         let mut key = key.clone();
-        key.release(JOBS[2], nth(1), false, Some(30_000)) && at(&key, key.now + FRESH_MS).room(nth(2)) == 0
+        key.release(ticket(JOBS[2], 1), Some(30_000)) && at(&key, key.now + FRESH_MS).room(nth(2), 0) == 0
     };
     let mut key = key(1);
-    key.release(JOBS[0], nth(1), false, Some(30_000));
+    key.release(ticket(JOBS[0], 1), Some(30_000));
     key = at(&key, 30_000);
     assert!(
         !is_firm(&key)
-            && key.start(JOBS[1], RunId { row: JOBS[1], number: 1 }, LEASE, Approach::Return(nth(1)))
+            && key.start(ticket(JOBS[1], 1), Approach::Return, RunId { row: JOBS[1], number: 1 }, LEASE)
     );
     assert!(is_firm(&at(&key, 30_000 + LEASE)));
 }
@@ -129,8 +148,8 @@ fn a_day_without_a_worker_draws_few_jobs_onto_the_broker() {
     let mut released = 0;
     for now in (0..86_400_000).step_by(10_000) {
         key = at(&key, now);
-        released += u128::from(key.release(Uuid::from_u128(100 + released), nth(1), false, None));
+        released += u128::from(key.release(ticket(Uuid::from_u128(100 + released), 1), None));
     }
     assert_eq!(released, 30);
-    assert!(key.admit(JOBS[0], nth(2)) && start(&mut key, 0, 1) && key.patience == MIN_PATIENCE_MS);
+    assert!(key.admit(ticket(JOBS[0], 2)) && start(&mut key, 0, 1) && key.patience == MIN_PATIENCE_MS);
 }

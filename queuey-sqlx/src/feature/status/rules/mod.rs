@@ -105,6 +105,7 @@ impl JobRow {
         match change {
             Change::Start(start) => return Some(self.start(start)),
             Change::Yield { replays, trip_ms } => return Some(self.yield_place(*replays, *trip_ms)),
+            Change::Renew { by, .. } if by.run != self.run => return Some(Verdict::Displaced),
             Change::Renew { by, lease } => self.renew(by, *lease),
             Change::Wait { by, delay, error } => self.wait(by.as_ref(), *delay, error.as_ref()),
             Change::Leave { by, has_run, newest } => self.leave(by.as_ref(), *has_run, *newest),

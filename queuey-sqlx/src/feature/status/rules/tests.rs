@@ -34,7 +34,14 @@ fn waiting() -> JobRow {
 }
 
 fn start(replays: i64, is_redelivery: bool) -> Change {
-    Change::Start(Start { attempt: 1, replays, is_redelivery, lease: LEASE, exclusion: None })
+    Change::Start(Start {
+        wish: crate::feature::status::change::Wish::Run,
+        attempt: 1,
+        replays,
+        is_redelivery,
+        lease: LEASE,
+        exclusion: None,
+    })
 }
 
 /// Returns a run whose progress is its number.
@@ -294,6 +301,7 @@ fn a_cancelled_group_never_succeeds_and_a_late_group_still_can() {
 #[test]
 fn an_excluded_redelivery_takes_over_only_from_a_silent_run() {
     let redelivery = Change::Start(Start {
+        wish: crate::feature::status::change::Wish::Run,
         attempt: 1,
         replays: 0,
         is_redelivery: true,

@@ -1,0 +1,125 @@
+//! Lets the enqueues of a key that lasts until its job starts go ahead without waiting for each other.
+//!
+//! The enqueues that leave their work to the holder *share* the lock of its key, so the holder starts after their commits. A
+//! holder that finds its key locked *knocks*: it writes its id into a second row, and no further enqueue relies on it. It also
+//! leaves a *gate*, which is locked by the enqueue that takes the key next, because the others could not see an uncommitted key
+//! without waiting for it.
+//!
+//! An enqueue that meets a lock uses a *side key* of its connection, which no other transaction can have.
+
+use std::time::Duration;
+
+use uuid::Uuid;
+
+use crate::{
+    Result,
+    database::Transaction,
+    feature::{duplicates::owned::LockedKey, unique::enqueue::UniqueEnqueue},
+    table::once::{
+        keys::{Holder, Key, holder_of},
+        names::{Purpose, RowName},
+        shared_keys,
+    },
+};
+
+/// Longest lifetime of a side key. Releasing the key of a purged job misses its side keys.
+const MAX_SIDE_LIFETIME: Duration = Duration::from_secs(60);
+
+/// Number of looks at a key that changes hands. At some isolation levels, a look finds nothing.
+const MAX_GLANCES: usize = 3;
+
+/// The way of an enqueue to its key.
+pub(super) enum Access {
+    /// The key is locked, and this holder starts after the commit.
+    Shared(RowName, Uuid),
+    /// Another transaction has locked the key with this name.
+    Busy(RowName),
+    /// The enqueue locks the key for itself.
+    Exclusive,
+}
+
+impl UniqueEnqueue<'_> {
+    pub(super) async fn choose_access(&self, tx: &mut Transaction<'_>) -> Result<Access> {
+        // A debounce and a replacement write to their key, and the copies of a chosen id must meet at one key.
+        if self.may_repeat
+            || !self.unique.ends_at_start
+            || self.unique.debounce.is_some()
+            || self.unique.replaces
+        {
+            return Ok(Access::Exclusive);
+        }
+        let name = self.request().details.subject.name(Purpose::Unstarted);
+        for _ in 0..MAX_GLANCES {
+            if let Some(access) = self.try_access(tx, name).await? {
+                return Ok(access);
+            }
+        }
+        Ok(Access::Exclusive)
+    }
+
+    /// Returns `None` if another transaction has just taken the key. A wait for its lock could last as long as others share it.
+    async fn try_access(&self, tx: &mut Transaction<'_>, name: RowName) -> Result<Option<Access>> {
+        let [knock, gate] = [Purpose::Knock, Purpose::Gate].map(|purpose| name.with_purpose(purpose));
+        let rows = shared_keys::glance(tx, &[name, knock, gate]).await?;
+        let Some(holder) = rows.get(&name) else {
+            if rows.contains_key(&gate) && !shared_keys::try_lock(tx, gate).await? {
+                return Ok(Some(Access::Busy(name)));
+            }
+            // The keys of aliases must be locked in their order.
+            let is_taken = self.aliases.is_empty() && shared_keys::await_other_insert(tx, name).await?;
+            return Ok((!is_taken).then_some(Access::Exclusive));
+        };
+        if !self.owner.owns(&holder.queues) {
+            return Ok(Some(Access::Exclusive));
+        }
+        let knocker = rows.get(&knock).map(|row| row.job_id);
+        let access = if holder.is_live()
+            && self.is_served_by(holder, knocker)
+            && !self.is_stale(tx, name, holder.job_id).await?
+        {
+            shared_keys::try_share(tx, name, holder).await?.then_some(Access::Shared(name, holder.job_id))
+        } else {
+            shared_keys::try_lock(tx, name).await?.then_some(Access::Exclusive)
+        };
+        Ok(access.or(Some(Access::Busy(name))))
+    }
+
+    /// Locks the side key of a busy key, and takes it unless its holder stays.
+    pub(super) async fn acquire_side_key(
+        &self,
+        tx: &mut Transaction<'_>,
+        busy: RowName,
+    ) -> Result<LockedKey> {
+        let name = busy.side_key(shared_keys::connection_id(tx).await?);
+        let request = self.request();
+        let key = Key::new(name, self.job_id, request.lifetime.min(MAX_SIDE_LIFETIME))
+            .with_details(request.details);
+        if let Some(holder) = key.acquire(tx).await? {
+            if self.owner.owns(&holder.queues) && self.leaves_key_to(tx, name, &holder).await? {
+                return Ok(LockedKey { name, holder: Some(holder) });
+            }
+            key.take_from(tx, holder.job_id).await?;
+        }
+        Ok(LockedKey { name, holder: None })
+    }
+
+    /// Returns `true` if the holder of an exclusively locked key does the work of this job.
+    pub(super) async fn leaves_key_to(
+        &self,
+        tx: &mut Transaction<'_>,
+        name: RowName,
+        holder: &Holder,
+    ) -> Result<bool> {
+        if self.is_stale(tx, name, holder.job_id).await? {
+            return Ok(false);
+        }
+        if !self.unique.ends_at_start || holder.job_id == self.job_id {
+            return Ok(true);
+        }
+        Ok(self.is_served_by(holder, holder_of(tx, name.with_purpose(Purpose::Knock)).await?))
+    }
+
+    fn is_served_by(&self, holder: &Holder, knocker: Option<Uuid>) -> bool {
+        holder.level() >= self.priority && knocker != Some(holder.job_id)
+    }
+}

@@ -1,0 +1,110 @@
+//! The statements on unique keys that many transactions use at once.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use uuid::Uuid;
+
+use crate::{
+    Result,
+    database::{
+        Dialect, Transaction, Value,
+        bulk::query_keys,
+        failure::{Failure, is_deadlock},
+        values,
+    },
+    table::once::{
+        claims,
+        claims::{Holders, OwnRow},
+        keys::Holder,
+        names::{Purpose, RowName},
+        unique_keys::KeyChange,
+    },
+};
+
+/// Time for which a key counts as busy after its holder has found it locked.
+const KNOCK_LIFETIME: Duration = Duration::from_secs(3_600);
+
+/// Reads rows without a lock. Finds none if the database locks no rows, or if the read or a shared lock could make the
+/// application's transaction fail at its isolation level.
+pub(crate) async fn glance(tx: &mut Transaction<'_>, names: &[RowName]) -> Result<Holders> {
+    let is_safe = match tx.dialect {
+        Dialect::Postgres => "current_setting('transaction_isolation') = 'read committed'",
+        // Oracle MySQL runs the first comment, and MariaDB the others.
+        Dialect::MySql => {
+            "'SERIALIZABLE' <> /*!80000 @@transaction_isolation */ /*M! @@tx_isolation */ \
+             and not @@innodb_rollback_on_timeout \
+             /*M!110602 and not (@@innodb_snapshot_isolation and @@tx_isolation = 'REPEATABLE-READ') */"
+        }
+        Dialect::Sqlite => return Ok(Holders::new()),
+    };
+    let sql = format!("select name, COLUMNS from queuey_once where name IN_KEYS and {is_safe}");
+    Ok(Holders::from_iter(query_keys(tx, &sql, names).await?))
+}
+
+/// Returns `true` after another transaction has committed the row, and otherwise inserts it as expired. Transactions that
+/// waited like this on MySQL could deadlock.
+pub(crate) async fn await_other_insert(tx: &mut Transaction<'_>, name: RowName) -> Result<bool> {
+    let sql = "insert into queuey_once (name, token, job_id, expires_at) values (?, '', ?, 0) on conflict do nothing";
+    Ok(tx.dialect == Dialect::Postgres && tx.execute(sql, &values![name, Uuid::nil()]).await? == 0)
+}
+
+/// Takes a shared lock without waiting. Returns `false` if the key is locked or has another holder.
+pub(crate) async fn try_share(tx: &mut Transaction<'_>, name: RowName, holder: &Holder) -> Result<bool> {
+    let lock = if tx.dialect == Dialect::MySql {
+        "/*!80000 for share */ /*M! lock in share mode */"
+    } else {
+        "for share"
+    };
+    let sql = format!("select 1 from queuey_once where name = ? and token = ? {lock}");
+    locks_at_once(tx, &sql, &values![name, holder.token]).await
+}
+
+/// Locks a row without waiting. Returns `false` if it is locked or missing.
+pub(crate) async fn try_lock(tx: &mut Transaction<'_>, name: RowName) -> Result<bool> {
+    locks_at_once(tx, "select 1 from queuey_once where name = ? for update", &values![name]).await
+}
+
+/// Records that jobs wait to release their keys. Leaves out the rows that are locked.
+pub(crate) async fn knock(tx: &mut Transaction<'_>, blocked: &[KeyChange]) -> Result<()> {
+    let mut rows = BTreeMap::new();
+    for change in blocked.iter().filter(|change| change.name.has_purpose(Purpose::Unstarted)) {
+        for name in [Purpose::Knock, Purpose::Gate].map(|purpose| change.name.with_purpose(purpose)) {
+            rows.insert(
+                name,
+                OwnRow {
+                    name,
+                    token: Uuid::now_v7(),
+                    job_id: change.job_id,
+                    lifetime: KNOCK_LIFETIME,
+                    mark: None,
+                },
+            );
+        }
+    }
+    let names = Vec::from_iter(rows.keys().copied());
+    let unlocked = claims::lock_unlocked(tx, &names).await?;
+    let existing = claims::read(tx, &names).await?;
+    rows.retain(|name, _| unlocked.contains_key(name) || !existing.contains_key(name));
+    claims::overwrite(tx, &Vec::from_iter(rows.into_values())).await
+}
+
+pub(crate) async fn connection_id(tx: &mut Transaction<'_>) -> Result<i64> {
+    let id = if tx.dialect == Dialect::MySql {
+        "cast(connection_id() as signed)"
+    } else {
+        "pg_backend_pid()::bigint"
+    };
+    tx.query_one(&format!("select {id}"), &[]).await
+}
+
+/// Runs a locking query without waiting. On MySQL, skipping a row would lock the gap behind it, and an error ends only its
+/// statement.
+async fn locks_at_once(tx: &mut Transaction<'_>, sql: &str, values: &[Value<'_>]) -> Result<bool> {
+    if tx.dialect != Dialect::MySql {
+        return tx.exists(&format!("{sql} skip locked"), values).await;
+    }
+    match tx.exists(&format!("{sql} nowait"), values).await {
+        Err(error) if Failure::of(&error) == Failure::Locked && !is_deadlock(&error) => Ok(false),
+        result => result,
+    }
+}

@@ -1,0 +1,95 @@
+//! The limited jobs that a worker can't start.
+
+use std::sync::Arc;
+
+use queuey_core::{
+    BoxFuture, Envelope, JobError, JobResult,
+    store::{Application, Tracking, lock_of_unstarted_run, mark_started, read_envelope},
+};
+use tokio::time::timeout;
+use tracing::warn;
+
+use super::MAX_PAUSE;
+use crate::{
+    Result,
+    database::{Database, Mode, transact},
+    feature::{
+        concurrency::schedules::ScheduledRun,
+        status::{
+            change::{Change, HeldJob, Start, Verdict, Wish},
+            identity::Identity,
+            request::StatusRequest,
+        },
+        unique::job_key::JobKey,
+    },
+    table::key_id::Rank,
+    tracker::{Tracker, start::Starter},
+};
+
+impl<DB: Database> Tracker<DB> {
+    /// Reserves a place ahead of the job's permit. Without a reply, the job's start decides.
+    pub(super) fn ask_for_place(
+        &self,
+        message: &Envelope,
+        tracking: &Tracking,
+        application: &Application,
+    ) -> Option<BoxFuture<'static, bool>> {
+        let job = Identity::starting(message, application, tracking);
+        if job.limit.is_none() || self.batches.check_outage().is_err() {
+            return None;
+        }
+        let start = Start {
+            wish: Wish::Place,
+            attempt: message.attempt.into(),
+            replays: message.replays.into(),
+            is_redelivery: false,
+            exclusion: None,
+            lease: 0,
+        };
+        let mut request = StatusRequest::of_job(job, Change::Start(start));
+        request.replacement = JobKey::of(message).and_then(JobKey::replacement);
+        let reply = timeout(MAX_PAUSE, self.batches.request(request));
+        Some(Box::pin(async {
+            match reply.await {
+                Ok(Ok(verdict)) => verdict == Some(Verdict::Placed),
+                _ => true,
+            }
+        }))
+    }
+}
+
+impl<DB: Database> Starter<'_, DB> {
+    /// Moves a job whose key has no place for it, or the copy of a running job, from the broker into the outbox.
+    pub(super) async fn hold(&self, job: Arc<Identity>, cause: Verdict) -> Result<JobResult, String> {
+        let Starter { tracker, ctx, tracking } = self;
+        let Some((limited, mut message)) = job.limit.as_ref().zip(read_envelope(ctx, Envelope::clone)) else {
+            return Ok(self.requeue());
+        };
+        // The job's former queue may be gone when its turn comes.
+        ctx.queue.clone_into(&mut message.queue);
+        message.redeliveries = ctx.redeliveries;
+        limited.key.limit.apply_to(&mut message);
+        if tracking.is_redelivery() {
+            mark_started(&mut message);
+        }
+
+        if let Some(lock) = lock_of_unstarted_run(&message) {
+            let run = ScheduledRun { job: &job, limited, lock: &lock, message: &message };
+            let asking = transact!(&tracker.statuses.pool, Mode::WRITE, |tx| run.may_be_held(tx).await);
+            if !asking.await.map_err(|error| error.to_string())? {
+                warn!("run skipped, because an earlier run of its schedule still waits for a place");
+                return Ok(Err(JobError::discard_msg(
+                    "an earlier run of its schedule still waits for a place",
+                )));
+            }
+        }
+
+        let rank = match cause {
+            Verdict::Full { trip_ms } => Some(Rank::of(&message, trip_ms)),
+            _ => None,
+        };
+        let change = Change::Hold(Arc::new(HeldJob { rank, job: message }));
+        let verdict = tracker.batches.request(StatusRequest::of_job(job, change)).await?;
+        Ok(if verdict == Some(Verdict::Held) { Err(queuey_core::store::held()) } else { self.requeue() })
+    }
+}
