@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::{Result, ensure};
 use queuey::prelude::*;
-use queuey_sqlx::{Relay, Store};
+use queuey_sqlx::{Group, Relay, Store};
 use riverqueue::sqlx::{self, PgPool, Postgres};
 use tokio::time::sleep;
 
@@ -36,6 +36,10 @@ struct Limited(u64, u64, Noop);
 
 /// The key whose jobs the handler counts when they start. It counts the others when they end.
 const NEW_KEY: u64 = u64::MAX;
+
+/// Query that has a row until the relay has held a backlog.
+const IS_DUE: &str =
+    "select id from queuey_outbox where due_at < 4e18::bigint order by due_at offset 100 limit 1";
 
 struct Program {
     store: Store<Bench, Postgres>,
@@ -72,14 +76,20 @@ pub(crate) async fn compare(urls: Urls, rounds: u64) -> Result<()> {
     Ok(())
 }
 
-/// Prints the wait of a new key behind backlogs of two sizes.
+/// Prints the wait of a key after its cancelled import, and of a new key behind backlogs of two sizes.
 pub(crate) async fn wait_behind(urls: Urls) -> Result<()> {
     let pool = PgPool::connect(&urls.postgres).await?;
     let store = Store::without_relay(pool, queuey::connect(&urls.rabbitmq).await?).await?;
     let program = Program { store, url: urls.rabbitmq, ended: Arc::default(), new_starts: Arc::default() };
+    program.fill(std::iter::empty::<Limited>()).await?;
+    let (call, wait) = program.run(program.cancel_import()).await?;
+    println!(
+        "Cancelling a group of 100000 jobs takes {call:.1?}, and the next job of its key waits {wait:.0?}"
+    );
     for backlog in [100_000, 1_000_000] {
         program.fill((0..backlog).map(|number| Limited(0, 100, noop(number)))).await?;
-        let waits = program.run(program.waits_of_new_key()).await?;
+        let measuring = async { tokio::try_join!(program.waits_of_new_key(), program.force_lock_timeout()) };
+        let (waits, ()) = program.run(measuring).await?;
         let (middle, longest) = (median(waits.iter().copied()), waits.iter().copied().fold(0.0, f64::max));
         println!(
             "Behind {backlog} jobs, a new key waits {middle:.0} ms, and at most {longest:.0} ms in {} tries; peak memory {}",
@@ -118,15 +128,8 @@ impl Program {
     /// Enqueues a job of the new key twice a second until the relay has held the backlog, and returns each wait in ms.
     async fn waits_of_new_key(&self) -> Result<Vec<f64>> {
         let mut waits = Vec::new();
-        let is_due =
-            "select id from queuey_outbox where due_at < 4e18::bigint order by due_at offset 100 limit 1";
-        while waits.len() < 5 || sqlx::query(is_due).fetch_optional(&self.store.pool).await?.is_some() {
-            let (starts, mut tx) = (self.new_starts.load(SeqCst), self.store.pool.begin().await?);
-            self.store.outbox.enqueue(&mut tx, &Limited(NEW_KEY, 0, noop(0))).await?;
-            tx.commit().await?;
-            let began = Instant::now();
-            until(|| self.new_starts.load(SeqCst) > starts).await?;
-            waits.push(began.elapsed().as_secs_f64() * 1e3);
+        while waits.len() < 5 || sqlx::query(IS_DUE).fetch_optional(&self.store.pool).await?.is_some() {
+            waits.push(self.wait_of_one_job().await?.as_secs_f64() * 1e3);
             sleep(JOB * 5).await;
         }
         Ok(waits)
@@ -137,13 +140,50 @@ impl Program {
         purge(&self.url, Bench::Tracked).await?;
         sqlx::query("TRUNCATE queuey_jobs, queuey_outbox, queuey_limits").execute(&self.store.pool).await?;
         self.ended.store(0, SeqCst);
+        self.new_starts.store(0, SeqCst);
         let mut tx = self.store.pool.begin().await?;
         while let chunk = Vec::from_iter(jobs.by_ref().take(1_000))
             && !chunk.is_empty()
         {
             self.store.outbox.enqueue_many(&mut tx, &chunk).await?;
         }
+        // Autovacuum may do this at any time, and then takes the outbox for empty.
+        sqlx::query("ANALYZE queuey_outbox").execute(&self.store.pool).await?;
         Ok(tx.commit().await?)
+    }
+
+    /// Locks the key of the backlog for longer than the relay waits.
+    async fn force_lock_timeout(&self) -> Result<()> {
+        until(|| self.new_starts.load(SeqCst) > 0).await?;
+        let mut tx = self.store.pool.begin().await?;
+        sqlx::query("SELECT FROM queuey_limits WHERE key_text = '0' FOR UPDATE").execute(&mut *tx).await?;
+        sleep(Duration::from_secs(1)).await;
+        Ok(tx.rollback().await?)
+    }
+
+    /// Cancels a held group. Returns the time of that call, and the wait of the next job of its key.
+    async fn cancel_import(&self) -> Result<(Duration, Duration)> {
+        let Store { pool, outbox, tracker, .. } = &self.store;
+        let mut tx = pool.begin().await?;
+        let rows = (0..100_000).map(|number| Limited(NEW_KEY, 100, noop(number)));
+        let group = Group::new().jobs_from(rows).enqueue(outbox, &mut tx).await?;
+        tx.commit().await?;
+        while sqlx::query(IS_DUE).fetch_optional(pool).await?.is_some() {
+            sleep(JOB).await;
+        }
+        let began = Instant::now();
+        tracker.cancel_group(group).await?;
+        Ok((began.elapsed(), self.wait_of_one_job().await?))
+    }
+
+    async fn wait_of_one_job(&self) -> Result<Duration> {
+        let starts = self.new_starts.load(SeqCst);
+        let mut tx = self.store.pool.begin().await?;
+        self.store.outbox.enqueue(&mut tx, &Limited(NEW_KEY, 0, noop(0))).await?;
+        tx.commit().await?;
+        let began = Instant::now();
+        until(|| self.new_starts.load(SeqCst) > starts).await?;
+        Ok(began.elapsed())
     }
 
     /// Runs a relay and a worker during a measurement.
