@@ -61,7 +61,7 @@ pub use handler::layer::{Layer, Next, Settling};
 pub use handler::next_job::NextJob;
 pub use handler::required_layers::require_layer;
 pub use handler::{FnHandler, JobHandler};
-pub use job::{Job, Question, SameSet, concurrency::Concurrency, on_queue::OnQueue};
+pub use job::{Job, Question, SameSet, concurrency::Concurrency, on_queue::OnQueue, uniqueness::Uniqueness};
 pub use memory::{AckKind, MemoryBackend};
 pub use monitoring::health::{BackendProbe, Check, CheckState, WorkerHealth};
 #[doc(hidden)]

@@ -38,7 +38,9 @@ pub use crate::{
         binding::{Binding, Event, ExchangeKind},
         concurrency::Concurrency,
         on_queue::{OnQueue, on_queue},
+        priority::allows_priority,
         queues_of,
+        uniqueness::Uniqueness,
         unraw::Unraw,
     },
     queue::{

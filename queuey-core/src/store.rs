@@ -36,7 +36,7 @@
 //! | [`call`](Layer::call) | Claim the job under its name and its [`aliases`], run it, and then mark it as done, for which you may [`free_slot`]. [`read_payload`] decodes [`JobContext::raw_payload`] for a key. Return [`requeue_after`] while another worker has the claim, or while the database is down. |
 //! | [`before_dead_letter`](Layer::before_dead_letter), [`before_cancel`](Layer::before_cancel) | Free the job's unique key. These jobs may never reach `call`. |
 //! | [`as_store`](Layer::as_store) | Return a [`StoreLayer`]. It frees the keys of cancelled jobs that are still delayed, by their ids and by the [`key_of_tag`]. [`Track::record_cancelled`] does the same for a producer. |
-//! | [`layer_name`](Layer::layer_name) | Name the layer, so that the enqueue of a unique job can [require](LayerRequirement) it. |
+//! | [`layer_name`](Layer::layer_name) | Name the layer, so that the enqueue of a unique job can [require](LayerRequirement) it. A type with [`Job::JOB_UNIQUE`] requires a name that ends with `::Once`. |
 //!
 //! # The tracker
 //!
@@ -84,7 +84,9 @@ use serde_json::value::RawValue;
 
 #[cfg(doc)]
 use crate::{Backend, Layer, WorkerBuilder};
-use crate::{EnqueueOptions, Envelope, Job, JobContext, Next, handler::context::RunOutput};
+use crate::{
+    EnqueueOptions, Envelope, Job, JobContext, JobError, JobErrorKind, Next, handler::context::RunOutput,
+};
 pub use crate::{
     clock::{now_ms, paused_now_ms},
     envelope::{
@@ -100,7 +102,7 @@ pub use crate::{
         required_layers::LayerRequirement,
         tracking::{ProblemReporter, TRACKER_SUFFIX, Tracking},
     },
-    job::{is_name_of, payload::read_payload},
+    job::{is_name_of, payload::read_payload, uniqueness::unique_key},
     monitoring::health::{CheckReporter, HealthCheck},
     outbox::{
         OutboxRow, OutboxTables,
@@ -197,4 +199,18 @@ pub fn held_priority(job: &Envelope) -> u8 {
 /// Returns the lock of a run whose schedule has `overlap = false`, unless the run may have started.
 pub fn lock_of_unstarted_run(job: &Envelope) -> Option<String> {
     job.run_lock().filter(|_| !job.has_started() && job.redeliveries == 0)
+}
+
+/// Shortens the retry or the deferral of an error to a millisecond, for tests.
+pub fn shorten_delay(error: JobError) -> JobError {
+    /// Not zero, because a deferral of zero waits one second.
+    const SHORT_DELAY: Duration = Duration::from_millis(1);
+
+    match error.kind() {
+        JobErrorKind::Retryable | JobErrorKind::RetryAfter(_) => {
+            JobError::retry_after(SHORT_DELAY, error.reason())
+        }
+        JobErrorKind::Deferred(_) => JobError::deferred_msg(SHORT_DELAY, error.reason()),
+        _ => error,
+    }
 }

@@ -382,7 +382,7 @@ fn owning_attribute(word: &str) -> Option<&'static str> {
         | "rate_over"
         | "drains" => "`#[queue(…)]`",
         "retry_keeps_priority" => "`#[queue(…)]`, beside `retry(…)`",
-        "retry" | "max_deferrals" | "rate" => "`#[job(…)]` or `#[queue(…)]`",
+        "retry" | "max_deferrals" | "rate" | "priority" => "`#[job(…)]` or `#[queue(…)]`",
         "max_attempts" | "backoff" | "delay" | "delays" | "base" | "factor" | "jitter" | "give_up_after" => {
             "`retry(…)`"
         }
@@ -390,9 +390,8 @@ fn owning_attribute(word: &str) -> Option<&'static str> {
         "concurrency" => "`#[job(…)]`, `#[handler(…)]` or `#[queue(…)]`",
         "batch" | "within" => "`#[handler(…)]`",
         "queue" | "alias" | "expires_after" | "overlap" | "every" | "cron" | "zone" | "missed"
-        | "catch_up" | "schedule" | "rate_by" | "concurrency_by" | "concurrency_group" | "on" | "tracked" => {
-            "`#[job(…)]`"
-        }
+        | "catch_up" | "schedule" | "rate_by" | "concurrency_by" | "concurrency_group" | "on" | "tracked"
+        | "unique" | "unique_by" => "`#[job(…)]`",
         "exchange" => "`#[job(on(…))]` or `#[event(…)]`",
         "declare" | "any_key" => "`#[job(on(…))]`",
         "allow_no_subscriber" => "`#[event(…)]`",

@@ -62,6 +62,7 @@ use syn::DeriveInput;
 /// | `durable = false` | `true` | the queue and its messages survive a broker restart |
 /// | `message_ttl = "30s"` | none | time until the broker drops a waiting job, at most 4294967295 ms |
 /// | `max_priority = 5` | 10 | the highest priority, 0 to 255; 0 is a queue without priorities |
+/// | `priority = 5` | 0 | the priority of the queue's jobs, unless their type or their enqueue has one |
 /// | `kind = "quorum"` | `"classic"` | RabbitMQ queue type |
 /// | `redelivery_limit = 5` | 20 | maximum redeliveries of an unacknowledged job; 0 is no limit |
 /// | `dead_letter_expired = true` | `false` | keep the messages that the broker drops as dead letters |
@@ -174,6 +175,9 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 /// | `concurrency = 2` | no limit | jobs of this type that run at once over all workers, 1 to 10000; implies `tracked` |
 /// | `concurrency_by = customer` | none | field with `Display`; `concurrency` applies to each of its values |
 /// | `concurrency_group = "account"` | the job's name | job types with the same group share their keys |
+/// | `priority = 9` | the queue's | the priority of each job, unless its enqueue has one |
+/// | `unique`, `unique = "until_started"` | | one job for each key, until it ends or starts; needs the outbox of a store |
+/// | `unique_by = account` | the payload | the field that is the unique key |
 /// | `key = customer` | none | field with `Display`; jobs with equal keys run in order on a queue with `shards` |
 /// | `answer = Quote` | none | type that the handler returns to `Producer::ask` |
 /// | `tracked` | off | store each job's status, with `queuey_sqlx::Tracker` |

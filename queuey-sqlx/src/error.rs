@@ -1,5 +1,9 @@
 //! Errors of this crate.
 
+use std::fmt;
+
+use queuey_core::BoxError;
+
 /// A `Result` whose error type defaults to [`enum@Error`].
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -88,6 +92,64 @@ pub enum Error {
         /// A description of the tables in each schema.
         tables: String,
     },
+    /// A statement on the [connection of another library](crate::Store::on) has failed. Roll the transaction back.
+    #[error(transparent)]
+    Library(LibraryError),
+    /// The connection of [`Store::on`](crate::Store::on) is outside a transaction. Nothing was written.
+    #[error("queuey's statements must commit together: make this call inside a transaction")]
+    NoTransaction,
 }
 
 pub(crate) const MIGRATION_HINT: &str = "call `queuey_sqlx::migrate`, or run `queuey outbox migrate`";
+
+/// The error of another database library.
+#[derive(Debug)]
+pub struct LibraryError {
+    error: BoxError,
+    state: Option<String>,
+}
+
+impl Error {
+    /// Wraps the error of a [`Connection`](crate::connection::Connection). `state` is the SQLSTATE, such as `23505`, if the
+    /// server has refused a statement.
+    pub fn of_library(error: impl Into<BoxError>, state: Option<String>) -> Self {
+        Error::Library(LibraryError { error: error.into(), state })
+    }
+
+    /// Returns the error of the library if it has the type `E`.
+    ///
+    /// # Errors
+    ///
+    /// Returns any other error unchanged.
+    pub fn into_library<E: std::error::Error + 'static>(self) -> Result<E> {
+        let Error::Library(LibraryError { error, state }) = self else { return Err(self) };
+        error.downcast().map(|own| *own).map_err(|error| Self::of_library(error, state))
+    }
+
+    /// Returns `true` if the server has refused a statement, as opposed to being unreachable.
+    pub(crate) fn is_refusal(&self) -> bool {
+        matches!(
+            self,
+            Error::Database(sqlx::Error::Database(_)) | Error::Library(LibraryError { state: Some(_), .. })
+        )
+    }
+}
+
+impl LibraryError {
+    /// Returns the SQLSTATE, if the server has refused a statement.
+    pub fn state(&self) -> Option<&str> {
+        self.state.as_deref()
+    }
+}
+
+impl fmt::Display for LibraryError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.error.fmt(f)
+    }
+}
+
+impl std::error::Error for LibraryError {
+    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
+        self.error.source()
+    }
+}

@@ -4,7 +4,8 @@
 //! - [`Once`] keeps a job that is delivered twice from taking effect twice.
 //! - [`Unique`] allows one job per key.
 //! - [`Tracker`] stores and lists the status and the [`Progress`] of tracked jobs, and runs the follow-ups of a [`Group`].
-//! - [`Store`] sets all of these up with one call.
+//! - [`Store`] sets all of these up with one call. [`Store::on`] takes the transaction of another library: enable
+//!   `diesel-async` or `sea-orm`, or implement [`Connection`](connection::Connection).
 //! - [`migrate`] or the SQL of [`Schema`] creates the tables.
 //! - [`Tables`] gives operator tools access to them.
 //!
@@ -21,6 +22,14 @@ mod outbox;
 mod tracker;
 mod store;
 
+/// The traits with which [`Store::on`] takes the transaction of any database library.
+pub mod connection {
+    pub use crate::{
+        database::connection::{AsConnection, Connection, Rows, Statement, Value},
+        error::LibraryError,
+    };
+}
+
 pub use database::{Database, migration::migrate, schema::Schema};
 pub use error::{Error, Result};
 pub use feature::unique::options::{Unique, UniqueJob};
@@ -32,7 +41,13 @@ pub use outbox::{
 pub use queuey_core::status::{
     Fraction, GroupState, GroupStatus, JobFilter, JobPage, JobState, PageToken, Status,
 };
-pub use store::{Store, StoreBuilder};
+#[cfg(feature = "mysql")]
+pub use sqlx::MySql;
+#[cfg(feature = "postgres")]
+pub use sqlx::Postgres;
+#[cfg(feature = "sqlite")]
+pub use sqlx::Sqlite;
+pub use store::{OnConnection, Store, StoreBuilder};
 pub use table::outbox::survey::{OutboxStats, SetAside};
 pub use tables::Tables;
 pub use tracker::{Answers, Progress, Tracker, group::Group};

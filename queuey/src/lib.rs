@@ -40,7 +40,7 @@
 //!
 //! | topic | items |
 //! |---|---|
-//! | Queues | [`Queues`](macro@Queues), [`QueueSet`], [`QueueConfig`], [`QueueKind`], [`QueueName`], [`QueueSets`], [`Prefetch`], [`Rate`], [`RateOver`], [`Concurrency`], [`OnRetry`], [`DEFAULT_MAX_PRIORITY`] |
+//! | Queues | [`Queues`](macro@Queues), [`QueueSet`], [`QueueConfig`], [`QueueKind`], [`QueueName`], [`QueueSets`], [`Prefetch`], [`Rate`], [`RateOver`], [`Concurrency`], [`Uniqueness`], [`OnRetry`], [`DEFAULT_MAX_PRIORITY`] |
 //! | Jobs | [`Job`](macro@Job), [`OnQueue`], [`SameSet`] |
 //! | Enqueueing | [`Producer`], [`EnqueueOptions`], [`NewJob`], [`BulkEnqueue`], [`MAX_DELAY`] |
 //! | Handlers | [`handler`](macro@handler), [`JobResult`], [`JobError`], [`JobContext`], [`State`], [`Fatal`], [`classify_error`], [`Cancelled`], [`JobErrorKind`], [`JobHandler`], [`FnHandler`] |
@@ -102,7 +102,7 @@ pub use queuey_core::{
     MAX_DELAY, Malformed, MemoryBackend, NewJob, Next, NextJob, OnQueue, OnRetry, Origin, Pause, Place,
     Prefetch, Producer, Question, QueueConfig, QueueKind, QueueName, QueueSet, QueueSets, Rate, RateOver,
     Reconnecting, Result, RetryDecision, RetryPolicy, RunReport, SameSet, SettleError, Settlement, Settling,
-    State, Stats, TraceContext, Unanswered, Worker, WorkerBuilder, WorkerHandle, WorkerHealth,
+    State, Stats, TraceContext, Unanswered, Uniqueness, Worker, WorkerBuilder, WorkerHandle, WorkerHealth,
     backend::{Continuation, Inbox, ShardTransport},
     cancel, classify_error, control, events,
     events::{Event, Source},

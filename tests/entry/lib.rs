@@ -16,7 +16,9 @@ fn main() -> std::io::Result<std::process::ExitCode> {
     }
     let mut cargo = Command::new(env!("CARGO"));
     cargo.args(["test", "--workspace", "--no-fail-fast", "--lib", "--test", "memory", "--test", "compile"]);
-    for package in ["bench", "broker-tests", "examples", "outside-tests", "service", "test-entry"] {
+    for package in
+        ["bench", "broker-tests", "examples", "library-tests", "outside-tests", "service", "test-entry"]
+    {
         cargo.arg(format!("--exclude=queuey-{package}"));
     }
     // Incremental artifacts and line tables slow a first build down.

@@ -188,3 +188,36 @@ mod unique_jobs {}
 
 #[doc = include_str!("../../docs/reference/worker.md")]
 mod worker {}
+
+#[doc = include_str!("../../docs/reference/database-libraries.md")]
+mod database_libraries {}
+
+#[doc = include_str!("../../docs/recipes/database-adapter.md")]
+mod database_adapter {}
+
+#[doc = include_str!("../../docs/recipes/sentry.md")]
+mod sentry {}
+
+/// Declares a program with a unique job. These errors arise in a build, so the snapshots of `cargo check` miss them.
+macro_rules! with_unique_job {
+    ($name:ident $mode:literal $call:literal) => {
+        #[doc = concat!("```", $mode)]
+        #[doc = "use queuey::prelude::*;"]
+        #[doc = "#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]"]
+        #[doc = "enum Set { Work }"]
+        #[doc = "#[derive(Serialize, Deserialize, Job)]"]
+        #[doc = "#[job(queue = Set::Work, unique)]"]
+        #[doc = "struct Index;"]
+        #[doc = "let producer = Producer::<Set>::new_undeclared(Arc::new(MemoryBackend::new()));"]
+        #[doc = concat!("let _ = ", $call, ";")]
+        #[doc = "```"]
+        mod $name {}
+    };
+}
+
+with_unique_job!(a_unique_job_compiles "" "queuey::Envelope::new(&Index)");
+with_unique_job!(in_a_producer "compile_fail" "producer.enqueue(&Index)");
+with_unique_job!(among_many "compile_fail" "producer.enqueue_many(&[Index])");
+with_unique_job!(in_a_chain "compile_fail" "queuey::Chain::of(&Index)");
+with_unique_job!(in_a_group "compile_fail" "queuey_sqlx::Group::of(&[Index])");
+with_unique_job!(in_a_schedule "compile_fail" "Schedule::every(std::time::Duration::MAX).job(|_| Index)");

@@ -5,6 +5,8 @@
 mod alerts;
 mod auxiliary_queues;
 mod combinations;
+mod type_rules;
+mod run_all;
 mod links;
 mod otel;
 mod test_runner;

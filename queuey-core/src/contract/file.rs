@@ -33,6 +33,8 @@ pub(super) struct QueueEntry {
     pub(super) shards: Option<u16>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) drains: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) priority: Option<u8>,
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -45,10 +47,21 @@ pub(super) struct JobEntry {
     pub(super) key: Option<KeyEntry>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) subscription: Option<Subscription>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) priority: Option<u8>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) unique: Option<UniqueEntry>,
     pub(super) payload: Shape,
     /// The payloads of earlier releases that the type reads, but no longer writes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) earlier: Vec<Shape>,
+}
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct UniqueEntry {
+    pub(super) until_started: bool,
+    pub(super) key: KeyEntry,
 }
 
 /// The intake queue of a job, and its routing keys by exchange.

@@ -8,7 +8,7 @@ use super::{
     json::{Json, Path},
     reader::Reader,
     reading::Reading,
-    shape::find_key,
+    shape::{find_key, find_unique},
 };
 use crate::{job::payload_type::PayloadType, raw_json::pointer};
 
@@ -49,6 +49,7 @@ pub(super) fn judge(old: &Release, new: &mut Release, readers: &Readers) -> Vec<
         let Some(&(current, payload)) = readers.get(name.as_str()) else { continue };
         let reader = Reader { payload, format: new.format() };
         let mut flaws = BTreeSet::from_iter(judge_key(job, reader));
+        flaws.extend(judge_unique(job, reader));
         flaws.extend(judge_moves(job, &new.jobs[current], new));
         let entry = new.jobs.get_mut(current).expect("each reader has an entry");
         flaws.extend(judge_payloads(job, old.format(), entry, reader));
@@ -171,5 +172,14 @@ fn judge_key(old: &JobEntry, reader: Reader) -> Option<String> {
             "its `key` changes from {:?} of {:?} to {:?} of {:?}, so new jobs could overtake waiting jobs; keep the key, or add a new job type",
             old_key.example, old_key.fields, new_key.example, new_key.fields
         )
+    })
+}
+
+/// Describes a change of the unique key. With `until_started`, a further run is harmless.
+fn judge_unique(old: &JobEntry, reader: Reader) -> Option<String> {
+    let new = find_unique(reader, &old.payload.example).filter(|new| !new.until_started)?;
+    (*old.unique.as_ref()? != new).then(|| {
+        "its unique key changes, so a new job could join an equal one that waits or runs; keep `unique` and the key's fields"
+            .to_owned()
     })
 }

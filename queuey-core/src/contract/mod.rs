@@ -14,9 +14,7 @@ use std::{
 use crate::{
     Envelope, Job, QueueSet, SameSet,
     backend::Intake,
-    job::{
-        JobRegistration, NamedQueue, binding::Binding, name_queues, named_queues, payload_type::PayloadType,
-    },
+    job::{JobRegistration, NamedQueue, binding::Binding, named_queues, payload_type::PayloadType},
     queue::arguments::fixed_arguments,
 };
 
@@ -33,7 +31,7 @@ use file::{Format, JobEntry, QueueEntry, Release, Subscription};
 use json::Json;
 use judge::{Break, Readers, judge, name_changes};
 use reader::Reader;
-use shape::{find_key, find_shape};
+use shape::{find_key, find_shape, find_unique};
 
 const VARIABLE: &str = "QUEUEY_CONTRACT";
 
@@ -127,7 +125,7 @@ impl<Q: QueueSet> Contract<Q> {
     ///
     /// The message with which [`check`](Self::check) would panic.
     pub fn check_with(&self, request: &str) -> Result<(), String> {
-        check(&self.path, &name_queues(Q::all()), &self.jobs, request)
+        check(&self.path, &Q::all().iter().map(describe_queue).collect(), &self.jobs, request)
             .map_err(|why| format!("{}: {why}", self.path.display()))
     }
 }
@@ -148,7 +146,7 @@ impl<Q> fmt::Debug for Contract<Q> {
 
 fn check(
     path: &Path,
-    queues: &[NamedQueue],
+    queues: &BTreeMap<String, QueueEntry>,
     jobs: &BTreeMap<&'static str, KnownJob>,
     request: &str,
 ) -> Result<(), String> {
@@ -197,18 +195,13 @@ fn parse_request(request: &str) -> Result<Option<Vec<&str>>, String> {
 
 /// Describes this release. The error lists the jobs that need a sample.
 fn describe(
-    queues: &[NamedQueue],
+    queues: &BTreeMap<String, QueueEntry>,
     jobs: &BTreeMap<&'static str, KnownJob>,
     format: Format,
 ) -> Result<Release, String> {
     if jobs.is_empty() {
         return Err("the queue set has no job in this test; refer to the crate of its jobs, as in `use my_jobs as _;`".to_owned());
     }
-    let queues = queues.iter().map(|(name, config)| {
-        let arguments = fixed_arguments(config).into_iter().filter(|(_, value)| value != "none");
-        let arguments = arguments.map(|(argument, value)| (argument.to_owned(), value)).collect();
-        ((*name).to_owned(), QueueEntry { arguments, shards: config.shards, drains: config.drains.clone() })
-    });
     let (mut entries, mut gaps) = (BTreeMap::new(), String::new());
     for (name, job) in jobs {
         let reader = Reader { payload: job.payload, format };
@@ -219,6 +212,8 @@ fn describe(
                     aliases: job.aliases.iter().map(ToString::to_string).collect(),
                     key: find_key(reader, &payload.example),
                     subscription: describe_subscription(name, job),
+                    priority: job.payload.priority,
+                    unique: find_unique(reader, &payload.example),
                     payload,
                     earlier: Vec::new(),
                 };
@@ -232,7 +227,18 @@ fn describe(
             "these jobs need a sample for each variant, with all optional fields set:{gaps}\nWrite `Contract::<…>::new(path).sample(&job).check()`."
         ));
     }
-    Ok(Release::new(format, queues.collect(), entries))
+    Ok(Release::new(format, queues.clone(), entries))
+}
+
+fn describe_queue<Q: QueueSet>(queue: &Q) -> (String, QueueEntry) {
+    let config = queue.config();
+    let arguments = fixed_arguments(&config).into_iter().filter(|(_, value)| value != "none");
+    let arguments = arguments.map(|(argument, value)| (argument.to_owned(), value)).collect();
+    let priority = Some(Q::default_job_priority(queue)).filter(|priority| *priority > 0);
+    (
+        queue.name().to_owned(),
+        QueueEntry { arguments, shards: config.shards, drains: config.drains, priority },
+    )
 }
 
 fn describe_subscription(name: &str, job: &KnownJob) -> Option<Subscription> {

@@ -6,11 +6,12 @@ use uuid::{Uuid, fmt::Hyphenated};
 
 use super::{
     coverage::complete,
-    file::{Format, KeyEntry, Shape},
+    file::{Format, KeyEntry, Shape, UniqueEntry},
     json::{Json, Path},
     reader::Reader,
 };
 use crate::{
+    Uniqueness,
     payload_probes::generate::{TEXTS, Values, generate},
     raw_json::pointer,
 };
@@ -178,7 +179,16 @@ fn find_omitted(of: Reader, payload: &Json, path: Path, short: &Json) -> Option<
 
 /// Returns the key that a type takes from `example`, or `None` if it takes none.
 pub(super) fn find_key(of: Reader, example: &Json) -> Option<KeyEntry> {
-    let key_of = |payload: &Json| of.payload.read(&payload.to_string()).ok()?.key;
+    describe_key(example, |payload| of.payload.read(&payload.to_string()).ok()?.key)
+}
+
+pub(super) fn find_unique(of: Reader, example: &Json) -> Option<UniqueEntry> {
+    let until_started = of.payload.unique? == Uniqueness::UntilStarted;
+    let key = describe_key(example, |payload| of.payload.read(&payload.to_string()).ok()?.unique_key)?;
+    Some(UniqueEntry { until_started, key })
+}
+
+fn describe_key(example: &Json, key_of: impl Fn(&Json) -> Option<String>) -> Option<KeyEntry> {
     let key = key_of(example)?;
     let matters = |path: &[String], value: &Json| Some(key_of(&example.with(path, value.changed()?))? != key);
     let fields = example.nodes().into_iter().filter(|(path, value)| matters(path, value) == Some(true));

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{Envelope, tracked::mark_tracked};
-use crate::{Job, QueueSet, clock};
+use crate::{Job, QueueSet, Result, clock, job::priority::priority_on};
 
 const FIELD: &str = "concurrency";
 
@@ -91,13 +91,15 @@ impl Envelope {
         self.is_limited.then(|| self.field(FIELD)).flatten()
     }
 
-    /// Adds the marks that follow from the job's type: tracked, and limited.
-    pub(crate) fn set_marks_of<J: Job>(&mut self, job: &J) {
+    /// Adds the marks that follow from the job's type: tracked, limited, and its priority.
+    pub(crate) fn set_marks_of<J: Job>(&mut self, job: &J) -> Result<()> {
+        self.priority = priority_on::<J>(J::queue_of(job))?;
         match KeyLimit::of::<J>(|| J::job_concurrency_key(job)) {
             Some(limit) => limit.apply_to(self),
             None if J::IS_TRACKED => mark_tracked(self),
             None => {}
         }
+        Ok(())
     }
 
     /// Recognizes the limit of a parsed, tracked message, and removes the prefix from its job name.

@@ -131,7 +131,7 @@ impl Envelope {
         }
         let mut envelope = Self::raw(J::NAME, queue.name(), round_trip::serialize(job)?);
         envelope.set_order_key_of(job)?;
-        envelope.set_marks_of(job);
+        envelope.set_marks_of(job)?;
         Ok(envelope)
     }
 

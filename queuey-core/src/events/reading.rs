@@ -89,12 +89,13 @@ impl JobReaders {
     pub(crate) fn of<J: Job>() -> Self {
         JobReaders {
             json: |message| {
+                refuse_key::<J>()?;
                 let payload = json_payload(message)?;
                 let job: J =
                     read_payload(payload.get()).map_err(|error| describe_mismatch(J::NAME, &error))?;
                 let mut envelope = Envelope::raw(J::NAME, J::queue_of(&job).name(), payload);
                 envelope.set_order_key_of(&job).map_err(|error| error.to_string())?;
-                envelope.set_marks_of(&job);
+                envelope.set_marks_of(&job).map_err(|error| error.to_string())?;
                 Ok(Decoded(envelope, J::job_event_id(&job)))
             },
             arguments: |arguments| {
@@ -104,8 +105,17 @@ impl JobReaders {
     }
 }
 
+/// Fails for a unique type that only a message names, as a Celery task does.
+fn refuse_key<J: Job>() -> Result<(), String> {
+    match J::JOB_UNIQUE {
+        Some(_) => Err(format!("job `{}` is unique, and only the outbox can take its key", J::NAME)),
+        None => Ok(()),
+    }
+}
+
 impl Decoded {
     fn of<J: Job>(job: &J) -> Result<Self, String> {
+        refuse_key::<J>()?;
         Ok(Decoded(Envelope::new(job).map_err(|error| format_error_chain(&error))?, J::job_event_id(job)))
     }
 

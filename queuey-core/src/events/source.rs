@@ -5,7 +5,7 @@ use std::{fmt, marker::PhantomData, sync::Arc};
 use serde_json::{Map, Value};
 
 use super::{Binding, JobReader, JobReaders, Message, Reader, reading::Decoded};
-use crate::{BoxError, Job, QueueSet, backend::IntakeOwner};
+use crate::{BoxError, Job, QueueSet, backend::IntakeOwner, job::uniqueness::refuse_unique};
 
 /// A queue of another program whose messages become jobs of the set `Q`. Pass it to
 /// [`WorkerBuilder::source`](crate::WorkerBuilder::source).
@@ -65,6 +65,7 @@ impl ExistingQueue {
     }
 
     fn with_reader<J: Job>(self, read: JobReader) -> Source<J::Queue> {
+        refuse_unique::<J>();
         Source::new(self.0, Reader::Job(J::NAME, read), Some(J::QUEUE.name()))
     }
 }

@@ -11,6 +11,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use crate::{Place, QueueConfig, QueueSet, Rate, RetryPolicy};
 use binding::Binding;
 use concurrency::Concurrency;
+use uniqueness::Uniqueness;
 
 pub(crate) mod arguments;
 pub(crate) mod binding;
@@ -19,6 +20,8 @@ pub(crate) mod payload;
 #[cfg(feature = "contract")]
 pub(crate) mod payload_type;
 pub(crate) mod on_queue;
+pub(crate) mod priority;
+pub(crate) mod uniqueness;
 pub(crate) mod unraw;
 
 /// A serializable unit of work with a name and a queue. Usually implemented with `#[derive(Job)]`.
@@ -114,6 +117,13 @@ pub trait Job: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// [`IS_TRACKED`](Self::IS_TRACKED) says. Default: `None`, no limit.
     const JOB_CONCURRENCY: Option<Concurrency> = None;
 
+    /// The priority of a job whose enqueue sets none. Default: `None`, the [priority of its queue](QueueSet::default_job_priority).
+    const JOB_PRIORITY: Option<u8> = None;
+
+    /// The time for which a job keeps further jobs with its [key](Self::job_unique_key) from being enqueued. Only the outbox
+    /// of a store takes such a job. Default: `None`, each enqueue adds a job.
+    const JOB_UNIQUE: Option<Uniqueness> = None;
+
     /// The events of other services that become this job. Their body is its JSON. Default: none.
     const BINDINGS: &'static [Binding] = &[];
 
@@ -169,6 +179,12 @@ pub trait Job: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// Returns the key under which a job counts towards a [`JOB_CONCURRENCY`](Self::JOB_CONCURRENCY) that applies
     /// [by key](Concurrency::by_key). Default: `None`. All jobs without a key share one limit.
     fn job_concurrency_key(job: &Self) -> Option<String> {
+        let _ = job;
+        None
+    }
+
+    /// Returns the key of a job with [`JOB_UNIQUE`](Self::JOB_UNIQUE). Default: `None`, which stands for the whole payload.
+    fn job_unique_key(job: &Self) -> Option<String> {
         let _ = job;
         None
     }

@@ -53,6 +53,8 @@ impl<J: Job> Job for OnQueue<J> {
     const HAS_ORDER_KEY: bool = J::HAS_ORDER_KEY;
     const IS_TRACKED: bool = J::IS_TRACKED;
     const JOB_CONCURRENCY: Option<super::Concurrency> = J::JOB_CONCURRENCY;
+    const JOB_PRIORITY: Option<u8> = J::JOB_PRIORITY;
+    const JOB_UNIQUE: Option<super::Uniqueness> = J::JOB_UNIQUE;
     const BINDINGS: &'static [super::Binding] = J::BINDINGS;
 
     fn job_event_id(job: &Self) -> Option<String> {
@@ -89,6 +91,10 @@ impl<J: Job> Job for OnQueue<J> {
 
     fn job_concurrency_key(job: &Self) -> Option<String> {
         J::job_concurrency_key(job)
+    }
+
+    fn job_unique_key(job: &Self) -> Option<String> {
+        J::job_unique_key(job)
     }
 
     fn order_key(job: &Self) -> Option<String> {

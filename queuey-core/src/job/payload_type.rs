@@ -2,7 +2,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use super::{Job, payload::read_payload};
+use super::{Job, payload::read_payload, uniqueness::unique_key};
 use crate::payload_probes::{
     generate::{Failure, Generator},
     variants::{Variants, find_variants},
@@ -13,6 +13,8 @@ use crate::payload_probes::{
 pub(crate) struct PayloadType {
     /// Builds a job from generated values, and returns its JSON.
     pub(crate) generate: fn(Generator<'_>) -> Result<String, Failure>,
+    pub(crate) priority: Option<u8>,
+    pub(crate) unique: Option<super::Uniqueness>,
     read: fn(&str) -> serde_json::Result<Reading>,
     variants: fn(serde_json::Value) -> Vec<Variants>,
 }
@@ -22,6 +24,7 @@ pub(crate) struct Reading {
     /// The job, serialized again.
     pub(crate) json: String,
     pub(crate) key: Option<String>,
+    pub(crate) unique_key: Option<String>,
 }
 
 impl PayloadType {
@@ -32,8 +35,12 @@ impl PayloadType {
             },
             read: |text| {
                 let job: J = read_payload(text)?;
-                Ok(Reading { json: serde_json::to_string(&job)?, key: J::order_key(&job) })
+                let json = serde_json::value::to_raw_value(&job)?;
+                let unique_key = J::JOB_UNIQUE.map(|_| unique_key(&job, &json));
+                Ok(Reading { json: json.to_string(), unique_key, key: J::order_key(&job) })
             },
+            priority: J::JOB_PRIORITY,
+            unique: J::JOB_UNIQUE,
             variants: find_variants::<J>,
         }
     }

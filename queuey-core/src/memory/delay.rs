@@ -79,6 +79,13 @@ impl<T> DelayQueue<T> {
         self.delayed.first_key_value().map(|((due, _), _)| *due)
     }
 
+    /// Makes all items due earlier, but not before `now`.
+    pub(super) fn advance(&mut self, by: Duration, now: Instant) {
+        let advance =
+            |((due, number), item): (Position, T)| ((now + (due - now).saturating_sub(by), number), item);
+        self.delayed = std::mem::take(&mut self.delayed).into_iter().map(advance).collect();
+    }
+
     pub(super) fn is_empty(&self) -> bool {
         self.delayed.is_empty()
     }

@@ -157,6 +157,23 @@ impl MemoryBackend {
         delayed.into_values().collect()
     }
 
+    /// Returns the time until the next delayed job of a queue is due. It is zero while a job is ready or unsettled, and
+    /// [`Duration::MAX`] without a job.
+    #[track_caller]
+    pub fn time_until_work(&self, queue: impl QueueName) -> Duration {
+        self.0
+            .expect_with_shards(queue.queue_name())
+            .iter()
+            .map(|queue| queue.time_until_work())
+            .fold(Duration::MAX, Duration::min)
+    }
+
+    /// Makes the delayed jobs of a queue due earlier, for a test that can't pause the clock.
+    #[track_caller]
+    pub fn advance_delays(&self, queue: impl QueueName, by: Duration) {
+        self.0.expect_with_shards(queue.queue_name()).iter().for_each(|queue| queue.advance_delays(by));
+    }
+
     /// Returns the dead-lettered jobs of a queue with their reasons, the oldest first.
     #[track_caller]
     pub fn dead_letters(&self, queue: impl QueueName) -> Vec<(Envelope, String)> {

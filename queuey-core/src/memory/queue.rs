@@ -304,6 +304,21 @@ impl MemoryQueue {
         self.state.lock().consumers.iter().for_each(|waker| waker.wake());
     }
 
+    /// Returns the time until the queue has work, which is zero if a message is ready or unsettled.
+    pub(super) fn time_until_work(&self) -> Duration {
+        let state = self.current_state();
+        if state.ready.values().any(|level| !level.is_empty()) || self.unsettled.load(SeqCst) > 0 {
+            return Duration::ZERO;
+        }
+        state.delayed.next_due().map_or(Duration::MAX, |due| due - Instant::now())
+    }
+
+    pub(super) fn advance_delays(&self, by: Duration) {
+        let mut state = self.current_state();
+        state.delayed.advance(by, Instant::now());
+        state.wake();
+    }
+
     /// Returns the activity counter, or `None` if a message is ready, delayed or unsettled.
     pub(super) fn activity_if_idle(&self) -> Option<u64> {
         let state = self.current_state();

@@ -7,6 +7,7 @@ use uuid::Uuid;
 use crate::{
     Backend, BoxError, BoxFuture, Envelope, Job, QueueConfig, QueueSet, Result, SameSet,
     backend::erase,
+    job::uniqueness::refuse_unique,
     job::{JobRegistration, NamedQueue, name_queues},
     monitoring::{observe::Observer, propagator::Propagator},
     status::Track,
@@ -167,6 +168,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         J: Job,
         J::Queue: SameSet<Q>,
     {
+        refuse_unique::<J>();
         self.publisher.clone().publish(self.publisher.hooks.apply(Envelope::new(job)), PublishMode::Now)
     }
 
@@ -265,6 +267,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         J: Job,
         J::Queue: SameSet<Q>,
     {
+        refuse_unique::<J>();
         let prepare = |job| Prepared::new(job, self.publisher.hooks.apply(Envelope::new(job)));
         log_failures(self.publisher.clone().publish_many(&mut jobs.iter().map(prepare)))
     }

@@ -10,6 +10,7 @@ use crate::{
     envelope::tags::TAG_PREFIX,
     fleet::cancel_log::record::{MAX_CANCEL_DELAY, id_with_due_time},
     job::binding::Event,
+    job::uniqueness::refuse_unique,
     monitoring::observe::Operation,
     producer::hooks::Hooks,
 };
@@ -93,7 +94,7 @@ impl EnqueueOptions {
     /// [production defaults](QueueConfig::production()). A queue without priorities ignores this option, and refuses
     /// it with those defaults.
     ///
-    /// Retries have priority 0, unless they [keep it](QueueConfig::retry_keeps_priority()). A
+    /// Retries have the priority of their type, unless they [keep this one](QueueConfig::retry_keeps_priority()). A
     /// [deferred](Self::deferred) job always has the top priority: enqueuing it with this option fails.
     pub fn priority(self, priority: u8) -> Self {
         Self { priority: Some(priority), ..self }
@@ -153,8 +154,19 @@ impl EnqueueOptions {
     ///
     /// The errors of that method and of [`Hooks::apply`].
     pub fn into_hooked_envelope<J: Job>(self, job: &J, hooks: &Hooks) -> Result<(Envelope, Duration)> {
+        refuse_unique::<J>();
+        self.into_unique_envelope(job, hooks)
+    }
+
+    /// Does what [`into_hooked_envelope`](Self::into_hooked_envelope) does, for a store that obeys [`Job::JOB_UNIQUE`].
+    ///
+    /// # Errors
+    ///
+    /// The errors of that method.
+    pub fn into_unique_envelope<J: Job>(self, job: &J, hooks: &Hooks) -> Result<(Envelope, Duration)> {
         let own_id = self.job_id;
-        let (envelope, mode) = self.apply(job);
+        let mode = self.when.resolve();
+        let envelope = self.envelope(job, mode);
         let mut envelope = hooks.apply(envelope)?;
         let delay = mode.delay();
         envelope.check()?;
@@ -194,6 +206,7 @@ impl EnqueueOptions {
 
     /// Returns the job as an envelope with these options, and the delay to publish it with.
     pub(super) fn apply<J: Job>(self, job: &J) -> (Result<Envelope>, PublishMode) {
+        refuse_unique::<J>();
         let when = self.when.resolve();
         (self.envelope(job, when), when)
     }
@@ -259,9 +272,9 @@ impl EnqueueOptions {
         let refused = |why| Err(Error::InvalidOption { job_type: job.job_type.clone(), why });
         match (self.priority, when, queue.highest_priority()) {
             (None, ..) => {
-                job.priority = queue.deferral_priority();
+                let own = std::mem::replace(&mut job.priority, queue.deferral_priority());
                 if queue.retry_keeps_priority {
-                    job.remember_priority(0);
+                    job.remember_priority(own);
                 }
             }
             (Some(_), PublishMode::Deferred(_), _) => {

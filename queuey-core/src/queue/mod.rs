@@ -48,6 +48,16 @@ pub trait QueueSet: Copy + Eq + Hash + Debug + Send + Sync + 'static {
     /// other sets in the same database. Default: empty.
     const QUEUE_PREFIX: &'static str = "";
 
+    /// The name of each variant with the highest priority of its queue, for the checks of `#[derive(Job)]`.
+    #[doc(hidden)]
+    const HIGHEST_PRIORITIES: &'static [(&'static str, u8)] = &[];
+
+    /// Returns the priority of a queue's jobs, unless their type or their enqueue has one. Default: 0.
+    fn default_job_priority(queue: &Self) -> u8 {
+        let _ = queue;
+        0
+    }
+
     /// Returns all queues of the set, in declaration order.
     fn all() -> &'static [Self];
 

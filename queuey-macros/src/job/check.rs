@@ -25,6 +25,11 @@ impl Job<'_> {
             errors.push_if(self.rate_by.span_if(|_| true), "`rate_by` needs a rate: add `rate = \"10/m\"`");
         }
         self.check_concurrency(errors);
+        self.check_unique(errors);
+        errors.push_if(
+            self.priority.span_if(|priority| *priority > 0 && !self.key.is_absent()),
+            "a job with `key` runs in its order: leave out `priority`",
+        );
         self.check_bindings(errors);
         self.schedules.iter().for_each(|schedule| schedule.check(errors));
         if let Some(retry) = self.retry.given() {
@@ -76,6 +81,23 @@ impl Job<'_> {
                  them: add `concurrency_group = \"…\"`, with the name under which it first had its limit",
             );
         }
+    }
+
+    /// Reports the key that needs `unique`, and the ways to enqueue that can't take a unique key.
+    fn check_unique(&self, errors: &mut Errors) {
+        self.check_field("unique_by", &self.unique_by, errors);
+        if self.unique.is_absent() && !self.unknown.may_be_misspelled("unique") {
+            errors.push_if(self.unique_by.key_span(), "`unique_by` needs a rule: add `unique`");
+        }
+        errors.push_if(
+            self.unique.key_span().filter(|_| !self.schedules.is_empty()),
+            "a schedule takes no unique key: keep all runs apart with `concurrency = 1` and `overlap = false`, or schedule \
+             another job that enqueues this one",
+        );
+        errors.push_if(
+            self.unique.key_span().filter(|_| !self.bindings.is_empty()),
+            "an event takes no unique key: give `on(…)` a job of its own, which enqueues this one",
+        );
     }
 
     /// Reports the mistakes in `on(…)`, and the keys that conflict with it.

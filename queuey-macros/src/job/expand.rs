@@ -21,6 +21,8 @@ impl Job<'_> {
         let allowed = self.item.attrs.iter().filter(|attribute| attribute.path().is_ident("allow"));
         let name = self.expand_name(rt);
         let name_check = self.expand_name_check(rt);
+        let priority_check = self.expand_priority_check(rt);
+        let rules = self.expand_rules(rt);
         let question = self.expand_answer(rt);
         let tracked = self.is_tracked().then(|| quote!(const IS_TRACKED: #rt::bool = true;));
         let queue = self.queue.value().map(|queue| queue.expand());
@@ -52,6 +54,7 @@ impl Job<'_> {
                 #tracked
                 #bindings
                 #options
+                #rules
             }
             #question
             #choice
@@ -59,6 +62,7 @@ impl Job<'_> {
                 #rt::inventory::submit! { #rt::JobRegistration::of::<#ident>(#location) #attempts }
                 #schedules
                 #name_check
+                #priority_check
             };
         }
     }
@@ -97,6 +101,34 @@ impl Job<'_> {
                 #rt::Option::Some(#rt::Concurrency::of(#limit) #by_key #group #across);
             #key
         })
+    }
+
+    /// Generates the items of `Job` for `priority` and `unique`.
+    fn expand_rules(&self, rt: &RuntimePath) -> TokenStream {
+        let priority = self.priority.value().into_iter();
+        let unique = self.unique.value().map(|until| rt.variant("Uniqueness", until)).into_iter();
+        let key = self.unique_by.given().map(|field| expand_key(field, rt)).into_iter();
+        quote! {
+            #(const JOB_PRIORITY: #rt::Option<#rt::u8> = #rt::Option::Some(#priority);)*
+            #(const JOB_UNIQUE: #rt::Option<#rt::Uniqueness> = #rt::Option::Some(#unique);)*
+            #(fn job_unique_key(__job: &Self) -> #rt::Option<#rt::String> { #key })*
+        }
+    }
+
+    /// Generates the assertions that each queue of the job has its priority.
+    fn expand_priority_check(&self, rt: &RuntimePath) -> Option<TokenStream> {
+        let priority = self.priority.given()?;
+        let ident = generated_ident(&self.item.ident);
+        let span = generated_span(priority.span);
+        let rt = rt.with_span(span);
+        let check = |queue: String| {
+            let message = format!(
+                "queue `{queue}` has no priority {}: lower the job's `priority`, or check the queue's `max_priority`",
+                priority.value
+            );
+            quote_spanned!(span=> #rt::assert!(#rt::allows_priority::<#ident>(#queue), #message);)
+        };
+        Some(self.queue.value()?.variant_names().map(check).collect())
     }
 
     fn expand_name(&self, rt: &RuntimePath) -> TokenStream {

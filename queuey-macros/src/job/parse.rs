@@ -35,6 +35,10 @@ pub(super) struct Job<'a> {
     pub(super) concurrency: Key<u32>,
     pub(super) concurrency_by: Key<Member>,
     pub(super) concurrency_group: Key<String>,
+    pub(super) priority: Key<u8>,
+    /// The name of a variant of `Uniqueness`.
+    pub(super) unique: Key<&'static str>,
+    pub(super) unique_by: Key<Member>,
     pub(super) key: Key<Member>,
     pub(super) bindings: Vec<Bindings>,
     pub(super) schedules: Vec<Schedule>,
@@ -61,12 +65,23 @@ impl<'a> Job<'a> {
             concurrency: keys.take("concurrency", |value| value.integer_in(1..=MAX_CONCURRENCY)),
             concurrency_by: keys.take("concurrency_by", |value| value.member()),
             concurrency_group: keys.take("concurrency_group", read_group),
+            priority: keys.take("priority", |value| value.integer_in(0..=u8::MAX)),
+            unique: keys.take("unique", read_uniqueness),
+            unique_by: keys.take("unique_by", |value| value.member()),
             key: keys.take("key", |value| value.member()),
             bindings: keys.take_lists("on", "exchange = \"events\", key = \"user.created\"", Bindings::parse),
             schedules: keys.take_repeated(Schedule::parse),
             runtime: keys.take("crate", paths::read_crate_path),
             unknown: keys.finish(),
         }
+    }
+}
+
+fn read_uniqueness(value: &Value<'_>) -> syn::Result<&'static str> {
+    if value.flag().unwrap_or(false) {
+        Ok("until_ended")
+    } else {
+        value.one_of(&["until_ended", "until_started"])
     }
 }
 

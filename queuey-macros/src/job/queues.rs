@@ -89,6 +89,10 @@ impl Queues {
         }
     }
 
+    pub(super) fn variant_names(&self) -> impl Iterator<Item = String> {
+        self.variants.iter().map(|variant| variant.ident.unraw().to_string())
+    }
+
     /// Generates the associated items `Queue`, `QUEUE` and, for a list, `OTHER_QUEUES`.
     ///
     /// The set always appears as a type, so that an unknown set causes only one error. Each path has the span

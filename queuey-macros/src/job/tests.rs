@@ -31,6 +31,8 @@ fn the_table_of_combinations_has_the_compile_errors() {
         "rate" => r#"rate = "1/s""#,
         "concurrency" => "concurrency = 1",
         "tracked" => "tracked",
+        "priority" => "priority = 1",
+        "unique" => "unique",
         "answer" => "answer = u8",
         "on" => r#"on(exchange = "events", key = "a", declare = "topic")"#,
         "schedule" => r#"every = "1h""#,

@@ -20,6 +20,11 @@ impl QueueSet<'_> {
             queue.check_variant(errors);
             queue.check_kind(self.default_kind(), errors);
             queue.check_ttl(errors);
+            let highest = self.highest_priority(queue);
+            errors.push_if(
+                queue.priority.span_if(|priority| *priority > highest),
+                format!("`priority`: expected at most {highest}, the highest priority of this queue"),
+            );
             if queue.rate.is_absent() && !queue.unknown.may_be_misspelled("rate") {
                 errors.push_if(
                     queue.rate_over.span_if(|_| true),

@@ -2,6 +2,7 @@
 
 use proc_macro2::{Literal, TokenStream};
 use quote::quote;
+use syn::ext::IdentExt;
 
 use crate::paths::{RuntimePath, generated_ident};
 
@@ -24,12 +25,14 @@ impl QueueSet<'_> {
             let drains = self.drained_name(queue).map(|old| quote!(.drains(#old)));
             quote!(#config #drains)
         });
+        let priorities = self.expand_priorities(rt);
         // The parameter is `__name`, because a user's constant called `name` would turn it into a pattern.
         quote! {
             #[automatically_derived]
             impl #rt::QueueSet for #ident #where_clause {
                 #requires_names
                 #prefix
+                #priorities
                 fn all() -> &'static [Self] {
                     &[#(Self::#variants),*]
                 }
@@ -47,6 +50,25 @@ impl QueueSet<'_> {
                     #rt::by_name(__name)
                 }
             }
+        }
+    }
+
+    /// Generates the highest priority of each queue, and the default priorities if any queue has one.
+    fn expand_priorities(&self, rt: &RuntimePath) -> TokenStream {
+        let names = self.queues.iter().map(|queue| queue.variant.ident.unraw().to_string());
+        let highest = self.queues.iter().map(|queue| self.highest_priority(queue));
+        let variants = self.queues.iter().map(|queue| generated_ident(&queue.variant.ident));
+        let priorities = self.queues.iter().map(|queue| queue.priority.value().unwrap_or(&0));
+        let defaults = self.queues.iter().any(|queue| !queue.priority.is_absent()).then(|| {
+            quote! {
+                fn default_job_priority(__queue: &Self) -> #rt::u8 {
+                    match __queue { #(Self::#variants => #priorities,)* }
+                }
+            }
+        });
+        quote! {
+            const HIGHEST_PRIORITIES: &'static [(&'static #rt::str, #rt::u8)] = &[#((#names, #highest)),*];
+            #defaults
         }
     }
 }

@@ -11,6 +11,9 @@ use crate::{
     retry::Retry,
 };
 
+/// The `max_priority` of a queue without that key, as the runtime has it.
+const DEFAULT_MAX_PRIORITY: u8 = 10;
+
 const AUTO_OR_NUMBER: &str = "\"auto\", or a number from 1 to 65535 without quotes";
 
 /// A type that derives `Queues`, with its parsed keys. `queues` is empty for a struct or union.
@@ -34,6 +37,7 @@ pub(super) struct Queue<'a> {
     pub(super) durable: Key<bool>,
     pub(super) message_ttl: Key<Millis>,
     pub(super) max_priority: Key<u8>,
+    pub(super) priority: Key<u8>,
     pub(super) kind: Key<&'static str>,
     pub(super) redelivery_limit: Key<u32>,
     pub(super) dead_letter_expired: Key<bool>,
@@ -68,6 +72,15 @@ impl<'a> QueueSet<'a> {
         QueueSet { item, prefix, drains_prefix, defaults, unknown, runtime, queues }
     }
 
+    /// Returns the highest priority that the jobs of a queue can have.
+    pub(super) fn highest_priority(&self, queue: &Queue<'_>) -> u8 {
+        let is_plain_quorum = queue.kind.value() == Some(&"quorum") && !self.is_production();
+        if is_plain_quorum || !queue.shards.is_absent() {
+            return 0;
+        }
+        queue.max_priority.value().copied().unwrap_or(DEFAULT_MAX_PRIORITY)
+    }
+
     pub(super) fn is_production(&self) -> bool {
         self.defaults.value().is_some()
     }
@@ -93,6 +106,7 @@ impl<'a> Queue<'a> {
             durable: keys.take("durable", |value| value.boolean()),
             message_ttl: keys.take("message_ttl", duration::read),
             max_priority: keys.take("max_priority", |value| value.integer_in(0..=u8::MAX)),
+            priority: keys.take("priority", |value| value.integer_in(0..=u8::MAX)),
             kind: keys.take("kind", |value| value.one_of(&["classic", "quorum"])),
             redelivery_limit: keys.take("redelivery_limit", |value| value.integer_in(0..=u32::MAX)),
             dead_letter_expired: keys.take("dead_letter_expired", |value| value.boolean()),

@@ -282,6 +282,7 @@ fn the_expansion_contains_only_the_given_keys() {
         "enum Set { Mails, #[deprecated] #[queue(durable = false)] r#type }",
         &expect![[r##"
             #[automatically_derived] impl q::__private::QueueSet for Set {
+                const HIGHEST_PRIORITIES: &'static[(&'static q::__private::str, q::__private::u8)] = &[("Mails", 10u8), ("type", 10u8)];
                 fn all() -> &'static[Self] {
                     &[Self::Mails, Self::r#type]
                 }
@@ -312,6 +313,7 @@ fn the_expansion_contains_only_the_given_keys() {
         &expect![[r##"
             #[automatically_derived] impl q::__private::QueueSet for Set {
                 const QUEUE_PREFIX: &'static q::__private::str = "p";
+                const HIGHEST_PRIORITIES: &'static[(&'static q::__private::str, q::__private::u8)] = &[("A", 0u8)];
                 fn all() -> &'static[Self] {
                     &[Self::A]
                 }

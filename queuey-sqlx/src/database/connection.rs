@@ -5,41 +5,100 @@ use std::{borrow::Cow, time::Duration};
 use queuey_core::{BoxFuture, store::sql_millis as millis};
 use uuid::Uuid;
 
-use crate::database::dialect::Dialect;
+use crate::{Error, Result};
 
-/// A connection, which may be inside a transaction.
+/// The application's connection or transaction, in the database of its [`Store`](crate::Store).
+///
+/// Wrap each error of the library with [`Error::of_library`](crate::Error::of_library).
 pub trait Connection: Send {
-    /// Returns the kind of the database.
-    fn dialect(&self) -> Dialect;
+    /// Returns `true` inside a transaction.
+    fn has_transaction(&mut self) -> bool;
 
-    /// Runs statements without preparing them.
-    fn script(&mut self, sql: String) -> BoxFuture<'_, sqlx::Result<()>>;
+    /// Begins a transaction for one call outside any, because its statements must commit together. Default: refuses the call.
+    fn begin_own(&mut self) -> BoxFuture<'_, Result<()>> {
+        Box::pin(async { Err(Error::NoTransaction) })
+    }
 
-    /// Runs a statement, and returns the number of affected rows.
-    fn execute(&mut self, statement: Statement<'_>) -> BoxFuture<'_, sqlx::Result<u64>>;
+    /// Commits the transaction of [`begin_own`](Self::begin_own), or rolls it back.
+    fn end_own(&mut self, commits: bool) -> BoxFuture<'_, Result<()>> {
+        self.script(if commits { "commit" } else { "rollback" }.to_owned())
+    }
+
+    /// Runs one or several statements without preparing them.
+    fn script(&mut self, sql: String) -> BoxFuture<'_, Result<()>>;
+
+    /// Runs a statement, and returns the number of affected rows. On MySQL, that must include the rows that were found but
+    /// not changed.
+    fn execute<'a>(&'a mut self, statement: Statement<'a>) -> BoxFuture<'a, Result<u64>>;
 
     /// Runs a query, and returns its rows.
-    fn query(&mut self, statement: Statement<'_>) -> BoxFuture<'_, sqlx::Result<Box<dyn Rows>>>;
+    fn query<'a>(&'a mut self, statement: Statement<'a>) -> BoxFuture<'a, Result<Box<dyn Rows>>>;
 }
 
-/// The result of a query.
+/// The result of a query. Rows and columns count from zero.
 pub trait Rows: Send {
     /// Returns the number of rows.
     fn count(&self) -> usize;
 
-    /// Reads an integer, or `None` for a null.
-    fn integer(&self, row: usize, column: usize) -> sqlx::Result<Option<i64>>;
+    /// Reads a 64-bit integer, or `None` for a null.
+    fn integer(&self, row: usize, column: usize) -> Result<Option<i64>>;
 
     /// Reads a text, or `None` for a null.
-    fn text(&self, row: usize, column: usize) -> sqlx::Result<Option<&str>>;
+    fn text(&self, row: usize, column: usize) -> Result<Option<Cow<'_, str>>>;
+}
+
+/// The argument of [`Store::on`](crate::Store::on): a [`Connection`], or a connection of diesel-async. `Library` only
+/// distinguishes the implementations, and is always inferred.
+#[diagnostic::on_unimplemented(
+    message = "queuey can't run statements on `{Self}`",
+    label = "expected `&mut` of a transaction or a connection",
+    note = "a shared reference doesn't work, because no other statement may run during the call",
+    note = "otherwise, enable the feature `diesel-async` or `sea-orm` of queuey-sqlx, and check the library's version; or implement `Connection`"
+)]
+pub trait AsConnection<Library> {
+    /// Borrows the value as a connection.
+    fn as_connection(&mut self) -> Box<dyn Connection + '_>;
+}
+
+impl<C: Connection + ?Sized> AsConnection<()> for C {
+    fn as_connection(&mut self) -> Box<dyn Connection + '_> {
+        Box::new(self)
+    }
+}
+
+impl<C: Connection + ?Sized> Connection for &mut C {
+    fn has_transaction(&mut self) -> bool {
+        C::has_transaction(self)
+    }
+
+    fn begin_own(&mut self) -> BoxFuture<'_, Result<()>> {
+        C::begin_own(self)
+    }
+
+    fn end_own(&mut self, commits: bool) -> BoxFuture<'_, Result<()>> {
+        C::end_own(self, commits)
+    }
+
+    fn script(&mut self, sql: String) -> BoxFuture<'_, Result<()>> {
+        C::script(self, sql)
+    }
+
+    fn execute<'a>(&'a mut self, statement: Statement<'a>) -> BoxFuture<'a, Result<u64>> {
+        C::execute(self, statement)
+    }
+
+    fn query<'a>(&'a mut self, statement: Statement<'a>) -> BoxFuture<'a, Result<Box<dyn Rows>>> {
+        C::query(self, statement)
+    }
 }
 
 /// A statement in the dialect of its connection.
 #[derive(Debug)]
+#[non_exhaustive]
 pub struct Statement<'a> {
     /// The text, which consists only of this crate's constants, integers and ids.
     pub sql: String,
-    /// The parameters.
+    /// The parameters, for `$1` and so on with PostgreSQL, and otherwise for each `?`.
     pub values: &'a [Value<'a>],
     /// False if the statement deserves no place in the connection's cache, which the application shares.
     pub is_cached: bool,

@@ -39,6 +39,7 @@ impl Failure {
             Error::Database(sqlx::Error::Database(refusal)) => Self::of_refusal(&**refusal),
             Error::Database(sqlx::Error::Decode(_) | sqlx::Error::ColumnDecode { .. }) => Failure::BadRow,
             Error::Queue(_) | Error::NoTagTable => Failure::BadRow,
+            Error::Library(error) => Self::of_state(error.state().unwrap_or_default(), &error.to_string()),
             Error::NoStatusTables => Failure::MissingTable,
             _ => Failure::Other,
         }
@@ -60,9 +61,22 @@ impl Failure {
                 _ => {}
             }
         }
-        // SQLite has one code for several errors, and never translates its texts.
-        let text = refusal.message();
-        match &*refusal.code().unwrap_or_default() {
+        match Self::of_state(&refusal.code().unwrap_or_default(), refusal.message()) {
+            _ if refusal.is_unique_violation() => Failure::DuplicateKey,
+            Failure::Other if refusal.kind() != ErrorKind::Other => Failure::BadRow,
+            failure => failure,
+        }
+    }
+
+    /// SQLite and MySQL have one code for several errors, so their texts count too.
+    fn of_state(state: &str, text: &str) -> Self {
+        match state {
+            "23505" => Failure::DuplicateKey,
+            "23000" if text.contains("Duplicate entry") => Failure::DuplicateKey,
+            "HY000" if text.contains("Lock wait timeout") || text.contains("NOWAIT is set") => {
+                Failure::Locked
+            }
+            "42000" if text.contains("command denied") => Failure::Denied,
             "25006" => Failure::ReadOnly,
             "55P03" | "40P01" => Failure::Locked,
             "42P01" | "42S02" => Failure::MissingTable,
@@ -71,8 +85,7 @@ impl Failure {
             _ if text.contains("database is locked") => Failure::Locked,
             _ if text.contains("no such table") => Failure::MissingTable,
             _ if text.contains("no such column") || text.contains("has no column") => Failure::MissingColumn,
-            _ if refusal.is_unique_violation() => Failure::DuplicateKey,
-            _ if refusal.kind() != ErrorKind::Other => Failure::BadRow,
+            _ if text.contains("UNIQUE constraint failed") => Failure::DuplicateKey,
             // SQLite's code for a trigger that refuses a row.
             "1811" => Failure::BadRow,
             state if state.len() == 5 && matches!(state.get(..2), Some("22" | "23" | "45" | "54" | "P0")) => {
@@ -93,8 +106,7 @@ pub(crate) async fn within<T>(limit: Duration, work: impl Future<Output = Result
 }
 
 /// Converts the error of a statement. For a missing table of statuses, the result says what to run.
-pub(super) fn explain(error: sqlx::Error) -> Error {
-    let error = Error::from(error);
+pub(super) fn explain(error: Error) -> Error {
     let is_named = |table: &&str| error.to_string().contains(table);
     if Failure::of(&error) == Failure::MissingTable
         && ["queuey_jobs", "queuey_groups", "queuey_cursors"].iter().any(is_named)

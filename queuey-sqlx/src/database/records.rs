@@ -1,5 +1,7 @@
 //! Reads the rows of a query into typed records.
 
+use std::borrow::Cow;
+
 use queuey_core::{BoxError, Envelope};
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
@@ -88,7 +90,7 @@ impl<'a> RowReader<'a> {
     }
 
     /// Reads a text, which is empty for a null.
-    pub(crate) fn text(&mut self) -> Result<&'a str> {
+    pub(crate) fn text(&mut self) -> Result<Cow<'a, str>> {
         let text = self.rows.text(self.row, self.column);
         self.column += 1;
         Ok(text?.unwrap_or_default())
@@ -96,7 +98,7 @@ impl<'a> RowReader<'a> {
 
     /// Reads the name of an enum's variant.
     pub(crate) fn variant<E: DeserializeOwned>(&mut self) -> Result<E> {
-        E::deserialize(serde::de::value::StrDeserializer::<serde::de::value::Error>::new(self.text()?))
+        E::deserialize(serde::de::value::StrDeserializer::<serde::de::value::Error>::new(&self.text()?))
             .map_err(malformed)
     }
 }
@@ -144,7 +146,7 @@ impl Field for Option<i64> {
     fn read_field(row: &mut RowReader<'_>) -> Result<Self> {
         let integer = row.rows.integer(row.row, row.column);
         row.column += 1;
-        Ok(integer?)
+        integer
     }
 }
 
@@ -164,7 +166,7 @@ impl Field for u64 {
 
 impl Field for String {
     fn read_field(row: &mut RowReader<'_>) -> Result<Self> {
-        Ok(row.text()?.to_owned())
+        Ok(row.text()?.into_owned())
     }
 }
 
@@ -172,20 +174,20 @@ impl Field for String {
 impl Field for Option<String> {
     fn read_field(row: &mut RowReader<'_>) -> Result<Self> {
         let text = row.text()?;
-        Ok((!text.is_empty()).then(|| text.to_owned()))
+        Ok((!text.is_empty()).then(|| text.into_owned()))
     }
 }
 
 impl Field for Uuid {
     fn read_field(row: &mut RowReader<'_>) -> Result<Self> {
-        Uuid::parse_str(row.text()?).map_err(malformed)
+        Uuid::parse_str(&row.text()?).map_err(malformed)
     }
 }
 
 /// Any text but an id reads as `None`.
 impl Field for Option<Uuid> {
     fn read_field(row: &mut RowReader<'_>) -> Result<Self> {
-        Ok(Uuid::try_parse(row.text()?).ok())
+        Ok(Uuid::try_parse(&row.text()?).ok())
     }
 }
 
@@ -204,6 +206,6 @@ pub(crate) struct Json(pub(crate) String);
 impl Field for Option<Json> {
     fn read_field(row: &mut RowReader<'_>) -> Result<Self> {
         let text = row.text()?;
-        Ok((!text.is_empty()).then(|| Json(from_ascii(text))))
+        Ok((!text.is_empty()).then(|| Json(from_ascii(&text))))
     }
 }

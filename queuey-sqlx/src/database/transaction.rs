@@ -6,7 +6,7 @@ use queuey_core::BoxFuture;
 use tokio::{runtime::Handle, sync::Notify, time::timeout};
 
 use crate::{
-    Result,
+    Error, Result,
     database::{
         connection::{Connection, Statement, Value},
         dialect::{Dialect, IDLE_SCAN_SECONDS, Mode},
@@ -66,6 +66,28 @@ impl<'a> Transaction<'a> {
     /// Joins a transaction that the application has begun, and is going to end.
     pub(crate) fn join<DB: Database>(tx: &'a mut sqlx::Transaction<'_, DB>, schema: &'a SchemaCache) -> Self {
         Self::new(Link::Application(DB::erase_connection(tx)), DB::QUEUEY_DIALECT, schema)
+    }
+
+    /// Joins the transaction of any library, like [`join`](Self::join).
+    pub(crate) fn join_any<DB: Database>(
+        connection: &'a mut dyn Connection,
+        schema: &'a SchemaCache,
+    ) -> Result<Self> {
+        if !connection.has_transaction() {
+            return Err(Error::NoTransaction);
+        }
+        Ok(Self::new(Link::Application(connection), DB::QUEUEY_DIALECT, schema))
+    }
+
+    pub(crate) async fn begin_savepoint(&mut self) -> Result<()> {
+        self.script("savepoint queuey").await
+    }
+
+    /// Keeps the changes since the savepoint after `Ok`, and otherwise undoes them. Returns the first error.
+    pub(crate) async fn end_savepoint<T>(&mut self, result: Result<T>) -> Result<T> {
+        let undo = if result.is_ok() { "" } else { "rollback to savepoint queuey; " };
+        let ended = self.script(&format!("{undo}release savepoint queuey")).await;
+        result.and_then(|value| ended.map(|()| value))
     }
 
     pub(crate) async fn begin(pool: &'a Pool, mode: Mode) -> Result<Self> {
@@ -134,7 +156,7 @@ impl<'a> Transaction<'a> {
             return Ok(());
         }
         let sql = self.dialect.translate(sql);
-        self.call(|connection| connection.script(sql)).await
+        self.call(&[], |connection, _| connection.script(sql)).await
     }
 
     /// Runs a statement, and returns the number of affected rows.
@@ -149,8 +171,8 @@ impl<'a> Transaction<'a> {
         sql: &str,
         values: &[Value<'_>],
     ) -> Result<u64> {
-        let statement = Statement { sql: self.dialect.translate(sql), values, is_cached };
-        self.call(|connection| connection.execute(statement)).await
+        let sql = self.dialect.translate(sql);
+        self.call(values, |connection, values| connection.execute(Statement { sql, values, is_cached })).await
     }
 
     /// Runs a query, in which `COLUMNS` stands for the columns of the record.
@@ -204,16 +226,21 @@ impl<'a> Transaction<'a> {
     }
 
     async fn fetch<R: Record>(&mut self, is_cached: bool, sql: &str, values: &[Value<'_>]) -> Result<Vec<R>> {
-        let statement = Statement { sql: self.dialect.translate(sql), values, is_cached };
-        read_all(&*self.call(|connection| connection.query(statement)).await?)
+        let sql = self.dialect.translate(sql);
+        read_all(
+            &*self
+                .call(values, |connection, values| connection.query(Statement { sql, values, is_cached }))
+                .await?,
+        )
     }
 
     async fn call<T>(
         &mut self,
-        send: impl FnOnce(&mut dyn Connection) -> BoxFuture<'_, sqlx::Result<T>>,
+        values: &[Value<'_>],
+        send: impl for<'c> FnOnce(&'c mut dyn Connection, &'c [Value<'c>]) -> BoxFuture<'c, Result<T>>,
     ) -> Result<T> {
         let own = match &mut self.link {
-            Link::Application(connection) => return send(*connection).await.map_err(explain),
+            Link::Application(connection) => return send(*connection, values).await.map_err(explain),
             Link::Own(own) => own,
         };
         let Some(pooled) = &mut own.connection else {
@@ -221,7 +248,7 @@ impl<'a> Transaction<'a> {
                 sqlx::Error::Io(io::Error::other("the connection has not replied, and is closed")).into()
             );
         };
-        let reply = send(pooled.connection());
+        let reply = send(pooled.connection(), values);
         let result = within(own.time_limit, async { reply.await.map_err(explain) }).await;
         if let Err(error) = &result
             && matches!(Failure::of(error), Failure::Timeout | Failure::ReadOnly)

@@ -182,7 +182,10 @@ impl<DB: Database> Once<DB> {
     /// [`Error::Database`]. For a job with a [`key`](Self::key), also [`Error::MissingLayer`] and
     /// [`Error::UnreadableKey`].
     pub async fn begin(&self, tx: &mut sqlx::Transaction<'_, DB>, ctx: &JobContext) -> Result<Begun> {
-        let tx = &mut Transaction::join(tx, &self.pool.schema);
+        self.mark_effect(&mut Transaction::join(tx, &self.pool.schema), ctx).await
+    }
+
+    pub(crate) async fn mark_effect(&self, tx: &mut Transaction<'_>, ctx: &JobContext) -> Result<Begun> {
         let identity = self.identify(ctx, || ctx.job_id.to_string())?;
         let mut is_done = false;
         for subject in self.subjects(&identity, ctx) {

@@ -4,6 +4,7 @@ use std::{
     fmt,
     marker::PhantomData,
     panic::{AssertUnwindSafe, catch_unwind},
+    slice,
     sync::Arc,
     time::Duration,
 };
@@ -117,7 +118,8 @@ impl<Q: QueueSet> Outbox<Q> {
         self
     }
 
-    /// Adds a job to the transaction, and returns the job's id.
+    /// Adds a job to the transaction, and returns the job's id. For the duplicate of a job with `#[job(unique)]`, this method
+    /// and its variants return the id of the existing job.
     pub async fn enqueue<J: Job<Queue: SameSet<Q>>>(
         &self,
         tx: &mut sqlx::Transaction<'_, impl Database>,
@@ -133,9 +135,7 @@ impl<Q: QueueSet> Outbox<Q> {
         job: &J,
         options: EnqueueOptions,
     ) -> Result<Uuid> {
-        let (envelope, delay) = self.prepare(job, options)?;
-        let job_id = envelope.job_id;
-        self.insert(tx, vec![envelope], delay).await.map(|()| job_id)
+        self.add_job(&mut Transaction::join(tx, &self.schema()), job, options).await
     }
 
     /// Adds jobs with one statement for each 1,000 jobs or megabyte, and returns their ids in order. Adds none
@@ -155,12 +155,7 @@ impl<Q: QueueSet> Outbox<Q> {
         jobs: &[J],
         options: EnqueueOptions,
     ) -> Result<Vec<Uuid>> {
-        let options = options.shared_by(jobs.len());
-        let prepared = jobs.iter().map(|job| self.prepare(job, options.clone()));
-        let (envelopes, delays): (Vec<Envelope>, Vec<Duration>) = prepared.collect::<Result<_>>()?;
-        let ids = envelopes.iter().map(|envelope| envelope.job_id).collect();
-        let delay = delays.into_iter().max().unwrap_or_default();
-        self.insert(tx, envelopes, delay).await.map(|()| ids)
+        self.add_jobs(&mut Transaction::join(tx, &self.schema()), jobs, options).await
     }
 
     /// Adds an event for other services, and returns its `message-id`. Events with the same
@@ -180,6 +175,50 @@ impl<Q: QueueSet> Outbox<Q> {
         event: &E,
         options: EnqueueOptions,
     ) -> Result<Uuid> {
+        self.add_event(&mut Transaction::join(tx, &self.schema()), event, options).await
+    }
+
+    /// Adds a chain as one row, and returns the ids of its jobs in order.
+    pub async fn enqueue_chain(
+        &self,
+        tx: &mut sqlx::Transaction<'_, impl Database>,
+        chain: Chain<Q>,
+    ) -> Result<Vec<Uuid>> {
+        self.add_chain(&mut Transaction::join(tx, &self.schema()), chain).await
+    }
+
+    pub(crate) async fn add_job<J: Job>(
+        &self,
+        tx: &mut Transaction<'_>,
+        job: &J,
+        options: EnqueueOptions,
+    ) -> Result<Uuid> {
+        Ok(self.add_jobs(tx, slice::from_ref(job), options).await?[0])
+    }
+
+    pub(crate) async fn add_jobs<J: Job>(
+        &self,
+        tx: &mut Transaction<'_>,
+        jobs: &[J],
+        options: EnqueueOptions,
+    ) -> Result<Vec<Uuid>> {
+        let options = options.shared_by(jobs.len());
+        if const { J::JOB_UNIQUE.is_some() } {
+            return Box::pin(self.add_by_rule(tx, jobs, options)).await;
+        }
+        let prepared = jobs.iter().map(|job| self.prepare(job, options.clone()));
+        let (envelopes, delays): (Vec<Envelope>, Vec<Duration>) = prepared.collect::<Result<_>>()?;
+        let ids = envelopes.iter().map(|envelope| envelope.job_id).collect();
+        let delay = delays.into_iter().max().unwrap_or_default();
+        self.insert(tx, envelopes, delay).await.map(|()| ids)
+    }
+
+    pub(crate) async fn add_event<E: Event>(
+        &self,
+        tx: &mut Transaction<'_>,
+        event: &E,
+        options: EnqueueOptions,
+    ) -> Result<Uuid> {
         let (mut envelope, delay) = options.into_event(event, &self.hooks)?;
         // An event with an order keeps its place after a failure, so each exchange of such events has its own lane.
         if envelope.event_route().is_none_or(|route| route.order.is_none()) {
@@ -189,12 +228,7 @@ impl<Q: QueueSet> Outbox<Q> {
         self.insert(tx, vec![envelope], delay).await.map(|()| id)
     }
 
-    /// Adds a chain as one row, and returns the ids of its jobs in order.
-    pub async fn enqueue_chain(
-        &self,
-        tx: &mut sqlx::Transaction<'_, impl Database>,
-        chain: Chain<Q>,
-    ) -> Result<Vec<Uuid>> {
+    pub(crate) async fn add_chain(&self, tx: &mut Transaction<'_>, chain: Chain<Q>) -> Result<Vec<Uuid>> {
         let (first, delay) = chain.into_envelope()?;
         let first = self.hooks.apply(Ok(first))?;
         let rest = first.rest_of_chain().map_err(queuey_core::Error::backend)?;
@@ -203,7 +237,7 @@ impl<Q: QueueSet> Outbox<Q> {
     }
 
     fn prepare<J: Job>(&self, job: &J, options: EnqueueOptions) -> Result<(Envelope, Duration)> {
-        Ok(options.into_hooked_envelope(job, &self.hooks)?)
+        Ok(options.into_unique_envelope(job, &self.hooks)?)
     }
 
     pub(crate) fn scope_name(&self) -> &str {
@@ -214,14 +248,7 @@ impl<Q: QueueSet> Outbox<Q> {
         self.schema.clone().unwrap_or_default()
     }
 
-    async fn insert(
-        &self,
-        tx: &mut sqlx::Transaction<'_, impl Database>,
-        mut jobs: Vec<Envelope>,
-        delay: Duration,
-    ) -> Result<()> {
-        let schema = self.schema();
-        let tx = &mut Transaction::join(tx, &schema);
+    async fn insert(&self, tx: &mut Transaction<'_>, mut jobs: Vec<Envelope>, delay: Duration) -> Result<()> {
         self.insert_rows(tx, &mut jobs, delay, self.max_job_size).await?;
         record_enqueued(tx, &jobs, None).await
     }

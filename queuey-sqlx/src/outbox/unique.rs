@@ -1,12 +1,13 @@
 //! Enqueues under unique keys.
 
-use std::slice;
+use std::collections::BTreeMap;
 
 use queuey_core::{
     EnqueueOptions, Envelope, Job, QueueSet, SameSet,
     outbox::OutboxRow,
     store::{expires_after, has_own_id},
 };
+use uuid::Uuid;
 
 use crate::{
     Error, Result,
@@ -53,8 +54,7 @@ impl<Q: QueueSet> Outbox<Q> {
         unique: Unique,
         options: EnqueueOptions,
     ) -> Result<UniqueJob> {
-        let (envelope, enqueue) = self.prepare_unique(job, unique, options)?;
-        self.insert_unique(&mut Transaction::join(tx, &self.schema()), envelope, enqueue).await
+        self.add_unique(&mut Transaction::join(tx, &self.schema()), job, unique, options).await
     }
 
     /// Frees a key of job type `J`, for example after a purge. Returns `false` if the key was missing.
@@ -63,8 +63,35 @@ impl<Q: QueueSet> Outbox<Q> {
         tx: &mut sqlx::Transaction<'_, DB>,
         unique: Unique,
     ) -> Result<bool> {
-        let schema = self.schema();
-        let tx = &mut Transaction::join(tx, &schema);
+        self.release_key::<J>(&mut Transaction::join(tx, &self.schema()), unique).await
+    }
+
+    pub(crate) async fn add_unique<J: Job>(
+        &self,
+        tx: &mut Transaction<'_>,
+        job: &J,
+        unique: Unique,
+        options: EnqueueOptions,
+    ) -> Result<UniqueJob> {
+        const { assert!(J::JOB_UNIQUE.is_none(), "a job with `unique` has its own key: call `enqueue`") };
+        let prepared = self.prepare_unique(job, |_| unique, options)?;
+        Ok(self.insert_unique(tx, vec![prepared]).await?[0])
+    }
+
+    /// Adds jobs whose type is unique.
+    pub(super) async fn add_by_rule<J: Job>(
+        &self,
+        tx: &mut Transaction<'_>,
+        jobs: &[J],
+        options: EnqueueOptions,
+    ) -> Result<Vec<Uuid>> {
+        let prepare =
+            |job| self.prepare_unique(job, |envelope| Unique::by_rule(job, envelope), options.clone());
+        let prepared = jobs.iter().map(prepare).collect::<Result<_>>()?;
+        Ok(self.insert_unique(tx, prepared).await?.into_iter().map(UniqueJob::id).collect())
+    }
+
+    pub(crate) async fn release_key<J: Job>(&self, tx: &mut Transaction<'_>, unique: Unique) -> Result<bool> {
         // On MySQL, deleting a missing row would lock its neighbours. So the key is taken first, for no time.
         let request = unique.lock_request(self.scope_name(), J::NAME, Owner::of::<J>());
         let mut was_held = false;
@@ -80,11 +107,12 @@ impl<Q: QueueSet> Outbox<Q> {
     fn prepare_unique<J: Job>(
         &self,
         job: &J,
-        unique: Unique,
+        key_of: impl FnOnce(&Envelope) -> Unique,
         options: EnqueueOptions,
     ) -> Result<(Envelope, UniqueEnqueue<'_>)> {
         let may_repeat = has_own_id(&options);
         let (mut envelope, own_delay) = self.prepare(job, options)?;
+        let unique = key_of(&envelope);
         if let Some(debounce) = unique.debounce {
             if debounce.quiet > debounce.at_most {
                 let why = "the quiet time of its debounce is longer than the upper bound".to_owned();
@@ -113,27 +141,51 @@ impl<Q: QueueSet> Outbox<Q> {
         Ok((envelope, enqueue))
     }
 
+    /// Adds jobs that have the same options.
     async fn insert_unique(
         &self,
         tx: &mut Transaction<'_>,
-        mut job: Envelope,
-        mut enqueue: UniqueEnqueue<'_>,
-    ) -> Result<UniqueJob> {
-        let (name, result) = match enqueue.acquire(tx).await? {
-            Acquired::Repeat => return Ok(UniqueJob::Exists(job.job_id)),
-            Acquired::Held(name, holder) => {
-                enqueue.yield_to(tx, name, holder).await?;
-                (name, UniqueJob::Exists(holder))
+        mut jobs: Vec<(Envelope, UniqueEnqueue<'_>)>,
+    ) -> Result<Vec<UniqueJob>> {
+        // 1. Take the keys in their sorted order, so that two calls can't wait for each other.
+        let mut order = Vec::from_iter(0..jobs.len());
+        order.sort_by_key(|position| &jobs[*position].1.unique.key);
+        let mut keys = BTreeMap::new();
+        for position in order {
+            keys.insert(position, jobs[position].1.acquire(tx).await?);
+        }
+
+        // 2. Insert the new jobs in the order of the call.
+        let mut results = Vec::new();
+        let mut new = Vec::new();
+        let mut holders = Vec::new();
+        for ((mut job, enqueue), key) in jobs.into_iter().zip(keys.into_values()) {
+            match key {
+                Acquired::Repeat => results.push(UniqueJob::Exists(job.job_id)),
+                Acquired::Held(name, holder) => {
+                    enqueue.yield_to(tx, name, holder).await?;
+                    enqueue.show_due_time(tx, name).await?;
+                    results.push(UniqueJob::Exists(holder));
+                }
+                Acquired::New(name) => {
+                    enqueue.store_key_in(&mut job, name);
+                    results.push(UniqueJob::Enqueued(job.job_id));
+                    new.push(job);
+                    holders.push((name, enqueue));
+                }
             }
-            Acquired::New(name) => {
-                enqueue.store_key_in(&mut job, name);
-                self.insert_rows(tx, slice::from_mut(&mut job), enqueue.delay(), usize::MAX).await?;
-                record_enqueued(tx, slice::from_ref(&job), None).await?;
-                enqueue.index_holder(tx, &job, name).await?;
-                (name, UniqueJob::Enqueued(job.job_id))
-            }
+        }
+        let Some(delay) = holders.iter().map(|(_, enqueue)| enqueue.delay()).max() else {
+            return Ok(results);
         };
-        enqueue.show_due_time(tx, name).await?;
-        Ok(result)
+        self.insert_rows(tx, &mut new, delay, usize::MAX).await?;
+        record_enqueued(tx, &new, None).await?;
+
+        // 3. Make them findable.
+        for (job, (name, enqueue)) in new.iter().zip(holders) {
+            enqueue.index_holder(tx, job, name).await?;
+            enqueue.show_due_time(tx, name).await?;
+        }
+        Ok(results)
     }
 }

@@ -94,7 +94,7 @@ impl PlainKey for KeyId {}
 
 impl Field for Option<KeyId> {
     fn read_field(row: &mut RowReader<'_>) -> Result<Self> {
-        Ok(KeyId::parse(row.text()?))
+        Ok(KeyId::parse(&row.text()?))
     }
 }
 

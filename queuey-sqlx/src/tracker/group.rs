@@ -166,17 +166,19 @@ impl<'a, Q: QueueSet> Group<'a, Q> {
         outbox: &Outbox<Q>,
         tx: &mut sqlx::Transaction<'_, DB>,
     ) -> Result<Uuid> {
-        let id = self.id.unwrap_or_else(Uuid::now_v7);
+        // A savepoint of sqlx also ends with a cancelled call.
         let mut savepoint = sqlx::Connection::begin(&mut **tx).await?;
-        let inserted =
-            self.insert(outbox, &mut Transaction::join(&mut savepoint, &outbox.schema()), id).await;
-        match inserted {
-            Ok(()) => Ok(savepoint.commit().await.map(|()| id)?),
-            Err(error) => {
-                // The first error explains more.
-                let _ = savepoint.rollback().await;
-                Err(if Failure::of(&error) == Failure::MissingTable { Error::NoStatusTables } else { error })
-            }
+        let added = self.add_to(outbox, &mut Transaction::join(&mut savepoint, &outbox.schema())).await;
+        let ended = if added.is_ok() { savepoint.commit().await } else { savepoint.rollback().await };
+        added.and_then(|id| Ok(ended.map(|()| id)?))
+    }
+
+    /// Writes the group. After an error, the caller must return to its savepoint.
+    pub(crate) async fn add_to(self, outbox: &Outbox<Q>, tx: &mut Transaction<'_>) -> Result<Uuid> {
+        let id = self.id.unwrap_or_else(Uuid::now_v7);
+        match self.insert(outbox, tx, id).await {
+            Err(error) if Failure::of(&error) == Failure::MissingTable => Err(Error::NoStatusTables),
+            inserted => inserted.map(|()| id),
         }
     }
 

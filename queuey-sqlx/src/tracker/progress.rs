@@ -116,13 +116,21 @@ impl Progress {
         tx: &mut sqlx::Transaction<'_, DB>,
         cursor: &(impl Serialize + Sync + ?Sized),
     ) -> Result<()> {
+        let schema = self.run.as_ref().map(|run| run.pool.schema.clone()).unwrap_or_default();
+        self.write_cursor(&mut Transaction::join(tx, &schema), cursor).await
+    }
+
+    pub(crate) async fn write_cursor(
+        &self,
+        tx: &mut Transaction<'_>,
+        cursor: &(impl Serialize + Sync + ?Sized),
+    ) -> Result<()> {
         let cursor = encode(cursor)?;
         if let Some(run) = &self.run {
             let follows = followed(run, &cursor)?;
-            let tx = &mut Transaction::join(tx, &run.pool.schema);
             match save_cursor(tx, run.id, &cursor, follows).await {
                 // An earlier statement of the handler may have broken the transaction, which must count as an attempt.
-                Err(error @ Error::Database(sqlx::Error::Database(_))) => return Err(error),
+                Err(error) if error.is_refusal() => return Err(error),
                 saved => note_failure(run, saved)?,
             }
         }

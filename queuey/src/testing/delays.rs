@@ -1,11 +1,8 @@
 //! Shortens the waits of jobs in tests that can't pause the clock.
 
-use std::time::Duration;
+use queuey_core::store::shorten_delay;
 
-use crate::{JobContext, JobError, JobErrorKind, JobResult, Next};
-
-/// Not zero, because a deferral of zero waits one second.
-const SHORT_DELAY: Duration = Duration::from_millis(1);
+use crate::{JobContext, JobResult, Next};
 
 /// A [layer](crate::Layer) that shortens each retry and deferral to a millisecond. Use it in tests that need the real
 /// clock, for example because of a database.
@@ -47,11 +44,5 @@ const SHORT_DELAY: Duration = Duration::from_millis(1);
 /// # }
 /// ```
 pub async fn skip_delays(ctx: JobContext, next: Next) -> JobResult {
-    next.run(ctx).await.map_err(|error| match error.kind() {
-        JobErrorKind::Retryable | JobErrorKind::RetryAfter(_) => {
-            JobError::retry_after(SHORT_DELAY, error.reason())
-        }
-        JobErrorKind::Deferred(_) => JobError::deferred_msg(SHORT_DELAY, error.reason()),
-        _ => error,
-    })
+    next.run(ctx).await.map_err(shorten_delay)
 }

@@ -4,16 +4,16 @@ use std::{ops::Range, time::Duration};
 
 use queuey::prelude::*;
 use queuey_broker_tests::{Admin, Node, Proxy, eventually, is_long, shared_broker};
-use queuey_sqlx::Outbox;
 use tokio::{
     task::spawn_blocking,
     time::{sleep, timeout},
 };
 
 use crate::{
-    jobs::{MOMENT, Order, Work, envelope, rabbit},
+    jobs::{MOMENT, Work, envelope, rabbit},
+    orders::Orders,
     process::{Process, STEPS},
-    test_database::{Db, Store, add_fact},
+    test_database::{Db, Store},
 };
 
 on_each_database!(dedicated:
@@ -52,6 +52,7 @@ async fn crashes_lose_no_committed_job_and_run_no_rolled_back_job<DB: Db>(store:
     let (proxy, faults) = (Proxy::start(&url).await, faults());
     let each = if is_long() { 1_000_usize.div_ceil(faults.len()) } else { 30 };
     let random_pause = || sleep(Duration::from_millis(fastrand::u64(0..if is_long() { 1_000 } else { 300 })));
+    let shop = Orders::open(&store.pool, &store.url).await;
     for (round, &(victim, step)) in faults.iter().enumerate() {
         println!("killing {victim:?} at {step:?}");
         let strike = async {
@@ -74,7 +75,7 @@ async fn crashes_lose_no_committed_job_and_run_no_rolled_back_job<DB: Db>(store:
             process.resume();
             random_pause().await;
         };
-        tokio::join!(place_orders(&store, round * each..(round + 1) * each), strike);
+        tokio::join!(place_orders(&shop, round * each..(round + 1) * each), strike);
     }
     let orders = store.facts("order").await;
     assert!(orders.len() >= faults.len() * each * 2 / 3);
@@ -83,15 +84,9 @@ async fn crashes_lose_no_committed_job_and_run_no_rolled_back_job<DB: Db>(store:
 }
 
 /// Runs one transaction per order, and rolls back every third. Repeats a transaction that fails.
-async fn place_orders<DB: Db>(store: &Store<DB>, orders: Range<usize>) {
+async fn place_orders<DB: Db>(shop: &Orders<DB>, orders: Range<usize>) {
     for order in orders {
-        let place = async || {
-            let mut tx = store.pool.begin().await?;
-            let id = Outbox::<Work>::new().enqueue(&mut tx, &Order(order)).await?;
-            add_fact::<DB>(&mut tx, "order", &format!("{order} {id}")).await?;
-            anyhow::Ok(if order % 3 == 2 { tx.rollback().await } else { tx.commit().await }?)
-        };
-        eventually("the transaction ends", || async { place().await.is_ok() }).await;
+        eventually("the transaction ends", async || shop.place(order, order % 3 != 2).await.is_ok()).await;
     }
 }
 

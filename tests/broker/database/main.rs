@@ -64,6 +64,7 @@ mod raw_sql;
 mod test_database;
 mod jobs;
 mod gate;
+mod orders;
 mod process;
 mod tracked_application;
 

@@ -9,14 +9,14 @@ use std::{
 };
 
 use queuey::prelude::*;
-use queuey_sqlx::{Begun, Once, Relay};
-use sqlx::Pool;
+use queuey_sqlx::{Once, Relay};
 use tokio::{task::spawn_blocking, time::timeout};
 
 use crate::{
     gate::Gate,
     jobs::{MOMENT, Work, rabbit, worker},
-    test_database::{Db, add_fact, connect},
+    orders::Orders,
+    test_database::{Db, connect},
 };
 
 /// The steps of a job from the outbox to its ack.
@@ -79,9 +79,9 @@ async fn child_process() {
         println!("reached");
     });
     match url.split(':').next().unwrap() {
-        "postgres" => serve(connect::<sqlx::Postgres>(&url), gate).await,
-        "sqlite" => serve(connect::<sqlx::Sqlite>(&url), gate).await,
-        _ => serve(connect::<sqlx::MySql>(&url), gate).await,
+        "postgres" => serve::<sqlx::Postgres>(&url, gate).await,
+        "sqlite" => serve::<sqlx::Sqlite>(&url, gate).await,
+        _ => serve::<sqlx::MySql>(&url, gate).await,
     }
 }
 
@@ -95,23 +95,19 @@ pub(crate) fn gate_of_child(step: &str) -> &'static Gate {
     gate
 }
 
-async fn serve<DB: Db>(pool: Pool<DB>, gate: &'static Gate) {
+async fn serve<DB: Db>(url: &str, gate: &'static Gate) {
+    let pool = connect::<DB>(url);
     let backend = rabbit(&env::var("AMQP_URL").unwrap()).await;
     let relay = Relay::new(pool.clone(), gate.around(backend.clone()))
         .poll_interval(MOMENT * 5)
         .retry_pause(MOMENT * 5);
-    let once = Once::new(pool.clone()).lease(Duration::from_millis(500));
-    let layer = once.clone();
+    let layer = Once::new(pool.clone()).lease(Duration::from_millis(500));
+    let shop = Arc::new(Orders::open(&pool, url).await);
     let worker = worker(backend, move |order, ctx| {
-        let (pool, once) = (pool.clone(), once.clone());
+        let shop = shop.clone();
         async move {
             gate.pass("claimed").await;
-            let mut tx = pool.begin().await?;
-            if once.begin(&mut tx, &ctx).await? == Begun::First {
-                add_fact::<DB>(&mut tx, "effect", &format!("{} {}", order.0, ctx.job_id)).await?;
-            }
-            gate.pass("written").await;
-            tx.commit().await?;
+            shop.fulfil(order.0, &ctx, gate).await?;
             gate.pass("committed").await;
             Ok(())
         }

@@ -64,6 +64,7 @@ mod files;
 mod first_format;
 mod payload_changes;
 mod renames;
+mod rules;
 
 /// A path for a contract. Dropping it removes the file.
 struct File(PathBuf);

@@ -54,7 +54,8 @@ async fn every_job_can_be_followed_by_its_id_and_no_payload_is_shown() {
     assert!(said(&ids[3], "INFO", "nobody asks"));
     assert!(log.lines().any(|line| line.contains("ERROR") && line.contains("malformed message")));
     assert_eq!(line_that_shows(&log, "hunter2"), None);
-    assert_eq!(log.lines().find(|line| line.matches("job_id=").count() > 1), None);
+    let repeating = Vec::from_iter(log.lines().filter(|line| line.matches("job_id=").count() > 1));
+    assert!(matches!(repeating[..], [line] if line.contains("dead letter")), "{repeating:?}");
 }
 
 queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::fixed(2, Duration::from_secs(1))) });

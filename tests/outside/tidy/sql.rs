@@ -34,7 +34,11 @@ fn only_the_folders_database_and_table_contain_sql() {
     let mut mistakes = Vec::new();
     for path in rust_files(&sources) {
         let name = path.strip_prefix(&sources).unwrap();
-        if name.ends_with("tests.rs") || SQL_FOLDERS.iter().any(|folder| name.starts_with(folder)) {
+        // The root exports the types that an adapter needs.
+        if name.ends_with("tests.rs")
+            || name.ends_with("lib.rs")
+            || SQL_FOLDERS.iter().any(|folder| name.starts_with(folder))
+        {
             continue;
         }
         let tokens = fs::read_to_string(&path).unwrap().parse().unwrap();

@@ -16,6 +16,8 @@ const NO_START: &str = "being held is not counted as a start";
 const RUN_FOLLOWS: &str = "a run follows each commit of a unique job soon, at its priority";
 const NO_PILE: &str = "a failing key keeps one retry, which becomes a dead letter";
 
+const TYPE_RULES: &str = "a plain enqueue obeys the priority and the unique key of its type";
+
 const ROLE: &str = "job of an ordinary day";
 const AHEAD: &str = "job ahead on an ordinary day";
 
@@ -55,6 +57,8 @@ enum Trouble {
     UrgentChange,
     /// Changes arrive while their unique job fails.
     FailingKey,
+    /// A job whose type is urgent and unique is enqueued several times behind a backlog.
+    RepeatedRequest,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
@@ -64,12 +68,13 @@ enum Days {
     Work,
 }
 
-const TROUBLES: [Trouble; 5] = [
+const TROUBLES: [Trouble; 6] = [
     Trouble::Reconnect,
     Trouble::CancelledImport,
     Trouble::Burst,
     Trouble::UrgentChange,
     Trouble::FailingKey,
+    Trouble::RepeatedRequest,
 ];
 
 type Jobs = Store<Days, Sqlite>;
@@ -87,6 +92,13 @@ side_job!(Limited<const HAS_RATE: bool> in Days {
 side_job!(Reindex in Days {
     const NAME: &'static str = "reindex";
     const QUEUE: Days = Days::Work;
+});
+
+side_job!(Request in Days {
+    const NAME: &'static str = "request";
+    const QUEUE: Days = Days::Work;
+    const JOB_PRIORITY: Option<u8> = Some(9);
+    const JOB_UNIQUE: Option<queuey::Uniqueness> = Some(queuey::Uniqueness::UntilEnded);
 });
 
 pub(super) fn generate(random: &mut Rng, _: &Scenario) -> Rc<dyn Feature> {
@@ -116,7 +128,8 @@ impl Feature for OrdinaryDay {
                 .layer(store.tracker.clone())
                 .handler(host.handler::<Limited<false>>())
                 .handler(host.handler::<Limited<true>>())
-                .handler(host.handler::<Reindex>());
+                .handler(host.handler::<Reindex>())
+                .handler(host.handler::<Request>());
             let worker = Running::start(builder).await;
             let first = match self.trouble {
                 Trouble::Reconnect => {
@@ -133,6 +146,7 @@ impl Feature for OrdinaryDay {
                     jobs[0].0
                 }
                 Trouble::UrgentChange => change_behind_backlog(stage, &store).await,
+                Trouble::RepeatedRequest => request_behind_backlog(stage, &store).await,
                 Trouble::FailingKey => change_failing_key(stage, &store).await,
             };
             stage.wait_for_each(&[ROLE, AHEAD], |job| job.finished() != OPEN).await;
@@ -157,7 +171,7 @@ impl Feature for OrdinaryDay {
         }
         match self.trouble {
             Trouble::Reconnect => {
-                require(EXCLUDES, first.runs.windows(2).all(|runs| runs[0].end <= runs[1].start))
+                require(EXCLUDES, first.runs.windows(2).all(|runs| runs[0].end <= runs[1].start));
             }
             Trouble::CancelledImport => {
                 require(COSTS_NO_TIME, first.note(IS_HELD) == Some(0));
@@ -171,6 +185,9 @@ impl Feature for OrdinaryDay {
                 );
             }
             Trouble::UrgentChange => {}
+            Trouble::RepeatedRequest => {
+                require(TYPE_RULES, first.runs.len() == 1 && first.started() < first.due + SOON_MS);
+            }
             Trouble::FailingKey => {
                 let retries = first.runs.iter().filter(|run| run.attempt > 1).count();
                 require(NO_PILE, retries == ATTEMPTS - 1 && first.first_outcome(&["dead"]) != OPEN);
@@ -181,7 +198,7 @@ impl Feature for OrdinaryDay {
 
 impl OrdinaryDay {
     fn is_unique(&self) -> bool {
-        matches!(self.trouble, Trouble::UrgentChange | Trouble::FailingKey)
+        matches!(self.trouble, Trouble::UrgentChange | Trouble::FailingKey | Trouble::RepeatedRequest)
     }
 }
 
@@ -205,9 +222,23 @@ async fn cancel_import(stage: &Stage, store: &Jobs) -> Payload {
     next
 }
 
-async fn change_behind_backlog(stage: &Stage, store: &Jobs) -> Payload {
+async fn add_backlog(stage: &Stage, store: &Jobs) {
     let backlog = [(); 40].map(|()| Reindex(add(stage, AHEAD, 400)));
     store.producer.try_enqueue_many(&backlog).await.unwrap();
+}
+
+async fn request_behind_backlog(stage: &Stage, store: &Jobs) -> Payload {
+    add_backlog(stage, store).await;
+    let job = add(stage, ROLE, 0);
+    let mut tx = store.pool.begin().await.unwrap();
+    store.outbox.enqueue_many(&mut tx, &[Request(job), Request(job)]).await.unwrap();
+    store.outbox.enqueue(&mut tx, &Request(job)).await.unwrap();
+    tx.commit().await.unwrap();
+    job
+}
+
+async fn change_behind_backlog(stage: &Stage, store: &Jobs) -> Payload {
+    add_backlog(stage, store).await;
     let job = add(stage, ROLE, 0);
     change(store, job, 0).await;
     stage.jobs.note(job, COMMITTED, stage.now());
@@ -243,6 +274,9 @@ fn each_rule_can_fail() {
     let job = || forged::job(ROLE, 0);
     let broken = |trouble, jobs: &[SideJob]| forged::broken(&OrdinaryDay { trouble, round_trip: 0 }, jobs);
     assert_eq!(broken(Trouble::Reconnect, &[job().ran(10_000).ran(10_050)]), [EXCLUDES]);
+    for wrong in [job().ran(20_000), job().ran(10_000).ran(11_000)] {
+        assert_eq!(broken(Trouble::RepeatedRequest, &[wrong]), [TYPE_RULES]);
+    }
     let import = [job().noted(IS_HELD, 1).ran(10_000), forged::job(AHEAD, 0)];
     assert_eq!(broken(Trouble::CancelledImport, &import), [COSTS_NO_TIME, HOOKS_RUN]);
     assert_eq!(broken(Trouble::Burst, &[job().noted(STARTS, 2).ran(70_000)]), [NO_PERMIT, NO_START]);

@@ -163,11 +163,15 @@ impl WorkerOptions {
             let names: Vec<&str> = queues.iter().map(|queue| queue.name).collect();
             let schedules = collect_schedules(set.id, &names, &registry, added, &mut errors);
             let layers = Vec::from_iter(self.layers.iter().filter_map(|layer| layer.name()));
+            let has_once = layers.iter().any(|name| name.ends_with("::Once"));
             let has_tracker = self.layers.iter().any(|layer| layer.tracks());
             for handler in registry.iter().filter(|handler| names.contains(&handler.queue)) {
                 let lacks_tracker = BuildError::MissingLayer { job: handler.job, layer: TRACKER_LAYER };
                 errors.extend(match handler.is_tracked && !has_tracker {
                     true => Some(lacks_tracker),
+                    false if handler.is_unique && !has_once => {
+                        Some(BuildError::MissingLayer { job: handler.job, layer: "queuey_sqlx::Once" })
+                    }
                     false => register_layers(&probe.backend, (handler.queues[0].0, handler.job), &layers),
                 });
             }

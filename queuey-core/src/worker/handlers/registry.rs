@@ -15,6 +15,7 @@ use crate::{
     error::truncate_for_log,
     events::{Binding, JobReaders},
     job::payload::{is_dropped, read_payload, read_with_ignored},
+    job::priority::Priorities,
     job::{JobType, NamedQueue, named_queues},
     observe::Observers,
     worker::handlers::warned::Warned,
@@ -50,6 +51,9 @@ pub(crate) struct RegisteredHandler {
     pub(crate) is_tracked: bool,
     /// The job type's limit over all workers, if it has one.
     pub(crate) job_concurrency: Option<Concurrency>,
+    pub(crate) is_unique: bool,
+    /// Returns the priorities of the job on the queue with this name.
+    pub(crate) priorities: fn(&str) -> Priorities,
     pub(crate) read_key_limit: ReadKeyLimit,
     pub(crate) bindings: &'static [Binding],
     pub(crate) readers: JobReaders,
@@ -187,6 +191,8 @@ impl RegisteredHandler {
             job_type: JobType::of::<H::Job>(),
             has_order_key: H::Job::HAS_ORDER_KEY,
             is_tracked: H::Job::IS_TRACKED || H::Job::JOB_CONCURRENCY.is_some(),
+            priorities: Priorities::of::<H::Job>,
+            is_unique: H::Job::JOB_UNIQUE.is_some(),
             job_concurrency: H::Job::JOB_CONCURRENCY,
             read_key_limit: |payload| {
                 KeyLimit::of::<H::Job>(|| H::Job::job_concurrency_key(&read_payload(payload.get()).ok()?))

@@ -269,6 +269,7 @@ async fn settle_failure(context: &mut DeliveryContext<'_>, registered: &Register
         policy: own_policy.as_deref().unwrap_or(&registered.policy),
         max_deferrals: registered.max_deferrals,
         deferral_priority: context.queue.config.deferral_priority(),
+        priorities: (registered.priorities)(context.queue.name),
         stopping: context.shared.shutdown.is_cancelled(),
         age: delivery.envelope().retry_age(),
         now_ms: clock::now_ms(),

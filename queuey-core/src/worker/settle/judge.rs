@@ -9,6 +9,7 @@ use crate::{
         context::RunOutput,
         job_error::{CancelledWith, Held},
     },
+    job::priority::Priorities,
     observe::Failure,
 };
 
@@ -58,6 +59,7 @@ pub(crate) struct Case<'a> {
     pub(crate) max_deferrals: Option<u32>,
     /// Priority with which a deferred job returns to its queue.
     pub(crate) deferral_priority: u8,
+    pub(crate) priorities: Priorities,
     /// True during a shutdown. A retryable failure then uses up no attempt, because the shutdown may have
     /// caused it.
     pub(crate) stopping: bool,
@@ -108,7 +110,10 @@ pub(crate) fn judge<'a>(outcome: Outcome, case: impl FnOnce() -> Case<'a>) -> Ve
         | JobErrorKind::RateLimited(delay)
         | JobErrorKind::KeyLimited(delay) => defer_or_give_up(case, delay, reason),
         JobErrorKind::Discard => Verdict { settlement: Settlement::Discard, reason },
-        JobErrorKind::Requeue => republish(case, pause.map_or(0, |_| case.envelope.priority), reason),
+        JobErrorKind::Requeue if pause.is_some() => republish(case, case.envelope.priority, reason),
+        JobErrorKind::Requeue => {
+            republish(case, case.envelope.priority.min(case.priorities.of_queue), reason)
+        }
     }
 }
 
@@ -129,6 +134,7 @@ fn retry_or_give_up(case: &Case<'_>, own_delay: Option<Duration>, reason: String
     match case.policy.decide_with(attempt, case.age, case.random) {
         RetryDecision::Retry { delay } => {
             let mut next = case.envelope.next_attempt();
+            next.priority = case.priorities.of_job;
             next.record_error(attempt, case.now_ms, &reason);
             Verdict { settlement: Settlement::Retry { next, delay: own_delay.unwrap_or(delay) }, reason }
         }
@@ -261,6 +267,7 @@ mod tests {
                 policy: &policy,
                 max_deferrals: Some(2),
                 deferral_priority: 10,
+                priorities: Priorities::default(),
                 stopping,
                 age: Duration::ZERO,
                 now_ms: 0,
@@ -280,6 +287,7 @@ mod tests {
             policy: &policy,
             max_deferrals: None,
             deferral_priority: 0,
+            priorities: Priorities::default(),
             stopping: false,
             age: Duration::from_secs(90),
             now_ms: 0,

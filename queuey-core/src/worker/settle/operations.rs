@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tracing::info;
+use tracing::{error, info};
 
 use crate::{
     BoxFuture, DeadLetterCause, Delivery, Envelope, Error, Malformed, SettleError, Settlement, Settling,
@@ -363,7 +363,9 @@ fn log_verdict(subject: Subject<'_>, Verdict { settlement, reason }: &Verdict, o
             info!(reason, ?delay, deferrals = next.deferrals, "job deferred");
         }
         Settlement::DeadLetter { cause, .. } => {
-            log!(error, subject, %cause, reason, "job given up on: dead letter");
+            // An error tracker may get the event without its span.
+            let Subject { job_id, job_type, queue, attempt } = subject;
+            error!(%job_id, job_type, queue, attempt, %cause, reason, "job given up on: dead letter");
         }
         Settlement::Redeliver { .. } | Settlement::Rejoin { .. } | Settlement::Requeue => {
             info!(reason, "job requeued");

@@ -1,5 +1,7 @@
 //! [`Connection`] for the three databases of sqlx.
 
+use std::borrow::Cow;
+
 use queuey_core::BoxFuture;
 use sqlx::{AssertSqlSafe, Encode, Executor, Row, Type, query::Query};
 
@@ -31,21 +33,21 @@ macro_rules! impl_driver {
         }
 
         impl Connection for $connection {
-            fn dialect(&self) -> Dialect {
-                Dialect::$database
+            fn has_transaction(&mut self) -> bool {
+                sqlx::Connection::is_in_transaction(self)
             }
 
-            fn script(&mut self, sql: String) -> BoxFuture<'_, sqlx::Result<()>> {
+            fn script(&mut self, sql: String) -> BoxFuture<'_, crate::Result<()>> {
                 let running = Executor::execute(self, sqlx::raw_sql(AssertSqlSafe(sql)));
-                Box::pin(async { running.await.map(drop) })
+                Box::pin(async { Ok(running.await.map(drop)?) })
             }
 
-            fn execute(&mut self, statement: Statement<'_>) -> BoxFuture<'_, sqlx::Result<u64>> {
+            fn execute<'a>(&'a mut self, statement: Statement<'a>) -> BoxFuture<'a, crate::Result<u64>> {
                 let running = Executor::execute(self, bind::<sqlx::$database>(statement));
                 Box::pin(async { Ok(running.await?.rows_affected()) })
             }
 
-            fn query(&mut self, statement: Statement<'_>) -> BoxFuture<'_, sqlx::Result<Box<dyn Rows>>> {
+            fn query<'a>(&'a mut self, statement: Statement<'a>) -> BoxFuture<'a, crate::Result<Box<dyn Rows>>> {
                 let running = self.fetch_all(bind::<sqlx::$database>(statement));
                 Box::pin(async { Ok(Box::new(running.await?) as Box<dyn Rows>) })
             }
@@ -56,12 +58,12 @@ macro_rules! impl_driver {
                 self.len()
             }
 
-            fn integer(&self, row: usize, column: usize) -> sqlx::Result<Option<i64>> {
-                self[row].try_get(column)
+            fn integer(&self, row: usize, column: usize) -> crate::Result<Option<i64>> {
+                Ok(self[row].try_get(column)?)
             }
 
-            fn text(&self, row: usize, column: usize) -> sqlx::Result<Option<&str>> {
-                self[row].try_get(column)
+            fn text(&self, row: usize, column: usize) -> crate::Result<Option<Cow<'_, str>>> {
+                Ok(self[row].try_get::<Option<&str>, _>(column)?.map(Cow::Borrowed))
             }
         }
     };

@@ -8,13 +8,23 @@ use tokio::{runtime::Handle, sync::Notify, time::timeout};
 
 use crate::{
     Result,
-    database::{connection::Connection, dialect::Dialect},
+    database::{
+        connection::{Connection, Rows, Statement},
+        dialect::Dialect,
+    },
 };
 
 #[cfg(any(feature = "postgres", feature = "sqlite", feature = "mysql"))]
 mod connections;
 #[cfg(feature = "postgres")]
 mod listener;
+#[cfg(feature = "diesel-async")]
+mod diesel_adapter;
+#[cfg(feature = "sea-orm")]
+mod sea_orm_adapter;
+mod own_pool;
+
+pub(crate) use own_pool::open_pool;
 
 /// Time within which a connection must answer the ping that precedes its return to the pool.
 const PING_TIMEOUT: Duration = Duration::from_secs(5);
@@ -71,6 +81,24 @@ pub(super) trait Pooled: Send {
     fn connection(&mut self) -> &mut dyn Connection;
 
     fn close(self: Box<Self>);
+}
+
+impl<DB: Database> Connection for sqlx::Transaction<'_, DB> {
+    fn has_transaction(&mut self) -> bool {
+        true
+    }
+
+    fn script(&mut self, sql: String) -> BoxFuture<'_, Result<()>> {
+        DB::erase_connection(self).script(sql)
+    }
+
+    fn execute<'a>(&'a mut self, statement: Statement<'a>) -> BoxFuture<'a, Result<u64>> {
+        DB::erase_connection(self).execute(statement)
+    }
+
+    fn query<'a>(&'a mut self, statement: Statement<'a>) -> BoxFuture<'a, Result<Box<dyn Rows>>> {
+        DB::erase_connection(self).query(statement)
+    }
 }
 
 impl<DB: Database> AnyPool for sqlx::Pool<DB> {

@@ -2,10 +2,11 @@
 
 use std::{fmt::Display, time::Duration};
 
-use queuey_core::outbox::KeyMode;
+use queuey_core::{Envelope, Job, Uniqueness, outbox::KeyMode, store::unique_key};
 use uuid::Uuid;
 
 use crate::{
+    Result,
     feature::duplicates::owned::OwnedKey,
     table::{
         once::names::{Purpose, Subject},
@@ -30,7 +31,7 @@ pub(crate) struct Debounce {
 #[derive(Debug, Clone)]
 #[must_use = "a key does nothing until it is given to `enqueue_unique`"]
 pub struct Unique {
-    key: String,
+    pub(crate) key: String,
     /// Fixed lifetime of the key. `None` if a worker releases the key.
     pub(crate) period: Option<Duration>,
     /// True if a worker releases the key before the job runs.
@@ -59,6 +60,21 @@ impl Unique {
             replaces_retries: false,
             expiry: DEFAULT_EXPIRY,
         }
+    }
+
+    /// Returns the key of a job with `#[job(unique)]`, for [`release_unique`](crate::Outbox::release_unique).
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Queue`](crate::Error::Queue) if the job can't be serialized.
+    pub fn of_job<J: Job>(job: &J) -> Result<Self> {
+        const { assert!(J::JOB_UNIQUE.is_some(), "`of_job` needs a job with `#[job(unique)]`") };
+        Ok(Self::by_rule(job, &Envelope::new(job)?))
+    }
+
+    pub(crate) fn by_rule<J: Job>(job: &J, envelope: &Envelope) -> Self {
+        let key = Self::key(unique_key(job, &envelope.payload));
+        if J::JOB_UNIQUE == Some(Uniqueness::UntilStarted) { key.until_started() } else { key }
     }
 
     /// Frees the key when the job starts instead. [`UniqueJob::Exists`] then means that a run starts after the

@@ -28,7 +28,7 @@ use crate::{
         outbox,
         outbox::{
             selection::{EVENT_LABEL, Selection, label},
-            survey,
+            skipping, survey,
             survey::{OutboxStats, SURVEY_TIMEOUT, SetAside},
         },
     },
@@ -236,6 +236,22 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     /// Gives a row ten more tries. Returns `false` unless the row was set aside.
     pub async fn put_back(&self, row: i64) -> Result<bool> {
         transact!(&self.pool, Mode::Scan, |tx| outbox::put_back(tx, row).await).await
+    }
+
+    pub(crate) async fn time_until_work(&self) -> Result<Duration> {
+        transact!(&self.pool, Mode::Read, |tx| {
+            let selection = self.selection(tx).await?;
+            skipping::time_until_due(tx, &selection).await
+        })
+        .await
+    }
+
+    pub(crate) async fn advance_delays(&self, by: Duration) -> Result<()> {
+        transact!(&self.pool, Mode::Scan, |tx| {
+            let selection = self.selection(tx).await?;
+            skipping::advance(tx, &selection, &self.scope, by).await
+        })
+        .await
     }
 
     /// Returns the stream for an outbox whose rows of the set `Q` and this scope the relay takes, if it does.

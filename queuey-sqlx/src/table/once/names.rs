@@ -163,7 +163,7 @@ impl From<RowName> for Value<'_> {
 
 impl Field for RowName {
     fn read_field(row: &mut RowReader<'_>) -> Result<Self> {
-        Self::parse(row.text()?, &Purpose::ALL).ok_or_else(|| malformed("a key has a malformed name"))
+        Self::parse(&row.text()?, &Purpose::ALL).ok_or_else(|| malformed("a key has a malformed name"))
     }
 }
 

@@ -32,7 +32,7 @@ pub(crate) async fn glance(tx: &mut Transaction<'_>, names: &[RowName]) -> Resul
         // Oracle MySQL runs the first comment, and MariaDB the others.
         Dialect::MySql => {
             "'SERIALIZABLE' <> /*!80000 @@transaction_isolation */ /*M! @@tx_isolation */ \
-             and not @@innodb_rollback_on_timeout \
+             and not @@innodb_rollback_on_timeout and @@lc_messages like 'en%' \
              /*M!110602 and not (@@innodb_snapshot_isolation and @@tx_isolation = 'REPEATABLE-READ') */"
         }
         Dialect::Sqlite => return Ok(Holders::new()),

@@ -97,7 +97,7 @@ impl Field for Tries {
 impl Field for Content {
     fn read_field(row: &mut RowReader<'_>) -> Result<Self> {
         let text = row.text().unwrap_or_default();
-        Ok(Content { label: label_in(text).to_owned(), job: Envelope::from_bytes(text.as_bytes()).ok() })
+        Ok(Content { label: label_in(&text).to_owned(), job: Envelope::from_bytes(text.as_bytes()).ok() })
     }
 }
 

@@ -22,6 +22,7 @@ pub(crate) mod selection;
 pub(crate) mod due;
 pub(crate) mod held;
 pub(crate) mod survey;
+pub(crate) mod skipping;
 
 /// Maximum number of rows in one insert. Databases limit the number of parameters.
 const MAX_INSERTED_ROWS: usize = 1_000;

@@ -12,7 +12,7 @@ use tracing::warn;
 
 use crate::{
     Error, Result,
-    database::{Database, migration::migrate},
+    database::{Database, migration::migrate, open_pool},
     once::Once,
     outbox::{
         Outbox,
@@ -20,6 +20,11 @@ use crate::{
     },
     tracker::Tracker,
 };
+
+mod on_connection;
+mod run_all;
+
+pub use on_connection::OnConnection;
 
 /// Width of the column `scope` on MySQL.
 const MAX_SCOPE_CHARACTERS: usize = 255;
@@ -59,6 +64,25 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     /// The errors of [`migrate`] and of [`Producer::new`].
     pub async fn start(pool: sqlx::Pool<DB>, backend: Arc<dyn Backend>) -> Result<Self> {
         Self::builder(pool, backend).start().await
+    }
+
+    /// Opens a pool for the store, and does what [`start`](Self::start) does. Use it if your application has no pool of sqlx 0.9.
+    ///
+    /// # Errors
+    ///
+    /// The errors of [`open_pool`](Self::open_pool) and of `start`.
+    pub async fn connect(database_url: &str, backend: Arc<dyn Backend>) -> Result<Self> {
+        Self::start(Self::open_pool(database_url).await?, backend).await
+    }
+
+    /// Opens the pool of [`connect`](Self::connect), for a [`builder`](Self::builder). It has up to ten connections, and
+    /// replaces those that a failover has left silent. TLS needs the feature `tls`.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Database`] if the address is invalid, or if the database refuses the login or is unreachable for 30 s.
+    pub async fn open_pool(database_url: &str) -> Result<sqlx::Pool<DB>> {
+        open_pool(database_url).await
     }
 
     /// Returns the builder of a store with options.

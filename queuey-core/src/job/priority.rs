@@ -1,0 +1,53 @@
+//! The priority that a job gets from its type or its queue.
+
+use crate::{Error, Job, QueueSet, Result};
+
+/// The priorities to which a job falls back after its first run.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Priorities {
+    pub(crate) of_job: u8,
+    pub(crate) of_queue: u8,
+}
+
+impl Priorities {
+    pub(crate) fn of<J: Job>(queue: &str) -> Self {
+        let Some(queue) = J::Queue::from_name(queue) else { return Self::default() };
+        Priorities {
+            of_job: priority_on::<J>(queue).unwrap_or(0),
+            of_queue: QueueSet::default_job_priority(&queue),
+        }
+    }
+}
+
+/// Returns the priority of a job on `queue`. Fails if a hand-written type or set exceeds the queue's maximum.
+#[inline]
+pub(crate) fn priority_on<J: Job>(queue: J::Queue) -> Result<u8> {
+    let priority = J::JOB_PRIORITY.unwrap_or_else(|| QueueSet::default_job_priority(&queue));
+    if priority > 0 && Some(priority) > queue.config().highest_priority() {
+        let why = format!("its priority {priority} is above the maximum of queue `{}`", queue.name());
+        return Err(Error::InvalidOption { job_type: J::NAME.to_owned(), why });
+    }
+    Ok(priority)
+}
+
+/// Returns `false` if the queue with this variant is known to lack the priority of `J`.
+pub const fn allows_priority<J: Job>(variant: &str) -> bool {
+    let mut queues = <J::Queue as QueueSet>::HIGHEST_PRIORITIES;
+    while let ([(name, highest), rest @ ..], Some(priority)) = (queues, J::JOB_PRIORITY) {
+        if are_equal(name.as_bytes(), variant.as_bytes()) {
+            return priority <= *highest;
+        }
+        queues = rest;
+    }
+    true
+}
+
+const fn are_equal(mut one: &[u8], mut other: &[u8]) -> bool {
+    while let ([first, rest @ ..], [other_first, other_rest @ ..]) = (one, other)
+        && *first == *other_first
+    {
+        one = rest;
+        other = other_rest;
+    }
+    one.is_empty() && other.is_empty()
+}

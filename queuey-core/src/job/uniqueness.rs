@@ -1,0 +1,64 @@
+//! The rule that a job type has one job for each key.
+
+use std::collections::BTreeMap;
+
+use serde_json::value::{RawValue, to_raw_value};
+
+use crate::Job;
+
+/// The time for which a job holds its unique key. Usually set with `#[job(unique)]` or `#[job(unique = "until_started")]`.
+///
+/// Only `outbox.enqueue` and its variants can obey the rule. The other ways to enqueue such a job fail to build.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Uniqueness {
+    /// Until the job succeeds, is discarded or becomes a dead letter.
+    UntilEnded,
+    /// Until the job starts, so that a run follows each enqueue.
+    UntilStarted,
+}
+
+/// Returns the unique key of a job with this payload.
+pub fn unique_key<J: Job>(job: &J, payload: &RawValue) -> String {
+    J::job_unique_key(job).unwrap_or_else(|| with_sorted_maps(payload).get().to_owned())
+}
+
+/// Fails to build for a job type that is unique.
+pub(crate) const fn refuse_unique<J: Job>() {
+    const {
+        assert!(
+            J::JOB_UNIQUE.is_none(),
+            "a job with `unique` needs `outbox.enqueue`: a producer, a chain, a group, a schedule, a source and an `OutboxRow` \
+             can't take its key"
+        );
+    }
+}
+
+/// Keeps the text of each number, because large ones would otherwise become equal.
+fn with_sorted_maps(json: &RawValue) -> Box<RawValue> {
+    let sorted = match json.get().as_bytes().first() {
+        Some(b'{') => serde_json::from_str::<BTreeMap<String, &RawValue>>(json.get()).and_then(|map| {
+            to_raw_value(&BTreeMap::from_iter(
+                map.into_iter().map(|(key, value)| (key, with_sorted_maps(value))),
+            ))
+        }),
+        Some(b'[') => serde_json::from_str::<Vec<&RawValue>>(json.get())
+            .and_then(|list| to_raw_value(&Vec::from_iter(list.into_iter().map(with_sorted_maps)))),
+        _ => return json.to_owned(),
+    };
+    sorted.unwrap_or_else(|_| json.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stored_keys_never_change() {
+        let json = r#"{"b":[2,{"z":"é","y":null},1],"a":340282366920938463463374607431768211455}"#;
+        assert_eq!(
+            with_sorted_maps(serde_json::from_str(json).unwrap()).get(),
+            r#"{"a":340282366920938463463374607431768211455,"b":[2,{"y":null,"z":"é"},1]}"#
+        );
+    }
+}

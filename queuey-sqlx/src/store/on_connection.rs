@@ -1,0 +1,188 @@
+//! The calls that take the application's transaction, for any database library.
+
+use std::fmt;
+
+use queuey_core::{Chain, EnqueueOptions, Job, JobContext, QueueSet, SameSet, events::Event};
+use serde::Serialize;
+use uuid::Uuid;
+
+use crate::{
+    Result,
+    database::{
+        Database, Transaction,
+        connection::{AsConnection, Connection},
+    },
+    feature::unique::options::{Unique, UniqueJob},
+    once::Begun,
+    store::Store,
+    tracker::{Progress, group::Group},
+};
+
+/// A store inside the application's transaction: `store.on(connection).enqueue(&job)`.
+///
+/// # Errors
+///
+/// Each method has the errors of its counterpart for sqlx, with [`Error::Library`](crate::Error::Library) for a statement that
+/// fails. Outside a transaction, a call of the outbox commits by itself with diesel-async. Any other call then returns
+/// [`Error::NoTransaction`](crate::Error::NoTransaction).
+///
+/// # Cancel safety
+///
+/// Roll the transaction back after a failed statement or a cancelled call. If a cancelled call had a transaction of its own,
+/// drop the connection, as after a cancelled `transaction` of diesel-async.
+#[must_use = "call one of its methods"]
+pub struct OnConnection<'a, Q, DB: Database> {
+    store: &'a Store<Q, DB>,
+    connection: Box<dyn Connection + 'a>,
+    /// True during a call that has a transaction of its own.
+    has_begun: bool,
+}
+
+impl<Q: QueueSet, DB: Database> Store<Q, DB> {
+    /// Joins the transaction on a connection of diesel-async, or on any [`Connection`]. It must lead to the store's tables.
+    pub fn on<'a, Library>(
+        &'a self,
+        connection: &'a mut (impl AsConnection<Library> + ?Sized),
+    ) -> OnConnection<'a, Q, DB> {
+        OnConnection { store: self, connection: connection.as_connection(), has_begun: false }
+    }
+
+    /// Does what [`on`](Self::on) does, for the shared reference with which SeaORM passes a transaction.
+    #[cfg(feature = "sea-orm")]
+    pub fn on_sea_orm<'a>(
+        &'a self,
+        transaction: &'a sea_orm::DatabaseTransaction,
+    ) -> OnConnection<'a, Q, DB> {
+        OnConnection { store: self, connection: Box::new(transaction), has_begun: false }
+    }
+}
+
+impl<Q: QueueSet, DB: Database> OnConnection<'_, Q, DB> {
+    /// Adds a job, like [`Outbox::enqueue`](crate::Outbox::enqueue).
+    pub async fn enqueue<J: Job<Queue: SameSet<Q>>>(&mut self, job: &J) -> Result<Uuid> {
+        self.enqueue_with(job, EnqueueOptions::now()).await
+    }
+
+    /// Adds a job with options.
+    pub async fn enqueue_with<J: Job<Queue: SameSet<Q>>>(
+        &mut self,
+        job: &J,
+        options: EnqueueOptions,
+    ) -> Result<Uuid> {
+        let result = self.store.outbox.add_job(&mut self.join_or_begin().await?, job, options).await;
+        self.end(result).await
+    }
+
+    /// Adds jobs, like [`Outbox::enqueue_many`](crate::Outbox::enqueue_many).
+    pub async fn enqueue_many<J: Job<Queue: SameSet<Q>>>(&mut self, jobs: &[J]) -> Result<Vec<Uuid>> {
+        self.enqueue_many_with(jobs, EnqueueOptions::now()).await
+    }
+
+    /// Adds jobs with options.
+    pub async fn enqueue_many_with<J: Job<Queue: SameSet<Q>>>(
+        &mut self,
+        jobs: &[J],
+        options: EnqueueOptions,
+    ) -> Result<Vec<Uuid>> {
+        let result = self.store.outbox.add_jobs(&mut self.join_or_begin().await?, jobs, options).await;
+        self.end(result).await
+    }
+
+    /// Adds a job under a unique key, like [`Outbox::enqueue_unique`](crate::Outbox::enqueue_unique).
+    pub async fn enqueue_unique<J: Job<Queue: SameSet<Q>>>(
+        &mut self,
+        job: &J,
+        unique: Unique,
+    ) -> Result<UniqueJob> {
+        self.enqueue_unique_with(job, unique, EnqueueOptions::now()).await
+    }
+
+    /// Adds a job under a unique key with options.
+    pub async fn enqueue_unique_with<J: Job<Queue: SameSet<Q>>>(
+        &mut self,
+        job: &J,
+        unique: Unique,
+        options: EnqueueOptions,
+    ) -> Result<UniqueJob> {
+        let result =
+            self.store.outbox.add_unique(&mut self.join_or_begin().await?, job, unique, options).await;
+        self.end(result).await
+    }
+
+    /// Adds an event, like [`Outbox::publish`](crate::Outbox::publish).
+    pub async fn publish<E: Event>(&mut self, event: &E) -> Result<Uuid> {
+        self.publish_with(event, EnqueueOptions::now()).await
+    }
+
+    /// Adds an event with options.
+    pub async fn publish_with<E: Event>(&mut self, event: &E, options: EnqueueOptions) -> Result<Uuid> {
+        let result = self.store.outbox.add_event(&mut self.join_or_begin().await?, event, options).await;
+        self.end(result).await
+    }
+
+    /// Adds a chain, like [`Outbox::enqueue_chain`](crate::Outbox::enqueue_chain).
+    pub async fn enqueue_chain(&mut self, chain: Chain<Q>) -> Result<Vec<Uuid>> {
+        let result = self.store.outbox.add_chain(&mut self.join_or_begin().await?, chain).await;
+        self.end(result).await
+    }
+
+    /// Adds a group, like [`Group::enqueue`].
+    pub async fn enqueue_group(&mut self, group: Group<'_, Q>) -> Result<Uuid> {
+        let outbox = &self.store.outbox;
+        let mut tx = self.join_or_begin().await?;
+        let adding = async move {
+            tx.begin_savepoint().await?;
+            let added = group.add_to(outbox, &mut tx).await;
+            tx.end_savepoint(added).await
+        };
+        let result = adding.await;
+        self.end(result).await
+    }
+
+    /// Frees a key of job type `J`, like [`Outbox::release_unique`](crate::Outbox::release_unique).
+    pub async fn release_unique<J: Job<Queue: SameSet<Q>>>(&mut self, unique: Unique) -> Result<bool> {
+        let result = self.store.outbox.release_key::<J>(&mut self.join_or_begin().await?, unique).await;
+        self.end(result).await
+    }
+
+    /// Marks the running job together with its effect, like [`Once::begin`](crate::Once::begin).
+    pub async fn begin_once(&mut self, ctx: &JobContext) -> Result<Begun> {
+        self.store.once.mark_effect(&mut self.join()?, ctx).await
+    }
+
+    /// Stores the cursor of the running job, like [`Progress::save_in`].
+    pub async fn save_cursor(
+        &mut self,
+        progress: &Progress,
+        cursor: &(impl Serialize + Sync + ?Sized),
+    ) -> Result<()> {
+        progress.write_cursor(&mut self.join()?, cursor).await
+    }
+
+    async fn join_or_begin(&mut self) -> Result<Transaction<'_>> {
+        self.has_begun = !self.connection.has_transaction();
+        if self.has_begun {
+            self.connection.begin_own().await?;
+        }
+        self.join()
+    }
+
+    /// Ends the call's own transaction, if it has one. Returns the first error.
+    async fn end<T>(&mut self, result: Result<T>) -> Result<T> {
+        if !self.has_begun {
+            return result;
+        }
+        let ended = self.connection.end_own(result.is_ok()).await;
+        result.and_then(|value| ended.map(|()| value))
+    }
+
+    fn join(&mut self) -> Result<Transaction<'_>> {
+        Transaction::join_any::<DB>(&mut *self.connection, &self.store.tracker.statuses.pool.schema)
+    }
+}
+
+impl<Q, DB: Database> fmt::Debug for OnConnection<'_, Q, DB> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("OnConnection").finish_non_exhaustive()
+    }
+}

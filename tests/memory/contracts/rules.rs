@@ -1,0 +1,33 @@
+//! Changes of a job's priority and of its unique key.
+#![allow(unreachable_pub, reason = "the types of all releases are written alike")]
+
+use super::{File, assert_fails, verdict};
+
+release!(plain { [Work(1, 2)] pub struct Work(u8, u8); });
+release!(raised { set { #[queue(priority = 5)] Main } [Work(1, 2)] pub struct Work(u8, u8); });
+release!(first { job(name = "work", unique, unique_by = 0) [Work(1, 2)] pub struct Work(u8, u8); });
+release!(urgent { job(name = "work", unique, unique_by = 0, priority = 9) [Work(1, 2)] pub struct Work(u8, u8); });
+release!(second { job(name = "work", unique, unique_by = 1) [Work(1, 2)] pub struct Work(u8, u8); });
+release!(whole { job(name = "work", unique) [Work(1, 2)] pub struct Work(u8, u8); });
+release!(unstarted { job(name = "work", unique = "until_started") [Work(1, 2)] pub struct Work(u8, u8); });
+
+#[test]
+fn a_key_that_lasts_until_the_end_must_stay_the_same() {
+    for changed in [
+        verdict(&first::jobs(), &second::jobs(), false),
+        verdict(&first::jobs(), &whole::jobs(), false),
+        verdict(&unstarted::jobs(), &whole::jobs(), false),
+    ] {
+        assert!(changed.unwrap_err().contains("unique key"));
+    }
+    verdict(&first::jobs(), &urgent::jobs(), false).unwrap();
+    verdict(&plain::jobs(), &first::jobs(), false).unwrap();
+    verdict(&first::jobs(), &unstarted::jobs(), false).unwrap();
+}
+
+#[test]
+fn a_new_priority_of_a_queue_is_a_harmless_change() {
+    let file = File::new();
+    file.check(&plain::jobs(), "update").unwrap();
+    assert_fails(file.check(&raised::jobs(), ""), "without harm");
+}
