@@ -45,7 +45,7 @@ pub(crate) async fn insert_missing(tx: &mut Transaction<'_>, new: &[OwnRow<'_>])
     Ok(insert(tx, new, Existing::Skip).await? == new.len() as u64)
 }
 
-/// Writes rows, whoever holds them.
+/// Writes rows, regardless of their holders.
 pub(crate) async fn overwrite(tx: &mut Transaction<'_>, rows: &[OwnRow<'_>]) -> Result<()> {
     insert(tx, rows, Existing::ReplaceExcept(&[])).await.map(drop)
 }

@@ -1,4 +1,4 @@
-//! What a job keeps while it waits for a place, and which jobs pass it.
+//! The state of a job that waits for a place, and the jobs that pass it.
 
 use std::time::Duration;
 
