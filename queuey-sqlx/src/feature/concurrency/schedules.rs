@@ -15,10 +15,11 @@ use crate::{
             keys::Key,
             names::{Purpose, RowName},
         },
+        outbox::held,
     },
 };
 
-/// Longest time for which a held run keeps the later ones out. A purge may have removed it after its release.
+/// Longest time for which a held run keeps the later ones out.
 const MAX_PRECEDENCE: Duration = Duration::from_secs(86_400);
 
 /// An unstarted run whose key has no place for it.
@@ -30,7 +31,8 @@ pub(crate) struct ScheduledRun<'a> {
 }
 
 impl ScheduledRun<'_> {
-    /// Records this run as the held one of its schedule, and returns `true`, unless another still waits for its start.
+    /// Records this run as the held one of its schedule, and returns `true`, unless another is still held. A
+    /// released run doesn't count, because a purge may have removed it.
     pub(crate) async fn may_be_held(&self, tx: &mut Transaction<'_>) -> Result<bool> {
         let ScheduledRun { job, limited, lock, message } = self;
         let schedule = format!("{}\0{lock}", message.queue);
@@ -44,7 +46,9 @@ impl ScheduledRun<'_> {
 
         let other = job.with_id(holder.job_id);
         let statuses = jobs::read_well_formed(tx, &[vec![other.job_id], other.spare_ids()].concat()).await?;
-        if statuses.iter().any(|row| other.owns(row) && row.is_untouched()) {
+        if statuses.iter().any(|row| other.owns(row) && row.is_untouched())
+            && held::contains(tx, limited.key.id, other.job_id).await?
+        {
             return Ok(false);
         }
         key.take_from(tx, holder.job_id).await?;

@@ -138,6 +138,16 @@ pub(crate) async fn heads(
     Ok(heads)
 }
 
+/// Returns `true` if a key holds this job. An envelope starts with its id.
+pub(crate) async fn contains(tx: &mut Transaction<'_>, key: KeyId, job_id: Uuid) -> Result<bool> {
+    let first = LineAddress { key, position: 0 }.due_time(Rank::FIRST);
+    let sql = format!(
+        "select 1 from {} where due_at >= ? and due_at < ? and substr(envelope, 1, 60) like ? limit 1",
+        by_due_time(tx.dialect)
+    );
+    tx.exists(&sql, &values![first, first + SPAN, format!("%{job_id}%")]).await
+}
+
 /// Gives rows new turns. A row is [admitted](Tries::Admitted) unless it becomes held.
 pub(crate) async fn set_turns(tx: &mut Transaction<'_>, rows: &[(i64, Turn)]) -> Result<()> {
     let update = |due_at: &str| {

@@ -133,6 +133,13 @@ async fn a_schedule_without_overlap_has_one_held_run<DB: Db>(store: Store<DB>) {
     })
     .await;
     assert_eq!(app.held().await, 1);
+
+    // The run is released, and then purged.
+    app.sql("delete from queuey_outbox").await;
+    let stats = || worker.running.stats();
+    let skipped = stats().discarded;
+    until("three more runs are skipped", || stats().discarded >= skipped + 3).await;
+    assert_eq!(app.held().await, 1);
 }
 
 #[tokio::test]
