@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use crate::{
     Error, Result,
-    database::{Database, Mode, Pool, Transaction, transact},
+    database::{Database, Mode, Pool, TIMEOUT, Transaction, failure::within, transact},
     table::{groups, jobs, jobs::MemberAnswer},
 };
 
@@ -39,8 +39,8 @@ impl<J: Question, DB: Database> Answers<J, DB> {
     /// [`Error::UnknownGroup`] in place of the end, because the answers may have been deleted with the group.
     pub async fn next(&mut self) -> Result<Option<(Uuid, J::Answer)>> {
         while self.page.is_empty() && self.has_more {
-            let page =
-                transact!(&self.pool, Mode::Read, |tx| read_page(tx, self.group, self.after).await).await?;
+            let reading = transact!(&self.pool, Mode::Scan, |tx| read_page(tx, self.group, self.after).await);
+            let page = within(TIMEOUT, reading).await?;
             self.has_more = page.len() == PAGE;
             self.after = page.last().map(|last| last.id);
             self.page.extend(page.into_iter().filter(|member| is_name_of::<J>(&member.job_type)));

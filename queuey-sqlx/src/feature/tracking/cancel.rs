@@ -11,7 +11,7 @@ use uuid::Uuid;
 
 use crate::{
     Result,
-    database::{MAX_ROWS, Mode, batcher::Batcher, transact},
+    database::{MAX_ROWS, Mode, TIMEOUT, batcher::Batcher, failure::within, transact},
     feature::{
         cancellations::{Cancelled, TagSearch},
         concurrency::upkeep::check_keys,
@@ -84,8 +84,9 @@ impl Statuses {
         let mut has_delayed = false;
         let mut has_limited = false;
         loop {
-            let members =
-                transact!(&self.pool, Mode::Read, |tx| jobs::open_members(tx, group, after).await).await?;
+            // Without statistics on a new group, a plain read would sort all its members for each page.
+            let reading = transact!(&self.pool, Mode::Scan, |tx| jobs::open_members(tx, group, after).await);
+            let members = within(TIMEOUT, reading).await?;
             let Some(last) = members.last() else { break };
             after = Some(last.id);
             has_limited |= members.iter().any(|row| row.limit.is_some());
