@@ -25,8 +25,9 @@ use crate::{
             claim::Claim,
             decide::{Decision, Facts, decide},
         },
+        status::identity::Identity,
         tracking::TRACKER_NAME,
-        unique::{enqueue::RUNNING_JOB, job_key::JobKey, retries::take_or_yield},
+        unique::{enqueue::RUNNING_JOB, job_key::JobKey, retries::Retry},
     },
     once::{LAYER_NAME, Once},
     table::{
@@ -110,17 +111,15 @@ impl<DB: Database> StoreLayer for Once<DB> {
         job: &'a Envelope,
         delay: Duration,
     ) -> Option<BoxFuture<'a, Option<Uuid>>> {
-        // An operator may have changed the payload of a replay.
-        let name = JobKey::of(job)?.retry.filter(|_| job.replays == 0)?;
+        let name = JobKey::of(job)?.retry?;
+        // An operator may have changed the payload of a replay, and another scope may have no relay.
+        if job.replays > 0 || Identity::scope_of(job, None).unwrap_or_default() != &*self.scope {
+            return None;
+        }
         Some(Box::pin(async move {
-            let asking = transact!(&self.pool, Mode::Write(LockWait::Brief), |tx| take_or_yield(
-                tx,
-                name,
-                job,
-                &self.scope,
-                delay
-            )
-            .await);
+            let retry = Retry { job, name, scope: &self.scope, delay };
+            let asking =
+                transact!(&self.pool, Mode::Write(LockWait::Brief), |tx| retry.lead_or_yield(tx).await);
             timeout(YIELD_TIMEOUT, asking).await.ok()?.ok()?
         }))
     }

@@ -1,12 +1,13 @@
-//! With `until_started`, a run follows each commit soon, and a failing key keeps one retry.
+//! With `until_started`, a run follows each commit soon, and a failing key keeps two retries.
 
 use queuey::prelude::*;
 use queuey_broker_tests::until;
 use queuey_sqlx::{Unique, UniqueJob};
 use sqlx::Transaction;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use crate::{
+    jobs::{HOUR, MOMENT},
     test_database::{Db, Store},
     tracked_application::{Export, PATIENCE, Plain, Remote, Shop, Site, late_retry},
 };
@@ -15,15 +16,23 @@ on_each_database!(shared:
     only_a_higher_priority_adds_a_job,
     only_replace_retries_ends_a_version_that_has_started,
     a_retry_yields_only_to_an_equal_retry,
-    a_retry_yields_to_no_job_that_is_cancelled_or_has_started_again,
+    a_failed_job_is_retried_whatever_became_of_the_equal_ones,
+    a_version_at_its_upper_bound_runs_but_is_not_retried,
 );
 
 /// On SQLite, an open transaction blocks all writers.
 mod servers {
-    use super::writers_wait_neither_for_each_other_nor_keep_the_job_from_starting;
+    use super::{
+        writers_that_mix_modes_on_a_key_replace_each_other_without_a_deadlock,
+        writers_wait_neither_for_each_other_nor_keep_the_job_from_starting,
+    };
 
-    on_each_database!(@ postgres Postgres shared writers_wait_neither_for_each_other_nor_keep_the_job_from_starting);
-    on_each_database!(@ mysql MySql shared writers_wait_neither_for_each_other_nor_keep_the_job_from_starting);
+    on_each_database!(@ postgres Postgres shared
+        writers_wait_neither_for_each_other_nor_keep_the_job_from_starting
+        writers_that_mix_modes_on_a_key_replace_each_other_without_a_deadlock);
+    on_each_database!(@ mysql MySql shared
+        writers_wait_neither_for_each_other_nor_keep_the_job_from_starting
+        writers_that_mix_modes_on_a_key_replace_each_other_without_a_deadlock);
 }
 
 fn key() -> Unique {
@@ -35,7 +44,7 @@ async fn worker<DB: Db>(site: &Site<DB>) -> Remote {
     Remote::start(&site.backend, |worker| worker.layer(once).layer(site.tracker.clone())).await
 }
 
-/// Enqueues a job that fails once, and returns `true` if it is going to be retried.
+/// Enqueues a job that fails once, and returns `true` if its retry waits on the broker.
 async fn fail<DB: Db>(site: &Site<DB>, worker: &mut Remote, job: &impl Job<Queue = Shop>, tag: &str) -> bool {
     let retried = worker.running.stats().retried;
     site.enqueue_keyed(job, key(), EnqueueOptions::now().tag(tag)).await;
@@ -65,28 +74,68 @@ async fn a_retry_yields_only_to_an_equal_retry<DB: Db>(store: Store<DB>) {
         assert_eq!(fail(&site, worker, &Export(number), tag).await, is_retried, "{number} {tag}");
     }
     assert_eq!(site.count("queuey_jobs where state = 'retrying'").await, 3);
+    assert_eq!(site.count("queuey_jobs where state = 'waiting'").await, 1);
+    assert_eq!(site.count("queuey_outbox").await, 2);
 }
 
-async fn a_retry_yields_to_no_job_that_is_cancelled_or_has_started_again<DB: Db>(store: Store<DB>) {
+async fn a_failed_job_is_retried_whatever_became_of_the_equal_ones<DB: Db>(store: Store<DB>) {
     let site = Site::new(store).await;
-    site.enqueue_keyed(&Plain(0), key(), EnqueueOptions::now().tag("a")).await;
-    site.publish().await;
-    let copy = site.backend.pending(Shop::Work).remove(0);
     let once = queuey_sqlx::Once::new(site.pool.clone());
     let worker =
         &mut Remote::start(&site.backend, |it| it.control(true).layer(once).layer(site.tracker.clone()))
             .await;
-    let run = worker.next().await;
-    worker.end(run, late_retry()).await;
-    // After this success, the waiting retry is a duplicate.
-    site.backend.publish(&copy, None).await.unwrap();
-    let run = worker.next().await;
-    worker.end(run, Ok(())).await;
-    assert!(fail(&site, worker, &Plain(0), "a").await);
+    for (number, fate) in (0..).zip(["waiting", "cancelled", "deleted"]) {
+        for _ in 0..2 {
+            fail(&site, worker, &Plain(number), fate).await;
+            fail(&site, worker, &Export(number), fate).await;
+        }
+        match fate {
+            "cancelled" => site.producer.cancel_tag(fate).await.unwrap(),
+            "deleted" => drop(site.sql("delete from queuey_outbox").await),
+            _ => {}
+        }
+        fail(&site, worker, &Plain(number), fate).await;
+        fail(&site, worker, &Export(number), fate).await;
 
-    site.producer.cancel_tag("a").await.unwrap();
-    assert!(fail(&site, worker, &Plain(0), "a").await);
-    assert!(!fail(&site, worker, &Plain(0), "a").await);
+        // The retries on the broker never arrive, as after a purge.
+        assert_eq!(site.count("queuey_outbox").await, 2, "{fate}");
+        site.sql("update queuey_outbox set due_at = 1").await;
+        site.publish().await;
+        for run in worker.take::<2>().await {
+            assert_eq!((run.number, run.ctx.attempt), (number, 2));
+            worker.end(run, Ok(())).await;
+        }
+    }
+}
+
+async fn writers_that_mix_modes_on_a_key_replace_each_other_without_a_deadlock<DB: Db>(store: Store<DB>) {
+    let site = Site::new(store).await;
+    let jobs =
+        queuey_sqlx::Store::<Shop, DB>::without_relay(site.pool.clone(), site.backend.clone()).await.unwrap();
+    let replace = async |mut tx: Transaction<'static, DB>| {
+        let later = EnqueueOptions::after(HOUR);
+        jobs.outbox.enqueue_unique_with(&mut tx, &Plain(1), key().replace(), later).await.unwrap();
+        sleep(MOMENT * 20).await;
+        tx.commit().await.unwrap();
+    };
+    for shares_first in [false, true] {
+        site.sql("delete from queuey_once; delete from queuey_outbox").await;
+        site.enqueue_keyed(&Plain(0), key(), EnqueueOptions::now()).await;
+        let begin = async || {
+            let mut tx = site.pool.begin().await.unwrap();
+            DB::run(&mut *tx, "/*M!110602 set innodb_snapshot_isolation = off */").await.unwrap();
+            if shares_first {
+                jobs.outbox.enqueue_unique(&mut tx, &Plain(0), key()).await.unwrap();
+            }
+            tx
+        };
+        let [one, other, bystander] = [begin().await, begin().await, begin().await];
+        tokio::join!(replace(one), replace(other));
+        bystander.commit().await.unwrap();
+        // A replaced job has left the outbox, or has a row that says so.
+        let replaced = site.count("queuey_once where name like 'replaced%' and expires_at > 0").await;
+        assert_eq!(site.count("queuey_outbox").await - replaced, 1 + usize::from(shares_first));
+    }
 }
 
 async fn writers_wait_neither_for_each_other_nor_keep_the_job_from_starting<DB: Db>(store: Store<DB>) {
@@ -178,4 +227,17 @@ async fn only_replace_retries_ends_a_version_that_has_started<DB: Db>(store: Sto
             .await;
         assert_eq!(!worker.is_quiet(), is_retried);
     }
+}
+
+async fn a_version_at_its_upper_bound_runs_but_is_not_retried<DB: Db>(store: Store<DB>) {
+    let site = Site::new(store).await;
+    let mut worker = worker(&site).await;
+    let unique = || key().replace_retries().debounce(HOUR, HOUR);
+    site.enqueue_keyed(&Plain(1), unique(), EnqueueOptions::now()).await;
+    site.sql("update queuey_outbox set due_at = 1; update queuey_once set due_at = 1, latest_at = 1").await;
+    site.enqueue_keyed(&Plain(2), unique(), EnqueueOptions::now()).await;
+    site.publish().await;
+    worker.next().await.end(Err(JobError::retryable_msg("down")));
+    until("the retry arrives", || !worker.is_quiet() || worker.running.stats().cancelled > 0).await;
+    assert!(worker.is_quiet());
 }

@@ -42,7 +42,15 @@ impl<'a> OwnedKey<'a> {
         job_id: Uuid,
         lifetime: Duration,
     ) -> Self {
-        let details = Details { subject, owner, mode: None, level: 0, due_after: None, latest_after: None };
+        let details = Details {
+            subject,
+            owner,
+            mode: None,
+            level: 0,
+            is_shareable: false,
+            due_after: None,
+            latest_after: None,
+        };
         OwnedKey { purpose, job_id, lifetime, details }
     }
 

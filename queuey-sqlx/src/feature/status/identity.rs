@@ -20,7 +20,7 @@ use crate::{
     },
 };
 
-/// Metadata entry of a tracked job with the scope of its outbox. A worker may know no scope.
+/// Metadata entry with the scope of the outbox of a job that is tracked or may yield its retry. A worker may know no scope.
 pub(crate) const SCOPE_METADATA: &str = "queuey.scope";
 
 const MAX_NAME_CHARACTERS: usize = 1_000;

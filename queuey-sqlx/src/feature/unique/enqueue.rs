@@ -11,9 +11,20 @@ use crate::{
     database::Transaction,
     feature::{
         duplicates::owned::{LockedKey, OwnedKey},
-        status::{DEFAULT_RETENTION, change::Change, copies, identity::Identity, request::StatusRequest},
+        status::{
+            DEFAULT_RETENTION,
+            change::Change,
+            copies,
+            identity::{Identity, SCOPE_METADATA},
+            request::StatusRequest,
+        },
         tracking::changes::{Terms, apply_changes},
-        unique::{cancelled::OwnCancellations, job_key::JobKey, options::Unique, sharing::Access},
+        unique::{
+            cancelled::OwnCancellations,
+            job_key::{JobKey, REPLACES_RETRIES_METADATA},
+            options::Unique,
+            sharing::Access,
+        },
     },
     table::{
         once,
@@ -32,7 +43,7 @@ use crate::{
 
 /// Largest difference between the due times of a key and of its job's row. No relay is publishing a row that is due
 /// later than this.
-const DUE_MARGIN_MS: i64 = 2_000;
+pub(super) const DUE_MARGIN_MS: i64 = 2_000;
 
 tokio::task_local! {
     /// Id of the job that runs inside the layer `Once`.
@@ -93,6 +104,10 @@ impl UniqueEnqueue<'_> {
         let LockedKey { name, holder } = match self.choose_access(tx).await? {
             Access::Shared(name, holder) => return Ok(Acquired::Held(name, holder)),
             Access::Busy(name) => self.acquire_side_key(tx, name).await?,
+            Access::Twin => {
+                self.unique.key += " (twin of a shared key)";
+                self.displace_holders(tx).await?
+            }
             Access::Exclusive => self.displace_holders(tx).await?,
         };
         if let Some(holder) = holder {
@@ -121,8 +136,23 @@ impl UniqueEnqueue<'_> {
             let retry = (self.unique.ends_at_start && !self.unique.replaces_retries)
                 .then(|| self.request().details.subject.name(Purpose::Unstarted).retry_of(job));
             let lifetime = self.expires_after.and(Some(self.unique.expiry));
-            JobKey { name, job_id: self.job_id, ends_at_start: self.unique.ends_at_start, retry, lifetime }
-                .store_in(job);
+            JobKey {
+                name,
+                job_id: self.job_id,
+                ends_at_start: self.unique.ends_at_start,
+                retry,
+                lifetime,
+                may_be_outdated: false,
+            }
+            .store_in(job);
+            if self.unique.replaces_retries {
+                job.metadata.insert(REPLACES_RETRIES_METADATA.to_owned(), String::new());
+            }
+            if let Some(scope) = self.scope
+                && retry.is_some()
+            {
+                job.metadata.insert(SCOPE_METADATA.to_owned(), scope.to_owned());
+            }
         }
     }
 
@@ -172,6 +202,7 @@ impl UniqueEnqueue<'_> {
         let mut request = unique.lock_request(self.scope.unwrap_or_default(), self.job_type, self.owner);
         request.job_id = self.job_id;
         request.details.level = self.priority;
+        request.details.is_shareable = self.may_share();
         request.lifetime =
             unique.period.unwrap_or(latest.unwrap_or(delay).saturating_add(unique.expiry).min(lapses_after));
         if unique.replaces {
@@ -206,7 +237,7 @@ impl UniqueEnqueue<'_> {
         }
     }
 
-    /// Records the job as the newest version, and cancels the previous one, unless that was the `unstarted` holder.
+    /// Records the job as the newest version, and cancels the previous one. The `unstarted` holder only loses its retries.
     async fn replace_started(
         &self,
         tx: &mut Transaction<'_>,
@@ -217,8 +248,13 @@ impl UniqueEnqueue<'_> {
         let newest = Key::new(name.with_purpose(Purpose::Newest), self.job_id, lifetime);
         let Some(Holder { job_id: previous, .. }) = newest.acquire(tx).await? else { return Ok(()) };
         newest.take_from(tx, previous).await?;
-        if previous != self.job_id && Some(previous) != unstarted {
-            Key::new(name.replacement_of(previous), self.job_id, lifetime).insert(tx).await?;
+        if previous == self.job_id {
+            return Ok(());
+        }
+        let replaced = name.replacement_of(previous);
+        Key::new(replaced.with_purpose(Purpose::Outdated), self.job_id, lifetime).insert(tx).await?;
+        if Some(previous) != unstarted {
+            Key::new(replaced, self.job_id, lifetime).insert(tx).await?;
         }
         Ok(())
     }

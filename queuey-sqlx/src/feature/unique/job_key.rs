@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use crate::table::{
     once::{
-        names::RowName,
+        names::{Purpose, RowName},
         unique_keys::{KeyChange, KeyEffect},
     },
     time::duration_of,
@@ -18,6 +18,9 @@ const UNIQUE_METADATA: &str = "queuey.unique";
 
 /// Metadata entry of a job whose key is released at its start instead. It has [`JobKey::retry`], if any.
 const UNTIL_STARTED_METADATA: &str = "queuey.until-started";
+
+/// Metadata entry of a job whose retries a newer version cancels.
+pub(super) const REPLACES_RETRIES_METADATA: &str = "queuey.replace-retries";
 
 /// Metadata entry of a job whose key has its due time.
 pub(crate) const DEBOUNCED_METADATA: &str = "queuey.debounced";
@@ -33,23 +36,25 @@ pub(crate) struct JobKey {
     pub(crate) job_id: Uuid,
     /// True if the job's start releases the key.
     pub(crate) ends_at_start: bool,
-    /// The key that one of the equal jobs holds while it waits for its retry.
+    /// The name that the job shares with equal jobs, if it may [yield](super::retries) its retry.
     pub(crate) retry: Option<RowName>,
     /// The key's lifetime from the job's start, if the key lapses with an unstarted job.
     pub(super) lifetime: Option<Duration>,
+    /// True for a retry or a deferral that a newer version cancels.
+    pub(super) may_be_outdated: bool,
 }
 
 impl JobKey {
     pub(crate) fn of(job: &Envelope) -> Option<Self> {
-        Self::read(job.job_id, |entry| job.metadata.get(entry))
+        Self::read(job.job_id, job.attempt > 1 || job.deferrals > 0, |entry| job.metadata.get(entry))
     }
 
     pub(crate) fn of_running(ctx: &JobContext) -> Option<Self> {
-        Self::read(ctx.job_id, |entry| ctx.metadata.get(entry))
+        Self::read(ctx.job_id, ctx.attempt > 1 || ctx.deferrals > 0, |entry| ctx.metadata.get(entry))
     }
 
     pub(crate) fn release(self) -> KeyChange {
-        KeyChange { retry: self.retry, ..KeyChange::release(self.name, self.job_id) }
+        KeyChange::release(self.name, self.job_id)
     }
 
     /// Returns what the start of the job does: it releases the key, or keeps it from lapsing.
@@ -65,7 +70,8 @@ impl JobKey {
 
     /// Returns the row that would say that a newer job has replaced this one, if any can.
     pub(crate) fn replacement(self) -> Option<RowName> {
-        self.ends_at_start.then(|| self.name.replacement_of(self.job_id))
+        let purpose = if self.may_be_outdated { Purpose::Outdated } else { Purpose::Replaced };
+        self.ends_at_start.then(|| self.name.replacement_of(self.job_id).with_purpose(purpose))
     }
 
     pub(super) fn store_in(self, job: &mut Envelope) {
@@ -80,13 +86,14 @@ impl JobKey {
         }
     }
 
-    fn read<'a>(job_id: Uuid, entry: impl Fn(&str) -> Option<&'a String>) -> Option<Self> {
+    fn read<'a>(job_id: Uuid, has_run: bool, entry: impl Fn(&str) -> Option<&'a String>) -> Option<Self> {
         Some(JobKey {
             name: RowName::of_unique_key(entry(UNIQUE_METADATA)?)?,
             job_id,
             ends_at_start: entry(UNTIL_STARTED_METADATA).is_some(),
             retry: entry(UNTIL_STARTED_METADATA).and_then(|name| RowName::of_unique_key(name)),
             lifetime: entry(KEY_LIFETIME_METADATA).and_then(|ms| ms.parse().ok()).map(duration_of),
+            may_be_outdated: has_run && entry(REPLACES_RETRIES_METADATA).is_some(),
         })
     }
 }

@@ -82,10 +82,12 @@ impl Unique {
     /// shares no keys with the other modes.
     ///
     /// An enqueue adds a further job if it has a higher priority than the holder, or if the holder is just starting. A job that
-    /// fails is discarded if one with the same payload, tags, queue and priority already waits for its retry.
+    /// fails is discarded if one with the same payload, tags, queue and priority already waits for its retry. One job with a new
+    /// id is retried in place of all those that were discarded.
     ///
     /// Open transactions wait only for the first job of a key that was quiet. They take turns if they choose their job's id,
     /// under `serializable`, and under the `repeatable read` of PostgreSQL or of MariaDB's `innodb_snapshot_isolation`.
+    /// A transaction that shares the key with others, and then enqueues it in another mode, leaves the holder alone.
     pub fn until_started(self) -> Self {
         Unique { period: None, ends_at_start: true, ..self }
     }

@@ -1,69 +1,108 @@
-//! Of the equal jobs of a key that lasts until its job starts, one waits for a retry.
+//! Keeps the equal jobs of a key that lasts until its job starts from piling up retries.
 //!
-//! That job holds a further key until it is due or starts, so its next run follows the commit of each job that fails
-//! meanwhile. The job with the most attempts stays, so a key that fails for good leaves a dead letter.
+//! The job with the most attempts *leads*. It is retried as usual, so a key that fails for good leaves a dead letter. No
+//! other job relies on that retry, because the database can't see whether it is still on the broker. The others share one
+//! *stand-in*: a job with a new id that waits in the outbox.
 
-use std::time::Duration;
+use std::{slice, time::Duration};
 
 use queuey_core::{
     Envelope,
-    outbox::KeyMode,
-    store::{QueueNames, sql_millis as millis},
+    outbox::OutboxRow,
+    store::{held_priority, now_ms, sql_millis as millis},
 };
 use uuid::Uuid;
 
 use crate::{
     Result,
     database::Transaction,
+    feature::{
+        status::adding::record_enqueued,
+        unique::{enqueue::DUE_MARGIN_MS, job_key::DEBOUNCED_METADATA},
+    },
     table::{
         once::{
-            keys::{Details, Key},
-            names::{RowName, Subject},
+            keys::{Holder, Key},
+            names::{Purpose, RowName},
         },
-        owner::Owner,
-        tags,
-        tags::NewTags,
+        outbox,
+        outbox::{StoredJob, selection::Selection},
+        time::duration_of,
     },
 };
 
-/// Text of that key in the lists of operators.
-const KEY_TEXT: &str = "(waiting retry)";
+/// A failed job that is about to be retried.
+pub(crate) struct Retry<'a> {
+    pub(crate) job: &'a Envelope,
+    /// The name that it shares with equal jobs.
+    pub(crate) name: RowName,
+    /// The scope of its outbox.
+    pub(crate) scope: &'a str,
+    pub(crate) delay: Duration,
+}
 
-/// Takes the key `name` for a retry, or returns the equal job to which the retry yields.
-pub(crate) async fn take_or_yield(
-    tx: &mut Transaction<'_>,
-    name: RowName,
-    job: &Envelope,
-    scope: &str,
-    delay: Duration,
-) -> Result<Option<Uuid>> {
-    // A cancellation finds the key only through these tables.
-    if !tags::is_usable(tx).await? {
-        return Ok(None);
-    }
-    let level = job.attempt.try_into().unwrap_or(u8::MAX);
-    let key = Key::new(name, job.job_id, delay).with_details(Details {
-        subject: Subject { scope, job_type: &job.job_type, key: KEY_TEXT },
-        owner: Owner { queue: &job.queue, set: QueueNames::UNKNOWN },
-        mode: Some(KeyMode::UntilStarted),
-        level,
-        due_after: None,
-        latest_after: None,
-    });
-    match key.acquire(tx).await? {
-        Some(holder) if holder.job_id != job.job_id && holder.level() >= level => {
-            return Ok(Some(holder.job_id));
+impl Retry<'_> {
+    /// Returns the stand-in that is retried in place of the job, or `None` if the job leads.
+    pub(crate) async fn lead_or_yield(&self, tx: &mut Transaction<'_>) -> Result<Option<Uuid>> {
+        let level = self.job.attempt.try_into().unwrap_or(u8::MAX);
+        let lead =
+            Key::new(self.name.with_purpose(Purpose::Leader), self.job.job_id, self.delay).with_level(level);
+        let Some(leader) = lead.acquire(tx).await? else { return Ok(None) };
+        if leader.job_id == self.job.job_id || leader.level() < level {
+            lead.take_from(tx, leader.job_id).await?;
+            return Ok(None);
         }
-        Some(holder) => key.take_from(tx, holder.job_id).await?,
-        None => {}
+        self.yield_to_stand_in(tx).await.map(Some)
     }
-    // The tags of an untracked job may have lapsed with its first key.
-    let tags = Vec::from_iter(job.tags().filter(|_| !job.is_tracked()).map(str::to_owned));
-    if !tags.is_empty() {
+
+    async fn yield_to_stand_in(&self, tx: &mut Transaction<'_>) -> Result<Uuid> {
+        let new_id = Uuid::now_v7();
+        let key = Key::new(self.name.with_purpose(Purpose::StandIn), new_id, self.delay);
+        if let Some(holder) = key.acquire(tx).await? {
+            if self.renew_stand_in(tx, &holder).await? {
+                return Ok(holder.job_id);
+            }
+            key.take_from(tx, holder.job_id).await?;
+        }
+        let stand_in = self.stand_in(new_id);
+        let row = OutboxRow::from_envelope(&stand_in, self.delay, usize::MAX)?;
+        outbox::insert(tx, &[row], self.scope, false).await?;
+        add_status(tx, stand_in, self.delay).await?;
+        Ok(new_id)
+    }
+
+    /// Lets a waiting stand-in count as enqueued with this job, because a tag may have been cancelled in between. Returns
+    /// `false` if it has left the outbox.
+    async fn renew_stand_in(&self, tx: &mut Transaction<'_>, holder: &Holder) -> Result<bool> {
         let now = tx.now().await?;
-        let mut rows = NewTags::default();
-        rows.add_tags(job.job_id, &tags, job.enqueued_at_ms, now..now + millis(delay));
-        rows.insert(tx).await?;
+        let due_at = now + holder.left_ms;
+        let earliest = (due_at - DUE_MARGIN_MS).max(now + 1);
+        let found = outbox::find_due_between(tx, earliest, due_at + DUE_MARGIN_MS, holder.job_id).await?;
+        let Some(found) = found.iter().find(|found| found.has_job(holder.job_id)) else { return Ok(false) };
+        let selection = Selection::of_scope(tx, Some(self.scope)).await?;
+        let Some(StoredJob { row, job: Some(stored) }) = outbox::try_lock(tx, &selection, found.row).await?
+        else {
+            return Ok(false);
+        };
+        if stored.enqueued_at_ms < self.job.enqueued_at_ms {
+            let stand_in = self.stand_in(holder.job_id);
+            outbox::replace_job(tx, row, &stand_in).await?;
+            add_status(tx, stand_in, duration_of(holder.left_ms)).await?;
+        }
+        Ok(true)
     }
-    Ok(None)
+
+    fn stand_in(&self, id: Uuid) -> Envelope {
+        let mut stand_in = self.job.next_attempt();
+        stand_in.job_id = id;
+        stand_in.priority = held_priority(self.job);
+        stand_in.metadata.remove(DEBOUNCED_METADATA);
+        stand_in
+    }
+}
+
+/// Records a tracked stand-in. Only its status has the due time, because the message keeps the age of the failed job.
+async fn add_status(tx: &mut Transaction<'_>, mut stand_in: Envelope, delay: Duration) -> Result<()> {
+    stand_in.due_at_ms = Some(now_ms().saturating_add_signed(millis(delay)));
+    record_enqueued(tx, slice::from_ref(&stand_in), None).await
 }

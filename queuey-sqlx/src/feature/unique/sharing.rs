@@ -6,6 +6,9 @@
 //! without waiting for it.
 //!
 //! An enqueue that meets a lock uses a *side key* of its connection, which no other transaction can have.
+//!
+//! An enqueue in another mode waits for the lock, and the key of its job is never shared. Two transactions that already share
+//! the lock would deadlock like that, so they take turns at a *twin* of the key.
 
 use std::time::Duration;
 
@@ -36,16 +39,21 @@ pub(super) enum Access {
     Busy(RowName),
     /// The enqueue locks the key for itself.
     Exclusive,
+    /// The enqueue locks the twin of the key instead.
+    Twin,
 }
 
 impl UniqueEnqueue<'_> {
+    /// A debounce and a replacement write to their key, and the copies of a chosen id must meet at one key.
+    pub(super) fn may_share(&self) -> bool {
+        self.unique.ends_at_start
+            && !self.may_repeat
+            && self.unique.debounce.is_none()
+            && !self.unique.replaces
+    }
+
     pub(super) async fn choose_access(&self, tx: &mut Transaction<'_>) -> Result<Access> {
-        // A debounce and a replacement write to their key, and the copies of a chosen id must meet at one key.
-        if self.may_repeat
-            || !self.unique.ends_at_start
-            || self.unique.debounce.is_some()
-            || self.unique.replaces
-        {
+        if !self.unique.ends_at_start {
             return Ok(Access::Exclusive);
         }
         let name = self.request().details.subject.name(Purpose::Unstarted);
@@ -62,6 +70,9 @@ impl UniqueEnqueue<'_> {
         let [knock, gate] = [Purpose::Knock, Purpose::Gate].map(|purpose| name.with_purpose(purpose));
         let rows = shared_keys::glance(tx, &[name, knock, gate]).await?;
         let Some(holder) = rows.get(&name) else {
+            if !self.may_share() {
+                return Ok(Some(Access::Exclusive));
+            }
             if rows.contains_key(&gate) && !shared_keys::try_lock(tx, gate).await? {
                 return Ok(Some(Access::Busy(name)));
             }
@@ -69,8 +80,13 @@ impl UniqueEnqueue<'_> {
             let is_taken = self.aliases.is_empty() && shared_keys::await_other_insert(tx, name).await?;
             return Ok((!is_taken).then_some(Access::Exclusive));
         };
-        if !self.owner.owns(&holder.queues) {
+        if !self.owner.owns(&holder.queues) || !holder.is_shareable() {
             return Ok(Some(Access::Exclusive));
+        }
+        if !self.may_share() {
+            let could_deadlock =
+                shared_keys::has_shared(tx, holder).await? && !shared_keys::try_lock(tx, name).await?;
+            return Ok(Some(if could_deadlock { Access::Twin } else { Access::Exclusive }));
         }
         let knocker = rows.get(&knock).map(|row| row.job_id);
         let access = if holder.is_live()

@@ -38,6 +38,8 @@ pub(crate) struct Details<'a> {
     pub(crate) mode: Option<KeyMode>,
     /// See [`Holder::level`].
     pub(crate) level: u8,
+    /// See [`Holder::is_shareable`].
+    pub(crate) is_shareable: bool,
     /// Time from now after which the holder is due, if the key must know it.
     pub(crate) due_after: Option<Duration>,
     /// Time from now beyond which no debounce postpones the holder.
@@ -60,10 +62,19 @@ record! {
 }
 
 impl Holder {
-    /// Returns the priority of an unstarted job, or the failed attempts of a retry. It is the first byte of a token with
-    /// version 8, and otherwise zero.
+    /// Returns the priority of an unstarted job, or the failed attempts of a retry.
     pub(crate) fn level(&self) -> u8 {
-        self.token.filter(|token| token.get_version_num() == 8).map_or(0, |token| token.as_bytes()[0])
+        self.token_byte(0)
+    }
+
+    /// Returns `true` if enqueues may share the lock of the key.
+    pub(crate) fn is_shareable(&self) -> bool {
+        self.token_byte(1) == 1
+    }
+
+    /// Reads a fact from a token of version 8. Earlier releases write other versions, which read as zero.
+    fn token_byte(&self, index: usize) -> u8 {
+        self.token.filter(|token| token.get_version_num() == 8).map_or(0, |token| token.as_bytes()[index])
     }
 
     pub(crate) fn is_live(&self) -> bool {
@@ -77,9 +88,20 @@ impl<'a> Key<'a> {
     }
 
     pub(crate) fn with_details(self, details: Details<'a>) -> Self {
+        Key {
+            details: Some(details),
+            ..self.with_level(details.level).with_token_byte(1, details.is_shareable.into())
+        }
+    }
+
+    pub(crate) fn with_level(self, level: u8) -> Self {
+        self.with_token_byte(0, level)
+    }
+
+    fn with_token_byte(self, index: usize, byte: u8) -> Self {
         let mut token = self.token.into_bytes();
-        token[0] = details.level;
-        Key { details: Some(details), token: uuid::Builder::from_custom_bytes(token).into_uuid(), ..self }
+        token[index] = byte;
+        Key { token: uuid::Builder::from_custom_bytes(token).into_uuid(), ..self }
     }
 
     /// Takes a locked key from its holder.

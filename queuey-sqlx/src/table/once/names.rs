@@ -48,6 +48,12 @@ pub(crate) enum Purpose {
     Newest,
     /// A run of a schedule without overlap is held.
     HeldRun,
+    /// A job has the most attempts among the equal jobs that wait for a retry.
+    Leader,
+    /// A job is retried in place of equal jobs.
+    StandIn,
+    /// A newer version has cancelled the retries of a job.
+    Outdated,
 }
 
 /// The name of a row. Names sort like their texts.
@@ -67,7 +73,7 @@ pub(crate) struct Subject<'a> {
 }
 
 impl Purpose {
-    const ALL: [Self; 12] = [
+    const ALL: [Self; 15] = [
         Self::Claim,
         Self::Done,
         Self::Effect,
@@ -80,6 +86,9 @@ impl Purpose {
         Self::Gate,
         Self::Newest,
         Self::HeldRun,
+        Self::Leader,
+        Self::StandIn,
+        Self::Outdated,
     ];
 
     fn prefix(self) -> &'static str {
@@ -96,6 +105,9 @@ impl Purpose {
             Purpose::Gate => "gate",
             Purpose::Newest => "newest",
             Purpose::HeldRun => "run",
+            Purpose::Leader => "leader",
+            Purpose::StandIn => "standin",
+            Purpose::Outdated => "outdated",
         }
     }
 }
@@ -120,7 +132,7 @@ impl RowName {
         Self::new(Purpose::Replaced, Uuid::new_v5(&holder, self.to_string().as_bytes()))
     }
 
-    /// Returns the name of the key that the waiting retry of a job, or of any equal job of this key, holds.
+    /// Returns the name that a job shares with the equal jobs of this key.
     pub(crate) fn retry_of(self, job: &Envelope) -> Self {
         let tags = BTreeSet::from_iter(job.tags());
         let work = serde_json::to_vec(&(&job.queue, job.priority, tags, &job.payload)).unwrap_or_default();

@@ -50,13 +50,30 @@ pub(crate) async fn await_other_insert(tx: &mut Transaction<'_>, name: RowName) 
 
 /// Takes a shared lock without waiting. Returns `false` if the key is locked or has another holder.
 pub(crate) async fn try_share(tx: &mut Transaction<'_>, name: RowName, holder: &Holder) -> Result<bool> {
-    let lock = if tx.dialect == Dialect::MySql {
-        "/*!80000 for share */ /*M! lock in share mode */"
+    let (record, lock) = if tx.dialect == Dialect::MySql {
+        (
+            "@queuey_shared := right(concat_ws('', cast(@queuey_shared as char), cast(right(token, 8) as char)), 8000)",
+            "/*!80000 for share */ /*M! lock in share mode */",
+        )
     } else {
-        "for share"
+        (
+            "set_config('queuey.shared', right(concat(current_setting('queuey.shared', true), right(token, 8)), 8000), true)",
+            "for share",
+        )
     };
-    let sql = format!("select 1 from queuey_once where name = ? and token = ? {lock}");
+    let sql = format!("select length({record}) from queuey_once where name = ? and token = ? {lock}");
     locks_at_once(tx, &sql, &values![name, holder.token]).await
+}
+
+/// Returns `true` if a key is among the last thousand that the transaction has shared. On MySQL, the earlier transactions of
+/// its connection count too.
+pub(crate) async fn has_shared(tx: &mut Transaction<'_>, holder: &Holder) -> Result<bool> {
+    let sql = match tx.dialect {
+        Dialect::MySql => "select cast(@queuey_shared as char)",
+        _ => "select current_setting('queuey.shared', true)",
+    };
+    let shared: String = tx.query_one(sql, &[]).await?;
+    Ok(holder.token.is_some_and(|token| shared.contains(&format!("{:08x}", token.as_u128() as u32))))
 }
 
 /// Locks a row without waiting. Returns `false` if it is locked or missing.

@@ -9,7 +9,7 @@ use crate::{
     Result,
     database::{
         Transaction, Version,
-        bulk::{for_keys, one_of, query_keys},
+        bulk::{for_keys, query_keys},
         record, values,
     },
     table::once::{
@@ -26,8 +26,6 @@ pub(crate) struct KeyChange {
     pub(crate) name: RowName,
     pub(crate) job_id: Uuid,
     pub(crate) effect: KeyEffect,
-    /// The key that the job releases too, if it has held that for its retry.
-    pub(crate) retry: Option<RowName>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,8 +41,6 @@ pub(crate) struct KeyLocks {
     pub(crate) own: Vec<KeyChange>,
     /// The changes whose keys another transaction has locked.
     pub(crate) blocked: Vec<KeyChange>,
-    /// The keys of retries with their jobs. No application locks those.
-    retries: Vec<(RowName, Uuid)>,
 }
 
 record! {
@@ -78,7 +74,7 @@ record! {
 
 impl KeyChange {
     pub(crate) fn release(name: RowName, job_id: Uuid) -> Self {
-        KeyChange { name, job_id, effect: KeyEffect::Release, retry: None }
+        KeyChange { name, job_id, effect: KeyEffect::Release }
     }
 
     /// Applies the change, and waits for any open transaction that has locked the key.
@@ -99,13 +95,12 @@ impl KeyChange {
 impl KeyLocks {
     /// Locks the keys that the jobs hold, without waiting.
     pub(crate) async fn take(tx: &mut Transaction<'_>, mut changes: Vec<KeyChange>) -> Result<Self> {
-        let retries = changes.iter().filter_map(|change| Some((change.retry?, change.job_id))).collect();
         let locked = claims::lock_unlocked(tx, &changed_names(&changes)).await?;
         let own = Vec::from_iter(changes.extract_if(.., |change| change.applies_to(&locked)));
         changes.retain(|change| !locked.contains_key(&change.name));
         let skipped = claims::read(tx, &changed_names(&changes)).await?;
         changes.retain(|change| change.applies_to(&skipped));
-        Ok(KeyLocks { own, blocked: changes, retries })
+        Ok(KeyLocks { own, blocked: changes })
     }
 
     pub(crate) fn blocks(&self, change: Option<KeyChange>) -> bool {
@@ -125,14 +120,6 @@ impl KeyLocks {
                         &format!("update queuey_once set expires_at = NOW_MS + {ms} where name = '{name}';");
                 }
             }
-        }
-        for retries in self.retries.chunks(tx.dialect.max_changed_rows()) {
-            let (names, jobs): (Vec<_>, Vec<_>) = retries.iter().copied().unzip();
-            script += &format!(
-                "delete from queuey_once where name {} and job_id {};",
-                one_of(tx.dialect, &names),
-                one_of(tx.dialect, &jobs)
-            );
         }
         script += &for_keys(tx.dialect, "delete from queuey_once where name IN_KEYS", &released);
         tx.script(&script).await

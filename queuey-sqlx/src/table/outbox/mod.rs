@@ -35,6 +35,12 @@ record! {
     }
 }
 
+impl StoredJob {
+    pub(crate) fn has_job(&self, id: Uuid) -> bool {
+        self.job.as_ref().is_some_and(|job| job.job_id == id)
+    }
+}
+
 /// Inserts rows. Without a scope, the statement also works on tables of version 1. If a relay polls for the rows,
 /// their commit notifies none.
 pub(crate) async fn insert(
