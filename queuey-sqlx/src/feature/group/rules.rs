@@ -10,12 +10,18 @@ use crate::{
     },
 };
 
+/// Time without progress after which a sweep takes over a cancellation. Side by side, both would lock and read each member.
+const TAKEOVER_MS: i64 = 2_000;
+
 impl GroupRow {
     /// Moves one member from one state to another.
     pub(crate) fn count(&mut self, from: JobState, to: JobState) {
         let left = self.counter(from);
         *left = left.saturating_sub(1);
         *self.counter(to) += 1;
+        if to == JobState::Cancelled {
+            self.check_at = self.check_at.max(self.now + TAKEOVER_MS);
+        }
     }
 
     /// Counts new members.
@@ -32,11 +38,11 @@ impl GroupRow {
         }
     }
 
-    /// Cancels a group that hasn't succeeded. Its members are due for their cancellation at once.
+    /// Cancels a group that hasn't succeeded. The caller cancels its members.
     pub(crate) fn cancel(&mut self) {
         if self.status.state != GroupState::Succeeded {
             self.status.state = GroupState::Cancelled;
-            self.check_at = 0;
+            self.check_at = self.now + TAKEOVER_MS;
         }
     }
 
@@ -91,6 +97,25 @@ impl GroupRow {
             JobState::Discarded => &mut self.status.discarded,
             JobState::Cancelled => &mut self.status.cancelled,
             _ => &mut self.status.waiting,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_sweep_takes_over_only_a_cancellation_that_has_stopped() {
+        let mut group = GroupRow::default();
+        group.add(3);
+        group.cancel();
+        for (now, state, check_at) in [(500, JobState::Succeeded, 2_000), (1_000, JobState::Cancelled, 3_000)]
+        {
+            group.now = now;
+            group.count(JobState::Waiting, state);
+            group.advance(0);
+            assert_eq!(group.check_at, check_at);
         }
     }
 }
