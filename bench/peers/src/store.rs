@@ -28,18 +28,24 @@ struct Setup {
 const USUAL: Setup =
     Setup { name: "64 connections", connections: TUNED_CONNECTIONS, round_trip: Duration::ZERO, rows: 0 };
 
-const SETUPS: [Setup; 5] = [
+const SETUPS: [Setup; 6] = [
     USUAL,
     Setup { name: "10 connections", connections: 10, ..USUAL },
     Setup { name: "2 ms away", round_trip: Duration::from_millis(2), ..USUAL },
+    Setup {
+        name: "10 connections, 2 ms away",
+        connections: 10,
+        round_trip: Duration::from_millis(2),
+        ..USUAL
+    },
     Setup { name: "100,000 rows", rows: 100_000, ..USUAL },
     Setup { name: "1,000,000 rows", rows: 1_000_000, ..USUAL },
 ];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Case {
-    /// River with a backlog.
-    River,
+    /// River with a backlog and this number of workers.
+    River(usize),
     /// A worker with a backlog and this number of slots.
     NoDatabase(usize),
     Untracked(usize),
@@ -50,8 +56,12 @@ enum Case {
 }
 
 /// Each case is compared with the latest case of River before it.
-const CASES: [(Case, &str); 10] = [
-    (Case::River, "River, tuned"),
+const CASES: [(Case, &str); 14] = [
+    (Case::River(DEFAULT_SLOTS), "River, 16 workers"),
+    (Case::NoDatabase(DEFAULT_SLOTS), "no database, 16 slots"),
+    (Case::Untracked(DEFAULT_SLOTS), "untracked, 16 slots"),
+    (Case::Tracked(DEFAULT_SLOTS), "tracked, 16 slots"),
+    (Case::River(SLOTS), "River, tuned"),
     (Case::NoDatabase(200), "no database, 200 slots"),
     (Case::Untracked(2_000), "untracked, 2,000 slots"),
     (Case::Untracked(200), "untracked, 200 slots"),
@@ -63,6 +73,7 @@ const CASES: [(Case, &str); 10] = [
     (Case::Checklist(100), "checklist, 100 jobs per commit"),
 ];
 
+const DEFAULT_SLOTS: usize = 16;
 const SLOTS: usize = 2_000;
 const BACKLOG: u64 = 50_000;
 
@@ -79,7 +90,7 @@ const FILL: &str = "
 
 impl Case {
     fn is_river(self) -> bool {
-        matches!(self, Case::River | Case::RiverCommits(_))
+        matches!(self, Case::River(_) | Case::RiverCommits(_))
     }
 
     /// Returns `false` if the set-up makes no difference to this case. The rows are only in queuey's tables.
@@ -183,9 +194,9 @@ async fn turn(case: Case, setup: usize, urls: Urls, job: Duration) -> Result<[f6
     run(&urls.postgres, format!("create database turn template setup_{setup} strategy file_copy")).await?;
     let pool = PgPoolOptions::new().max_connections(SETUPS[setup].connections);
     let (pool, broker) = (pool.connect(&format!("{}turn", urls.postgres)).await?, &urls.rabbitmq);
-    let plan = |slots| Plan { slots, backlog: BACKLOG, job };
+    let plan = |slots| Plan { slots, backlog: work::sufficient_backlog(slots, job).min(BACKLOG), job };
     match case {
-        Case::River => work::backlog(River::on(pool, true).await?, plan(SLOTS)).await,
+        Case::River(workers) => work::backlog(River::on(pool, true).await?, plan(workers)).await,
         Case::NoDatabase(slots) => work::backlog(Queuey::<Auto>::new(broker, None).await?, plan(slots)).await,
         Case::Untracked(slots) => {
             work::backlog(Queuey::<Auto>::new(broker, Some(pool)).await?, plan(slots)).await

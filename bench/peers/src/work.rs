@@ -113,6 +113,12 @@ pub(crate) async fn measure(framework: impl Framework, plan: Plan) -> Result<Fig
     Ok([consumed, single, concurrent, many, latency])
 }
 
+/// Returns a number of jobs that keeps the slots busy for the whole measurement.
+pub(crate) fn sufficient_backlog(slots: usize, job: Duration) -> u64 {
+    let jobs = (CONSUME_TIME.div_duration_f64(job) * slots as f64) as u32;
+    u64::from(jobs).next_multiple_of(JOBS_PER_CALL)
+}
+
 /// Returns the jobs per second of a worker with a backlog, and the latency.
 pub(crate) async fn backlog(framework: impl Framework, plan: Plan) -> Result<[f64; 2]> {
     let latency = latency(&framework, plan.slots).await?;
