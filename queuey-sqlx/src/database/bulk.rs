@@ -9,7 +9,9 @@ use uuid::Uuid;
 
 use crate::{
     Result,
-    database::{connection::Value, dialect::Dialect, records::Record, transaction::Transaction},
+    database::{
+        connection::Value, dialect::Dialect, records::Record, series::Insert, transaction::Transaction,
+    },
 };
 
 /// Maximum number of rows in one statement. MariaDB turns a longer list of ids into a join.
@@ -91,6 +93,28 @@ impl Table {
         Ok(affected)
     }
 
+    /// Returns the insert of rows for a [series](super::series), or `None` without rows.
+    pub(crate) fn insert_of(&self, rows: &[Columns<'_>], existing: Existing) -> Option<Insert> {
+        let names = Vec::from_iter(rows.first()?.iter().map(|(name, _)| *name));
+        let (select, values) = match rows {
+            [row] => (
+                format!("select {}", self.places(&names)),
+                row.iter().map(|(_, value)| value.borrowed()).collect(),
+            ),
+            _ => self.as_arrays(&names, rows),
+        };
+        Some(Insert {
+            start: format!("insert into {} ({}) {select}", self.name, names.join(", ")),
+            on_conflict: self.conflict_clauses(Dialect::Postgres, &names, existing).1,
+            values: values.into_iter().map(Value::into_owned).collect(),
+            rows: rows.len(),
+        })
+    }
+
+    fn places(&self, names: &[&str]) -> String {
+        join(names.iter().map(|name| format!("{}?", self.offset(name))))
+    }
+
     fn conflict_clauses(
         &self,
         dialect: Dialect,
@@ -124,7 +148,7 @@ impl Table {
     }
 
     fn as_tuples<'a>(&self, names: &[&str], rows: &'a [Columns<'_>]) -> (String, Vec<Value<'a>>) {
-        let tuple = format!("({})", join(names.iter().map(|name| format!("{}?", self.offset(name)))));
+        let tuple = format!("({})", self.places(names));
         let values = rows.iter().flatten().map(|(_, value)| value.borrowed()).collect();
         (format!("values {}", join(iter::repeat_n(&tuple, rows.len()))), values)
     }
@@ -154,8 +178,11 @@ impl Table {
 pub(crate) async fn query_keys<R: Record>(
     tx: &mut Transaction<'_>,
     sql: &str,
-    keys: &[impl ToString + Sync],
+    keys: &[impl PlainKey + Sync],
 ) -> Result<Vec<R>> {
+    if tx.has_unsent() && (1..=MAX_ROWS).contains(&keys.len()) {
+        return tx.query_uncached(&sql.replace("IN_KEYS", &one_of(tx.dialect, keys)), &[]).await;
+    }
     let mut keys = Vec::from_iter(keys.iter().map(ToString::to_string));
     keys.sort_unstable();
     keys.dedup();
@@ -215,6 +242,19 @@ pub(crate) fn array<'a>(values: impl IntoIterator<Item: Into<Value<'a>>>) -> Val
         }
     }
     Value::from(array + "}")
+}
+
+/// Returns a literal of PostgreSQL for a name that the program declares. Text from jobs belongs in a parameter.
+pub(crate) fn constant(name: &str) -> String {
+    let mut literal = String::from("e'");
+    for character in name.chars() {
+        match character {
+            'a'..='z' | '0'..='9' | '.' | '_' | '\u{80}'.. => literal.push(character),
+            // Capitals too, because they could spell a placeholder.
+            _ => _ = write!(literal, "\\x{:02x}", u32::from(character)),
+        }
+    }
+    literal + "'"
 }
 
 /// Separates items with commas.

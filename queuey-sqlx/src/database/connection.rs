@@ -120,6 +120,13 @@ macro_rules! values {
 pub(crate) use values;
 
 impl Value<'_> {
+    pub(crate) fn into_owned(self) -> Value<'static> {
+        match self {
+            Value::Integer(integer) => Value::Integer(integer),
+            Value::Text(text) => text.into_owned().into(),
+        }
+    }
+
     pub(crate) fn borrowed(&self) -> Value<'_> {
         match self {
             Value::Integer(integer) => Value::Integer(*integer),

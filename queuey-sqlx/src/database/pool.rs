@@ -100,6 +100,11 @@ impl Pool {
         self.locks_rows() && self.connections.max_connections() >= MIN_CONNECTIONS_OF_LARGE_POOL
     }
 
+    /// Returns `true` if a kept connection makes no other task wait.
+    pub(super) fn can_spare_one(&self) -> bool {
+        self.is_large() && !self.is_exhausted() && !self.is_closed()
+    }
+
     /// Returns a handle that keeps the connection of a large pool between transactions, until it is dropped. The pool would
     /// ping that connection twice, and let the application's tasks go first.
     pub(super) fn keeping(&self) -> Self {

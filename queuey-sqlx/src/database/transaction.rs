@@ -1,17 +1,18 @@
 //! The one transaction type, through which every statement runs.
 
-use std::{io, time::Duration};
+use std::time::Duration;
 
 use queuey_core::BoxFuture;
-use tokio::{runtime::Handle, sync::Notify, time::timeout};
+use tokio::{sync::Notify, time::timeout};
 
 use crate::{
     Error, Result,
     database::{
         connection::{Connection, Statement, Value},
         dialect::{Dialect, IDLE_SCAN_SECONDS, Mode},
-        driver::{Database, Pooled},
-        failure::{Failure, TIMEOUT, explain, within},
+        driver::Database,
+        failure::{Failure, explain},
+        own_link::OwnLink,
         pool::Pool,
         records::{Record, read_all},
         version::{SchemaCache, Version},
@@ -37,15 +38,7 @@ pub(crate) struct Transaction<'a> {
 
 enum Link<'a> {
     Application(&'a mut dyn Connection),
-    Own(Own<'a>),
-}
-
-struct Own<'a> {
-    pool: &'a Pool,
-    /// `None` once the connection is released or given up.
-    connection: Option<Box<dyn Pooled>>,
-    mode: Mode,
-    time_limit: Duration,
+    Own(OwnLink<'a>),
 }
 
 /// Returns the future of one transaction: `transact!(pool, Mode::Read, |tx| body)`. It commits if the body returns `Ok`. An
@@ -91,31 +84,14 @@ impl<'a> Transaction<'a> {
     }
 
     pub(crate) async fn begin(pool: &'a Pool, mode: Mode) -> Result<Self> {
-        let connection = match mode {
-            // A program may start before its database does.
-            Mode::Migration => pool.acquire_within(Duration::MAX).await?,
-            _ => pool.acquire(mode == Mode::Scan).await?,
-        };
-        let time_limit = if mode == Mode::Migration { Duration::MAX } else { TIMEOUT };
-        let own = Own { pool, connection: Some(connection), mode, time_limit };
-        let mut tx = Self::new(Link::Own(own), pool.dialect(), &pool.schema);
-        tx.script(&pool.dialect().begin(mode)).await?;
-        Ok(tx)
+        Ok(Self::new(Link::Own(OwnLink::begin(pool, mode).await?), pool.dialect(), &pool.schema))
     }
 
     /// Commits an own transaction after `Ok`, and otherwise rolls it back. Returns the first error.
-    pub(crate) async fn finish<T>(mut self, result: Result<T>) -> Result<T> {
-        let Link::Own(Own { mode, .. }) = self.link else { return result };
-        let script = self.dialect.end(mode, if result.is_ok() { "commit" } else { "rollback" });
-        if let Err(error) = self.script(&script).await {
-            return result.and(Err(error));
-        }
-        if let Link::Own(own) = &mut self.link
-            && let Some(connection) = own.connection.take()
-        {
-            own.pool.release(connection);
-        }
-        result
+    pub(crate) async fn finish<T>(self, result: Result<T>) -> Result<T> {
+        let Link::Own(own) = self.link else { return result };
+        let ended = own.end(result.is_ok()).await;
+        result.and_then(|value| ended.map(|()| value))
     }
 
     /// Replaces the time limit, for statements whose duration grows with a table.
@@ -150,13 +126,28 @@ impl<'a> Transaction<'a> {
         Ok(())
     }
 
-    /// Runs any number of statements without parameters.
+    /// Runs any number of statements without parameters. An own transaction may [defer](super::own_link) them, and their error.
     pub(crate) async fn script(&mut self, sql: &str) -> Result<()> {
         if sql.is_empty() {
             return Ok(());
         }
         let sql = self.dialect.translate(sql);
-        self.call(&[], |connection, _| connection.script(sql)).await
+        match &mut self.link {
+            Link::Own(own) => own.script(&sql).await,
+            Link::Application(connection) => connection.script(sql).await.map_err(explain),
+        }
+    }
+
+    /// Returns `true` if a query without parameters saves a round trip.
+    pub(super) fn has_unsent(&self) -> bool {
+        matches!(&self.link, Link::Own(own) if own.has_unsent())
+    }
+
+    /// Runs queries without parameters, and commits an own transaction in the same round trip. Returns the rows of all.
+    pub(crate) async fn commit_with<R: Record>(&mut self, sql: &str) -> Result<Vec<R>> {
+        let sql = self.with_columns::<R>(sql).await?;
+        let Link::Own(own) = &mut self.link else { return Err(Error::NoTransaction) };
+        read_all(&*own.fetch_script(&self.dialect.translate(&sql), true).await?)
     }
 
     /// Runs a statement, and returns the number of affected rows.
@@ -218,20 +209,28 @@ impl<'a> Transaction<'a> {
         sql: &str,
         values: &[Value<'_>],
     ) -> Result<Vec<R>> {
+        let sql = self.with_columns::<R>(sql).await?;
+        self.fetch(is_cached, &sql, values).await
+    }
+
+    async fn with_columns<R: Record>(&mut self, sql: &str) -> Result<String> {
         let has_version = match R::SINCE {
             Some(version) => self.has(version).await?,
             None => true,
         };
-        self.fetch(is_cached, &sql.replace("COLUMNS", R::columns(has_version)), values).await
+        Ok(sql.replace("COLUMNS", R::columns(has_version)))
     }
 
     async fn fetch<R: Record>(&mut self, is_cached: bool, sql: &str, values: &[Value<'_>]) -> Result<Vec<R>> {
         let sql = self.dialect.translate(sql);
-        read_all(
-            &*self
-                .call(values, |connection, values| connection.query(Statement { sql, values, is_cached }))
-                .await?,
-        )
+        let rows = match &mut self.link {
+            Link::Own(own) if own.has_unsent() && values.is_empty() => own.fetch_script(&sql, false).await?,
+            _ => {
+                self.call(values, |connection, values| connection.query(Statement { sql, values, is_cached }))
+                    .await?
+            }
+        };
+        read_all(&*rows)
     }
 
     async fn call<T>(
@@ -239,24 +238,13 @@ impl<'a> Transaction<'a> {
         values: &[Value<'_>],
         send: impl for<'c> FnOnce(&'c mut dyn Connection, &'c [Value<'c>]) -> BoxFuture<'c, Result<T>>,
     ) -> Result<T> {
-        let own = match &mut self.link {
-            Link::Application(connection) => return send(*connection, values).await.map_err(explain),
-            Link::Own(own) => own,
-        };
-        let Some(pooled) = &mut own.connection else {
-            return Err(
-                sqlx::Error::Io(io::Error::other("the connection has not replied, and is closed")).into()
-            );
-        };
-        let reply = send(pooled.connection(), values);
-        let result = within(own.time_limit, async { reply.await.map_err(explain) }).await;
-        if let Err(error) = &result
-            && matches!(Failure::of(error), Failure::Timeout | Failure::ReadOnly)
-        {
-            own.give_up();
-            own.pool.recover_from(error);
+        match &mut self.link {
+            Link::Application(connection) => send(*connection, values).await.map_err(explain),
+            Link::Own(own) => {
+                own.flush().await?;
+                own.call(values, |pooled, values| send(pooled.connection(), values)).await
+            }
         }
-        result
     }
 }
 
@@ -282,6 +270,23 @@ impl Transaction<'_> {
         self.query_one("select NOW_MS", &[]).await
     }
 
+    /// Returns the condition that the tables have these versions, for a query that saves their probes.
+    pub(crate) fn version_test(&self, versions: &[Version]) -> String {
+        let test = |version: &Version| match self.knows(*version) {
+            Some(has_version) => has_version.to_string(),
+            None => version.condition(self.dialect),
+        };
+        Vec::from_iter(versions.iter().map(test)).join(" and ")
+    }
+
+    /// Records the result of a probe.
+    pub(crate) fn learn(&mut self, version: Version, has_version: bool) {
+        self.probed.push((version, has_version));
+        if has_version && self.shares(version) {
+            self.schema.add(version);
+        }
+    }
+
     fn knows(&self, version: Version) -> Option<bool> {
         // The answer must stay the same within a transaction, although another may see the migration.
         if let Some((_, has_version)) = self.probed.iter().find(|(probed, _)| *probed == version) {
@@ -302,30 +307,7 @@ impl Transaction<'_> {
             Err(error) if version.is_refuted_by(Failure::of(&error)) => None,
             Err(error) => return Err(error),
         };
-        self.probed.push((version, now.is_some()));
-        if now.is_some() && self.shares(version) {
-            self.schema.add(version);
-        }
+        self.learn(version, now.is_some());
         Ok(now)
-    }
-}
-
-impl Own<'_> {
-    /// Ends the transaction without waiting for the database.
-    fn give_up(&mut self) {
-        let Some(mut pooled) = self.connection.take() else { return };
-        match Handle::try_current() {
-            // Closing could end a database that exists only in memory. The rollback fails if nothing has begun.
-            Ok(runtime) if self.pool.dialect() == Dialect::Sqlite => {
-                runtime.spawn(async move { pooled.connection().script("rollback".to_owned()).await });
-            }
-            _ => pooled.close(),
-        }
-    }
-}
-
-impl Drop for Own<'_> {
-    fn drop(&mut self) {
-        self.give_up();
     }
 }

@@ -29,6 +29,10 @@ pub(crate) struct SchemaCache(Arc<[AtomicBool; Version::V4 as usize + 1]>);
 impl Version {
     /// Returns a query for the time, which has no row or [fails](Self::is_refuted_by) unless the tables have this version.
     pub(super) fn probe(self, dialect: Dialect) -> String {
+        format!("select NOW_MS from (select 1) one where {}", self.condition(dialect))
+    }
+
+    pub(super) fn condition(self, dialect: Dialect) -> String {
         let (table, column) = match self {
             Version::V2Outbox => ("queuey_outbox", "scope"),
             Version::V2 => ("queuey_once", "key_mode"),
@@ -37,7 +41,7 @@ impl Version {
             Version::V4 => ("queuey_tags, queuey_limits", "tag"),
         };
         // On PostgreSQL, a failed statement would abort the caller's transaction.
-        let condition = match (dialect, self) {
+        match (dialect, self) {
             (Dialect::Postgres, Version::V4) => "has_table_privilege(to_regclass('queuey_tags'), 'insert') \
                  and has_table_privilege(to_regclass('queuey_limits'), 'insert')"
                 .to_owned(),
@@ -45,8 +49,7 @@ impl Version {
                 "exists (select from pg_attribute where attrelid = to_regclass('{table}') and attname = '{column}')"
             ),
             _ => format!("(select count({column}) from {table} where 1 = 0) = 0"),
-        };
-        format!("select NOW_MS from (select 1) one where {condition}")
+        }
     }
 
     /// Returns `true` if this failure of the probe means that the version is missing.

@@ -1,13 +1,6 @@
 //! Enqueuing inside a transaction.
 
-use std::{
-    fmt,
-    marker::PhantomData,
-    panic::{AssertUnwindSafe, catch_unwind},
-    slice,
-    sync::Arc,
-    time::Duration,
-};
+use std::{fmt, marker::PhantomData, slice, sync::Arc, time::Duration};
 
 use queuey_core::{
     BoxError, Chain, EnqueueOptions, Envelope, Job, NewJob, QueueSet, SameSet,
@@ -16,21 +9,18 @@ use queuey_core::{
     propagator::Propagator,
     store::{Hooks, LayerRequirement},
 };
-use tracing::{Instrument, Span, error};
 use uuid::Uuid;
 
 use crate::{
     Result,
     database::{Database, Transaction, version::SchemaCache},
-    feature::{
-        status::{adding::record_enqueued, identity::SCOPE_METADATA},
-        unique::cancelled::OwnCancellations,
-    },
-    table::{outbox, outbox::selection::EVENT_LABEL},
+    feature::{status::identity::SCOPE_METADATA, unique::cancelled::OwnCancellations},
+    table::outbox::selection::EVENT_LABEL,
 };
 
 pub(crate) mod relay;
 pub(crate) mod stream;
+mod inserts;
 mod unique;
 
 /// Enqueues the jobs of a queue set inside your transaction. A [`Relay`](crate::Relay) publishes them after
@@ -246,42 +236,6 @@ impl<Q: QueueSet> Outbox<Q> {
 
     pub(crate) fn schema(&self) -> SchemaCache {
         self.schema.clone().unwrap_or_default()
-    }
-
-    async fn insert(&self, tx: &mut Transaction<'_>, mut jobs: Vec<Envelope>, delay: Duration) -> Result<()> {
-        self.insert_rows(tx, &mut jobs, delay, self.max_job_size).await?;
-        record_enqueued(tx, &jobs, None).await
-    }
-
-    /// Inserts the outbox rows of jobs, without their statuses.
-    pub(crate) async fn insert_rows(
-        &self,
-        tx: &mut Transaction<'_>,
-        envelopes: &mut [Envelope],
-        delay: Duration,
-        max_size: usize,
-    ) -> Result<()> {
-        let span = self.trace(envelopes);
-        let rows = envelopes.iter().map(|envelope| OutboxRow::from_envelope(envelope, delay, max_size));
-        let rows = rows.collect::<Result<Vec<_>, _>>()?;
-        let is_polled = self.stream.as_ref().is_some_and(|stream| stream.join());
-        outbox::insert(tx, &rows, self.scope_name(), is_polled).instrument(span).await
-    }
-
-    /// Stores the caller's trace context in jobs, and returns the span of their enqueue.
-    pub(crate) fn trace(&self, envelopes: &mut [Envelope]) -> Span {
-        if envelopes.is_empty() {
-            return Span::none();
-        }
-        let Some(propagator) = &self.propagator else {
-            return Span::none();
-        };
-        let Ok((span, trace)) = catch_unwind(AssertUnwindSafe(|| propagator.enqueue(envelopes))) else {
-            error!("the propagator panicked; the jobs are enqueued without a trace");
-            return Span::none();
-        };
-        envelopes.iter_mut().for_each(|envelope| envelope.trace.clone_from(&trace));
-        span
     }
 }
 

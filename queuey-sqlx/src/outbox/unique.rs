@@ -136,6 +136,7 @@ impl<Q: QueueSet> Outbox<Q> {
             expires_after: expires_after::<J>(&envelope),
             tracked: envelope.is_tracked().then(|| Identity::typed::<J>(&envelope, self.scope_name())),
             cancellations: self.cancellations.as_ref(),
+            seen: None,
         };
         OutboxRow::from_envelope(&envelope, enqueue.delay(), self.max_job_size)?;
         Ok((envelope, enqueue))
@@ -147,6 +148,12 @@ impl<Q: QueueSet> Outbox<Q> {
         tx: &mut Transaction<'_>,
         mut jobs: Vec<(Envelope, UniqueEnqueue<'_>)>,
     ) -> Result<Vec<UniqueJob>> {
+        if let [(job, enqueue)] = &mut jobs[..]
+            && Box::pin(self.insert_if_free(tx, job, enqueue)).await?
+        {
+            return Ok(vec![UniqueJob::Enqueued(job.job_id)]);
+        }
+
         // 1. Take the keys in their sorted order, so that two calls can't wait for each other.
         let mut order = Vec::from_iter(0..jobs.len());
         order.sort_by_key(|position| &jobs[*position].1.unique.key);

@@ -12,8 +12,10 @@ use crate::{
     Result,
     database::{
         MAX_ROWS, Transaction, Version,
-        bulk::{Existing, Table, for_keys, query_keys},
-        columns, record, values,
+        bulk::{Columns, Existing, Table, for_keys, query_keys},
+        columns, record,
+        series::Insert,
+        values,
     },
     table::{
         once::{names::RowName, unique_keys},
@@ -154,10 +156,18 @@ impl NewTags {
         self.write(tx, Existing::ReplaceExcept(&[])).await
     }
 
-    async fn write(self, tx: &mut Transaction<'_>, existing: Existing) -> Result<()> {
-        let rows = Vec::from_iter(self.0.into_iter().map(|((id, tag), row)| {
+    pub(crate) fn into_insert(self) -> Option<Insert> {
+        TAGS.insert_of(&self.into_rows(), Existing::ReplaceExcept(&[]))
+    }
+
+    fn into_rows(self) -> Vec<Columns<'static>> {
+        Vec::from_iter(self.0.into_iter().map(|((id, tag), row)| {
             columns! { tagged: id, tag: tag, place: row.place, tagged_at: row.tagged_at, check_at: row.check_at }
-        }));
+        }))
+    }
+
+    async fn write(self, tx: &mut Transaction<'_>, existing: Existing) -> Result<()> {
+        let rows = self.into_rows();
         if !rows.is_empty() && is_usable(tx).await? {
             TAGS.insert(tx, &rows, existing).await?;
         }

@@ -37,6 +37,7 @@ use crate::{
     table::{
         cursors::RunId,
         jobs,
+        jobs::plain::DeclaredNames,
         once::{
             claims::OwnRow,
             names::{Purpose, Subject},
@@ -86,6 +87,12 @@ impl<DB: Database> Starter<'_, DB> {
         read_envelope(self.ctx, |message| {
             let mut job = Identity::starting(message, application, self.tracking);
             job.claim = self.claim(&application.scope);
+            let names = DeclaredNames {
+                job_type: self.ctx.job_type,
+                queue: self.ctx.queue,
+                scope: application.scope.as_str().into(),
+            };
+            job.plain = job.is_plain(&names).then_some(names);
             Arc::new(job)
         })
     }

@@ -81,6 +81,8 @@ mod relays;
 mod debounce_and_claims;
 mod rows_and_keys;
 mod contention;
+mod round_trips;
+mod shortcuts;
 mod until_started;
 mod status;
 mod groups;

@@ -5,7 +5,7 @@ use std::{
     io,
     sync::{
         Arc, Mutex, MutexGuard,
-        atomic::{AtomicBool, Ordering::SeqCst},
+        atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst},
     },
 };
 
@@ -34,6 +34,7 @@ struct State {
     /// The Unix socket for new connections. With `None`, they are silent.
     target: Option<String>,
     connections: Vec<Connection>,
+    requests: Arc<AtomicUsize>,
 }
 
 #[derive(Debug)]
@@ -48,7 +49,11 @@ impl DatabaseProxy {
     pub async fn start(server: &DatabaseServer) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port is free");
         let port = listener.local_addr().expect("the listener is bound").port();
-        let state = Arc::new(Mutex::new(State { target: Some(server.socket()), connections: Vec::new() }));
+        let state = Arc::new(Mutex::new(State {
+            target: Some(server.socket()),
+            connections: Vec::new(),
+            requests: Arc::default(),
+        }));
         let accepting = tokio::spawn(accept(listener, state.clone()));
         DatabaseProxy { port, state, accepting }
     }
@@ -86,6 +91,11 @@ impl DatabaseProxy {
         state.connections.iter().filter(|it| it.is_listener()).for_each(|it| it.silence.cancel());
     }
 
+    /// Counts the requests so far, except for the pings of a pool. A request above 64 kB may count more than once.
+    pub fn round_trips(&self) -> usize {
+        lock(&self.state).requests.load(SeqCst)
+    }
+
     /// Counts the working connections that have sent `LISTEN`.
     pub fn listeners(&self) -> usize {
         lock(&self.state).connections.iter().filter(|it| it.is_listener()).count()
@@ -102,17 +112,17 @@ async fn accept(listener: TcpListener, state: Arc<Mutex<State>>) {
     loop {
         let (client, _) = listener.accept().await.expect("the proxy accepts a connection");
         let mut state = lock(&state);
-        let connection = Connection::start(client, state.target.clone());
+        let connection = Connection::start(client, state.target.clone(), state.requests.clone());
         state.connections.retain(|connection| !connection.task.is_finished());
         state.connections.push(connection);
     }
 }
 
 impl Connection {
-    fn start(client: TcpStream, target: Option<String>) -> Self {
+    fn start(client: TcpStream, target: Option<String>, requests: Arc<AtomicUsize>) -> Self {
         let silence = CancellationToken::new();
         let listens = Arc::new(AtomicBool::new(false));
-        let task = tokio::spawn(serve(client, target, silence.clone(), listens.clone()));
+        let task = tokio::spawn(serve(client, target, silence.clone(), listens.clone(), requests));
         Connection { silence, listens, task }
     }
 
@@ -132,25 +142,33 @@ async fn serve(
     target: Option<String>,
     silence: CancellationToken,
     listens: Arc<AtomicBool>,
+    requests: Arc<AtomicUsize>,
 ) {
     let Some(target) = target else { return pending().await };
     let Ok(mut server) = UnixStream::connect(target).await else { return };
     tokio::select! {
         biased;
         () = silence.cancelled() => pending().await,
-        _ = forward(&mut client, &mut server, &listens) => {}
+        _ = forward(&mut client, &mut server, &listens, &requests) => {}
     }
 }
 
 /// Copies in both directions until one side closes.
-async fn forward(client: &mut TcpStream, server: &mut UnixStream, listens: &AtomicBool) -> io::Result<()> {
+async fn forward(
+    client: &mut TcpStream,
+    server: &mut UnixStream,
+    listens: &AtomicBool,
+    count: &AtomicUsize,
+) -> io::Result<()> {
     const LISTEN: &[u8] = b"listen ";
+    const PING: &[u8] = b"S\0\0\0\x04";
     client.set_nodelay(true)?;
     let (mut from_client, mut to_client) = client.split();
     let (mut from_server, mut to_server) = server.split();
     let requests = async {
-        let mut bytes = Vec::with_capacity(8_192);
+        let mut bytes = Vec::with_capacity(65_536);
         while from_client.read_buf(&mut bytes).await? > 0 {
+            count.fetch_add(usize::from(bytes != PING), SeqCst);
             to_server.write_all(&bytes).await?;
             if bytes.windows(LISTEN.len()).any(|word| word.eq_ignore_ascii_case(LISTEN)) {
                 listens.store(true, SeqCst);

@@ -1,7 +1,8 @@
 //! Writes the requests of many jobs in batches, and renews their leases.
 //!
-//! Each job belongs to one *writer*, which keeps its requests in order. With a second writer, worker and database don't take
-//! turns.
+//! A *writer* keeps its requests in order. A large pool has two, so that a start, which holds a slot, waits behind no end.
+//!
+//! On PostgreSQL, a writer first tries the *shortcut* of the usual requests: a script that takes one round trip with its commit.
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
@@ -21,6 +22,7 @@ use crate::{
         lease::{Lease, Route},
         pool::Pool,
         transaction::Transaction,
+        version::Version,
     },
 };
 
@@ -30,12 +32,23 @@ mod renewer;
 /// Time for which a timeout counts as an outage. A probe that times out too renews it.
 const OUTAGE_TIME: Duration = TIMEOUT.saturating_add(Duration::from_secs(2));
 
+/// The [affinity](Request::affinity) of the requests that start a job.
+pub(crate) const STARTS: u8 = 0;
+
+/// The affinity of the requests that renew or end a run.
+pub(crate) const RUNS: u8 = 1;
+
 /// A change that a batch can carry.
 pub(crate) trait Request: Send + Sync + 'static {
     type Reply: Send + 'static;
 
-    /// Returns a random number that all requests of the job share. It chooses their writer.
+    /// Returns the number that chooses the writer. Requests that must stay in order have the same number.
     fn affinity(&self) -> u8;
+
+    /// Returns the version of the tables from which the request has a shortcut, if it has one.
+    fn shortcut_since(&self) -> Option<Version> {
+        None
+    }
 
     /// Returns `true` if the request locks a unique key, and other requests may wait for the application. In one batch,
     /// they could deadlock with it.
@@ -57,6 +70,15 @@ pub(crate) trait Storage<R: Request>: Send + Sync + 'static {
         tx: &'a mut Transaction<'_>,
         requests: &'a [R],
     ) -> BoxFuture<'a, Result<Vec<R::Reply>>>;
+
+    /// Applies requests by their shortcut, and commits. Returns `None` for each that still needs a [`write`](Self::write).
+    fn shortcut<'a>(
+        &'a self,
+        _tx: &'a mut Transaction<'_>,
+        requests: &'a [R],
+    ) -> BoxFuture<'a, Result<Vec<Option<R::Reply>>>> {
+        Box::pin(async { Ok(requests.iter().map(|_| None).collect()) })
+    }
 
     /// Applies the renewals of late leases, without waiting for a row that the application may have locked.
     fn rescue<'a>(

@@ -34,11 +34,21 @@ const READ_ONLY_PAUSE: Duration = Duration::from_secs(1);
 /// Time without a request after which a writer's task ends, and so returns its connection.
 const REST_AFTER: Duration = Duration::from_millis(5);
 
+/// Number of such times for which the task waits while a large pool has connections to spare. Taking one again costs a round trip.
+const MAX_RESTS: u32 = 10;
+
 /// Time after which a busy writer returns its connection, because the pool retires old connections.
 const MAX_KEPT_TIME: Duration = Duration::from_secs(1);
 
 /// Requests with the senders of their replies.
 type Entries<R> = Vec<(R, oneshot::Sender<Reply<R>>)>;
+
+/// The statements for a batch.
+#[derive(Clone, Copy)]
+enum Way {
+    Shortcut,
+    Full(LockWait),
+}
 
 pub(super) struct Writer<R: Request> {
     route: Route,
@@ -102,8 +112,8 @@ impl<R: Request> Writer<R> {
     }
 
     /// Waits a moment for the next batch. After `None`, the task must end.
-    async fn next_batch(&self) -> Option<Entries<R>> {
-        let mut has_waited = false;
+    async fn next_batch(&self, pool: &Pool) -> Option<Entries<R>> {
+        let mut rests = 0;
         loop {
             {
                 let mut inbox = self.inbox.lock();
@@ -113,12 +123,14 @@ impl<R: Request> Writer<R> {
                 if mem::take(&mut inbox.needs_probe) || !batch.is_empty() {
                     return Some(batch);
                 }
-                if has_waited {
+                if rests == MAX_RESTS || rests > 0 && !pool.can_spare_one() {
                     inbox.has_task = false;
                     return None;
                 }
             }
-            has_waited = timeout(REST_AFTER, self.wake.notified()).await.is_err();
+            if timeout(REST_AFTER, self.wake.notified()).await.is_err() {
+                rests += 1;
+            }
         }
     }
 
@@ -129,19 +141,54 @@ impl<R: Request> Writer<R> {
         }
     }
 
-    /// Writes a batch, and sends its replies. Returns the batch instead if one of its rows has caused an error.
+    /// Writes a batch, first by the shortcut.
+    async fn write(self: &Arc<Self>, batcher: &Arc<Batcher<R>>, pool: &Pool, mut batch: Entries<R>) {
+        let has_shortcut =
+            |request: &R| request.shortcut_since().is_some_and(|version| pool.schema.has(version));
+        if pool.dialect() == Dialect::Postgres && batch.iter().any(|(request, _)| has_shortcut(request)) {
+            let usual = batch.extract_if(.., |(request, _)| has_shortcut(request)).collect();
+            batch.extend(self.write_or_split(batcher, pool, usual, Way::Shortcut).await);
+            if batch.is_empty() {
+                return;
+            }
+        }
+        for part in divide::<R>(batch, pool.dialect()) {
+            self.write_or_split(batcher, pool, part, Way::Full(LockWait::Brief)).await;
+        }
+    }
+
+    /// Returns the requests that a shortcut has left. Leaves the batch to a task if one of its rows has caused an error.
+    async fn write_or_split(
+        self: &Arc<Self>,
+        batcher: &Arc<Batcher<R>>,
+        pool: &Pool,
+        batch: Entries<R>,
+        way: Way,
+    ) -> Entries<R> {
+        self.try_write(batcher, pool, batch, way).await.unwrap_or_else(|(batch, _)| {
+            tokio::spawn(self.clone().write_in_parts(batcher.clone(), batch));
+            Vec::new()
+        })
+    }
+
+    /// Writes a batch, sends its replies, and returns the requests without one. Fails if one of its rows has caused an error.
     async fn try_write(
         &self,
         batcher: &Batcher<R>,
         pool: &Pool,
         batch: Entries<R>,
-        wait: LockWait,
-    ) -> Option<(Entries<R>, Error)> {
+        way: Way,
+    ) -> Result<Entries<R>, (Entries<R>, Error)> {
+        let wait = if let Way::Full(wait) = way { wait } else { LockWait::Brief };
         let (requests, senders): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
         let writing = || {
-            transact!(pool, Mode::Write(wait), |tx| match self.route {
-                Route::Regular => batcher.storage.write(tx, &requests).await,
-                Route::Rescue => batcher.storage.rescue(tx, &requests).await,
+            transact!(pool, Mode::Write(wait), |tx| {
+                let replies = match (way, self.route) {
+                    (Way::Shortcut, _) => return batcher.storage.shortcut(tx, &requests).await,
+                    (_, Route::Regular) => batcher.storage.write(tx, &requests).await?,
+                    (_, Route::Rescue) => batcher.storage.rescue(tx, &requests).await?,
+                };
+                Ok(replies.into_iter().map(Some).collect())
             })
         };
         let written = pool.repeat_while_locked(wait, writing).await;
@@ -153,14 +200,18 @@ impl<R: Request> Writer<R> {
                 _ => None,
             };
         }
+        let mut left = Vec::new();
         match written {
             Ok(replies) => {
-                for (sender, reply) in senders.into_iter().zip(replies) {
-                    let _ = sender.send(Ok(reply));
+                for ((request, sender), reply) in requests.into_iter().zip(senders).zip(replies) {
+                    match reply {
+                        Some(reply) => _ = sender.send(Ok(reply)),
+                        None => left.push((request, sender)),
+                    }
                 }
             }
             Err(error) if Failure::of(&error).concerns_a_row() => {
-                return Some((requests.into_iter().zip(senders).collect(), error));
+                return Err((requests.into_iter().zip(senders).collect(), error));
             }
             Err(error) => {
                 for sender in senders {
@@ -171,7 +222,7 @@ impl<R: Request> Writer<R> {
                 }
             }
         }
-        None
+        Ok(left)
     }
 
     /// Halves a batch until each part succeeds, or is one faulty row. A locked row is tried until [`TIMEOUT`].
@@ -185,7 +236,8 @@ impl<R: Request> Writer<R> {
             if part.is_empty() {
                 continue;
             }
-            let Some((mut part, error)) = self.try_write(&batcher, &pool, part, LockWait::Minimal).await
+            let Err((mut part, error)) =
+                self.try_write(&batcher, &pool, part, Way::Full(LockWait::Minimal)).await
             else {
                 continue;
             };
@@ -216,17 +268,13 @@ impl<R: Request> WriterTask<R> {
         let WriterTask { batcher, writer, .. } = &self;
         let mut pool = writer.pool(batcher).keeping();
         let mut kept_since = Instant::now();
-        while let Some(batch) = writer.next_batch().await {
+        while let Some(batch) = writer.next_batch(&pool).await {
             if kept_since.elapsed() >= MAX_KEPT_TIME {
                 pool = writer.pool(batcher).keeping();
                 kept_since = Instant::now();
                 batcher.storage.tick();
             }
-            for batch in divide::<R>(batch, pool.dialect()) {
-                if let Some((batch, _)) = writer.try_write(batcher, &pool, batch, LockWait::Brief).await {
-                    tokio::spawn(writer.clone().write_in_parts(batcher.clone(), batch));
-                }
-            }
+            writer.write(batcher, &pool, batch).await;
             // The jobs that were just woken can then join the next batch.
             tokio::task::yield_now().await;
         }

@@ -24,6 +24,11 @@ macro_rules! impl_driver {
                 connection
             }
 
+            fn fetch_script(connection: &mut $connection, sql: String) -> BoxFuture<'_, crate::Result<Box<dyn Rows>>> {
+                let running = connection.fetch_all(sqlx::raw_sql(AssertSqlSafe(sql)));
+                Box::pin(async { Ok(Box::new(running.await?) as Box<dyn Rows>) })
+            }
+
             $(fn listen_for_commits<'a>(
                 pool: &'a sqlx::Pool<Self>,
                 wake: &'a tokio::sync::Notify,

@@ -48,6 +48,9 @@ pub trait Driver: sqlx::Database {
     /// Returns a connection without its type.
     fn erase_connection(connection: &mut Self::Connection) -> &mut dyn Connection;
 
+    /// Runs statements without parameters in one round trip, and returns the rows of all.
+    fn fetch_script(connection: &mut Self::Connection, sql: String) -> BoxFuture<'_, Result<Box<dyn Rows>>>;
+
     /// Notifies `wake` of each commit that adds outbox rows, until the connection fails. The default waits forever.
     fn listen_for_commits<'a>(_pool: &'a sqlx::Pool<Self>, _wake: &'a Notify) -> BoxFuture<'a, Result<()>> {
         Box::pin(pending())
@@ -79,6 +82,8 @@ pub(super) trait AnyPool: Send + Sync {
 /// A connection of a pool. After a drop, it returns to the pool if it answers a ping, and is otherwise closed.
 pub(super) trait Pooled: Send {
     fn connection(&mut self) -> &mut dyn Connection;
+
+    fn fetch_script(&mut self, sql: String) -> BoxFuture<'_, Result<Box<dyn Rows>>>;
 
     fn close(self: Box<Self>);
 }
@@ -156,6 +161,10 @@ impl<DB: Database> Acquired<DB> {
 impl<DB: Database> Pooled for Acquired<DB> {
     fn connection(&mut self) -> &mut dyn Connection {
         DB::erase_connection(&mut self.connection)
+    }
+
+    fn fetch_script(&mut self, sql: String) -> BoxFuture<'_, Result<Box<dyn Rows>>> {
+        DB::fetch_script(&mut self.connection, sql)
     }
 
     fn close(mut self: Box<Self>) {

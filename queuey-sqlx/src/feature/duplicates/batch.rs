@@ -8,11 +8,12 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::{
-        Transaction,
-        batcher::{Request, Storage},
+        Transaction, Version,
+        batcher::{RUNS, Request, STARTS, Storage},
         records::malformed,
     },
     table::once::{
+        claim_script::ClaimScript,
         claims,
         claims::{Holders, MarkDetails, OwnRow, names_of},
         names::RowName,
@@ -32,6 +33,8 @@ pub(crate) struct ClaimRequest {
     pub(crate) marks: Option<Marks>,
     /// The rows to read once the claim is taken.
     pub(crate) reads: Vec<RowName>,
+    /// True once the claim is known to be taken. Until then, a release must stay behind the take.
+    pub(crate) is_of_run: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -88,6 +91,34 @@ impl Storage<ClaimRequest> for ClaimStorage {
     ) -> BoxFuture<'a, Result<Vec<ClaimReply>>> {
         Box::pin(apply(tx, requests))
     }
+
+    fn shortcut<'a>(
+        &'a self,
+        tx: &'a mut Transaction<'_>,
+        requests: &'a [ClaimRequest],
+    ) -> BoxFuture<'a, Result<Vec<Option<ClaimReply>>>> {
+        Box::pin(apply_script(tx, requests))
+    }
+}
+
+/// Leaves a take to [`apply`] if its claim exists, because that may have expired.
+async fn apply_script(
+    tx: &mut Transaction<'_>,
+    requests: &[ClaimRequest],
+) -> Result<Vec<Option<ClaimReply>>> {
+    let mut script = ClaimScript::default();
+    for request in requests {
+        script.taken.extend(request.claims(Action::Take));
+        script.marks.extend(request.marks());
+        script.released.extend(request.claims(Action::Release));
+        script.reads.extend(&request.reads);
+    }
+    let found = Found { holders: script.commit(tx).await?, were_free: false };
+    let reply_to = |request: &ClaimRequest| {
+        let reply = found.reply_to(request, &KeyLocks::default());
+        (reply.has_claim || !matches!(request.claim, Some((Action::Take, _)))).then_some(reply)
+    };
+    Ok(requests.iter().map(reply_to).collect())
 }
 
 /// In this order, two batches can't wait for each other, and none waits for the application.
@@ -193,7 +224,11 @@ impl Request for ClaimRequest {
     type Reply = ClaimReply;
 
     fn affinity(&self) -> u8 {
-        self.claim.as_ref().map_or(0, |(_, by)| by.names[0].random_byte())
+        if self.is_of_run { RUNS } else { STARTS }
+    }
+
+    fn shortcut_since(&self) -> Option<Version> {
+        (self.key_change.is_none() && !matches!(self.claim, Some((Action::Renew, _)))).then_some(Version::V2)
     }
 }
 

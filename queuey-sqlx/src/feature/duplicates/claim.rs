@@ -34,6 +34,8 @@ struct Renewed {
     lease: Lease,
     job_type: &'static str,
     span: Span,
+    /// True once a reply has confirmed the claim.
+    is_taken: AtomicBool,
     /// True from the first try to release the claim.
     is_ending: AtomicBool,
 }
@@ -49,6 +51,7 @@ impl<'a> Claim<'a> {
             contender: Arc::new(contender),
             job_type,
             span: Span::current(),
+            is_taken: AtomicBool::new(false),
             is_ending: AtomicBool::new(false),
         });
         Claim { batches, renewed, needs_release: false }
@@ -68,6 +71,7 @@ impl<'a> Claim<'a> {
         // The key under another name may have been taken.
         self.needs_release = reply.has_claim || self.renewed.contender.names.len() > 1;
         if reply.has_claim {
+            self.renewed.is_taken.store(true, Relaxed);
             self.batches.keep(&self.renewed);
         }
         Ok(reply)
@@ -113,7 +117,11 @@ impl Drop for Claim<'_> {
 
 impl Renewed {
     fn request(&self, action: Action) -> ClaimRequest {
-        ClaimRequest { claim: Some((action, self.contender.clone())), ..ClaimRequest::default() }
+        ClaimRequest {
+            claim: Some((action, self.contender.clone())),
+            is_of_run: self.is_taken.load(Relaxed),
+            ..ClaimRequest::default()
+        }
     }
 }
 

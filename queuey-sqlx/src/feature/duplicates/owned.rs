@@ -56,7 +56,7 @@ impl<'a> OwnedKey<'a> {
 
     /// Returns the request that locks the same key without keeping it.
     pub(crate) fn only_locking(self) -> Self {
-        let details = Details { due_after: None, latest_after: None, ..self.details };
+        let details = Details { due_after: None, latest_after: None, is_shareable: false, ..self.details };
         OwnedKey { lifetime: Duration::ZERO, details, ..self }
     }
 
@@ -75,7 +75,7 @@ impl<'a> OwnedKey<'a> {
             None => {
                 // The spare row may have outlasted the other set's key. A read in place of this write would make
                 // unrelated keys conflict under `serializable`, and lock a gap on MySQL.
-                let probe = Key::new(self.spare_row().name, self.job_id, Duration::ZERO);
+                let probe = self.spare_probe();
                 let Some(holder) = probe.acquire(tx).await? else { return Ok(LockedKey::of(&first, None)) };
                 first.release(tx).await?;
                 Ok(LockedKey::of(&probe, Some(&holder)))
@@ -116,7 +116,25 @@ impl<'a> OwnedKey<'a> {
         self.acquire(tx).await
     }
 
-    fn first_row(self) -> Key<'a> {
+    /// Returns the rows that [`acquire_after`](Self::acquire_after) writes for a free key, in their order.
+    pub(crate) fn rows_if_free(self, aliases: &[&'a str]) -> Vec<Key<'a>> {
+        let own = self.details.subject.job_type;
+        let mut job_types = sorted_names(own, aliases);
+        job_types.dedup();
+        let mut rows = Vec::new();
+        for job_type in job_types {
+            let mut key = if job_type == own { self } else { self.only_locking() };
+            key.details.subject.job_type = job_type;
+            rows.extend([key.first_row(), key.spare_probe()]);
+        }
+        rows
+    }
+
+    fn spare_probe(self) -> Key<'a> {
+        Key::new(self.spare_row().name, self.job_id, Duration::ZERO)
+    }
+
+    pub(crate) fn first_row(self) -> Key<'a> {
         self.row(self.details.subject.name(self.purpose))
     }
 

@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use crate::{
     Result,
-    database::{Transaction, bulk::Existing},
+    database::{Transaction, bulk::Existing, series::Insert},
     feature::status::identity::{Identity, is_in_scope},
     table::{
         jobs,
@@ -47,18 +47,54 @@ struct Addition<'a> {
     tags: NewTags,
 }
 
+/// The tracked jobs of an enqueue and of their chains, each with its delay if that is known.
+pub(crate) struct Enqueued(Vec<(Identity, Option<i64>)>);
+
+impl Enqueued {
+    pub(crate) fn of(jobs: &[Envelope]) -> Self {
+        let mut tracked = Vec::new();
+        for job in jobs.iter().filter(|job| job.needs_tracker()) {
+            for_each_tracked(job, |job, delay| tracked.push((Identity::new(job, None), delay)));
+        }
+        Enqueued(tracked)
+    }
+
+    /// Makes the jobs due no earlier than after `least`.
+    pub(crate) fn postpone(&mut self, least: Duration) {
+        for (_, delay) in &mut self.0 {
+            *delay = (*delay).max(Some(millis(least)));
+        }
+    }
+
+    /// Returns the inserts that suffice if all ids are free. They include the further `tags`.
+    pub(crate) fn inserts_if_free(&self, now: i64, tags: NewTags) -> Vec<Insert> {
+        let mut addition = Addition { now, tags, ..Addition::default() };
+        let mut rows = Vec::new();
+        for new in self.statuses() {
+            rows.push(new.job.new_row(new.id, None, new.delay, now));
+            addition.index(new);
+        }
+        rows.sort_by_key(|row| row.id);
+        jobs::insert_of(&rows).into_iter().chain(addition.tags.into_insert()).collect()
+    }
+
+    /// Completes those inserts after one has met an existing row.
+    pub(crate) async fn complete(&self, tx: &mut Transaction<'_>, now: i64) -> Result<()> {
+        Addition { now, open: self.statuses(), ..Addition::default() }.run(tx, None).await
+    }
+
+    fn statuses(&self) -> Vec<NewStatus<'_>> {
+        self.0.iter().map(|(job, delay)| NewStatus::new(job, *delay)).collect()
+    }
+}
+
 /// Adds rows for the tracked jobs among `jobs` and their chains: see [`add_statuses`].
 pub(crate) async fn record_enqueued(
     tx: &mut Transaction<'_>,
     jobs: &[Envelope],
     group: Option<Uuid>,
 ) -> Result<()> {
-    let mut tracked = Vec::new();
-    for job in jobs.iter().filter(|job| job.needs_tracker()) {
-        for_each_tracked(job, |job, delay| tracked.push((Identity::new(job, None), delay)));
-    }
-    let new = tracked.iter().map(|(job, delay)| NewStatus::new(job, *delay)).collect();
-    add_statuses(tx, new, group).await
+    add_statuses(tx, Enqueued::of(jobs).statuses(), group).await
 }
 
 /// Calls `visit` with a job and the later jobs of its chain, as far as they are tracked. Passes the delay if that is known.
@@ -83,13 +119,7 @@ pub(super) async fn add_statuses(
     if new.is_empty() {
         return Ok(());
     }
-    let mut addition = Addition { now: tx.now().await?, open: new, ..Addition::default() };
-    while !addition.open.is_empty() {
-        addition.insert_rows(tx, group).await?;
-        addition.replace_withdrawn(tx).await?;
-        mem::take(&mut addition.tags).insert(tx).await?;
-    }
-    Ok(())
+    Addition { now: tx.now().await?, open: new, ..Addition::default() }.run(tx, group).await
 }
 
 impl<'a> NewStatus<'a> {
@@ -99,6 +129,15 @@ impl<'a> NewStatus<'a> {
 }
 
 impl<'a> Addition<'a> {
+    async fn run(mut self, tx: &mut Transaction<'_>, group: Option<Uuid>) -> Result<()> {
+        while !self.open.is_empty() {
+            self.insert_rows(tx, group).await?;
+            self.replace_withdrawn(tx).await?;
+            mem::take(&mut self.tags).insert(tx).await?;
+        }
+        Ok(())
+    }
+
     async fn insert_rows(&mut self, tx: &mut Transaction<'_>, group: Option<Uuid>) -> Result<()> {
         let mut round = mem::take(&mut self.open);
         round.sort_by_key(|new| new.id);

@@ -11,7 +11,10 @@ use uuid::Uuid;
 use crate::{
     database::text::storable,
     table::{
-        jobs::job_row::{JobRow, spare_row_id},
+        jobs::{
+            job_row::{JobRow, spare_row_id},
+            plain::DeclaredNames,
+        },
         key_id::{KeyId, Line, line_of},
         limits::ScopedKey,
         once::claims::OwnRow,
@@ -74,6 +77,8 @@ pub(crate) struct Identity {
     pub(crate) has_run: bool,
     /// The rows that mirror the lease of a unique job's run.
     pub(crate) claim: Vec<OwnRow<'static>>,
+    /// `None` unless the job is [plain](Self::is_plain).
+    pub(crate) plain: Option<DeclaredNames>,
 }
 
 impl Identity {
@@ -96,6 +101,7 @@ impl Identity {
             has_deferred: job.deferrals > 0,
             recorded: OnceLock::new(),
             claim: Vec::new(),
+            plain: None,
             has_run: job.attempt > 1 || job.deferrals > 0,
         }
     }
@@ -128,6 +134,15 @@ impl Identity {
             set: QueueNames::of::<J::Queue>(),
             ..Self::new(job, Some(scope))
         }
+    }
+
+    /// Returns `true` if the job has these names, and its changes concern only the row with its id.
+    pub(crate) fn is_plain(&self, names: &DeclaredNames) -> bool {
+        let has_names = self.job_type == names.job_type
+            && self.queue == names.queue
+            && self.scope.as_deref() == Some(&*names.scope);
+        let has_key = self.limit.is_some() || self.enqueued_key.is_some() || !self.claim.is_empty();
+        has_names && !has_key && self.group.is_none() && self.job_id.get_version_num() == 7
     }
 
     /// Returns the id of the key in [`limit`](Self::limit).

@@ -6,12 +6,19 @@ use queuey_core::store::Application;
 use uuid::Uuid;
 
 use crate::{
-    database::batcher::Request,
+    database::{
+        Version,
+        batcher::{RUNS, Request, STARTS},
+    },
     feature::status::{
-        change::{Cause, Change, Verdict},
+        change::{Cause, Change, Start, Verdict, Wish},
         identity::Identity,
     },
     table::{
+        jobs::{
+            job_row::Success,
+            plain::{DeclaredNames, PlainChange},
+        },
         key_id::KeyId,
         once::{
             names::RowName,
@@ -63,6 +70,24 @@ impl StatusRequest {
         if let Target::Job(job) = &self.target { Some(job) } else { None }
     }
 
+    /// Returns the change for the shortcut, if the request has one.
+    pub(crate) fn as_plain(&self) -> Option<(&DeclaredNames, PlainChange)> {
+        let names = self.job()?.plain.as_ref()?;
+        let change = match &self.change {
+            _ if self.key_change.is_some() || self.replacement.is_some() => return None,
+            &Change::Start(Start { wish: Wish::Run, attempt, replays, lease, .. }) => {
+                PlainChange::Start { attempt, replays, lease }
+            }
+            Change::Succeed { by: Some(by), success }
+                if by.progress.is_none() && *success == Success::default() =>
+            {
+                PlainChange::Succeed
+            }
+            _ => return None,
+        };
+        Some((names, change))
+    }
+
     /// Returns the change of the unique key, unless the verdict rules it out.
     pub(crate) fn key_change_after(&self, verdict: Option<&Verdict>) -> Option<KeyChange> {
         let change = self.key_change?;
@@ -94,7 +119,16 @@ impl Request for StatusRequest {
     /// The jobs of a key share a writer, because two would wait for each other.
     fn affinity(&self) -> u8 {
         let (Target::Job(job) | Target::RunOf(job)) = &self.target else { return self.id.as_bytes()[15] };
-        job.start_key().or(job.enqueued_key).map_or(job.job_id.as_bytes()[15], KeyId::random_byte)
+        match (job.start_key().or(job.enqueued_key), &self.change) {
+            (Some(key), _) => key.random_byte(),
+            (None, Change::Enqueue { .. }) => job.job_id.as_bytes()[15],
+            (None, Change::Start(_)) => STARTS,
+            (None, _) => RUNS,
+        }
+    }
+
+    fn shortcut_since(&self) -> Option<Version> {
+        self.as_plain().and(Some(Version::V4))
     }
 
     fn locks_key(&self) -> bool {

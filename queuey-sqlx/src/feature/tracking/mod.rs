@@ -19,6 +19,7 @@ use crate::{
 mod key_check;
 mod claims;
 pub(crate) mod changes;
+mod shortcut;
 mod cancel;
 pub(crate) mod sweep;
 pub(crate) mod storage;

@@ -15,12 +15,13 @@ use crate::{
     feature::{
         concurrency::LockedLimits,
         status::{
-            change::Change,
+            change::{Change, Verdict},
             request::{StatusRequest, Target},
         },
         tracking::{
             Statuses,
             changes::{Terms, Verdicts, apply_changes},
+            shortcut::{DatabaseClock, apply_plain},
             sweep::SWEEP_FAILED,
         },
     },
@@ -32,13 +33,21 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 
 struct StatusStorage {
     statuses: Statuses,
+    clock: DatabaseClock,
     /// End of the last sweep. A running sweep holds the lock.
     swept_at: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Statuses {
     pub(crate) fn batcher(&self) -> Arc<Batcher<StatusRequest>> {
-        Batcher::new(&self.pool, StatusStorage { statuses: self.clone(), swept_at: Arc::default() })
+        Batcher::new(
+            &self.pool,
+            StatusStorage {
+                statuses: self.clone(),
+                clock: DatabaseClock::default(),
+                swept_at: Arc::default(),
+            },
+        )
     }
 }
 
@@ -49,6 +58,14 @@ impl Storage<StatusRequest> for StatusStorage {
         requests: &'a [StatusRequest],
     ) -> BoxFuture<'a, Result<Verdicts>> {
         Box::pin(apply_changes(tx, requests, self.statuses.terms()))
+    }
+
+    fn shortcut<'a>(
+        &'a self,
+        tx: &'a mut Transaction<'_>,
+        requests: &'a [StatusRequest],
+    ) -> BoxFuture<'a, Result<Vec<Option<Option<Verdict>>>>> {
+        Box::pin(apply_plain(tx, requests, self.statuses.retention, &self.clock))
     }
 
     fn rescue<'a>(

@@ -29,6 +29,8 @@ use crate::{
     table::{
         once,
         once::{
+            claims::Holders,
+            keys,
             keys::{Holder, Key, holder_of},
             names::{Purpose, RowName, Subject},
             unique_keys,
@@ -70,6 +72,8 @@ pub(crate) struct UniqueEnqueue<'a> {
     pub(crate) tracked: Option<Identity>,
     /// `None` outside a store.
     pub(crate) cancellations: Option<&'a OwnCancellations>,
+    /// The rows of the key, if the enqueue has just read them without a lock.
+    pub(crate) seen: Option<Holders>,
 }
 
 /// The result of asking for a key.
@@ -101,7 +105,7 @@ impl UniqueEnqueue<'_> {
         {
             return Ok(Acquired::Repeat);
         }
-        let LockedKey { name, holder } = match self.choose_access(tx).await? {
+        let LockedKey { name, holder } = match self.choose_access(tx, self.seen.as_ref()).await? {
             Access::Shared(name, holder) => return Ok(Acquired::Held(name, holder)),
             Access::Busy(name) => self.acquire_side_key(tx, name).await?,
             Access::Twin => {
@@ -164,19 +168,35 @@ impl UniqueEnqueue<'_> {
         job: &Envelope,
         name: RowName,
     ) -> Result<()> {
-        // The status of a tracked job has its tags.
-        let tags = if job.is_tracked() { Vec::new() } else { job.tags().map(str::to_owned).collect() };
-        if self.unique.period.is_some() || tags.is_empty() && !self.may_repeat {
+        if !self.needs_index(job) {
             return Ok(());
         }
-        let now = tx.now().await?;
-        let until = now + millis(self.request().lifetime);
+        self.index_of(job, name, tx.now().await?).insert(tx).await
+    }
+
+    pub(crate) fn index_of(&self, job: &Envelope, name: RowName, now: i64) -> NewTags {
         let mut rows = NewTags::default();
-        rows.add_tags(self.job_id, &tags, job.enqueued_at_ms, now..until);
+        if !self.needs_index(job) {
+            return rows;
+        }
+        let until = now + millis(self.request().lifetime);
+        if !job.is_tracked() {
+            rows.add_tags(
+                self.job_id,
+                &Vec::from_iter(job.tags().map(str::to_owned)),
+                job.enqueued_at_ms,
+                now..until,
+            );
+        }
         if self.may_repeat {
             rows.add_mark(self.job_id, Mark::Key(name), job.enqueued_at_ms, until);
         }
-        rows.insert(tx).await
+        rows
+    }
+
+    /// The status of a tracked job has its tags.
+    fn needs_index(&self, job: &Envelope) -> bool {
+        self.unique.period.is_none() && (self.may_repeat || !job.is_tracked() && job.tags().next().is_some())
     }
 
     /// Gives the status of a debounced holder the due time of its key.
@@ -220,7 +240,7 @@ impl UniqueEnqueue<'_> {
     async fn displace_holders(&mut self, tx: &mut Transaction<'_>) -> Result<LockedKey> {
         let mut displaced = None;
         loop {
-            let key = self.request().acquire_after(tx, self.aliases).await?;
+            let key = self.lock_key(tx).await?;
             let Some(holder) = &key.holder else {
                 if self.unique.replaces_retries {
                     self.replace_started(tx, key.name, displaced).await?;
@@ -237,6 +257,31 @@ impl UniqueEnqueue<'_> {
         }
     }
 
+    /// Locks the key, and takes it if it is free. A key that was seen with a holder needs no insert.
+    async fn lock_key(&mut self, tx: &mut Transaction<'_>) -> Result<LockedKey> {
+        let name = self.key_name();
+        let is_held = self.seen.take().is_some_and(|seen| seen.contains_key(&name));
+        if is_held
+            && self.aliases.is_empty()
+            && let Some(holder) = keys::lock(tx, name).await?
+            && holder.is_live()
+            && self.owner.owns(&holder.queues)
+        {
+            return Ok(LockedKey { name, holder: Some(holder) });
+        }
+        self.request().acquire_after(tx, self.aliases).await
+    }
+
+    /// Returns the name of the key, unless another queue set has that.
+    pub(crate) fn key_name(&self) -> RowName {
+        self.request().first_row().name
+    }
+
+    /// Returns the lifetime of the rows that remember an enqueue.
+    pub(super) fn record_lifetime(&self) -> Duration {
+        self.request().lifetime.saturating_add(DEFAULT_RETENTION)
+    }
+
     /// Records the job as the newest version, and cancels the previous one. The `unstarted` holder only loses its retries.
     async fn replace_started(
         &self,
@@ -244,7 +289,7 @@ impl UniqueEnqueue<'_> {
         name: RowName,
         unstarted: Option<Uuid>,
     ) -> Result<()> {
-        let lifetime = self.request().lifetime.saturating_add(DEFAULT_RETENTION);
+        let lifetime = self.record_lifetime();
         let newest = Key::new(name.with_purpose(Purpose::Newest), self.job_id, lifetime);
         let Some(Holder { job_id: previous, .. }) = newest.acquire(tx).await? else { return Ok(()) };
         newest.take_from(tx, previous).await?;
@@ -292,12 +337,16 @@ impl UniqueEnqueue<'_> {
     /// Records that the job has asked for the key, and returns `true` if it has done so before. The repeat would
     /// replace a newer job, and then be dropped as a duplicate.
     async fn has_asked_before(&self, tx: &mut Transaction<'_>) -> Result<bool> {
-        let request = self.request();
-        let key = format!("{}/{}", self.job_id, request.details.subject.key);
-        let subject = Subject { key: &key, ..request.details.subject };
-        let lifetime = request.lifetime.saturating_add(DEFAULT_RETENTION);
-        let record = OwnedKey::new(Purpose::Asked, subject, self.owner, self.job_id, lifetime);
-        Ok(record.acquire(tx).await?.holder.is_some())
+        Ok(self.asked_record(&self.asked_text()).acquire(tx).await?.holder.is_some())
+    }
+
+    pub(super) fn asked_text(&self) -> String {
+        format!("{}/{}", self.job_id, self.unique.key)
+    }
+
+    pub(super) fn asked_record<'k>(&'k self, text: &'k str) -> OwnedKey<'k> {
+        let subject = Subject { key: text, ..self.request().details.subject };
+        OwnedKey::new(Purpose::Asked, subject, self.owner, self.job_id, self.record_lifetime())
     }
 
     /// Cancels the unstarted holder of a locked key, and inherits its upper bound. A holder beyond that bound stays, or a

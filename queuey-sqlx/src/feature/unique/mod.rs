@@ -6,4 +6,5 @@ pub(crate) mod cancelled;
 pub(crate) mod enqueue;
 pub(crate) mod release;
 mod sharing;
+pub(crate) mod free_key;
 pub(crate) mod retries;

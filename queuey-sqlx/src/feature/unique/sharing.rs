@@ -19,6 +19,7 @@ use crate::{
     database::Transaction,
     feature::{duplicates::owned::LockedKey, unique::enqueue::UniqueEnqueue},
     table::once::{
+        claims::Holders,
         keys::{Holder, Key, holder_of},
         names::{Purpose, RowName},
         shared_keys,
@@ -52,13 +53,22 @@ impl UniqueEnqueue<'_> {
             && !self.unique.replaces
     }
 
-    pub(super) async fn choose_access(&self, tx: &mut Transaction<'_>) -> Result<Access> {
+    pub(super) async fn choose_access(
+        &self,
+        tx: &mut Transaction<'_>,
+        seen: Option<&Holders>,
+    ) -> Result<Access> {
         if !self.unique.ends_at_start {
             return Ok(Access::Exclusive);
         }
         let name = self.request().details.subject.name(Purpose::Unstarted);
-        for _ in 0..MAX_GLANCES {
-            if let Some(access) = self.try_access(tx, name).await? {
+        let names = [name, name.with_purpose(Purpose::Knock), name.with_purpose(Purpose::Gate)];
+        for round in 0..MAX_GLANCES {
+            let rows = match seen {
+                Some(seen) if round == 0 => seen,
+                _ => &shared_keys::glance(tx, &names).await?.rows,
+            };
+            if let Some(access) = self.try_access(tx, name, rows).await? {
                 return Ok(access);
             }
         }
@@ -66,9 +76,13 @@ impl UniqueEnqueue<'_> {
     }
 
     /// Returns `None` if another transaction has just taken the key. A wait for its lock could last as long as others share it.
-    async fn try_access(&self, tx: &mut Transaction<'_>, name: RowName) -> Result<Option<Access>> {
+    async fn try_access(
+        &self,
+        tx: &mut Transaction<'_>,
+        name: RowName,
+        rows: &Holders,
+    ) -> Result<Option<Access>> {
         let [knock, gate] = [Purpose::Knock, Purpose::Gate].map(|purpose| name.with_purpose(purpose));
-        let rows = shared_keys::glance(tx, &[name, knock, gate]).await?;
         let Some(holder) = rows.get(&name) else {
             if !self.may_share() {
                 return Ok(Some(Access::Exclusive));

@@ -11,6 +11,7 @@ use crate::{
         bulk::{Existing, Table, for_keys, query_keys},
         record,
         records::Record,
+        series::Insert,
         values,
     },
     table::{
@@ -21,6 +22,7 @@ use crate::{
 };
 
 pub(crate) mod job_row;
+pub(crate) mod plain;
 pub(crate) mod view;
 pub(crate) mod search;
 
@@ -51,6 +53,11 @@ pub(crate) async fn insert(tx: &mut Transaction<'_>, rows: &[JobRow], existing: 
     }
     let rows = Vec::from_iter(rows.iter().map(|row| row.to_columns(has_version_4)));
     JOBS.insert(tx, &rows, existing).await
+}
+
+/// Returns the insert of rows into tables of version 4. It skips those that exist.
+pub(crate) fn insert_of(rows: &[JobRow]) -> Option<Insert> {
+    JOBS.insert_of(&Vec::from_iter(rows.iter().map(|row| row.to_columns(true))), Existing::Skip)
 }
 
 /// Writes locked rows.

@@ -8,7 +8,7 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::{
-        Transaction, Version,
+        Dialect, Transaction, Version,
         bulk::{Existing, Table, for_keys, one_of, query_keys},
         columns,
     },
@@ -30,7 +30,8 @@ pub(crate) struct OwnRow<'a> {
     pub(crate) mark: Option<MarkDetails<'a>>,
 }
 
-#[derive(Debug, Clone, Copy, Default)]
+/// The names that the program declares for a marked job.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct MarkDetails<'a> {
     pub(crate) scope: &'a str,
     pub(crate) job_type: &'a str,
@@ -84,7 +85,11 @@ pub(crate) async fn delete_if_expired(tx: &mut Transaction<'_>, names: &[RowName
 
 /// Deletes the claims that their deliveries still hold.
 pub(crate) async fn release(tx: &mut Transaction<'_>, claims: &[OwnRow<'_>]) -> Result<()> {
-    change_own(tx, "delete from queuey_once", claims).await
+    tx.script(&release_script(tx.dialect, claims)).await
+}
+
+pub(super) fn release_script(dialect: Dialect, claims: &[OwnRow<'_>]) -> String {
+    change_own(dialect, "delete from queuey_once", claims)
 }
 
 /// Extends the claims that their deliveries still hold. A wait for a locked row would let the other leases expire.
@@ -94,7 +99,7 @@ pub(crate) async fn renew(tx: &mut Transaction<'_>, mut claims: Vec<OwnRow<'_>>)
     while let Some(lifetime) = claims.first().map(|claim| claim.lifetime) {
         let alike = Vec::from_iter(claims.extract_if(.., |claim| claim.lifetime == lifetime));
         let statement = format!("update queuey_once set expires_at = NOW_MS + {}", millis(lifetime));
-        change_own(tx, &statement, &alike).await?;
+        tx.script(&change_own(tx.dialect, &statement, &alike)).await?;
     }
     Ok(())
 }
@@ -109,12 +114,12 @@ async fn select(tx: &mut Transaction<'_>, names: &[RowName], lock: &str) -> Resu
     Ok(Holders::from_iter(query_keys(tx, &sql, names).await?))
 }
 
-async fn change_own(tx: &mut Transaction<'_>, statement: &str, claims: &[OwnRow<'_>]) -> Result<()> {
+fn change_own(dialect: Dialect, statement: &str, claims: &[OwnRow<'_>]) -> String {
     let mut script = String::new();
-    for claims in claims.chunks(tx.dialect.max_changed_rows()) {
-        let names = one_of(tx.dialect, &names_of(claims));
-        let tokens = one_of(tx.dialect, &Vec::from_iter(claims.iter().map(|claim| claim.token)));
+    for claims in claims.chunks(dialect.max_changed_rows()) {
+        let names = one_of(dialect, &names_of(claims));
+        let tokens = one_of(dialect, &Vec::from_iter(claims.iter().map(|claim| claim.token)));
         script += &format!("{statement} where name {names} and token {tokens};");
     }
-    tx.script(&script).await
+    script
 }

@@ -7,7 +7,10 @@ use uuid::Uuid;
 
 use crate::{
     Result,
-    database::{Dialect, Transaction, Version, bulk::join, columns, record, text::storable, values},
+    database::{
+        Dialect, Transaction, Value, Version, bulk::join, columns, record, series::Insert, text::storable,
+        values,
+    },
     table::{
         once::names::{RowName, Subject},
         owner::Owner,
@@ -113,15 +116,13 @@ impl<'a> Key<'a> {
 
     /// Takes the key if it is free or expired, and returns `None`. Otherwise returns the other holder.
     pub(crate) async fn acquire(&self, tx: &mut Transaction<'_>) -> Result<Option<Holder>> {
-        // A plain read on MySQL would return the transaction's snapshot.
-        let sql = format!("select COLUMNS from queuey_once where name = ? {}", tx.dialect.for_update());
         // Outside a transaction, the holder can release the key between the two statements.
         loop {
             // Under `serializable`, the read would make unrelated keys conflict. MySQL also counts a row that it leaves.
             if self.insert(tx).await? > 0 && tx.dialect != Dialect::MySql {
                 return Ok(None);
             }
-            if let Some(holder) = tx.query_optional::<Holder>(&sql, &values![self.name]).await? {
+            if let Some(holder) = lock(tx, self.name).await? {
                 return Ok((holder.token != Some(self.token)).then_some(holder));
             }
         }
@@ -131,9 +132,32 @@ impl<'a> Key<'a> {
     /// transaction that has written the key.
     pub(crate) async fn insert(&self, tx: &mut Transaction<'_>) -> Result<u64> {
         tx.prepare_to_write().await?;
+        let (names, places, values) = self.columns(self.details.is_some() && tx.has(Version::V2).await?);
+        let on_conflict = replace_expired(tx.dialect, &names[1..]);
+        let sql = format!("insert into queuey_once ({}) values ({places}) {on_conflict}", names.join(", "));
+        tx.execute(&sql, &values).await
+    }
+
+    /// Returns that insert for a series. A key that may be shared waits for no lock, and so replaces no expired row.
+    pub(crate) fn to_insert(&self) -> Insert {
+        let (names, places, values) = self.columns(true);
+        let on_conflict = match self.details {
+            Some(details) if details.is_shareable => "on conflict do nothing".to_owned(),
+            _ => replace_expired(Dialect::Postgres, &names[1..]),
+        };
+        Insert {
+            start: format!("insert into queuey_once ({}) select {places}", names.join(", ")),
+            on_conflict,
+            values: values.into_iter().map(Value::into_owned).collect(),
+            rows: 1,
+        }
+    }
+
+    /// Returns the names of the columns, their expressions and their parameters.
+    fn columns(&self, has_details: bool) -> (Vec<&'static str>, String, Vec<Value<'a>>) {
         let mut columns = columns! { name: self.name, token: self.token, job_id: self.job_id };
         if let Some(details) = self.details
-            && tx.has(Version::V2).await?
+            && has_details
         {
             let key = if details.mode.is_some() { details.subject.key } else { "" };
             columns.extend(columns! {
@@ -156,9 +180,7 @@ impl<'a> Key<'a> {
             "expires_at" if !self.lifetime.is_zero() => "NOW_MS + ?",
             _ => "?",
         }));
-        let on_conflict = replace_expired(tx.dialect, &names[1..]);
-        let sql = format!("insert into queuey_once ({}) values ({places}) {on_conflict}", names.join(", "));
-        tx.execute(&sql, &values).await
+        (names, places, values)
     }
 
     /// Keeps the key of any holder for at least this lifetime.
@@ -172,6 +194,12 @@ impl<'a> Key<'a> {
         let sql = "delete from queuey_once where name = ? and token = ?";
         tx.execute(sql, &values![self.name, self.token]).await.map(drop)
     }
+}
+
+/// Locks a row, and returns its holder, which may have expired. A plain read on MySQL would return the transaction's snapshot.
+pub(crate) async fn lock(tx: &mut Transaction<'_>, name: RowName) -> Result<Option<Holder>> {
+    let sql = format!("select COLUMNS from queuey_once where name = ? {}", tx.dialect.for_update());
+    tx.query_optional(&sql, &values![name]).await
 }
 
 /// Returns the job that holds a key, if any, without locking it.

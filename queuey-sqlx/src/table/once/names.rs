@@ -148,10 +148,6 @@ impl RowName {
         self.prefix == purpose.prefix()
     }
 
-    pub(crate) fn random_byte(self) -> u8 {
-        self.hash.as_bytes()[15]
-    }
-
     fn parse(text: &str, purposes: &[Purpose]) -> Option<Self> {
         let (prefix, hash) = text.split_once(':')?;
         let purpose = purposes.iter().find(|purpose| purpose.prefix() == prefix)?;

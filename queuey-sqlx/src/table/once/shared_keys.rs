@@ -8,9 +8,9 @@ use crate::{
     Result,
     database::{
         Dialect, Transaction, Value,
-        bulk::query_keys,
+        bulk::{array, query_keys},
         failure::{Failure, is_deadlock},
-        values,
+        record, series, values,
     },
     table::once::{
         claims,
@@ -24,21 +24,69 @@ use crate::{
 /// Time for which a key counts as busy after its holder has found it locked.
 const KNOCK_LIFETIME: Duration = Duration::from_secs(3_600);
 
+/// The result of a [`glance`].
+#[derive(Default)]
+pub(crate) struct Glance {
+    pub(crate) rows: Holders,
+    /// The time, if the database, its tables and the isolation level allow a [`series`].
+    pub(crate) now: Option<i64>,
+}
+
+record! {
+    /// A holder in the tables of any version.
+    struct Seen {
+        job_id: Option<Uuid>,
+        token: Option<Uuid>,
+        left_ms: i64 = "expires_at - NOW_MS",
+        queues: String = "to_jsonb(queuey_once) ->> 'queues'",
+    }
+}
+
 /// Reads rows without a lock. Finds none if the database locks no rows, or if the read or a shared lock could make the
 /// application's transaction fail at its isolation level.
-pub(crate) async fn glance(tx: &mut Transaction<'_>, names: &[RowName]) -> Result<Holders> {
-    let is_safe = match tx.dialect {
-        Dialect::Postgres => "current_setting('transaction_isolation') = 'read committed'",
-        // Oracle MySQL runs the first comment, and MariaDB the others.
+pub(crate) async fn glance(tx: &mut Transaction<'_>, names: &[RowName]) -> Result<Glance> {
+    // Oracle MySQL runs the first comment, and MariaDB the others.
+    const ON_MYSQL: &str = "select name, COLUMNS from queuey_once where name IN_KEYS \
+        and 'SERIALIZABLE' <> /*!80000 @@transaction_isolation */ /*M! @@tx_isolation */ \
+        and not @@innodb_rollback_on_timeout and @@lc_messages like 'en%' \
+        /*M!110602 and not (@@innodb_snapshot_isolation and @@tx_isolation = 'REPEATABLE-READ') */";
+    match tx.dialect {
+        Dialect::Postgres => glance_on_postgres(tx, names).await,
         Dialect::MySql => {
-            "'SERIALIZABLE' <> /*!80000 @@transaction_isolation */ /*M! @@tx_isolation */ \
-             and not @@innodb_rollback_on_timeout and @@lc_messages like 'en%' \
-             /*M!110602 and not (@@innodb_snapshot_isolation and @@tx_isolation = 'REPEATABLE-READ') */"
+            Ok(Glance { rows: Holders::from_iter(query_keys(tx, ON_MYSQL, names).await?), now: None })
         }
-        Dialect::Sqlite => return Ok(Holders::new()),
-    };
-    let sql = format!("select name, COLUMNS from queuey_once where name IN_KEYS and {is_safe}");
-    Ok(Holders::from_iter(query_keys(tx, &sql, names).await?))
+        Dialect::Sqlite => Ok(Glance::default()),
+    }
+}
+
+/// Returns `true` if a glance can lead to a series.
+pub(crate) fn has_series(tx: &Transaction<'_>) -> bool {
+    tx.dialect == Dialect::Postgres
+}
+
+async fn glance_on_postgres(tx: &mut Transaction<'_>, names: &[RowName]) -> Result<Glance> {
+    let is_safe = "current_setting('transaction_isolation') = 'read committed'";
+    // The row without a name has the time. Its sources seem large without their parameters, so the server replans each call.
+    // A plan that was cached for a small table would scan it for each key of a large transaction.
+    let sql = format!(
+        "select name, COLUMNS from queuey_once \
+         where name = any(?::text[]) and {is_safe} \
+         union all select '', '', '', NOW_MS, '' from generate_series(1, ?::bigint) a, generate_series(1, ?::bigint) b \
+         where {is_safe} and {}",
+        tx.version_test(&series::VERSIONS)
+    );
+    let rows: Vec<(String, Seen)> =
+        tx.query(&sql, &values![array(names.iter().copied()), 1_i64, 1_i64]).await?;
+    let mut glance = Glance::default();
+    for (text, Seen { job_id, token, left_ms, queues }) in rows {
+        if let Some(name) = names.iter().find(|name| name.to_string() == text) {
+            glance.rows.insert(*name, Holder { job_id: job_id.unwrap_or_default(), token, left_ms, queues });
+        } else {
+            glance.now = Some(left_ms);
+            series::learn_versions(tx);
+        }
+    }
+    Ok(glance)
 }
 
 /// Returns `true` after another transaction has committed the row, and otherwise inserts it as expired. Transactions that

@@ -11,9 +11,12 @@ use crate::{
     Error, Result,
     database::{
         Dialect, MAX_ROWS, Transaction,
-        bulk::{cut, join},
+        bulk::{Existing, Table, cut, join},
+        columns,
         failure::Failure,
-        record, values,
+        record, series,
+        series::Insert,
+        values,
     },
     table::{key_id::HELD, outbox::selection::Selection},
 };
@@ -26,6 +29,8 @@ pub(crate) mod skipping;
 
 /// Maximum number of rows in one insert. Databases limit the number of parameters.
 const MAX_INSERTED_ROWS: usize = 1_000;
+
+const DELAYED: Table = Table { name: "queuey_outbox", primary_key: &["id"], from_now: Some("due_at") };
 
 record! {
     pub(crate) struct StoredJob {
@@ -49,29 +54,70 @@ pub(crate) async fn insert(
     scope: &str,
     is_polled: bool,
 ) -> Result<()> {
-    let start = if is_polled { "/* polled */ " } else { "" };
-    let (columns, tuple) = match scope {
-        "" => ("due_at, envelope", "(NOW_MS + ?, ?)"),
-        _ => ("due_at, envelope, scope", "(NOW_MS + ?, ?, ?)"),
-    };
     for rows in cut(rows, MAX_INSERTED_ROWS, |row| row.envelope.len()) {
-        let mut values = Vec::new();
-        for row in rows {
-            values.extend(values![row.delay_ms, &row.envelope]);
-            if !scope.is_empty() {
-                values.push(scope.into());
-            }
-        }
-        let tuples = join(iter::repeat_n(tuple, rows.len()));
-        let sql = format!("{start}insert into queuey_outbox ({columns}) values {tuples}");
-        match tx.execute_as(rows.len().is_power_of_two(), &sql, &values).await {
+        // Arrays give all numbers of rows one prepared statement.
+        let inserted = if tx.dialect == Dialect::Postgres && rows.len() > 1 {
+            series::run(tx, comment(is_polled), Vec::from_iter(insert_of(rows, scope))).await.map(drop)
+        } else {
+            insert_tuples(tx, rows, scope, is_polled).await
+        };
+        match inserted {
             Err(error) if !scope.is_empty() && Failure::of(&error) == Failure::MissingColumn => {
                 return Err(Error::NotMigrated { feature: "a scope" });
             }
             inserted => inserted?,
-        };
+        }
     }
     Ok(())
+}
+
+/// Returns the time if the rows can be part of a [`series`], and the tables are of the newest version.
+pub(crate) async fn time_for_series(tx: &mut Transaction<'_>, rows: &[OutboxRow]) -> Result<Option<i64>> {
+    if tx.dialect != Dialect::Postgres || cut(rows, MAX_INSERTED_ROWS, |row| row.envelope.len()).len() != 1 {
+        return Ok(None);
+    }
+    let sql = format!("select NOW_MS where {}", tx.version_test(&series::VERSIONS));
+    let now = tx.query_optional(&sql, &[]).await?;
+    if now.is_some() {
+        series::learn_versions(tx);
+    }
+    Ok(now)
+}
+
+pub(crate) fn insert_of(rows: &[OutboxRow], scope: &str) -> Option<Insert> {
+    let mut rows =
+        Vec::from_iter(rows.iter().map(|row| columns! { due_at: row.delay_ms, envelope: &row.envelope }));
+    if !scope.is_empty() {
+        rows.iter_mut().for_each(|row| row.extend(columns! { scope: scope }));
+    }
+    DELAYED.insert_of(&rows, Existing::Refuse)
+}
+
+/// Returns the start of a statement, which the trigger of the table reads.
+pub(crate) fn comment(is_polled: bool) -> &'static str {
+    if is_polled { "/* polled */ " } else { "" }
+}
+
+async fn insert_tuples(
+    tx: &mut Transaction<'_>,
+    rows: &[OutboxRow],
+    scope: &str,
+    is_polled: bool,
+) -> Result<()> {
+    let (columns, tuple) = match scope {
+        "" => ("due_at, envelope", "(NOW_MS + ?, ?)"),
+        _ => ("due_at, envelope, scope", "(NOW_MS + ?, ?, ?)"),
+    };
+    let mut values = Vec::new();
+    for row in rows {
+        values.extend(values![row.delay_ms, &row.envelope]);
+        if !scope.is_empty() {
+            values.push(scope.into());
+        }
+    }
+    let tuples = join(iter::repeat_n(tuple, rows.len()));
+    let sql = format!("{}insert into queuey_outbox ({columns}) values {tuples}", comment(is_polled));
+    tx.execute_as(rows.len().is_power_of_two(), &sql, &values).await.map(drop)
 }
 
 /// Wakes the relays at the commit, if the database can.

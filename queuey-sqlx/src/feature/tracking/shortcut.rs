@@ -1,0 +1,85 @@
+//! Starts and ends [plain](crate::table::jobs::plain) jobs without reading their statuses.
+
+use std::{collections::HashSet, time::Duration};
+
+use parking_lot::Mutex;
+use queuey_core::store::sql_millis as millis;
+use tokio::time::Instant;
+
+use crate::{
+    Error, Result,
+    database::{TIMEOUT, Transaction},
+    feature::status::{
+        change::{Change, Verdict},
+        request::StatusRequest,
+        rules::OPEN_RETENTION_MS,
+    },
+    table::{
+        cursors::RunId,
+        jobs::plain,
+        jobs::plain::{PlainChanges, Retention},
+        time::NEVER,
+    },
+};
+
+/// The database's time in the last reply, if that had any, and the moment of that reply.
+#[derive(Default)]
+pub(super) struct DatabaseClock(Mutex<Option<(i64, Instant)>>);
+
+/// Requests whose script may have committed. They count as recorded if this is dropped without a reply.
+struct InDoubt<'a>(&'a [StatusRequest]);
+
+/// Returns the reply to each request, or `None` if its row needs the rules.
+pub(super) async fn apply_plain(
+    tx: &mut Transaction<'_>,
+    requests: &[StatusRequest],
+    retention: Duration,
+    clock: &DatabaseClock,
+) -> Result<Vec<Option<Option<Verdict>>>> {
+    // Of two copies of a job, only the first is in the script, and gets its row.
+    let mut ids = HashSet::with_capacity(requests.len());
+    let mut changes = PlainChanges::new();
+    for request in requests {
+        if let Some(change) = request.as_plain()
+            && ids.insert(request.id)
+        {
+            changes.entry(change).or_default().push(request.id);
+        }
+    }
+
+    let mut in_doubt = InDoubt(requests);
+    let retention = Retention { open: OPEN_RETENTION_MS, ended: millis(retention) };
+    let runs = plain::commit(tx, &changes, retention, clock.deadline()).await;
+    if matches!(runs, Ok(_) | Err(Error::NoStatusTables | Error::Database(sqlx::Error::Database(_)))) {
+        in_doubt.0 = &[];
+    }
+
+    let mut runs = runs?;
+    *clock.0.lock() = runs.values().next().map(|row| (row.now, Instant::now()));
+    let reply_to = |request: &StatusRequest| {
+        let run = RunId { row: request.id, number: runs.remove(&request.id)?.run };
+        mark_recorded(request);
+        Some(matches!(request.change, Change::Start(_)).then_some(Verdict::Run(run)))
+    };
+    Ok(requests.iter().map(reply_to).collect())
+}
+
+impl DatabaseClock {
+    /// Returns the time after which a script must change nothing. A stalled server could otherwise give a lease to a job
+    /// whose worker has given up.
+    fn deadline(&self) -> i64 {
+        self.0.lock().map_or(NEVER, |(time, at)| time + millis(at.elapsed() + TIMEOUT / 2))
+    }
+}
+
+impl Drop for InDoubt<'_> {
+    fn drop(&mut self) {
+        self.0.iter().for_each(mark_recorded);
+    }
+}
+
+fn mark_recorded(request: &StatusRequest) {
+    if let Some(job) = request.job() {
+        let _ = job.recorded.set(());
+    }
+}

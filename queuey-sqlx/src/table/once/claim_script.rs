@@ -1,0 +1,78 @@
+//! The claims and marks of many jobs as one script for PostgreSQL. It has only hashes, ids, numbers and declared names.
+
+use queuey_core::store::sql_millis as millis;
+
+use crate::{
+    Result,
+    database::{
+        Transaction,
+        bulk::{constant, for_keys, join},
+    },
+    table::once::{
+        claims,
+        claims::{Holders, OwnRow},
+        names::RowName,
+    },
+};
+
+#[derive(Default)]
+pub(crate) struct ClaimScript<'a> {
+    /// The claims that are inserted unless they exist.
+    pub(crate) taken: Vec<OwnRow<'a>>,
+    /// The marks that are written unless they are live.
+    pub(crate) marks: Vec<OwnRow<'a>>,
+    pub(crate) released: Vec<OwnRow<'a>>,
+    pub(crate) reads: Vec<RowName>,
+}
+
+impl ClaimScript<'_> {
+    /// Commits the changes, and returns the claims that were inserted and the rows that were read.
+    pub(crate) async fn commit(mut self, tx: &mut Transaction<'_>) -> Result<Holders> {
+        let mut script = String::new();
+        if !self.taken.is_empty() {
+            // In this order, two batches can't wait for each other.
+            self.taken.sort_by_key(|row| row.name);
+            script += &insert_claims(&self.taken);
+        }
+        self.marks.sort_by_key(|row| (row.mark, row.name));
+        self.marks.dedup_by_key(|row| (row.mark, row.name));
+        script.extend(self.marks.chunk_by(|one, other| one.mark == other.mark).map(insert_marks));
+        // A statement of its own, because it needs a snapshot from after the insert of the claims.
+        script +=
+            &for_keys(tx.dialect, "select name, COLUMNS from queuey_once where name IN_KEYS", &self.reads);
+        script += &claims::release_script(tx.dialect, &self.released);
+        Ok(Holders::from_iter(tx.commit_with(&script).await?))
+    }
+}
+
+/// Returns the insert of claims. Its rows read as live holders.
+fn insert_claims(rows: &[OwnRow<'_>]) -> String {
+    format!(
+        "insert into queuey_once (name, token, job_id, expires_at) values ({}) \
+         on conflict do nothing returning name, job_id, token, expires_at, queues;",
+        own_values(rows)
+    )
+}
+
+/// Returns the insert of marks that have the same details.
+fn insert_marks(rows: &[OwnRow<'_>]) -> String {
+    let details = rows[0].mark.unwrap_or_default();
+    format!(
+        "insert into queuey_once (name, token, job_id, expires_at, scope, job_type, queues) values ({}, {}) \
+         on conflict (name) do update set (token, job_id, expires_at, scope, job_type, queues) = \
+         (excluded.token, excluded.job_id, excluded.expires_at, excluded.scope, excluded.job_type, excluded.queues) \
+         where queuey_once.expires_at <= NOW_MS;",
+        own_values(rows),
+        join([details.scope, details.job_type, details.queues].map(constant)),
+    )
+}
+
+fn own_values(rows: &[OwnRow<'_>]) -> String {
+    format!(
+        "unnest('{{{}}}'::text[]), unnest('{{{}}}'::text[]), unnest('{{{}}}'::text[]), NOW_MS + unnest('{{{}}}'::bigint[])",
+        join(rows.iter().map(|row| row.name)),
+        join(rows.iter().map(|row| row.token)),
+        join(rows.iter().map(|row| row.job_id)),
+        join(rows.iter().map(|row| millis(row.lifetime))),
+    )
+}
