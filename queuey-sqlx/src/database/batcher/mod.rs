@@ -38,6 +38,12 @@ pub(crate) const STARTS: u8 = 0;
 /// The affinity of the requests that renew or end a run.
 pub(crate) const RUNS: u8 = 1;
 
+/// The condition of a shortcut.
+pub(crate) struct Shortcut {
+    /// The version of the tables that its script needs.
+    pub(crate) since: Version,
+}
+
 /// A change that a batch can carry.
 pub(crate) trait Request: Send + Sync + 'static {
     type Reply: Send + 'static;
@@ -45,8 +51,8 @@ pub(crate) trait Request: Send + Sync + 'static {
     /// Returns the number that chooses the writer. Requests that must stay in order have the same number.
     fn affinity(&self) -> u8;
 
-    /// Returns the version of the tables from which the request has a shortcut, if it has one.
-    fn shortcut_since(&self) -> Option<Version> {
+    /// Returns `None` for a request that always needs the full transaction.
+    fn shortcut(&self) -> Option<Shortcut> {
         None
     }
 

@@ -15,7 +15,7 @@ use tokio::{
 use crate::{
     Error,
     database::{
-        batcher::{Batcher, Reply, Request},
+        batcher::{Batcher, RUNS, Reply, Request, STARTS},
         bulk::{MAX_ROWS, halve},
         dialect::{Dialect, LockWait, Mode},
         failure::{Failure, TIMEOUT},
@@ -37,6 +37,18 @@ const REST_AFTER: Duration = Duration::from_millis(5);
 /// Number of such times for which the task waits while a large pool has connections to spare. Taking one again costs a round trip.
 const MAX_RESTS: u32 = 10;
 
+/// Size from which a batch waits for no further request.
+const AMPLE_BATCH: usize = 64;
+
+/// Number of turns that other tasks get to add a request.
+const GATHERING_TURNS: usize = 8;
+
+/// Time after which a batch gets no further turn. Handlers that keep their threads busy make each turn long.
+const MAX_GATHERING_TIME: Duration = Duration::from_millis(2);
+
+/// Longest time for which ends let starts pass.
+const MAX_END_DELAY: Duration = Duration::from_millis(3);
+
 /// Time after which a busy writer returns its connection, because the pool retires old connections.
 const MAX_KEPT_TIME: Duration = Duration::from_secs(1);
 
@@ -54,6 +66,8 @@ pub(super) struct Writer<R: Request> {
     route: Route,
     inbox: Mutex<Inbox<R>>,
     wake: Notify,
+    /// Fires when the writer is no longer busy.
+    idle: Notify,
     /// The one connection that the parts of failed batches share.
     turn: Arc<Semaphore>,
 }
@@ -65,11 +79,13 @@ struct Inbox<R: Request> {
     /// True if the next batch is written even without a request.
     needs_probe: bool,
     has_task: bool,
+    /// True while requests wait or are being written.
+    is_busy: bool,
 }
 
 impl<R: Request> Writer<R> {
     pub(super) fn new(route: Route, turn: Arc<Semaphore>) -> Arc<Self> {
-        Arc::new(Writer { route, inbox: Mutex::default(), wake: Notify::new(), turn })
+        Arc::new(Writer { route, inbox: Mutex::default(), wake: Notify::new(), idle: Notify::new(), turn })
     }
 
     pub(super) fn push_back(
@@ -101,6 +117,7 @@ impl<R: Request> Writer<R> {
         let Ok(runtime) = Handle::try_current() else { return };
         let mut inbox = self.inbox.lock();
         add(&mut inbox);
+        inbox.is_busy = true;
         let has_task = mem::replace(&mut inbox.has_task, true);
         drop(inbox);
         if has_task {
@@ -112,9 +129,13 @@ impl<R: Request> Writer<R> {
     }
 
     /// Waits a moment for the next batch. After `None`, the task must end.
-    async fn next_batch(&self, pool: &Pool) -> Option<Entries<R>> {
+    async fn next_batch(&self, batcher: &Batcher<R>) -> Option<Entries<R>> {
         let mut rests = 0;
         loop {
+            if batcher.pool.is_large() {
+                self.gather().await;
+                self.let_starts_pass(batcher).await;
+            }
             {
                 let mut inbox = self.inbox.lock();
                 let wanted =
@@ -123,7 +144,9 @@ impl<R: Request> Writer<R> {
                 if mem::take(&mut inbox.needs_probe) || !batch.is_empty() {
                     return Some(batch);
                 }
-                if rests == MAX_RESTS || rests > 0 && !pool.can_spare_one() {
+                inbox.is_busy = false;
+                self.idle.notify_waiters();
+                if rests == MAX_RESTS || rests > 0 && !batcher.pool.can_spare_one() {
                     inbox.has_task = false;
                     return None;
                 }
@@ -131,6 +154,33 @@ impl<R: Request> Writer<R> {
             if timeout(REST_AFTER, self.wake.notified()).await.is_err() {
                 rests += 1;
             }
+        }
+    }
+
+    /// Lets the jobs that have woken together share a batch. Otherwise the first goes alone, and the others wait for its commit.
+    async fn gather(&self) {
+        let mut size = self.inbox.lock().requests.len();
+        let mut quiet_turns = 0;
+        let deadline = Instant::now() + MAX_GATHERING_TIME;
+        while (1..AMPLE_BATCH).contains(&size) && quiet_turns < GATHERING_TURNS && Instant::now() < deadline {
+            tokio::task::yield_now().await;
+            let earlier = mem::replace(&mut size, self.inbox.lock().requests.len());
+            quiet_turns = if size > earlier { 0 } else { quiet_turns + 1 };
+        }
+    }
+
+    /// Delays a small batch of usual ends while jobs start. The database syncs one commit at a time, and only a start holds a slot.
+    async fn let_starts_pass(&self, batcher: &Batcher<R>) {
+        let is_usual_end = |request: &R| request.affinity() == RUNS && request.shortcut().is_some();
+        let may_wait = {
+            let requests = &self.inbox.lock().requests;
+            (1..AMPLE_BATCH).contains(&requests.len())
+                && requests.iter().all(|(request, _)| is_usual_end(request))
+        };
+        let starts = &batcher.writers[usize::from(STARTS)];
+        let idle = starts.idle.notified();
+        if may_wait && starts.inbox.lock().is_busy {
+            let _ = timeout(MAX_END_DELAY, idle).await;
         }
     }
 
@@ -144,7 +194,7 @@ impl<R: Request> Writer<R> {
     /// Writes a batch, first by the shortcut.
     async fn write(self: &Arc<Self>, batcher: &Arc<Batcher<R>>, pool: &Pool, mut batch: Entries<R>) {
         let has_shortcut =
-            |request: &R| request.shortcut_since().is_some_and(|version| pool.schema.has(version));
+            |request: &R| request.shortcut().is_some_and(|shortcut| pool.schema.has(shortcut.since));
         if pool.dialect() == Dialect::Postgres && batch.iter().any(|(request, _)| has_shortcut(request)) {
             let usual = batch.extract_if(.., |(request, _)| has_shortcut(request)).collect();
             batch.extend(self.write_or_split(batcher, pool, usual, Way::Shortcut).await);
@@ -268,7 +318,7 @@ impl<R: Request> WriterTask<R> {
         let WriterTask { batcher, writer, .. } = &self;
         let mut pool = writer.pool(batcher).keeping();
         let mut kept_since = Instant::now();
-        while let Some(batch) = writer.next_batch(&pool).await {
+        while let Some(batch) = writer.next_batch(batcher).await {
             if kept_since.elapsed() >= MAX_KEPT_TIME {
                 pool = writer.pool(batcher).keeping();
                 kept_since = Instant::now();

@@ -8,12 +8,12 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::{
-        Transaction, Version,
-        batcher::{RUNS, Request, STARTS, Storage},
+        Transaction,
+        batcher::{RUNS, Request, STARTS, Shortcut, Storage},
         records::malformed,
     },
     table::once::{
-        claim_script::ClaimScript,
+        claim_script::{ClaimScript, SHORTCUT},
         claims,
         claims::{Holders, MarkDetails, OwnRow, names_of},
         names::RowName,
@@ -227,8 +227,8 @@ impl Request for ClaimRequest {
         if self.is_of_run { RUNS } else { STARTS }
     }
 
-    fn shortcut_since(&self) -> Option<Version> {
-        (self.key_change.is_none() && !matches!(self.claim, Some((Action::Renew, _)))).then_some(Version::V2)
+    fn shortcut(&self) -> Option<Shortcut> {
+        (self.key_change.is_none() && !matches!(self.claim, Some((Action::Renew, _)))).then_some(SHORTCUT)
     }
 }
 

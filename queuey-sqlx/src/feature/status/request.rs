@@ -6,10 +6,7 @@ use queuey_core::store::Application;
 use uuid::Uuid;
 
 use crate::{
-    database::{
-        Version,
-        batcher::{RUNS, Request, STARTS},
-    },
+    database::batcher::{RUNS, Request, STARTS, Shortcut},
     feature::status::{
         change::{Cause, Change, Start, Verdict, Wish},
         identity::Identity,
@@ -17,7 +14,7 @@ use crate::{
     table::{
         jobs::{
             job_row::Success,
-            plain::{DeclaredNames, PlainChange},
+            plain::{DeclaredNames, PlainChange, SHORTCUT},
         },
         key_id::KeyId,
         once::{
@@ -127,8 +124,8 @@ impl Request for StatusRequest {
         }
     }
 
-    fn shortcut_since(&self) -> Option<Version> {
-        self.as_plain().and(Some(Version::V4))
+    fn shortcut(&self) -> Option<Shortcut> {
+        self.as_plain().and(Some(SHORTCUT))
     }
 
     fn locks_key(&self) -> bool {

@@ -12,12 +12,15 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::{
-        Transaction,
+        Transaction, Version,
+        batcher::Shortcut,
         bulk::{constant, one_of},
         record,
     },
     table::jobs::job_row::owner_column,
 };
+
+pub(crate) const SHORTCUT: Shortcut = Shortcut { since: Version::V4 };
 
 /// The names of a job as its worker declares them. They are no text from a message.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

@@ -5,7 +5,8 @@ use queuey_core::store::sql_millis as millis;
 use crate::{
     Result,
     database::{
-        Transaction,
+        Transaction, Version,
+        batcher::Shortcut,
         bulk::{constant, for_keys, join},
     },
     table::once::{
@@ -14,6 +15,8 @@ use crate::{
         names::RowName,
     },
 };
+
+pub(crate) const SHORTCUT: Shortcut = Shortcut { since: Version::V2 };
 
 #[derive(Default)]
 pub(crate) struct ClaimScript<'a> {
