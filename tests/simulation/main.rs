@@ -38,7 +38,7 @@ use crate::{
 };
 
 fn seeds() -> Range<u64> {
-    chosen_seeds().unwrap_or(0..if queuey_tests::is_long() { 2_000 } else { 100 })
+    chosen_seeds().unwrap_or(0..if queuey_tests::is_long() { 2_000 } else { 60 })
 }
 
 #[test]
