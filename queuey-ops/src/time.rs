@@ -15,8 +15,15 @@ pub fn parse_time(text: &str) -> Result<SystemTime, String> {
         return to_system_time(time);
     }
     if let Ok(time) = text.parse::<DateTime>() {
+        if text.contains('[') && !text.ends_with("[UTC]") {
+            return Err(format!("`{text}` has a zone without an offset; write `2026-12-18T03:00:00+01:00`"));
+        }
         let zoned = time.to_zoned_datetime(TimeZone::UTC).map_err(|error| error.to_string())?;
         return to_system_time(zoned.timestamp());
+    }
+    // The parser of spans would read `06:45:00` as six hours and 45 minutes.
+    if text.contains(':') && text.trim().chars().all(|it| it.is_ascii_digit() || ":.".contains(it)) {
+        return Err(format!("`{text}` has no date; write `2026-12-18T03:00:00Z`, or how long ago: `90m`"));
     }
     let invalid = || {
         format!("`{text}` is not a valid time; write `2026-12-18T03:00:00Z`, or how long ago: `90m`, `30d`")
@@ -39,4 +46,25 @@ pub(crate) fn describe_time(at_ms: u64, now_ms: u64) -> String {
         seconds => format!("{}h", seconds / 3_600),
     };
     if at_ms > now_ms { format!("in {distance}") } else { format!("{distance} ago") }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_of_day_is_no_age_and_a_zone_is_never_ignored() {
+        for (text, cause) in [
+            ("06:45:00", "no date"),
+            ("06:45", "no date"),
+            ("2026-12-18T07:00[Europe/Berlin]", "offset"),
+            ("2026-12-18[Europe/Berlin]", "offset"),
+        ] {
+            assert!(parse_time(text).is_err_and(|why| why.contains(cause)), "{text}");
+        }
+        for text in ["2026-12-18T07:00+01:00[Europe/Berlin]", "2026-12-18T06:00[UTC]"] {
+            assert_eq!(parse_time(text), parse_time("2026-12-18 06:00"), "{text}");
+        }
+        assert!(parse_time("2d 06:45:00").is_ok());
+    }
 }

@@ -107,6 +107,8 @@ impl Management {
         for (name, value) in parameters.filter_map(|parameter| parameter.split_once('=')) {
             certificates.set(name, &decode(value));
         }
+        // An address from the browser names a page of the management UI.
+        base.set_fragment(None);
         // Neither of them fails for an address with a host.
         let _ = (base.set_username(""), base.set_password(None));
         let agent = build_client(has_tls.then(Certificates::default).as_ref(), None);
@@ -423,6 +425,7 @@ mod tests {
             ("amqps://u:p@h/v", None, "https://h:15671/", "u:p", "v"),
             ("amqp://u:p@h/v", Some("https://api/x"), "https://api/x", "u:p", "v"),
             ("amqp://u:p@h/v", Some("http://me:pw@api:1"), "http://api:1/", "me:pw", "v"),
+            ("amqp://u:p@h/v", Some("http://h:1/#/queues"), "http://h:1/", "u:p", "v"),
         ];
         for (amqp, url, base, login, vhost) in table {
             let api = Management::new(amqp, url).unwrap();
