@@ -242,9 +242,11 @@ fn properties(job: &Envelope, key: Option<&str>, shows_key: bool, hidden: &Hidde
         ("Trace", job.trace.as_ref().map(|trace| trace.traceparent())),
     ];
     let present = optional.into_iter().filter_map(|(name, value)| Some((name, value?)));
-    // The name of a unique key is a hash, from which a reader could guess a hidden value.
-    let metadata =
-        job.metadata.iter().filter(|(name, _)| hidden.is_empty() || !name.starts_with("queuey.unique"));
+    // Tags often come from payloads. The entries of a unique key are hashes, from which a reader could guess a hidden value.
+    let is_derived = |name: &str| {
+        ["queuey.tag.", "queuey.unique", "queuey.until-started"].iter().any(|it| name.starts_with(it))
+    };
+    let metadata = job.metadata.iter().filter(|(name, _)| hidden.is_empty() || !is_derived(name));
     let metadata = metadata.filter(|(name, _)| *name != CAUSE_KEY);
     bounded(present.chain(metadata.map(|(name, value)| (&**name, &**value))))
 }
@@ -282,6 +284,7 @@ mod tests {
         let payload = serde_json::value::to_raw_value(&serde_json::json!({ "pni": 4711 })).unwrap();
         let mut job = Envelope::raw("t", "q", payload);
         job.metadata.insert("queuey.unique".to_owned(), "4711".to_owned());
+        job.metadata.insert("queuey.until-started".to_owned(), "4711".to_owned());
         let message = Message::new(job.to_bytes()).with_death(Death::new("q", "decode", ""));
         let mut hidden = Hidden::default();
         hidden.add("pin");

@@ -28,7 +28,7 @@ async fn a_hidden_value_is_in_no_response_matches_no_filter_and_survives_a_repla
     let worker = Running::start(Worker::<Set>::builder(backend.clone()).handler(handler)).await;
     let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
     let pay = Pay { customer: "acme".into(), pin: "s3cret".into(), cards: json!([{ "number": "s3cret" }]) };
-    let id = producer.enqueue(&pay).await.unwrap();
+    let id = producer.enqueue_with(&pay, EnqueueOptions::now().tag("pin:s3cret")).await.unwrap();
     Chain::of(&pay).then(&pay).enqueue(&producer).await.unwrap();
     worker.until_ended(2).await;
     let undecodable = Envelope::raw("old", queue, to_raw_value(&json!({ "pin": "s3cret" })).unwrap());
