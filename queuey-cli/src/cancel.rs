@@ -6,7 +6,7 @@ use clap::Args;
 use queuey_core::{
     backend::now_ms,
     cancel::cancel_jobs,
-    control::{JobQuery, JobReport, JobStage},
+    control::{JobQuery, JobReport},
 };
 use queuey_ops::{JobSearch, Whereabouts, parse_job_id};
 use queuey_rabbitmq::RabbitMqBackend;
@@ -19,6 +19,7 @@ use crate::{
     job::{ask_workers, find_dead_letters, print_gaps, queues_to_search},
     outbox::release_cancelled,
     output::sanitize_line,
+    tag_counts::TagCounts,
 };
 
 #[derive(Debug, Args)]
@@ -36,7 +37,7 @@ pub(crate) struct CancelArgs {
     /// applies to all queues of that control log
     #[arg(long, value_name = "QUEUE")]
     queue: Option<String>,
-    /// Show the jobs that workers have, without cancelling anything
+    /// Show the jobs that workers and `--database` have, without cancelling anything
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -48,15 +49,12 @@ pub(crate) async fn run(args: &CancelArgs, context: &Context) -> Result<Exit> {
     let database = context.optional_database()?.filter(|_| !args.ids.is_empty() && !args.dry_run);
     let backend = Arc::new(context.connect().await?);
     let log = choose_log(args, context, &backend).await?;
-    let ask = async |ids: &[Uuid], tags: &[String]| match ids.is_empty() && tags.is_empty() {
-        true => JobSearch::default(),
-        false => ask_workers(&backend, std::slice::from_ref(&log), &JobQuery::of(ids, tags)).await,
-    };
     // Workers discard cancelled jobs at once, and remember only their ids.
-    let tagged = ask(&[], &args.tags).await;
+    let tagged = TagCounts::read(&args.tags, &backend, &log, context).await;
     if !args.dry_run {
         let keys = if database.is_some() { ", and free their unique keys" } else { "" };
-        context.confirm(&format!("Cancel these jobs in all queues of `{log}`{keys}?")).await?;
+        let question = format!("{}Cancel these jobs in all queues of `{log}`{keys}?", tagged.preview());
+        context.confirm(&question).await?;
         let tags: Vec<&str> = args.tags.iter().map(String::as_str).collect();
         cancel_jobs(&*backend, &log, &args.ids, &tags).await?;
     }
@@ -69,7 +67,8 @@ pub(crate) async fn run(args: &CancelArgs, context: &Context) -> Result<Exit> {
         holders = release_cancelled(database, &args.ids).await.inspect_err(warn).ok();
     }
     // The search comes last, because it can take minutes. A cancellation leaves dead letters unchanged.
-    let (mut search, mut dead) = (ask(&args.ids, &[]).await, BTreeMap::new());
+    let mut search = ask_about_ids(&backend, &log, &args.ids).await;
+    let mut dead = BTreeMap::new();
     if !args.ids.is_empty() {
         let queues = queues_to_search(args.queue.as_deref(), Some(&log), context, &mut search).await;
         search.note_silent_workers(&*backend, &queues).await;
@@ -80,14 +79,24 @@ pub(crate) async fn run(args: &CancelArgs, context: &Context) -> Result<Exit> {
         let text = describe_job(&found, dead.get(id), search.gaps.is_empty(), args.dry_run);
         report_job((&found, text), dead.get(id), holders.as_deref(), args.dry_run, context)?;
     }
-    args.tags.iter().try_for_each(|tag| report_tag(tag, &tagged, args.dry_run, context))?;
-    print_gaps(&[tagged.gaps, search.gaps].concat());
+    tagged.report(args.dry_run, context)?;
+    print_gaps(&search.gaps);
     Ok(match dead.len() {
         0 if database.is_some() && holders.is_none() => Exit::PartlyDone,
         0 => Exit::Done,
         _ if args.tags.is_empty() && args.ids.iter().all(|id| dead.contains_key(id)) => Exit::Failed,
         _ => Exit::PartlyDone,
     })
+}
+
+/// Asks the workers about as many ids as one query allows. The others are cancelled all the same.
+async fn ask_about_ids(backend: &Arc<RabbitMqBackend>, log: &str, ids: &[Uuid]) -> JobSearch {
+    let Some(first) = ids.chunks(JobQuery::MAX_ITEMS).next() else { return JobSearch::default() };
+    let mut search = ask_workers(backend, &[log.to_owned()], &JobQuery::of(first, &[])).await;
+    if first.len() < ids.len() {
+        search.gaps.push(format!("the workers were asked about only the first {} ids", first.len()));
+    }
+    search
 }
 
 /// Returns the only control log that fits, because several applications may use the same tag.
@@ -144,26 +153,5 @@ fn report_job(
             false => "; it holds no unique key now",
         };
     }
-    Ok(context.output.report(&sanitize_line(&text), &object)?)
-}
-
-/// Prints the line of one tag, with the jobs that workers had before the cancellation.
-fn report_tag(tag: &String, tagged: &JobSearch, dry_run: bool, context: &Context) -> Result<()> {
-    let count = |stage| {
-        tagged.sightings.iter().filter(|it| it.job.stage == stage && it.job.tags.contains(tag)).count()
-    };
-    let (running, waiting) = (count(JobStage::Running), count(JobStage::Waiting));
-    let seen = match running + waiting {
-        0 if tagged.gaps.is_empty() && !tagged.workers.is_empty() => {
-            "no worker had such a job, so check the spelling".to_owned()
-        }
-        0 => "no worker has reported such a job".to_owned(),
-        _ => format!("workers had {running} running and {waiting} waiting"),
-    };
-    let verb = if dry_run { "would be" } else { "are" };
-    let text = format!(
-        "the unfinished jobs with the tag `{tag}` {verb} cancelled; {seen}; the broker can't count its jobs"
-    );
-    let object = json!({ "tag": tag, "cancelled": !dry_run, "dry_run": dry_run, "running": running, "waiting": waiting });
     Ok(context.output.report(&sanitize_line(&text), &object)?)
 }

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use queuey_core::status::{JobFilter, JobState, PageToken, Status};
-use queuey_ops::{StoredStatus, parse_job_id};
+use queuey_ops::{StoredStatus, ensure_outbox_exists, list_jobs, parse_job_id};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
@@ -50,7 +50,11 @@ pub(crate) async fn list(args: JobsArgs, context: &Context) -> Result<Exit> {
     let mut filter = JobFilter::new().after(args.after).limit(args.limit);
     (filter.tag, filter.group, filter.states) = (args.tag, args.group, args.states);
     (filter.job_types, filter.queues) = (args.job_types, args.queues);
-    let page = context.database()?.tables().await?.jobs(&filter).await.map_err(database_failure)?;
+    let tables = context.database()?.tables().await?;
+    let page = list_jobs(&*tables, &filter).await.map_err(database_failure)?;
+    if page.jobs.is_empty() {
+        ensure_outbox_exists(&*tables).await.map_err(database_failure)?;
+    }
     for job in &page.jobs {
         let mut object = to_json(job, args.payload);
         object["next"] = json!(page.next);
@@ -66,7 +70,9 @@ pub(crate) async fn list(args: JobsArgs, context: &Context) -> Result<Exit> {
             return Ok(Exit::PartlyDone);
         }
         Some(next) => message!("more jobs may match; continue with `--after {next}`"),
-        None if page.jobs.is_empty() => message!("no jobs match; {}", StoredStatus::UNLISTED),
+        None if page.jobs.is_empty() => {
+            message!("no jobs match, so check the filter; {}", StoredStatus::UNLISTED);
+        }
         None => {}
     }
     Ok(Exit::Done)

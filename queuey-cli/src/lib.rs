@@ -30,6 +30,7 @@ mod workers;
 mod stored_status;
 mod job;
 mod jobs;
+mod tag_counts;
 mod cancel;
 mod stats;
 mod topology;

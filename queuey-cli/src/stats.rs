@@ -4,15 +4,11 @@ use std::{collections::BTreeSet, fmt::Write, io, sync::Arc, time::Duration};
 
 use clap::Args;
 use queuey_core::{
-    Backend, Error,
-    backend::now_ms,
-    control::WorkerReport,
-    operate::Operate,
-    outbox::{OutboxSurvey, QueueRows},
+    Backend, Error, backend::now_ms, control::WorkerReport, operate::Operate, outbox::OutboxSurvey,
 };
 use queuey_ops::{
-    Fleet, Management, QueueSeen, QueueWorkers, Rates, describe_silent, find_intakes, held_for,
-    recorded_shards,
+    Fleet, Management, OutboxBacklog, QueueSeen, QueueWorkers, Rates, describe_silent, find_intakes,
+    held_for, recorded_shards,
 };
 use queuey_rabbitmq::RabbitMqBackend;
 use serde_json::{Value, json};
@@ -302,11 +298,10 @@ fn unknown_row(queue: &str) -> Value {
 
 /// Adds the [`OUTBOX_COLUMNS`] to the statistics of a queue, as the sums over all scopes.
 fn add_outbox_counts(row: &mut Value, survey: Option<&OutboxSurvey>) {
-    let counts = |rows: &QueueRows| [rows.waiting, rows.late, rows.delayed, rows.set_aside, rows.held];
+    let backlog = survey.map(|survey| OutboxBacklog::of(survey, row["queue"].as_str().unwrap_or_default()));
+    let counts = backlog.map(|rows| [rows.waiting, rows.late, rows.delayed, rows.set_aside, rows.held]);
     for (index, column) in OUTBOX_COLUMNS.into_iter().enumerate() {
-        let own = survey.map(|survey| survey.queues.iter().filter(|rows| row["queue"] == rows.queue));
-        let sum = own.map(|own| own.map(|rows| counts(rows)[index]).sum::<u64>());
-        row[column] = sum.into();
+        row[column] = counts.map(|counts| counts[index]).into();
     }
 }
 

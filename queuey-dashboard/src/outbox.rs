@@ -9,7 +9,7 @@ use queuey_core::{
     },
     status::{GroupStatus, JobFilter, PageToken, Status},
 };
-use queuey_ops::{StoredStatus, describe_database_error, find_outbox_row, parse_job_id};
+use queuey_ops::{StoredStatus, describe_database_error, find_outbox_row, list_jobs, parse_job_id};
 use serde::Serialize;
 use tokio::time::timeout;
 use uuid::Uuid;
@@ -29,6 +29,12 @@ pub(crate) const MAX_LISTED: u32 = 100;
 /// Time for which a survey is reused. A survey reads all rows.
 const SURVEY_MAX_AGE: Duration = Duration::from_secs(5);
 
+/// Time for which the list of queues reuses a survey, because that page may stay open all day.
+const OVERVIEW_MAX_AGE: Duration = Duration::from_secs(20);
+
+/// Time for which the list of queues waits for a survey.
+const OVERVIEW_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// Time limit of a request to the database. The page's script waits for 30 s.
 const DATABASE_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -42,6 +48,7 @@ const MAX_TEXT_CHARS: usize = 500;
 pub(crate) struct Outbox {
     tables: Arc<dyn OutboxTables>,
     survey: Arc<Cache<OutboxSurvey>>,
+    for_overview: Arc<Cache<OutboxSurvey>>,
     hidden: Arc<Hidden>,
 }
 
@@ -122,12 +129,30 @@ pub(crate) struct Key {
 
 impl Outbox {
     pub(crate) fn new(tables: Arc<dyn OutboxTables>, hidden: Arc<Hidden>) -> Self {
-        Outbox { tables, survey: Cache::new(SURVEY_MAX_AGE), hidden }
+        Outbox {
+            tables,
+            survey: Cache::new(SURVEY_MAX_AGE),
+            for_overview: Cache::new(OVERVIEW_MAX_AGE),
+            hidden,
+        }
     }
 
     pub(crate) async fn survey(&self) -> Result<Arc<OutboxSurvey>> {
         let tables = self.tables.clone();
         self.survey.get(async move { in_time(tables.survey()).await }).await
+    }
+
+    /// Returns the survey for the list of queues, or the reason why it is missing. A slow survey continues for the next call.
+    pub(crate) async fn survey_for_overview(&self) -> std::result::Result<Arc<OutboxSurvey>, String> {
+        let Outbox { tables, for_overview, .. } = self.clone();
+        let loading =
+            tokio::spawn(
+                async move { for_overview.get(async move { in_time(tables.survey()).await }).await },
+            );
+        match tokio::time::timeout(OVERVIEW_TIMEOUT, loading).await {
+            Ok(Ok(survey)) => survey.map_err(|failure| failure.message),
+            _ => Err("the database has not counted them yet".to_owned()),
+        }
     }
 
     /// Loads the view. The parameter `key` selects the keys with that text.
@@ -180,7 +205,7 @@ impl Outbox {
                 "tags often come from payloads, so they are hidden and can't be searched",
             ));
         }
-        let page = in_time(self.tables.jobs(&filter)).await?;
+        let page = in_time(Box::pin(list_jobs(&*self.tables, &filter))).await?;
         let jobs = page.jobs.into_iter().map(|job| self.hidden.status(job)).collect();
         Ok(JobList { jobs, next: page.next, has_stopped: page.has_stopped })
     }

@@ -5,8 +5,11 @@ use queuey_core::{
     Pause,
     backend::now_ms,
     control::{BlockedKey, WorkerReport},
+    outbox::OutboxSurvey,
 };
-use queuey_ops::{Activity, QueueSeen, QueueWorkers, describe_silent, find_intakes, find_shards, held_for};
+use queuey_ops::{
+    Activity, OutboxBacklog, QueueSeen, QueueWorkers, describe_silent, find_intakes, find_shards, held_for,
+};
 use queuey_syntax::auxiliary::Auxiliary;
 use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
@@ -40,6 +43,9 @@ pub(crate) struct Queue {
     /// Names and figures of the intake queues. `figures` includes their ready messages and those in flight.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) intakes: Vec<(String, Figures)>,
+    /// The jobs in the outbox, which `figures` lacks. `None` without a survey of the database.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) outbox: Option<OutboxBacklog>,
     pub(crate) dead: Option<u64>,
     pub(crate) workers: Option<u64>,
     /// Time that the most recently started job had waited.
@@ -204,6 +210,7 @@ impl Sources<'_> {
             figures,
             shards,
             intakes,
+            outbox: None,
             dead,
             log,
         }))
@@ -264,6 +271,19 @@ impl Sources<'_> {
     /// Returns `true` if the management API works and lacks the queue.
     fn is_unlisted(&self, name: &str) -> bool {
         self.listed.is_some() && self.seen(name).is_none()
+    }
+}
+
+impl Overview {
+    pub(crate) fn add_outbox(&mut self, survey: std::result::Result<&OutboxSurvey, &String>) {
+        match survey {
+            Ok(survey) => {
+                for queue in &mut self.queues {
+                    queue.outbox = Some(OutboxBacklog::of(survey, &queue.name));
+                }
+            }
+            Err(why) => self.missing.push(format!("The jobs in the outbox are missing: {why}.")),
+        }
     }
 }
 

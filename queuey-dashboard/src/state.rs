@@ -73,9 +73,19 @@ impl Shared {
     pub(crate) async fn overview(self: &Arc<Self>) -> Result<Arc<Overview>> {
         self.broker.ensure_connected().await?;
         let shared = self.clone();
-        self.overview
-            .get(async move { queues::load(&shared.broker, &shared.fleets, shared.hidden.is_empty()).await })
-            .await
+        let loading = async move {
+            let surveying = async { Some(shared.outbox.as_ref()?.survey_for_overview().await) };
+            let (overview, survey) = tokio::join!(
+                queues::load(&shared.broker, &shared.fleets, shared.hidden.is_empty()),
+                surveying
+            );
+            let mut overview = overview?;
+            if let Some(survey) = survey {
+                overview.add_outbox(survey.as_deref());
+            }
+            Ok(overview)
+        };
+        self.overview.get(loading).await
     }
 
     /// Discards the overview after a control message.

@@ -70,8 +70,13 @@ pub use {
     fleet::job_search::{dead_job, parse_job_id},
     fleet::queue_workers::describe_silent,
     queue::{is_quorum, is_shard},
-    store::outbox::{count_outbox_rows, describe_database_error, find_outbox_row, visit_outbox_rows},
+    store::backlog::OutboxBacklog,
+    store::moving::{OutboxMove, OutboxMovePlan},
+    store::outbox::{
+        count_outbox_rows, describe_database_error, ensure_outbox_exists, find_outbox_row, visit_outbox_rows,
+    },
     store::status::{describe_group, describe_status},
+    store::tagged::{count_tagged, list_jobs},
     time::parse_time,
     topology::{delayed_in_place, held_for, is_stream},
 };

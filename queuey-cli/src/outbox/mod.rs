@@ -12,6 +12,7 @@ mod limits;
 mod scripts;
 
 pub(crate) use keys::release_cancelled;
+pub(crate) use select::ensure_one_scope;
 
 use crate::{
     Context, Exit, Failure, Result,

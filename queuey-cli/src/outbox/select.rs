@@ -48,7 +48,7 @@ impl From<State> for RowState {
 }
 
 /// Refuses a selection by name that matches in several scopes, because those belong to different applications.
-pub(super) fn ensure_one_scope(scopes: &BTreeSet<String>) -> Result<()> {
+pub(crate) fn ensure_one_scope(scopes: &BTreeSet<String>) -> Result<()> {
     if scopes.len() <= 1 {
         return Ok(());
     }

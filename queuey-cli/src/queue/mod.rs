@@ -7,6 +7,7 @@ use clap::Subcommand;
 mod markers;
 mod pause;
 mod peek;
+mod outbox_part;
 mod relocate;
 mod retire;
 mod unbind;
@@ -26,6 +27,7 @@ pub(crate) enum QueueCommand {
     /// Moves ready jobs to another queue, and delayed jobs too with `--holds`. If the command is killed, no
     /// job is lost, but up to 256 may run twice
     ///
+    /// With `--database`, also moves the jobs in the outbox, such as those that wait for a place of their key.
     /// Exits with 4 if jobs are left, also in shards. After a prompt, it moves at most the counted number of
     /// jobs
     Move(relocate::MoveArgs),

@@ -4,9 +4,13 @@ use std::{sync::Arc, time::SystemTime};
 
 use clap::Args;
 use queuey_core::{QueueConfig, Rate, operate::Operate};
-use queuey_ops::{Move, OperationProgress, delayed_in_place, held_for, is_shard, relocate};
+use queuey_ops::{
+    Management, Move, OperationProgress, OutboxMove, delayed_in_place, held_for, is_quorum, is_shard,
+    relocate,
+};
 use serde_json::json;
 
+use super::outbox_part::OutboxPart;
 use crate::{Context, Exit, Failure, Result, output::format_count, shards};
 
 #[derive(Debug, Args)]
@@ -60,12 +64,23 @@ pub(crate) async fn run(args: MoveArgs, context: &Context) -> Result<Exit> {
         None if args.holds => format!("{} jobs and an unknown number of delayed ones", format_count(ready)),
         None => format!("{} jobs", format_count(ready)),
     };
+    let rows = OutboxMove {
+        from: &args.from,
+        to: &args.to,
+        takes_delayed: args.holds,
+        may_reorder: args.reorder,
+        rate: args.rate,
+    };
+    let mut outbox = OutboxPart::plan(rows, context).await;
+    let all = all + &outbox.describe(" and");
     if args.dry_run {
         let in_shards = shards::total_ready(&shards);
-        let object = json!({
+        let mut object = json!({
             "dry_run": true, "moved": ready, "held": held, "remaining": ready + in_shards, "in_shards": in_shards,
         });
+        outbox.add_to(&mut object);
         context.output.report(&format!("{all} would be moved"), &object)?;
+        outbox.explain();
         explain_delayed_in_place(&args.from, in_place);
         explain_shards(&args.from, in_shards);
         return Ok(Exit::Done);
@@ -86,19 +101,29 @@ pub(crate) async fn run(args: MoveArgs, context: &Context) -> Result<Exit> {
         }
     }
     let progress = OperationProgress::default();
-    let moved = relocate(&backend, management.as_ref(), &request, &progress);
+    let moved = async {
+        if outbox.has_rows() {
+            ensure_movable(&*backend, management.as_ref(), &args).await?;
+            outbox.run(&progress).await;
+        }
+        Ok::<_, Failure>(relocate(&backend, management.as_ref(), &request, &progress).await?)
+    };
     let report = context.with_progress(&progress, moved).await?;
+    let remaining = report.remaining + outbox.remaining;
     let sentence = format!(
-        "{} jobs moved, {} of them delayed; {} are left",
+        "{} jobs moved, {} of them delayed{}; {} are left",
         format_count(report.moved + report.held),
         format_count(report.held),
-        format_count(report.remaining)
+        outbox.describe(", and"),
+        format_count(remaining)
     );
-    let object = json!({
-        "dry_run": false, "moved": report.moved, "held": report.held, "remaining": report.remaining,
+    let mut object = json!({
+        "dry_run": false, "moved": report.moved, "held": report.held, "remaining": remaining,
         "unconfirmed": report.unconfirmed, "in_shards": report.in_shards,
     });
+    outbox.add_to(&mut object);
     context.output.report(&sentence, &object)?;
+    outbox.explain();
     explain_delayed_in_place(&args.from, report.delayed_in_place);
     explain_shards(&args.from, report.in_shards);
     let has_failed = progress.is_stopped() || report.refused.is_some() || report.unconfirmed > 0;
@@ -115,11 +140,29 @@ pub(crate) async fn run(args: MoveArgs, context: &Context) -> Result<Exit> {
         );
         return Ok(Exit::PartlyDone);
     }
-    Ok(match report.remaining {
+    Ok(match remaining {
         _ if progress.is_stopped() => Exit::Interrupted,
-        0 if report.refused.is_none() => Exit::Done,
+        0 if report.refused.is_none() && !outbox.has_failed() => Exit::Done,
         _ => Exit::PartlyDone,
     })
+}
+
+/// Fails like [`relocate`] would, but before any row has moved.
+async fn ensure_movable(
+    backend: &dyn Operate,
+    management: Option<&Management>,
+    args: &MoveArgs,
+) -> Result<()> {
+    let from = &args.from;
+    if *from == args.to {
+        return Err(Failure::new(Exit::Failed, format!("`{from}` can't be moved to itself")));
+    }
+    if backend.level(from).await?.consumers > 0 && !is_quorum(backend, management, from).await.unwrap_or(true)
+    {
+        let why = format!("workers consume `{from}`: pause it, or the queue that drains it, and try again");
+        return Err(Failure::new(Exit::Failed, why));
+    }
+    Ok(())
 }
 
 /// Prints advice if any `jobs` wait inside `queue`.

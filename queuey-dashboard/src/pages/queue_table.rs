@@ -59,6 +59,7 @@ fn totals(queues: &[Queue]) -> Markup {
         let is_lower_bound = sum.is_some() && queues.iter().any(|queue| figure(queue).is_none());
         html! { (label) strong { @if is_lower_bound { "≥ " } (number(sum)) } small { (hint) } }
     };
+    let rows = || queues.iter().filter_map(|queue| queue.outbox);
     let affected: Vec<_> = queues.iter().filter(|queue| queue.dead != Some(0)).collect();
     let dead_page = match affected[..] {
         [only] => dead_url(&Params::of_queue(&only.name)),
@@ -66,9 +67,15 @@ fn totals(queues: &[Queue]) -> Markup {
     };
     html! {
         div .totals {
-            div .card { (total("Ready", "due, waiting in the queue", |queue| queue.figures.ready)) }
+            div .card {
+                (total("Ready", "due, waiting in the queue", |queue| queue.figures.ready))
+                (in_outbox(rows().map(|rows| rows.total() - rows.delayed).sum(), "in the outbox"))
+            }
             div .card { (total("In flight", "delivered to a worker", |queue| queue.figures.in_flight)) }
-            div .card { (total("Delayed", "due later, or retrying", |queue| queue.figures.delayed)) }
+            div .card {
+                (total("Delayed", "due later, or retrying", |queue| queue.figures.delayed))
+                (in_outbox(rows().map(|rows| rows.delayed).sum(), "in the outbox"))
+            }
             a .card href=(dead_page) { (total("Dead", "failed permanently: see why →", |queue| queue.dead)) }
         }
     }
@@ -76,6 +83,7 @@ fn totals(queues: &[Queue]) -> Markup {
 
 fn row(queue: &Queue, access: Access) -> [Markup; 10] {
     let figures = &queue.figures;
+    let rows = queue.outbox.unwrap_or_default();
     let rates = figures.in_per_s.last().zip(figures.out_per_s.last()).map(|(incoming, outgoing)| {
         html! {
             span class="rate in" { (format!("{incoming:.1} in")) }
@@ -88,9 +96,14 @@ fn row(queue: &Queue, access: Access) -> [Markup; 10] {
             (parts("shards", "shard", &queue.shards))
             (parts("intakes", "intake queue", &queue.intakes))
         },
-        number(figures.ready),
+        html! {
+            (number(figures.ready))
+            (in_outbox(rows.held, "held"))
+            (in_outbox(rows.waiting, "in the outbox"))
+            (in_outbox(rows.set_aside, "set aside"))
+        },
         number(figures.in_flight),
-        number(figures.delayed),
+        html! { (number(figures.delayed)) (in_outbox(rows.delayed, "in the outbox")) },
         dead_count(queue),
         rates.unwrap_or_else(unknown),
         graph(figures),
@@ -98,6 +111,10 @@ fn row(queue: &Queue, access: Access) -> [Markup; 10] {
         workers(queue),
         html! { @if access == Access::Write && queue.log.is_some() { (pause_or_resume(queue)) } },
     ]
+}
+
+fn in_outbox(jobs: u64, label: &str) -> Markup {
+    html! { @if jobs > 0 { small { a href="outbox" { "+ " (count(jobs)) " " (label) } } } }
 }
 
 fn state(queue: &Queue) -> Markup {

@@ -2,3 +2,6 @@
 
 pub(crate) mod outbox;
 pub(crate) mod status;
+pub(crate) mod backlog;
+pub(crate) mod tagged;
+pub(crate) mod moving;

@@ -5,9 +5,11 @@ use std::{fmt::Display, ops::ControlFlow};
 use queuey_core::{
     BoxError, Envelope,
     backend::shard_owner,
-    outbox::{OutboxTables, QueueRows, RowFilter, StoredRow},
+    outbox::{OutboxTables, RowFilter, StoredRow},
 };
 use uuid::Uuid;
+
+use crate::store::backlog::OutboxBacklog;
 
 /// Counts the rows whose jobs are addressed to `queue`, in all states. `queue` may be a shard.
 ///
@@ -17,10 +19,7 @@ use uuid::Uuid;
 ///
 /// The error of the database.
 pub async fn count_outbox_rows(tables: &dyn OutboxTables, queue: &str) -> Result<u64, BoxError> {
-    // A survey names a queue by its JSON text up to the first quote.
-    let json = serde_json::Value::from(queue).to_string();
-    let (label, survey) = (json.split('"').nth(1).unwrap_or_default(), tables.survey().await?);
-    let mut count = survey.queues.iter().filter(|rows| rows.queue == label).map(QueueRows::total).sum();
+    let mut count = OutboxBacklog::of(&tables.survey().await?, queue).total();
     if let Some(owner) = shard_owner(queue) {
         let mut filter = RowFilter::default();
         filter.queue = Some(owner.to_owned());
@@ -70,6 +69,20 @@ pub async fn find_outbox_row(tables: &dyn OutboxTables, id: Uuid) -> Result<Opti
     visit_outbox_rows(tables, filter, visit).await.map(|()| found)
 }
 
+/// Checks that the database has an outbox, because the lists of a wrong database are just empty.
+///
+/// # Errors
+///
+/// The error of the database if the table is missing, and no other error.
+pub async fn ensure_outbox_exists(tables: &dyn OutboxTables) -> Result<(), BoxError> {
+    let mut filter = RowFilter::default();
+    filter.rows = vec![0];
+    match tables.rows(&filter).await {
+        Err(error) if lacks_table(&error.to_string()) => Err(error),
+        _ => Ok(()),
+    }
+}
+
 /// Describes an error of [`OutboxTables`], with advice if a table is missing.
 pub fn describe_database_error(error: &dyn Display) -> String {
     let error = error.to_string();
@@ -78,11 +91,14 @@ pub fn describe_database_error(error: &dyn Display) -> String {
         .rsplit_once(" at line ")
         .filter(|(_, line)| line.parse::<u32>().is_ok())
         .map_or(&*error, |parts| parts.0);
-    let is_missing =
-        ["does not exist", "doesn't exist", "no such table"].iter().any(|text| error.contains(text));
-    let advice = match is_missing && error.contains("queuey_") {
+    let advice = match lacks_table(error) {
         true => "; check that this is the application's database, or run `queuey outbox migrate`",
         false => "",
     };
     format!("cannot use the outbox: {error}{advice}")
+}
+
+fn lacks_table(error: &str) -> bool {
+    error.contains("queuey_")
+        && ["does not exist", "doesn't exist", "no such table"].iter().any(|text| error.contains(text))
 }

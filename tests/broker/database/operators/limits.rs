@@ -17,7 +17,7 @@ use crate::{
 };
 
 #[derive(Serialize, Deserialize)]
-struct Export(String);
+pub(super) struct Export(pub(super) String);
 
 impl Job for Export {
     type Queue = Work;

@@ -6,6 +6,7 @@ mod dashboard;
 mod statuses;
 mod lists;
 mod limits;
+mod backlogs;
 
 use std::process::Stdio;
 
