@@ -68,6 +68,11 @@ impl Dialect {
         if self.locks_rows() { "for update" } else { "" }
     }
 
+    /// Returns the end of a query that locks its rows as an update would. On PostgreSQL, that is weaker than for a delete.
+    pub(crate) fn for_no_key_update(self) -> &'static str {
+        if self == Dialect::Postgres { "for no key update" } else { self.for_update() }
+    }
+
     /// Returns the end of a query that locks its rows, and leaves out those that are locked.
     pub(crate) fn skip_locked(self) -> &'static str {
         if self.locks_rows() { "for update skip locked" } else { "" }

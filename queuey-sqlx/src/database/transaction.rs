@@ -287,6 +287,20 @@ impl Transaction<'_> {
         }
     }
 
+    /// Assumes a version for a query that fails without it. Returns `false` if the version is already known.
+    pub(crate) fn assume(&mut self, version: Version) -> bool {
+        let is_unknown = self.knows(version).is_none();
+        if is_unknown {
+            self.probed.push((version, true));
+        }
+        is_unknown
+    }
+
+    /// Records that an assumed version is missing.
+    pub(crate) fn refute(&mut self, version: Version) {
+        self.probed.insert(0, (version, false));
+    }
+
     fn knows(&self, version: Version) -> Option<bool> {
         // The answer must stay the same within a transaction, although another may see the migration.
         if let Some((_, has_version)) = self.probed.iter().find(|(probed, _)| *probed == version) {

@@ -13,17 +13,17 @@ use crate::{
     Error, Result,
     database::{Database, Transaction},
     feature::{
-        duplicates::owned::LockedKey,
         status::{adding::record_enqueued, identity::Identity},
         unique::{
             enqueue::{Acquired, UniqueEnqueue},
             job_key::DEBOUNCED_METADATA,
             options::{Unique, UniqueJob},
+            sharing,
         },
     },
     once::LAYER_NAME,
     outbox::Outbox,
-    table::{once::unique_keys::KeyChange, owner::Owner},
+    table::owner::Owner,
 };
 
 impl<Q: QueueSet> Outbox<Q> {
@@ -92,15 +92,7 @@ impl<Q: QueueSet> Outbox<Q> {
     }
 
     pub(crate) async fn release_key<J: Job>(&self, tx: &mut Transaction<'_>, unique: Unique) -> Result<bool> {
-        // On MySQL, deleting a missing row would lock its neighbours. So the key is taken first, for no time.
-        let request = unique.lock_request(self.scope_name(), J::NAME, Owner::of::<J>());
-        let mut was_held = false;
-        // Each name of the job type may have a holder.
-        while let LockedKey { name, holder: Some(holder) } = request.acquire_after(tx, J::ALIASES).await? {
-            KeyChange::release(name, holder.job_id).apply(tx).await?;
-            was_held = true;
-        }
-        Ok(was_held)
+        sharing::free(tx, unique.lock_request(self.scope_name(), J::NAME, Owner::of::<J>()), J::ALIASES).await
     }
 
     /// Checks a job, because an invalid one must fail before it has a key.

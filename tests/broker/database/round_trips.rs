@@ -1,15 +1,15 @@
-//! The number of round trips to PostgreSQL. Each figure is the lowest of several tries, because a connection prepares its
+//! The number of round trips to the database. Each figure is the lowest of several tries, because a connection prepares its
 //! statements once, and a sweep may run meanwhile.
 
 use queuey::prelude::*;
 use queuey_broker_tests::{DatabaseProxy, eventually};
 use queuey_sqlx::{Group, Once, Outbox, Unique, UniqueJob};
-use sqlx::{PgPool, Postgres, Transaction, postgres::PgPoolOptions};
+use sqlx::{MySql, PgPool, Pool, Postgres, Transaction, mysql::MySqlPoolOptions, postgres::PgPoolOptions};
 use uuid::Uuid;
 
 use crate::{
     jobs::HOUR,
-    test_database::Store,
+    test_database::{Db, Store},
     tracked_application::{AWKWARD, Export, Plain, Remote, Shop, Site},
 };
 
@@ -133,6 +133,47 @@ async fn a_unique_enqueue_takes_two_round_trips() {
             2
         );
     }
+}
+
+#[tokio::test]
+async fn a_stricter_isolation_level_costs_no_probe_of_the_schema() {
+    let counted = Counted::new().await;
+    for level in ["repeatable read", "serializable"] {
+        let sql = "select set_config('default_transaction_isolation', $1, false)";
+        sqlx::query(sql).bind(level).execute(&counted.pool).await.unwrap();
+        assert_eq!(of_new_outbox(&counted.proxy, &counted.pool, |key| key).await, 4, "{level}");
+    }
+}
+
+#[tokio::test]
+async fn on_mysql_no_mode_of_a_key_costs_a_further_round_trip() {
+    let site = Site::new(Store::<MySql>::shared().await).await;
+    let proxy = DatabaseProxy::start(site.server.as_ref().unwrap()).await;
+    let pool = MySqlPoolOptions::new().max_connections(1).connect(&proxy.url(&site.url)).await.unwrap();
+    let modes: [fn(Unique) -> Unique; 4] =
+        [|key| key, Unique::until_started, |key| key.debounce(HOUR, HOUR), Unique::replace];
+    for (number, mode) in modes.into_iter().enumerate() {
+        assert_eq!(of_new_outbox(&proxy, &pool, mode).await, 6, "mode {number}");
+    }
+}
+
+/// A job that has no worker in this process, so that any outbox accepts its keys.
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Work, name = "unhandled")]
+struct Unhandled;
+
+/// Returns the round trips for a free key, through an outbox that doesn't know the version of its tables.
+async fn of_new_outbox<DB: Db>(proxy: &DatabaseProxy, pool: &Pool<DB>, mode: fn(Unique) -> Unique) -> usize {
+    let mut fewest = usize::MAX;
+    for _ in 0..TRIES {
+        let mut tx = pool.begin().await.unwrap();
+        let before = proxy.round_trips();
+        let key = mode(Unique::key(Uuid::now_v7()));
+        Outbox::<Shop>::new().enqueue_unique(&mut tx, &Unhandled, key).await.unwrap();
+        fewest = fewest.min(proxy.round_trips() - before);
+        tx.commit().await.unwrap();
+    }
+    fewest
 }
 
 #[tokio::test]

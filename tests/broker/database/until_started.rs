@@ -2,8 +2,8 @@
 
 use queuey::prelude::*;
 use queuey_broker_tests::until;
-use queuey_sqlx::{Unique, UniqueJob};
-use sqlx::Transaction;
+use queuey_sqlx::{Outbox, Unique, UniqueJob};
+use sqlx::{Postgres, Transaction};
 use tokio::time::{sleep, timeout};
 
 use crate::{
@@ -24,14 +24,17 @@ on_each_database!(shared:
 mod servers {
     use super::{
         writers_that_mix_modes_on_a_key_replace_each_other_without_a_deadlock,
+        writers_that_share_a_key_release_it_without_a_deadlock,
         writers_wait_neither_for_each_other_nor_keep_the_job_from_starting,
     };
 
     on_each_database!(@ postgres Postgres shared
         writers_wait_neither_for_each_other_nor_keep_the_job_from_starting
+        writers_that_share_a_key_release_it_without_a_deadlock
         writers_that_mix_modes_on_a_key_replace_each_other_without_a_deadlock);
     on_each_database!(@ mysql MySql shared
         writers_wait_neither_for_each_other_nor_keep_the_job_from_starting
+        writers_that_share_a_key_release_it_without_a_deadlock
         writers_that_mix_modes_on_a_key_replace_each_other_without_a_deadlock);
 }
 
@@ -133,8 +136,71 @@ async fn writers_that_mix_modes_on_a_key_replace_each_other_without_a_deadlock<D
         tokio::join!(replace(one), replace(other));
         bystander.commit().await.unwrap();
         // A replaced job has left the outbox, or has a row that says so.
-        let replaced = site.count("queuey_once where name like 'replaced%' and expires_at > 0").await;
-        assert_eq!(site.count("queuey_outbox").await - replaced, 1 + usize::from(shares_first));
+        let left = async || {
+            let replaced = site.count("queuey_once where name like 'replaced%' and expires_at > 0").await;
+            site.count("queuey_outbox").await - replaced
+        };
+        // On MySQL, only the first holder waits for the bystander's commit.
+        assert_eq!(left().await, 1 + usize::from(shares_first && DB::NAME == "MySQL"));
+        replace(site.pool.begin().await.unwrap()).await;
+        assert_eq!(left().await, 1);
+    }
+}
+
+/// Returns an open transaction that relies on the holder of the key.
+async fn share<DB: Db>(site: &Site<DB>) -> Transaction<'static, DB> {
+    let mut tx = site.pool.begin().await.unwrap();
+    DB::run(&mut *tx, "/*M!110602 set innodb_snapshot_isolation = off */").await.unwrap();
+    let job = outbox(site).await.enqueue_unique(&mut tx, &Plain(0), key()).await.unwrap();
+    assert!(matches!(job, UniqueJob::Exists(_)));
+    tx
+}
+
+async fn outbox<DB: Db>(site: &Site<DB>) -> Outbox<Shop> {
+    let store = queuey_sqlx::Store::<Shop, DB>::without_relay(site.pool.clone(), site.backend.clone());
+    store.await.unwrap().outbox
+}
+
+async fn writers_that_share_a_key_release_it_without_a_deadlock<DB: Db>(store: Store<DB>) {
+    let site = Site::new(store).await;
+    let outbox = outbox(&site).await;
+    site.enqueue_keyed(&Plain(0), key(), EnqueueOptions::now()).await;
+    let release = async |mut tx: Transaction<'static, DB>| {
+        let was_held = outbox.release_unique::<Plain, _>(&mut tx, key()).await.unwrap();
+        sleep(MOMENT * 20).await;
+        tx.commit().await.unwrap();
+        was_held
+    };
+    let [one, other] = [share(&site).await, share(&site).await];
+    let (first, second) = tokio::join!(release(one), release(other));
+    assert_ne!(first, second);
+    let next = site.enqueue_keyed(&Plain(0), key(), EnqueueOptions::now()).await;
+    assert!(matches!(next, UniqueJob::Enqueued(_)));
+}
+
+/// PostgreSQL grants shared locks past a waiting writer, which could therefore wait forever.
+#[tokio::test]
+async fn other_modes_wait_for_no_sharer_but_the_run_does() {
+    for mode in ["replace", "debounce", "release"] {
+        let site = Site::new(Store::<Postgres>::shared().await).await;
+        let mut holder = site.enqueue_keyed(&Plain(0), key(), EnqueueOptions::now()).await;
+        let sharer = share(&site).await;
+        let outbox = outbox(&site).await;
+        let mut tx = site.pool.begin_with("begin; set local lock_timeout = '2s'").await.unwrap();
+        if mode == "release" {
+            assert!(outbox.release_unique::<Plain, _>(&mut tx, key()).await.unwrap());
+            assert!(!outbox.release_unique::<Plain, _>(&mut tx, key()).await.unwrap());
+        } else {
+            let key = if mode == "replace" { key().replace() } else { key().debounce(HOUR, HOUR) };
+            holder = outbox.enqueue_unique(&mut tx, &Plain(1), key).await.unwrap();
+        }
+        tx.commit().await.unwrap();
+        site.publish().await;
+        let mut worker = worker(&site).await;
+        until("the job waits", || worker.running.stats().requeued > 0).await;
+        assert!(worker.is_quiet(), "{mode}");
+        sharer.commit().await.unwrap();
+        assert_eq!(worker.next().await.ctx.job_id, holder.id(), "{mode}");
     }
 }
 

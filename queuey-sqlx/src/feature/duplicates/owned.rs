@@ -67,10 +67,7 @@ impl<'a> OwnedKey<'a> {
             Some(holder) if self.details.owner.owns(&holder.queues) => {
                 Ok(LockedKey::of(&first, Some(&holder)))
             }
-            Some(_) => {
-                let spare = self.spare_row();
-                Ok(LockedKey::of(&spare, spare.acquire(tx).await?.as_ref()))
-            }
+            Some(_) => self.acquire_spare(tx).await,
             None if !once::has_details(tx).await? => Ok(LockedKey::of(&first, None)),
             None => {
                 // The spare row may have outlasted the other set's key. A read in place of this write would make
@@ -81,6 +78,12 @@ impl<'a> OwnedKey<'a> {
                 Ok(LockedKey::of(&probe, Some(&holder)))
             }
         }
+    }
+
+    /// Locks only the spare row, and takes it unless a job holds it.
+    pub(crate) async fn acquire_spare(self, tx: &mut Transaction<'_>) -> Result<LockedKey> {
+        let spare = self.spare_row();
+        Ok(LockedKey::of(&spare, spare.acquire(tx).await?.as_ref()))
     }
 
     /// Takes a key that only its expiry frees, with one statement unless another set holds it. Returns `false` if a job

@@ -94,6 +94,10 @@ impl UniqueEnqueue<'_> {
     /// Locks the key, and takes it unless its holder stays.
     pub(crate) async fn acquire(&mut self, tx: &mut Transaction<'_>) -> Result<Acquired> {
         tx.prepare_to_write().await?;
+        let seen = match &self.seen {
+            Some(seen) => seen,
+            None => &self.glance(tx).await?,
+        };
         if self.request().details.due_after.is_some() && !once::has_details(tx).await? {
             return Err(Error::NotMigrated {
                 feature: if self.unique.replaces { "`replace`" } else { "a debounce" },
@@ -105,14 +109,10 @@ impl UniqueEnqueue<'_> {
         {
             return Ok(Acquired::Repeat);
         }
-        let LockedKey { name, holder } = match self.choose_access(tx, self.seen.as_ref()).await? {
+        let LockedKey { name, holder } = match self.choose_access(tx, seen).await? {
             Access::Shared(name, holder) => return Ok(Acquired::Held(name, holder)),
             Access::Busy(name) => self.acquire_side_key(tx, name).await?,
-            Access::Twin => {
-                self.unique.key += " (twin of a shared key)";
-                self.displace_holders(tx).await?
-            }
-            Access::Exclusive => self.displace_holders(tx).await?,
+            access @ (Access::Exclusive | Access::Spare) => self.displace_holders(tx, &access).await?,
         };
         if let Some(holder) = holder {
             return Ok(Acquired::Held(name, holder.job_id));
@@ -237,10 +237,13 @@ impl UniqueEnqueue<'_> {
     }
 
     /// Asks for the key until it is free, or has a holder that stays.
-    async fn displace_holders(&mut self, tx: &mut Transaction<'_>) -> Result<LockedKey> {
+    async fn displace_holders(&mut self, tx: &mut Transaction<'_>, access: &Access) -> Result<LockedKey> {
         let mut displaced = None;
         loop {
-            let key = self.lock_key(tx).await?;
+            let key = match access {
+                Access::Spare => self.request().acquire_spare(tx).await?,
+                _ => self.lock_key(tx).await?,
+            };
             let Some(holder) = &key.holder else {
                 if self.unique.replaces_retries {
                     self.replace_started(tx, key.name, displaced).await?;
@@ -253,7 +256,11 @@ impl UniqueEnqueue<'_> {
                 return Ok(key);
             }
             displaced = Some(holder.job_id);
-            KeyChange::release(key.name, holder.job_id).apply(tx).await?;
+            if key.name == self.key_name() {
+                unique_keys::vacate(tx, key.name).await?;
+            } else {
+                KeyChange::release(key.name, holder.job_id).apply(tx).await?;
+            }
         }
     }
 

@@ -5,6 +5,6 @@ pub(crate) mod job_key;
 pub(crate) mod cancelled;
 pub(crate) mod enqueue;
 pub(crate) mod release;
-mod sharing;
+pub(crate) mod sharing;
 pub(crate) mod free_key;
 pub(crate) mod retries;

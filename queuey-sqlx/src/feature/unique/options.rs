@@ -87,7 +87,7 @@ impl Unique {
     ///
     /// Open transactions wait only for the first job of a key that was quiet. They take turns if they choose their job's id,
     /// under `serializable`, and under the `repeatable read` of PostgreSQL or of MariaDB's `innodb_snapshot_isolation`.
-    /// A transaction that shares the key with others, and then enqueues it in another mode, leaves the holder alone.
+    /// On MySQL, a transaction that shares the key with others and then replaces it adds a job, because they rely on the holder.
     pub fn until_started(self) -> Self {
         Unique { period: None, ends_at_start: true, ..self }
     }

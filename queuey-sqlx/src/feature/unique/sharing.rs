@@ -7,8 +7,8 @@
 //!
 //! An enqueue that meets a lock uses a *side key* of its connection, which no other transaction can have.
 //!
-//! An enqueue in another mode waits for the lock, and the key of its job is never shared. Two transactions that already share
-//! the lock would deadlock like that, so they take turns at a *twin* of the key.
+//! An enqueue in another mode and a release update the key. On PostgreSQL they pass the sharers, for which the next holder then
+//! waits. On MySQL they wait, except that transactions which share the key would deadlock, and so take turns at its spare row.
 
 use std::time::Duration;
 
@@ -17,12 +17,18 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::Transaction,
-    feature::{duplicates::owned::LockedKey, unique::enqueue::UniqueEnqueue},
-    table::once::{
-        claims::Holders,
-        keys::{Holder, Key, holder_of},
-        names::{Purpose, RowName},
-        shared_keys,
+    feature::{
+        duplicates::owned::{LockedKey, OwnedKey},
+        unique::enqueue::UniqueEnqueue,
+    },
+    table::{
+        once::{
+            claims::Holders,
+            keys::{Holder, Key, holder_of},
+            names::{Purpose, RowName},
+            shared_keys, unique_keys,
+        },
+        time::duration_of,
     },
 };
 
@@ -40,8 +46,8 @@ pub(super) enum Access {
     Busy(RowName),
     /// The enqueue locks the key for itself.
     Exclusive,
-    /// The enqueue locks the twin of the key instead.
-    Twin,
+    /// The enqueue locks only the spare row of the key.
+    Spare,
 }
 
 impl UniqueEnqueue<'_> {
@@ -53,22 +59,22 @@ impl UniqueEnqueue<'_> {
             && !self.unique.replaces
     }
 
-    pub(super) async fn choose_access(
-        &self,
-        tx: &mut Transaction<'_>,
-        seen: Option<&Holders>,
-    ) -> Result<Access> {
-        if !self.unique.ends_at_start {
-            return Ok(Access::Exclusive);
+    /// Reads the key with its knock and its gate, if the enqueue depends on its sharers.
+    pub(super) async fn glance(&self, tx: &mut Transaction<'_>) -> Result<Holders> {
+        let needs_rows =
+            self.may_share() || self.unique.ends_at_start && shared_keys::sharers_block_updates(tx);
+        if !needs_rows {
+            return Ok(Holders::new());
         }
-        let name = self.request().details.subject.name(Purpose::Unstarted);
+        let name = self.key_name();
         let names = [name, name.with_purpose(Purpose::Knock), name.with_purpose(Purpose::Gate)];
+        Ok(shared_keys::glance(tx, &names).await?.rows)
+    }
+
+    pub(super) async fn choose_access(&self, tx: &mut Transaction<'_>, seen: &Holders) -> Result<Access> {
         for round in 0..MAX_GLANCES {
-            let rows = match seen {
-                Some(seen) if round == 0 => seen,
-                _ => &shared_keys::glance(tx, &names).await?.rows,
-            };
-            if let Some(access) = self.try_access(tx, name, rows).await? {
+            let rows = if round == 0 { seen } else { &self.glance(tx).await? };
+            if let Some(access) = self.try_access(tx, self.key_name(), rows).await? {
                 return Ok(access);
             }
         }
@@ -98,9 +104,8 @@ impl UniqueEnqueue<'_> {
             return Ok(Some(Access::Exclusive));
         }
         if !self.may_share() {
-            let could_deadlock =
-                shared_keys::has_shared(tx, holder).await? && !shared_keys::try_lock(tx, name).await?;
-            return Ok(Some(if could_deadlock { Access::Twin } else { Access::Exclusive }));
+            let could_deadlock = shared_keys::could_deadlock(tx, name, holder).await?;
+            return Ok(Some(if could_deadlock { Access::Spare } else { Access::Exclusive }));
         }
         let knocker = rows.get(&knock).map(|row| row.job_id);
         let access = if holder.is_live()
@@ -152,4 +157,40 @@ impl UniqueEnqueue<'_> {
     fn is_served_by(&self, holder: &Holder, knocker: Option<Uuid>) -> bool {
         holder.level() >= self.priority && knocker != Some(holder.job_id)
     }
+}
+
+/// Frees a key for the application. Returns `false` if it had no holder.
+pub(crate) async fn free<'a>(
+    tx: &mut Transaction<'_>,
+    request: OwnedKey<'a>,
+    aliases: &[&'a str],
+) -> Result<bool> {
+    let name = request.first_row().name;
+    if name.has_purpose(Purpose::Unstarted)
+        && shared_keys::sharers_block_updates(tx)
+        && let Some(holder) = shared_keys::glance(tx, &[name]).await?.rows.get(&name)
+        && request.details.owner.owns(&holder.queues)
+        && shared_keys::could_deadlock(tx, name, holder).await?
+    {
+        return free_by_knock(tx, request, holder).await;
+    }
+    let mut was_held = false;
+    // On MySQL, changing a missing row would lock its neighbours. So the key is taken first, for no time. Each name of the job
+    // type may have a holder.
+    while let LockedKey { name, holder: Some(_) } = request.acquire_after(tx, aliases).await? {
+        unique_keys::vacate(tx, name).await?;
+        was_held = true;
+    }
+    Ok(was_held)
+}
+
+/// Keeps further enqueues from relying on the holder of a key that can't be updated.
+async fn free_by_knock(tx: &mut Transaction<'_>, request: OwnedKey<'_>, holder: &Holder) -> Result<bool> {
+    let spare = request.acquire_spare(tx).await?;
+    unique_keys::vacate(tx, spare.name).await?;
+    let name = request.first_row().name.with_purpose(Purpose::Knock);
+    let knock = Key::new(name, holder.job_id, duration_of(holder.left_ms));
+    let Some(knocker) = knock.acquire(tx).await? else { return Ok(true) };
+    knock.take_from(tx, knocker.job_id).await?;
+    Ok(knocker.job_id != holder.job_id || spare.holder.is_some())
 }

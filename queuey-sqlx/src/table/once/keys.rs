@@ -133,7 +133,12 @@ impl<'a> Key<'a> {
     pub(crate) async fn insert(&self, tx: &mut Transaction<'_>) -> Result<u64> {
         tx.prepare_to_write().await?;
         let (names, places, values) = self.columns(self.details.is_some() && tx.has(Version::V2).await?);
-        let on_conflict = replace_expired(tx.dialect, &names[1..]);
+        let mut replaced = names[1..].to_vec();
+        if self.lifetime.is_zero() {
+            // The former holder must still wait for the transactions that share its row.
+            replaced.retain(|name| *name != "job_id");
+        }
+        let on_conflict = replace_expired(tx.dialect, &replaced);
         let sql = format!("insert into queuey_once ({}) values ({places}) {on_conflict}", names.join(", "));
         tx.execute(&sql, &values).await
     }
@@ -198,7 +203,7 @@ impl<'a> Key<'a> {
 
 /// Locks a row, and returns its holder, which may have expired. A plain read on MySQL would return the transaction's snapshot.
 pub(crate) async fn lock(tx: &mut Transaction<'_>, name: RowName) -> Result<Option<Holder>> {
-    let sql = format!("select COLUMNS from queuey_once where name = ? {}", tx.dialect.for_update());
+    let sql = format!("select COLUMNS from queuey_once where name = ? {}", tx.dialect.for_no_key_update());
     tx.query_optional(&sql, &values![name]).await
 }
 

@@ -7,7 +7,7 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::{
-        Dialect, Transaction, Value,
+        Dialect, Transaction, Value, Version,
         bulk::{array, query_keys},
         failure::{Failure, is_deadlock},
         record, series, values,
@@ -43,18 +43,11 @@ record! {
 }
 
 /// Reads rows without a lock. Finds none if the database locks no rows, or if the read or a shared lock could make the
-/// application's transaction fail at its isolation level.
+/// application's transaction fail at its isolation level. A glance takes the place of the probe for the tables' version.
 pub(crate) async fn glance(tx: &mut Transaction<'_>, names: &[RowName]) -> Result<Glance> {
-    // Oracle MySQL runs the first comment, and MariaDB the others.
-    const ON_MYSQL: &str = "select name, COLUMNS from queuey_once where name IN_KEYS \
-        and 'SERIALIZABLE' <> /*!80000 @@transaction_isolation */ /*M! @@tx_isolation */ \
-        and not @@innodb_rollback_on_timeout and @@lc_messages like 'en%' \
-        /*M!110602 and not (@@innodb_snapshot_isolation and @@tx_isolation = 'REPEATABLE-READ') */";
     match tx.dialect {
         Dialect::Postgres => glance_on_postgres(tx, names).await,
-        Dialect::MySql => {
-            Ok(Glance { rows: Holders::from_iter(query_keys(tx, ON_MYSQL, names).await?), now: None })
-        }
+        Dialect::MySql => Ok(Glance { rows: glance_on_mysql(tx, names).await?, now: None }),
         Dialect::Sqlite => Ok(Glance::default()),
     }
 }
@@ -64,15 +57,32 @@ pub(crate) fn has_series(tx: &Transaction<'_>) -> bool {
     tx.dialect == Dialect::Postgres
 }
 
+async fn glance_on_mysql(tx: &mut Transaction<'_>, names: &[RowName]) -> Result<Holders> {
+    // Oracle MySQL runs the first comment, and MariaDB the others.
+    let sql = "select name, COLUMNS from queuey_once where name IN_KEYS \
+        and 'SERIALIZABLE' <> /*!80000 @@transaction_isolation */ /*M! @@tx_isolation */ \
+        and not @@innodb_rollback_on_timeout and @@lc_messages like 'en%' \
+        /*M!110602 and not (@@innodb_snapshot_isolation and @@tx_isolation = 'REPEATABLE-READ') */";
+    if tx.assume(Version::V2) {
+        let result = query_keys(tx, sql, names).await;
+        if !result.as_ref().is_err_and(|error| Failure::of(error) == Failure::MissingColumn) {
+            return Ok(Holders::from_iter(result?));
+        }
+        tx.refute(Version::V2);
+    }
+    Ok(Holders::from_iter(query_keys(tx, sql, names).await?))
+}
+
 async fn glance_on_postgres(tx: &mut Transaction<'_>, names: &[RowName]) -> Result<Glance> {
     let is_safe = "current_setting('transaction_isolation') = 'read committed'";
-    // The row without a name has the time. Its sources seem large without their parameters, so the server replans each call.
+    // The last row has the time. Its sources seem large without their parameters, so the server replans each call.
     // A plan that was cached for a small table would scan it for each key of a large transaction.
     let sql = format!(
         "select name, COLUMNS from queuey_once \
          where name = any(?::text[]) and {is_safe} \
-         union all select '', '', '', NOW_MS, '' from generate_series(1, ?::bigint) a, generate_series(1, ?::bigint) b \
-         where {is_safe} and {}",
+         union all select ({is_safe})::text, '', '', NOW_MS, '' \
+         from generate_series(1, ?::bigint) a, generate_series(1, ?::bigint) b \
+         where {}",
         tx.version_test(&series::VERSIONS)
     );
     let rows: Vec<(String, Seen)> =
@@ -82,7 +92,7 @@ async fn glance_on_postgres(tx: &mut Transaction<'_>, names: &[RowName]) -> Resu
         if let Some(name) = names.iter().find(|name| name.to_string() == text) {
             glance.rows.insert(*name, Holder { job_id: job_id.unwrap_or_default(), token, left_ms, queues });
         } else {
-            glance.now = Some(left_ms);
+            glance.now = (text == "true").then_some(left_ms);
             series::learn_versions(tx);
         }
     }
@@ -97,31 +107,34 @@ pub(crate) async fn await_other_insert(tx: &mut Transaction<'_>, name: RowName) 
 }
 
 /// Takes a shared lock without waiting. Returns `false` if the key is locked or has another holder.
+///
+/// The lock of PostgreSQL allows updates of the row, and passes to its next holder. MySQL has no such lock, so the connection
+/// records its last thousand keys for [`could_deadlock`].
 pub(crate) async fn try_share(tx: &mut Transaction<'_>, name: RowName, holder: &Holder) -> Result<bool> {
-    let (record, lock) = if tx.dialect == Dialect::MySql {
-        (
-            "@queuey_shared := right(concat_ws('', cast(@queuey_shared as char), cast(right(token, 8) as char)), 8000)",
-            "/*!80000 for share */ /*M! lock in share mode */",
-        )
+    let sql = if tx.dialect == Dialect::MySql {
+        "select length(@queuey_shared := \
+           right(concat_ws('', cast(@queuey_shared as char), cast(right(token, 8) as char)), 8000)) \
+         from queuey_once where name = ? and token = ? /*!80000 for share */ /*M! lock in share mode */"
     } else {
-        (
-            "set_config('queuey.shared', right(concat(current_setting('queuey.shared', true), right(token, 8)), 8000), true)",
-            "for share",
-        )
+        "select 1 from queuey_once where name = ? and token = ? for key share"
     };
-    let sql = format!("select length({record}) from queuey_once where name = ? and token = ? {lock}");
-    locks_at_once(tx, &sql, &values![name, holder.token]).await
+    locks_at_once(tx, sql, &values![name, holder.token]).await
 }
 
-/// Returns `true` if a key is among the last thousand that the transaction has shared. On MySQL, the earlier transactions of
-/// its connection count too.
-pub(crate) async fn has_shared(tx: &mut Transaction<'_>, holder: &Holder) -> Result<bool> {
-    let sql = match tx.dialect {
-        Dialect::MySql => "select cast(@queuey_shared as char)",
-        _ => "select current_setting('queuey.shared', true)",
-    };
-    let shared: String = tx.query_one(sql, &[]).await?;
-    Ok(holder.token.is_some_and(|token| shared.contains(&format!("{:08x}", token.as_u128() as u32))))
+/// Returns `true` if an update of a key waits for the transactions that share it.
+pub(crate) fn sharers_block_updates(tx: &Transaction<'_>) -> bool {
+    tx.dialect == Dialect::MySql
+}
+
+/// Returns `true` if this connection has shared a key with others, which may be waiting to update it too.
+pub(crate) async fn could_deadlock(tx: &mut Transaction<'_>, name: RowName, holder: &Holder) -> Result<bool> {
+    if !sharers_block_updates(tx) || !holder.is_shareable() {
+        return Ok(false);
+    }
+    let shared: String = tx.query_one("select cast(@queuey_shared as char)", &[]).await?;
+    let has_shared =
+        holder.token.is_some_and(|token| shared.contains(&format!("{:08x}", token.as_u128() as u32)));
+    Ok(has_shared && !try_lock(tx, name).await?)
 }
 
 /// Locks a row without waiting. Returns `false` if it is locked or missing.

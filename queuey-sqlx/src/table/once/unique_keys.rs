@@ -143,9 +143,14 @@ pub(crate) async fn change_unless_locked(
     Ok(locks)
 }
 
+/// Lets a locked key expire. The row stays, and with it the locks of those that share the key.
+pub(crate) async fn vacate(tx: &mut Transaction<'_>, name: RowName) -> Result<()> {
+    tx.execute("update queuey_once set expires_at = 0 where name = ?", &values![name]).await.map(drop)
+}
+
 /// Locks a key that exists, and returns its times.
 pub(crate) async fn lock_times(tx: &mut Transaction<'_>, name: RowName) -> Result<KeyTimes> {
-    let sql = format!("select COLUMNS from queuey_once where name = ? {}", tx.dialect.for_update());
+    let sql = format!("select COLUMNS from queuey_once where name = ? {}", tx.dialect.for_no_key_update());
     tx.query_one(&sql, &values![name]).await
 }
 
