@@ -8,7 +8,7 @@ use tokio::{sync::Notify, time::timeout};
 use crate::{
     Error, Result,
     database::{
-        connection::{Connection, Statement, Value},
+        connection::{Connection, Rows, Statement, Value},
         dialect::{Dialect, IDLE_SCAN_SECONDS, Mode},
         driver::Database,
         failure::{Failure, explain},
@@ -127,15 +127,17 @@ impl<'a> Transaction<'a> {
     }
 
     /// Runs any number of statements without parameters. An own transaction may [defer](super::own_link) them, and their error.
-    pub(crate) async fn script(&mut self, sql: &str) -> Result<()> {
-        if sql.is_empty() {
-            return Ok(());
-        }
-        let sql = self.dialect.translate(sql);
-        match &mut self.link {
-            Link::Own(own) => own.script(&sql).await,
-            Link::Application(connection) => connection.script(sql).await.map_err(explain),
-        }
+    pub(crate) fn script<'f>(&'f mut self, sql: &'f str) -> BoxFuture<'f, Result<()>> {
+        Box::pin(async move {
+            if sql.is_empty() {
+                return Ok(());
+            }
+            let sql = self.dialect.translate(sql);
+            match &mut self.link {
+                Link::Own(own) => own.script(&sql).await,
+                Link::Application(connection) => connection.script(sql).await.map_err(explain),
+            }
+        })
     }
 
     /// Returns `true` if a query without parameters saves a round trip.
@@ -156,14 +158,17 @@ impl<'a> Transaction<'a> {
     }
 
     /// Runs a statement that may be too rare for the connection's cache.
-    pub(crate) async fn execute_as(
-        &mut self,
+    pub(crate) fn execute_as<'f>(
+        &'f mut self,
         is_cached: bool,
-        sql: &str,
-        values: &[Value<'_>],
-    ) -> Result<u64> {
-        let sql = self.dialect.translate(sql);
-        self.call(values, |connection, values| connection.execute(Statement { sql, values, is_cached })).await
+        sql: &'f str,
+        values: &'f [Value<'_>],
+    ) -> BoxFuture<'f, Result<u64>> {
+        Box::pin(async move {
+            let sql = self.dialect.translate(sql);
+            self.call(values, |connection, values| connection.execute(Statement { sql, values, is_cached }))
+                .await
+        })
     }
 
     /// Runs a query, in which `COLUMNS` stands for the columns of the record.
@@ -210,7 +215,7 @@ impl<'a> Transaction<'a> {
         values: &[Value<'_>],
     ) -> Result<Vec<R>> {
         let sql = self.with_columns::<R>(sql).await?;
-        self.fetch(is_cached, &sql, values).await
+        read_all(&*self.fetch(is_cached, &sql, values).await?)
     }
 
     async fn with_columns<R: Record>(&mut self, sql: &str) -> Result<String> {
@@ -221,16 +226,27 @@ impl<'a> Transaction<'a> {
         Ok(sql.replace("COLUMNS", R::columns(has_version)))
     }
 
-    async fn fetch<R: Record>(&mut self, is_cached: bool, sql: &str, values: &[Value<'_>]) -> Result<Vec<R>> {
-        let sql = self.dialect.translate(sql);
-        let rows = match &mut self.link {
-            Link::Own(own) if own.has_unsent() && values.is_empty() => own.fetch_script(&sql, false).await?,
-            _ => {
-                self.call(values, |connection, values| connection.query(Statement { sql, values, is_cached }))
-                    .await?
+    /// Runs a query. Its future is boxed, as are the others with many callers, because the compiler would copy its code to each.
+    fn fetch<'f>(
+        &'f mut self,
+        is_cached: bool,
+        sql: &'f str,
+        values: &'f [Value<'_>],
+    ) -> BoxFuture<'f, Result<Box<dyn Rows>>> {
+        Box::pin(async move {
+            let sql = self.dialect.translate(sql);
+            match &mut self.link {
+                Link::Own(own) if own.has_unsent() && values.is_empty() => {
+                    own.fetch_script(&sql, false).await
+                }
+                _ => {
+                    self.call(values, |connection, values| {
+                        connection.query(Statement { sql, values, is_cached })
+                    })
+                    .await
+                }
             }
-        };
-        read_all(&*rows)
+        })
     }
 
     async fn call<T>(
@@ -315,13 +331,15 @@ impl Transaction<'_> {
     }
 
     /// Returns the time if the tables have a version.
-    async fn probe(&mut self, version: Version) -> Result<Option<i64>> {
-        let now = match self.fetch(true, &version.probe(self.dialect), &[]).await {
-            Ok(mut rows) => rows.pop(),
-            Err(error) if version.is_refuted_by(Failure::of(&error)) => None,
-            Err(error) => return Err(error),
-        };
-        self.learn(version, now.is_some());
-        Ok(now)
+    fn probe<'f>(&'f mut self, version: Version) -> BoxFuture<'f, Result<Option<i64>>> {
+        Box::pin(async move {
+            let now = match self.fetch(true, &version.probe(self.dialect), &[]).await {
+                Ok(rows) => read_all(&*rows)?.pop(),
+                Err(error) if version.is_refuted_by(Failure::of(&error)) => None,
+                Err(error) => return Err(error),
+            };
+            self.learn(version, now.is_some());
+            Ok(now)
+        })
     }
 }

@@ -57,7 +57,8 @@ struct OnceRows {
 impl<DB: Database> Layer for Once<DB> {
     async fn call(&self, ctx: JobContext, next: Next) -> JobResult {
         if self.needs_claim(&ctx) {
-            return self.run_claimed(&ctx, next).await;
+            // The boxes keep the futures of running jobs small.
+            return Box::pin(self.run_claimed(&ctx, next)).await;
         }
         let Some((tracking, key)) = tracking(&ctx).zip(JobKey::of_running(&ctx)) else {
             return next.run(ctx).await;
@@ -163,14 +164,14 @@ impl<DB: Database> Once<DB> {
         let mut claim = self.new_claim(&rows, ctx);
 
         // 2. Take the claim, and run the job unless it is a duplicate.
-        let result = match self.admit(&mut claim, &rows, ctx).await {
+        let result = match Box::pin(self.admit(&mut claim, &rows, ctx)).await {
             Ok(Some((Decision::Claimed, marks))) => {
                 let result = run_inner_layers(ctx, next).await;
                 let marks = if deserves_mark(&result, ctx) { marks } else { None };
-                self.finish(ctx, &mut claim, marks, result).await
+                Box::pin(self.finish(ctx, &mut claim, marks, result)).await
             }
             Ok(Some((Decision::Done(finished), _))) => {
-                self.finish(ctx, &mut claim, None, skip_duplicate(ctx, finished)).await
+                Box::pin(self.finish(ctx, &mut claim, None, skip_duplicate(ctx, finished))).await
             }
             Ok(Some((Decision::Replaced, _))) => Err(cancelled(CancelledWith::Nothing)),
             Ok(Some((Decision::Busy, _))) => {

@@ -20,22 +20,8 @@ use crate::{
 impl<DB: Database> Layer for Tracker<DB> {
     async fn call(&self, ctx: JobContext, next: Next) -> JobResult {
         let Some(tracking) = tracking(&ctx) else { return next.run(ctx).await };
-        let starter = Starter { tracker: self, ctx: &ctx, tracking };
-        let outcome = match starter.start().await {
-            Ok(ControlFlow::Continue(run)) => {
-                run.judge(&ctx, self.watch_place(&run, tracking, next.run(ctx.clone())).await).await
-            }
-            Ok(ControlFlow::Break(result)) => Ok(result),
-            Err(error) => Err(error),
-        };
-        outcome.unwrap_or_else(|error| {
-            warn!(
-                error,
-                "cannot record the job's start or its cursor; requeuing it without using up an attempt"
-            );
-            tracking.report(format!("tracked jobs wait for the database: {error}"));
-            starter.requeue()
-        })
+        // The box keeps the future of an untracked job small.
+        Box::pin(self.run_tracked(&ctx, tracking, next)).await
     }
 
     async fn before_settle(&self, settling: &Settling<'_>) -> Result<(), BoxError> {
@@ -89,6 +75,25 @@ impl<DB: Database> StoreLayer for Tracker<DB> {
 }
 
 impl<DB: Database> Tracker<DB> {
+    async fn run_tracked(&self, ctx: &JobContext, tracking: &Tracking, next: Next) -> JobResult {
+        let starter = Starter { tracker: self, ctx, tracking };
+        let outcome = match Box::pin(starter.start()).await {
+            Ok(ControlFlow::Continue(run)) => {
+                run.judge(ctx, self.watch_place(&run, tracking, next.run(ctx.clone())).await).await
+            }
+            Ok(ControlFlow::Break(result)) => Ok(result),
+            Err(error) => Err(error),
+        };
+        outcome.unwrap_or_else(|error| {
+            warn!(
+                error,
+                "cannot record the job's start or its cursor; requeuing it without using up an attempt"
+            );
+            tracking.report(format!("tracked jobs wait for the database: {error}"));
+            starter.requeue()
+        })
+    }
+
     /// Runs a handler, and tells it if another run takes its place.
     async fn watch_place(
         &self,

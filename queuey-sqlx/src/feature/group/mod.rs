@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use queuey_core::{
+    BoxFuture,
     outbox::OutboxRow,
     status::{GroupState, JobState},
     store::{now_ms, remove_tags, sql_millis as millis},
@@ -117,25 +118,31 @@ pub(crate) async fn seed_of_members(
     Ok(if first == member { seed } else { Uuid::new_v5(&seed, member.as_bytes()) })
 }
 
-async fn enqueue_follow_ups(tx: &mut Transaction<'_>, group: Uuid, due: Vec<FollowUp>) -> Result<()> {
-    for follow_up in due {
-        let Some((scope, job)) = groups::read_follow_up(tx, group, follow_up).await? else { continue };
-        let Some(mut job) = job else {
-            error!(%group, column = follow_up.column(), "the follow-up of a group is malformed, and is not enqueued");
-            continue;
-        };
-        // The job's age, and so its expiry, excludes the time of the members.
-        let now = now_ms();
-        let own_delay = job.metadata.remove(DELAY_METADATA).and_then(|ms| ms.parse().ok());
-        let delay = own_delay.unwrap_or(job.due_at_ms.unwrap_or(0).saturating_sub(now));
-        job.due_at_ms = Some(now.saturating_add(delay));
-        if follow_up != FollowUp::Success {
-            // The cancellation of a tag is a cause of these jobs.
-            remove_tags(&mut job);
+fn enqueue_follow_ups<'a>(
+    tx: &'a mut Transaction<'_>,
+    group: Uuid,
+    due: Vec<FollowUp>,
+) -> BoxFuture<'a, Result<()>> {
+    Box::pin(async move {
+        for follow_up in due {
+            let Some((scope, job)) = groups::read_follow_up(tx, group, follow_up).await? else { continue };
+            let Some(mut job) = job else {
+                error!(%group, column = follow_up.column(), "the follow-up of a group is malformed, and is not enqueued");
+                continue;
+            };
+            // The job's age, and so its expiry, excludes the time of the members.
+            let now = now_ms();
+            let own_delay = job.metadata.remove(DELAY_METADATA).and_then(|ms| ms.parse().ok());
+            let delay = own_delay.unwrap_or(job.due_at_ms.unwrap_or(0).saturating_sub(now));
+            job.due_at_ms = Some(now.saturating_add(delay));
+            if follow_up != FollowUp::Success {
+                // The cancellation of a tag is a cause of these jobs.
+                remove_tags(&mut job);
+            }
+            let row = OutboxRow::from_envelope(&job, Duration::from_millis(delay), usize::MAX)?;
+            outbox::insert(tx, &[row], &scope, false).await?;
+            record_enqueued(tx, &[job], None).await?;
         }
-        let row = OutboxRow::from_envelope(&job, Duration::from_millis(delay), usize::MAX)?;
-        outbox::insert(tx, &[row], &scope, false).await?;
-        record_enqueued(tx, &[job], None).await?;
-    }
-    Ok(())
+        Ok(())
+    })
 }

@@ -7,7 +7,7 @@ use std::{
 };
 
 use queuey_core::{
-    Envelope,
+    BoxFuture, Envelope,
     store::{now_ms, sql_millis as millis},
 };
 use uuid::Uuid;
@@ -111,15 +111,17 @@ pub(crate) fn for_each_tracked(job: &Envelope, mut visit: impl FnMut(&Envelope, 
 /// Gives each job a row and its tags. A job keeps an existing row unless that is [withdrawn](JobRow::is_withdrawn), and
 /// uses its spare row if that of its id has another owner. A member of a `group` fails instead, because the group would
 /// never count it.
-pub(super) async fn add_statuses(
-    tx: &mut Transaction<'_>,
-    new: Vec<NewStatus<'_>>,
+pub(super) fn add_statuses<'a>(
+    tx: &'a mut Transaction<'_>,
+    new: Vec<NewStatus<'a>>,
     group: Option<Uuid>,
-) -> Result<()> {
-    if new.is_empty() {
-        return Ok(());
-    }
-    Addition { now: tx.now().await?, open: new, ..Addition::default() }.run(tx, group).await
+) -> BoxFuture<'a, Result<()>> {
+    Box::pin(async move {
+        if new.is_empty() {
+            return Ok(());
+        }
+        Addition { now: tx.now().await?, open: new, ..Addition::default() }.run(tx, group).await
+    })
 }
 
 impl<'a> NewStatus<'a> {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use queuey_core::{
-    BoxError, Envelope,
+    BoxError, BoxFuture, Envelope,
     status::{GroupState, JobState},
     store::{Cancellation, group_of, key_of_tag},
 };
@@ -79,33 +79,36 @@ impl Statuses {
     }
 
     /// Cancels the open members of a cancelled group.
-    pub(super) async fn cancel_members(&self, group: Uuid) -> Result<()> {
-        let mut after = None;
-        let mut has_delayed = false;
-        let mut has_limited = false;
-        loop {
-            // Without statistics on a new group, a plain read would sort all its members for each page.
-            let reading = transact!(&self.pool, Mode::Scan, |tx| jobs::open_members(tx, group, after).await);
-            let members = within(TIMEOUT, reading).await?;
-            let Some(last) = members.last() else { break };
-            after = Some(last.id);
-            has_limited |= members.iter().any(|row| row.limit.is_some());
-            has_delayed |= members
-                .iter()
-                .any(|row| row.run == 0 && row.timing.time() > Some(row.now + MIN_DELETED_DELAY_MS));
-            let requests = Vec::from_iter(
-                members.iter().map(|row| StatusRequest::of_row(row.id, Change::Cancel(Cause::Group, 0))),
-            );
-            self.commit(&requests).await?;
-        }
-        self.change_group(group, |group| group.check_at = NEVER).await?;
-        // The last members may still be at the front of their keys. After a failure, a sweep dismisses them.
-        while has_limited && check_keys(&self.pool).await.unwrap_or(false) {}
-        if has_delayed {
-            // The members are cancelled. Those that stay in the outbox end when they arrive.
-            let _ = self.delete_delayed_members(group).await;
-        }
-        Ok(())
+    pub(super) fn cancel_members<'a>(&'a self, group: Uuid) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async move {
+            let mut after = None;
+            let mut has_delayed = false;
+            let mut has_limited = false;
+            loop {
+                // Without statistics on a new group, a plain read would sort all its members for each page.
+                let reading =
+                    transact!(&self.pool, Mode::Scan, |tx| jobs::open_members(tx, group, after).await);
+                let members = within(TIMEOUT, reading).await?;
+                let Some(last) = members.last() else { break };
+                after = Some(last.id);
+                has_limited |= members.iter().any(|row| row.limit.is_some());
+                has_delayed |= members
+                    .iter()
+                    .any(|row| row.run == 0 && row.timing.time() > Some(row.now + MIN_DELETED_DELAY_MS));
+                let requests = Vec::from_iter(
+                    members.iter().map(|row| StatusRequest::of_row(row.id, Change::Cancel(Cause::Group, 0))),
+                );
+                self.commit(&requests).await?;
+            }
+            self.change_group(group, |group| group.check_at = NEVER).await?;
+            // The last members may still be at the front of their keys. After a failure, a sweep dismisses them.
+            while has_limited && check_keys(&self.pool).await.unwrap_or(false) {}
+            if has_delayed {
+                // The members are cancelled. Those that stay in the outbox end when they arrive.
+                let _ = self.delete_delayed_members(group).await;
+            }
+            Ok(())
+        })
     }
 
     async fn delete_delayed_members(&self, group: Uuid) -> Result<()> {

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use queuey_core::store::sql_millis as millis;
+use queuey_core::{BoxFuture, store::sql_millis as millis};
 use uuid::Uuid;
 
 use crate::{
@@ -45,37 +45,39 @@ impl Terms {
 }
 
 /// Applies up to [`MAX_ROWS`](crate::database::MAX_ROWS) requests in their order.
-pub(crate) async fn apply_changes(
-    tx: &mut Transaction<'_>,
-    requests: &[StatusRequest],
+pub(crate) fn apply_changes<'a>(
+    tx: &'a mut Transaction<'_>,
+    requests: &'a [StatusRequest],
     terms: Terms,
-) -> Result<Verdicts> {
-    // 1. Lock the unique keys. A job whose key is locked or replaced goes no further.
-    let unique_keys = KeyCheck::lock(tx, requests).await?;
-    let mut verdicts = Vec::from_iter(requests.iter().map(|request| unique_keys.refusal(request)));
-    let accepted =
-        requests.iter().enumerate().filter(|(position, _)| verdicts[*position].is_none()).collect();
+) -> BoxFuture<'a, Result<Verdicts>> {
+    Box::pin(async move {
+        // 1. Lock the unique keys. A job whose key is locked or replaced goes no further.
+        let unique_keys = KeyCheck::lock(tx, requests).await?;
+        let mut verdicts = Vec::from_iter(requests.iter().map(|request| unique_keys.refusal(request)));
+        let accepted =
+            requests.iter().enumerate().filter(|(position, _)| verdicts[*position].is_none()).collect();
 
-    // 2. Lock the statuses, and then the rows that they depend on.
-    let rows = LockedRows::lock_or_create(tx, accepted, unique_keys.are_locked()).await?;
-    let mut related = Related::lock(tx, &rows, terms).await?;
+        // 2. Lock the statuses, and then the rows that they depend on.
+        let rows = LockedRows::lock_or_create(tx, accepted, unique_keys.are_locked()).await?;
+        let mut related = Related::lock(tx, &rows, terms).await?;
 
-    // 3. Decide, without I/O.
-    let changed = related.decide(&rows, millis(terms.retention), &mut verdicts);
+        // 3. Decide, without I/O.
+        let changed = related.decide(&rows, millis(terms.retention), &mut verdicts);
 
-    // 4. Write the statuses and their keys.
-    jobs::update(tx, &changed).await?;
-    related.copies.finish(tx).await?;
-    unique_keys.finish(tx, requests, &verdicts).await?;
-    mirror_leases(tx, requests, &verdicts).await?;
+        // 4. Write the statuses and their keys.
+        jobs::update(tx, &changed).await?;
+        related.copies.finish(tx).await?;
+        unique_keys.finish(tx, requests, &verdicts).await?;
+        mirror_leases(tx, requests, &verdicts).await?;
 
-    // 5. Hold the jobs that have no place, and release those that have one now.
-    related.limits.store_held(tx, requests).await?;
-    related.limits.finish(tx).await?;
+        // 5. Hold the jobs that have no place, and release those that have one now.
+        related.limits.store_held(tx, requests).await?;
+        related.limits.finish(tx).await?;
 
-    // 6. Count the members. This comes last, because all members wait for the row of their group.
-    count_moves(tx, &moves_of(&changed, &rows), terms.retention).await?;
-    Ok(verdicts)
+        // 6. Count the members. This comes last, because all members wait for the row of their group.
+        count_moves(tx, &moves_of(&changed, &rows), terms.retention).await?;
+        Ok(verdicts)
+    })
 }
 
 impl Related {

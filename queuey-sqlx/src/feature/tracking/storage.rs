@@ -57,7 +57,7 @@ impl Storage<StatusRequest> for StatusStorage {
         tx: &'a mut Transaction<'_>,
         requests: &'a [StatusRequest],
     ) -> BoxFuture<'a, Result<Verdicts>> {
-        Box::pin(apply_changes(tx, requests, self.statuses.terms()))
+        apply_changes(tx, requests, self.statuses.terms())
     }
 
     fn shortcut<'a>(

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, mem};
 
-use queuey_core::status::GroupState;
+use queuey_core::{BoxFuture, status::GroupState};
 use uuid::Uuid;
 
 use crate::{
@@ -17,30 +17,32 @@ pub(crate) const SWEEP_FAILED: &str =
 
 impl Statuses {
     /// Does all that is due. A faulty row stops only its own step. Returns the first failure.
-    pub(crate) async fn sweep(&self) -> Result<(), String> {
-        let mut faulty_groups = BTreeMap::new();
-        let mut failure = None;
-        let mut has_more = true;
-        // Each step does a part, so that a large deletion doesn't delay the deadlines.
-        while mem::take(&mut has_more) {
-            let steps = [
-                self.check_groups(&mut faulty_groups).await,
-                check_keys(&self.pool).await,
-                self.delete_expired_jobs().await,
-                self.delete_expired_group().await,
-                self.delete_orphaned_tags().await,
-            ];
-            for step in steps {
-                match step {
-                    Ok(is_unfinished) => has_more |= is_unfinished,
-                    Err(error) => failure = failure.or(Some(error)),
+    pub(crate) fn sweep<'a>(&'a self) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(async move {
+            let mut faulty_groups = BTreeMap::new();
+            let mut failure = None;
+            let mut has_more = true;
+            // Each step does a part, so that a large deletion doesn't delay the deadlines.
+            while mem::take(&mut has_more) {
+                let steps = [
+                    self.check_groups(&mut faulty_groups).await,
+                    check_keys(&self.pool).await,
+                    self.delete_expired_jobs().await,
+                    self.delete_expired_group().await,
+                    self.delete_orphaned_tags().await,
+                ];
+                for step in steps {
+                    match step {
+                        Ok(is_unfinished) => has_more |= is_unfinished,
+                        Err(error) => failure = failure.or(Some(error)),
+                    }
                 }
             }
-        }
-        if let Some((id, error)) = faulty_groups.pop_first() {
-            return Err(format!("group {id}: {error}"));
-        }
-        failure.map_or(Ok(()), |error| Err(error.to_string()))
+            if let Some((id, error)) = faulty_groups.pop_first() {
+                return Err(format!("group {id}: {error}"));
+            }
+            failure.map_or(Ok(()), |error| Err(error.to_string()))
+        })
     }
 
     /// Returns `true` if more groups may be due. Leaves out the `faulty` groups, and adds to them.

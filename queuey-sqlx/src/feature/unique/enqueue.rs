@@ -401,5 +401,5 @@ async fn delete_delayed_row(
 }
 
 async fn change_status(tx: &mut Transaction<'_>, job: Identity, change: Change) -> Result<()> {
-    Box::pin(apply_changes(tx, &[StatusRequest::of_job(job, change)], Terms::OUTSIDE_WORKER)).await.map(drop)
+    apply_changes(tx, &[StatusRequest::of_job(job, change)], Terms::OUTSIDE_WORKER).await.map(drop)
 }
