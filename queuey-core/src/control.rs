@@ -27,7 +27,8 @@ use uuid::Uuid;
 
 pub use crate::fleet::control_log::{
     Answers, BlockedKey, Change, ControlState, Entry, Heard, JobQuery, JobReport, JobStage, JobsReport,
-    Joined, Joining, Line, Message, Minute, QueueReport, Request, WorkerReport, control_name, control_names,
+    Joined, Joining, Line, Message, Minute, PausedKey, ProblemReport, QueueReport, Request, WorkerReport,
+    control_name, control_names,
 };
 use crate::{Backend, Error, Result, clock};
 

@@ -21,6 +21,7 @@ mod payload_probes;
 mod retry;
 mod queue;
 mod job;
+mod registration;
 mod envelope;
 mod dead_letter;
 pub mod status;

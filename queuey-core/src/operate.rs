@@ -14,6 +14,9 @@ use crate::{Backend, BoxFuture, Envelope, Error, QueueConfig, Result, backend::S
 
 pub use crate::error::Difference;
 
+/// Header with the time at which a delayed job is due, in milliseconds since the Unix epoch.
+pub const DUE_HEADER: &str = "x-available-at-ms";
+
 /// A backend that supports queue administration.
 pub trait Operate: Backend {
     /// Returns the name of the dead-letter queue of `queue`.
@@ -43,6 +46,30 @@ pub trait Operate: Backend {
     ///
     /// [`Error::NoQueue`], [`Error::InUse`], or a connection error.
     fn read<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Box<dyn Reading>>>;
+
+    /// Returns the permanent places in which the delayed jobs of `queue` may wait, in the order in which jobs pass them.
+    /// Default: none.
+    fn delay_queues(&self, queue: &str) -> Vec<String> {
+        let _ = queue;
+        Vec::new()
+    }
+
+    /// Starts an exclusive pass over a delay queue. Each message has its due time in the header [`DUE_HEADER`], and stays
+    /// delayed at least until the pass ends. Read all messages before you remove any, and [end](Reading::end) the pass.
+    ///
+    /// `delivery_limit` is the limit that a policy sets for the delay queue, if one is known.
+    ///
+    /// # Errors
+    ///
+    /// The errors of [`read`](Self::read). Also fails if the pass could make jobs run early. The default always fails.
+    fn read_delayed<'a>(
+        &'a self,
+        delay_queue: &'a str,
+        delivery_limit: Option<i64>,
+    ) -> BoxFuture<'a, Result<Box<dyn Reading>>> {
+        let _ = (delay_queue, delivery_limit);
+        Box::pin(async { Err(Error::backend("this backend can't read its delayed jobs")) })
+    }
 
     /// Republishes dead letters as jobs. Returns one result for each, in order.
     fn replay<'a>(&'a self, jobs: &'a [Replayed]) -> BoxFuture<'a, Vec<Result<()>>>;

@@ -22,7 +22,10 @@ pub use serde::Serialize;
 
 pub use crate::{
     __assert_free_function as assert_free_function, __path as path,
-    envelope::attempt_errors::{raw_attempt_errors, set_raw_attempt_errors},
+    envelope::{
+        attempt_errors::{raw_attempt_errors, set_raw_attempt_errors},
+        deferral::without_deferral,
+    },
     fleet::recurring::{Missed, Schedule, ScheduleRegistration},
     handler::{
         answer::{IntoAnswer, JobKind, PlainJob, recorded_answer, run_then},
@@ -34,7 +37,7 @@ pub use crate::{
         },
     },
     job::{
-        Job, JobRegistration, Question,
+        Job, Question,
         binding::{Binding, Event, ExchangeKind},
         concurrency::Concurrency,
         on_queue::{OnQueue, on_queue},
@@ -47,11 +50,22 @@ pub use crate::{
         OnRetry, QueueConfig, QueueKind, QueueSet,
         rate::{Rate, RateLimiter, RateOver},
     },
+    registration::JobRegistration,
     retry::{RetryKeys, RetryPolicy},
     status::Tracked,
     store::*,
     worker::{DiscoveredHandler, HandlerBuilder, HandlerRegistration, hostname, run_with_timeout},
 };
+
+#[cfg(feature = "by-name")]
+pub use crate::registration::by_name::JobReader;
+
+/// Returns the derived job types that have a queue whose name `matches`.
+#[cfg(feature = "by-name")]
+pub fn job_readers(matches: impl Fn(&str) -> bool) -> Vec<JobReader> {
+    let jobs = inventory::iter::<JobRegistration>().filter(|job| job.find_queue(&matches).is_some());
+    jobs.map(|job| job.reader).collect()
+}
 
 /// Returns the queues of each derived job in this program.
 pub fn registered_queues() -> Vec<QueueConfig> {

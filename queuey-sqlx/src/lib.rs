@@ -30,7 +30,11 @@ pub mod connection {
     };
 }
 
-pub use database::{Database, migration::migrate, schema::Schema};
+pub use database::{
+    Database,
+    migration::{add_state_index, migrate},
+    schema::Schema,
+};
 pub use error::{Error, Result};
 pub use feature::unique::options::{Unique, UniqueJob};
 pub use once::{Begun, Once};

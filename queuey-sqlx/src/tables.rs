@@ -1,11 +1,17 @@
 //! The operator's view of the tables.
 
+use std::time::Duration;
+
 use queuey_core::{
-    BoxError,
-    outbox::{HeldKey, KeyFilter, LimitedKey, OutboxSurvey, OutboxTables, RowFilter, StoredRow, TablesReply},
+    BoxError, Envelope,
+    outbox::{
+        FinishedJob, HeldKey, KeyFilter, LimitedKey, OutboxSurvey, OutboxTables, RowFilter, StateCounts,
+        StoredRow, TablesReply,
+    },
     status::{GroupStatus, JobFilter, JobPage, Status},
-    store::readdress,
+    store::{KeyLimit, readdress, sql_millis},
 };
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::{
@@ -13,7 +19,7 @@ use crate::{
     database::{Database, Mode, Pool, Transaction, failure::within, search_path::describe_split, transact},
     feature::{
         concurrency::{
-            overview::{fullest_keys, keys_named},
+            overview::{add_waits, fullest_keys, key_of_job, keys_named},
             upkeep::set_limit,
         },
         status::{
@@ -29,8 +35,14 @@ use crate::{
     table::{
         groups,
         key_id::KeyId,
+        limits::ScopedKey,
         once,
-        once::{held_keys, names::RowName, relays, unique_keys, unique_keys::KeyChange},
+        once::{
+            held_keys,
+            names::RowName,
+            relays, unique_keys,
+            unique_keys::{KeyChange, KeyLocks},
+        },
         outbox,
         outbox::{StoredJob, selection::Selection, survey, survey::SURVEY_TIMEOUT},
     },
@@ -38,6 +50,9 @@ use crate::{
 
 /// Maximum number of listed rows or keys.
 const MAX_LISTED: u32 = 1_000;
+
+/// Time that a statement may take to reach its rows.
+const LOCK_MARGIN: Duration = Duration::from_millis(250);
 
 const LOCKED_KEY: &str = "an open transaction has locked the unique key; try again when it has ended";
 
@@ -90,7 +105,7 @@ macro_rules! reply_of {
 
 impl<DB: Database> OutboxTables for Tables<DB> {
     fn survey(&self) -> TablesReply<'_, OutboxSurvey> {
-        reply_of!(self, Mode::Read, |tx, scope| survey_tables(tx, scope))
+        reply_of!(self, Mode::Read, |tx, scope| survey_with_waits(tx, scope))
     }
 
     fn rows<'a>(&'a self, filter: &'a RowFilter) -> TablesReply<'a, Vec<StoredRow>> {
@@ -143,10 +158,79 @@ impl<DB: Database> OutboxTables for Tables<DB> {
 
     fn set_concurrency<'a>(&'a self, key: &'a LimitedKey, limit: Option<u32>) -> TablesReply<'a, bool> {
         reply(async move {
+            if key.id.is_empty() {
+                let new = ScopedKey::new(Some(&key.scope), KeyLimit::named(&key.set, &key.group, &key.key));
+                return set_limit(&self.pool(), new.id, Some(&new), limit).await;
+            }
             let Some(id) = KeyId::parse(&key.id) else { return Ok(false) };
             set_limit(&self.pool(), id, None, limit).await
         })
     }
+
+    fn key_of_job(&self, id: Uuid) -> TablesReply<'_, Option<LimitedKey>> {
+        reply_of!(self, Mode::Read, |tx, _| key_of_job(tx, id))
+    }
+
+    fn finished_job(&self, id: Uuid) -> TablesReply<'_, Option<FinishedJob>> {
+        reply_of!(self, Mode::Read, |tx, _| held_keys::find_mark(tx, id))
+    }
+
+    fn count_jobs<'a>(
+        &'a self,
+        filter: &'a JobFilter,
+        may_scan: bool,
+    ) -> TablesReply<'a, Option<StateCounts>> {
+        reply_of!(self, Mode::Read, |tx, _| or_nothing(self.reader().count(tx, filter, may_scan)))
+    }
+
+    fn run_now(&self, row: i64) -> TablesReply<'_, bool> {
+        reply_of!(self, Mode::Scan, |tx, scope| run_row_now(tx, scope, row))
+    }
+
+    fn mark_due<'a>(&'a self, jobs: &'a [Envelope], released_at: Instant) -> TablesReply<'a, ()> {
+        reply_of!(self, Mode::WRITE, |tx, scope| hasten_statuses(
+            tx,
+            scope,
+            jobs,
+            released_at.elapsed() + LOCK_MARGIN
+        ))
+    }
+}
+
+async fn survey_with_waits(tx: &mut Transaction<'_>, scope: Option<&str>) -> Result<OutboxSurvey> {
+    let mut survey = survey_tables(tx, scope).await?;
+    if !survey.keys.is_empty() {
+        add_waits(tx, &mut survey.keys).await?;
+    }
+    Ok(survey)
+}
+
+async fn run_row_now(tx: &mut Transaction<'_>, scope: Option<&str>, row: i64) -> Result<bool> {
+    let Some(StoredJob { job: Some(job), .. }) = lock_row(tx, scope, row).await? else { return Ok(false) };
+    // A relay would postpone a debounced job to the due time of its key.
+    let key = JobKey::of(&job).filter(|key| key.ends_at_start);
+    let locks = KeyLocks::take(tx, Vec::from_iter(key.map(JobKey::release))).await?;
+    if !locks.blocked.is_empty() || !outbox::hasten(tx, row, &job.due_now()).await? {
+        return Ok(false);
+    }
+    for key in locks.own {
+        unique_keys::hasten(tx, key.name).await?;
+    }
+    hasten_statuses(tx, scope, &[job], Duration::ZERO).await?;
+    outbox::notify_relays(tx).await?;
+    Ok(true)
+}
+
+async fn hasten_statuses(
+    tx: &mut Transaction<'_>,
+    scope: Option<&str>,
+    jobs: &[Envelope],
+    ago: Duration,
+) -> Result<()> {
+    let request =
+        |job| StatusRequest::of_job(Identity::new(job, scope), Change::Hasten { ago: sql_millis(ago) });
+    let requests = Vec::from_iter(jobs.iter().filter(|job| job.is_tracked()).map(request));
+    apply_changes(tx, &requests, Terms::OUTSIDE_WORKER).await.map(drop)
 }
 
 /// Surveys one scope, or all scopes with `None`.

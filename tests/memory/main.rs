@@ -30,3 +30,6 @@ mod testing;
 
 // The sources that `wire::fleet` includes import these from the root.
 use queuey::{BoxFuture, Rate, Result};
+mod fleet {
+    pub(crate) use queuey::control as control_log;
+}

@@ -15,7 +15,11 @@ use permits::{KeyLimit, Message, Reply, encode};
 
 #[test]
 fn golden_permit_messages_come_back_byte_for_byte() {
-    let files = [include_str!("golden/permit_messages.jsonl"), include_str!("golden/permit_pauses.jsonl")];
+    let files = [
+        include_str!("golden/permit_messages.jsonl"),
+        include_str!("golden/permit_pauses.jsonl"),
+        include_str!("golden/permit_notes.jsonl"),
+    ];
     for text in files.into_iter().flat_map(str::lines) {
         let message: Message = serde_json::from_str(text).unwrap();
         assert_eq!(String::from_utf8(encode(&message)).unwrap(), text);

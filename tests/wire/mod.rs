@@ -84,6 +84,16 @@ fn a_tracked_job_has_a_name_that_older_workers_do_not_know() {
 }
 
 #[test]
+fn the_reason_of_a_deferral_counts_only_for_its_attempt() {
+    let text = golden(include_str!("golden/envelope_deferred.json"));
+    let mut envelope = Envelope::from_bytes(text.as_bytes()).unwrap();
+    assert_eq!(envelope.to_bytes(), text.as_bytes());
+    assert_eq!(envelope.deferral_reason().as_deref(), Some("not ready"));
+    envelope.attempt += 1;
+    assert_eq!(envelope.deferral_reason(), None);
+}
+
+#[test]
 fn a_job_with_a_concurrency_has_a_name_that_older_workers_do_not_know() {
     let limited = golden(include_str!("golden/envelope_limited.json"));
     let malformed = limited.replace(r#""limit":2"#, r#""limit":-1"#);

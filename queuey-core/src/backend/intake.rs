@@ -9,10 +9,8 @@ use serde_json::Value;
 use super::lock::Lock;
 use crate::{
     BoxFuture, Error, QueueConfig, Result,
-    job::{
-        JobRegistration,
-        binding::{Binding, ExchangeKind},
-    },
+    job::binding::{Binding, ExchangeKind},
+    registration::JobRegistration,
 };
 
 /// Maximum number of messages that a worker holds of one intake queue.

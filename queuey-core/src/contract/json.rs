@@ -5,6 +5,9 @@ use std::{collections::BTreeMap, fmt};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de, ser};
 use serde_json::value::RawValue;
 
+/// Maximum nesting of a value. Each level parses its members again.
+const MAX_DEPTH: usize = 256;
+
 /// The keys and indexes that lead to a value.
 pub(super) type Path = Vec<String>;
 
@@ -20,6 +23,9 @@ pub(super) enum Json {
 
 impl Json {
     pub(super) fn parse(text: &str) -> serde_json::Result<Json> {
+        if is_too_deep(text) {
+            return Err(de::Error::custom(format!("a value is nested more than {MAX_DEPTH} levels deep")));
+        }
         Ok(match text.trim().as_bytes().first() {
             Some(b'{') => Json::Object(serde_json::from_str(text)?),
             Some(b'[') => Json::List(serde_json::from_str(text)?),
@@ -173,6 +179,18 @@ impl Serialize for Json {
     }
 }
 
+fn is_too_deep(json: &str) -> bool {
+    let mut depth = 0_usize;
+    crate::raw_json::tokens(json).any(|token| {
+        match token {
+            "{" | "[" => depth += 1,
+            "}" | "]" => depth = depth.saturating_sub(1),
+            _ => {}
+        }
+        depth > MAX_DEPTH
+    })
+}
+
 impl<'de> Deserialize<'de> for Json {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         Json::parse(Box::<RawValue>::deserialize(deserializer)?.get()).map_err(de::Error::custom)
@@ -192,4 +210,15 @@ impl Serialize for OneLine {
 
 fn serialize_raw<S: Serializer>(text: String, serializer: S) -> Result<S::Ok, S::Error> {
     RawValue::from_string(text).map_err(ser::Error::custom)?.serialize(serializer)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_very_deep_value_is_refused() {
+        let error = Json::parse(&("[".repeat(300) + &"]".repeat(300))).unwrap_err();
+        assert!(error.to_string().contains("256 levels"));
+    }
 }

@@ -14,8 +14,9 @@ use std::{
 use crate::{
     Envelope, Job, QueueSet, SameSet,
     backend::Intake,
-    job::{JobRegistration, NamedQueue, binding::Binding, named_queues, payload_type::PayloadType},
+    job::{NamedQueue, binding::Binding, named_queues, payload_type::PayloadType},
     queue::arguments::fixed_arguments,
+    registration::JobRegistration,
 };
 
 mod json;

@@ -15,7 +15,7 @@ const MAX_ERRORS: usize = 8;
 const MAX_MESSAGE_BYTES: usize = 200;
 
 /// Size from which a job records no errors, because they could make its retry too large for the broker.
-const MAX_JOB_BYTES: usize = 15 * 1024 * 1024;
+pub(super) const MAX_JOB_BYTES: usize = 15 * 1024 * 1024;
 
 /// The error of an attempt that was retried.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -25,7 +25,7 @@ pub struct AttemptError {
     pub attempt: u32,
     /// End of the attempt, in milliseconds since the Unix epoch.
     pub at_ms: u64,
-    /// The first 200 bytes of the error, on one line.
+    /// The error on one line. Beyond 200 bytes, its middle is left out.
     pub message: String,
 }
 
@@ -83,11 +83,15 @@ fn bounded(mut errors: Vec<AttemptError>) -> Vec<AttemptError> {
     errors.into_iter().map(|error| AttemptError { message: shorten(&error.message), ..error }).collect()
 }
 
-fn shorten(text: &str) -> String {
-    let (max, mark) =
-        if text.len() > MAX_MESSAGE_BYTES { (MAX_MESSAGE_BYTES - 3, "…") } else { (text.len(), "") };
-    let end = (0..=max).rev().find(|end| text.is_char_boundary(*end)).unwrap_or(0);
-    text[..end].replace(char::is_control, " ") + mark
+/// Cuts the middle of a long text, because an error ends with its cause.
+pub(crate) fn shorten(text: &str) -> String {
+    const MARK: &str = "…";
+    if text.len() <= MAX_MESSAGE_BYTES {
+        return text.replace(char::is_control, " ");
+    }
+    let head = text.floor_char_boundary(MAX_MESSAGE_BYTES / 2);
+    let tail = text.ceil_char_boundary(text.len() - (MAX_MESSAGE_BYTES - MARK.len() - head));
+    [&text[..head], MARK, &text[tail..]].concat().replace(char::is_control, " ")
 }
 
 #[cfg(test)]
@@ -106,7 +110,7 @@ mod tests {
         }
         let errors = Envelope::from_bytes(&job.to_bytes()).unwrap().attempt_errors();
         assert!(errors.iter().map(|error| error.attempt).eq([1, 14, 15, 16, 17, 18, 19, 20]));
-        assert_eq!(errors[0].message, format!("a {}…", "🦀".repeat(48)));
+        assert_eq!(errors[0].message, format!("a {0}…{0}", "🦀".repeat(24)));
     }
 
     #[test]

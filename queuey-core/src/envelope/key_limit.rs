@@ -57,6 +57,19 @@ impl KeyLimit {
         })
     }
 
+    /// Returns a limit of 1 for a program that lacks the job type.
+    pub fn named(set: &str, group: &str, key: &str) -> Self {
+        KeyLimit {
+            set: set.to_owned(),
+            group: group.to_owned(),
+            key: shorten(key.to_owned()),
+            limit: 1,
+            expires_after_ms: None,
+            spans_rate_keys: false,
+            is_admitted: false,
+        }
+    }
+
     /// Stores the limit in a job, which becomes tracked.
     pub fn apply_to(&self, job: &mut Envelope) {
         mark_tracked(job);

@@ -20,6 +20,7 @@ pub(crate) mod tracked;
 pub(crate) mod key_limit;
 pub(crate) mod tags;
 pub(crate) mod attempt_errors;
+pub(crate) mod deferral;
 
 pub(crate) use link::{Asker, ChainStep};
 pub(crate) use round_trip::find_change;
@@ -234,8 +235,14 @@ impl Envelope {
             due_at_ms: Some(clock::now_ms()),
             redeliveries: 0,
             unhandled_since_ms: None,
-            ..self.clone()
+            ..deferral::without_deferral(self)
         }
+    }
+
+    /// Returns the envelope of a delayed job that runs now instead. Its counters stay.
+    #[must_use]
+    pub fn due_now(&self) -> Self {
+        Envelope { due_at_ms: self.due_at_ms.map(|due| due.min(clock::now_ms())), ..self.clone() }
     }
 
     /// Sets the id that relates the job to other work. Backends reject an id of more than 255 bytes.

@@ -56,6 +56,10 @@ impl<T> DelayQueue<T> {
         self.delayed.insert((due, NEXT_NUMBER.fetch_add(1, Relaxed)), item);
     }
 
+    pub(super) fn insert_at(&mut self, position: Position, item: T) {
+        self.delayed.insert(position, item);
+    }
+
     /// Removes the items that `is_wanted` accepts, and returns them with their positions.
     pub(super) fn extract(&mut self, is_wanted: impl Fn(&T) -> bool) -> Self {
         let (delayed, kept) =

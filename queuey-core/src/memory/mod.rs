@@ -37,6 +37,7 @@ mod arguments;
 mod schedules;
 mod history;
 mod delivery;
+mod delay_browser;
 mod operate;
 mod exchanges;
 mod shard;

@@ -7,6 +7,7 @@ use queuey_syntax::auxiliary::DEAD_SUFFIX;
 use super::{
     MemoryBackend, Shared,
     delay::deferral_delay,
+    delay_browser::DelayBrowser,
     queue::{self, MemoryQueue, check_size},
 };
 use crate::{
@@ -150,6 +151,18 @@ impl Operate for MemoryBackend {
 
     fn read<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Box<dyn Reading>>> {
         Box::pin(async move { self.0.read(queue) })
+    }
+
+    fn delay_queues(&self, queue: &str) -> Vec<String> {
+        vec![queue.to_owned()]
+    }
+
+    fn read_delayed<'a>(&'a self, queue: &'a str, _: Option<i64>) -> BoxFuture<'a, Result<Box<dyn Reading>>> {
+        Box::pin(async move {
+            let mut queues = self.0.shard_routes.of_queue(queue);
+            queues.push(self.0.get_queue(queue)?);
+            Ok(Box::new(DelayBrowser::begin(&queues)) as Box<dyn Reading>)
+        })
     }
 
     fn replay<'a>(&'a self, jobs: &'a [Replayed]) -> BoxFuture<'a, Vec<Result<()>>> {

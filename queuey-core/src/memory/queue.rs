@@ -273,6 +273,17 @@ impl MemoryQueue {
         state.delayed.iter().filter_map(|(at, message)| Some((*at, message.envelope()?.clone()))).collect()
     }
 
+    pub(super) fn take_delayed(&self) -> Vec<(Position, Envelope)> {
+        let taken = self.current_state().delayed.extract(|message| message.envelope().is_some());
+        taken.iter().filter_map(|(at, message)| Some((*at, message.envelope()?.clone()))).collect()
+    }
+
+    pub(super) fn return_delayed(&self, position: Position, job: Envelope) {
+        let mut state = self.state.lock();
+        state.delayed.insert_at(position, Message::new(job));
+        state.wake();
+    }
+
     /// Moves the delayed jobs that `is_wanted` accepts to the queue `to`. They keep their due times.
     pub(super) fn move_delayed(&self, to: &MemoryQueue, is_wanted: impl Fn(&Envelope) -> bool) {
         let moved =

@@ -24,6 +24,10 @@ impl ShardRoutes {
         self.0.read().get(&job.queue)?.get(&shard).cloned()
     }
 
+    pub(super) fn of_queue(&self, queue: &str) -> Vec<Arc<MemoryQueue>> {
+        self.0.read().get(queue).into_iter().flat_map(|shards| shards.values().cloned()).collect()
+    }
+
     /// Returns true if a delayed job waits in a shard of `queue`.
     pub(super) fn has_delayed(&self, queue: &str) -> bool {
         self.0

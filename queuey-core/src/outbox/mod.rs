@@ -8,6 +8,6 @@ mod tables;
 
 pub use row::OutboxRow;
 pub use tables::{
-    HeldKey, KeyFilter, KeyMode, LimitedKey, OutboxSurvey, OutboxTables, QueueRows, RowFilter, RowState,
-    StoredRow, TablesReply,
+    Blocker, FinishedJob, HeldKey, KeyFilter, KeyMode, LimitedKey, OutboxSurvey, OutboxTables, QueueRows,
+    RowFilter, RowState, StateCounts, StoredRow, TablesReply,
 };

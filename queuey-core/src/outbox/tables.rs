@@ -2,11 +2,12 @@
 
 use std::time::{Duration, SystemTime};
 
+use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::{
     BoxError, BoxFuture, Envelope,
-    status::{GroupStatus, JobFilter, JobPage, Status},
+    status::{GroupStatus, JobFilter, JobPage, JobState, Status},
 };
 
 /// The result of a call of [`OutboxTables`]. An error comes from the database.
@@ -75,11 +76,70 @@ pub trait OutboxTables: Send + Sync + 'static {
     }
 
     /// Sets the own limit of a key. Zero pauses the key, and `None` restores the limit of its jobs. Returns
-    /// `false` if the key no longer has jobs or an own limit.
+    /// `false` if the key no longer has jobs or an own limit. A key without an id is created from its names.
     fn set_concurrency<'a>(&'a self, key: &'a LimitedKey, limit: Option<u32>) -> TablesReply<'a, bool> {
         let _ = (key, limit);
         Box::pin(async { Ok(false) })
     }
+
+    /// Returns the key of a job with a concurrency, whose field `held` stays zero. `None` for any other id.
+    fn key_of_job(&self, id: Uuid) -> TablesReply<'_, Option<LimitedKey>> {
+        let _ = id;
+        Box::pin(async { Ok(None) })
+    }
+
+    /// Finds the mark of a job that has succeeded or was discarded. The database may read all marks for that.
+    fn finished_job(&self, id: Uuid) -> TablesReply<'_, Option<FinishedJob>> {
+        let _ = id;
+        Box::pin(async { Ok(None) })
+    }
+
+    /// Counts the selected jobs in each state except `succeeded`. Returns `None` if the tables store no status, and if the
+    /// database would have to read all statuses without `may_scan`.
+    fn count_jobs<'a>(
+        &'a self,
+        filter: &'a JobFilter,
+        may_scan: bool,
+    ) -> TablesReply<'a, Option<StateCounts>> {
+        let _ = (filter, may_scan);
+        Box::pin(async { Ok(None) })
+    }
+
+    /// Makes a delayed row and its status due. Returns `false` if the row is no longer delayed, or if it or its key is locked.
+    fn run_now(&self, row: i64) -> TablesReply<'_, bool> {
+        let _ = row;
+        Box::pin(async { Ok(false) })
+    }
+
+    /// Makes the statuses of up to 256 jobs due, which have left their delay queues at `released_at`. A status that has changed
+    /// since then stays as it is.
+    fn mark_due<'a>(&'a self, jobs: &'a [Envelope], released_at: Instant) -> TablesReply<'a, ()> {
+        let _ = (jobs, released_at);
+        Box::pin(async { Ok(()) })
+    }
+}
+
+/// The number of jobs in each of some states.
+pub type StateCounts = Vec<(JobState, u64)>;
+
+/// The facts in the mark of a finished job. They are `None` if the mark was stored without them.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct FinishedJob {
+    /// Name of the job type.
+    pub job_type: Option<String>,
+    /// Name of the queue.
+    pub queue: Option<String>,
+}
+
+/// A job that has a place of a [`LimitedKey`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Serialize)]
+#[non_exhaustive]
+pub struct Blocker {
+    /// Id of the job.
+    pub id: Uuid,
+    /// Start of its run, in milliseconds since the Unix epoch. `None` while the job is on its way to a worker.
+    pub started_at_ms: Option<u64>,
 }
 
 /// The state of an outbox.
@@ -126,6 +186,10 @@ pub struct LimitedKey {
     pub running: u64,
     /// Number of jobs that wait for a place.
     pub held: u64,
+    /// The longest time for which one of the next held jobs has been due. `None` if that is unknown, or if no job is held.
+    pub waited: Option<Duration>,
+    /// Up to five of the jobs that have the key's places.
+    pub blockers: Vec<Blocker>,
 }
 
 /// The numbers of rows of one queue.

@@ -8,8 +8,9 @@ use crate::{
     Backend, BoxError, BoxFuture, Envelope, Job, QueueConfig, QueueSet, Result, SameSet,
     backend::erase,
     job::uniqueness::refuse_unique,
-    job::{JobRegistration, NamedQueue, name_queues},
+    job::{NamedQueue, name_queues},
     monitoring::{observe::Observer, propagator::Propagator},
+    registration::JobRegistration,
     status::Track,
 };
 

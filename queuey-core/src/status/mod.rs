@@ -180,6 +180,9 @@ pub struct Status<A = Box<RawValue>> {
     /// Time of the latest start. `None` before the first, and if the status was stored without that time.
     #[serde(default)]
     pub started_at_ms: Option<u64>,
+    /// The reason of the deferral for which the job waits, if it has one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wait_reason: Option<String>,
 }
 
 impl<A> Status<A> {
@@ -202,6 +205,7 @@ impl<A> Status<A> {
             tags,
             enqueued_at_ms: self.enqueued_at_ms,
             started_at_ms: self.started_at_ms,
+            wait_reason: self.wait_reason,
         }
     }
 }
@@ -225,6 +229,7 @@ impl<A> Default for Status<A> {
             tags: Vec::new(),
             enqueued_at_ms: None,
             started_at_ms: None,
+            wait_reason: None,
         }
     }
 }

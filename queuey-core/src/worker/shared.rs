@@ -90,6 +90,13 @@ impl WorkerShared {
         };
         let inquiries = Arc::<Inquiries>::default();
         let states: Arc<[_]> = settings.queues.iter().map(state).collect();
+        let health = Arc::new(HealthMonitor::new(
+            probe,
+            settings.clone(),
+            states.clone(),
+            pauses.clone(),
+            shutdown.clone(),
+        ));
         let control = control_log.map(|log| {
             let (settings, states, pauses) = (settings.clone(), states.clone(), pauses.clone());
             Arc::new(Control {
@@ -100,16 +107,10 @@ impl WorkerShared {
                 inquiries: inquiries.clone(),
                 cancellations: cancellations.clone(),
                 schedules: schedules.clone(),
+                health: health.clone(),
                 shutdown: shutdown.clone(),
             })
         });
-        let health = Arc::new(HealthMonitor::new(
-            probe,
-            settings.clone(),
-            states.clone(),
-            pauses.clone(),
-            shutdown.clone(),
-        ));
         WorkerShared {
             settings,
             states,

@@ -24,7 +24,8 @@ use ramqp_core::{
 use super::handshake::fields;
 use crate::{
     message::{
-        Counters, Death, ForeignMessage, Received, ReceivedHeaders, Return, truncate, truncate_header,
+        Counters, Death, ForeignMessage, Received, ReceivedHeaders, Return, is_drop_by_level, truncate,
+        truncate_header,
     },
     topology::headers::{
         HEADER_ACQUIRED_COUNT, HEADER_ATTEMPT, HEADER_ATTEMPTS, HEADER_AVAILABLE_AT_MS, HEADER_COUNTERS,
@@ -88,12 +89,17 @@ fn read_sections(mut rest: Bytes, headers: &mut ReceivedHeaders) -> Result<Optio
 
 fn read_annotations(entries: Bytes, headers: &mut ReceivedHeaders) {
     let (mut was_dead_lettered, mut was_acquired) = (false, false);
+    let mut was_dropped = false;
     for (name, value) in valid_entries(entries) {
         match (name.as_str(), value) {
             (HEADER_NONCE, Value::Long(nonce)) => headers.nonce = Some(nonce),
             (HEADER_AVAILABLE_AT_MS, Value::Long(ms)) => headers.available_at_ms = ms.try_into().ok(),
             (HEADER_NOT_BEFORE_MS, Value::Long(ms)) => headers.not_before_ms = ms.try_into().unwrap_or(0),
             (HEADER_COUNTERS, Value::String(text)) => headers.counters = Counters::parse(&text),
+            (DEATHS, Value::Array(deaths)) => {
+                was_dead_lettered = true;
+                was_dropped = deaths.iter().any(|death| is_drop_by_level(|name| text_field(death, name)));
+            }
             (DEATHS, _) => was_dead_lettered = true,
             (HEADER_ACQUIRED_COUNT, _) => was_acquired = true,
             _ => {}
@@ -101,6 +107,18 @@ fn read_annotations(entries: Bytes, headers: &mut ReceivedHeaders) {
     }
     // The broker also clears `first_acquirer` on the first delivery of a job that has left a delay queue.
     headers.redelivered &= was_acquired || !was_dead_lettered;
+    if was_dropped {
+        headers.await_due_time();
+    }
+}
+
+fn text_field<'a>(map: &'a Value, name: &str) -> Option<&'a str> {
+    let text = |value: &'a Value| match value {
+        Value::Symbol(Symbol(text)) | Value::String(text) => Some(text.as_str()),
+        _ => None,
+    };
+    let Value::Map(fields) = map else { return None };
+    fields.iter().find(|(key, _)| text(key) == Some(name)).and_then(|(_, value)| text(value))
 }
 
 /// Decodes the named entries of a map. Skips an entry with invalid text, because the broker passes the bytes of

@@ -95,8 +95,12 @@ impl Shared {
 
 /// Returns `true` if the node of a connection applies a consumer's own ack timeout. queuey speaks AMQP 1.0 to such a node.
 pub(super) fn has_consumer_timeouts(live: &LiveConnection) -> bool {
-    let version = live.intercepted.greeting.get().and_then(|greeting| text_property(greeting, "version"));
-    version.is_some_and(|version| parse_version(version) >= CONSUMER_ACK_TIMEOUTS)
+    node_version(live) >= Some(CONSUMER_ACK_TIMEOUTS)
+}
+
+/// Returns the major and minor version of a connection's node, if its greeting has one.
+pub(super) fn node_version(live: &LiveConnection) -> Option<(u32, u32)> {
+    text_property(live.intercepted.greeting.get()?, "version").map(parse_version)
 }
 
 /// Finds a long string in an encoded table.

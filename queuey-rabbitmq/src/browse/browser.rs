@@ -56,10 +56,10 @@ const CONSUMER_TIMEOUT_MS: i64 = 24 * 3_600_000;
 
 /// Maximum wait for a queue that is in use. The broker releases a lock shortly after its connection closes, and
 /// a rate-limited replay shortly after it has noticed the waiting scan.
-const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Pause between two tries to lock a queue, and between two counts of its messages.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Time without a delivery after which the scan checks whether another client has emptied the queue.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -283,7 +283,10 @@ impl QueueBrowser {
 }
 
 /// Runs a step of a scan. A scan has no time limit, so the step must end with the connection.
-async fn unless_lost<T>(live: &LiveConnection, step: impl Future<Output = Result<T>>) -> Result<T> {
+pub(super) async fn unless_lost<T>(
+    live: &LiveConnection,
+    step: impl Future<Output = Result<T>>,
+) -> Result<T> {
     live.while_connected(step).await.unwrap_or_else(|| Err(failure("the scan has lost its connection")))
 }
 
@@ -292,7 +295,11 @@ async fn unless_lost<T>(live: &LiveConnection, step: impl Future<Output = Result
 /// # Errors
 ///
 /// [`Error::InUse`] if another scan holds the lock, or a connection error.
-async fn lock_queue(live: &Arc<LiveConnection>, queue: &ShortString, kind: Auxiliary<'_>) -> Result<()> {
+pub(super) async fn lock_queue(
+    live: &Arc<LiveConnection>,
+    queue: &ShortString,
+    kind: Auxiliary<'_>,
+) -> Result<()> {
     let options = QueueDeclareOptions { exclusive: true, ..QueueDeclareOptions::default() };
     let declare = async {
         let channel = live.channel().await?;

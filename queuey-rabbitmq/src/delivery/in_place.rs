@@ -13,7 +13,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
-use queuey_core::{Envelope, MAX_DELAY, Settlement, backend::now_ms};
+use queuey_core::{__private::without_deferral, Envelope, MAX_DELAY, Settlement, backend::now_ms};
 use tracing::warn;
 
 use super::{RabbitMqDelivery, SettleFailure};
@@ -96,9 +96,9 @@ impl RabbitMqDelivery {
             return false;
         }
         let limit = self.ack_handle.source().config.redelivery_limit.unwrap_or(HALF_DEFAULT_DELIVERY_LIMIT);
-        let mut returned = self.envelope.clone();
+        let mut returned = without_deferral(&self.envelope);
         Counters::of(next, 0, 0).apply_to(&mut returned);
-        self.headers.delivery_count.unwrap_or(0) < limit.max(1) && returned == *next
+        self.headers.delivery_count.unwrap_or(0) < limit.max(1) && returned == without_deferral(next)
     }
 }
 

@@ -2,6 +2,7 @@
 
 use lapin::{BasicProperties, message::Delivery, types::AMQPValue};
 use queuey_core::{Envelope, EnvelopeError};
+use queuey_syntax::auxiliary::LEVEL_INFIX;
 
 use super::counters::Counters;
 use crate::topology::headers::{
@@ -78,6 +79,7 @@ impl ReceivedHeaders {
     /// Reads the headers of an AMQP 0-9-1 message.
     pub(crate) fn of(properties: &BasicProperties) -> Self {
         let mut headers = ReceivedHeaders::default();
+        let mut was_dropped = false;
         for (name, value) in properties.headers().iter().flat_map(|table| table.inner()) {
             match (name.as_str(), value) {
                 (HEADER_NONCE, AMQPValue::LongLongInt(nonce)) => headers.nonce = Some(*nonce),
@@ -91,11 +93,35 @@ impl ReceivedHeaders {
                     headers.counters = Counters::parse(&text.to_string());
                 }
                 (HEADER_DELIVERY_COUNT, value) => headers.delivery_count = count(value),
+                ("x-death", AMQPValue::FieldArray(deaths)) => {
+                    was_dropped = deaths
+                        .as_slice()
+                        .iter()
+                        .any(|death| is_drop_by_level(|name| text_field(death, name)));
+                }
                 _ => {}
             }
         }
+        if was_dropped {
+            headers.await_due_time();
+        }
         headers
     }
+
+    /// Keeps a job from starting before the due time that its publisher has recorded.
+    pub(crate) fn await_due_time(&mut self) {
+        self.not_before_ms = self.not_before_ms.max(self.available_at_ms.unwrap_or(0));
+    }
+}
+
+/// Returns `true` if a delay level has released a message early, because too many of its readers have crashed.
+/// `text` reads a field of one of the message's deaths.
+pub(crate) fn is_drop_by_level<'a>(text: impl Fn(&str) -> Option<&'a str>) -> bool {
+    text("reason") == Some("delivery_limit") && text("queue").is_some_and(|queue| queue.contains(LEVEL_INFIX))
+}
+
+fn text_field<'a>(table: &'a AMQPValue, name: &str) -> Option<&'a str> {
+    str::from_utf8(table.as_field_table()?.inner().get(name)?.as_long_string()?.as_bytes()).ok()
 }
 
 /// Converts an integer of any width, limited to the range of `u32`. `None` for other types.

@@ -15,6 +15,7 @@ mod own_link;
 mod transaction;
 pub(crate) mod version;
 pub(crate) mod search_path;
+pub(crate) mod state_index;
 pub(crate) mod migration;
 pub(crate) mod series;
 pub(crate) mod bulk;

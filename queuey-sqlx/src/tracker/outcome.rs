@@ -46,7 +46,7 @@ pub(super) fn own_change(settling: &Settling<'_>, tracking: &Tracking, run: Opti
             reason: (*reason).to_owned(),
         })
     };
-    let wait = |delay: &Duration, error| Change::Wait { by, delay: millis(*delay), error };
+    let wait = |delay: &Duration, error, reason| Change::Wait { by, delay: millis(*delay), error, reason };
     Some(match (settling.outcome, settling.settlement) {
         (JobOutcome::Succeeded, _) => {
             let answer = tracking.answer().and_then(Result::ok).map(|answer| answer.get().to_owned());
@@ -60,9 +60,9 @@ pub(super) fn own_change(settling: &Settling<'_>, tracking: &Tracking, run: Opti
         (JobOutcome::Expired, _) => {
             Change::Lapse { state: JobState::Cancelled, reason: "the job expired before it started" }
         }
-        (_, Settlement::Retry { delay, .. }) => wait(delay, Some((attempt, (*reason).to_owned()))),
-        (_, Settlement::Defer { delay, .. }) => wait(delay, None),
-        _ if by.is_some() => wait(&Duration::ZERO, None),
+        (_, Settlement::Retry { delay, .. }) => wait(delay, Some((attempt, (*reason).to_owned())), None),
+        (_, Settlement::Defer { delay, next }) => wait(delay, None, next.deferral_reason()),
+        _ if by.is_some() => wait(&Duration::ZERO, None, None),
         _ => return None,
     })
 }
@@ -84,7 +84,7 @@ pub(super) fn later_changes(settling: &Settling<'_>) -> Vec<StatusRequest> {
     let mut last_changed = settling.job;
     let change = match (settling.outcome, settling.settlement) {
         (_, Settlement::Continue(chain)) => {
-            let wait = Change::Wait { by: None, delay: millis(chain.delay), error: None };
+            let wait = Change::Wait { by: None, delay: millis(chain.delay), error: None, reason: None };
             requests.extend(chain.next.is_tracked().then(|| request(&chain.next, wait)));
             if settling.job.replays > 0 {
                 // The jobs that share a tag with a replay count as enqueued with it, so they are no longer cancelled.

@@ -46,6 +46,13 @@ pub enum Request {
     Unknown,
     /// Asks every worker for a [`JobsReport`](super::JobsReport).
     Jobs(JobQuery),
+    /// Asks the workers of a queue to end a pause that one of them has reported.
+    ResumeKey {
+        /// The queue of the key's jobs.
+        queue: String,
+        /// The pause.
+        pause: PausedKey,
+    },
 }
 
 /// Deserializes a request. Falls back to `Unknown`, so that the state in the same message stays readable.
@@ -116,6 +123,45 @@ pub struct WorkerReport {
     /// The queues that the worker leaves to others, because it has no handler for them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub left_alone: Vec<String>,
+    /// The worker's health checks that are degraded or have failed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub problems: Vec<ProblemReport>,
+}
+
+/// A [`Check`](crate::Check) that is not ok.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct ProblemReport {
+    /// Name of the check.
+    pub check: String,
+    /// Description of the problem, without the keys of jobs.
+    pub detail: String,
+    /// Duration of the problem in milliseconds. `None` if it is unknown.
+    pub lasted_ms: Option<u64>,
+}
+
+/// A rate key or a job type that [`JobError::key_limited`](crate::JobError::key_limited) has paused. The texts are empty if
+/// the pause has passed through an earlier version.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct PausedKey {
+    /// Name of the job type.
+    pub job_type: String,
+    /// Up to 200 bytes of the key. Empty for the whole type.
+    pub key: String,
+    /// Up to 200 bytes of the handler's reason.
+    pub reason: String,
+    /// Start of the pause, in milliseconds since the Unix epoch.
+    pub since_ms: u64,
+    /// End of the pause, in the same unit.
+    pub until_ms: u64,
+    /// The key as the rate leader knows it, for each name of the type. Empty for a type without a rate.
+    pub hashes: Vec<u64>,
+}
+
+impl PausedKey {
+    /// Maximum number of the keys that the leader of one queue reports.
+    pub const MAX_LISTED: usize = 1_000;
 }
 
 /// Status of one queue in a [`WorkerReport`].
@@ -170,6 +216,9 @@ pub struct QueueReport {
     /// The key with the most jobs behind a delayed job, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub blocked: Option<BlockedKey>,
+    /// The job types that are paused in this worker. The rate leader adds the paused keys of all workers.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub paused_keys: Vec<PausedKey>,
 }
 
 /// A key whose jobs wait for the retry or the deferral of an earlier job.

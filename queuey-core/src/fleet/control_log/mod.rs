@@ -7,6 +7,6 @@ mod message;
 mod transport;
 
 pub use jobs::{JobQuery, JobReport, JobStage, JobsReport, Minute};
-pub use message::{BlockedKey, Message, QueueReport, Request, WorkerReport};
+pub use message::{BlockedKey, Message, PausedKey, ProblemReport, QueueReport, Request, WorkerReport};
 pub use state::{Change, ControlState, control_name, control_names};
 pub use transport::{Answers, Entry, Heard, Joined, Joining, Line};

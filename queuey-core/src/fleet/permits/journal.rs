@@ -69,7 +69,7 @@ mod tests {
                 journal.push(
                     tag,
                     None,
-                    vec![Grant { key: tag, count: 1, until_ms: 900_000, is_pause: false }],
+                    vec![Grant { key: tag, count: 1, until_ms: 900_000, is_pause: false, note: None }],
                     began,
                 );
             }

@@ -12,6 +12,7 @@ use super::{
     journal::{Journal, MAX_RECORD_GRANTS},
     ledger::{Ledger, Now},
     message::{Decision, Grant, LEASE, Message, Reply, Request, encode},
+    pauses::PauseBook,
     transport::Outgoing,
 };
 use crate::clock;
@@ -122,11 +123,16 @@ impl Leader {
     /// Forgets expired state, and replaces records.
     pub(crate) fn sweep(&mut self, now: Now) -> Vec<Outgoing> {
         self.ledger.sweep(now.at);
+        self.ledger.pauses.sweep(now.ms);
         self.waiting.retain(|_, until| *until > now.at);
         let (grants, tags) = self.journal.compact(now);
         let records =
             grants.chunks(MAX_RECORD_GRANTS).map(|grants| self.record(grants.to_vec(), None, now.at));
         records.chain(tags.into_iter().map(Outgoing::Ack)).collect()
+    }
+
+    pub(crate) fn pauses(&mut self) -> &mut PauseBook {
+        &mut self.ledger.pauses
     }
 
     /// Notes a delay of this worker, from its link or from a handler that blocks its runtime.
@@ -160,7 +166,10 @@ impl Leader {
     }
 
     fn on_request(&mut self, request: &Request, reply_to: String, now: Now) -> Vec<Outgoing> {
-        let mut reply = Reply { id: request.id, decisions: Vec::new(), wait_ms: 0, share: Some(0) };
+        let mut reply =
+            Reply { id: request.id, decisions: Vec::new(), wait_ms: 0, share: Some(0), paused: Vec::new() };
+        let keys = request.jobs.iter().flatten().map(|job| job.key);
+        reply.paused.extend(keys.filter(|key| self.ledger.pauses.is_paused(*key, now.ms)));
         let is_ready = self.ready_at.is_some_and(|at| at <= now.at);
         // Earlier requests may be from this worker's former subscription.
         if is_ready && !self.own_requests.contains(&request.id) {

@@ -11,6 +11,7 @@ use uuid::Uuid;
 
 use super::{
     message::{Decision, Grant, KeyLimit, LEASE, Request, ShareRequest},
+    pauses::PauseBook,
     shares::Shares,
     window::{MAX_CATCH_UP, Quota, Window},
 };
@@ -47,6 +48,7 @@ pub(super) struct Ledger {
     /// Time of the queue's next evenly spaced start.
     next_start: Instant,
     shares: Shares,
+    pub(super) pauses: PauseBook,
     /// Time at which a single request last found all permits of the queue in use.
     refused_at: Option<Instant>,
 }
@@ -59,6 +61,13 @@ struct Lease {
     permits: BTreeMap<(u64, Duration), usize>,
 }
 
+impl Now {
+    /// Converts a later time.
+    fn instant_of(self, ms: u64) -> Instant {
+        self.at + Duration::from_millis(ms - self.ms).min(clock::FAR_FUTURE)
+    }
+}
+
 impl Ledger {
     pub(super) fn new(now: Instant) -> Self {
         Ledger {
@@ -68,6 +77,7 @@ impl Ledger {
             leases: VecDeque::new(),
             next_start: now,
             shares: Shares::default(),
+            pauses: PauseBook::default(),
             refused_at: None,
         }
     }
@@ -84,6 +94,7 @@ impl Ledger {
             count,
             until_ms: now.ms + clock::millis(LEASE + period),
             is_pause: false,
+            note: None,
         });
         let grants: Vec<_> = grants.collect();
         self.leases.extend((!grants.is_empty()).then_some(lease));
@@ -115,7 +126,7 @@ impl Ledger {
         let others_wish = if is_hungry { single + single / 2 + 1 } else { single };
         let count = self.shares.renew((worker, wish), quota, (free, others_wish), now.at);
         let until_ms = now.ms + clock::millis(LEASE + quota.period);
-        let grant = Grant { key: QUEUE_KEY, count, until_ms, is_pause: false };
+        let grant = Grant { key: QUEUE_KEY, count, until_ms, is_pause: false, note: None };
         (count, Vec::from_iter((count > 0).then_some(grant)))
     }
 
@@ -158,9 +169,11 @@ impl Ledger {
     /// Counts the grants of another leader, and the pauses of any worker.
     pub(super) fn load(&mut self, grants: &[Grant], now: Now) {
         for (grant, free_at) in with_ends(grants, now) {
-            match grant.is_pause {
-                true => self.window(grant.key).pause(free_at),
-                false => self.window(grant.key).add_used(grant.count.min(MAX_ENTRIES), free_at),
+            if grant.is_pause || grant.note.is_some() {
+                let until = self.pauses.add(grant, now.ms).map(|until_ms| now.instant_of(until_ms));
+                self.window(grant.key).set_pause(until);
+            } else {
+                self.window(grant.key).add_used(grant.count.min(MAX_ENTRIES), free_at);
             }
         }
     }
@@ -230,8 +243,10 @@ impl Ledger {
 
 /// Returns the grants that still count, each with the time at which its permits are free.
 fn with_ends(grants: &[Grant], now: Now) -> impl Iterator<Item = (&Grant, Instant)> {
-    let left = move |grant: &Grant| Duration::from_millis(grant.until_ms - now.ms).min(clock::FAR_FUTURE);
-    grants.iter().filter(move |grant| grant.until_ms > now.ms).map(move |grant| (grant, now.at + left(grant)))
+    grants
+        .iter()
+        .filter(move |grant| grant.until_ms > now.ms)
+        .map(move |grant| (grant, now.instant_of(grant.until_ms)))
 }
 
 #[cfg(test)]

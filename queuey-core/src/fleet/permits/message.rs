@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use crate::Rate;
+use crate::{Rate, fleet::control_log::PausedKey};
 
 /// Time after a request within which the worker may use its permits.
 pub(crate) const LEASE: Duration = Duration::from_secs(1);
@@ -71,7 +71,7 @@ pub(crate) struct KeyLimit {
 }
 
 /// Permits of one key that count until `until_ms`, in milliseconds since the Unix epoch.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct Grant {
     pub(crate) key: u64,
     pub(crate) count: usize,
@@ -79,6 +79,18 @@ pub(crate) struct Grant {
     /// True if the key has no permits at all until then. An earlier version counts `count` for one period instead.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_pause: bool,
+    /// `None` for permits, and for a pause that has passed through an earlier version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) note: Option<Box<Note>>,
+}
+
+/// The origin of a pause, or its early end.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum Note {
+    Paused(PausedKey),
+    /// The pauses that began up to this time are over. Such a grant has no permits.
+    Resumed(u64),
 }
 
 /// The leader's reply to a request.
@@ -92,6 +104,9 @@ pub(crate) struct Reply {
     /// Size of the requested share, and zero for other requests. `None` if the leader has no shares.
     #[serde(default)]
     pub(crate) share: Option<usize>,
+    /// The keys of the request that are paused.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) paused: Vec<u64>,
 }
 
 /// The leader's decision on one job.

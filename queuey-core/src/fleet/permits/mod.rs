@@ -21,6 +21,7 @@ mod window;
 pub(crate) mod share;
 pub(crate) mod guard;
 mod shares;
+pub(crate) mod pauses;
 pub(crate) mod ledger;
 mod journal;
 pub(crate) mod leader;

@@ -71,9 +71,9 @@ impl Window {
         self.leased + self.used.len()
     }
 
-    /// Refuses all permits up to `until`, or up to the end of a longer pause.
-    pub(super) fn pause(&mut self, until: Instant) {
-        self.paused_until = self.paused_until.max(Some(until));
+    /// Refuses all permits up to `until`, or ends the pause with `None`.
+    pub(super) fn set_pause(&mut self, until: Option<Instant>) {
+        self.paused_until = until;
         // The permits of a pause stay unused although the deferred jobs exist.
         self.review = self.paused_until.map(|until| (until, 0));
     }

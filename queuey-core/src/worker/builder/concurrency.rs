@@ -5,7 +5,7 @@ use std::{any::TypeId, sync::Arc};
 use crate::{
     BuildError,
     handler::tracking::ProblemReporter,
-    job::JobRegistration,
+    registration::JobRegistration,
     worker::{
         handlers::registry::{RegisteredHandler, Registry},
         settings::Settings,

@@ -20,11 +20,12 @@ use crate::{
         extract::States, job_error::classify::duplicate_classifiers, layer::ErasedLayer,
         required_layers::register_layers,
     },
-    job::{JobRegistration, NamedQueue, name_queues},
+    job::{NamedQueue, name_queues},
     observe::{Observers, Scope},
     propagator::Propagation,
     queue::application::{Application, QueueNames},
     recurring::ScheduledJob,
+    registration::JobRegistration,
     status::TRACKER_LAYER,
     store::HealthCheck,
     worker::{

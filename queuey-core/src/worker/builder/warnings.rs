@@ -10,7 +10,7 @@ use tracing::warn;
 use crate::{
     Backend, QueueKind, RetryPolicy,
     duration::format_short,
-    job::JobRegistration,
+    registration::JobRegistration,
     worker::{
         handlers::registry::RegisteredHandler,
         settings::{ConsumedQueue, DEFAULT_ACK_TIMEOUT, Settings},

@@ -197,6 +197,12 @@ impl ControlListener<'_> {
                 info!("an operator wants this worker to shut down");
                 self.control.shutdown.cancel();
             }
+            Event::Asked(Request::ResumeKey { queue, pause }, _) => {
+                if let Some(state) = self.control.states.iter().find(|state| state.name == queue) {
+                    info!(queue, job_type = pause.job_type, "an operator has resumed a rate key");
+                    state.key_pauses.resume(&pause);
+                }
+            }
             Event::Asked(..) => {}
         }
     }

@@ -3,13 +3,14 @@
 use std::sync::{Arc, atomic::Ordering::Relaxed};
 
 use crate::{
-    clock,
-    control::{ControlState, JobQuery, JobsReport, QueueReport, WorkerReport},
+    Check, CheckState, clock,
+    control::{ControlState, JobQuery, JobsReport, ProblemReport, QueueReport, WorkerReport},
     queue::pause::PauseSource,
     signal::Signal,
     worker::{
         cancel::state::Cancellations,
         control::control_log::ControlLog,
+        health::monitor::HealthMonitor,
         inquiry::{Findings, Inquiries},
         pause::state::Pauses,
         schedules::table::Schedules,
@@ -28,6 +29,7 @@ pub(crate) struct Control {
     /// `None` if the worker has no cancel log.
     pub(crate) cancellations: Option<Arc<Cancellations>>,
     pub(crate) schedules: Arc<Schedules>,
+    pub(crate) health: Arc<HealthMonitor>,
     pub(crate) shutdown: Arc<Signal>,
 }
 
@@ -93,6 +95,7 @@ impl Control {
                 last_started_age_ms: self.states[index].counters.last_started_age_ms(),
                 paused: paused.remove(queue.name),
                 shards: queue.config.shards,
+                paused_keys: self.states[index].key_pauses.list(),
             };
             (queue.name.to_owned(), report)
         });
@@ -110,6 +113,7 @@ impl Control {
             understands_retry_in_place: true,
             queues: queues.collect(),
             left_alone: left_alone.map(|state| state.name.to_owned()).collect(),
+            problems: self.health.check().checks.into_iter().filter_map(problem_of).collect(),
         }
     }
 
@@ -138,7 +142,36 @@ impl Control {
     }
 }
 
+/// Converts a check unless it is ok.
+fn problem_of(check: Check) -> Option<ProblemReport> {
+    (check.state != CheckState::Ok).then(|| ProblemReport {
+        detail: without_keys(&check.detail).to_owned(),
+        lasted_ms: check.since.map(|since| clock::millis(since.elapsed().unwrap_or_default())),
+        check: check.name,
+    })
+}
+
+/// Cuts a detail at its first key, which a dashboard may have to hide.
+fn without_keys(detail: &str) -> &str {
+    match detail.split_once("key \"") {
+        Some(("", _)) => "an order key has many waiting jobs",
+        Some((start, _)) => start.trim_end_matches([';', ' ']),
+        None => detail,
+    }
+}
+
 /// Returns the host name, or an empty string if it can't be read.
 pub fn hostname() -> String {
     hostname::get().unwrap_or_default().to_string_lossy().into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_report_names_no_key() {
+        assert_eq!(without_keys(r#"3 rows are late; key "acme" holds 9 jobs"#), "3 rows are late");
+        assert!(!without_keys(r#"key "acme" has 9 waiting jobs"#).contains("acme"));
+    }
 }

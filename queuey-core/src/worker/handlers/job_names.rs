@@ -5,9 +5,7 @@ use std::{any::TypeId, collections::HashMap};
 use tracing::warn;
 
 use crate::{
-    BuildError, Place,
-    job::{JobRegistration, JobType},
-    worker::handlers::registry::Registry,
+    BuildError, Place, job::JobType, registration::JobRegistration, worker::handlers::registry::Registry,
 };
 
 /// A job type of the queue set, with the source location of its declaration or its handler.

@@ -125,8 +125,8 @@ impl Pipeline {
             Outcome::Failed { kind: JobErrorKind::RateLimited(delay), reason, .. } => {
                 shared.pauses.pause_for_rate_limit(queue, *delay, reason);
             }
-            Outcome::Failed { kind: JobErrorKind::KeyLimited(delay), .. } => {
-                pause_key(shared, (queue, handler), attempt.delivery.envelope(), *delay);
+            Outcome::Failed { kind: JobErrorKind::KeyLimited(delay), reason, .. } => {
+                pause_key(shared, (queue, handler), attempt.delivery.envelope(), *delay, reason);
             }
             Outcome::Cancelled(with) => {
                 context.discard_outcome = JobOutcome::Cancelled;

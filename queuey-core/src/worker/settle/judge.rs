@@ -157,7 +157,8 @@ fn retry_or_give_up(case: &Case<'_>, own_delay: Option<Duration>, reason: String
 
 /// Defers the job, or dead-letters it if that would exceed `max_deferrals`.
 fn defer_or_give_up(case: &Case<'_>, delay: Duration, reason: String) -> Verdict {
-    let next = case.envelope.deferred(case.deferral_priority);
+    let mut next = case.envelope.deferred(case.deferral_priority);
+    next.record_deferral(&reason);
     match case.max_deferrals {
         Some(max) if next.deferrals > max => {
             let colon = if reason.is_empty() { "" } else { ": " };

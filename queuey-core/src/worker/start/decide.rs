@@ -48,8 +48,10 @@ pub(crate) enum Skip {
     },
     /// The job's type has moved to another queue, and the job must follow.
     Moved,
-    /// The job is deferred by this time, because its key is at its rate or is paused.
+    /// The job is deferred by this time, because its key is at its rate.
     OverRate(Duration),
+    /// The job is deferred by this time, because a handler has paused its key or its type.
+    Paused(Duration),
     /// An earlier run of the job's schedule is running.
     Overlap,
     /// The job is the retry of a scheduled run, and a newer run has become due since its failure.
@@ -132,7 +134,7 @@ pub(crate) fn decide(facts: Facts) -> StartDecision {
         Facts { admission: Admission::Republish, .. } => Skip::CountRedelivery,
         Facts { admission: Admission::GiveUp { count }, .. } => Skip::GiveUp { count },
         Facts { must_move: true, .. } => Skip::Moved,
-        Facts { type_delay: Some(delay), .. } => Skip::OverRate(delay),
+        Facts { type_delay: Some(delay), .. } => Skip::Paused(delay),
         Facts { admission: Admission::Run, .. } => return StartDecision::Run,
     })
 }

@@ -85,6 +85,7 @@ impl PermitTask {
         let mut term = Term { leader, asked_at: None, unanswered_since: None };
         let mut sweep = pin!(sleep(SWEEP_INTERVAL));
         self.pauses.repeat();
+        self.pauses.set_led(Vec::new());
         let mut ping = None;
         while !term.leader.should_resign() {
             if term.leader.needs_round_trip(Instant::now()) && ping.is_none() {
@@ -122,6 +123,9 @@ impl PermitTask {
                     None => return End::Lost,
                 },
             };
+            if let Some(paused) = term.leader.pauses().take_list(clock::now_ms()) {
+                self.pauses.set_led(paused);
+            }
             for operation in operations {
                 if link.write(operation).await.is_err() {
                     return End::Lost;

@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use tokio::time::Instant;
+use tracing::warn;
 
 use crate::{
     Backend, Envelope,
@@ -26,6 +27,7 @@ use crate::{
             claims::{Claims, PermitClaim, QueueClaims},
             decide::Skip,
         },
+        state::key_pauses::new_pause,
     },
 };
 
@@ -34,6 +36,9 @@ const MAX_CLAIMS: usize = 1_000;
 
 /// Delay of a limited job that makes room for other job types while no leader replies.
 const NO_LEADER_DELAY: Duration = Duration::from_secs(2);
+
+/// Length from which the pause of a key is worth a warning.
+const MIN_LOGGED_PAUSE: Duration = Duration::from_secs(5 * 60);
 
 /// The way in which a job gets its permit.
 pub(super) enum Permit {
@@ -201,7 +206,10 @@ impl Rates {
                 }
                 Some(Decision::Defer(seconds)) => {
                     self.notify_limited(queue, "job");
-                    answered.push((claim, Some(Skip::OverRate(Duration::from_secs(*seconds)))));
+                    let has_paused_key =
+                        claim.limit.as_ref().is_some_and(|limit| reply.paused.contains(&limit.key));
+                    let skip = if has_paused_key { Skip::Paused } else { Skip::OverRate };
+                    answered.push((claim, Some(skip(Duration::from_secs(*seconds)))));
                 }
                 _ => scheduler.withdraw(claim.entry, claim.slot),
             }
@@ -239,19 +247,34 @@ pub(crate) fn pause_key(
     (queue, handler): (usize, usize),
     job: &Envelope,
     delay: Duration,
+    reason: &str,
 ) {
-    let pauses = &shared.states[queue].key_pauses;
-    match key_limit(shared.settings.registry.get(handler), job) {
-        Some(limit) => pauses.pause_key(&limit, delay),
-        None => pauses.pause_type(handler, delay),
+    let state = &shared.states[queue];
+    let registered = shared.settings.registry.get(handler);
+    let key = rate_key(registered, job).unwrap_or_default();
+    let pause = new_pause(registered.job, &key, reason, delay);
+    let is_new = match key_limit(registered, job) {
+        Some(limit) => state.key_pauses.pause_key(&limit, pause),
+        None => state.key_pauses.pause_type(handler, pause),
+    };
+    if is_new && delay >= MIN_LOGGED_PAUSE {
+        warn!(
+            queue = state.name, job_type = registered.job, job_id = %job.job_id, ?delay, reason,
+            "a handler has paused the rate key of its job; `queuey rate-keys` lists and resumes it"
+        );
     }
+}
+
+fn rate_key(handler: &RegisteredHandler, job: &Envelope) -> Option<String> {
+    let (_, read_key) = handler.rate?;
+    Some(catch_panic(|| read_key(&job.payload)).unwrap_or(Ok(None)).ok()?.unwrap_or_default())
 }
 
 /// Returns a job's own limit. `None` if its type has no rate, or if the payload is undecodable, so that the
 /// handler is skipped. A job whose key panics counts as a job without a key.
 fn key_limit(handler: &RegisteredHandler, job: &Envelope) -> Option<KeyLimit> {
-    let (rate, read_key) = handler.rate?;
-    let key = catch_panic(|| read_key(&job.payload)).unwrap_or(Ok(None)).ok()?.unwrap_or_default();
+    let (rate, _) = handler.rate?;
+    let key = rate_key(handler, job)?;
     let aliases = handler.aliases.iter().map(|alias| KeyLimit::new(alias, &key, rate).key).collect();
     let (priority, since_ms) = (job.priority, job.enqueued_at_ms);
     Some(KeyLimit { priority, aliases, since_ms, ..KeyLimit::new(handler.job, &key, rate) })

@@ -91,6 +91,7 @@ pub(crate) async fn settle_skipped(
             postpone(&*delivery, UNMOVED_DELAY, "its new queue refuses it")
         }
         Skip::OverRate(delay) => postpone(&*delivery, delay, "its rate is used up"),
+        Skip::Paused(delay) => postpone(&*delivery, delay, "it arrived while its rate key was paused"),
         Skip::Overlap => {
             log!(warn, context.job, "run skipped, because an earlier run of its schedule is still running");
             Verdict::discard("an earlier run of its schedule is still running")
@@ -113,6 +114,7 @@ pub(crate) async fn settle_skipped(
 fn postpone(delivery: &dyn Delivery, delay: Duration, reason: &str) -> Verdict {
     let mut next = delivery.envelope().clone();
     (next.redeliveries, next.unhandled_since_ms) = (redelivery_count(delivery), None);
+    next.record_deferral(reason);
     Verdict { settlement: Settlement::Defer { next, delay }, reason: reason.to_owned() }
 }
 

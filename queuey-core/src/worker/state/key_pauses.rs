@@ -12,7 +12,9 @@ use tokio::{sync::Notify, time::Instant};
 
 use crate::{
     clock,
-    permits::message::{Grant, KeyLimit},
+    control::PausedKey,
+    envelope::attempt_errors::shorten,
+    permits::message::{Grant, KeyLimit, Note},
 };
 
 const MAX_PAUSE: Duration = Duration::from_secs(24 * 60 * 60);
@@ -25,26 +27,77 @@ const MAX_TYPE_DELAY: u64 = 4_096;
 
 #[derive(Default)]
 pub(crate) struct KeyPauses {
-    /// The latest pause of each key, and `true` if the current subscription to the permit queue has published it.
+    /// The latest pause or resume of each key, and `true` if the current subscription to the permit queue has published it.
     keys: Mutex<BTreeMap<u64, (Grant, bool)>>,
     added: Notify,
+    /// The paused keys of all workers, while this worker is the leader.
+    led: Mutex<Vec<PausedKey>>,
     /// End of the pause of each job type without a rate, by the index of its handler.
-    types: Mutex<BTreeMap<usize, Instant>>,
+    types: Mutex<BTreeMap<usize, (Instant, PausedKey)>>,
     /// False if `types` is empty, so that other jobs take no lock.
     has_types: AtomicBool,
 }
 
+/// Describes a pause that begins now.
+pub(crate) fn new_pause(job_type: &str, key: &str, reason: &str, delay: Duration) -> PausedKey {
+    let since_ms = clock::now_ms();
+    PausedKey {
+        job_type: job_type.to_owned(),
+        key: shorten(key),
+        reason: shorten(reason),
+        since_ms,
+        until_ms: since_ms + clock::millis(delay.min(MAX_PAUSE)),
+        hashes: Vec::new(),
+    }
+}
+
 impl KeyPauses {
-    /// Pauses a key under all its names, for all workers.
-    pub(crate) fn pause_key(&self, limit: &KeyLimit, delay: Duration) {
-        let (until_ms, mut keys) = (clock::now_ms() + clock::millis(delay.min(MAX_PAUSE)), self.keys.lock());
-        for &key in iter::once(&limit.key).chain(&limit.aliases) {
-            if keys.get(&key).is_none_or(|(known, _)| known.until_ms < until_ms) {
+    /// Pauses a key under all its names, for all workers. Returns `false` if this worker has already paused it.
+    pub(crate) fn pause_key(&self, limit: &KeyLimit, mut pause: PausedKey) -> bool {
+        pause.hashes = iter::once(limit.key).chain(limit.aliases.iter().copied()).collect();
+        let mut keys = self.keys.lock();
+        let mut is_new = true;
+        for &key in &pause.hashes {
+            let known_end =
+                keys.get(&key).filter(|(known, _)| known.is_pause).map(|(known, _)| known.until_ms);
+            is_new &= known_end <= Some(pause.since_ms);
+            if known_end < Some(pause.until_ms) {
                 let count = limit.rate.count.get() as usize;
-                keys.insert(key, (Grant { key, count, until_ms, is_pause: true }, false));
+                let note = Some(Box::new(Note::Paused(pause.clone())));
+                keys.insert(
+                    key,
+                    (Grant { key, count, until_ms: pause.until_ms, is_pause: true, note }, false),
+                );
             }
         }
         self.added.notify_one();
+        is_new
+    }
+
+    /// Ends a listed pause.
+    pub(crate) fn resume(&self, pause: &PausedKey) {
+        if pause.hashes.is_empty() {
+            self.types.lock().retain(|_, (_, own)| own.job_type != pause.job_type);
+        }
+        let now_ms = clock::now_ms();
+        for &key in &pause.hashes {
+            let note = Some(Box::new(Note::Resumed(now_ms.max(pause.since_ms))));
+            let until_ms = now_ms + clock::millis(MAX_PAUSE);
+            self.keys.lock().insert(key, (Grant { key, count: 0, until_ms, is_pause: false, note }, false));
+        }
+        self.added.notify_one();
+    }
+
+    /// Lists the paused types of this worker, and the paused keys of all workers if this one is the leader.
+    pub(crate) fn list(&self) -> Vec<PausedKey> {
+        let mut all = self.led.lock().clone();
+        all.extend(self.types.lock().values().map(|(_, pause)| pause.clone()));
+        all.retain(|pause| pause.until_ms > clock::now_ms());
+        all
+    }
+
+    pub(crate) fn set_led(&self, pauses: Vec<PausedKey>) {
+        *self.led.lock() = pauses;
     }
 
     /// Waits for pauses that the leader has yet to receive, and returns them. Cancel safe.
@@ -54,7 +107,7 @@ impl KeyPauses {
         let is_full = keys.len() > MAX_KEYS;
         keys.retain(|_, (pause, is_published)| {
             let (is_current, is_new) = (pause.until_ms > now_ms, !std::mem::replace(is_published, true));
-            new.extend((is_current && is_new).then_some(*pause));
+            new.extend((is_current && is_new).then(|| pause.clone()));
             is_current && (is_new || !is_full)
         });
         new
@@ -66,11 +119,17 @@ impl KeyPauses {
         self.added.notify_one();
     }
 
-    /// Pauses the job type of a handler in this worker.
-    pub(crate) fn pause_type(&self, handler: usize, delay: Duration) {
-        let (until, mut types) = (Instant::now() + delay.min(MAX_PAUSE), self.types.lock());
-        types.entry(handler).and_modify(|end| *end = until.max(*end)).or_insert(until);
+    /// Pauses the job type of a handler in this worker. Returns `false` if it is already paused.
+    pub(crate) fn pause_type(&self, handler: usize, pause: PausedKey) -> bool {
+        let now = Instant::now();
+        let until = now + Duration::from_millis(pause.until_ms - pause.since_ms);
+        let mut types = self.types.lock();
+        let known_end = types.get(&handler).map(|(end, _)| *end);
+        if known_end < Some(until) {
+            types.insert(handler, (until, pause));
+        }
         self.has_types.store(true, SeqCst);
+        known_end <= Some(now)
     }
 
     /// Returns the delay for a job of this handler, or `None` if its type is not paused. The delay is a power of two,
@@ -81,9 +140,9 @@ impl KeyPauses {
             return None;
         }
         let (now, mut types) = (Instant::now(), self.types.lock());
-        types.retain(|_, until| *until > now);
+        types.retain(|_, (until, _)| *until > now);
         self.has_types.store(!types.is_empty(), SeqCst);
-        let seconds = (*types.get(&handler)? - now).as_secs().clamp(1, MAX_TYPE_DELAY);
+        let seconds = (types.get(&handler)?.0 - now).as_secs().clamp(1, MAX_TYPE_DELAY);
         Some(Duration::from_secs(1 << seconds.ilog2()))
     }
 }

@@ -5,7 +5,7 @@ use std::{
     io::{self, IoSlice},
     net::SocketAddr,
     pin::Pin,
-    sync::Arc,
+    sync::{Arc, atomic::Ordering::Relaxed},
     task::{Context, Poll, ready},
     time::{Duration, Instant},
 };
@@ -45,7 +45,8 @@ impl AsyncRead for Inbound {
                 return Poll::Ready(Ok(size));
             }
             let size = ready!(Pin::new(&mut self.socket).poll_read(cx, buffer))?;
-            if let bodies @ 1.. = self.frames.count_bodies(&buffer[..size]) {
+            let overhead = self.pace.overhead.load(Relaxed);
+            if let bodies @ 1.. = self.frames.count_bodies(&buffer[..size], overhead) {
                 self.pace.on_read(bodies);
             }
             if size == 0 {

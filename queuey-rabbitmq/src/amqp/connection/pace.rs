@@ -3,7 +3,10 @@
 //! lapin reads and buffers all deliveries at once. A prefetch of large messages would fill the memory before a
 //! consumer could move them to a file.
 
-use std::time::Duration;
+use std::{
+    sync::atomic::{AtomicUsize, Ordering::Relaxed},
+    time::Duration,
+};
 
 use parking_lot::{Condvar, Mutex};
 
@@ -17,6 +20,7 @@ const MAX_WAIT: Duration = Duration::from_millis(100);
 /// Size of a frame's type, channel and length.
 pub(super) const FRAME_HEAD: usize = 7;
 
+const HEADER_FRAME: u8 = 2;
 const BODY_FRAME: u8 = 3;
 
 /// The bodies that a connection has read ahead of its consumers.
@@ -25,6 +29,8 @@ pub(crate) struct Pace {
     /// `None` if the connection reads at full speed.
     lead: Mutex<Option<usize>>,
     taken: Condvar,
+    /// The bytes that each delivery counts besides its body.
+    pub(crate) overhead: AtomicUsize,
 }
 
 impl Pace {
@@ -35,7 +41,7 @@ impl Pace {
 
     pub(crate) fn on_taken(&self, bytes: usize) {
         let mut lead = self.lead.lock();
-        *lead = lead.map(|lead| lead.saturating_sub(bytes));
+        *lead = lead.map(|lead| lead.saturating_sub(bytes + self.overhead.load(Relaxed)));
         self.taken.notify_one();
     }
 
@@ -60,8 +66,8 @@ pub(super) struct Frames {
 }
 
 impl Frames {
-    /// Returns the size of the body frames whose heads end within `bytes`.
-    pub(super) fn count_bodies(&mut self, mut bytes: &[u8]) -> usize {
+    /// Returns the size of the body frames whose heads end within `bytes`, plus `overhead` for each message.
+    pub(super) fn count_bodies(&mut self, mut bytes: &[u8], overhead: usize) -> usize {
         let mut total = 0;
         while !bytes.is_empty() {
             let skipped = self.left.min(bytes.len());
@@ -71,7 +77,11 @@ impl Frames {
             (self.left, bytes) = (self.left - skipped, rest);
             if let [kind, _, _, a, b, c, d] = self.head[..] {
                 let size = u32::from_be_bytes([a, b, c, d]) as usize;
-                total += if kind == BODY_FRAME { size } else { 0 };
+                total += match kind {
+                    HEADER_FRAME => overhead,
+                    BODY_FRAME => size,
+                    _ => 0,
+                };
                 self.left = size.saturating_add(1);
                 self.head.clear();
             }
@@ -92,8 +102,8 @@ mod tests {
         for size in 1..=bytes.len() {
             let mut frames = Frames::default();
             assert_eq!(
-                bytes.chunks(size).map(|chunk| frames.count_bodies(chunk)).sum::<usize>(),
-                205,
+                bytes.chunks(size).map(|chunk| frames.count_bodies(chunk, 1_000)).sum::<usize>(),
+                1_205,
                 "{size}"
             );
         }

@@ -12,10 +12,10 @@ use queuey_syntax::auxiliary::Auxiliary;
 mod republish;
 mod delete;
 
-use super::{RabbitMqBackend, Shared};
+use super::{RabbitMqBackend, Shared, server::node_version};
 use crate::{
     amqp::message::short_name,
-    browse::{level, message, operator_error},
+    browse::{DelayBrowser, level, message, operator_error},
     control::set_marker,
     delay::DelayRequest,
     error::{describe, failure},
@@ -49,6 +49,24 @@ impl Operate for RabbitMqBackend {
 
     fn read<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Box<dyn Reading>>> {
         Box::pin(async move { Ok(Box::new(self.open_browser(queue).await?) as Box<dyn Reading>) })
+    }
+
+    fn delay_queues(&self, queue: &str) -> Vec<String> {
+        let levels = (0..LEVEL_COUNT).rev().map(|level| delay_level_name(queue, level));
+        levels.chain([Auxiliary::KeyedLevel.name(queue)]).collect()
+    }
+
+    fn read_delayed<'a>(
+        &'a self,
+        delay_queue: &'a str,
+        delivery_limit: Option<i64>,
+    ) -> BoxFuture<'a, Result<Box<dyn Reading>>> {
+        Box::pin(async move {
+            let queue = short_name(delay_queue)?;
+            let live = self.0.dialler.named("scan").dial().await?;
+            let version = node_version(&live);
+            Ok(Box::new(DelayBrowser::open(live, queue, version, delivery_limit).await?) as Box<dyn Reading>)
+        })
     }
 
     fn replay<'a>(&'a self, jobs: &'a [Replayed]) -> BoxFuture<'a, Vec<Result<()>>> {

@@ -77,4 +77,19 @@ impl Schema {
     pub const fn mysql_v4() -> &'static str {
         concat!(include_str!("mysql_4_jobs.sql"), include_str!("mysql_4_tags.sql"))
     }
+
+    /// Returns the statement of [`add_state_index`](crate::add_state_index) for PostgreSQL. It must run outside a transaction.
+    pub const fn postgres_state_index() -> &'static str {
+        include_str!("postgres_states.sql")
+    }
+
+    /// Returns the statement of [`add_state_index`](crate::add_state_index) for SQLite.
+    pub const fn sqlite_state_index() -> &'static str {
+        include_str!("sqlite_states.sql")
+    }
+
+    /// Returns the statement of [`add_state_index`](crate::add_state_index) for MySQL and MariaDB.
+    pub const fn mysql_state_index() -> &'static str {
+        include_str!("mysql_states.sql")
+    }
 }

@@ -143,7 +143,7 @@ fn follow(
         Change::Renew { by, lease } => {
             return (!key.renew(run_of(*by), *lease, row.is_run_by(by))).then_some(Verdict::Displaced);
         }
-        Change::Wait { by: None, delay, error: None }
+        Change::Wait { by: None, delay, error: None, .. }
             if !row.state.is_final() && job.is_none_or(|job| job.keeps_reservation) =>
         {
             key.postpone(job_id, *delay);

@@ -2,18 +2,24 @@
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
-use queuey_core::outbox::{LimitedKey, OutboxSurvey};
+use queuey_core::outbox::{Blocker, LimitedKey, OutboxSurvey};
+use uuid::Uuid;
 
 use crate::{
     Result,
     database::Transaction,
     table::{
-        key_id::KeyId,
+        jobs,
+        key_id::{KeyId, LineAddress},
         limits,
+        limits::key_row::Stage,
         outbox::{held, selection::Selection},
         tags,
+        time::unsigned,
     },
 };
+
+const MAX_BLOCKERS: usize = 5;
 
 /// Returns the keys that hold the most jobs, and those that have their own limit.
 pub(crate) async fn fullest_keys(
@@ -45,6 +51,44 @@ pub(crate) async fn keys_named(
     let mut keys = describe_keys(tx, &ids, &BTreeMap::new()).await?;
     keys.retain(|key| key.group == group && key.key == text && scope.is_none_or(|scope| key.scope == scope));
     Ok(keys)
+}
+
+/// Returns the key of a job with a concurrency.
+pub(crate) async fn key_of_job(tx: &mut Transaction<'_>, id: Uuid) -> Result<Option<LimitedKey>> {
+    let mut rows = tags::spare_rows(tx, id).await?;
+    rows.push(id);
+    let ids = Vec::from_iter(jobs::read(tx, &rows).await?.iter().filter_map(|row| row.limit));
+    let mut keys = describe_keys(tx, &ids, &BTreeMap::new()).await?;
+    add_waits(tx, &mut keys).await?;
+    Ok(keys.pop())
+}
+
+/// Adds how long the held jobs of each key have waited, and for which jobs.
+pub(crate) async fn add_waits(tx: &mut Transaction<'_>, keys: &mut [LimitedKey]) -> Result<()> {
+    let mut keys = BTreeMap::from_iter(keys.iter_mut().filter_map(|key| Some((KeyId::parse(&key.id)?, key))));
+    let mut lines = BTreeMap::new();
+    let mut places = Vec::new();
+    for (key, mut row) in limits::read(tx, &Vec::from_iter(keys.keys().copied())).await? {
+        row.expire();
+        let used = (0..row.lines.len()).filter(|position| row.lines[*position].is_some());
+        lines.extend(used.map(|position| (LineAddress { key, position }, 1)));
+        let taken = row.places.into_keys().filter(|(_, stage)| *stage != Stage::Late);
+        places.extend(taken.take(MAX_BLOCKERS).map(|(id, stage)| (key, id, stage)));
+    }
+    for head in held::heads(tx, &lines).await? {
+        keys.entry(head.line.key)
+            .and_modify(|key| key.waited = key.waited.max(head.job.map(|job| job.age())));
+    }
+    let runs = places.iter().filter(|(.., stage)| *stage != Stage::Reserved).map(|(_, id, _)| *id);
+    let runs = jobs::read_well_formed(tx, &Vec::from_iter(runs)).await?;
+    let starts = BTreeMap::from_iter(runs.iter().filter_map(|row| Some((row.id, unsigned(row.started_at?)))));
+    for (key, id, _) in places {
+        let mut blocker = Blocker::default();
+        blocker.id = id;
+        blocker.started_at_ms = starts.get(&id).copied();
+        keys.entry(key).and_modify(|key| key.blockers.push(blocker));
+    }
+    Ok(())
 }
 
 async fn describe_keys(

@@ -7,7 +7,7 @@ use queuey_core::{
     status::{Fraction, JobState},
 };
 
-use crate::table::{cursors::RunId, jobs::job_row::Success, key_id::Rank, tags::NewestCopy};
+use crate::table::{cursors::RunId, jobs::job_row::Success, key_id::Rank, tags::NewestCopy, time::signed};
 
 /// The run that reports a change, with its latest progress.
 #[derive(Debug, Clone, Copy)]
@@ -31,8 +31,10 @@ pub(crate) enum Change {
     Leave { by: Option<Reporter>, has_run: bool, newest: NewestCopy },
     /// A run extends its lease, or ends it with zero.
     Renew { by: Reporter, lease: i64 },
-    /// The job runs again after `delay`. A retry has the attempt that failed, and its error.
-    Wait { by: Option<Reporter>, delay: i64, error: Option<(i64, String)> },
+    /// The job runs again after `delay`. A retry has the attempt that failed, and its error. A deferral may have a reason.
+    Wait { by: Option<Reporter>, delay: i64, error: Option<(i64, String)>, reason: Option<String> },
+    /// An operator has ended the job's delay, this many milliseconds ago.
+    Hasten { ago: i64 },
     /// A run has succeeded.
     Succeed { by: Option<Reporter>, success: Success },
     /// A delivery has another final outcome.
@@ -58,6 +60,8 @@ pub(crate) struct Start {
     pub(crate) wish: Wish,
     pub(crate) attempt: i64,
     pub(crate) replays: i64,
+    /// Time at which the job was last replayed or imported, if it was.
+    pub(crate) replayed_at: Option<i64>,
     /// True if the job's earlier delivery is lost. This one then replaces its run.
     pub(crate) is_redelivery: bool,
     /// Time for which that run must have been silent before, if it must.
@@ -104,6 +108,11 @@ pub(crate) enum Cause {
         enqueued_at_ms: u64,
     },
     Group,
+}
+
+/// Returns [`Start::replayed_at`].
+pub(crate) fn replayed_at(job: &Envelope) -> Option<i64> {
+    job.due_at_ms.filter(|_| job.replays > 0).map(signed)
 }
 
 impl Change {

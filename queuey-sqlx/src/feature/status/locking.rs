@@ -70,7 +70,8 @@ impl<'a> LockedRows<'a> {
                     rows.located.insert(seeker.position, (seeker.request, id));
                 } else if let Some(job) = seeker.request.job() {
                     seekers.push(Seeker { spare_ids: job.spare_ids(), ..seeker });
-                    if !enqueued.contains(&job.job_id) {
+                    let needs_row = !matches!(seeker.request.change, Change::Hasten { .. });
+                    if needs_row && !enqueued.contains(&job.job_id) {
                         new.push(NewStatus::new(job, Some(0)));
                     }
                 }

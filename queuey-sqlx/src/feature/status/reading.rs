@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use queuey_core::{
+    outbox::StateCounts,
     status::{GroupStatus, JobFilter, JobPage, JobState, PageToken, Status},
     store::sql_millis as millis,
 };
@@ -94,6 +95,25 @@ impl StatusReader {
         within(TIMEOUT, reading).await
     }
 
+    /// Counts the unsuccessful jobs. Returns `None` if that would read all statuses without `may_scan`.
+    pub(crate) async fn count(
+        &self,
+        tx: &mut Transaction<'_>,
+        filter: &JobFilter,
+        may_scan: bool,
+    ) -> Result<Option<StateCounts>> {
+        let is_counted = |state: &JobState| {
+            *state != JobState::Succeeded && (filter.states.is_empty() || filter.states.contains(state))
+        };
+        let mut counted = filter.clone();
+        counted.states = JobState::ALL.iter().copied().filter(is_counted).collect();
+        let search = Search::plan(tx, &counted, self.scope.as_deref(), self.overdue_after).await?;
+        if search.reads_all() && !may_scan {
+            return Ok(None);
+        }
+        search.count(tx).await.map(Some)
+    }
+
     /// Reads a few windows, and then stops even if the page has room.
     async fn read_page(
         &self,
@@ -152,6 +172,7 @@ impl StatusReader {
         status.tags = view.tags;
         status.progress = row.progress;
         status.errors = row.errors;
+        status.wait_reason = row.wait_reason;
         status.answer = view.answer;
         status.attempt = row.attempt.try_into().unwrap_or(0);
         status.runs = unsigned(row.run);

@@ -25,8 +25,8 @@ pub(super) const BLOCKED: i64 = -1;
 /// Maximum size of a stored next job. The duplicate of a job with a larger one runs again.
 const MAX_SUCCESSOR_BYTES: usize = 1 << 20;
 
-/// The status of a tracked job. A row that was read lacks `job_id`, `tags`, `success` and `enqueued_at`, because no rule
-/// reads them.
+/// The status of a tracked job. A row that was read lacks `job_id`, `tags`, `success`, `wait_reason` and
+/// `enqueued_at`, because no rule reads them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct JobRow {
     pub(crate) id: Uuid,
@@ -44,6 +44,8 @@ pub(crate) struct JobRow {
     pub(crate) state: JobState,
     pub(crate) errors: Vec<AttemptError>,
     pub(crate) success: Success,
+    /// The reason of a deferral. It borrows the column `successor`, which only a succeeded job needs.
+    pub(crate) wait_reason: Option<String>,
     /// Number of the newest run.
     pub(crate) run: i64,
     /// Zero until the first start of the newest copy.
@@ -260,7 +262,10 @@ impl JobRow {
                 owner: owner_column(self.scope.as_deref()),
                 job_id: self.job_id,
                 tags: write_list(&self.tags),
-                successor: &self.success.successor.0,
+                successor: match &self.wait_reason {
+                    Some(reason) if !self.state.is_final() => ascii_json(reason),
+                    _ => self.success.successor.0.clone(),
+                },
                 limit_id: self.limit.map(|id| id.to_string()).unwrap_or_default(),
                 enqueued_at: self.enqueued_at,
                 started_at: self.started_at.unwrap_or(0),

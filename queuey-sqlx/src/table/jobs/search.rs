@@ -1,7 +1,7 @@
 //! The statements that list statuses, the newest first.
 //!
-//! A list follows one index: that of a tag, of a group, or of the ids. An index on the state would slow every update,
-//! so the other parts of a filter apply to a *window* of that index.
+//! A list follows one index: that of a tag, of a group, of the ids, or the optional one of the states. The other parts of a
+//! filter apply to a *window* of that index.
 //!
 //! Most ids start with their time. The others have a [place](crate::table::time::place) under a tag of their own. Those that
 //! an earlier version has stored lack it, and so end the list.
@@ -9,6 +9,7 @@
 use std::{cmp::Reverse, iter, ops::Range, time::Duration};
 
 use queuey_core::{
+    outbox::StateCounts,
     status::{JobFilter, JobState},
     store::{key_of_tag, sql_millis as millis},
 };
@@ -17,7 +18,7 @@ use uuid::Uuid;
 
 use crate::{
     Error, Result,
-    database::{Transaction, Value, Version, bulk::join, text::storable},
+    database::{Transaction, Value, Version, bulk::join, state_index, text::storable},
     table::{
         jobs::{
             job_row::{BLOCKED, owner_column},
@@ -37,6 +38,8 @@ pub(crate) struct Search {
     columns: String,
     conditions: String,
     values: Vec<Value<'static>>,
+    /// The selected states with their conditions.
+    states: Vec<(JobState, String)>,
 }
 
 /// The matches in a part of the indexes.
@@ -53,6 +56,8 @@ enum Index {
     Ids,
     Members(Uuid),
     Tag(Uuid),
+    /// A stored state, with the condition that selects the index.
+    State(JobState, &'static str),
 }
 
 impl Search {
@@ -65,14 +70,23 @@ impl Search {
     ) -> Result<Self> {
         let now = tx.now().await?;
         let has_version_4 = tx.has(Version::V4).await?;
-        let indexes = choose_indexes(filter, has_version_4)?;
+        let mut indexes = choose_indexes(filter, has_version_4)?;
         let start = if let (Index::Ids, _) = indexes[0] { end_of_timed_ids(now) } else { Uuid::max() };
+        let suits_state_index = !filter.states.is_empty() && !filter.states.contains(&JobState::Succeeded);
+        if matches!(indexes[0], (Index::Ids, _)) && suits_state_index && state_index::exists(tx).await? {
+            let stored = JobState::ALL
+                .iter()
+                .filter(|stored| filter.states.iter().any(|it| is_stored_as(*it, **stored)));
+            let condition = state_index::condition(tx.dialect);
+            indexes = stored.map(|state| (Index::State(*state, condition), String::new())).collect();
+        }
         let mut search = Search {
             start,
             indexes,
             columns: view_columns(has_version_4),
             conditions: String::new(),
             values: Vec::new(),
+            states: Vec::new(),
         };
         search.allow("job_type", &filter.job_types);
         search.allow("queue", &filter.queues);
@@ -86,10 +100,13 @@ impl Search {
         }
         if !filter.states.is_empty() {
             let overdue = now.saturating_sub(millis(overdue_after)).max(0);
-            let states = filter
+            let is_held = held_condition(has_version_4);
+            search.states = filter
                 .states
                 .iter()
-                .map(|state| condition(*state, now, overdue, held_condition(has_version_4)));
+                .map(|state| (*state, condition(*state, now, overdue, is_held)))
+                .collect();
+            let states = search.states.iter().map(|(_, condition)| condition.as_str());
             search.conditions += &format!(" and ({})", Vec::from_iter(states).join(" or "));
         }
         Ok(search)
@@ -130,6 +147,36 @@ impl Search {
         Ok(Window { jobs, lowest: places.start })
     }
 
+    /// Returns `true` if no index narrows the search.
+    pub(crate) fn reads_all(&self) -> bool {
+        matches!(self.indexes[0], (Index::Ids, _))
+    }
+
+    /// Counts the matches in each selected state.
+    pub(crate) async fn count(&self, tx: &mut Transaction<'_>) -> Result<StateCounts> {
+        let mut counts = Vec::from_iter(self.states.iter().map(|(state, _)| (*state, 0)));
+        if counts.is_empty() {
+            return Ok(counts);
+        }
+        let cases =
+            self.states.iter().enumerate().map(|(at, (_, condition))| format!("when {condition} then {at}"));
+        let cases = Vec::from_iter(cases).join(" ");
+        for (index, condition) in &self.indexes {
+            let sql = format!(
+                "select case {cases} else {} end, count(*) from {} 1 = 1{}{condition} group by 1",
+                i64::MAX,
+                index.entries(true),
+                self.conditions
+            );
+            for (at, count) in tx.query_uncached::<(u64, u64)>(&sql, &self.values).await? {
+                if let Some((_, sum)) = counts.get_mut(at as usize) {
+                    *sum += count;
+                }
+            }
+        }
+        Ok(counts)
+    }
+
     /// Allows only these texts in a column, unless there are none.
     fn allow(&mut self, column: &str, texts: &[String]) {
         if !texts.is_empty() {
@@ -140,16 +187,22 @@ impl Search {
 }
 
 impl Index {
-    /// Returns the query for the place and further `columns` of entries. With `conditions`, it can use the statuses.
-    fn query(self, columns: &str, Range { start, end }: &Range<Uuid>, conditions: Option<&str>) -> String {
-        let join = if conditions.is_some() { "join queuey_jobs on id = tagged" } else { "" };
-        let entries = match self {
+    /// Returns the tables and the start of the conditions.
+    fn entries(self, needs_statuses: bool) -> String {
+        let join = if needs_statuses { "join queuey_jobs on id = tagged" } else { "" };
+        match self {
             Index::Ids => "queuey_jobs where".to_owned(),
             Index::Members(id) => format!("queuey_jobs where group_id > '' and group_id = '{id}' and"),
             Index::Tag(key) => format!("queuey_tags {join} where tag = '{key}' and"),
-        };
+            Index::State(state, condition) => format!("queuey_jobs {condition} state = '{state}' and"),
+        }
+    }
+
+    /// Returns the query for the place and further `columns` of entries. With `conditions`, it can use the statuses.
+    fn query(self, columns: &str, Range { start, end }: &Range<Uuid>, conditions: Option<&str>) -> String {
+        let entries = self.entries(conditions.is_some());
         let order = match self {
-            Index::Ids => "queuey_jobs.id desc",
+            Index::Ids | Index::State(..) => "queuey_jobs.id desc",
             Index::Members(_) => "group_id desc, queuey_jobs.id desc",
             Index::Tag(_) => "tag desc, place desc",
         };
@@ -173,6 +226,16 @@ fn choose_indexes(filter: &JobFilter, has_tags: bool) -> Result<Vec<(Index, Stri
             (Index::Tag(IndexEntry::UntimedJob.tag()), " and job_id <> ''".to_owned()),
         ],
     })
+}
+
+/// Returns `true` if a reader may see `visible` for a row with the state `stored`.
+fn is_stored_as(visible: JobState, stored: JobState) -> bool {
+    match visible {
+        JobState::Held | JobState::Overdue => matches!(stored, JobState::Waiting | JobState::Retrying),
+        JobState::Blocked => stored == JobState::Waiting,
+        JobState::Interrupted => stored == JobState::Running,
+        _ => stored == visible,
+    }
 }
 
 /// Returns the condition for the rows that a reader sees in a state. A job that was due before `overdue` is overdue.

@@ -35,14 +35,16 @@ record! {
         job_id: Option<Uuid>,
         tags: Option<String>,
         enqueued_at: u64,
+        wait_reason: String = "case when state in ('waiting', 'retrying') then successor else '' end",
     }
 }
 
 /// Reads the [`view_columns`].
 impl Record for JobView {
     fn read(columns: &mut RowReader<'_>) -> Result<Self> {
-        let row = JobRow::read(columns)?;
+        let mut row = JobRow::read(columns)?;
         let rest = Rest::read(columns)?;
+        row.wait_reason = serde_json::from_str(&rest.wait_reason).ok();
         Ok(JobView {
             job_id: rest.job_id.unwrap_or(row.id),
             row,

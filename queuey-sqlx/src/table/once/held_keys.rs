@@ -1,8 +1,8 @@
-//! Lists the unique keys for operators.
+//! Finds unique keys and marks for operators.
 
 use std::time::Duration;
 
-use queuey_core::outbox::{HeldKey, KeyFilter, KeyMode};
+use queuey_core::outbox::{FinishedJob, HeldKey, KeyFilter, KeyMode};
 use uuid::Uuid;
 
 use crate::{
@@ -62,6 +62,17 @@ pub(crate) async fn list(
          order by name limit {limit}"
     );
     Ok(tx.query(&sql, &values).await?.into_iter().map(held_key).collect())
+}
+
+/// Finds the mark of a job. No index has its id.
+pub(crate) async fn find_mark(tx: &mut Transaction<'_>, id: Uuid) -> Result<Option<FinishedJob>> {
+    let sql = "select COLUMNS from queuey_once where name >= 'done' and name < 'donf' and job_id = ? limit 1";
+    Ok(tx.query_optional(sql, &[id.into()]).await?.map(held_key).map(|mark| {
+        let mut job = FinishedJob::default();
+        job.job_type = mark.job_type;
+        job.queue = mark.queue;
+        job
+    }))
 }
 
 fn test_of_details(filter: &KeyFilter, values: &mut Vec<Value<'_>>) -> String {

@@ -180,6 +180,18 @@ pub(crate) async fn postpone(
     tx.execute(&sql, &values).await.map(drop)
 }
 
+/// Makes the holder of a locked key due, if the key has its due time.
+pub(crate) async fn hasten(tx: &mut Transaction<'_>, name: RowName) -> Result<()> {
+    if tx.has(Version::V2).await? {
+        tx.execute(
+            "update queuey_once set due_at = NOW_MS where name = ? and due_at > NOW_MS",
+            &values![name],
+        )
+        .await?;
+    }
+    Ok(())
+}
+
 /// Returns the holders of these debounced keys with their due times.
 pub(crate) async fn due_times(tx: &mut Transaction<'_>, names: &[RowName]) -> Result<Vec<DueTime>> {
     query_keys(tx, "select COLUMNS from queuey_once where name IN_KEYS and due_at is not null", names).await

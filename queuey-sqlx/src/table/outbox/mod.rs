@@ -172,6 +172,14 @@ pub(crate) async fn replace_job(tx: &mut Transaction<'_>, row: i64, job: &Envelo
     tx.execute(&sql, &values![text_of(job), row]).await.map(drop)
 }
 
+/// Makes a locked row due with this job. Returns `false` unless the row was delayed.
+pub(crate) async fn hasten(tx: &mut Transaction<'_>, row: i64, job: &Envelope) -> Result<bool> {
+    let sql = format!(
+        "update queuey_outbox set envelope = ?, due_at = NOW_MS where id = ? and due_at > NOW_MS and due_at < {HELD}"
+    );
+    Ok(tx.execute(&sql, &values![text_of(job), row]).await? > 0)
+}
+
 /// Makes a row due again. Returns `false` unless the row was set aside.
 pub(crate) async fn put_back(tx: &mut Transaction<'_>, row: i64) -> Result<bool> {
     let sql =

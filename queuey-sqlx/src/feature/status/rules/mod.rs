@@ -107,7 +107,10 @@ impl JobRow {
             Change::Yield { replays, trip_ms } => return Some(self.yield_place(*replays, *trip_ms)),
             Change::Renew { by, .. } if by.run != self.run => return Some(Verdict::Displaced),
             Change::Renew { by, lease } => self.renew(by, *lease),
-            Change::Wait { by, delay, error } => self.wait(by.as_ref(), *delay, error.as_ref()),
+            Change::Wait { by, delay, error, reason } => {
+                self.wait(by.as_ref(), *delay, error.as_ref(), reason.as_deref());
+            }
+            Change::Hasten { ago } => self.hasten(*ago),
             Change::Leave { by, has_run, newest } => self.leave(by.as_ref(), *has_run, *newest),
             Change::Succeed { by, success } => self.succeed(by.as_ref(), success),
             Change::End(ending) => return self.end(ending),
@@ -139,7 +142,9 @@ impl JobRow {
         if self.is_taken(start.is_redelivery && !is_excluded, self.is_cancelling) {
             return Verdict::Busy;
         }
-        let is_open = self.is_open_to(start.replays);
+        // An import counts the replays from its file, so only its time tells it from a duplicate.
+        let is_new_import = self.state == JobState::Dead && start.replayed_at > Some(self.updated_at);
+        let is_open = self.is_open_to(start.replays) || is_new_import;
         if self.is_cancelling && is_open && self.state != JobState::Cancelled {
             self.cancel();
         }
@@ -184,7 +189,13 @@ impl JobRow {
         }
     }
 
-    fn wait(&mut self, by: Option<&Reporter>, delay: i64, error: Option<&(i64, String)>) {
+    fn wait(
+        &mut self,
+        by: Option<&Reporter>,
+        delay: i64,
+        error: Option<&(i64, String)>,
+        reason: Option<&str>,
+    ) {
         if !self.listens_to(by) {
             return;
         }
@@ -192,11 +203,19 @@ impl JobRow {
         let keeps_retry = self.state == JobState::Retrying && by.is_none();
         self.state = if error.is_some() || keeps_retry { JobState::Retrying } else { JobState::Waiting };
         self.timing = Timing::Due(self.now.saturating_add(delay));
+        self.wait_reason = reason.filter(|reason| !reason.is_empty()).map(str::to_owned);
         if let Some((attempt, error)) = error {
             self.add_error(*attempt, error);
         }
         if self.is_cancelling {
             self.cancel();
+        }
+    }
+
+    fn hasten(&mut self, ago: i64) {
+        let is_waiting = matches!(self.state, JobState::Waiting | JobState::Retrying);
+        if is_waiting && self.updated_at <= self.now - ago && self.timing.time() > Some(self.now) {
+            self.timing = Timing::Due(self.now);
         }
     }
 

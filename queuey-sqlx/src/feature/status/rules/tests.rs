@@ -35,6 +35,7 @@ fn waiting() -> JobRow {
 
 fn start(replays: i64, is_redelivery: bool) -> Change {
     Change::Start(Start {
+        replayed_at: None,
         wish: crate::feature::status::change::Wish::Run,
         attempt: 1,
         replays,
@@ -84,13 +85,14 @@ fn changes() -> Vec<Change> {
     let mut all = vec![start(0, false), start(0, true), start(1, false)];
     for by in [None, Some(run(1)), Some(run(2))] {
         all.extend([JobState::Succeeded, JobState::Dead, JobState::Discarded].map(|state| end(by, state)));
-        all.push(Change::Wait { by, delay: 5, error: Some((1, "busy".to_owned())) });
+        all.push(Change::Wait { by, delay: 5, error: Some((1, "busy".to_owned())), reason: None });
         all.extend(by.map(|by| Change::Renew { by, lease: LEASE }));
     }
     all.extend([
         Change::Cancel(Cause::Group, 0),
         Change::Waive,
         Change::Remove,
+        Change::Hasten { ago: 0 },
         Change::ExpireChain,
         Change::Lapse { state: JobState::Cancelled, reason: "late" },
     ]);
@@ -274,7 +276,7 @@ fn an_end_that_may_concern_only_a_duplicate_stops_no_other_copy() {
 fn an_old_cancellation_of_its_id_spares_a_replayed_job() {
     let mut row = waiting();
     row.apply_at(&start(1, false), 1);
-    row.apply_at(&Change::Wait { by: Some(run(1)), delay: 5, error: None }, 1);
+    row.apply_at(&Change::Wait { by: Some(run(1)), delay: 5, error: None, reason: None }, 1);
     row.apply_at(&Change::Cancel(Cause::Id, 0), 2);
     assert_eq!((row.state_at(9, 3), row.state_at(10, 3)), (JobState::Waiting, JobState::Overdue));
 }
@@ -301,6 +303,7 @@ fn a_cancelled_group_never_succeeds_and_a_late_group_still_can() {
 #[test]
 fn an_excluded_redelivery_takes_over_only_from_a_silent_run() {
     let redelivery = Change::Start(Start {
+        replayed_at: None,
         wish: crate::feature::status::change::Wish::Run,
         attempt: 1,
         replays: 0,
