@@ -7,12 +7,15 @@ use crate::{
     cancel::CancelArgs,
     dashboard::DashboardArgs,
     dead::arguments::DeadArgs,
+    delayed::arguments::DelayedCommand,
+    enqueue::EnqueueArgs,
     exit::EXIT_CODES_HELP,
     job::JobArgs,
     jobs::{JobsArgs, WaiveArgs},
     options::GlobalOptions,
     outbox::OutboxArgs,
     queue::QueueCommand,
+    rate_keys::RateKeysArgs,
     schedules::SchedulesArgs,
     stats::StatsArgs,
     topology::TopologyCommand,
@@ -34,6 +37,12 @@ pub(crate) enum Command {
     /// Inspects, replays and deletes dead letters. Without a subcommand, counts them by queue and cause,
     /// which needs `--spec` or the management API
     Dead(Box<DeadArgs>),
+    /// Lists retries, deferrals and scheduled jobs, and runs them now
+    ///
+    /// Reads all delay queues of a queue, and with `--database` its rows in the outbox. A job that becomes due meanwhile waits
+    /// until its delay queue is read. Exits with 4 if jobs are out of reach, and names them
+    #[command(subcommand)]
+    Delayed(Box<DelayedCommand>),
     /// Pauses, resumes, inspects, moves and deletes queues
     #[command(subcommand)]
     Queue(QueueCommand),
@@ -54,15 +63,21 @@ pub(crate) enum Command {
     Job(JobArgs),
     /// Lists the tracked jobs and the members of groups in `--database`, the newest first
     ///
-    /// Other jobs can't be listed, even delayed ones, because reading a queue would disturb it: add `tracked` to
-    /// their `#[job(...)]`. An index serves `--tag` and `--group`. For the other filters, the command reads up to
-    /// 50,000 jobs, and exits with 4 if it stops there. In `--json`, `next` is the value for `--after`
+    /// `queuey delayed` also lists untracked jobs. An index serves `--tag` and `--group`, and `outbox migrate --state-index`
+    /// adds one for `--state`. For the other filters, the command reads up to 50,000 jobs, and exits with 4 if it stops
+    /// there. In `--json`, `next` is the value for `--after`
     Jobs(JobsArgs),
     /// Counts members of groups as discarded, so that `then` can follow without them. Needs `--database`
     ///
     /// Use it for a dead member that doesn't matter, or for one that a purge has removed. Exits with 4 if it
     /// skips a job, or with 1 if it skips all
     Waive(WaiveArgs),
+    /// Enqueues a job, after checking its payload against its type. Needs the command line in your own program
+    ///
+    /// The job goes straight to the broker, without the hooks of your producers. A tracked job gets its status from its worker
+    Enqueue(EnqueueArgs),
+    /// Lists the rate keys that `JobError::key_limited` has paused, up to 1,000 for each queue, and resumes them
+    RateKeys(RateKeysArgs),
     /// Cancels jobs by id or by tag
     Cancel(CancelArgs),
     /// Lists the workers with their queues and running jobs
@@ -83,7 +98,7 @@ pub(crate) enum Command {
     /// While the broker blocks publishers, shows the broker's statistics instead of the list, and exits with
     /// 4
     Schedules(SchedulesArgs),
-    /// Checks the broker for alarms and for settings that can lose or delay jobs
+    /// Checks the broker, the workers and the outbox for anything that can lose or delay jobs
     ///
     /// Exits with 3 for a problem. A warning, such as a silent worker or a cluster's missing policy, leaves
     /// the exit code at 0

@@ -167,7 +167,9 @@ fn describe_command(mut command: &Command, mut matches: &ArgMatches) -> (String,
     }
     for argument in command.get_arguments().filter(|argument| !argument.is_global_set()) {
         let id = argument.get_id().as_str();
-        if matches.value_source(id) == Some(ValueSource::CommandLine) {
+        // A payload may have sensitive data.
+        let is_payload = argument.is_positional() && id == "new_payload";
+        if !is_payload && matches.value_source(id) == Some(ValueSource::CommandLine) {
             words.extend(argument.get_long().map(|long| format!("--{long}")));
             let values = matches.get_raw(id).filter(|_| argument.get_action().takes_values());
             words.extend(values.into_iter().flatten().map(|value| quote(&value.to_string_lossy())));

@@ -3,8 +3,8 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use clap::Args;
-use queuey_core::{Backend, control::WorkerReport};
-use queuey_ops::{Fleet, is_stream};
+use queuey_core::{Backend, control::WorkerReport, operate::Operate};
+use queuey_ops::{Fleet, QueueWorkers, is_stream};
 use queuey_rabbitmq::RabbitMqBackend;
 use queuey_syntax::auxiliary::Auxiliary;
 
@@ -120,6 +120,19 @@ async fn list_control_logs(context: &Context) -> Result<BTreeSet<String>> {
         .into_iter()
         .filter(|queue| Auxiliary::ControlLog.owner(&queue.name).is_some() && is_stream(queue));
     Ok(logs.map(|queue| queue.name).collect())
+}
+
+/// Returns the highest number of consumers without a report on any of the queues.
+pub(crate) async fn count_silent(
+    backend: &dyn Operate,
+    queues: &[String],
+    reports: &[WorkerReport],
+) -> Result<u64> {
+    let mut most = 0;
+    for queue in queues {
+        most = most.max(QueueWorkers::of(queue, reports, backend.level(queue).await?.consumers).silent);
+    }
+    Ok(most)
 }
 
 /// Collects the status reports of all workers. Each [`Fleet`] is a group of workers that share a control log.

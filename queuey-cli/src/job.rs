@@ -24,7 +24,9 @@ use crate::{
     dead::format_details,
     fleet::{ControlLogArg, await_replies, find_logs, log_for_queue, operator_name},
     output::sanitize_line,
-    stored_status::{errors_to_json, format_group, format_status, group_to_json, status_to_json},
+    stored_status::{
+        errors_to_json, format_group, format_key, format_status, group_to_json, key_to_json, status_to_json,
+    },
     time::format_epoch_ms,
 };
 
@@ -94,7 +96,7 @@ impl Findings {
         Ok(())
     }
 
-    /// Searches the workers, the dead letters and the outbox, in this order.
+    /// Searches the workers, the dead letters, the outbox and the marks of finished jobs, in this order.
     async fn search(
         &mut self,
         backend: &Arc<RabbitMqBackend>,
@@ -136,6 +138,18 @@ impl Findings {
                 ("in_outbox", format!("is in the outbox{reason}; see `queuey outbox show {}`", row.row));
         }
         self.gaps = search.gaps;
+        if let Some(Ok(tables)) = tables
+            && self.found.state == "unknown"
+            && self.stored.job.is_none()
+        {
+            match tables.finished_job(args.id).await {
+                Ok(Some(mark)) => self.found = Whereabouts::finished(args.id, mark),
+                Ok(None) => {}
+                Err(error) => {
+                    self.gaps.push(format!("the marks were not searched: {}", database_failure(error).why));
+                }
+            }
+        }
     }
 
     fn print(&self, payload: bool, context: &Context) -> Result<()> {
@@ -148,10 +162,19 @@ impl Findings {
         };
         let sentence = sanitize_line(&format!("{subject} {} {summary}", found.id));
         let status = stored.job.as_ref().map(|job| format_status(job, payload));
-        let parts = [Some(sentence), details, status, stored.group.as_ref().map(format_group)];
+        let parts = [
+            Some(sentence),
+            details,
+            status,
+            stored.held_by.as_ref().map(format_key),
+            stored.group.as_ref().map(format_group),
+        ];
         (object["id"], object["summary"], object["gaps"]) = (json!(found.id), json!(summary), json!(gaps));
         object["status"] = stored.job.as_ref().map(|job| status_to_json(job, payload)).into();
         object["group"] = stored.group.as_ref().map(group_to_json).into();
+        if let Some(key) = &stored.held_by {
+            object["held_by"] = key_to_json(key);
+        }
         context.output.report(&Vec::from_iter(parts.into_iter().flatten()).join("\n"), &object)?;
         print_gaps(gaps);
         Ok(())

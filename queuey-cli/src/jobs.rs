@@ -1,12 +1,15 @@
 //! `queuey jobs` and `queuey waive`.
 
 use clap::Args;
-use queuey_core::status::{JobFilter, JobState, PageToken, Status};
+use queuey_core::{
+    outbox::OutboxTables,
+    status::{JobFilter, JobState, PageToken, Status},
+};
 use queuey_ops::{StoredStatus, ensure_outbox_exists, list_jobs, parse_job_id};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use crate::{Context, Exit, Result, database::database_failure, stored_status::status_to_json};
+use crate::{Context, Exit, Failure, Result, database::database_failure, stored_status::status_to_json};
 
 const COLUMNS: [&str; 8] = ["id", "type", "queue", "state", "attempt", "due", "tags", "error"];
 
@@ -24,7 +27,7 @@ pub(crate) struct JobsArgs {
     /// Only the members of this group
     #[arg(long, value_name = "ID", value_parser = parse_job_id)]
     group: Option<Uuid>,
-    /// Only jobs in these states, separated by commas: waiting, running, retrying, interrupted, overdue, blocked,
+    /// Only jobs in these states, separated by commas: waiting, held, running, retrying, interrupted, overdue, blocked,
     /// succeeded, dead, discarded or cancelled
     #[arg(long = "state", value_name = "STATE", value_delimiter = ',')]
     states: Vec<JobState>,
@@ -34,6 +37,9 @@ pub(crate) struct JobsArgs {
     /// Continue a list at the place that its last page has named
     #[arg(long, value_name = "PLACE")]
     after: Option<PageToken>,
+    /// Count the jobs in each state except `succeeded`. Reads all statuses unless an index serves the filter
+    #[arg(long, conflicts_with_all = ["limit", "after", "payload"])]
+    count: bool,
     /// Also print the stored answers in `--json`, which may contain sensitive data
     #[arg(long)]
     payload: bool,
@@ -51,6 +57,9 @@ pub(crate) async fn list(args: JobsArgs, context: &Context) -> Result<Exit> {
     (filter.tag, filter.group, filter.states) = (args.tag, args.group, args.states);
     (filter.job_types, filter.queues) = (args.job_types, args.queues);
     let tables = context.database()?.tables().await?;
+    if args.count {
+        return count(&*tables, &filter, context).await;
+    }
     let page = list_jobs(&*tables, &filter).await.map_err(database_failure)?;
     if page.jobs.is_empty() {
         ensure_outbox_exists(&*tables).await.map_err(database_failure)?;
@@ -65,7 +74,8 @@ pub(crate) async fn list(args: JobsArgs, context: &Context) -> Result<Exit> {
     match page.next {
         Some(next) if page.has_stopped => {
             message!(
-                "the search has stopped, because no index serves this filter; add `--tag`, or continue with `--after {next}`"
+                "the search has stopped, because no index serves this filter; `queuey outbox migrate --state-index` adds one \
+                 for `--state`; or add `--tag`, or continue with `--after {next}`"
             );
             return Ok(Exit::PartlyDone);
         }
@@ -75,6 +85,19 @@ pub(crate) async fn list(args: JobsArgs, context: &Context) -> Result<Exit> {
         }
         None => {}
     }
+    Ok(Exit::Done)
+}
+
+async fn count(tables: &dyn OutboxTables, filter: &JobFilter, context: &Context) -> Result<Exit> {
+    if filter.states.contains(&JobState::Succeeded) {
+        return Err(Failure::new(Exit::Usage, "succeeded jobs are not counted, because no index has them"));
+    }
+    let counts = tables.count_jobs(filter, true).await.map_err(database_failure)?;
+    let missing =
+        "the database stores no statuses; check that it is the application's, or run `queuey outbox migrate`";
+    let counts = counts.ok_or_else(|| Failure::new(Exit::Failed, missing))?;
+    let rows = counts.iter().map(|(state, count)| json!({ "state": state, "count": count }));
+    context.output.list(&["state", "count"], rows)?;
     Ok(Exit::Done)
 }
 

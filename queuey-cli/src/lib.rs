@@ -24,12 +24,15 @@ mod progress;
 mod spec;
 mod fleet;
 mod dead;
+mod stored_status;
 mod queue;
 mod outbox;
 mod workers;
-mod stored_status;
 mod job;
 mod jobs;
+mod delayed;
+mod rate_keys;
+mod enqueue;
 mod tag_counts;
 mod cancel;
 mod stats;
@@ -97,6 +100,9 @@ async fn execute(arguments: Arguments, known: Vec<QueueConfig>, audit: &Audit) -
     let context = Context::new(&arguments.options, known, audit);
     let result = match arguments.command {
         Command::Dead(dead) => dead::run(*dead, &context).await,
+        Command::Delayed(command) => delayed::run(*command, &context).await,
+        Command::RateKeys(args) => unless_interrupted(rate_keys::run(&args, &context)).await,
+        Command::Enqueue(args) => unless_interrupted(enqueue::run(&args, &context)).await,
         Command::Queue(command) => queue::run(command, &context).await,
         Command::Outbox(args) => outbox::run(&args, &context).await,
         Command::Job(args) => unless_interrupted(job::run(&args, &context)).await,

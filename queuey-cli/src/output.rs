@@ -24,7 +24,7 @@ macro_rules! message {
 #[derive(Debug)]
 pub(crate) struct Output {
     json: bool,
-    stdout_is_terminal: bool,
+    pub(crate) stdout_is_terminal: bool,
     /// `true` if progress bars are drawn on standard error.
     pub(crate) shows_progress: bool,
     /// Rows buffered until the table is finished.

@@ -2,6 +2,7 @@
 
 use queuey_core::{
     AttemptError,
+    outbox::{Blocker, LimitedKey},
     status::{Fraction, GroupStatus, Status},
 };
 use serde_json::{Value, json};
@@ -17,6 +18,9 @@ pub(crate) fn status_to_json(status: &Status, payload: bool) -> Value {
         "tags": status.tags, "enqueued_at": status.enqueued_at_ms.and_then(format_epoch_ms),
         "started_at": status.started_at_ms.and_then(format_epoch_ms),
     });
+    if let Some(reason) = &status.wait_reason {
+        object["wait_reason"] = json!(reason);
+    }
     if payload {
         // Keep the answer as a string, because parsing it could round large numbers.
         object["answer"] = status.answer.as_ref().map(|answer| answer.get()).into();
@@ -27,6 +31,28 @@ pub(crate) fn status_to_json(status: &Status, payload: bool) -> Value {
 pub(crate) fn errors_to_json(errors: &[AttemptError]) -> Value {
     let to_json = |error: &AttemptError| json!({ "attempt": error.attempt, "at": format_epoch_ms(error.at_ms), "message": error.message });
     errors.iter().map(to_json).collect()
+}
+
+pub(crate) fn key_to_json(key: &LimitedKey) -> Value {
+    let blockers = key
+        .blockers
+        .iter()
+        .map(|job| json!({ "id": job.id, "started_at": job.started_at_ms.and_then(format_epoch_ms) }));
+    json!({
+        "group": key.group, "key": key.key, "limit": key.limit, "running": key.running,
+        "waited_s": key.waited.map(|waited| waited.as_secs()), "blockers": Vec::from_iter(blockers),
+    })
+}
+
+/// Formats the key of a held job as lines that start with `held_by.`.
+pub(crate) fn format_key(key: &LimitedKey) -> String {
+    let mut object = key_to_json(key);
+    let describe = |job: &Blocker| {
+        let start = job.started_at_ms.and_then(format_epoch_ms).map(|at| format!("runs since {at}"));
+        json!({ "id": job.id, "message": start.as_deref().unwrap_or("is on its way to a worker") })
+    };
+    object["blockers"] = key.blockers.iter().map(describe).collect();
+    with_prefix("held_by", &object)
 }
 
 pub(crate) fn group_to_json(group: &GroupStatus) -> Value {

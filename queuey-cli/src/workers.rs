@@ -95,7 +95,8 @@ pub(crate) async fn run(command: WorkerCommand, context: &Context) -> Result<Exi
     context.ensure_confirmable_unless(dry_run, "to shut a worker down")?;
     let backend = Arc::new(context.connect().await?);
     for (_, mut fleet) in fleet::join_all(context, &backend, None, &control).await? {
-        let Some(worker) = fleet.workers().await?.into_iter().find(|worker| worker.id == id) else {
+        let reports = fleet.workers().await?;
+        let Some(worker) = reports.iter().find(|worker| worker.id == id) else {
             continue;
         };
         let description =
@@ -105,17 +106,30 @@ pub(crate) async fn run(command: WorkerCommand, context: &Context) -> Result<Exi
             context.output.report(&format!("{description}, would shut down"), &object)?;
             return Ok(Exit::Done);
         }
+        let queues = Vec::from_iter(worker.queues.keys().cloned());
+        let silent =
+            async |reports: &[WorkerReport]| fleet::count_silent(&*backend, &queues, reports).await.ok();
+        let silent_before = silent(&reports).await;
         context.confirm(&format!("Shut down worker {description}?")).await?;
         fleet.drain(&id).await?;
         let (started, mut drains) = (Instant::now(), false);
         while !drains && started.elapsed() < DRAIN_START_TIMEOUT {
-            // A worker that has already exited sends no report.
-            drains = fleet.workers().await?.iter().all(|worker| worker.id != id || worker.drains);
+            let reports = fleet.workers().await?;
+            drains = match reports.iter().find(|worker| worker.id == id) {
+                Some(worker) => worker.drains,
+                // A worker that has exited sends no report. Neither does a frozen one, but that keeps its consumers.
+                None => silent(&reports).await <= silent_before,
+            };
         }
         let pending = "was asked to shut down but has not started to; check `queuey workers`";
         let sentence = format!("worker {id} {}", if drains { "shuts down" } else { pending });
         context.output.report(&sentence, &json!({ "dry_run": false, "id": id, "drains": drains }))?;
         return Ok(if drains { Exit::Done } else { Exit::PartlyDone });
     }
-    Err(Failure::new(Exit::Failed, format!("there is no worker {id}; `queuey workers` lists them")))
+    Err(Failure::new(
+        Exit::Failed,
+        format!(
+            "no worker {id} answers: it has ended or is frozen, or the id is wrong; see `queuey workers`"
+        ),
+    ))
 }

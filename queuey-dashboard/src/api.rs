@@ -1,6 +1,6 @@
 //! The JSON routes. A change takes its parameters as a form, and is logged by [`crate::audit`].
 
-use std::{io, sync::Arc};
+use std::{collections::BTreeMap, io, sync::Arc};
 
 use axum::{
     Extension, Router,
@@ -28,6 +28,7 @@ use crate::{
         operations::Operation,
         task::{Action, Task},
     },
+    delayed::RunRequest,
     failure::{Failure, Result, to_json},
     format::{capitalize, truncate},
     params::Params,
@@ -69,6 +70,12 @@ pub(crate) fn routes() -> Router<Arc<Shared>> {
         .route("/pause", post(pause))
         .route("/resume", post(resume))
         .route("/drain", post(drain))
+        .route("/rate-keys/resume", post(resume_key))
+        .route("/delayed", get(delayed))
+        .route("/delayed/run", post(run_delayed))
+        .route("/delayed/stop", post(stop_delayed))
+        .route("/jobs/counts", get(job_counts))
+        .route("/outbox/limit", post(set_limit))
         .route("/outbox", get(outbox))
         .route("/outbox/put-back", post(put_row_back))
         .route("/outbox/delete", post(delete_row))
@@ -143,7 +150,7 @@ async fn parse_task(app: &App, mut params: Params, action: Action) -> Result<Tas
     Ok(Task { action, selection: app.selection(params).await?, limit, only })
 }
 
-fn accepted(operation: &Operation) -> Response {
+fn accepted(operation: &impl serde::Serialize) -> Response {
     (StatusCode::ACCEPTED, Extension(LoggedLater), to_json(operation)).into_response()
 }
 
@@ -194,6 +201,52 @@ async fn drain(app: App, author: Author, form: String) -> Result<Response> {
     join(&app, &worker.log, &author).await?.drain(&id).await?;
     app.forget_overview().await;
     Ok(changed(format!("process {} on {} was asked to drain", worker.report.pid, worker.report.host)))
+}
+
+async fn resume_key(app: App, author: Author, form: String) -> Result<Response> {
+    let (queue, name): (String, String) =
+        Params::read(&form, |params| Ok((params.require("queue")?, params.require("name")?)))?;
+    let overview = app.overview().await?;
+    let key = overview.paused_keys.iter().find(|key| key.queue == queue && key.name == name);
+    let key = key.ok_or_else(|| Failure::not_found("this key is no longer paused"))?;
+    let is_resumed =
+        in_time(join_for_queue(&app, &queue, &author).await?.resume_key(&queue, &key.pause)).await?;
+    tokio::join!(app.forget_overview(), app.forget_health());
+    if !is_resumed {
+        return Err(Failure::unavailable("the workers have not confirmed that the key is resumed"));
+    }
+    Ok(changed(format!("resumed the key '{}' of {}", key.key, key.job_type)))
+}
+
+async fn delayed(app: App, uri: Uri) -> Result<Response> {
+    Ok(to_json(&app.delayed_view(Params::of_query(&uri)).await?))
+}
+
+async fn run_delayed(app: App, author: Author, form: String) -> Result<Response> {
+    let request = RunRequest::parse(&form)?;
+    app.broker.ensure_unblocked().await?;
+    let jobs = app.delayed_jobs(&request.queue).await?;
+    Ok(accepted(&app.delayed.start_run(request, jobs, &author)?))
+}
+
+async fn stop_delayed(app: App, form: String) -> Result<StatusCode> {
+    app.delayed.stop_run(&Params::only::<String>(&form, "queue")?).map(|()| StatusCode::NO_CONTENT)
+}
+
+async fn set_limit(app: App, form: String) -> Result<Response> {
+    let (name, limit): (String, _) =
+        Params::read(&form, |params| Ok((params.require("name")?, params.take("limit")?)))?;
+    let result = app.outbox()?.set_limit(&name, limit).await?;
+    app.forget_health().await;
+    Ok(changed(result))
+}
+
+async fn job_counts(app: App) -> Result<Response> {
+    let counts = app.outbox()?.counts().await?;
+    let by_state = counts
+        .as_deref()
+        .map(|counts| BTreeMap::from_iter(counts.iter().map(|(state, jobs)| (state.as_str(), jobs))));
+    Ok(to_json(&json!({ "counts": by_state })))
 }
 
 async fn jobs(app: App, uri: Uri) -> Result<Response> {

@@ -74,6 +74,11 @@ impl Hidden {
         self.is_empty() || payload.is_some_and(has_key)
     }
 
+    /// Returns a text that may come from a payload, such as a key. It is hidden together with any field.
+    pub(crate) fn text(&self, text: &str) -> String {
+        if self.is_empty() || text.is_empty() { text } else { PLACEHOLDER }.to_owned()
+    }
+
     /// Returns `true` if a filter's field is hidden. This only explains why the filter would match nothing.
     pub(crate) fn covers(&self, field: &str) -> bool {
         let field = parse_path(field);
@@ -132,6 +137,7 @@ impl Hidden {
         if !self.is_empty() {
             status.tags.fill(PLACEHOLDER.to_owned());
         }
+        status.wait_reason = status.wait_reason.map(|reason| self.text(&reason));
         let answer = status.answer.as_deref().map(|answer| self.payload(answer).into_owned());
         status.with_answer(answer)
     }

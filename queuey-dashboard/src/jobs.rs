@@ -10,6 +10,7 @@ use parking_lot::Mutex;
 use queuey_core::{
     backend::now_ms,
     control::{JobStage, Minute},
+    outbox::FinishedJob,
     status::{GroupStatus, Status},
 };
 use queuey_ops::{JobSearch, Sighting, StoredStatus, Whereabouts, describe_group, describe_status};
@@ -17,7 +18,7 @@ use serde::Serialize;
 use serde_json::value::RawValue;
 use uuid::Uuid;
 
-use crate::{cache::Cache, dead::lookup::Lookup, hidden::Hidden};
+use crate::{cache::Cache, dead::lookup::Lookup, hidden::Hidden, outbox::Limit};
 
 /// Maximum number of jobs on the page of running jobs.
 const MAX_RUNNING: usize = 200;
@@ -27,6 +28,9 @@ const MAX_SEARCHES: usize = 32;
 
 /// Time for which a search of the outbox is reused. It reads all rows.
 const ROW_MAX_AGE: Duration = Duration::from_secs(5);
+
+/// Time for which a search of the marks is reused. It reads those of all finished jobs.
+const MARK_MAX_AGE: Duration = Duration::from_secs(300);
 
 pub(crate) const JOBS_MAX_AGE: Duration = Duration::from_secs(2);
 
@@ -54,6 +58,9 @@ pub(crate) struct JobView {
     pub(crate) status: Option<Status<String>>,
     /// The job's group, or the group with the id.
     pub(crate) group: Option<GroupStatus>,
+    /// The key for which the job is held.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) held_by: Option<Limit>,
     /// `true` if `status` is a better answer than the search of the broker.
     #[serde(skip)]
     pub(crate) is_superseded: bool,
@@ -68,6 +75,7 @@ pub(crate) struct Search {
     pub(crate) replies: Arc<Cache<JobSearch>>,
     /// The id of the job's row in the outbox.
     pub(crate) row: Arc<Cache<Option<i64>>>,
+    pub(crate) mark: Arc<Cache<Option<FinishedJob>>>,
     /// `None` until the dead letters are needed.
     pub(crate) lookup: tokio::sync::Mutex<Option<Lookup>>,
 }
@@ -87,7 +95,7 @@ impl Activity {
 
 impl JobView {
     pub(crate) fn new(job: Whereabouts, is_searching: bool, missing: Vec<String>) -> Self {
-        JobView { job, is_searching, missing, status: None, group: None, is_superseded: false }
+        JobView { job, is_searching, missing, status: None, group: None, held_by: None, is_superseded: false }
     }
 
     /// Creates the view of an id for which the broker wasn't searched.
@@ -100,6 +108,7 @@ impl JobView {
     /// Adds the stored status without its hidden parts.
     pub(crate) fn with_status(mut self, stored: StoredStatus, hidden: &Hidden) -> Self {
         self.is_superseded = stored.supersedes(&self.job);
+        self.held_by = stored.held_by.as_ref().map(|key| Limit::of(key, hidden));
         if let Some(group) = stored.as_group() {
             self.job.summary = describe_group(group);
         } else if let Some(status) = stored.job.as_ref().filter(|_| self.is_superseded) {
@@ -117,7 +126,8 @@ impl Searches {
             return search.clone();
         }
         let (replies, row) = (Cache::new(JOBS_MAX_AGE), Cache::new(ROW_MAX_AGE));
-        let search = Arc::new(Search { replies, row, lookup: Default::default() });
+        let search =
+            Arc::new(Search { replies, row, mark: Cache::new(MARK_MAX_AGE), lookup: Default::default() });
         searches.push_front((id, search.clone()));
         searches.truncate(MAX_SEARCHES);
         search

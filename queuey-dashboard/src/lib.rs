@@ -1,4 +1,4 @@
-//! The web dashboard of queuey: queues, jobs, groups, dead letters, workers, schedules and health.
+//! The web dashboard of queuey: queues, jobs, groups, delayed jobs, dead letters, workers, schedules and health.
 //!
 //! Run it with `queuey dashboard`, or nest [`dashboard`] in an axum application. The dashboard stores nothing,
 //! and reads from the broker only on request.
@@ -22,6 +22,7 @@ mod schedules;
 mod outbox;
 mod health;
 mod dead;
+mod delayed;
 mod jobs;
 mod state;
 mod pages;

@@ -4,8 +4,8 @@ use std::{sync::Arc, time::Duration};
 
 use queuey_core::{
     outbox::{
-        HeldKey, KeyFilter, KeyMode, LimitedKey, OutboxSurvey, OutboxTables, QueueRows, RowFilter, RowState,
-        StoredRow, TablesReply,
+        Blocker, FinishedJob, HeldKey, KeyFilter, KeyMode, LimitedKey, OutboxSurvey, OutboxTables, QueueRows,
+        RowFilter, RowState, StateCounts, StoredRow, TablesReply,
     },
     status::{GroupStatus, JobFilter, PageToken, Status},
 };
@@ -46,7 +46,8 @@ const MAX_TEXT_CHARS: usize = 500;
 
 #[derive(Clone)]
 pub(crate) struct Outbox {
-    tables: Arc<dyn OutboxTables>,
+    pub(crate) tables: Arc<dyn OutboxTables>,
+    counts: Arc<Cache<Option<StateCounts>>>,
     survey: Arc<Cache<OutboxSurvey>>,
     for_overview: Arc<Cache<OutboxSurvey>>,
     hidden: Arc<Hidden>,
@@ -65,6 +66,8 @@ pub(crate) struct OutboxView {
 /// A key of the jobs with a concurrency.
 #[derive(Debug, Serialize)]
 pub(crate) struct Limit {
+    /// Name of the key in requests.
+    pub(crate) name: String,
     pub(crate) scope: String,
     pub(crate) set: String,
     pub(crate) group: String,
@@ -73,6 +76,8 @@ pub(crate) struct Limit {
     pub(crate) has_own_limit: bool,
     pub(crate) running: u64,
     pub(crate) held: u64,
+    pub(crate) waited_ms: Option<u64>,
+    pub(crate) blockers: Vec<Blocker>,
 }
 
 #[derive(Debug, Serialize)]
@@ -132,6 +137,7 @@ impl Outbox {
         Outbox {
             tables,
             survey: Cache::new(SURVEY_MAX_AGE),
+            counts: Cache::new(SURVEY_MAX_AGE),
             for_overview: Cache::new(OVERVIEW_MAX_AGE),
             hidden,
         }
@@ -171,7 +177,12 @@ impl Outbox {
             queues: survey.queues.iter().map(to_counts).collect(),
             set_aside: rows.into_iter().map(to_row).collect(),
             keys: keys.into_iter().map(|key| to_key(self.shown(key))).collect(),
-            limits: survey.keys.iter().take(MAX_LISTED as usize).map(|key| self.to_limit(key)).collect(),
+            limits: survey
+                .keys
+                .iter()
+                .take(MAX_LISTED as usize)
+                .map(|key| Limit::of(key, &self.hidden))
+                .collect(),
         })
     }
 
@@ -266,11 +277,29 @@ impl Outbox {
         key
     }
 
-    /// Keys come from payloads, so they are hidden if any field is.
-    fn to_limit(&self, key: &LimitedKey) -> Limit {
-        let LimitedKey { scope, set, group, key, limit, has_own_limit, running, held, .. } = key.clone();
-        let key = if self.hidden.is_empty() || key.is_empty() { key } else { PLACEHOLDER.to_owned() };
-        Limit { scope, set, group, key, limit, has_own_limit, running, held }
+    /// Sets or removes the own limit of a key, and returns the result for the log.
+    pub(crate) async fn set_limit(&self, name: &str, limit: Option<u32>) -> Result<String> {
+        self.survey.clear().await;
+        let survey = self.survey().await?;
+        let unknown = || Failure::not_found("this key no longer holds jobs; reload the page");
+        let key = survey.keys.iter().find(|key| self.hidden.mask(&key.id) == name).ok_or_else(unknown)?;
+        let is_set = in_time(self.tables.set_concurrency(key, limit)).await?;
+        self.survey.clear().await;
+        is_set
+            .then(|| format!("changed the key '{}' of {}", self.hidden.text(&key.key), key.group))
+            .ok_or_else(unknown)
+    }
+
+    /// Counts the unsuccessful jobs. The result is `None` without the index of the states.
+    pub(crate) async fn counts(&self) -> Result<Arc<Option<StateCounts>>> {
+        let tables = self.tables.clone();
+        self.counts
+            .get(async move { within(STATUS_TIMEOUT, tables.count_jobs(&JobFilter::new(), false)).await })
+            .await
+    }
+
+    pub(crate) async fn find_mark(&self, id: Uuid) -> Result<Option<FinishedJob>> {
+        within(STATUS_TIMEOUT, self.tables.finished_job(id)).await
     }
 
     async fn finish_change(&self, row: i64, is_changed: bool) -> Result<()> {
@@ -278,6 +307,40 @@ impl Outbox {
         is_changed
             .then_some(())
             .ok_or_else(|| Failure::not_found(format!("row {row} is missing, or is not set aside")))
+    }
+}
+
+impl Limit {
+    pub(crate) fn of(key: &LimitedKey, hidden: &Hidden) -> Self {
+        let LimitedKey {
+            id,
+            scope,
+            set,
+            group,
+            key,
+            limit,
+            has_own_limit,
+            running,
+            held,
+            waited,
+            blockers,
+            ..
+        } = key.clone();
+        let waited_ms = waited.map(|waited| waited.as_millis() as u64);
+        let key = hidden.text(&key);
+        Limit {
+            name: hidden.mask(id),
+            scope,
+            set,
+            group,
+            key,
+            limit,
+            has_own_limit,
+            running,
+            held,
+            waited_ms,
+            blockers,
+        }
     }
 }
 

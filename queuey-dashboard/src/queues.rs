@@ -4,11 +4,12 @@ use futures_util::{StreamExt, stream};
 use queuey_core::{
     Pause,
     backend::now_ms,
-    control::{BlockedKey, WorkerReport},
+    control::{BlockedKey, PausedKey, WorkerReport},
     outbox::OutboxSurvey,
 };
 use queuey_ops::{
     Activity, OutboxBacklog, QueueSeen, QueueWorkers, describe_silent, find_intakes, find_shards, held_for,
+    paused_keys,
 };
 use queuey_syntax::auxiliary::Auxiliary;
 use serde::Serialize;
@@ -19,11 +20,14 @@ use crate::{
     failure::Result,
     fleets::{Fleets, Workers},
     format::{counted, epoch_ms},
+    hidden::Hidden,
 };
 
 #[derive(Debug, Serialize)]
 pub(crate) struct Overview {
     pub(crate) queues: Vec<Queue>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) paused_keys: Vec<RatePause>,
     /// Sentences that name the unavailable figures, with the reason.
     pub(crate) missing: Vec<String>,
     #[serde(skip)]
@@ -71,6 +75,22 @@ pub(crate) struct Queue {
     pub(crate) may_have_schedules: bool,
 }
 
+/// A paused rate key without its hidden parts.
+#[derive(Debug, Serialize)]
+pub(crate) struct RatePause {
+    /// Name of the key in requests.
+    pub(crate) name: String,
+    pub(crate) queue: String,
+    #[serde(rename = "type")]
+    pub(crate) job_type: String,
+    pub(crate) key: String,
+    pub(crate) reason: String,
+    pub(crate) since_ms: u64,
+    pub(crate) until_ms: u64,
+    #[serde(skip)]
+    pub(crate) pause: PausedKey,
+}
+
 /// The broker's figures for a queue or a shard.
 #[derive(Debug, Clone, Default, Serialize)]
 pub(crate) struct Figures {
@@ -96,15 +116,12 @@ struct Sources<'a> {
     deadline: Instant,
 }
 
-pub(crate) async fn load(broker: &Broker, fleets: &Fleets, shows_keys: bool) -> Result<Overview> {
+pub(crate) async fn load(broker: &Broker, fleets: &Fleets, hidden: &Hidden) -> Result<Overview> {
     let listing = broker.list().await;
     let listed = listing.as_deref().ok();
     let mut names = broker.work_queues(listed);
     let mut workers = fleets.read(broker, &names, listed).await;
-    let reports = workers.workers.iter_mut().flat_map(|worker| worker.report.queues.values_mut());
-    reports
-        .filter_map(|report| report.blocked.as_mut().filter(|_| !shows_keys))
-        .for_each(|it| it.key.clear());
+    let paused_keys = take_keys(&mut workers, hidden);
     names.extend(workers.workers.iter().flat_map(|worker| worker.report.queues.keys().cloned()));
     let (reports, deadline) = (
         workers.workers.iter().map(|worker| worker.report.clone()).collect(),
@@ -138,7 +155,29 @@ pub(crate) async fn load(broker: &Broker, fleets: &Fleets, shows_keys: bool) -> 
     workers.missing.extend(silent.map(|text| text + "."));
     missing.extend(workers.missing.iter().cloned());
     missing.extend(describe_gaps(&workers, &queues, listing.err().map(|failure| failure.message)));
-    Ok(Overview { queues, missing, workers, is_complete })
+    Ok(Overview { queues, paused_keys, missing, workers, is_complete })
+}
+
+/// Moves the paused keys out of the workers' reports, and clears the order keys if they are hidden.
+fn take_keys(workers: &mut Workers, hidden: &Hidden) -> Vec<RatePause> {
+    let paused = paused_keys(workers.workers.iter().map(|worker| &worker.report));
+    for report in workers.workers.iter_mut().flat_map(|worker| worker.report.queues.values_mut()) {
+        report.paused_keys.clear();
+        if !hidden.is_empty() {
+            report.blocked.iter_mut().for_each(|blocked| blocked.key.clear());
+        }
+    }
+    let show = |(queue, pause): (String, PausedKey)| RatePause {
+        name: hidden.mask((&queue, &pause.job_type, &pause.hashes)),
+        queue,
+        job_type: pause.job_type.clone(),
+        key: hidden.text(&pause.key),
+        reason: hidden.text(&pause.reason),
+        since_ms: pause.since_ms,
+        until_ms: pause.until_ms,
+        pause,
+    };
+    paused.into_iter().map(show).collect()
 }
 
 /// Explains the figures that `queues` lack.

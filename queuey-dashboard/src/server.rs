@@ -198,7 +198,9 @@ impl Server {
         let serving = tokio::spawn(serving.into_future());
         shutdown.await;
         drop(stop);
-        let _ = timeout(SHUTDOWN_TIMEOUT, async { tokio::join!(self.shared.dead.stop_all(), serving) }).await;
+        let stopping =
+            async { tokio::join!(self.shared.dead.stop_all(), self.shared.delayed.stop_all(), serving) };
+        let _ = timeout(SHUTDOWN_TIMEOUT, stopping).await;
         self.shared.dead.abandon_all();
     }
 }

@@ -10,12 +10,12 @@ use queuey_core::{
     backend::now_ms,
     control::{JobQuery, JobStage},
 };
-use queuey_ops::{JobSearch, StoredStatus, parse_job_id};
+use queuey_ops::{DelayedJobs, JobSearch, StoredStatus, Whereabouts, parse_job_id};
 use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::{
-    broker::Broker,
+    broker::{Broker, in_time},
     cache::Cache,
     dead::{
         lookup::Lookup,
@@ -23,6 +23,7 @@ use crate::{
         scans::{Listing, MAX_AGE_MS, NEWEST, PageRequest},
         selection::Selection,
     },
+    delayed::{Delayed, DelayedView, Query},
     failure::{Failure, Result},
     fleets::Fleets,
     health::{self, Health},
@@ -44,6 +45,7 @@ pub(crate) type App = axum::extract::State<Arc<Shared>>;
 pub(crate) struct Shared {
     pub(crate) broker: Broker,
     pub(crate) dead: Arc<Operations>,
+    pub(crate) delayed: Arc<Delayed>,
     pub(crate) hidden: Arc<Hidden>,
     fleets: Fleets,
     outbox: Option<Outbox>,
@@ -60,6 +62,7 @@ impl Shared {
             broker,
             outbox,
             dead: Arc::new(Operations::new(hidden.clone())),
+            delayed: Delayed::new(hidden.clone()),
             hidden,
             fleets: Fleets::default(),
             overview: Cache::new(OVERVIEW_MAX_AGE),
@@ -75,10 +78,8 @@ impl Shared {
         let shared = self.clone();
         let loading = async move {
             let surveying = async { Some(shared.outbox.as_ref()?.survey_for_overview().await) };
-            let (overview, survey) = tokio::join!(
-                queues::load(&shared.broker, &shared.fleets, shared.hidden.is_empty()),
-                surveying
-            );
+            let (overview, survey) =
+                tokio::join!(queues::load(&shared.broker, &shared.fleets, &shared.hidden), surveying);
             let mut overview = overview?;
             if let Some(survey) = survey {
                 overview.add_outbox(survey.as_deref());
@@ -182,6 +183,18 @@ impl Shared {
                 }
             }
         }
+        if let Some(outbox) = self.outbox.clone()
+            && stored.job.is_none()
+            && job.state == "unknown"
+        {
+            match search.mark.get(async move { outbox.find_mark(id).await }).await.as_deref() {
+                Ok(Some(mark)) => job = Whereabouts::finished(id, mark.clone()),
+                Ok(None) => {}
+                Err(failure) => {
+                    replies.gaps.push(format!("The finished jobs were not searched: {}", failure.message));
+                }
+            }
+        }
         let overview = self.overview().await?;
         if let [only] = &Vec::from_iter(overview.workers.pauses.keys())[..] {
             job.log.get_or_insert_with(|| (*only).clone());
@@ -234,6 +247,17 @@ impl Shared {
             }
         }
         Ok(())
+    }
+
+    pub(crate) async fn delayed_view(&self, params: Params) -> Result<DelayedView> {
+        let query = Query::parse(params, &self.hidden)?;
+        self.delayed.view(&query, self.delayed_jobs(query.params.get("queue")).await?)
+    }
+
+    pub(crate) async fn delayed_jobs(&self, queue: &str) -> Result<DelayedJobs> {
+        let jobs = in_time(DelayedJobs::open(&self.broker.backend, queue)).await?;
+        let tables = self.outbox.as_ref().map(|outbox| outbox.tables.clone());
+        Ok(jobs.management(self.broker.management.clone()).outbox(tables))
     }
 
     pub(crate) fn outbox(&self) -> Result<&Outbox> {

@@ -31,6 +31,7 @@ mod broker;
 mod doctor;
 mod topology;
 mod queue;
+mod delayed;
 
 pub use audit::AUDIT_TARGET;
 pub use broker::management::{Activity, Management, ManagementError, QueueSeen, Rates};
@@ -45,6 +46,7 @@ pub use dead::search::Search;
 pub use dead::{
     DeadLetters, Durable, Fingerprint, Import, ImportReport, Replay, ReplayReport, Scan, SweepReport, import,
 };
+pub use delayed::{DelayKind, DelayedJob, DelayedJobs, Gap, ReleaseReport, Ticket};
 pub use doctor::{Finding, Severity, examine, examine_outbox, examine_with};
 pub use fleet::job_search::{JobSearch, Sighting, Whereabouts};
 pub use fleet::queue_workers::QueueWorkers;
@@ -67,9 +69,10 @@ pub use {
     broker::shards::{find_shards, recorded_shards, total_ready},
     dead::encoding::{other_format, without_mark},
     dead::filter::{reason_group, reason_pattern},
+    delayed::DelayedMatches,
     fleet::job_search::{dead_job, parse_job_id},
-    fleet::queue_workers::describe_silent,
-    queue::{is_quorum, is_shard},
+    fleet::queue_workers::{describe_silent, paused_keys},
+    queue::{is_quorum, is_shard, refuse_delay_queue},
     store::backlog::OutboxBacklog,
     store::moving::{OutboxMove, OutboxMovePlan},
     store::outbox::{

@@ -76,9 +76,15 @@ impl<DB: Database> Pool for sqlx::Pool<DB> {
         Arc::new(scope.into_iter().fold(Tables::new(self.clone()), Tables::scope))
     }
 
-    fn migrate(&self) -> BoxFuture<'_, Result<(), BoxError>> {
+    fn migrate(&self, has_state_index: bool) -> BoxFuture<'_, Result<(), BoxError>> {
         log_to_stderr();
-        Box::pin(async { Ok(queuey_sqlx::migrate(self).await?) })
+        Box::pin(async move {
+            queuey_sqlx::migrate(self).await?;
+            if has_state_index {
+                queuey_sqlx::add_state_index(self).await?;
+            }
+            Ok(())
+        })
     }
 
     fn relay(

@@ -22,7 +22,7 @@ pub(super) trait Pool: Send + Sync {
     /// Returns the tables. `None` selects all scopes.
     fn tables(&self, scope: Option<&str>) -> Arc<dyn OutboxTables>;
 
-    fn migrate(&self) -> BoxFuture<'_, Result<(), BoxError>>;
+    fn migrate(&self, has_state_index: bool) -> BoxFuture<'_, Result<(), BoxError>>;
 
     /// Runs a relay until `stop` resolves. Returns `false` if the relay has ended earlier.
     fn relay(

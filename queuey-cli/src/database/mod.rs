@@ -53,6 +53,11 @@ impl Database {
         self.scope.is_some()
     }
 
+    /// Returns the scope, which is empty if none is given.
+    pub(crate) fn scope(&self) -> &str {
+        self.scope.as_deref().unwrap_or_default()
+    }
+
     /// Checks that there is a URL, and a driver for it.
     pub(crate) fn check(&self) -> Result<()> {
         self.driver().map(drop)
@@ -76,18 +81,18 @@ impl Database {
     }
 
     /// Creates or updates the tables. Only this method creates a SQLite file.
-    pub(crate) async fn migrate(&self) -> Result<()> {
+    pub(crate) async fn migrate(&self, has_state_index: bool) -> Result<()> {
         let failure =
             |error: BoxError| Failure::new(Exit::Failed, format!("cannot migrate the tables: {error}"));
         let pool = self.pool(true).await?;
-        pool.migrate().await.map_err(failure)?;
+        pool.migrate(has_state_index).await.map_err(failure)?;
         // A user who may not add the table of tags gets only a warning, because programs run without it.
         pool.tables(None).jobs(&JobFilter::new().tag("").limit(1)).await.map(drop).map_err(failure)
     }
 
     /// Runs a relay until `stop` resolves. Without a scope, the relay takes the rows that have none.
     pub(crate) async fn relay(&self, backend: RabbitMqBackend, stop: BoxFuture<'static, ()>) -> Result<()> {
-        match self.pool(false).await?.relay(backend, self.scope.as_deref().unwrap_or_default(), stop).await {
+        match self.pool(false).await?.relay(backend, self.scope(), stop).await {
             true => Ok(()),
             false => Err(Failure::new(Exit::Failed, "the relay has ended by itself; its log says why")),
         }

@@ -236,7 +236,7 @@ fn parse_id(text: &str) -> Result<Uuid, String> {
     Uuid::parse_str(text).map_err(|_| "invalid job id; `dead ls` lists the ids".to_owned())
 }
 
-fn parse_payload_filter(text: &str) -> Result<(String, String), String> {
+pub(crate) fn parse_payload_filter(text: &str) -> Result<(String, String), String> {
     let (pointer, value) = text.split_once('=').ok_or("write /field=value")?;
     if !pointer.starts_with('/') {
         return Err(format!(

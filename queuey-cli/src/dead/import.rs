@@ -108,6 +108,13 @@ fn print_report(
             "last_line": last_line, "stopped": stopped,
         }),
     )?;
+    if let Some(line) = report.large_line
+        && is_dry_run
+    {
+        message!(
+            "line {line} has more than 16 MiB, which RabbitMQ 4 refuses unless its `max_message_size` is raised"
+        );
+    }
     if *unconfirmed > 0 {
         let jobs = format_count(*unconfirmed);
         message!(

@@ -1,6 +1,6 @@
 //! `queuey dead`.
 
-pub(crate) use show::format_details;
+pub(crate) use show::{format_details, letter_to_json};
 
 use queuey_ops::Filter;
 

@@ -27,7 +27,7 @@ pub(super) async fn run(queue: &QueueArg, id: Uuid, payload: bool, context: &Con
 }
 
 /// Converts a dead letter to its `--json` object. Includes the payload only if `payload` is set.
-fn letter_to_json(letter: &Letter, payload: bool) -> Value {
+pub(crate) fn letter_to_json(letter: &Letter, payload: bool) -> Value {
     let mut details = info_to_json(&letter.info);
     details["properties"] = letter.message.properties.clone().into();
     details["headers"] = letter.message.headers.clone().into();

@@ -9,6 +9,7 @@ use crate::{
     Context, Exit, Failure, Result,
     database::{Database, database_failure},
     output::sanitize_line,
+    stored_status::key_to_json,
 };
 
 const COLUMNS: [&str; 8] = ["group", "set", "scope", "limit", "own_limit", "running", "held", "key"];
@@ -30,6 +31,9 @@ pub(super) struct LimitArgs {
     /// The prefix of the queues, if several queue sets have this key
     #[arg(long, value_name = "PREFIX")]
     set: Option<String>,
+    /// Accept a key that has no job now. The command can't check its names then, nor its `--scope`
+    #[arg(long, requires = "set", conflicts_with = "reset")]
+    idle: bool,
 }
 
 pub(super) async fn list(database: &Database, context: &Context) -> Result<Exit> {
@@ -37,7 +41,12 @@ pub(super) async fn list(database: &Database, context: &Context) -> Result<Exit>
     if keys.is_empty() {
         message!("no key holds a job or has its own limit");
     }
-    context.output.list(&COLUMNS, keys.iter().map(to_json))?;
+    let mut columns = COLUMNS.to_vec();
+    // Scripts rely on the columns in a pipe.
+    if context.output.stdout_is_terminal {
+        columns.insert(COLUMNS.len() - 1, "waited_s");
+    }
+    context.output.list(&columns, keys.iter().map(to_json))?;
     Ok(Exit::Done)
 }
 
@@ -47,11 +56,21 @@ pub(super) async fn set(args: &LimitArgs, database: &Database, context: &Context
     let mut keys = tables.limited_keys(&args.group, text).await.map_err(database_failure)?;
     keys.retain(|key| args.set.as_ref().is_none_or(|set| *set == key.set));
     ensure_one_scope(&keys.iter().map(|key| key.scope.clone()).collect())?;
+    if keys.is_empty() && args.idle {
+        let mut key = LimitedKey::default();
+        key.scope = database.scope().into();
+        key.set = args.set.clone().unwrap_or_default();
+        key.group.clone_from(&args.group);
+        key.key = text.into();
+        keys.push(key);
+    }
     let name = sanitize_line(&format!("the key '{text}' of {}", args.group));
     let unknown = || {
         Failure::new(
             Exit::Failed,
-            format!("{name} holds no job, runs none and has no own limit; see `queuey outbox limits`"),
+            format!(
+                "{name} holds no job, runs none and has no own limit; see `queuey outbox limits`, or pass `--idle --set PREFIX`"
+            ),
         )
     };
     let key = match &keys[..] {
@@ -75,8 +94,10 @@ pub(super) async fn set(args: &LimitArgs, database: &Database, context: &Context
 }
 
 fn to_json(key: &LimitedKey) -> Value {
-    json!({
-        "group": key.group, "set": unless_empty(&key.set), "scope": unless_empty(&key.scope), "limit": key.limit,
-        "own_limit": key.has_own_limit.then_some(key.limit), "running": key.running, "held": key.held, "key": key.key,
-    })
+    let mut object = key_to_json(key);
+    object["set"] = unless_empty(&key.set).into();
+    object["scope"] = unless_empty(&key.scope).into();
+    object["own_limit"] = key.has_own_limit.then_some(key.limit).into();
+    object["held"] = key.held.into();
+    object
 }

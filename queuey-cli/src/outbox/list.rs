@@ -13,6 +13,7 @@ use crate::{
     database::{Database, database_failure},
     dead::format_details,
     output::sanitize_line,
+    stored_status::{format_key, key_to_json},
     time::format_time,
 };
 
@@ -28,6 +29,9 @@ pub(super) struct ListArgs {
     /// Only rows in this state
     #[arg(long, value_name = "STATE")]
     state: Option<State>,
+    /// Only jobs with this key of their `concurrency`
+    #[arg(long, value_name = "KEY", allow_negative_numbers = true)]
+    key: Option<String>,
     /// The maximum number of rows
     #[arg(long, value_name = "N", default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
     limit: u32,
@@ -55,9 +59,13 @@ pub(super) async fn count(database: &Database, context: &Context) -> Result<Exit
 pub(super) async fn list(args: &ListArgs, database: &Database, context: &Context) -> Result<Exit> {
     let mut filter = RowFilter::default();
     (filter.queue, filter.state) = (args.queue.clone(), args.state.map(RowState::from));
-    filter.limit = Some(args.limit.saturating_add(1));
+    filter.limit = args.key.is_none().then_some(args.limit.saturating_add(1));
     let (mut seen, mut printed) = (0, Ok(()));
-    let visit = |row| {
+    let visit = |row: StoredRow| {
+        let key = row.envelope.as_ref().and_then(|job| Some(job.key_limit()?.key));
+        if args.key.is_some() && key != args.key {
+            return ControlFlow::Continue(());
+        }
         seen += 1;
         if seen > u64::from(args.limit) {
             return ControlFlow::Break(());
@@ -91,7 +99,14 @@ pub(super) async fn show(row: i64, payload: bool, database: &Database, context: 
             object["payload"] = job.payload.get().into();
         }
     }
-    context.output.report(&format_details(&object), &object)?;
+    let mut text = format_details(&object);
+    if let (RowState::Held, Some(job)) = (found.state, &found.envelope)
+        && let Some(key) = database.tables().await?.key_of_job(job.job_id).await.map_err(database_failure)?
+    {
+        object["held_by"] = key_to_json(&key);
+        text = format!("{text}\n{}", format_key(&key));
+    }
+    context.output.report(&text, &object)?;
     Ok(Exit::Done)
 }
 

@@ -66,13 +66,13 @@ enum OutboxCommand {
     ///
     /// Lists at most 1,000 keys of each kind
     Limits,
-    /// Sets the number of jobs that run at once for a key that holds or runs jobs, or has its own limit
+    /// Sets the number of jobs that run at once for a key
     Limit(limits::LimitArgs),
     /// Creates or updates the tables
     ///
     /// No other command creates a SQLite file. `doctor` doesn't report missing tables for tracked jobs and
     /// groups, without which `job` and the dashboard show no statuses
-    Migrate(scripts::PrintArgs),
+    Migrate(scripts::MigrateArgs),
     /// Publishes the rows of `--scope`, or the rows without a scope, until Ctrl-C or SIGTERM. First declares the
     /// queues of `--spec`, whose renames and shards the relay then follows
     Relay,
@@ -82,7 +82,7 @@ pub(crate) async fn run(args: &OutboxArgs, context: &Context) -> Result<Exit> {
     if let Some(OutboxCommand::Migrate(args)) = &args.command
         && let Some(kind) = args.print
     {
-        return scripts::print(kind, args.from, context);
+        return scripts::print(kind, args, context);
     }
     let database = context.database()?;
     match &args.command {
@@ -101,16 +101,19 @@ pub(crate) async fn run(args: &OutboxArgs, context: &Context) -> Result<Exit> {
         }
         Some(OutboxCommand::Limits) => limits::list(database, context).await,
         Some(OutboxCommand::Limit(args)) => unless_interrupted(limits::set(args, database, context)).await,
-        Some(OutboxCommand::Migrate(_)) => unless_interrupted(migrate(database, context)).await,
+        Some(OutboxCommand::Migrate(args)) => {
+            unless_interrupted(migrate(args.state_index, database, context)).await
+        }
         Some(OutboxCommand::Relay) => relay(database, context).await,
     }
 }
 
-async fn migrate(database: &Database, context: &Context) -> Result<Exit> {
+async fn migrate(has_state_index: bool, database: &Database, context: &Context) -> Result<Exit> {
     context.ensure_confirmable("migrating the tables")?;
     context.confirm("Create or update the tables of queuey in this database?").await?;
-    database.migrate().await?;
-    context.output.report("the tables are up to date", &json!({ "migrated": true }))?;
+    database.migrate(has_state_index).await?;
+    let index = if has_state_index { ", and have the state index" } else { "" };
+    context.output.report(&format!("the tables are up to date{index}"), &json!({ "migrated": true }))?;
     Ok(Exit::Done)
 }
 

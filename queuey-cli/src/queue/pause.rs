@@ -16,7 +16,7 @@ use serde_json::json;
 use super::markers;
 use crate::{
     Context, Exit, Failure, Result,
-    fleet::{self, ControlLogArg, operator_name},
+    fleet::{self, ControlLogArg, count_silent, operator_name},
     signal::shutdown_signal,
     time::{format_time, parse_duration},
 };
@@ -25,9 +25,7 @@ use crate::{
 const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Maximum number of polls for consumers that remain on a paused queue.
-const MAX_CONSUMER_POLLS: u32 = 10;
-const CONSUMER_POLL_INTERVAL: Duration = Duration::from_millis(200);
-
+const MAX_CONSUMER_POLLS: u32 = 3;
 #[derive(Debug, Args)]
 pub(crate) struct PauseArgs {
     #[command(flatten)]
@@ -200,8 +198,7 @@ async fn wait_until_applied(
         let of_fleet = fleet.until(queues, is_pause, APPLY_TIMEOUT).await?;
         if is_pause {
             // A hung worker sends no report, but the broker still counts its consumer.
-            let known = (of_fleet.workers - of_fleet.done) as u64;
-            reached.workers += count_unresponsive_consumers(backend, fleet, queues, known).await?;
+            reached.workers += silent_workers(backend, fleet, queues).await? as usize;
         }
         reached.workers += of_fleet.workers;
         reached.done += of_fleet.done;
@@ -210,34 +207,16 @@ async fn wait_until_applied(
     Ok(reached)
 }
 
-/// Estimates the number of workers that still consume the paused `queues` and did not reply. Subtracts
-/// `known`, the consumers of workers that replied, from the highest consumer count of any queue.
-async fn count_unresponsive_consumers(
-    backend: &dyn Operate,
-    fleet: &mut Fleet,
-    queues: &[String],
-    known: u64,
-) -> Result<usize> {
-    let mut most = 0;
-    for queue in queues {
-        let mut left = 0;
-        // The broker still counts a cancelled consumer for a moment.
-        for _ in 0..MAX_CONSUMER_POLLS {
-            left = backend.level(queue).await?.consumers.saturating_sub(known);
-            if left == 0 {
-                break;
-            }
-            tokio::time::sleep(CONSUMER_POLL_INTERVAL).await;
+/// Returns the number of workers that still consume the paused `queues`, and don't reply.
+async fn silent_workers(backend: &dyn Operate, fleet: &mut Fleet, queues: &[String]) -> Result<u64> {
+    let mut silent = count_silent(backend, queues, &[]).await?;
+    // The broker still counts a cancelled consumer for a moment.
+    for _ in 0..MAX_CONSUMER_POLLS {
+        if silent > 0 {
+            silent = count_silent(backend, queues, &fleet.workers().await?).await?;
         }
-        if left > 0 {
-            // A quorum queue counts it until its jobs are settled.
-            let reports = fleet.workers().await?;
-            let stopped: u64 = reports.iter().filter_map(|it| it.queues.get(queue)?.stopped_consumers).sum();
-            left = backend.level(queue).await?.consumers.saturating_sub(known + stopped);
-        }
-        most = most.max(left);
     }
-    Ok(usize::try_from(most).unwrap_or(usize::MAX))
+    Ok(silent)
 }
 
 /// Groups the selected queues by control log, and joins each log.

@@ -6,7 +6,7 @@ use clap::Args;
 use queuey_core::{QueueConfig, Rate, operate::Operate};
 use queuey_ops::{
     Management, Move, OperationProgress, OutboxMove, delayed_in_place, held_for, is_quorum, is_shard,
-    relocate,
+    refuse_delay_queue, relocate,
 };
 use serde_json::json;
 
@@ -41,6 +41,9 @@ pub(crate) async fn run(args: MoveArgs, context: &Context) -> Result<Exit> {
     let backend: Arc<dyn Operate> = Arc::new(context.connect_to_publish().await?);
     let ready = backend.level(&args.from).await?.ready;
     backend.level(&args.to).await?;
+    refuse_delay_queue(&*backend, &args.from)
+        .await
+        .map_err(|error| Failure { exit: Exit::Refused, ..error.into() })?;
     if !args.reorder && is_shard(&*backend, &args.from).await {
         let why = format!(
             "`{}` is a shard of an ordered queue, and moving would reorder its jobs: let workers with `drains_shards` \

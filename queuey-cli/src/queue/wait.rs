@@ -1,12 +1,18 @@
 //! `queuey queue wait`.
 
 use std::{
+    collections::BTreeMap,
     sync::Arc,
     time::{Duration, Instant},
 };
 
-use queuey_core::operate::{Level, Operate};
-use queuey_ops::{Fleet, Management, existing_shards, find_intakes, is_quorum};
+use queuey_core::{
+    backend::now_ms,
+    operate::{Level, Operate},
+};
+use queuey_ops::{
+    Fleet, Management, QueueWorkers, delayed_in_place, existing_shards, find_intakes, held_for, is_quorum,
+};
 use serde_json::json;
 use tokio::task::JoinHandle;
 
@@ -24,11 +30,30 @@ const QUEUE_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Number of checks in a row that find jobs and no consumer before a warning is shown.
 const POLLS_BEFORE_WARNING: u32 = 4;
 
+/// Time after which the broker has dropped a frozen worker, and has requeued its jobs: three default heartbeats.
+const MAX_SILENCE: Duration = Duration::from_secs(180);
+
+/// Time without any reply after which the workers count as stopped. Without the management API, nothing else tells them from
+/// frozen ones.
+const MAX_FIRST_SILENCE: Duration = Duration::from_secs(15);
+
 /// Source of the number of jobs in flight.
 enum InFlightSource {
-    Workers(Fleet),
-    Management(Management),
+    Workers(Box<Workers>),
+    Management(Box<Management>),
     Unavailable,
+}
+
+/// The workers of a queue, and their silence.
+struct Workers {
+    fleet: Fleet,
+    /// True if the broker counts no consumer for a paused worker, even while its jobs run.
+    is_classic: bool,
+    has_explained_silence: bool,
+    /// Start of the wait, until a worker of the queue replies.
+    unanswered_since: Option<Instant>,
+    /// Time of the latest report of each worker that had jobs.
+    busy_at: BTreeMap<String, Instant>,
 }
 
 /// Numbers of the jobs in a queue that aren't ready.
@@ -48,15 +73,14 @@ pub(crate) async fn run(
     let database = context.optional_database()?;
     let backend = Arc::new(context.connect().await?);
     let mut source = InFlightSource::find(&backend, queue, control, context).await?;
-    if matches!(source, InFlightSource::Workers(_)) && is_quorum(&*backend, None, queue).await.unwrap_or(true)
-    {
+    if matches!(&source, InFlightSource::Workers(workers) if !workers.is_classic) {
         message!(
             "jobs that `retry_in_place` delays inside {queue} are not counted: this needs the management API"
         );
     }
     let (listed, workers) = match &mut source {
         InFlightSource::Management(api) => (api.queues().await.unwrap_or_default(), Vec::new()),
-        InFlightSource::Workers(fleet) => (Vec::new(), fleet.workers().await.unwrap_or_default()),
+        InFlightSource::Workers(workers) => (Vec::new(), workers.fleet.workers().await.unwrap_or_default()),
         InFlightSource::Unavailable => Default::default(),
     };
     let shards = find_shards(queue, &context.known_queues, &listed, &workers);
@@ -134,6 +158,7 @@ pub(crate) async fn run(
                 }
             };
             context.output.report(&sentence, &object)?;
+            source.explain_delayed(queue).await;
             return Ok(if is_empty { Exit::Done } else { Exit::ProblemFound });
         }
         tokio::select! {
@@ -154,18 +179,27 @@ impl InFlightSource {
         // Prefer the management API, because it also counts prefetched jobs that have not started.
         let management = context.management()?;
         if management.queues().await.is_ok() {
-            return Ok(InFlightSource::Management(management));
+            return Ok(InFlightSource::Management(Box::new(management)));
         }
-        Ok(join_for_queue(backend, queue, control)
-            .await
-            .map_or(InFlightSource::Unavailable, InFlightSource::Workers))
+        let Ok(fleet) = join_for_queue(backend, queue, control).await else {
+            return Ok(InFlightSource::Unavailable);
+        };
+        let is_classic = !is_quorum(&**backend, None, queue).await.unwrap_or(true);
+        let unanswered_since = Some(Instant::now());
+        Ok(InFlightSource::Workers(Box::new(Workers {
+            fleet,
+            is_classic,
+            has_explained_silence: false,
+            unanswered_since,
+            busy_at: Default::default(),
+        })))
     }
 
     /// Spawns a task that waits for fresh statistics from the management API, and stays pending if that
     /// fails. For other sources, the task ends immediately.
     fn refresh(&self) -> JoinHandle<()> {
         let management = match self {
-            InFlightSource::Management(management) => Some(management.clone()),
+            InFlightSource::Management(management) => Some(Management::clone(management)),
             InFlightSource::Workers(_) | InFlightSource::Unavailable => None,
         };
         tokio::spawn(async move {
@@ -177,19 +211,23 @@ impl InFlightSource {
         })
     }
 
+    /// Prints the number of the jobs in delay queues, which the wait ignores.
+    async fn explain_delayed(&self, queue: &str) {
+        if let InFlightSource::Management(api) = self
+            && let Ok(listed) = api.queues().await
+            && let Some((all, in_place)) = held_for(&listed, queue).zip(delayed_in_place(&listed, queue))
+            && all > in_place
+        {
+            let jobs = format_count(all - in_place);
+            message!("{jobs} jobs in delay queues are not awaited; see `queuey delayed ls {queue}`");
+        }
+    }
+
     /// Counts the queue's jobs that aren't ready. Returns `None` if their number is unknown.
     async fn count(&mut self, queue: &str, consumers: u64) -> Option<UnreadyJobs> {
         match self {
-            InFlightSource::Workers(fleet) => {
-                let workers = fleet.workers().await.ok()?;
-                let consuming: Vec<_> = workers.iter().filter(|one| one.queues.contains_key(queue)).collect();
-                // Workers report running jobs and filling batches. A worker with all slots busy may have
-                // prefetched more, and so may a consumer that did not reply.
-                let is_busy = consuming.iter().any(|worker| worker.running >= worker.slots as u64);
-                let reports = consuming.iter().map(|worker| &worker.queues[queue]);
-                let in_flight = reports.map(|report| report.running + report.waiting.unwrap_or(0)).sum();
-                (!is_busy && consumers <= consuming.len() as u64)
-                    .then_some(UnreadyJobs { in_flight, in_place: None })
+            InFlightSource::Workers(workers) => {
+                Some(UnreadyJobs { in_flight: workers.count(queue, consumers).await?, in_place: None })
             }
             InFlightSource::Management(management) => {
                 let queues = management.queues().await.ok()?;
@@ -205,5 +243,40 @@ impl InFlightSource {
             }
             InFlightSource::Unavailable => None,
         }
+    }
+}
+
+impl Workers {
+    /// Counts the running jobs and those of filling batches. Returns `None` if a worker may have further jobs.
+    async fn count(&mut self, queue: &str, consumers: u64) -> Option<u64> {
+        let asked_at = Instant::now();
+        let reports = self.fleet.workers().await.ok()?;
+        let mut in_flight = 0;
+        let mut may_have_prefetched = false;
+        for worker in &reports {
+            let Some(report) = worker.queues.get(queue) else { continue };
+            let jobs = report.running + report.waiting.unwrap_or(0);
+            in_flight += jobs;
+            may_have_prefetched |= worker.running >= worker.slots as u64;
+            self.unanswered_since = None;
+            self.busy_at.remove(&worker.id);
+            if jobs > 0 && !worker.drains {
+                self.busy_at.insert(worker.id.clone(), asked_at);
+            }
+        }
+        let is_silent = |at: &Instant| *at < asked_at && at.elapsed() < MAX_SILENCE;
+        let is_paused = self.fleet.catch_up().await
+            && self.fleet.paused().get(queue).is_some_and(|pause| pause.lasts(now_ms()));
+        let awaits_first_reply =
+            self.unanswered_since.is_some_and(|since| since.elapsed() < MAX_FIRST_SILENCE);
+        let may_be_frozen =
+            self.is_classic && is_paused && (awaits_first_reply || self.busy_at.values().any(is_silent));
+        if may_be_frozen && !std::mem::replace(&mut self.has_explained_silence, true) {
+            message!(
+                "waiting for the reply of a worker that may be frozen; only the management API can count its jobs of {queue}"
+            );
+        }
+        let misses_worker = QueueWorkers::of(queue, &reports, consumers).silent > 0 || may_be_frozen;
+        (!may_have_prefetched && !misses_worker).then_some(in_flight)
     }
 }

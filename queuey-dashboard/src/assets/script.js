@@ -157,6 +157,8 @@ document.addEventListener("visibilitychange", () => schedule(0));
 // "Refresh" applies once. In the address, it would make a later visit accept an old scan.
 const address = new URL(location.href);
 address.searchParams.delete("newer_than");
+// Only the button reads delayed jobs, and no reload does.
+address.searchParams.delete("read_after");
 // The new address is relative, because it must keep the page's password, which `location` hides.
 history.replaceState(null, "", `./${address.pathname.split("/").pop()}${address.search}${address.hash}`);
 showTicks();

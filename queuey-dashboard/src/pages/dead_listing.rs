@@ -42,6 +42,10 @@ pub(super) fn render(
         is_complete && listing.matched > 0 && shown.iter().all(|operation| operation.finished_ms.is_some());
     let matches = match (listing.matched, listing.total) {
         (0, _) if !is_complete => Markup::default(),
+        (0, _) if !params.get("id").is_empty() && shown.is_empty() => empty(
+            "No dead letter matches the filter",
+            "It may be replayed or deleted. The status of a replayed job stays `dead` until the job starts.",
+        ),
         (0, 0) => empty("No dead letters", "Jobs of this queue appear here if they fail permanently."),
         (0, _) if shown.iter().any(|operation| operation.done > 0) => {
             empty("No matching dead letters are left", "Remove a condition above to see the others.")

@@ -1,14 +1,18 @@
 //! The page of one job.
 
 use maud::{Markup, Render, html};
-use queuey_core::status::{JobState, Status};
+use queuey_core::{
+    backend::now_ms,
+    status::{JobState, Status},
+};
 use queuey_ops::Whereabouts;
 use uuid::Uuid;
 
 use super::{
-    group_table,
+    group_table, key_tables,
     widgets::{
-        Action, attempt_errors, badge, dead_url, error_list, jobs_url, notice, progress_bar, sentence, time,
+        Action, attempt_errors, badge, dead_url, delayed_url, error_list, jobs_url, notice, progress_bar,
+        sentence, time,
     },
 };
 use crate::{
@@ -43,6 +47,7 @@ pub(super) fn render(view: &JobView, access: Access) -> Markup {
                 (attempt_errors(&job.earlier_errors))
             }
         }
+        @if let Some(key) = &view.held_by { (key_tables::held_by(key, access)) }
         @if let Some(group) = &view.group {
             section #member-of { h2 { "Group" } div .card.details { (group_table::render_link(group)) } }
         }
@@ -152,7 +157,12 @@ fn actions(view: &JobView, access: Access) -> Markup {
         view.status.as_ref().is_some_and(|status| status.state.is_final() && status.state != JobState::Dead);
     let can_cancel =
         access == Access::Write && job.is_cancellable() && job.cancelled_ms.is_none() && !has_ended;
+    let due_ms = view.status.as_ref().map_or(job.due_ms, |status| status.due_at_ms);
+    let queue = job.queue.as_ref().or(view.status.as_ref().map(|status| &status.queue));
     html! {
+        @if let (Some(queue), true) = (queue, due_ms > Some(now_ms()) && job.state != "waiting") {
+            a .button href=(delayed_url(&Params::of_queue(queue).with("id", &job.id.to_string()))) { "Find the delayed job" }
+        }
         @if let (Some(queue), "dead") = (&job.queue, job.state) {
             a .button href=(dead_url(&Params::of_queue(queue).with("id", &job.id.to_string()))) { "Show the dead letter" }
         }
@@ -181,6 +191,7 @@ fn facts(view: &JobView) -> Markup {
         ("Since", job.since_ms.map(time)),
         ("Last change", status.map(|status| time(status.updated_at_ms))),
         ("Due", job.due_ms.or(status.and_then(|status| status.due_at_ms)).map(time)),
+        ("Deferred because", status.and_then(|status| status.wait_reason.as_ref()).map(Render::render)),
         ("Cancelled", job.cancelled_ms.map(time)),
     ];
     html! { @for (name, value) in facts { @if let Some(value) = value { dt { (name) } dd { (value) } } } }

@@ -3,6 +3,7 @@
 use maud::{Markup, Render, html};
 use queuey_core::{
     control::control_names,
+    outbox::StateCounts,
     status::{JobState, Status},
 };
 use queuey_ops::StoredStatus;
@@ -11,7 +12,13 @@ use super::{
     job_details::{cancel, stored_state, tag_links, waive},
     widgets::{dead_url, empty, job_link, jobs_url, muted, notice, sentence, table, time},
 };
-use crate::{access::Access, failure::Result, format::capitalize, outbox::JobList, params::Params};
+use crate::{
+    access::Access,
+    failure::Result,
+    format::{capitalize, count},
+    outbox::JobList,
+    params::Params,
+};
 
 const COLUMNS: [&str; 6] = ["Job", "State", "Latest error", ">Due", ">Enqueued", ">"];
 
@@ -24,16 +31,35 @@ const INPUTS: [(&str, &str, &str); 4] = [
 ];
 
 /// Renders the filter with its jobs or its failure. `logs` are the control logs, on which jobs can be cancelled.
-pub(super) fn render(params: &Params, list: &Result<JobList>, logs: &[String], access: Access) -> Markup {
+pub(super) fn render(
+    params: &Params,
+    list: &Result<JobList>,
+    counts: Option<&Option<StateCounts>>,
+    logs: &[String],
+    access: Access,
+) -> Markup {
     html! {
         section #tracked {
             h2 { "Tracked jobs" }
+            p #states .chips { @if let Some(counts) = counts { (states(counts.as_ref())) } }
             (form(params))
             @match list {
                 Ok(list) => (page(params, list, logs, access)),
                 Err(failure) => (notice("bad", &failure.message)),
             }
             small { (sentence(StoredStatus::UNLISTED)) "." }
+        }
+    }
+}
+
+/// Renders the number of all jobs in each state as a link, or the way to get these numbers.
+fn states(counts: Option<&StateCounts>) -> Markup {
+    let Some(counts) = counts else {
+        return html! { small { code { "queuey outbox migrate --state-index" } " adds the number of jobs in each state." } };
+    };
+    html! {
+        @for (state, jobs) in counts.iter().filter(|(_, jobs)| *jobs > 0) {
+            a .chip href=(jobs_url(&Params::default().with("state", state.as_str()))) { (count(*jobs)) " " (state.as_str()) }
         }
     }
 }
@@ -103,7 +129,7 @@ fn row(job: &Status<String>, logs: &[String], access: Access) -> [Markup; 6] {
             small { (job_link(job.id)) }
             @if !job.tags.is_empty() { small { (tag_links(&job.tags)) } }
         },
-        html! { (stored_state(job)) @if job.attempt > 1 { small { "attempt " (job.attempt) } } },
+        html! { (stored_state(job)) @if job.attempt > 1 { small { "attempt " (job.attempt) } } @if let Some(reason) = &job.wait_reason { small { (reason) } } },
         job.errors.last().map_or_else(|| muted("–"), |error| error.message.render()),
         job.due_at_ms.map_or_else(|| muted("–"), time),
         job.enqueued_at_ms.map_or_else(|| muted("–"), time),

@@ -10,10 +10,11 @@ use super::widgets::notice;
 use crate::{access::Access, failure::Result, format::is_invisible, state::Shared};
 
 /// Paths and titles of the pages.
-const PAGES: [(&str, &str); 8] = [
+const PAGES: [(&str, &str); 9] = [
     ("queues", "Queues"),
     ("jobs", "Jobs"),
     ("groups", "Groups"),
+    ("delayed", "Delayed"),
     ("dead", "Dead letters"),
     ("workers", "Workers"),
     ("schedules", "Schedules"),
@@ -107,6 +108,9 @@ fn dialog(broker: &str) -> Markup {
                     label { "Duration" (select("minutes", durations)) }
                 }
                 fieldset name="speed" { label { "Speed" (select("rate", speeds)) } }
+                fieldset name="places" {
+                    label { "Jobs at once (0 pauses the key; empty restores the limit of the job type)" input name="limit" type="number" min="0"; }
+                }
                 fieldset name="edit" {
                     label { "Payload (JSON)" textarea name="new_payload" rows="12" spellcheck="false" required {} }
                     label { "Order key" input name="new_order_key" spellcheck="false"; }

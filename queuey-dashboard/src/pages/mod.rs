@@ -7,6 +7,7 @@ use maud::{Markup, html};
 
 mod widgets;
 mod layout;
+mod key_tables;
 mod queue_table;
 mod worker_table;
 mod group_table;
@@ -16,6 +17,7 @@ mod job_table;
 mod schedule_table;
 mod outbox_tables;
 mod check_table;
+mod delayed_list;
 mod dead_filter;
 mod dead_entry;
 mod dead_listing;
@@ -33,6 +35,7 @@ pub(crate) fn routes() -> Router<Arc<Shared>> {
         .route("/queues", get(queues))
         .route("/jobs", get(jobs))
         .route("/groups", get(groups))
+        .route("/delayed", get(delayed))
         .route("/dead", get(dead_letters))
         .route("/workers", get(workers))
         .route("/schedules", get(schedules))
@@ -69,9 +72,9 @@ async fn all_jobs(app: &App, params: &Params, access: Access) -> Result<Markup> 
     };
     let is_filtered = !params.0.is_empty();
     let listing = outbox.jobs(if is_filtered { params.clone() } else { params.with("limit", "10") });
-    let (list, overview) = tokio::join!(listing, app.overview());
+    let (list, overview, counts) = tokio::join!(listing, app.overview(), outbox.counts());
     let logs = Vec::from_iter(overview.iter().flat_map(|view| view.workers.pauses.keys().cloned()));
-    let tracked = job_list::render(params, &list, &logs, access);
+    let tracked = job_list::render(params, &list, counts.as_deref().ok(), &logs, access);
     let missing = match is_filtered {
         true => None,
         false => match app.activity().await {
@@ -92,6 +95,20 @@ async fn groups(app: App, Extension(access): Extension<Access>, uri: Uri) -> Res
         }
     };
     respond(&app, "groups", access, content.await)
+}
+
+async fn delayed(app: App, Extension(access): Extension<Access>, uri: Uri) -> Response {
+    let params = Params::of_query(&uri);
+    let content = match params.get("queue") {
+        "" => app.overview().await.map(|view| delayed_list::render_queues(&view)),
+        _ => Ok(delayed_list::render(
+            &params,
+            &app.delayed_view(params.clone()).await,
+            app.outbox().is_ok(),
+            access,
+        )),
+    };
+    respond(&app, "delayed", access, content)
 }
 
 async fn dead_letters(app: App, Extension(access): Extension<Access>, uri: Uri) -> Response {

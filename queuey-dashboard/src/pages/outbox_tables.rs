@@ -2,18 +2,20 @@
 
 use maud::{Markup, Render, html};
 
-use super::widgets::{Action, badge, empty, muted, notice, number, table, unknown};
+use super::{
+    key_tables,
+    widgets::{Action, badge, empty, muted, notice, number, table, unknown},
+};
 use crate::{
     access::Access,
     format::{count, duration},
-    outbox::{Counts, Key, Limit, MAX_LISTED, OutboxView, Row},
+    outbox::{Counts, Key, MAX_LISTED, OutboxView, Row},
     params::Params,
 };
 
 const QUEUE_COLUMNS: [&str; 8] =
     ["Queue", ">Waiting", ">Late", ">Delayed", ">Held", ">Set aside", ">Lag", "Error"];
 const ROW_COLUMNS: [&str; 5] = ["Row", "Queue", "Job", "Error", ">"];
-const LIMIT_COLUMNS: [&str; 5] = ["Key", "Job or group", ">Held", ">Running", ">Limit"];
 const KEY_COLUMNS: [&str; 5] = ["Key", "Job", "Held", ">Expires in", ">"];
 
 /// Renders the page. `search` is the text of the key that the view has selected, or is empty.
@@ -45,7 +47,7 @@ pub(super) fn render(view: &OutboxView, search: &str, access: Access) -> Markup 
             @if !view.limits.is_empty() {
                 h2 { "Concurrency" }
                 (limit_notice(view.limits.len(), "`queuey outbox limits` lists more keys."))
-                (table(LIMIT_COLUMNS, view.limits.iter().enumerate().map(|(index, key)| (index.to_string(), limit(key)))))
+                (key_tables::limits(&view.limits, access))
             }
         }
         h2 { "Unique keys" }
@@ -72,19 +74,6 @@ fn counts(rows: &Counts) -> [Markup; 8] {
         alarming(rows.set_aside),
         if rows.waiting == 0 { muted("–") } else { duration(rows.lag_ms).render() },
         rows.error.as_deref().unwrap_or_default().render(),
-    ]
-}
-
-fn limit(key: &Limit) -> [Markup; 5] {
-    [
-        in_scope(Some(if key.key.is_empty() { "all jobs" } else { &key.key }), &key.scope),
-        html! { (key.group) small { (key.set) } },
-        number(Some(key.held)),
-        number(Some(key.running)),
-        match (key.limit, key.has_own_limit) {
-            (0, _) => badge("warn", "paused"),
-            (limit, is_own) => html! { (count(limit.into())) @if is_own { small { "set for this key" } } },
-        },
     ]
 }
 

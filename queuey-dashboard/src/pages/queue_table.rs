@@ -3,8 +3,12 @@
 use maud::{Markup, Render, html};
 use queuey_core::backend::now_ms;
 
-use super::widgets::{
-    Action, badge, dead_url, empty, heading, job_link, muted, number, sentence, table, time, unknown,
+use super::{
+    key_tables,
+    widgets::{
+        Action, badge, dead_url, delayed_url, empty, heading, job_link, muted, number, sentence, table, time,
+        unknown,
+    },
 };
 use crate::{
     access::Access,
@@ -35,6 +39,7 @@ pub(super) fn render(view: &Overview, access: Access) -> Markup {
         } @else {
             (totals(&view.queues))
             (table(COLUMNS, view.queues.iter().map(|queue| (queue.name.clone(), row(queue, access)))))
+            (key_tables::pauses(&view.paused_keys, access))
         }
     }
 }
@@ -103,7 +108,7 @@ fn row(queue: &Queue, access: Access) -> [Markup; 10] {
             (in_outbox(rows.set_aside, "set aside"))
         },
         number(figures.in_flight),
-        html! { (number(figures.delayed)) (in_outbox(rows.delayed, "in the outbox")) },
+        html! { a href=(delayed_url(&Params::of_queue(&queue.name))) title="Show the delayed jobs" { (number(figures.delayed)) } (in_outbox(rows.delayed, "in the outbox")) },
         dead_count(queue),
         rates.unwrap_or_else(unknown),
         graph(figures),

@@ -150,6 +150,11 @@ pub(super) fn dead_url(params: &Params) -> String {
     format!("dead?{params}")
 }
 
+/// Returns the address of a page of delayed jobs.
+pub(super) fn delayed_url(params: &Params) -> String {
+    format!("delayed?{params}")
+}
+
 /// Returns the address of a list of tracked jobs.
 pub(super) fn jobs_url(params: &Params) -> String {
     format!("jobs?{params}")

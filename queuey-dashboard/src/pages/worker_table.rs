@@ -30,6 +30,7 @@ fn row(worker: &WorkerReport, access: Access) -> [Markup; 7] {
             strong { (worker.id) } " "
             @if worker.drains { (badge("warn", "Draining")) }
             small { (worker.host) ", process " (worker.pid) }
+            @for problem in &worker.problems { small .failed { (problem.check) ": " (problem.detail) } }
         },
         html! {
             @for (name, queue) in &worker.queues {

@@ -1,5 +1,7 @@
 //! Detects text files that are not plain UTF-8.
 
+use std::io::{self, BufRead, Read};
+
 /// Editors and shells on Windows put this mark before a text in UTF-8.
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
@@ -21,6 +23,16 @@ pub fn without_mark(text: &str) -> &str {
     text.trim_start_matches(BYTE_ORDER_MARK)
 }
 
+/// Reads lines like [`BufRead::lines`], but fails for one of `max_bytes` or more before it can fill the memory.
+pub(crate) fn lines(mut reader: impl BufRead, max_bytes: u64) -> impl Iterator<Item = io::Result<String>> {
+    std::iter::from_fn(move || {
+        let mut limited = reader.by_ref().take(max_bytes);
+        let line = limited.by_ref().lines().next()?;
+        let too_long = || io::Error::other(format!("it has more than {} MiB", max_bytes >> 20));
+        Some(if limited.limit() == 0 { Err(too_long()) } else { line })
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -39,5 +51,12 @@ mod tests {
         ] {
             assert!(other_format(bytes).unwrap().contains(name), "{bytes:?}");
         }
+    }
+
+    #[test]
+    fn an_endless_line_is_refused() {
+        let mut lines = lines(io::BufReader::new(b"short\r\n".chain(io::repeat(b'x'))), 1 << 20);
+        assert_eq!(lines.next().unwrap().unwrap(), "short");
+        assert_eq!(lines.next().unwrap().unwrap_err().to_string(), "it has more than 1 MiB");
     }
 }

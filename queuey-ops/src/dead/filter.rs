@@ -66,6 +66,7 @@ pub struct Filter {
     ids: Vec<Uuid>,
     payload: Vec<(String, String)>,
     searches: Vec<Search>,
+    tags: Vec<String>,
 }
 
 /// A result of [`reason_pattern`] or of [`reason_group`].
@@ -142,6 +143,12 @@ impl Filter {
         self
     }
 
+    /// Matches jobs with this tag. If called several times, a job must have all the tags.
+    pub fn tag(mut self, tag: impl Into<String>) -> Self {
+        self.tags.push(tag.into());
+        self
+    }
+
     /// Matches payloads in which `search` finds its value. If called several times, all searches must match.
     pub fn search(mut self, search: Search) -> Self {
         self.searches.push(search);
@@ -165,6 +172,7 @@ impl Filter {
             && self.dead_before.is_none_or(|before| info.dead_at.is_some_and(|at| at < before))
             && self.attempts.is_none_or(|attempts| info.attempts == Some(attempts))
             && (self.ids.is_empty() || info.id.is_some_and(|id| self.ids.contains(&id)))
+            && self.tags.iter().all(|tag| envelope.is_some_and(|job| job.tags().any(|own| own == tag)))
             && self.payload.iter().all(has)
             && self.searches.iter().all(|search| envelope.is_some_and(|job| search.matches(&job.payload)))
     }

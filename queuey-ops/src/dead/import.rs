@@ -24,6 +24,11 @@ const ORIGINAL_QUEUE_HEADER: &str = "x-original-queue";
 /// The header in which the broker lists the queues that it dropped a message from, the latest first.
 const DEATH_HEADER: &str = "x-death";
 
+const DEFAULT_MAX_MESSAGE_BYTES: usize = 16 << 20;
+
+/// Maximum size of a line. No broker accepts a larger message.
+const MAX_LINE_BYTES: u64 = 512 << 20;
+
 /// Options for [`import()`].
 #[derive(Debug, Clone, Default)]
 #[must_use]
@@ -178,6 +183,9 @@ pub struct ImportReport {
     /// and rerun. The line can be skipped, because the second export wrote that dead letter again or left it
     /// on the broker.
     pub is_cut_off: bool,
+    /// Number of the first line whose message exceeds 16 MiB, the default limit of RabbitMQ 4. Only a publish shows the
+    /// broker's own limit.
+    pub large_line: Option<u64>,
 }
 
 /// Publishes each line of an export to its queue, and stops at the first line that fails.
@@ -200,7 +208,7 @@ pub async fn import(
         return report;
     }
     let (mut failure, mut last, mut is_cut_off) = (None, report.last_line, false);
-    let mut texts = (1..).zip(reader.lines());
+    let mut texts = (1..).zip(encoding::lines(reader, MAX_LINE_BYTES));
     while let Some((number, text)) = texts.next() {
         let text = match text {
             Ok(text) => text,
@@ -219,7 +227,12 @@ pub async fn import(
         }
         if !text.trim().is_empty() {
             match lines.read(text).await {
-                Ok(Some(letter)) => batch.push((number, letter)),
+                Ok(Some(letter)) => {
+                    if letter.info.size > DEFAULT_MAX_MESSAGE_BYTES {
+                        report.large_line.get_or_insert(number);
+                    }
+                    batch.push((number, letter));
+                }
                 Ok(None) => report.repeated += 1,
                 Err(reason) => {
                     let (reason, is_skippable) =

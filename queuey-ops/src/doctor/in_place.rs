@@ -24,23 +24,13 @@ const COSTS: &str = "due retries run before all other jobs, so failing jobs can 
 /// Time limit for the reports of workers, which can't reply during a broker alarm.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Support for the option among the workers of a queue.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Workers {
-    /// Every consumer replied, and understands the option.
-    Upgraded,
-    /// At least one worker replied that is too old.
-    Outdated,
-    /// No worker runs, or a consumer didn't reply.
-    Unknown,
-}
-
 /// A quorum queue to which the option applies.
 #[derive(Debug)]
 struct Candidate<'a> {
     name: &'a str,
     uses_option: bool,
-    workers: Workers,
+    /// True if a worker has replied that doesn't understand the option.
+    has_old_workers: bool,
     /// Descriptions of the policies that harm jobs which wait in the queue.
     harms: Vec<String>,
 }
@@ -86,11 +76,10 @@ async fn candidates<'a>(
     let mut candidates = Vec::new();
     for queue in queues {
         let name = &*queue.name;
-        let level = backend.level(name).await;
         candidates.push(Candidate {
             name,
             uses_option: consumed.contains(name) || queue.delayed_in_place().is_some_and(|jobs| jobs > 0),
-            workers: level.map_or(Workers::Unknown, |level| judge_workers(&reports, name, level.consumers)),
+            has_old_workers: reports.iter().any(|worker| is_old_consumer(worker, name)),
             harms: harmful_in_place(policies, name),
         });
     }
@@ -108,22 +97,15 @@ async fn worker_reports(backend: &dyn Operate, queues: &[&QueueSeen]) -> Result<
     Ok(try_join_all(logs.into_iter().map(ask)).await?.concat())
 }
 
-fn judge_workers(reports: &[WorkerReport], queue: &str, consumers: u64) -> Workers {
-    let workers: Vec<_> = reports.iter().filter(|worker| worker.queues.contains_key(queue)).collect();
-    if workers.iter().any(|worker| !worker.understands_retry_in_place) {
-        Workers::Outdated
-    } else if workers.is_empty() || crate::QueueWorkers::of(queue, reports, consumers).silent > 0 {
-        Workers::Unknown
-    } else {
-        Workers::Upgraded
-    }
+fn is_old_consumer(worker: &WorkerReport, queue: &str) -> bool {
+    worker.queues.contains_key(queue) && !worker.understands_retry_in_place
 }
 
 /// Reports the problems of queues that use the option. Adds advice for the others if all nodes support it.
 fn judge(candidates: &[Candidate<'_>], is_supported: bool) -> Vec<Finding> {
     let (using, others): (Vec<_>, Vec<_>) = candidates.iter().partition(|queue| queue.uses_option);
     let mut problems: Vec<String> = using.iter().flat_map(|queue| queue.harms.clone()).collect();
-    problems.extend(names(&using, |queue| queue.workers == Workers::Outdated).map(|names| {
+    problems.extend(names(&using, |queue| queue.has_old_workers).map(|names| {
         format!("older workers consume {names}, and run delayed jobs early and repeat attempts: upgrade them")
     }));
     let in_use = names(&using, |_| true)
@@ -132,22 +114,16 @@ fn judge(candidates: &[Candidate<'_>], is_supported: bool) -> Vec<Finding> {
     in_use.into_iter().chain(problems).chain(advise(&others).filter(|_| is_supported)).collect()
 }
 
-/// Offers the option or names an obstacle. One obstacle is enough, because the option applies to all
-/// queues of a program. Returns `None` if `queues` is empty.
+/// Names an obstacle to the option, if there is one. One is enough, because the option applies to all
+/// queues of a program.
 fn advise(queues: &[&Candidate<'_>]) -> Option<Finding> {
-    let all = names(queues, |_| true)?;
-    let (severity, detail) = if let Some(harm) = queues.iter().flat_map(|queue| &queue.harms).next() {
-        (Severity::Fine, format!("leave it off while {harm}"))
-    } else if let Some(names) = names(queues, |queue| queue.workers == Workers::Outdated) {
-        (Severity::Fine, format!("leave it off until all workers of {names} are upgraded"))
-    } else if let Some(names) = names(queues, |queue| queue.workers == Workers::Unknown) {
-        let advice = "the check needs all of them running with `control(true)`";
-        (Severity::Unseen, format!("the workers of {names} may be too old for it: {advice}"))
+    let detail = if let Some(harm) = queues.iter().flat_map(|queue| &queue.harms).next() {
+        format!("leave it off while {harm}")
     } else {
-        let advice = "`retry-in-place.md` says how to turn on `RabbitMqOptions::retry_in_place`";
-        (Severity::Fine, format!("available for {all}, but {COSTS}; {advice}"))
+        let names = names(queues, |queue| queue.has_old_workers)?;
+        format!("leave it off until all workers of {names} are upgraded")
     };
-    Some(finding(severity, ABOUT, detail))
+    Some(finding(Severity::Fine, ABOUT, detail))
 }
 
 /// Lists the names of the matching queues. Returns `None` if no queue matches.
@@ -160,41 +136,32 @@ mod tests {
     use super::*;
 
     #[test]
-    fn workers_are_upgraded_only_if_every_consumer_says_so() {
+    fn a_worker_is_old_unless_its_report_names_the_option() {
         let old = br#"{"id":"1","host":"h","pid":1,"version":"0","slots":1,"running":0,"queues":{"q":{"running":0}}}"#;
         let old = WorkerReport::from_bytes(old).unwrap();
         let mut new = old.clone();
         new.understands_retry_in_place = true;
-        let mut stopping = new.clone();
-        stopping.drains = true;
-        for (reports, consumers, expected) in [
-            (vec![new.clone()], 1, Workers::Upgraded),
-            (vec![new.clone()], 2, Workers::Unknown),
-            (vec![stopping], 1, Workers::Unknown),
-            (vec![], 0, Workers::Unknown),
-            (vec![new, old], 2, Workers::Outdated),
-        ] {
-            assert_eq!(judge_workers(&reports, "q", consumers), expected, "{reports:?}");
-        }
+        assert!(is_old_consumer(&old, "q"));
+        assert!(!is_old_consumer(&old, "other"));
+        assert!(!is_old_consumer(&new, "q"));
     }
 
     #[test]
-    fn the_option_is_offered_only_without_obstacles() {
-        let queue = |uses_option, workers, harms| Candidate {
+    fn the_option_is_mentioned_only_in_use_or_with_an_obstacle() {
+        let queue = |uses_option, has_old_workers, harms| Candidate {
             name: "q",
             uses_option,
-            workers,
+            has_old_workers,
             harms: vec!["policy".to_owned(); harms],
         };
-        assert_eq!(judge(&[queue(false, Workers::Upgraded, 0)], false), [], "a node is too old");
+        assert_eq!(judge(&[queue(false, false, 1)], false), [], "a node is too old");
+        assert_eq!(judge(&[queue(false, false, 0)], true), []);
         for (queue, severity, start) in [
-            (queue(false, Workers::Upgraded, 0), Severity::Fine, "available"),
-            (queue(false, Workers::Upgraded, 1), Severity::Fine, "leave it off while"),
-            (queue(false, Workers::Outdated, 0), Severity::Fine, "leave it off until"),
-            (queue(false, Workers::Unknown, 0), Severity::Unseen, "the workers"),
-            (queue(true, Workers::Upgraded, 0), Severity::Fine, "used on"),
-            (queue(true, Workers::Upgraded, 1), Severity::Problem, "policy"),
-            (queue(true, Workers::Outdated, 0), Severity::Problem, "older workers"),
+            (queue(false, false, 1), Severity::Fine, "leave it off while"),
+            (queue(false, true, 0), Severity::Fine, "leave it off until"),
+            (queue(true, false, 0), Severity::Fine, "used on"),
+            (queue(true, false, 1), Severity::Problem, "policy"),
+            (queue(true, true, 0), Severity::Problem, "older workers"),
         ] {
             let last = judge(&[queue], true).pop().unwrap();
             assert!(last.severity == severity && last.detail.starts_with(start), "{start}: {last:?}");

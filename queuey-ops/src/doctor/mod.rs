@@ -13,6 +13,7 @@ mod intakes;
 mod outbox;
 mod permissions;
 mod shards;
+mod reports;
 mod workers;
 
 pub use finding::{Finding, Severity};

@@ -1,16 +1,20 @@
 //! Checks the rows of an outbox.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use queuey_core::{
     Error, QueueConfig,
+    backend::now_ms,
     operate::Operate,
-    outbox::{OutboxSurvey, QueueRows},
+    outbox::{LimitedKey, OutboxSurvey, QueueRows},
 };
 
 use super::finding::{Finding, Severity, finding};
 
 const ABOUT: &str = "outbox";
+
+/// Time without a start from which the held jobs of a key are worth a warning.
+const LONG_WAIT: Duration = Duration::from_secs(60);
 
 /// Maximum number of queues whose existence is checked.
 const MAX_CHECKED_QUEUES: usize = 200;
@@ -44,6 +48,15 @@ pub async fn examine_outbox(
         }
     }
     check(survey, &missing)
+}
+
+/// Returns `true` if long runs have all places of a key, and other jobs wait for them. A backlog that moves is healthy.
+fn stands_still(key: &LimitedKey, now_ms: u64) -> bool {
+    let is_long = |started_ms| Duration::from_millis(now_ms.saturating_sub(started_ms)) >= LONG_WAIT;
+    key.limit > 0
+        && key.waited >= Some(LONG_WAIT)
+        && key.running >= key.limit.into()
+        && key.blockers.iter().all(|blocker| blocker.started_at_ms.is_some_and(is_long))
 }
 
 /// Returns the queues that have to exist on the broker. A name with a backslash is escaped, and is left out.
@@ -81,6 +94,17 @@ fn check(survey: &OutboxSurvey, missing: &BTreeSet<&str>) -> Vec<Finding> {
             format!("jobs wait for paused keys (keys: {keys}, jobs: {held}); run `queuey outbox limits`");
         finding(Severity::Warning, ABOUT, detail)
     }));
+    let slow = Vec::from_iter(survey.keys.iter().filter(|key| stands_still(key, now_ms())));
+    if let Some(longest) = slow.iter().filter_map(|key| key.waited).max() {
+        let detail = format!(
+            "jobs have waited up to {} min for a place of their key (keys: {}, jobs: {}); run `queuey outbox limits`, \
+             or see the page Outbox",
+            longest.as_secs() / 60,
+            slow.len(),
+            slow.iter().map(|key| key.held).sum::<u64>()
+        );
+        findings.push(finding(Severity::Warning, ABOUT, detail));
+    }
     let outdated = "the tables have an earlier version: run `queuey outbox migrate`";
     findings.extend(survey.needs_migration.then(|| finding(Severity::Warning, ABOUT, outdated)));
     findings

@@ -14,7 +14,10 @@ use queuey_core::{
 };
 use tokio::time::timeout;
 
-use super::finding::{Finding, Severity, finding};
+use super::{
+    finding::{Finding, Severity, finding},
+    reports,
+};
 use crate::{Fleet, QueueWorkers, broker::management::QueueSeen, describe_silent};
 
 const ABOUT: &str = "workers";
@@ -42,7 +45,7 @@ pub(super) async fn check(
         return Vec::new();
     }
     match timeout(REPORT_TIMEOUT, survey(backend, &names, listed)).await {
-        Ok(Ok(queues)) => judge(&queues, now_ms()),
+        Ok(Ok((queues, reports))) => [judge(&queues, now_ms()), reports::judge(&reports, now_ms())].concat(),
         Ok(Err(error)) => vec![finding(Severity::Unseen, ABOUT, error.to_string())],
         Err(_) => vec![finding(Severity::Unseen, ABOUT, "the workers did not answer in time")],
     }
@@ -52,7 +55,7 @@ async fn survey(
     backend: &dyn Operate,
     names: &BTreeSet<&str>,
     listed: Option<&[QueueSeen]>,
-) -> Result<BTreeMap<String, Controlled>> {
+) -> Result<(BTreeMap<String, Controlled>, Vec<WorkerReport>)> {
     let mut logs = Vec::new();
     for log in BTreeSet::from_iter(names.iter().flat_map(|name| control_names(name))) {
         let exists = match listed {
@@ -84,7 +87,7 @@ async fn survey(
             pauses.iter().filter_map(|paused| paused.get(name)).any(|pause| pause.lasts(now_ms()));
         queues.insert(name.to_owned(), Controlled { workers, is_paused });
     }
-    Ok(queues)
+    Ok((queues, reports))
 }
 
 /// Counts the consumers of a queue. Returns `None` if the queue is missing.

@@ -6,6 +6,7 @@ use queuey_core::{
     AttemptError,
     control::{JobReport, JobStage, JobsReport, Minute, WorkerReport},
     operate::Operate,
+    outbox::FinishedJob,
 };
 use serde::Serialize;
 use uuid::Uuid;
@@ -50,7 +51,7 @@ pub struct Whereabouts {
     /// Id of the job.
     pub id: Uuid,
     /// `running`, `waiting` in a worker, `settling`, `on_broker`, `succeeded`, `discarded`, `cancelled`, `dead`,
-    /// or `unknown`.
+    /// `finished` in an unknown way, or `unknown`.
     pub state: &'static str,
     /// The state in words, to follow "the job".
     pub summary: String,
@@ -204,6 +205,19 @@ pub fn dead_job(letter: &Letter) -> JobReport {
 }
 
 impl Whereabouts {
+    /// Describes a job of which only its mark in the database is left.
+    pub fn finished(id: Uuid, mark: FinishedJob) -> Self {
+        let summary = "has succeeded or was discarded. Only a tracked job keeps more than that".to_owned();
+        Whereabouts {
+            id,
+            state: "finished",
+            summary,
+            job_type: mark.job_type,
+            queue: mark.queue,
+            ..Self::default()
+        }
+    }
+
     /// Returns `true` if a cancellation can still affect the job.
     pub fn is_cancellable(&self) -> bool {
         matches!(self.state, "running" | "waiting" | "on_broker" | "unknown")
@@ -271,8 +285,8 @@ impl Whereabouts {
             }
             None if is_complete => (
                 "unknown",
-                "is in no worker, and is no dead letter. If it is unfinished, it can only be on the broker, which can't \
-                 search for it. It may also have finished a while ago, or the id is wrong"
+                "is in no worker, and is no dead letter. If it is unfinished, it can only be on the broker, where \
+                 `queuey delayed show` finds it while it is delayed. It may also have finished a while ago, or the id is wrong"
                     .to_owned(),
             ),
             None => ("unknown", "was not found. It is on the broker, has finished, or is in a place that the search missed".to_owned()),

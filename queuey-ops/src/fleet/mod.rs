@@ -7,7 +7,8 @@ use queuey_core::{
     Backend, Envelope, Error, Pause, Result,
     backend::now_ms,
     control::{
-        Answers, Change, ControlState, JobQuery, JobsReport, Member, Request, WorkerReport, control_names,
+        Answers, Change, ControlState, JobQuery, JobsReport, Member, PausedKey, Request, WorkerReport,
+        control_names,
     },
     operate::Operate,
 };
@@ -212,6 +213,30 @@ impl Fleet {
         let Some(job) = self.scheduled_job(queue, schedule).await? else { return Ok(None) };
         backend.publish(&job, None).await?;
         Ok(Some(job.job_id))
+    }
+
+    /// Ends a pause that a worker of `queue` has [reported](queuey_core::control::QueueReport::paused_keys). Returns `false` if
+    /// the workers still report it after a few seconds. The deferred jobs of the key keep their due times.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a request can't be sent.
+    pub async fn resume_key(&mut self, queue: &str, pause: &PausedKey) -> Result<bool> {
+        let has_pause = |worker: &WorkerReport| {
+            worker.queues.get(queue).is_some_and(|report| report.paused_keys.contains(pause))
+        };
+        let mut awaited = self.workers().await?;
+        awaited.retain(has_pause);
+        self.member.request(Request::ResumeKey { queue: queue.to_owned(), pause: pause.clone() }).await?;
+        let deadline = Instant::now() + FIRST_REPLY_TIMEOUT;
+        while Instant::now() < deadline {
+            let workers = self.workers().await?;
+            let has_replied = |awaited: &WorkerReport| workers.iter().any(|worker| worker.id == awaited.id);
+            if !workers.is_empty() && awaited.iter().all(has_replied) && !workers.iter().any(has_pause) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Asks a worker to shut down, as SIGTERM does. Also succeeds for an unknown id; check the result with

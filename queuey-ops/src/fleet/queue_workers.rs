@@ -1,7 +1,9 @@
 //! Compares the workers' reports of a queue with the broker's count of its consumers.
 
+use std::cmp::Reverse;
+
 use queuey_core::{
-    control::{BlockedKey, QueueReport, WorkerReport},
+    control::{BlockedKey, PausedKey, QueueReport, WorkerReport},
     observe::StallReason,
 };
 
@@ -75,6 +77,20 @@ impl QueueWorkers {
             due.unwrap_or_default()
         ))
     }
+}
+
+/// Returns each paused key once, with its queue. A type without a rate may be paused in several workers.
+pub fn paused_keys<'a>(reports: impl IntoIterator<Item = &'a WorkerReport>) -> Vec<(String, PausedKey)> {
+    let mut all = Vec::new();
+    for (queue, report) in reports.into_iter().flat_map(|worker| &worker.queues) {
+        all.extend(report.paused_keys.iter().map(|pause| (queue.clone(), pause.clone())));
+    }
+    let name = |(queue, pause): &(String, PausedKey)| {
+        (queue.clone(), pause.job_type.clone(), pause.key.clone(), pause.hashes.clone())
+    };
+    all.sort_by_cached_key(|entry| (name(entry), Reverse(entry.1.until_ms)));
+    all.dedup_by_key(|entry| name(entry));
+    all
 }
 
 /// Describes the workers that don't answer, from the names of queues and their numbers of

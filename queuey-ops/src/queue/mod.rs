@@ -4,6 +4,6 @@ mod peek;
 mod relocate;
 mod retire;
 
-pub use peek::{is_quorum, is_shard, peek};
+pub use peek::{is_quorum, is_shard, peek, refuse_delay_queue};
 pub use relocate::{Move, MoveReport, relocate};
 pub use retire::{Retired, retire};

@@ -12,6 +12,7 @@ use crate::{
     Letter,
     broker::{
         management::{Management, ManagementError, QueueSeen},
+        queue_role::delay_queue_owner,
         shards::{listed_or_recorded, total_ready},
         version::major_and_minor,
     },
@@ -41,6 +42,9 @@ pub async fn peek(
         )));
     }
     let is_quorum = is_quorum(&**backend, management, queue).await?;
+    if is_quorum {
+        refuse_delay_queue(&**backend, queue).await?;
+    }
     if is_quorum && backend.level(queue).await?.ready == 0 {
         let listed = async { management?.queues().await.ok() }.await;
         if let ready @ 1.. = total_ready(&listed_or_recorded(&**backend, queue, listed.as_deref()).await?) {
@@ -121,6 +125,21 @@ async fn supports_quorum_peek(management: Option<&Management>) -> bool {
 /// Returns `true` if `queue` has the name of a shard, and a state queue.
 pub async fn is_shard(backend: &(impl Operate + ?Sized), queue: &str) -> bool {
     shard_owner(queue).is_some() && backend.level(&shard_state_name(queue)).await.is_ok()
+}
+
+/// Checks that `queue` is no delay queue of an existing queue. Reading a part of one changes the times of its jobs.
+///
+/// # Errors
+///
+/// [`Error::Backend`] with the command to use instead.
+pub async fn refuse_delay_queue(backend: &(impl Operate + ?Sized), queue: &str) -> Result<()> {
+    match delay_queue_owner(queue) {
+        Some(owner) if backend.level(owner).await.is_ok() => Err(Error::backend(format!(
+            "`{queue}` is a delay queue, whose jobs would run early or late: use `queuey delayed ls {owner}`, \
+             `queuey delayed run {owner}`, or `queue move {owner}` with `--holds`"
+        ))),
+        _ => Ok(()),
+    }
 }
 
 /// Returns the number of ready messages of `queue`, which is 0 for a missing queue.

@@ -10,7 +10,7 @@ use futures_util::future::join_all;
 use queuey_core::{
     Error, QueueConfig, QueueKind, Rate, Result,
     backend::now_ms,
-    operate::{Message, Operate},
+    operate::{DUE_HEADER, Message, Operate},
 };
 
 use crate::{
@@ -25,12 +25,9 @@ use crate::{
         rate::Throttle, sweep,
     },
     delayed_in_place, is_quorum, is_shard,
-    queue::peek::count_ready,
+    queue::peek::{count_ready, refuse_delay_queue},
     topology::delay_queues_of,
 };
-
-/// Header with the time at which a delayed job is due, in Unix milliseconds.
-const AVAILABLE_AT_HEADER: &str = "x-available-at-ms";
 
 /// AMQP delivery mode of messages that are written to disk.
 const PERSISTENT_DELIVERY_MODE: u8 = 2;
@@ -137,7 +134,7 @@ pub struct MoveReport {
 /// - [`Error::NoQueue`] if either queue is missing.
 /// - [`Error::Backend`] if both queues are the same, workers consume a classic source queue, or the
 ///   management API fails.
-/// - [`Error::Backend`] if the source is a shard, unless [`Move::reorder`] allows that.
+/// - [`Error::Backend`] if the source is a delay queue, or a shard unless [`Move::reorder`] allows that.
 /// - [`Error::InUse`] if another scan reads the queue.
 /// - A connection error.
 pub async fn relocate(
@@ -155,6 +152,7 @@ pub async fn relocate(
             "`{from}` is a shard of an ordered queue, and moving would reorder its jobs"
         )));
     }
+    refuse_delay_queue(&**backend, &request.from).await?;
     let mut to = request.to.clone();
     backend.level(&to.name).await?;
     if holds.is_some() && is_quorum(&**backend, holds, &to.name).await? {
@@ -371,7 +369,7 @@ fn with_delivery_mode(message: &Message, to: &QueueConfig) -> Message {
 
 /// Returns the time until a delayed job is due. Zero if it is overdue or has no due time.
 fn remaining_delay(message: &Message, now_ms: u64) -> Duration {
-    let due = message.headers.get(AVAILABLE_AT_HEADER).and_then(serde_json::Value::as_u64);
+    let due = message.headers.get(DUE_HEADER).and_then(serde_json::Value::as_u64);
     Duration::from_millis(due.unwrap_or_default().saturating_sub(now_ms))
 }
 
@@ -394,7 +392,7 @@ mod tests {
     fn a_moved_job_keeps_its_remaining_delay() {
         let mut message = Message::new("x");
         assert_eq!(remaining_delay(&message, 5), Duration::ZERO, "the message has no due time");
-        message.headers.insert(AVAILABLE_AT_HEADER.to_owned(), 1_500.into());
+        message.headers.insert(DUE_HEADER.to_owned(), 1_500.into());
         for (now, expected) in [(1_000, 500), (1_500, 0), (2_000, 0)] {
             assert_eq!(remaining_delay(&message, now).as_millis(), expected);
         }

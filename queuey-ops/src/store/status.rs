@@ -2,14 +2,14 @@
 
 use queuey_core::{
     BoxError,
-    outbox::OutboxTables,
+    outbox::{LimitedKey, OutboxTables},
     status::{GroupState, GroupStatus, JobState, Status},
 };
 use uuid::Uuid;
 
 use crate::{Whereabouts, time::describe_time};
 
-/// The rows that a database has for one id. Both fields are `None` for an unknown id or an untracked job.
+/// The rows that a database has for one id. All fields are `None` for an unknown id or an untracked job.
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct StoredStatus {
@@ -17,6 +17,8 @@ pub struct StoredStatus {
     pub job: Option<Status>,
     /// The group of that job, or otherwise the group with the id.
     pub group: Option<GroupStatus>,
+    /// The key for which that job is held, if it is.
+    pub held_by: Option<LimitedKey>,
 }
 
 impl StoredStatus {
@@ -31,12 +33,14 @@ impl StoredStatus {
             Some(group) => tables.group_status(group).await?,
             None => None,
         };
-        Ok(StoredStatus { job, group })
+        let is_held = job.as_ref().is_some_and(|job| job.state == JobState::Held);
+        let held_by = if is_held { tables.key_of_job(id).await? } else { None };
+        Ok(StoredStatus { job, group, held_by })
     }
 
     /// A sentence about the jobs that a list of statuses lacks.
-    pub const UNLISTED: &str = "only tracked jobs and members of groups are listed; to see a delayed or waiting job \
-        here, add `tracked` to its `#[job(...)]`, because reading a queue would disturb it";
+    pub const UNLISTED: &str = "only tracked jobs and members of groups are listed; to see another job here, add `tracked` to \
+        its `#[job(...)]`. `queuey delayed ls` also lists untracked jobs";
 
     /// Returns the group if the id is its own, and `None` if the id is a job's or is unknown.
     pub fn as_group(&self) -> Option<&GroupStatus> {
@@ -66,6 +70,7 @@ impl StoredStatus {
     pub fn supersedes(&self, found: &Whereabouts) -> bool {
         self.job.as_ref().is_some_and(|job| match found.state {
             "unknown" => true,
+            "on_broker" if job.state == JobState::Held => true,
             "on_broker" => job.state.is_final() && found.since_ms <= Some(job.updated_at_ms),
             "cancelled" | "dead" => job.state == JobState::Succeeded,
             _ => false,
@@ -132,7 +137,7 @@ mod tests {
             (job.state, job.updated_at_ms) = (state, 5);
             let found = Whereabouts { state: found, since_ms: Some(since_ms), ..Whereabouts::default() };
             assert_eq!(
-                StoredStatus { job: Some(job), group: None }.supersedes(&found),
+                StoredStatus { job: Some(job), group: None, held_by: None }.supersedes(&found),
                 expected,
                 "{found:?}"
             );

@@ -38,10 +38,10 @@
 //! # }
 //! ```
 //!
-//! # Dead letters
+//! # Dead letters and delayed jobs
 //!
 //! Feature `ops`: `DeadLetters` lists, replays, exports and removes dead letters, on RabbitMQ and on the
-//! memory backend.
+//! memory backend. `DelayedJobs` lists delayed jobs, and runs them now.
 //!
 //! # Queues
 //!
@@ -83,12 +83,12 @@ pub use probes::Probed;
 pub use queuey_dashboard::{Access, Dashboard, Operator, Server as DashboardServer};
 #[cfg(feature = "ops")]
 pub use queuey_ops::{
-    Activity, CleanUp, DeadLetterInfo, DeadLetters, Durable, Edit, EditWarning, Filter, Finding, Fingerprint,
-    Fleet, Import, ImportReport, JobSearch, Letter, Management, ManagementError, Move, MoveReport,
-    OperationProgress, Plan, Planned, QueueSeen, QueueWorkers, Rate, Rates, Reached, Replay, ReplayReport,
-    Retired, Scan, Search, Severity, Sighting, Standing, SweepReport, Whereabouts, check_edit, clean_up,
-    declare, declare_with_jobs, examine, examine_outbox, examine_with, import, peek, plan, plan_with_jobs,
-    relocate, retire,
+    Activity, CleanUp, DeadLetterInfo, DeadLetters, DelayKind, DelayedJob, DelayedJobs, Durable, Edit,
+    EditWarning, Filter, Finding, Fingerprint, Fleet, Gap, Import, ImportReport, JobSearch, Letter,
+    Management, ManagementError, Move, MoveReport, OperationProgress, Plan, Planned, QueueSeen, QueueWorkers,
+    Rate, Rates, Reached, ReleaseReport, Replay, ReplayReport, Retired, Scan, Search, Severity, Sighting,
+    Standing, SweepReport, Ticket, Whereabouts, check_edit, clean_up, declare, declare_with_jobs, examine,
+    examine_outbox, examine_with, import, peek, plan, plan_with_jobs, relocate, retire,
 };
 #[cfg(feature = "ops")]
 #[allow(deprecated, reason = "programs may still use the former names")]

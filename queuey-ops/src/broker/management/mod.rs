@@ -224,6 +224,11 @@ impl Management {
         Ok(Rates { incoming: stats.publish_details.rate, outgoing: stats.ack_details.rate })
     }
 
+    /// Returns the size of a queue's message bodies some seconds ago, or 0 without statistics.
+    pub(crate) async fn size(&self, queue: &str) -> Result<u64, ManagementError> {
+        Ok(self.stats(queue).await?.message_bytes.as_u64().unwrap_or(0))
+    }
+
     /// Fetches the message counters and lengths of `queue` for the last ten minutes, in five-second samples.
     async fn stats(&self, queue: &str) -> Result<QueueStats, ManagementError> {
         let name = utf8_percent_encode(queue, NON_ALPHANUMERIC);
@@ -349,6 +354,22 @@ impl Management {
             at: at.clone(),
             why: describe_transport_error(&error),
         })?;
+        // The address may already name the API. A proxy's prefix may have the same name, so that is tried first.
+        if let Some(prefix) = self.base.path().trim_end_matches('/').strip_suffix("/api")
+            && matches!(response.status().as_u16(), 400 | 404 | 405)
+        {
+            let mut api = self.clone();
+            api.base.set_path(prefix);
+            if let reply @ (Ok(_)
+            | Err(
+                ManagementError::Refused { .. }
+                | ManagementError::WrongLogin { .. }
+                | ManagementError::Missing { .. },
+            )) = api.request_blocking(path, what, body)
+            {
+                return reply;
+            }
+        }
         let what = what.to_owned();
         match response.status() {
             StatusCode::OK => {}

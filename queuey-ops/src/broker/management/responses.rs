@@ -179,6 +179,7 @@ pub(super) struct QueueStats {
     /// Number of messages in the queue.
     messages_details: Samples,
     pub(super) consumers: Value,
+    pub(super) message_bytes: Value,
     /// Seconds since the Unix epoch, or another JSON type if the broker has no timestamp.
     pub(super) head_message_timestamp: Value,
 }

@@ -22,7 +22,7 @@ pub(super) fn get(url: &str) -> String {
     http_client().get(url).call().unwrap().body_mut().read_to_string().unwrap()
 }
 
-fn post(url: &str, form: &str) -> u16 {
+pub(super) fn post(url: &str, form: &str) -> u16 {
     http_client().post(url).header("x-queuey-dashboard", "1").send(form).unwrap().status().as_u16()
 }
 

@@ -7,6 +7,11 @@ mod statuses;
 mod lists;
 mod limits;
 mod backlogs;
+mod desk;
+mod delayed;
+mod delay_queues;
+mod incidents;
+mod counts;
 
 use std::process::Stdio;
 

@@ -8,8 +8,8 @@ use std::{
 
 use lapin::{BasicProperties, types::AMQPValue};
 use queuey::{
-    Backend, DeadLetterCause, DeadLetters, QueueConfig, QueueKind, QueueSet, Settlement, backend::now_ms,
-    prelude::*, topology::HEADER_NOT_BEFORE_MS,
+    Backend, DeadLetterCause, DeadLetters, QueueConfig, QueueKind, Settlement, backend::now_ms, prelude::*,
+    topology::HEADER_NOT_BEFORE_MS,
 };
 use queuey_broker_tests::{Admin, ClosedPort, Node, Running, eventually, require_4_3};
 use serde_json::Value;
@@ -150,7 +150,7 @@ async fn doctor_reports(node: &Node, state: &str, text: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_doctor_offers_the_option_and_reports_policies_that_conflict_with_it() {
+async fn the_doctor_mentions_the_option_only_for_policies_that_conflict_with_it() {
     #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
     #[queues(prefix = "advised")]
     enum Advised {
@@ -172,11 +172,9 @@ async fn the_doctor_offers_the_option_and_reports_policies_that_conflict_with_it
         Running::start(Worker::<Advised, _>::builder(backend).handler(handler).handler(ordered).control(true))
     };
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
-    let worker = start_worker(backend.clone()).await;
-    doctor_reports(&node, "fine", "available for `advised.work`").await;
-    let silent_consumer = backend.consume(&Advised::Work.config()).await.unwrap();
-    doctor_reports(&node, "unseen", "may be too old").await;
-    drop(silent_consumer);
+    let worker = start_worker(backend).await;
+    let findings = command(&node, "doctor").await.objects();
+    assert!(findings.iter().all(|row| row["about"] != "retry_in_place"), "{findings:?}");
     worker.stop().await;
 
     let limits = r#"{"message-ttl":60000,"max-length":9,"overflow":"reject-publish"}"#;

@@ -1,0 +1,92 @@
+//! `enqueue`, which only an application's own command line can run.
+
+use clap::Args;
+use queuey_core::{
+    __private::{JobReader, job_readers},
+    Backend, Envelope,
+    backend::format_error_chain,
+    raw_json::members,
+};
+use queuey_ops::without_mark;
+use serde_json::json;
+
+use crate::{Context, Exit, Failure, Result, output::sanitize_line};
+
+#[derive(Debug, Args)]
+pub(crate) struct EnqueueArgs {
+    /// The name of the job type, such as emails.send
+    #[arg(value_name = "TYPE")]
+    job_type: String,
+    /// The payload, such as '{"to":"ada"}'
+    #[arg(value_name = "JSON", allow_negative_numbers = true)]
+    new_payload: String,
+    /// Choose the job type of this queue, if several have the same name
+    #[arg(long, value_name = "QUEUE")]
+    queue: Option<String>,
+    /// Enqueue a job with `unique` without its key, so that it may run beside an equal job
+    #[arg(long)]
+    ignore_unique: bool,
+    /// Only check the payload
+    #[arg(long)]
+    dry_run: bool,
+}
+
+pub(crate) async fn run(args: &EnqueueArgs, context: &Context) -> Result<Exit> {
+    let reader = find_type(args, context).map_err(|why| Failure::new(Exit::Usage, sanitize_line(&why)))?;
+    let job = read(reader, without_mark(&args.new_payload).trim()).map_err(|why| {
+        Failure::new(Exit::Usage, sanitize_line(&format!("the payload doesn't fit `{}`: {why}", reader.name)))
+    })?;
+    if reader.is_unique && !args.ignore_unique {
+        let why =
+            format!("`{}` is unique, and this command takes no key: pass `--ignore-unique`", reader.name);
+        return Err(Failure::new(Exit::Refused, why));
+    }
+    let mut object = json!({ "dry_run": args.dry_run, "type": job.job_type, "queue": job.queue, "id": null });
+    let description = sanitize_line(&format!("{} {} to {}", job.job_type, job.payload, job.queue));
+    if args.dry_run {
+        context.output.report(&format!("would enqueue {description}"), &object)?;
+        return Ok(Exit::Done);
+    }
+    context.ensure_confirmable("enqueuing a job")?;
+    let backend = context.connect().await?;
+    context.confirm(&format!("Enqueue {description}?")).await?;
+    let queues = context.known_queues.iter().filter(|queue| queue.name == job.queue).take(1).cloned();
+    backend.declare(&Vec::from_iter(queues)).await?;
+    backend.publish(&job, None).await?;
+    object["id"] = json!(job.job_id);
+    context.output.report(&format!("enqueued job {} to {}", job.job_id, job.queue), &object)?;
+    Ok(Exit::Done)
+}
+
+fn find_type(args: &EnqueueArgs, context: &Context) -> Result<JobReader, String> {
+    let is_known = |name: &str| context.known_queues.iter().any(|queue| queue.name == name);
+    if job_readers(is_known).is_empty() {
+        return Err("this program has no job types: add the command line to your application with `queuey::ops::main`".to_owned());
+    }
+    let mut all = job_readers(|name| is_known(name) && args.queue.as_ref().is_none_or(|queue| queue == name));
+    all.sort_by_key(|reader| reader.name);
+    match Vec::from_iter(all.iter().filter(|reader| reader.name == args.job_type))[..] {
+        [reader] => Ok(*reader),
+        [] => {
+            let names = Vec::from_iter(all.iter().map(|reader| reader.name)).join(", ");
+            Err(format!("there is no job type `{}`; the types are: {names}", args.job_type))
+        }
+        _ => Err("several job types have this name; choose one with `--queue`".to_owned()),
+    }
+}
+
+/// Builds the job. Also refuses a field that the type ignores, because its name is probably mistyped.
+fn read(reader: JobReader, json: &str) -> Result<Envelope, String> {
+    let job = (reader.read)(json).map_err(|error| format_error_chain(&*error))?;
+    let fields = if json.starts_with('{') { members(json).unwrap_or_default() } else { Vec::new() };
+    for (name, _) in &fields {
+        let changed = fields.iter().map(|(other, value)| {
+            format!("{}:{}", json!(other), if other == name { r#"[["another value"]]"# } else { value.get() })
+        });
+        let changed = (reader.read)(&format!("{{{}}}", Vec::from_iter(changed).join(",")));
+        if changed.is_ok_and(|changed| changed.payload.get() == job.payload.get()) {
+            return Err(format!("it has no field `{name}`"));
+        }
+    }
+    Ok(job)
+}

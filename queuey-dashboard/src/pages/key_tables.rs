@@ -1,0 +1,98 @@
+//! The keys for which jobs wait: those of a concurrency, and the paused keys of a rate.
+
+use maud::{Markup, Render, html};
+
+use super::widgets::{Action, badge, delayed_url, job_link, muted, number, table, time};
+use crate::{
+    access::Access,
+    format::{count, duration},
+    outbox::Limit,
+    params::Params,
+    queues::RatePause,
+};
+
+const LIMIT_COLUMNS: [&str; 8] =
+    ["Key", "Job or group", ">Held", ">Waited", ">Running", "Blocked by", ">Limit", ">"];
+const PAUSE_COLUMNS: [&str; 6] = ["Key", "Job type", "Reason", ">Paused", ">Resumes", ">"];
+
+/// Maximum number of paused keys on the page.
+const MAX_PAUSES: usize = 50;
+
+pub(super) fn limits(keys: &[Limit], access: Access) -> Markup {
+    table(LIMIT_COLUMNS, keys.iter().map(|key| (key.name.clone(), limit(key, access))))
+}
+
+/// Renders the key of one held job.
+pub(super) fn held_by(key: &Limit, access: Access) -> Markup {
+    let [name, group, _, _, running, blockers, limit, change] = limit(key, access);
+    let columns = ["Key", "Job or group", ">Running", "Blocked by", ">Limit", ">"];
+    let row = (key.name.clone(), [name, group, running, blockers, limit, change]);
+    html! { section #held-by { h2 { "Why it waits" } (table(columns, [row])) } }
+}
+
+pub(super) fn pauses(keys: &[RatePause], access: Access) -> Markup {
+    html! {
+        section #paused-keys {
+            @if !keys.is_empty() {
+                h2 { "Paused rate keys" }
+                (table(PAUSE_COLUMNS, keys.iter().take(MAX_PAUSES).map(|key| (key.name.clone(), pause(key, access)))))
+                @if keys.len() > MAX_PAUSES { small { code { "queuey rate-keys" } " lists more keys." } }
+            }
+        }
+    }
+}
+
+fn limit(key: &Limit, access: Access) -> [Markup; 8] {
+    let change = Action {
+        route: "outbox/limit",
+        params: &Params::default().with("name", &key.name),
+        label: "Change limit",
+        question: &format!("Change the limit of {} for {}?", key.group, name_of(&key.key)),
+        effect: "The limit stays until you change it again. Running jobs continue.",
+        fields: "places",
+    };
+    [
+        html! { strong { (name_of(&key.key)) } @if !key.scope.is_empty() { small { "scope " (key.scope) } } },
+        html! { (key.group) small { (key.set) } },
+        number(Some(key.held)),
+        key.waited_ms.map_or_else(|| muted("–"), |ms| duration(ms).render()),
+        number(Some(key.running)),
+        html! {
+            @for job in &key.blockers {
+                small {
+                    (job_link(job.id))
+                    @if let Some(at_ms) = job.started_at_ms { ", started " (time(at_ms)) } @else { ", on its way" }
+                }
+            }
+        },
+        match key.limit {
+            0 => badge("warn", "paused"),
+            limit => html! { (count(limit.into())) @if key.has_own_limit { small { "set for this key" } } },
+        },
+        html! { @if access == Access::Write { (change) } },
+    ]
+}
+
+fn pause(key: &RatePause, access: Access) -> [Markup; 6] {
+    let resume = Action {
+        route: "rate-keys/resume",
+        params: &Params::of_queue(&key.queue).with("name", &key.name),
+        label: "Resume",
+        question: &format!("Resume {} for {}?", key.job_type, name_of(&key.key)),
+        effect: "New jobs of the key start again. Its deferred jobs keep their due times, unless you run them on the page Delayed.",
+        fields: "",
+    };
+    let deferred = Params::of_queue(&key.queue).with("kind", "deferral").with("type", &key.job_type);
+    [
+        html! { strong { @if key.job_type.is_empty() { "unknown" } @else { (name_of(&key.key)) } } },
+        html! { a href=(delayed_url(&deferred)) { (key.job_type) } small { (key.queue) } },
+        key.reason.render(),
+        time(key.since_ms),
+        time(key.until_ms),
+        html! { @if access == Access::Write { (resume) } },
+    ]
+}
+
+fn name_of(key: &str) -> &str {
+    if key.is_empty() { "all jobs" } else { key }
+}

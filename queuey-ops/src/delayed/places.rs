@@ -1,0 +1,140 @@
+//! Finds the delay queues of a queue, and the delayed jobs that no scan can reach.
+
+use std::time::Duration;
+
+use queuey_core::{
+    Error, Result,
+    backend::format_error_chain,
+    operate::{Operate, Reading},
+};
+use queuey_syntax::auxiliary::Auxiliary;
+use tokio::time::timeout;
+
+use crate::{
+    Fleet, Management, ManagementError, QueueSeen, QueueWorkers,
+    broker::{management::Policy, policy_scope::PolicyScope, shards::listed_or_recorded},
+    delayed_in_place, is_quorum,
+    topology::delay_queues_of,
+};
+
+/// Maximum size of a level that is read. The broker loads all its messages at once.
+const MAX_LEVEL_BYTES: u64 = 512 << 20;
+
+const REPORT_TIMEOUT: Duration = Duration::from_secs(6);
+
+/// Delayed jobs that a scan or a run has left out.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Gap {
+    /// A sentence that names the jobs, with their number if that is known.
+    pub text: String,
+    /// True if jobs are probably missing. False for a place that the queue may not use at all.
+    pub misses_jobs: bool,
+}
+
+/// The broker's places for the delayed jobs of one queue.
+pub(super) struct Places<'a> {
+    backend: &'a dyn Operate,
+    management: Option<&'a Management>,
+    queue: &'a str,
+    listed: Result<Vec<QueueSeen>, ManagementError>,
+    policies: Vec<Policy>,
+}
+
+impl Gap {
+    pub(super) fn new(text: String) -> Self {
+        Gap { text, misses_jobs: true }
+    }
+
+    pub(super) fn of_queue(name: &str, error: &Error) -> Self {
+        Gap::new(format!("jobs in `{name}` are left out: {}", format_error_chain(error)))
+    }
+}
+
+impl<'a> Places<'a> {
+    pub(super) async fn find(
+        backend: &'a dyn Operate,
+        management: Option<&'a Management>,
+        queue: &'a str,
+    ) -> Self {
+        let listed = async { management.ok_or(ManagementError::NotAsked)?.queues().await }.await;
+        let management = if listed.is_ok() { management } else { None };
+        let policies = async { management?.policies().await.ok() }.await.unwrap_or_default();
+        Places { backend, management, queue, listed, policies }
+    }
+
+    /// Returns the delay queues in the order in which jobs pass them, so that a scan misses no job that moves on.
+    pub(super) fn names(&self) -> Vec<String> {
+        match &self.listed {
+            Ok(listed) => delay_queues_of(listed, self.queue),
+            Err(_) => self.backend.delay_queues(self.queue),
+        }
+    }
+
+    /// Starts a pass over a delay queue. Returns `None` if that is empty or missing.
+    pub(super) async fn open(&self, name: &str) -> Result<Option<Box<dyn Reading>>> {
+        let opening = async {
+            let level = self.backend.level(name).await?;
+            // The memory backend keeps delayed jobs in their own queue.
+            if name != self.queue && level.ready + level.consumers == 0 {
+                return Ok(None);
+            }
+            if let Some(api) = self.management
+                && matches!(Auxiliary::parse(name), Some((_, Auxiliary::Level(_))))
+                && api.size(name).await.is_ok_and(|bytes| bytes > MAX_LEVEL_BYTES)
+            {
+                return Err(Error::backend("a level of more than 512 MiB is too large to read"));
+            }
+            self.backend.read_delayed(name, self.delivery_limit(name)).await.map(Some)
+        };
+        match opening.await {
+            Err(Error::NoQueue(_)) => Ok(None),
+            opened => opened,
+        }
+    }
+
+    /// Names the delayed jobs that wait outside the delay queues, or in unknown ones.
+    pub(super) async fn unreachable(&self) -> Vec<Gap> {
+        let mut gaps = Vec::new();
+        match &self.listed {
+            Ok(listed) => {
+                if let Some(jobs @ 1..) = delayed_in_place(listed, self.queue) {
+                    gaps.push(Gap::new(format!(
+                        "retries in place are out of reach until they are due (jobs: {jobs})"
+                    )));
+                }
+            }
+            Err(_) if self.backend.broker_name().is_none() => {}
+            Err(error) => gaps.push(Gap {
+                text: format!(
+                    "hold queues and retries in place are left out without the management API: {error}"
+                ),
+                misses_jobs: !is_quorum(self.backend, None, self.queue).await.unwrap_or(false),
+            }),
+        }
+        let shards = listed_or_recorded(self.backend, self.queue, self.listed.as_deref().ok()).await;
+        if shards.is_ok_and(|shards| !shards.is_empty()) {
+            let text = "retries and deferrals of ordered jobs wait in their workers, and are out of reach";
+            match timeout(REPORT_TIMEOUT, self.count_in_workers()).await {
+                Ok(Some(0)) => {}
+                Ok(Some(jobs)) => gaps.push(Gap::new(format!("{text} (jobs: {jobs})"))),
+                _ => gaps.push(Gap { text: text.to_owned(), misses_jobs: false }),
+            }
+        }
+        gaps
+    }
+
+    async fn count_in_workers(&self) -> Option<u64> {
+        let log = Fleet::log_of(self.backend, self.queue).await.ok()??;
+        let reports = Fleet::join_borrowed(self.backend, &log, "a scan").await.ok()?.workers().await.ok()?;
+        let workers = QueueWorkers::of(self.queue, &reports, 0);
+        (workers.answered > 0).then_some(workers.delayed)
+    }
+
+    /// Returns the lowest limit that a policy sets. A negative value stands for no limit.
+    fn delivery_limit(&self, name: &str) -> Option<i64> {
+        let applying = PolicyScope::new(&self.policies, self.listed.as_deref().ok()?).applying(name);
+        let limits = applying.iter().filter_map(|policy| policy.definition.get("delivery-limit")?.as_i64());
+        limits.min_by_key(|limit| (*limit < 0, *limit))
+    }
+}

@@ -1,0 +1,81 @@
+//! Turns the workers' own health checks and their paused keys into findings. No I/O.
+
+use std::collections::BTreeMap;
+
+use queuey_core::control::{ProblemReport, WorkerReport};
+
+use super::finding::{Finding, Severity, finding};
+use crate::{paused_keys, time::describe_time};
+
+const ABOUT: &str = "workers";
+
+/// Duration from which a problem is reported. A start or a reconnect causes shorter ones.
+const MIN_PROBLEM_MS: u64 = 5_000;
+
+/// The same duration for taken slots, which are normal in a burst.
+const MIN_FULL_MS: u64 = 60_000;
+
+/// Length from which the pause of a rate key is reported. Shorter ones are ordinary throttling.
+const MIN_PAUSE_MS: u64 = 300_000;
+
+/// Number of recent failures from which a failing queue is a problem. One bad job causes fewer.
+const MIN_FAILURES: u64 = 20;
+
+pub(super) fn judge(reports: &[WorkerReport], now_ms: u64) -> Vec<Finding> {
+    let mut checks = BTreeMap::<&str, Vec<_>>::new();
+    for worker in reports.iter().filter(|worker| !worker.drains) {
+        for problem in worker.problems.iter().filter(|problem| is_news(worker, problem)) {
+            checks.entry(&problem.check).or_default().push((&worker.id, &problem.detail));
+        }
+    }
+    let mut findings = Vec::new();
+    for (check, workers) in checks {
+        let (id, detail) = workers[0];
+        let others = if workers.len() > 1 {
+            format!(" (degraded in {} workers)", workers.len())
+        } else {
+            String::new()
+        };
+        let failures: u64 = workers.iter().filter_map(|(_, detail)| count_failures(detail)).sum();
+        let severity = if failures >= MIN_FAILURES { Severity::Problem } else { Severity::Warning };
+        let advice = match check {
+            "slots" => "check for hanging jobs, or add workers",
+            "outbox" => "run `queuey outbox`",
+            _ if failures > 0 => "this covers up to two minutes; check the dead letters and the delayed jobs",
+            _ => "check its log",
+        };
+        findings.push(finding(
+            severity,
+            ABOUT,
+            format!("`{check}` in worker {id}: {detail}{others}; {advice}"),
+        ));
+    }
+    let mut pauses = paused_keys(reports);
+    pauses.retain(|(_, pause)| pause.until_ms.saturating_sub(pause.since_ms) >= MIN_PAUSE_MS);
+    // The dashboard shows findings to users from whom it may hide keys.
+    for keys in pauses.chunk_by(|one, other| one.0 == other.0) {
+        let Some((queue, last)) = keys.iter().max_by_key(|(_, pause)| pause.until_ms) else { continue };
+        let detail = format!(
+            "`{queue}` has paused rate keys (keys: {}), and the last resumes {}; run `queuey rate-keys`, or see the page Queues",
+            keys.len(),
+            describe_time(last.until_ms, now_ms)
+        );
+        findings.push(finding(Severity::Warning, ABOUT, detail));
+    }
+    findings
+}
+
+/// Reads the first number of a detail such as "30 of the last 40 runs failed".
+fn count_failures(detail: &str) -> Option<u64> {
+    detail.strip_suffix(" runs failed")?.split_once(' ')?.0.parse().ok()
+}
+
+/// Returns `false` for a brief problem, and for a stall, which has a finding of its own.
+fn is_news(worker: &WorkerReport, problem: &ProblemReport) -> bool {
+    let queue = problem.check.strip_prefix("queue ").and_then(|name| worker.queues.get(name));
+    let is_stall = queue
+        .and_then(|queue| queue.stall_detail.as_ref())
+        .is_some_and(|stall| problem.detail.contains(stall));
+    let min_ms = if problem.check == "slots" { MIN_FULL_MS } else { MIN_PROBLEM_MS };
+    !is_stall && problem.lasted_ms.is_none_or(|ms| ms >= min_ms)
+}

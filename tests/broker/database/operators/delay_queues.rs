@@ -1,0 +1,176 @@
+//! Reading delay queues changes nothing, on each version of RabbitMQ. A ledger has the arrival of each job.
+
+use std::{
+    collections::HashMap,
+    process::Stdio,
+    time::{Duration, Instant},
+};
+
+use futures_util::{StreamExt, future::try_join_all};
+use queuey::{Envelope, QueueKind, prelude::*, store::now_ms};
+use queuey_broker_tests::{Admin, Node, eventually, is_long, node_release};
+use tokio::time::sleep;
+use uuid::Uuid;
+
+use super::{Cli, Service, statuses::assert_has};
+use crate::jobs::HOUR;
+
+struct Broker {
+    node: Node,
+    backend: Arc<dyn Backend>,
+    admin: Admin,
+    cli: Cli,
+}
+
+impl Broker {
+    /// Starts a broker on which `quorum` has delay levels, and `classic` has hold queues.
+    async fn start() -> Self {
+        let node = Node::options().management().start().await;
+        let backend = queuey::connect(node.url()).await.unwrap();
+        let queues = [QueueConfig::new("quorum").kind(QueueKind::Quorum), QueueConfig::new("classic")];
+        backend.declare(&queues).await.unwrap();
+        let cli = Cli { broker: Some(node.url().to_owned()), ..Cli::without_database() };
+        let broker = Broker { admin: Admin::new(node.url()), node, backend, cli };
+        broker.backend.publish(&job("quorum"), Some(HOUR)).await.unwrap();
+        if node_release().starts_with("4.0") {
+            assert_has(&broker.cli.run(&broker.delayed("ls quorum"), 4).await.err, &["delivery-limit"]);
+            let limit = r#"{"delivery-limit":2147483647}"#;
+            broker.node.ctl(&["set_policy", "levels", r"\.delay\.\d+$", limit, "--apply-to", "queues"]).await;
+        }
+        broker
+    }
+
+    fn delayed(&self, arguments: &str) -> String {
+        format!("delayed {arguments} --mgmt-url {}", self.node.management_url())
+    }
+
+    async fn take(&self, queue: &str) -> Vec<Uuid> {
+        let messages = self.admin.take_all(queue).await;
+        messages.iter().map(|message| Envelope::from_bytes(&message.body).unwrap().job_id).collect()
+    }
+
+    async fn order_of(&self, level: &str) -> Vec<Uuid> {
+        eventually("the scan has ended", async || self.admin.queue(level).await.unwrap().consumers == 0)
+            .await;
+        self.take(level).await
+    }
+}
+
+fn job(queue: &str) -> Envelope {
+    Envelope::raw("job", queue, Default::default())
+}
+
+/// A level expires only its first job, so a job is on time exactly if the level keeps the order of arrival.
+#[tokio::test(flavor = "multi_thread")]
+async fn listings_keep_the_jobs_of_a_level_in_the_order_of_their_due_times() {
+    let broker = Broker::start().await;
+    let mut ids = Vec::new();
+    for _ in 0..if is_long() { 50 } else { 23 } {
+        for priority in [0, 9, 4, 0, 9] {
+            let mut job = job("quorum");
+            job.priority = priority;
+            broker.backend.publish(&job, Some(HOUR * 2)).await.unwrap();
+            ids.push(job.job_id);
+            sleep(Duration::from_millis(2)).await;
+        }
+        assert_eq!(broker.cli.json(&broker.delayed("ls quorum --limit 3"), 0).await.len(), 3);
+    }
+    assert_eq!(broker.order_of("quorum.delay.12").await, ids);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn jobs_that_become_due_during_listings_arrive_once_and_not_early() {
+    let broker = Broker::start().await;
+    for queue in ["quorum", "classic"] {
+        let mut due = HashMap::new();
+        let mut arrivals = Vec::new();
+        let mut scanning = Duration::ZERO;
+        let mut rounds = 0..if is_long() { 50 } else { 5 };
+        while !rounds.is_empty() || arrivals.len() < due.len() {
+            if rounds.next().is_some() {
+                for delay_ms in [1_000, 3_000] {
+                    let job = job(queue);
+                    due.insert(job.job_id, now_ms() + delay_ms);
+                    broker.backend.publish(&job, Some(Duration::from_millis(delay_ms))).await.unwrap();
+                }
+                let began = Instant::now();
+                broker.cli.run(&broker.delayed(&format!("ls {queue}")), 0).await;
+                scanning += began.elapsed();
+            }
+            sleep(Duration::from_millis(100)).await;
+            arrivals.extend(broker.take(queue).await.into_iter().map(|id| (id, now_ms())));
+        }
+        let lateness =
+            arrivals.iter().map(|(id, at)| at.checked_sub(due.remove(id).expect("doubled")).expect("early"));
+        println!("{queue}: at most {:?} ms late, after scans of {scanning:?}", lateness.max());
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_killed_run_loses_no_job_and_starts_only_retries() {
+    let broker = Broker::start().await;
+    for (queue, delay_queue) in [("quorum", "quorum.delay.12"), ("classic", "classic.deferred.7200000")] {
+        let mut jobs = Vec::from_iter((0..300).map(|_| job(queue)));
+        jobs.iter_mut().step_by(2).for_each(|job| job.attempt = 2);
+        for job in &jobs {
+            broker.backend.publish(job, Some(HOUR * 2)).await.unwrap();
+        }
+        let run = broker.delayed(&format!("run {queue} --retries --all --yes"));
+        for _ in 0..2 {
+            let before = broker.admin.ready(queue).await;
+            let mut slow = broker.cli.command(&format!("{run} --rate 20/s"));
+            let _killed = Service(slow.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap());
+            eventually("some retries run", async || broker.admin.ready(queue).await > before + 2).await;
+        }
+        broker.cli.run(&run, 0).await;
+        let of_attempt =
+            |attempt| Vec::from_iter(jobs.iter().filter(|it| it.attempt == attempt).map(|it| it.job_id));
+        let mut started = broker.take(queue).await;
+        started.sort();
+        started.dedup();
+        assert_eq!(started, of_attempt(2), "{queue}");
+        assert_eq!(broker.order_of(delay_queue).await, of_attempt(1), "{queue}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_job_that_crashed_readers_push_out_of_its_level_does_not_arrive_early() {
+    let broker = Broker::start().await;
+    broker.node.ctl(&["set_policy", "levels", r"\.delay\.\d+$", r#"{"delivery-limit":1}"#]).await;
+    for is_in_place in [false, true] {
+        let options = RabbitMqOptions::default().retry_in_place(is_in_place);
+        let backend = RabbitMqBackend::with_options(broker.node.url(), options).await.unwrap();
+        let queue = QueueConfig::new("quorum").kind(QueueKind::Quorum);
+        backend.declare(std::slice::from_ref(&queue)).await.unwrap();
+        let due_ms = now_ms() + 3_000;
+        backend.publish(&job("quorum"), Some(Duration::from_secs(3))).await.unwrap();
+        while broker.admin.ready("quorum").await == 0 {
+            let reader = Admin::new(broker.node.url());
+            let channel = reader.channel().await;
+            channel.basic_get("quorum.delay.01".into(), Default::default()).await.unwrap();
+            channel.close(200, "".into()).await.unwrap();
+        }
+        let mut deliveries = backend.consume(&queue).await.unwrap();
+        let delivery = deliveries.next().await.unwrap().unwrap();
+        assert!(now_ms() >= due_ms, "in place: {is_in_place}");
+        delivery.ack().await.unwrap();
+        backend.close().await.unwrap();
+    }
+}
+
+/// The level has more jobs than one consumer can take.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: scripts/test --all"]
+async fn a_run_finds_its_retries_among_a_hundred_thousand_jobs() {
+    let broker = Broker::start().await;
+    let mut jobs = Vec::from_iter((0..100_000).map(|_| job("quorum")));
+    jobs.iter_mut().step_by(100).for_each(|job| job.attempt = 2);
+    for batch in jobs.chunks(1_000) {
+        try_join_all(batch.iter().map(|job| broker.backend.publish(job, Some(HOUR * 2)))).await.unwrap();
+    }
+    broker.cli.run(&broker.delayed("run quorum --retries --all --yes"), 0).await;
+    let mut started = broker.take("quorum").await;
+    started.sort();
+    assert_eq!(started, Vec::from_iter(jobs.iter().step_by(100).map(|job| job.job_id)));
+    assert_eq!(broker.admin.ready("quorum.delay.12").await, 99_000);
+}
