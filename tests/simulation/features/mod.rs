@@ -33,6 +33,7 @@ mod queue_lists;
 mod releases;
 mod replayed_holders;
 mod retry_priorities;
+mod run_now;
 mod subscriptions;
 mod timed_chains;
 mod unique_keys;
@@ -40,7 +41,7 @@ mod unique_keys;
 /// Function that chooses the plan of a feature.
 pub(crate) type Generator = fn(&mut Rng, &Scenario) -> Rc<dyn Feature>;
 
-pub(crate) const GENERATORS: [Generator; 22] = [
+pub(crate) const GENERATORS: [Generator; 23] = [
     cursors::generate,
     exceptions::generate,
     expiry::generate,
@@ -63,6 +64,7 @@ pub(crate) const GENERATORS: [Generator; 22] = [
     leases::generate,
     retry_priorities::generate,
     ordinary_days::generate,
+    run_now::generate,
 ];
 
 /// Name of each plan that needs the worker of the second application.
