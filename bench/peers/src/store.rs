@@ -50,22 +50,26 @@ enum Case {
     NoDatabase(usize),
     Untracked(usize),
     Tracked(usize),
+    /// Tracked jobs with the optional index of the states.
+    Indexed(usize),
     /// Transactions with this number of jobs, while a worker runs.
     RiverCommits(u64),
     Checklist(u64),
 }
 
 /// Each case is compared with the latest case of River before it.
-const CASES: [(Case, &str); 14] = [
+const CASES: [(Case, &str); 16] = [
     (Case::River(DEFAULT_SLOTS), "River, 16 workers"),
     (Case::NoDatabase(DEFAULT_SLOTS), "no database, 16 slots"),
     (Case::Untracked(DEFAULT_SLOTS), "untracked, 16 slots"),
     (Case::Tracked(DEFAULT_SLOTS), "tracked, 16 slots"),
+    (Case::Indexed(DEFAULT_SLOTS), "state index, 16 slots"),
     (Case::River(SLOTS), "River, tuned"),
     (Case::NoDatabase(200), "no database, 200 slots"),
     (Case::Untracked(2_000), "untracked, 2,000 slots"),
     (Case::Untracked(200), "untracked, 200 slots"),
     (Case::Tracked(2_000), "tracked, 2,000 slots"),
+    (Case::Indexed(2_000), "state index, 2,000 slots"),
     (Case::Tracked(200), "tracked, 200 slots"),
     (Case::RiverCommits(1), "River, 1 job per commit"),
     (Case::Checklist(1), "checklist, 1 job per commit"),
@@ -97,7 +101,7 @@ impl Case {
     fn depends_on(self, setup: Setup) -> bool {
         match self {
             Case::NoDatabase(_) => setup.name == USUAL.name,
-            Case::Untracked(SLOTS) | Case::Tracked(SLOTS) => true,
+            Case::Untracked(SLOTS) | Case::Tracked(SLOTS) | Case::Indexed(SLOTS) => true,
             _ => setup.rows == 0,
         }
     }
@@ -195,13 +199,16 @@ async fn turn(case: Case, setup: usize, urls: Urls, job: Duration) -> Result<[f6
     let pool = PgPoolOptions::new().max_connections(SETUPS[setup].connections);
     let (pool, broker) = (pool.connect(&format!("{}turn", urls.postgres)).await?, &urls.rabbitmq);
     let plan = |slots| Plan { slots, backlog: work::sufficient_backlog(slots, job).min(BACKLOG), job };
+    if let Case::Indexed(_) = case {
+        queuey_sqlx::add_state_index(&pool).await?;
+    }
     match case {
         Case::River(workers) => work::backlog(River::on(pool, true).await?, plan(workers)).await,
         Case::NoDatabase(slots) => work::backlog(Queuey::<Auto>::new(broker, None).await?, plan(slots)).await,
         Case::Untracked(slots) => {
             work::backlog(Queuey::<Auto>::new(broker, Some(pool)).await?, plan(slots)).await
         }
-        Case::Tracked(slots) => {
+        Case::Tracked(slots) | Case::Indexed(slots) => {
             work::backlog(Queuey::<Tracked>::new(broker, Some(pool)).await?, plan(slots)).await
         }
         Case::RiverCommits(jobs) => {
