@@ -87,6 +87,14 @@ groups:
         annotations:
           summary: '{{ $value | humanize }} outbox rows for {{ $labels.queue }} are set aside, and wait for an operator'
           runbook: docs/operating/runbook.md#queueyoutboxsetaside
+      # `resets` counts how often a series has fallen.
+      - alert: QueueyHeldJobsWait
+        expr: max by (job, scope, queue) (queuey_outbox_rows{state="held"}) > 0 unless max by (job, scope, queue) (resets(queuey_outbox_rows{state="held"}[5m])) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $value | humanize }} jobs of {{ $labels.queue }} wait for the limits of their keys, and their number does not fall'
+          runbook: docs/operating/runbook.md#queueyheldjobswait
       # The gauges keep their last values while a relay can't read its database.
       - alert: QueueyRelayFails
         expr: sum by (instance) (increase(queuey_outbox_errors_total{error="database"}[5m])) > 0

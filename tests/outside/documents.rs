@@ -30,6 +30,9 @@ mod dashboard {}
 #[doc = include_str!("../../docs/operating/dead-letters.md")]
 mod dead_letters {}
 
+#[doc = include_str!("../../docs/operating/delayed-jobs.md")]
+mod delayed_jobs {}
+
 #[doc = include_str!("../../docs/operating/deployment.md")]
 mod deployment {}
 
