@@ -36,7 +36,7 @@ async fn main() -> anyhow::Result<()> {
     let (handle, running) = (worker.handle(), tokio::spawn(worker.run()));
 
     // Bob's export is the last one, but doesn't wait for those of Ada.
-    let mut tx = store.pool.begin().await?;
+    let mut tx = store.begin().await?;
     for (customer, number) in [("Ada", 1), ("Ada", 2), ("Ada", 3), ("Bob", 1)] {
         store.outbox.enqueue(&mut tx, &Export { customer: customer.to_owned(), number }).await?;
     }

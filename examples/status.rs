@@ -74,7 +74,7 @@ async fn main() -> anyhow::Result<()> {
     let (pages, lines) = (status.progress.unwrap_or_default(), status.answer.unwrap_or_default());
     println!("{}: {} of {} pages, {lines} lines", status.state, pages.done, pages.total);
 
-    let (exports, mut tx) = ([Export { pages: 1 }, Export { pages: 2 }], store.pool.begin().await?);
+    let (exports, mut tx) = ([Export { pages: 1 }, Export { pages: 2 }], store.begin().await?);
     Group::of(&exports).then(&Summary).enqueue(&store.outbox, &mut tx).await?;
     tx.commit().await?;
     while handle.stats().succeeded < 4 {

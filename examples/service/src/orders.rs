@@ -21,7 +21,7 @@ impl Order {
 
     /// Stores the order and its job, or neither. Returns `false` and changes nothing if the id exists.
     pub async fn place(&self, store: &Store) -> queuey_sqlx::Result<bool> {
-        let mut tx = store.pool.begin().await?;
+        let mut tx = store.begin().await?;
         let insert = sqlx::query("insert into orders (id, email) values ($1, $2) on conflict do nothing");
         let is_new = insert.bind(self.id).bind(&self.email).execute(&mut *tx).await?.rows_affected() == 1;
         if is_new {

@@ -116,6 +116,21 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
         self
     }
 
+    /// Begins a transaction on the pool.
+    ///
+    /// # Errors
+    ///
+    /// The errors of [`sqlx::Pool::begin`].
+    ///
+    /// # Cancel safety
+    ///
+    /// A timeout may drop this call. A dropped `pool.begin()` can leave its MySQL transaction open in the pool, so that later
+    /// writes stay uncommitted.
+    pub async fn begin(&self) -> sqlx::Result<sqlx::Transaction<'static, DB>> {
+        let pool = self.pool.clone();
+        tokio::spawn(async move { pool.begin().await }).await.map_err(|_| sqlx::Error::WorkerCrashed)?
+    }
+
     /// Returns the builder of a worker with the layers `Once` and `Tracker`, with the relay's health check, and
     /// with this store as a state.
     pub fn worker(&self) -> WorkerBuilder<Q> {

@@ -12,9 +12,9 @@ use queuey::{
     prelude::*,
     propagator::{Propagator, Starting},
 };
-use queuey_broker_tests::{Admin, Proxy, Scraped, eventually, shared_broker, until};
+use queuey_broker_tests::{Admin, DatabaseProxy, Proxy, Scraped, eventually, shared_broker, until};
 use queuey_sqlx::{Error, Outbox, Relay, Tracker, Unique, migrate};
-use sqlx::{Postgres, pool::PoolOptions};
+use sqlx::{MySql, Postgres, pool::PoolOptions};
 use tracing::Span;
 use uuid::Uuid;
 
@@ -284,6 +284,30 @@ async fn a_cancelled_relay_leaves_no_open_transaction_in_the_pool<DB: Db>(store:
         add_fact::<DB>(&mut pool.acquire().await.unwrap(), "write", "").await.unwrap();
         assert_eq!(store.count("facts").await, round);
     }
+}
+
+#[tokio::test]
+async fn a_cancelled_begin_leaves_no_open_transaction_in_a_mysql_pool() {
+    let store = Store::<MySql>::shared().await;
+    let proxy = DatabaseProxy::start(store.server.as_ref().unwrap()).await;
+    let pool = PoolOptions::<MySql>::new()
+        .max_connections(1)
+        .test_before_acquire(false)
+        .connect_lazy(&proxy.url(&store.url))
+        .unwrap();
+    let starting =
+        queuey_sqlx::Store::<<Order as Job>::Queue, _>::without_relay(pool.clone(), memory().await);
+    let jobs = starting.await.unwrap();
+    add_fact::<MySql>(&mut pool.acquire().await.unwrap(), "before", "").await.unwrap();
+    until("the pool has pinged its connection", || pool.num_idle() == 1).await;
+    let before = proxy.round_trips();
+    tokio::select! {
+        biased;
+        () = poll_fn(|_| if proxy.round_trips() > before { Poll::Ready(()) } else { Poll::Pending }) => {}
+        _ = jobs.begin() => panic!("the call was not cancelled"),
+    }
+    add_fact::<MySql>(&mut pool.acquire().await.unwrap(), "after", "").await.unwrap();
+    assert_eq!(store.count("facts").await, 2);
 }
 
 #[tokio::test]
