@@ -60,3 +60,42 @@ async fn missed_runs_follow_the_missed_policy() {
         second.stop().await;
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_skipped_run_leaves_the_health_of_followers_alone() {
+    let backend = Arc::new(MemoryBackend::new());
+    let start = || Running::start(worker(&backend).schedule(hourly(Missed::Skip)));
+    let first = start().await;
+    half_past().await;
+    first.stop().await;
+    tokio::time::sleep(HOUR).await;
+    let workers = [start().await, start().await];
+    tokio::time::sleep(HOUR / 4).await;
+    for worker in workers {
+        assert!(!format!("{:?}", worker.handle.health().checks).contains("doesn't run"));
+        worker.stop().await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn health_names_a_schedule_that_the_leader_lacks() {
+    let backend = Arc::new(MemoryBackend::new());
+    let common = || worker(&backend).schedule(hourly(Missed::Skip));
+    let extended = || common().schedule(Schedule::every(HOUR).named("extra").job(|_| Report { due: 0 }));
+    let details = |worker: &Running| format!("{:?}", worker.handle.health().checks);
+    // In the second round, the leader has an old record of the schedule.
+    for _ in 0..2 {
+        let leader = Running::start(common()).await;
+        half_past().await;
+        let follower = Running::start(extended()).await;
+        tokio::time::sleep(2 * HOUR).await;
+        assert!(details(&follower).contains("schedule `extra` doesn't run"), "{}", details(&follower));
+        leader.stop().await;
+        let equal = Running::start(extended()).await;
+        tokio::time::sleep(2 * HOUR).await;
+        for worker in [follower, equal] {
+            assert!(!details(&worker).contains("doesn't run"), "{}", details(&worker));
+            worker.stop().await;
+        }
+    }
+}

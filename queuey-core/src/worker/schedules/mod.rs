@@ -3,4 +3,5 @@
 pub(crate) mod table;
 mod publishes;
 pub(crate) mod silent_locks;
+mod unserved;
 pub(crate) mod task;

@@ -3,7 +3,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use futures_util::StreamExt;
+use futures_util::{StreamExt, future::OptionFuture};
 use jiff::Timestamp;
 use queuey_syntax::queue::SCHEDULE_QUEUE_SUFFIX;
 use tokio::{task::JoinSet, time::Instant};
@@ -19,6 +19,7 @@ use crate::{
         schedules::{
             publishes::{Publish, Publishes},
             table::{QueueSchedules, Schedules},
+            unserved,
         },
         settings::{ConsumedQueue, DEFAULT_ACK_TIMEOUT},
         subscription::{Outages, Resubscribe, Topic},
@@ -96,7 +97,7 @@ async fn run_for_queue(
         };
         let task =
             ScheduleTask::new(of_queue, queue, &*subscription, Publishes::new(&mut watchdog), carryover);
-        carryover = task.run(&*backend, &schedules.shutdown, notices).await;
+        carryover = task.run(&*backend, &outages, &schedules.shutdown, notices).await;
     }
 }
 
@@ -176,10 +177,21 @@ impl<'a> ScheduleTask<'a> {
 
     /// Drives the leader until the subscription ends or must be replaced, or the worker shuts down. Returns
     /// the state for the next subscription.
-    async fn run(mut self, backend: &dyn Backend, shutdown: &Signal, mut notices: Notices) -> Carryover {
+    async fn run(
+        mut self,
+        backend: &dyn Backend,
+        outages: &Arc<Outages>,
+        shutdown: &Signal,
+        mut notices: Notices,
+    ) -> Carryover {
         let stop = shutdown.cancelled();
         tokio::pin!(stop);
+        let mut watching =
+            Some(Box::pin(unserved::watch(backend, outages, self.queue.name, &self.schedules.rules)));
         while let Some(until) = self.run_due_actions().await {
+            if self.leadership.is_some() {
+                watching = None;
+            }
             if self.publishes.is_stalled(backend).await {
                 break;
             }
@@ -197,6 +209,7 @@ impl<'a> ScheduleTask<'a> {
                     Some(received) => self.leader.on_notice(received, clock::now_ms_floor()),
                     None => break,
                 },
+                Some(never) = OptionFuture::from(watching.as_mut()) => match never {},
                 () = tokio::time::sleep(wait) => {}
             }
             if self.last_active.elapsed() > wait + FREEZE_THRESHOLD {
