@@ -1,18 +1,29 @@
 //! Implements [`PermitTransport`].
 
+use std::time::Duration;
+
 use queuey_core::{
-    BoxFuture, QueueConfig, Result,
-    permits::{PermitTransport, Subscription},
+    BoxFuture, Error, QueueConfig, Result,
+    operate::Operate,
+    permits::{PERMIT_QUEUE_SUFFIX, PermitTransport, Subscription},
 };
 
 use super::RabbitMqBackend;
-use crate::permits::join_permits;
+use crate::{permits::join_permits, topology::PERMIT_QUEUE_EXPIRY};
 
 impl PermitTransport for RabbitMqBackend {
     fn prepare_permits<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             self.0.ensure_open()?;
             self.0.startup_declare(&self.0.services.connection, queues).declare_permits().await
+        })
+    }
+
+    fn may_have_lost_records<'a>(&'a self, queue: &'a str, period: Duration) -> BoxFuture<'a, bool> {
+        let name = format!("{queue}{PERMIT_QUEUE_SUFFIX}");
+        Box::pin(async move {
+            // `lacks_queue` would publish, after which an alarm blocks the declares of this start.
+            period > PERMIT_QUEUE_EXPIRY && matches!(self.level(&name).await, Err(Error::NoQueue(_)))
         })
     }
 

@@ -298,7 +298,7 @@ pub(crate) fn shard_counts_spec(queue: &str) -> Result<QueueSpec> {
 }
 
 /// Time without consumers after which the broker deletes a permit queue. The broker refuses a change of it.
-const PERMIT_QUEUE_EXPIRY: Duration = Duration::from_secs(2 * 60 * 60);
+pub(crate) const PERMIT_QUEUE_EXPIRY: Duration = Duration::from_secs(2 * 60 * 60);
 
 /// Warning for a classic permit queue although `replicated_permits` is set.
 const PERMITS_ON_ONE_NODE: &str =

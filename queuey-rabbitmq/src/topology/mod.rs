@@ -52,9 +52,10 @@ pub use names::{
 };
 
 pub(crate) use arguments::{
-    DEFAULT_ACK_TIMEOUT, MAX_COUNT_MESSAGES, QueueSpec, announcement_spec, cancel_stream_spec,
-    consumer_timeout, control_log_spec, hold_queue_spec, job_consumer_arguments, permit_consumer_arguments,
-    permit_queue_spec, schedule_consumer_arguments, shard_consumer_arguments, shard_counts_spec,
+    DEFAULT_ACK_TIMEOUT, MAX_COUNT_MESSAGES, PERMIT_QUEUE_EXPIRY, QueueSpec, announcement_spec,
+    cancel_stream_spec, consumer_timeout, control_log_spec, hold_queue_spec, job_consumer_arguments,
+    permit_consumer_arguments, permit_queue_spec, schedule_consumer_arguments, shard_consumer_arguments,
+    shard_counts_spec,
 };
 pub(crate) use dead_route::DeadRoute;
 pub(crate) use intakes::{declare_exchange, declare_intake, is_fanout};

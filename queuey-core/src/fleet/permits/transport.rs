@@ -16,6 +16,17 @@ pub trait PermitTransport: Send + Sync {
     /// A refusal of the broker, or a connection error.
     fn prepare_permits<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>>;
 
+    /// Returns `true` if the broker may have deleted records that still count for a rate with this `period`. It precedes
+    /// [`prepare_permits`](Self::prepare_permits). The default returns `false`.
+    fn may_have_lost_records<'a>(
+        &'a self,
+        queue: &'a str,
+        period: std::time::Duration,
+    ) -> BoxFuture<'a, bool> {
+        let _ = (queue, period);
+        Box::pin(async { false })
+    }
+
     /// Subscribes to the permit queue of `queue`. Only one subscriber at a time receives its messages.
     ///
     /// # Errors

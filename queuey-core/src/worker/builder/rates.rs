@@ -1,7 +1,12 @@
 //! Checks and broker setup for the rates that all workers share.
 
+use std::time::Duration;
+
+use tracing::warn;
+
 use crate::{
     Backend, Error, Result,
+    permits::PermitTransport,
     worker::{handlers::registry::Registry, settings::ConsumedQueue},
 };
 
@@ -23,7 +28,25 @@ pub(super) async fn prepare_rates(
         let why = "this backend does not support rates over all workers".to_owned();
         return Err(Error::InvalidQueue { name: first.name.clone(), why });
     };
+    for config in &configs {
+        warn_of_fresh_quota(transport, &config.name, registry).await;
+    }
     transport.prepare_permits(&configs).await
+}
+
+/// Warns if the jobs of a queue may get their quota twice in one period. The rate of a queue spreads its starts instead.
+async fn warn_of_fresh_quota(transport: &dyn PermitTransport, queue: &str, registry: &Registry) {
+    let handlers = registry.iter().filter(|handler| handler.queue == queue);
+    let longest = handlers.filter_map(|handler| Some((handler.rate.as_ref()?.0.seconds, handler.job))).max();
+    if let Some((seconds, job)) = longest
+        && transport.may_have_lost_records(queue, Duration::from_secs(seconds)).await
+    {
+        warn!(
+            queue,
+            job,
+            "the job's rate starts with its whole quota, because the broker has no record of earlier starts: keep a worker running, or the broker deletes the records"
+        );
+    }
 }
 
 /// Describes the first handler of a queue that conflicts with a shared rate, if any.

@@ -5,3 +5,4 @@ mod errors_from_main;
 mod failure_reports;
 mod http_probes;
 mod metrics;
+mod start_warnings;
