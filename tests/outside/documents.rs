@@ -33,6 +33,15 @@ mod dead_letters {}
 #[doc = include_str!("../../docs/operating/delayed-jobs.md")]
 mod delayed_jobs {}
 
+#[doc = include_str!("../../docs/operating/database.md")]
+mod database_servers {}
+
+#[doc = include_str!("../../docs/operating/outbox-rows.md")]
+mod outbox_rows {}
+
+#[doc = include_str!("../../docs/reference/priorities.md")]
+mod priorities {}
+
 #[doc = include_str!("../../docs/operating/deployment.md")]
 mod deployment {}
 

@@ -10,6 +10,22 @@
 /// const ONE_PER_ACCOUNT: Concurrency = Concurrency::of(1).by_key().group("account");
 /// assert_eq!(ONE_PER_ACCOUNT.limit, 1);
 /// ```
+///
+/// # Details
+///
+/// - A worker applies the limit and the key of its own release. If its job type has no limit, the job keeps the limit of its enqueue.
+///   A raised limit applies from the next start of a job of the key.
+/// - Among the held jobs of its priority, a retry goes to the front, and a deferral to the back.
+/// - A held job that is cancelled, replaced or expired still passes through a worker for its hooks. If there are many, they count as
+///   delayed rows of the outbox, and leave it at 100 a second.
+/// - If a published job doesn't reach a worker, as after a purge or in a paused queue, the key's next job follows after 30 s. That
+///   time doubles, up to an hour, until a job arrives in time.
+/// - If `rate_by` differs from `concurrency_by`, a job that waits for its rate lets the next job pass. That backlog waits on the broker.
+/// - A group keeps the backlogs of eight job types or queues apart. With more, a type that can't start may delay another.
+/// - The relay needs about a minute to hold a million new jobs. Newer jobs pass meanwhile, unless they have an order key or lie
+///   between two such backlogs.
+/// - On MySQL and SQLite, the relay polls, so a place stays empty for up to a twentieth of a job's duration. The first such gap can
+///   last the relay's whole `poll_interval`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Concurrency {

@@ -65,6 +65,14 @@ type KeyFn = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
 /// leaves a tracked job to the [`Tracker`](crate::Tracker), unless the job has a
 /// [`key`](Self::key). If a process enqueues a unique job and runs it without the layer, `build()` or
 /// `enqueue_unique` fails, whichever comes second.
+///
+/// # Details
+///
+/// - If an open transaction has locked a claim, that job waits. The jobs that share its batch are delayed by a quarter of a
+///   second, or by a second on MySQL.
+/// - A job that is both tracked and unique gets no mark, and `queuey_once_events_total` doesn't count it as `claimed`. The
+///   tracker changes its key together with its status.
+/// - When the database fails, an excepted queue that shares the worker's slots may wait ten seconds for its first slot.
 #[derive_where::derive_where(Clone)]
 pub struct Once<DB: Database> {
     pool: Pool,

@@ -66,6 +66,22 @@ const MAX_PAUSE: Duration = Duration::from_secs(1);
 ///
 /// The async methods return [`Error::Database`](crate::Error::Database) if a statement fails or takes 10 s, and
 /// [`Error::NoStatusTables`](crate::Error::NoStatusTables) before the migration.
+///
+/// # Details
+///
+/// - After a crash, the redelivery of a job with a `Once` key may wait for the lease of `Once`. That of a unique job may wait for
+///   the shorter of the two leases.
+/// - If you enqueue the id of an open job again, both copies share one status, which keeps the first copy's tags. The first success
+///   counts for both. The status reads `cancelled` if the newest copy expires or its tag is cancelled, but returns to `running` if
+///   another copy starts.
+/// - The copy of a succeeded job repeats the stored answer and continues its chain, without a run. It does run again, from its
+///   cursor, if the handler has changed the chain's next job to more than 1 MiB.
+/// - If the duplicate of an untracked job expires, the later tracked jobs of its chain read `cancelled` until they run. To
+///   prevent that, track the job that expires.
+/// - If an open transaction has locked a status or a group, that job or the group's members wait. Other jobs are delayed by a quarter
+///   of a second, or by a second on MySQL. On SQLite, all jobs wait.
+/// - If a cancelled group is deleted while members are still on the broker, they keep their status for up to 90 days after their due
+///   time, so that they don't run.
 #[derive_where::derive_where(Clone)]
 pub struct Tracker<DB: Database> {
     pub(crate) statuses: Statuses,

@@ -24,6 +24,8 @@ use crate::{
 ///
 /// Only the newest run writes progress and cursors. A handler that takes this parameter needs
 /// `#[job(tracked)]`, even for the member of a group.
+///
+/// After `Error::Superseded`, the older run's delivery waits for the outcome of the newer run, unless the older handler succeeds.
 #[derive(Clone, Default)]
 pub struct Progress {
     run: Option<Arc<Run>>,

@@ -28,6 +28,16 @@ pub(crate) struct Debounce {
 /// The key of a unique job, for [`Outbox::enqueue_unique`](crate::Outbox::enqueue_unique).
 ///
 /// A key limits enqueues. It is not a lock that makes jobs run one at a time.
+///
+/// # Details
+///
+/// - With both `debounce` and `replace`, a job that has reached `at_most` is no longer replaced.
+/// - If you choose job ids, don't reuse one with `replace` or `until_started`. The enqueue can return `Exists`, although the
+///   earlier job was cancelled or replaced.
+/// - With `until_started`, failing jobs with the same payload, tags and priority share their retries. The oldest is retried, and
+///   can become a dead letter. The others are discarded, and one job with a new id is retried in their place.
+/// - A dead or cancelled job can keep its key until `free_after`, if its worker exits while the database is down or the key is locked.
+/// - If the old and the new prefix of a renamed queue set both hold a key, one of them may be freed. A second job can then be enqueued.
 #[derive(Debug, Clone)]
 #[must_use = "a key does nothing until it is given to `enqueue_unique`"]
 pub struct Unique {

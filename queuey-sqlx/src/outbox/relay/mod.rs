@@ -60,6 +60,16 @@ const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(10);
 /// # Errors
 ///
 /// The async methods return [`Error::Database`](crate::Error::Database) if a statement fails.
+///
+/// # Details
+///
+/// - A relay that has lost its broker keeps its current rows until their publish times out, and leaves further rows to other relays.
+/// - A queue that stops confirming delays the other queues once, by the backend's `publish_timeout`, or by `blocked_timeout` in an alarm.
+/// - Millions of due rows of failing queues or other applications slow each relay.
+/// - The search for due rows gets 10 s, or up to twice its last duration. The surveys that count rows get 60 s.
+/// - If the `LISTEN` connection is quiet for 10 s, the relay tests it, and replaces it if the test fails.
+/// - `NOTIFY` serializes the commits of PostgreSQL, so a store with a relay leaves it out if enqueues are less than 2 ms apart. Such
+///   a job waits after its commit for 10 ms, or for as long as its transaction has stayed open, up to the poll interval.
 #[must_use = "a relay is started by `spawn()`"]
 #[derive_where::derive_where(Clone)]
 pub struct Relay<DB: Database, B: Backend + ?Sized = dyn Backend> {

@@ -34,7 +34,7 @@ const MAX_DESCRIBED_QUEUES: usize = 10;
 const MAX_DESCRIBED_KEYS: usize = 3;
 
 const EXHAUSTED: &str = "; all connections of the pool are in use: if that outlasts a failover, restart the \
-    process, and see \"Timeouts and failovers\" in docs/reference/transactions.md";
+    process, and see \"Timeouts and failovers\" in docs/operating/database.md";
 
 const CONTESTED: &str = "relays of several virtual hosts take the same rows, so jobs may run in the wrong \
     application: give each application its own `scope`, or each relay its `queues`";
