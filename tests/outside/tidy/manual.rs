@@ -61,6 +61,15 @@ fn every_page_runs_as_doctests() {
 }
 
 #[test]
+fn the_code_of_a_page_has_no_hidden_line() {
+    for page in pages() {
+        for block in read(&page).split("```").filter(|block| block.starts_with("rust")) {
+            assert!(!block.lines().any(|line| line.trim_start().starts_with("# ")), "{page}");
+        }
+    }
+}
+
+#[test]
 fn every_test_that_a_document_names_exists() {
     let folders = crates().into_iter().chain(["examples", "tests"].map(str::to_owned));
     let files = folders.flat_map(|folder| rust_files(&root().join(folder)));
