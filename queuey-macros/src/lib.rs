@@ -30,16 +30,7 @@ use syn::DeriveInput;
 ///
 /// The enum must also implement `Debug`, `Clone`, `Copy`, `PartialEq`, `Eq` and `Hash`.
 ///
-/// ```text
-/// #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-/// #[queues(prefix = "myapp")]
-/// enum AppQueues {
-///     #[queue(prefetch = 10)]
-///     Emails,                       // "myapp.emails" on the broker
-///     #[queue(name = "img", message_ttl = "30s", retry(max_attempts = 5))]
-///     ImageResize,                  // "myapp.img"
-/// }
-/// ```
+#[cfg_attr(not(doctest), doc = include_str!("../doc/queues.md"))]
 ///
 /// # `#[queues(…)]` on the enum
 ///
@@ -153,11 +144,7 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 ///
 /// The type must also implement `Serialize` and `Deserialize`.
 ///
-/// ```text
-/// #[derive(Serialize, Deserialize, Job)]
-/// #[job(queue = AppQueues::Emails, name = "emails.send", timeout = "30s")]
-/// struct SendEmail { to: String }
-/// ```
+#[cfg_attr(not(doctest), doc = include_str!("../doc/job.md"))]
 ///
 /// # `#[job(…)]` on the type
 ///
@@ -246,11 +233,7 @@ pub fn derive_job(item: TokenStream) -> TokenStream {
 ///
 /// The type must also implement `Serialize`. It may have lifetimes and generic parameters.
 ///
-/// ```text
-/// #[derive(Serialize, Event)]
-/// #[event(exchange = "events", key = "order.{region}.shipped")]
-/// struct Shipped { order: u64, region: String }
-/// ```
+#[cfg_attr(not(doctest), doc = include_str!("../doc/event.md"))]
 ///
 /// # `#[event(…)]` on the type
 ///
@@ -286,13 +269,7 @@ pub fn derive_event(item: TokenStream) -> TokenStream {
 /// A `NextJob<J>` parameter gives access to the next job of a chain. The handler of a job with
 /// `#[job(answer = T)]` returns `T` in place of `()`.
 ///
-/// ```text
-/// #[handler(concurrency = 4, timeout = "30s")]
-/// async fn send_email(job: SendEmail, ctx: JobContext, State(mailer): State<Mailer>) -> JobResult {
-///     mailer.send(&job.to).await?;
-///     Ok(())
-/// }
-/// ```
+#[cfg_attr(not(doctest), doc = include_str!("../doc/handler.md"))]
 ///
 /// The function returns `()`, `Result<(), JobError>` or `Result<(), E>`. `E` must convert to a boxed error,
 /// as `anyhow::Error` does. Such an error is retryable unless its source chain contains a `Fatal`.

@@ -11,9 +11,12 @@
 //! #[job(queue = Shop::Mails, name = "mails.send")]
 //! struct SendMail { to: String }
 //!
+//! #[derive(Clone)]
+//! struct Sender(&'static str);
+//!
 //! #[handler]
-//! async fn send_mail(job: SendMail) -> JobResult {
-//!     println!("mail to {}", job.to);
+//! async fn send_mail(job: SendMail, State(sender): State<Sender>) -> JobResult {
+//!     println!("mail from {} to {}", sender.0, job.to);
 //!     Ok(())
 //! }
 //!
@@ -23,12 +26,19 @@
 //!     let producer = Producer::<Shop>::new(backend.clone()).await?;
 //!     producer.enqueue(&SendMail { to: "ada@example.org".into() }).await?;
 //!
-//!     let worker = Worker::<Shop>::builder(backend.clone()).discover_handlers().build().await?;
+//!     let builder = Worker::<Shop>::builder(backend.clone()).state(Sender("shop@example.org"));
+//!     let worker = builder.discover_handlers().build().await?;
 //!     worker.run_until_signal().await?;
 //!     backend.close().await?;
 //!     std::process::exit(0) // Returning would wait for any `spawn_blocking` threads.
 //! }
 //! ```
+//!
+//! - **A job can run twice**, for example if its worker crashes before the acknowledgement. Make handlers safe to repeat.
+//! - **An `Err`, a panic or a timeout fails the attempt.** With the production defaults, the job is retried with growing delays. After
+//!   its last attempt, it is kept as a *dead letter*, which you can replay. [`JobError`] can also give up at once, or defer the job.
+//! - **A handler gets its state by type.** Pass a value such as a database pool to [`WorkerBuilder::state`], and take it as a
+//!   [`State`] parameter. `build()` fails if a state is missing.
 //!
 //! The address `memory://shop` runs the same program without a broker. The manual is the repository's folder
 //! `docs`, and begins with `guide/getting-started.md`. The crate `queuey-sqlx` adds the outbox, unique jobs, job status

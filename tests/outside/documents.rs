@@ -233,3 +233,10 @@ with_unique_job!(among_many "compile_fail" "producer.enqueue_many(&[Index])");
 with_unique_job!(in_a_chain "compile_fail" "queuey::Chain::of(&Index)");
 with_unique_job!(in_a_group "compile_fail" "queuey_sqlx::Group::of(&[Index])");
 with_unique_job!(in_a_schedule "compile_fail" "Schedule::every(std::time::Duration::MAX).job(|_| Index)");
+
+// The crate of the macros lacks the runtime that its examples need.
+#[doc = include_str!("../../queuey-macros/doc/queues.md")]
+#[doc = include_str!("../../queuey-macros/doc/job.md")]
+#[doc = include_str!("../../queuey-macros/doc/event.md")]
+#[doc = include_str!("../../queuey-macros/doc/handler.md")]
+mod macro_examples {}
