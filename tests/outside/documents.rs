@@ -42,6 +42,9 @@ mod outbox_rows {}
 #[doc = include_str!("../../docs/reference/priorities.md")]
 mod priorities {}
 
+#[doc = include_str!("../../docs/README.md")]
+mod index {}
+
 #[doc = include_str!("../../docs/operating/deployment.md")]
 mod deployment {}
 

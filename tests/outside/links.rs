@@ -1,4 +1,4 @@
-//! Every link of the documents leads to a file and a heading that exist, and the README leads to every page.
+//! Every link of the documents leads to a file and a heading that exist, and the manual's index leads to every page.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -57,7 +57,9 @@ fn root() -> &'static Path {
 /// Returns all documents of the repository.
 fn documents() -> Vec<PathBuf> {
     let parts = fs::read_dir(root().join("docs")).unwrap().map(|part| part.unwrap().path());
-    let folders = parts.chain(["", "bench", "examples/service"].map(|folder| root().join(folder)));
+    let folders = parts
+        .filter(|part| part.is_dir())
+        .chain(["", "docs", "bench", "examples/service"].map(|folder| root().join(folder)));
     let files = folders.flat_map(|folder| fs::read_dir(folder).unwrap()).map(|file| file.unwrap().path());
     files.filter(|file| file.extension().is_some_and(|extension| extension == "md")).collect()
 }
@@ -88,10 +90,12 @@ fn no_link_of_the_documents_is_broken() {
 }
 
 #[test]
-fn the_readme_leads_to_every_page() {
-    let led = read(&root().join("README.md")).links;
+fn the_index_leads_to_every_page() {
+    let led = read(&root().join("docs/README.md")).links;
     let pages = documents().into_iter().map(|page| page.strip_prefix(root()).unwrap().display().to_string());
-    let pages = pages.filter(|page| page.starts_with("docs/"));
+    let pages = pages
+        .filter_map(|page| page.strip_prefix("docs/").map(str::to_owned))
+        .filter(|page| page != "README.md");
     let missing: Vec<_> =
         pages.filter(|page| !led.iter().any(|link| link.starts_with(page.as_str()))).collect();
     assert!(missing.is_empty(), "{missing:?}");
