@@ -319,6 +319,16 @@ impl ConnectionHandle {
         self.wait_for(|state| state.live.clone().filter(|live| !live.channels.are_exhausted())).await
     }
 
+    /// Waits like [`live`](Self::live), but skips a connection that has broken and is not yet reported as lost.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the connection is permanently closed.
+    pub(crate) async fn unbroken(&self) -> Result<Arc<LiveConnection>> {
+        let is_usable = |live: &Arc<LiveConnection>| live.is_connected() && !live.channels.are_exhausted();
+        self.wait_for(|state| state.live.clone().filter(is_usable)).await
+    }
+
     /// Waits for a connection that has channels left and accepts publishes.
     ///
     /// # Errors

@@ -200,7 +200,7 @@ impl Subscription {
 
     /// Makes one attempt to redeclare the queue and subscribe.
     async fn try_resubscribe(&self) -> Result<ConsumerChannel, ResubscribeError> {
-        let live = self.connection.live().await.map_err(|_| ResubscribeError::ConnectionEnded)?;
+        let live = self.connection.unbroken().await.map_err(|_| ResubscribeError::ConnectionEnded)?;
         // Only a permanent refusal skips the declare. Others are retried on each connection.
         if let Some(Suspension { why, lasts: RefusalDuration::ForEver }) =
             self.services.context.topology.suspension(&self.target.config.name)
