@@ -33,8 +33,8 @@ const POLLS_BEFORE_WARNING: u32 = 4;
 /// Time after which the broker has dropped a frozen worker, and has requeued its jobs: three default heartbeats.
 const MAX_SILENCE: Duration = Duration::from_secs(180);
 
-/// Time without any reply after which the workers count as stopped. Without the management API, nothing else tells them from
-/// frozen ones.
+/// Time without any reply after which the workers count as stopped, unless the timeout is shorter. Without the management API,
+/// nothing else tells them from frozen ones.
 const MAX_FIRST_SILENCE: Duration = Duration::from_secs(15);
 
 /// Source of the number of jobs in flight.
@@ -50,8 +50,8 @@ struct Workers {
     /// True if the broker counts no consumer for a paused worker, even while its jobs run.
     is_classic: bool,
     has_explained_silence: bool,
-    /// Start of the wait, until a worker of the queue replies.
-    unanswered_since: Option<Instant>,
+    /// End of the wait for a first reply. `None` after a worker of the queue has replied, or after that end.
+    first_reply_deadline: Option<Instant>,
     /// Time of the latest report of each worker that had jobs.
     busy_at: BTreeMap<String, Instant>,
 }
@@ -72,7 +72,7 @@ pub(crate) async fn run(
 ) -> Result<Exit> {
     let database = context.optional_database()?;
     let backend = Arc::new(context.connect().await?);
-    let mut source = InFlightSource::find(&backend, queue, control, context).await?;
+    let mut source = InFlightSource::find(&backend, queue, timeout, control, context).await?;
     if matches!(&source, InFlightSource::Workers(workers) if !workers.is_classic) {
         message!(
             "jobs that `retry_in_place` delays inside {queue} are not counted: this needs the management API"
@@ -173,6 +173,7 @@ impl InFlightSource {
     async fn find(
         backend: &Arc<queuey_rabbitmq::RabbitMqBackend>,
         queue: &str,
+        timeout: Duration,
         control: &ControlLogArg,
         context: &Context,
     ) -> Result<Self> {
@@ -185,12 +186,11 @@ impl InFlightSource {
             return Ok(InFlightSource::Unavailable);
         };
         let is_classic = !is_quorum(&**backend, None, queue).await.unwrap_or(true);
-        let unanswered_since = Some(Instant::now());
         Ok(InFlightSource::Workers(Box::new(Workers {
             fleet,
             is_classic,
             has_explained_silence: false,
-            unanswered_since,
+            first_reply_deadline: Some(Instant::now() + MAX_FIRST_SILENCE.min(timeout)),
             busy_at: Default::default(),
         })))
     }
@@ -258,7 +258,7 @@ impl Workers {
             let jobs = report.running + report.waiting.unwrap_or(0);
             in_flight += jobs;
             may_have_prefetched |= worker.running >= worker.slots as u64;
-            self.unanswered_since = None;
+            self.first_reply_deadline = None;
             self.busy_at.remove(&worker.id);
             if jobs > 0 && !worker.drains {
                 self.busy_at.insert(worker.id.clone(), asked_at);
@@ -267,10 +267,14 @@ impl Workers {
         let is_silent = |at: &Instant| *at < asked_at && at.elapsed() < MAX_SILENCE;
         let is_paused = self.fleet.catch_up().await
             && self.fleet.paused().get(queue).is_some_and(|pause| pause.lasts(now_ms()));
-        let awaits_first_reply =
-            self.unanswered_since.is_some_and(|since| since.elapsed() < MAX_FIRST_SILENCE);
+        let is_hidden = self.is_classic && is_paused;
+        if is_hidden && self.first_reply_deadline.take_if(|deadline| Instant::now() >= *deadline).is_some() {
+            message!(
+                "no worker of {queue} has replied, so they count as stopped; only the management API can rule out a frozen one"
+            );
+        }
         let may_be_frozen =
-            self.is_classic && is_paused && (awaits_first_reply || self.busy_at.values().any(is_silent));
+            is_hidden && (self.first_reply_deadline.is_some() || self.busy_at.values().any(is_silent));
         if may_be_frozen && !std::mem::replace(&mut self.has_explained_silence, true) {
             message!(
                 "waiting for the reply of a worker that may be frozen; only the management API can count its jobs of {queue}"
