@@ -25,6 +25,7 @@ pub use crate::{
     envelope::{
         attempt_errors::{raw_attempt_errors, set_raw_attempt_errors},
         deferral::without_deferral,
+        import::mark_imported,
     },
     fleet::recurring::{Missed, Schedule, ScheduleRegistration},
     handler::{

@@ -94,6 +94,15 @@ fn the_reason_of_a_deferral_counts_only_for_its_attempt() {
 }
 
 #[test]
+fn the_mark_of_an_import_counts_only_until_the_next_replay() {
+    let text = golden(include_str!("golden/envelope_imported.json"));
+    let envelope = Envelope::from_bytes(text.as_bytes()).unwrap();
+    assert_eq!(envelope.to_bytes(), text.as_bytes());
+    assert_eq!(queuey::store::imported_at_ms(&envelope), Some(1_700_000_060_000));
+    assert_eq!(queuey::store::imported_at_ms(&envelope.replayed()), None);
+}
+
+#[test]
 fn a_job_with_a_concurrency_has_a_name_that_older_workers_do_not_know() {
     let limited = golden(include_str!("golden/envelope_limited.json"));
     let malformed = limited.replace(r#""limit":2"#, r#""limit":-1"#);

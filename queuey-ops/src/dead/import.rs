@@ -7,6 +7,7 @@ use std::{
 };
 
 use queuey_core::{
+    __private::mark_imported,
     Error, Rate, Result,
     operate::{Message, Operate, Replayed},
 };
@@ -356,6 +357,7 @@ fn build_job(backend: &(impl Operate + ?Sized), letter: &Letter) -> Result<Repla
     let not_a_job = || Error::backend("it is not a job, so it can only be imported as a dead letter");
     let dead = letter.envelope.as_ref().ok_or_else(not_a_job)?;
     let mut job = dead.replayed();
+    mark_imported(&mut job);
     job.queue.clone_from(&letter.info.queue);
     Ok(Replayed::new(job, backend.dead_letter_queue(&letter.info.queue)))
 }

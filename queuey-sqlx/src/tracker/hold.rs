@@ -16,7 +16,7 @@ use crate::{
     feature::{
         concurrency::schedules::ScheduledRun,
         status::{
-            change::{Change, HeldJob, Start, Verdict, Wish, replayed_at},
+            change::{Change, HeldJob, Start, Verdict, Wish, imported_at},
             identity::Identity,
             request::StatusRequest,
         },
@@ -42,7 +42,7 @@ impl<DB: Database> Tracker<DB> {
             wish: Wish::Place,
             attempt: message.attempt.into(),
             replays: message.replays.into(),
-            replayed_at: replayed_at(message),
+            imported_at: imported_at(message),
             is_redelivery: false,
             exclusion: None,
             lease: 0,

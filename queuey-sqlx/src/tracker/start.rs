@@ -28,7 +28,7 @@ use crate::{
     database::{Database, Mode, lease::Lease, records::Json, transact},
     feature::{
         status::{
-            change::{Change, Start, Verdict, Wish, replayed_at},
+            change::{Change, Start, Verdict, Wish, imported_at},
             identity::Identity,
             request::StatusRequest,
         },
@@ -117,7 +117,7 @@ impl<DB: Database> Starter<'_, DB> {
             wish: if self.tracking.lacks_permit() { Wish::Hold } else { Wish::Run },
             attempt: self.ctx.attempt.into(),
             replays: self.ctx.replays.into(),
-            replayed_at: read_envelope(self.ctx, replayed_at).flatten(),
+            imported_at: read_envelope(self.ctx, imported_at).flatten(),
             is_redelivery: self.ctx.redeliveries > 0 || is_exclusive && self.tracking.is_redelivery(),
             exclusion: if is_exclusive { Some(NEVER) } else { self.tracking.exclusion().map(millis) },
             lease: millis(self.tracker.lease),

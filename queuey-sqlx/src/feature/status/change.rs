@@ -5,6 +5,7 @@ use std::sync::Arc;
 use queuey_core::{
     Envelope,
     status::{Fraction, JobState},
+    store::imported_at_ms,
 };
 
 use crate::table::{cursors::RunId, jobs::job_row::Success, key_id::Rank, tags::NewestCopy, time::signed};
@@ -60,8 +61,8 @@ pub(crate) struct Start {
     pub(crate) wish: Wish,
     pub(crate) attempt: i64,
     pub(crate) replays: i64,
-    /// Time at which the job was last replayed or imported, if it was.
-    pub(crate) replayed_at: Option<i64>,
+    /// Time at which the job was imported, by the operator's clock, if it was.
+    pub(crate) imported_at: Option<i64>,
     /// True if the job's earlier delivery is lost. This one then replaces its run.
     pub(crate) is_redelivery: bool,
     /// Time for which that run must have been silent before, if it must.
@@ -110,9 +111,9 @@ pub(crate) enum Cause {
     Group,
 }
 
-/// Returns [`Start::replayed_at`].
-pub(crate) fn replayed_at(job: &Envelope) -> Option<i64> {
-    job.due_at_ms.filter(|_| job.replays > 0).map(signed)
+/// Returns [`Start::imported_at`].
+pub(crate) fn imported_at(job: &Envelope) -> Option<i64> {
+    imported_at_ms(job).map(signed)
 }
 
 impl Change {

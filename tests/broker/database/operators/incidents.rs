@@ -1,8 +1,8 @@
 //! A waiting job says why it waits, and an operator can act on that.
 
-use std::{ffi::OsString, fs, process::ExitCode};
+use std::{ffi::OsString, fs, process::ExitCode, time::Duration};
 
-use queuey::{prelude::*, status::JobState};
+use queuey::{Envelope, prelude::*, status::JobState};
 use queuey_broker_tests::{Admin, Browser, Proxy, Running, eventually, until};
 use serde_json::json;
 
@@ -157,6 +157,22 @@ async fn a_second_import_runs_a_tracked_job_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn the_duplicate_of_a_replay_stays_dead_although_the_operators_clock_is_ahead() {
+    let desk = Desk::open().await;
+    let worker = desk.worker().await;
+    let mut job = Envelope::new(&call(Does::Die)).unwrap().replayed();
+    job.job_id = desk.add(&call(Does::Die), JobState::Dead).await;
+    job.due_at_ms = job.due_at_ms.map(|now| now + 600_000);
+    let backend = rabbit(desk.node.url()).await;
+    for letters in [2, 3] {
+        backend.publish(&job, None).await.unwrap();
+        until("the job dies again", || worker.stats().dead_total() == letters).await;
+    }
+    assert_eq!(desk.database.sql("select '' || run from queuey_jobs").await, ["2"]);
+    worker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_dry_run_of_an_import_warns_of_a_job_that_brokers_refuse() {
     let desk = Desk::open().await;
     let worker = desk.worker().await;
@@ -215,11 +231,18 @@ async fn a_silent_worker_is_no_proof_of_an_empty_queue_or_of_its_own_end() {
     let id = cli.json(&format!("workers {queue}"), 0).await[0]["id"].as_str().unwrap().to_owned();
     cli.run(&format!("queue pause {queue} --yes"), 0).await;
     proxy.stall();
-    assert_has(&cli.run(&format!("queue wait {queue} --empty --timeout 1s"), 3).await.out, &["unknown"]);
     let log = queuey::control::control_name([queue]);
     assert_has(&cli.run(&format!("worker drain {id} --log {log} --yes"), 1).await.err, &["frozen"]);
-    proxy.resume();
+    let wait = async |seconds: u32, code| {
+        cli.run(&format!("queue wait {queue} --empty --timeout {seconds}s"), code).await
+    };
+    let (waited, ()) = tokio::join!(wait(10, 3), async {
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        proxy.resume();
+    });
+    assert_has(&waited.out, &["still has 0 ready"]);
     running.stop().await;
+    assert_has(&wait(1, 0).await.err, &["count as stopped"]);
     let admin = Admin::new(&url);
     admin.delete_all(queue, &[]).await;
     for suffix in ["", ".cancel", ".packs"] {

@@ -143,7 +143,7 @@ impl JobRow {
             return Verdict::Busy;
         }
         // An import counts the replays from its file, so only its time tells it from a duplicate.
-        let is_new_import = self.state == JobState::Dead && start.replayed_at > Some(self.updated_at);
+        let is_new_import = self.state == JobState::Dead && start.imported_at > Some(self.updated_at);
         let is_open = self.is_open_to(start.replays) || is_new_import;
         if self.is_cancelling && is_open && self.state != JobState::Cancelled {
             self.cancel();

@@ -35,7 +35,7 @@ fn waiting() -> JobRow {
 
 fn start(replays: i64, is_redelivery: bool) -> Change {
     Change::Start(Start {
-        replayed_at: None,
+        imported_at: None,
         wish: crate::feature::status::change::Wish::Run,
         attempt: 1,
         replays,
@@ -303,7 +303,7 @@ fn a_cancelled_group_never_succeeds_and_a_late_group_still_can() {
 #[test]
 fn an_excluded_redelivery_takes_over_only_from_a_silent_run() {
     let redelivery = Change::Start(Start {
-        replayed_at: None,
+        imported_at: None,
         wish: crate::feature::status::change::Wish::Run,
         attempt: 1,
         replays: 0,
