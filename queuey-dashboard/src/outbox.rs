@@ -312,34 +312,18 @@ impl Outbox {
 
 impl Limit {
     pub(crate) fn of(key: &LimitedKey, hidden: &Hidden) -> Self {
-        let LimitedKey {
-            id,
-            scope,
-            set,
-            group,
-            key,
-            limit,
-            has_own_limit,
-            running,
-            held,
-            waited,
-            blockers,
-            ..
-        } = key.clone();
-        let waited_ms = waited.map(|waited| waited.as_millis() as u64);
-        let key = hidden.text(&key);
         Limit {
-            name: hidden.mask(id),
-            scope,
-            set,
-            group,
-            key,
-            limit,
-            has_own_limit,
-            running,
-            held,
-            waited_ms,
-            blockers,
+            name: hidden.mask(key.id.clone()),
+            scope: key.scope.clone(),
+            set: key.set.clone(),
+            group: key.group.clone(),
+            key: hidden.text(&key.key),
+            limit: key.limit,
+            has_own_limit: key.has_own_limit,
+            running: key.running,
+            held: key.held,
+            waited_ms: key.waited.map(|waited| waited.as_millis() as u64),
+            blockers: key.blockers.clone(),
         }
     }
 }
