@@ -1,6 +1,6 @@
 //! `queuey cancel`.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use clap::Args;
 use queuey_core::{
@@ -11,6 +11,7 @@ use queuey_core::{
 use queuey_ops::{JobSearch, Whereabouts, parse_job_id};
 use queuey_rabbitmq::RabbitMqBackend;
 use serde_json::json;
+use tokio::time::timeout;
 use uuid::Uuid;
 
 use crate::{
@@ -21,6 +22,9 @@ use crate::{
     output::sanitize_line,
     tag_counts::TagCounts,
 };
+
+/// Time limit for listing the queues whose workers should know of a cancelled tag.
+const LISTING_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Args)]
 pub(crate) struct CancelArgs {
@@ -69,9 +73,15 @@ pub(crate) async fn run(args: &CancelArgs, context: &Context) -> Result<Exit> {
     // The search comes last, because it can take minutes. A cancellation leaves dead letters unchanged.
     let mut search = ask_about_ids(&backend, &log, &args.ids).await;
     let mut dead = BTreeMap::new();
-    if !args.ids.is_empty() {
+    if args.ids.is_empty() {
+        let mut ignored_gaps = JobSearch::default();
+        let listing = queues_to_search(args.queue.as_deref(), Some(&log), context, &mut ignored_gaps);
+        let queues = timeout(LISTING_TIMEOUT, listing).await.unwrap_or_default();
+        search.gaps = describe_silent_workers(&backend, &log, &queues, tagged.replies()).await;
+    } else {
         let queues = queues_to_search(args.queue.as_deref(), Some(&log), context, &mut search).await;
-        search.note_silent_workers(&*backend, &queues).await;
+        let silent = describe_silent_workers(&backend, &log, &queues, &search).await;
+        search.gaps.extend(silent);
         dead = find_dead_letters(&backend, &queues, &args.ids, &mut search).await;
     }
     for id in &args.ids {
@@ -97,6 +107,26 @@ async fn ask_about_ids(backend: &Arc<RabbitMqBackend>, log: &str, ids: &[Uuid]) 
         search.gaps.push(format!("the workers were asked about only the first {} ids", first.len()));
     }
     search
+}
+
+/// Describes the consumers that are missing from `replies`, because they may ignore the cancellation.
+async fn describe_silent_workers(
+    backend: &Arc<RabbitMqBackend>,
+    log: &str,
+    queues: &[String],
+    replies: &JobSearch,
+) -> Vec<String> {
+    let describe = async |workers| {
+        let mut search = JobSearch::default();
+        search.workers = workers;
+        search.note_silent_workers(&**backend, queues).await;
+        search.gaps
+    };
+    if describe(replies.workers.clone()).await.is_empty() {
+        return Vec::new();
+    }
+    // A worker may have started since the first question.
+    describe(ask_workers(backend, &[log.to_owned()], &JobQuery::of(&[], &[])).await.workers).await
 }
 
 /// Returns the only control log that fits, because several applications may use the same tag.

@@ -54,6 +54,10 @@ impl<'a> TagCounts<'a> {
         TagCounts { in_workers, stored, coverage }
     }
 
+    pub(crate) fn replies(&self) -> &JobSearch {
+        &self.in_workers
+    }
+
     /// Returns the lines that precede the prompt.
     pub(crate) fn preview(&self) -> String {
         let line = |&(tag, stored): &(&str, u64)| {

@@ -101,10 +101,10 @@ pub fn describe_silent<'a>(queues: impl IntoIterator<Item = (&'a str, u64)>) -> 
     let bound = if queues.len() > 1 { "at least " } else { "" };
     Some(match queues.iter().map(|(_, silent)| *silent).max()? {
         1 => format!(
-            "{bound}1 worker of {names} doesn't answer: check if it is frozen or lacks `control(true)`"
+            "{bound}1 worker of {names} doesn't answer: check if it is frozen or lacks `control(true)`, without which it runs cancelled jobs"
         ),
         most => format!(
-            "{bound}{most} workers of {names} don't answer: check if they are frozen or lack `control(true)`"
+            "{bound}{most} workers of {names} don't answer: check if they are frozen or lack `control(true)`, without which they run cancelled jobs"
         ),
     })
 }

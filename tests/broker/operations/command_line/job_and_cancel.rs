@@ -1,11 +1,14 @@
 //! Tests of `queuey job`, of the answers of `queuey cancel`, and of workers that don't answer.
 
 use queuey::{QueueSet, operate::Operable};
-use queuey_broker_tests::{ClosedPort, Proxy};
+use queuey_broker_tests::{ClosedPort, Proxy, captured_at};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use crate::{command_line::queues_and_workers::repeat_until, control::fixtures::*};
+use crate::{
+    command_line::{prompts::Terminal, queues_and_workers::repeat_until},
+    control::fixtures::*,
+};
 
 /// Declares `Set`, its job `Task`, and `worker`, which starts a worker with one slot.
 macro_rules! tasks {
@@ -109,5 +112,43 @@ async fn a_frozen_worker_is_named_instead_of_blaming_the_broker() {
     assert!(findings.iter().any(|finding| finding.detail.contains(&silent)), "{findings:?}");
     proxy.resume();
     frozen.stop().await;
+    Place::broker(&url).clear::<Set>().await;
+}
+
+#[tokio::test]
+async fn a_worker_that_runs_cancelled_jobs_is_reported_at_its_start_by_cancel_and_by_the_doctor() {
+    tasks!();
+    const WARNING: &str = "runs cancelled jobs";
+    let (url, queue) = (shared_broker(), Set::Work.name());
+    let (log, _guard) = captured_at("queuey_core=info");
+    let obeying = worker(&url, true).await;
+    until("the first worker is ready", || obeying.handle.health().ready).await;
+    assert!(!log.text().contains(WARNING), "{}", log.text());
+    let ignoring = worker(&url, false).await;
+    until("the second worker is ready", || ignoring.handle.health().ready).await;
+
+    let (code, _, talk) = run(&url, &["cancel", "--tag", "a", "--queue", queue, "--yes"]).await;
+    assert_eq!(code, 0, "{talk}");
+    let backend = queuey::connect(&url).await.unwrap().operate().unwrap();
+    let findings = queuey::ops::examine_with(&*backend, None, &[Set::Work.config()]).await;
+    let texts = [log.text(), talk, format!("{findings:?}")];
+    assert_eq!(texts.each_ref().map(|text| text.contains(WARNING)), [true; 3], "{texts:#?}");
+    obeying.stop().await;
+    ignoring.stop().await;
+    Place::broker(&url).clear::<Set>().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn cancel_does_not_warn_of_a_worker_that_starts_meanwhile() {
+    tasks!();
+    let url = shared_broker();
+    let first = worker(&url, true).await;
+    let terminal = Terminal::prompt(&url, &format!("cancel --tag a --queue {}", Set::Work.name()));
+    let second = worker(&url, true).await;
+    until("the second worker is ready", || second.handle.health().ready).await;
+    let (code, shown) = terminal.answer("y").end();
+    assert!(code == 0 && !shown.contains("control(true)"), "{shown}");
+    first.stop().await;
+    second.stop().await;
     Place::broker(&url).clear::<Set>().await;
 }
