@@ -17,8 +17,8 @@ struct Task;
 
 /// Runs `queuey --json`. Returns the exit code, the parsed lines of stdout, and stderr.
 pub(crate) async fn run(url: &str, arguments: &[&str]) -> (i32, Vec<Value>, String) {
-    let mut program = Command::new(env!("CARGO_BIN_EXE_command-line"));
-    program.args(arguments).arg("--json").env_remove("AMQP_URL").env("QUEUEY_URL", url).stdin(Stdio::null());
+    let mut program = super::program(url, arguments);
+    program.arg("--json");
     let output = spawn_blocking(move || program.output().unwrap()).await.unwrap();
     let data = String::from_utf8(output.stdout).unwrap();
     let objects: Vec<Value> = data.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
