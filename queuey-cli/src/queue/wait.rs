@@ -1,7 +1,7 @@
 //! `queuey queue wait`.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::{Duration, Instant},
 };
@@ -33,7 +33,7 @@ const POLLS_BEFORE_WARNING: u32 = 4;
 /// Time after which the broker has dropped a frozen worker, and has requeued its jobs: three default heartbeats.
 const MAX_SILENCE: Duration = Duration::from_secs(180);
 
-/// Time without any reply after which the workers count as stopped, unless the timeout is shorter. Without the management API,
+/// Time after which the workers that have never replied count as stopped, unless the timeout is shorter. Without the management API,
 /// nothing else tells them from frozen ones.
 const MAX_FIRST_SILENCE: Duration = Duration::from_secs(15);
 
@@ -50,7 +50,9 @@ struct Workers {
     /// True if the broker counts no consumer for a paused worker, even while its jobs run.
     is_classic: bool,
     has_explained_silence: bool,
-    /// End of the wait for a first reply. `None` after a worker of the queue has replied, or after that end.
+    /// Ids of the queue's workers that have replied.
+    replied: BTreeSet<String>,
+    /// End of the wait for the other workers. `None` once it has passed.
     first_reply_deadline: Option<Instant>,
     /// Time of the latest report of each worker that had jobs.
     busy_at: BTreeMap<String, Instant>,
@@ -191,6 +193,7 @@ impl InFlightSource {
             is_classic,
             has_explained_silence: false,
             first_reply_deadline: Some(Instant::now() + MAX_FIRST_SILENCE.min(timeout)),
+            replied: BTreeSet::new(),
             busy_at: Default::default(),
         })))
     }
@@ -258,23 +261,13 @@ impl Workers {
             let jobs = report.running + report.waiting.unwrap_or(0);
             in_flight += jobs;
             may_have_prefetched |= worker.running >= worker.slots as u64;
-            self.first_reply_deadline = None;
+            self.replied.insert(worker.id.clone());
             self.busy_at.remove(&worker.id);
             if jobs > 0 && !worker.drains {
                 self.busy_at.insert(worker.id.clone(), asked_at);
             }
         }
-        let is_silent = |at: &Instant| *at < asked_at && at.elapsed() < MAX_SILENCE;
-        let is_paused = self.fleet.catch_up().await
-            && self.fleet.paused().get(queue).is_some_and(|pause| pause.lasts(now_ms()));
-        let is_hidden = self.is_classic && is_paused;
-        if is_hidden && self.first_reply_deadline.take_if(|deadline| Instant::now() >= *deadline).is_some() {
-            message!(
-                "no worker of {queue} has replied, so they count as stopped; only the management API can rule out a frozen one"
-            );
-        }
-        let may_be_frozen =
-            is_hidden && (self.first_reply_deadline.is_some() || self.busy_at.values().any(is_silent));
+        let may_be_frozen = self.may_be_frozen(queue, asked_at).await;
         if may_be_frozen && !std::mem::replace(&mut self.has_explained_silence, true) {
             message!(
                 "waiting for the reply of a worker that may be frozen; only the management API can count its jobs of {queue}"
@@ -282,5 +275,27 @@ impl Workers {
         }
         let misses_worker = QueueWorkers::of(queue, &reports, consumers).silent > 0 || may_be_frozen;
         (!may_have_prefetched && !misses_worker).then_some(in_flight)
+    }
+
+    /// Returns `true` while a worker is awaited that has sent no reply since `asked_at`, and that the broker doesn't count.
+    async fn may_be_frozen(&mut self, queue: &str, asked_at: Instant) -> bool {
+        if !self.fleet.catch_up().await || !self.is_classic {
+            return false;
+        }
+        let Some(pause) = self.fleet.paused().get(queue).filter(|pause| pause.lasts(now_ms())) else {
+            return false;
+        };
+        if self.replied.len() < pause.consumers.unwrap_or(1) as usize
+            && let Some(deadline) = self.first_reply_deadline
+        {
+            if Instant::now() < deadline {
+                return true;
+            }
+            self.first_reply_deadline = None;
+            message!(
+                "the workers of {queue} that haven't replied count as stopped; only the management API can rule out a frozen one"
+            );
+        }
+        self.busy_at.values().any(|at| *at < asked_at && at.elapsed() < MAX_SILENCE)
     }
 }

@@ -229,6 +229,8 @@ async fn a_silent_worker_is_no_proof_of_an_empty_queue_or_of_its_own_end() {
     let running = Running::start(worker(backend, hang).control(true)).await;
     until("the job runs", || running.stats().in_flight == 1).await;
     let id = cli.json(&format!("workers {queue}"), 0).await[0]["id"].as_str().unwrap().to_owned();
+    let idle = Running::start(worker(rabbit(&url).await, hang).control(true)).await;
+    until("the second worker is ready", || idle.handle.health().ready).await;
     cli.run(&format!("queue pause {queue} --yes"), 0).await;
     proxy.stall();
     let log = queuey::control::control_name([queue]);
@@ -242,6 +244,11 @@ async fn a_silent_worker_is_no_proof_of_an_empty_queue_or_of_its_own_end() {
     });
     assert_has(&waited.out, &["still has 0 ready"]);
     running.stop().await;
+    idle.stop().await;
+    assert_has(&wait(1, 0).await.err, &["count as stopped"]);
+    // A pause can't count a worker that is shutting down.
+    cli.run(&format!("queue resume {queue} --yes"), 0).await;
+    cli.run(&format!("queue pause {queue} --yes"), 0).await;
     assert_has(&wait(1, 0).await.err, &["count as stopped"]);
     let admin = Admin::new(&url);
     admin.delete_all(queue, &[]).await;
