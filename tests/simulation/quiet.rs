@@ -30,6 +30,11 @@ fn a_fleet_without_faults_is_quiet() {
     assert!(noise.is_empty(), "{}", lines.collect::<String>());
 }
 
+#[test]
+fn a_job_that_arrives_at_a_check_does_not_count_as_blocking_its_shard() {
+    assert_eq!(noise_of(without_faults(Application::generate(322).scenario)), [""; 0]);
+}
+
 /// Runs a scenario, and returns its warnings and the details of health that it has no reason for.
 fn noise_of(scenario: Scenario) -> Vec<String> {
     // The warnings of `build()` concern the settings that a seed chooses.

@@ -90,6 +90,11 @@ impl<T> Lanes<T> {
         self.delayed.keys().next().map(|(due, _)| *due)
     }
 
+    /// Returns the jobs without a delay that `pop` has yet to return.
+    pub(super) fn ready(&self) -> impl Iterator<Item = &T> {
+        self.ready.iter().filter(|keyed| keyed.due.is_none()).map(|keyed| &keyed.job)
+    }
+
     pub(super) fn delayed(&self) -> impl Iterator<Item = &T> {
         self.delayed_with_keys().map(|keyed| &keyed.job)
     }

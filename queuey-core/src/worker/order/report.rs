@@ -39,13 +39,20 @@ pub(super) enum Obstacle {
 
 impl Obstacle {
     /// Returns the obstacle of a shard, if any. `has_backlog` is true if jobs wait for a slot or a rate anyway.
-    pub(super) fn of(shard: &Shard, has_backlog: bool, now: Instant) -> Option<Self> {
+    pub(super) fn of(
+        shard: &Shard,
+        lanes: &Lanes<ShardJob>,
+        has_backlog: bool,
+        now: Instant,
+    ) -> Option<Self> {
         let is_resizing =
             shard.handover.is_some_and(|handover| matches!(handover.reason, Reason::Resize(..)));
         match shard.active.len() {
             active if shard.unsettled == active => None,
             _ if shard.is_changing() && !is_resizing => Some(Obstacle::Handover),
             _ if !shard.is_full() => None,
+            // A job that has just arrived is about to run.
+            0 if lanes.ready().any(|job| Arc::ptr_eq(&job.shard, &shard.state)) => None,
             0 => Some(Obstacle::WaitingKeys),
             _ if has_backlog => None,
             1 => Some(Obstacle::BusyKey),

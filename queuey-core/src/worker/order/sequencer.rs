@@ -361,7 +361,8 @@ impl Sequencer<'_> {
     }
 
     fn report_obstacle(&mut self, has_backlog: bool, now: Instant) {
-        let obstacles = self.shards().filter_map(|shard| Obstacle::of(shard, has_backlog, now));
+        let obstacles =
+            self.shards().filter_map(|shard| Obstacle::of(shard, &self.flow.lanes, has_backlog, now));
         let gravest = obstacles.chain(self.holds_up.then_some(Obstacle::OtherShards)).max();
         self.report.update(gravest);
         let full =
