@@ -24,7 +24,7 @@ mod slow_links;
 mod quiet;
 mod events;
 
-use std::{collections::BTreeMap, ops::Range, sync::Mutex, thread};
+use std::{collections::BTreeMap, env, ops::Range, sync::Mutex, thread};
 
 use crate::{
     application::Application,
@@ -41,6 +41,11 @@ fn seeds() -> Range<u64> {
     chosen_seeds().unwrap_or(0..if queuey_tests::is_long() { 2_000 } else { 60 })
 }
 
+/// Returns `true` if the first broken rule ends the run, and its scenario is not shrunk.
+fn fails_fast() -> bool {
+    env::var_os("QUEUEY_FAIL_FAST").is_some()
+}
+
 #[test]
 fn fleets_keep_their_promises() {
     let broken = find_violations();
@@ -51,7 +56,8 @@ fn fleets_keep_their_promises() {
 /// Runs all seeds, on all cores. Returns the seeds that break each rule.
 fn find_violations() -> BTreeMap<Rule, Vec<u64>> {
     let (left, broken) = (Mutex::new(seeds()), Mutex::new(BTreeMap::<_, Vec<_>>::new()));
-    let next_seed = || left.lock().unwrap().next();
+    let has_verdict = || fails_fast() && !broken.lock().unwrap().is_empty();
+    let next_seed = || if has_verdict() { None } else { left.lock().unwrap().next() };
     let run_seeds = || {
         while let Some(seed) = next_seed() {
             let application = Application::generate(seed);
@@ -72,6 +78,9 @@ fn find_violations() -> BTreeMap<Rule, Vec<u64>> {
 fn describe_failure(rule: Rule, seeds: &[u64]) -> String {
     let text =
         format!("\n\n{rule:?} is broken in {} seeds: {:?}\n", seeds.len(), &seeds[..seeds.len().min(12)]);
+    if fails_fast() {
+        return text;
+    }
     // SQLite's thread can change the order of events, so the last violation is kept instead of run again.
     let mut found: Option<(History, Violation)> = None;
     let mut fails = |application: &Application| {
