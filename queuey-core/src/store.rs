@@ -48,7 +48,7 @@
 //!    any type. A member of a group also has the metadata [`GROUP_KEY`], and a follow-up has the id [`follow_up_id`].
 //! 2. In [`call`](Layer::call), [`tracking`] returns the [`Tracking`] of a tracked job. Record the start, and
 //!    [attach](Tracking::attach) your record of the run. Store the [`changed_next_job`] and the answer with a success,
-//!    and [`repeat_success`] for a duplicate. A job whose [`imported_at_ms`] is later than its death is no duplicate.
+//!    and [`repeat_success`] for a duplicate. A job whose [`imported_at_ms`] has grown since its death is no duplicate.
 //! 3. In [`before_settle`](Layer::before_settle), record the outcome, with [`push_error`] for its reason. The worker
 //!    settles the delivery only after that call has succeeded, so a status never misses an end.
 //! 4. Implement [`HandlerArg`] for a type through which handlers report their progress.

@@ -94,12 +94,12 @@ fn the_reason_of_a_deferral_counts_only_for_its_attempt() {
 }
 
 #[test]
-fn the_mark_of_an_import_counts_only_until_the_next_replay() {
+fn the_mark_of_an_import_outlasts_a_replay() {
     let text = golden(include_str!("golden/envelope_imported.json"));
     let envelope = Envelope::from_bytes(text.as_bytes()).unwrap();
     assert_eq!(envelope.to_bytes(), text.as_bytes());
     assert_eq!(queuey::store::imported_at_ms(&envelope), Some(1_700_000_060_000));
-    assert_eq!(queuey::store::imported_at_ms(&envelope.replayed()), None);
+    assert_eq!(queuey::store::imported_at_ms(&envelope.replayed()), Some(1_700_000_060_000));
 }
 
 #[test]

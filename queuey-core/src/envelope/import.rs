@@ -11,8 +11,8 @@ pub fn mark_imported(job: &mut Envelope) {
     }
 }
 
-/// Returns the time at which a tracked job was imported from a file, in milliseconds since the Unix epoch. `None` if it was
-/// never imported, or was replayed since.
+/// Returns the time at which a tracked job was last imported from a file, in milliseconds since the Unix epoch and by the
+/// operator's clock. `None` if it was never imported.
 pub fn imported_at_ms(job: &Envelope) -> Option<u64> {
-    job.due_at_ms.filter(|due| job.field(FIELD) == Some(*due))
+    job.field(FIELD)
 }

@@ -15,7 +15,7 @@ use crate::{
     feature::{
         status::{
             adding::for_each_tracked,
-            change::{CHAIN_ENDED, Change, Ending},
+            change::{CHAIN_ENDED, Change, Ending, imported_at},
             identity::Identity,
             request::StatusRequest,
         },
@@ -43,6 +43,7 @@ pub(super) fn own_change(settling: &Settling<'_>, tracking: &Tracking, run: Opti
             state,
             attempt,
             replays,
+            imported_at: imported_at(job),
             reason: (*reason).to_owned(),
         })
     };

@@ -4,7 +4,7 @@ use queuey_core::{
     AttemptError, Envelope,
     status::{Fraction, JobState},
 };
-use serde::{Serialize, de::DeserializeOwned};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use uuid::Uuid;
 
 use crate::{
@@ -51,6 +51,9 @@ pub(crate) struct JobRow {
     /// Zero until the first start of the newest copy.
     pub(crate) attempt: i64,
     pub(crate) replays: Replays,
+    /// Time of the newest import among the replays that have ended the job, or zero if none was an import. `None` if no replay
+    /// has ended it, or if an earlier version has added an error since.
+    pub(crate) newest_import: Option<i64>,
     /// True if the job's group is known to be cancelled.
     pub(crate) is_cancelling: bool,
     pub(crate) timing: Timing,
@@ -129,6 +132,15 @@ record! {
         started_at: i64,
         limit_id: Option<KeyId>,
     }
+}
+
+/// An entry of the column `errors`. The last one also carries [`JobRow::newest_import`], which earlier versions ignore.
+#[derive(Serialize, Deserialize)]
+struct StoredError<E> {
+    #[serde(flatten)]
+    error: E,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    newest_import: Option<i64>,
 }
 
 impl Default for Replays {
@@ -212,6 +224,7 @@ impl Record for JobRow {
 
     fn read(row: &mut RowReader<'_>) -> Result<Self> {
         let stored = Stored::read(row)?;
+        let (errors, newest_import) = parse_errors(stored.errors);
         Ok(JobRow {
             id: stored.id,
             group: stored.group_id,
@@ -220,7 +233,8 @@ impl Record for JobRow {
             queue: stored.queue,
             limit: stored.limit_id,
             state: stored.state,
-            errors: parse_list(stored.errors),
+            errors,
+            newest_import,
             run: stored.run,
             attempt: stored.attempt,
             replays: Replays::decode(stored.replays),
@@ -246,7 +260,7 @@ impl JobRow {
             queue: &self.queue,
             answer: answer.unwrap_or_default(),
             state: self.state.as_str(),
-            errors: write_list(&self.errors),
+            errors: write_errors(&self.errors, self.newest_import),
             run: self.run,
             attempt: self.attempt,
             replays: self.replays.encode(),
@@ -290,6 +304,20 @@ pub(super) fn parse_list<T: DeserializeOwned>(json: Option<String>) -> Vec<T> {
     json.and_then(|json| serde_json::from_str(&json).ok()).unwrap_or_default()
 }
 
+fn parse_errors(json: Option<String>) -> (Vec<AttemptError>, Option<i64>) {
+    let entries: Vec<StoredError<AttemptError>> = parse_list(json);
+    let newest_import = entries.last().and_then(|entry| entry.newest_import);
+    (entries.into_iter().map(|entry| entry.error).collect(), newest_import)
+}
+
+fn write_errors(errors: &[AttemptError], newest_import: Option<i64>) -> String {
+    let mut entries = Vec::from_iter(errors.iter().map(|error| StoredError { error, newest_import: None }));
+    if let Some(last) = entries.last_mut() {
+        last.newest_import = newest_import;
+    }
+    write_list(&entries)
+}
+
 fn write_list(items: &[impl Serialize]) -> String {
     if items.is_empty() { String::new() } else { ascii_json(&items) }
 }
@@ -301,6 +329,18 @@ fn ascii_json(value: &impl Serialize) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn errors_with_and_without_an_import_are_a_list_of_errors() {
+        for (column, import) in [
+            (r#"[{"attempt":1,"at_ms":5,"message":"no"}]"#, None),
+            (r#"[{"attempt":1,"at_ms":5,"message":"no","newest_import":7}]"#, Some(7)),
+        ] {
+            let errors: Vec<AttemptError> = serde_json::from_str(column).unwrap();
+            assert_eq!(write_errors(&errors, import), column);
+            assert_eq!(parse_errors(Some(column.to_owned())), (errors, import));
+        }
+    }
 
     #[test]
     fn stored_numbers_never_change() {

@@ -157,18 +157,33 @@ async fn a_second_import_runs_a_tracked_job_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_duplicate_of_a_replay_stays_dead_although_the_operators_clock_is_ahead() {
+async fn each_replay_and_import_runs_once_whatever_the_operators_clock_says() {
     let desk = Desk::open().await;
     let worker = desk.worker().await;
+    let backend = rabbit(desk.node.url()).await;
     let mut job = Envelope::new(&call(Does::Die)).unwrap().replayed();
     job.job_id = desk.add(&call(Does::Die), JobState::Dead).await;
-    job.due_at_ms = job.due_at_ms.map(|now| now + 600_000);
-    let backend = rabbit(desk.node.url()).await;
-    for letters in [2, 3] {
-        backend.publish(&job, None).await.unwrap();
-        until("the job dies again", || worker.stats().dead_total() == letters).await;
+    let now = job.due_at_ms.unwrap();
+    let mut letters = 1;
+    for (at, is_import, runs) in [
+        (now + 600_000, false, "2"),
+        (now - 600_000, true, "3"),
+        (now + 600_000, true, "4"),
+        (now - 600_000, true, "4"),
+    ] {
+        job.due_at_ms = Some(at);
+        if is_import {
+            let mut fields = serde_json::to_value(&job).unwrap();
+            fields["imported_at_ms"] = at.into();
+            job = Envelope::from_bytes(fields.to_string().as_bytes()).unwrap();
+        }
+        for _copy in 0..2 {
+            backend.publish(&job, None).await.unwrap();
+            letters += 1;
+            until("the job dies again", || worker.stats().dead_total() == letters).await;
+        }
+        assert_eq!(desk.database.sql("select '' || run from queuey_jobs").await, [runs]);
     }
-    assert_eq!(desk.database.sql("select '' || run from queuey_jobs").await, ["2"]);
     worker.stop().await;
 }
 

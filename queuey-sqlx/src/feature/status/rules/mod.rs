@@ -142,8 +142,10 @@ impl JobRow {
         if self.is_taken(start.is_redelivery && !is_excluded, self.is_cancelling) {
             return Verdict::Busy;
         }
-        // An import counts the replays from its file, so only its time tells it from a duplicate.
-        let is_new_import = self.state == JobState::Dead && start.imported_at > Some(self.updated_at);
+        // An import counts the replays from its file, so only its mark tells it from a duplicate.
+        let is_new_import = self.state == JobState::Dead
+            && self.newest_import.is_some()
+            && start.imported_at > self.newest_import;
         let is_open = self.is_open_to(start.replays) || is_new_import;
         if self.is_cancelling && is_open && self.state != JobState::Cancelled {
             self.cancel();
@@ -266,6 +268,9 @@ impl JobRow {
         self.replays = replays;
         self.timing = Timing::None;
         self.add_error(ending.attempt, &ending.reason);
+        if ending.replays > 0 {
+            self.newest_import = self.newest_import.max(ending.imported_at.or(Some(0)));
+        }
         None
     }
 

@@ -57,6 +57,7 @@ fn end(by: Option<Reporter>, state: JobState) -> Change {
             Change::Succeed { by, success: Success { answer: Some(Json(text)), ..Success::default() } }
         }
         _ => Change::End(Ending {
+            imported_at: None,
             by,
             is_redelivery: true,
             is_provisional: false,
@@ -70,6 +71,7 @@ fn end(by: Option<Reporter>, state: JobState) -> Change {
 
 fn cancelled(by: Option<Reporter>, is_provisional: bool) -> Change {
     Change::End(Ending {
+        imported_at: None,
         by,
         is_redelivery: false,
         is_provisional,
