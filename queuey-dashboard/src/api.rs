@@ -182,10 +182,7 @@ async fn pause(app: App, author: Author, form: String) -> Result<StatusCode> {
     })?;
     let mut pause = Pause::new(author.name(), truncate(&why.unwrap_or_default(), MAX_REASON_CHARS));
     pause.until_ms = minutes.map(|minutes| now_ms() + u64::from(minutes) * 60_000);
-    join_for_queue(&app, &queue, &author)
-        .await?
-        .count_and_pause(&*app.broker.backend, vec![queue], pause)
-        .await?;
+    join_for_queue(&app, &queue, &author).await?.pause(vec![queue], pause).await?;
     app.forget_overview().await;
     Ok(StatusCode::NO_CONTENT)
 }

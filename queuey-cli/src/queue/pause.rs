@@ -169,7 +169,7 @@ async fn publish_change(
 ) -> Result<()> {
     for (fleet, queues) in targets {
         let changed = match pause {
-            Some(pause) => fleet.count_and_pause(backend, queues.clone(), pause.clone()).await,
+            Some(pause) => fleet.pause(queues.clone(), pause.clone()).await,
             None => fleet.resume(queues.clone()).await,
         };
         if changed.is_err() {

@@ -1,18 +1,15 @@
 //! `queuey queue wait`.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::{Duration, Instant},
 };
 
-use queuey_core::{
-    backend::now_ms,
-    operate::{Level, Operate},
-};
+use queuey_core::operate::{Level, Operate};
 use queuey_ops::{
     Fleet, Management, QueueWorkers, delayed_in_place, existing_shards, find_intakes, held_for, is_quorum,
 };
+use queuey_rabbitmq::RabbitMqBackend;
 use serde_json::json;
 use tokio::task::JoinHandle;
 
@@ -30,13 +27,6 @@ const QUEUE_POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// Number of checks in a row that find jobs and no consumer before a warning is shown.
 const POLLS_BEFORE_WARNING: u32 = 4;
 
-/// Time after which the broker has dropped a frozen worker, and has requeued its jobs: three default heartbeats.
-const MAX_SILENCE: Duration = Duration::from_secs(180);
-
-/// Time after which the workers that have never replied count as stopped, unless the timeout is shorter. Without the management API,
-/// nothing else tells them from frozen ones.
-const MAX_FIRST_SILENCE: Duration = Duration::from_secs(15);
-
 /// Source of the number of jobs in flight.
 enum InFlightSource {
     Workers(Box<Workers>),
@@ -44,18 +34,11 @@ enum InFlightSource {
     Unavailable,
 }
 
-/// The workers of a queue, and their silence.
+/// The workers of a queue, as they report themselves and as the broker counts them.
 struct Workers {
     fleet: Fleet,
-    /// True if the broker counts no consumer for a paused worker, even while its jobs run.
-    is_classic: bool,
-    has_explained_silence: bool,
-    /// Ids of the queue's workers that have replied.
-    replied: BTreeSet<String>,
-    /// End of the wait for the other workers. `None` once it has passed.
-    first_reply_deadline: Option<Instant>,
-    /// Time of the latest report of each worker that had jobs.
-    busy_at: BTreeMap<String, Instant>,
+    backend: Arc<RabbitMqBackend>,
+    has_explained_stand_in: bool,
 }
 
 /// Numbers of the jobs in a queue that aren't ready.
@@ -74,8 +57,9 @@ pub(crate) async fn run(
 ) -> Result<Exit> {
     let database = context.optional_database()?;
     let backend = Arc::new(context.connect().await?);
-    let mut source = InFlightSource::find(&backend, queue, timeout, control, context).await?;
-    if matches!(&source, InFlightSource::Workers(workers) if !workers.is_classic) {
+    let mut source = InFlightSource::find(&backend, queue, control, context).await?;
+    if matches!(source, InFlightSource::Workers(_)) && is_quorum(&*backend, None, queue).await.unwrap_or(true)
+    {
         message!(
             "jobs that `retry_in_place` delays inside {queue} are not counted: this needs the management API"
         );
@@ -173,9 +157,8 @@ pub(crate) async fn run(
 impl InFlightSource {
     /// Selects the first available source: the management API, then the workers, otherwise `Unavailable`.
     async fn find(
-        backend: &Arc<queuey_rabbitmq::RabbitMqBackend>,
+        backend: &Arc<RabbitMqBackend>,
         queue: &str,
-        timeout: Duration,
         control: &ControlLogArg,
         context: &Context,
     ) -> Result<Self> {
@@ -187,14 +170,10 @@ impl InFlightSource {
         let Ok(fleet) = join_for_queue(backend, queue, control).await else {
             return Ok(InFlightSource::Unavailable);
         };
-        let is_classic = !is_quorum(&**backend, None, queue).await.unwrap_or(true);
         Ok(InFlightSource::Workers(Box::new(Workers {
             fleet,
-            is_classic,
-            has_explained_silence: false,
-            first_reply_deadline: Some(Instant::now() + MAX_FIRST_SILENCE.min(timeout)),
-            replied: BTreeSet::new(),
-            busy_at: Default::default(),
+            backend: backend.clone(),
+            has_explained_stand_in: false,
         })))
     }
 
@@ -252,50 +231,30 @@ impl InFlightSource {
 impl Workers {
     /// Counts the running jobs and those of filling batches. Returns `None` if a worker may have further jobs.
     async fn count(&mut self, queue: &str, consumers: u64) -> Option<u64> {
-        let asked_at = Instant::now();
         let reports = self.fleet.workers().await.ok()?;
         let mut in_flight = 0;
         let mut may_have_prefetched = false;
         for worker in &reports {
             let Some(report) = worker.queues.get(queue) else { continue };
-            let jobs = report.running + report.waiting.unwrap_or(0);
-            in_flight += jobs;
+            in_flight += report.running + report.waiting.unwrap_or(0);
             may_have_prefetched |= worker.running >= worker.slots as u64;
-            self.replied.insert(worker.id.clone());
-            self.busy_at.remove(&worker.id);
-            if jobs > 0 && !worker.drains {
-                self.busy_at.insert(worker.id.clone(), asked_at);
-            }
         }
-        let may_be_frozen = self.may_be_frozen(queue, asked_at).await;
-        if may_be_frozen && !std::mem::replace(&mut self.has_explained_silence, true) {
-            message!(
-                "waiting for the reply of a worker that may be frozen; only the management API can count its jobs of {queue}"
-            );
+        if may_have_prefetched || QueueWorkers::of(queue, &reports, consumers).silent > 0 {
+            return None;
         }
-        let misses_worker = QueueWorkers::of(queue, &reports, consumers).silent > 0 || may_be_frozen;
-        (!may_have_prefetched && !misses_worker).then_some(in_flight)
+        (in_flight > 0 || self.is_empty_on_broker(queue).await).then_some(in_flight)
     }
 
-    /// Returns `true` while a worker is awaited that has sent no reply since `asked_at`, and that the broker doesn't count.
-    async fn may_be_frozen(&mut self, queue: &str, asked_at: Instant) -> bool {
-        if !self.fleet.catch_up().await || !self.is_classic {
-            return false;
+    /// Returns `false` if a paused worker has jobs that it hasn't reported, or has returned them by its end.
+    async fn is_empty_on_broker(&mut self, queue: &str) -> bool {
+        if !self.backend.may_have_stand_in(queue).await {
+            return self.backend.level(queue).await.is_ok_and(|level| level.ready == 0);
         }
-        let Some(pause) = self.fleet.paused().get(queue).filter(|pause| pause.lasts(now_ms())) else {
-            return false;
-        };
-        if self.replied.len() < pause.consumers.unwrap_or(1) as usize
-            && let Some(deadline) = self.first_reply_deadline
-        {
-            if Instant::now() < deadline {
-                return true;
-            }
-            self.first_reply_deadline = None;
+        if !std::mem::replace(&mut self.has_explained_stand_in, true) {
             message!(
-                "the workers of {queue} that haven't replied count as stopped; only the management API can rule out a frozen one"
+                "a paused worker seems to have jobs of {queue} that it doesn't report: it has prefetched them, or is frozen"
             );
         }
-        self.busy_at.values().any(|at| *at < asked_at && at.elapsed() < MAX_SILENCE)
+        false
     }
 }

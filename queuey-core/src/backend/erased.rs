@@ -75,6 +75,7 @@ impl<B: Backend + ?Sized> Backend for Erased<B> {
             -> BoxFuture<'a, Result<DeliveryStream>>;
         fn consume_until<'a>(&'a self, queue: &'a QueueConfig, stop: BoxFuture<'static, ()>)
             -> BoxFuture<'a, Result<DeliveryStream>>;
+        fn announce_pause(&self, queue: &str) -> ();
         fn flush<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<()>>;
         fn ping(&self) -> BoxFuture<'_, Result<()>>;
         fn may_have_idle_consumer<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>>;

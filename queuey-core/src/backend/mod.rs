@@ -169,6 +169,12 @@ pub trait Backend: Send + Sync + 'static {
         Box::pin(async move { Ok(Box::pin(self.consume(queue).await?.take_until(stop)) as DeliveryStream) })
     }
 
+    /// Says that an operator has paused a queue, whose consumers the worker stops. The backend may then show tools that the
+    /// worker still has jobs. A worker repeats the call during the pause. The default does nothing.
+    fn announce_pause(&self, queue: &str) {
+        let _ = queue;
+    }
+
     /// Waits until all settlements on a queue have reached the broker. The default does nothing.
     ///
     /// # Errors

@@ -27,9 +27,6 @@ pub struct Pause {
     /// Reason for the pause. May be empty.
     #[serde(default)]
     pub why: String,
-    /// Least number of consumers that the queue had before the pause, if the author has counted them.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub consumers: Option<u32>,
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde requires this signature")]
@@ -40,7 +37,7 @@ fn is_zero(number: &u64) -> bool {
 impl Pause {
     /// Creates a pause that lasts until the queue is resumed.
     pub fn new(by: impl Into<String>, why: impl Into<String>) -> Self {
-        Pause { until_ms: None, spread_ms: 0, by: by.into(), why: why.into(), consumers: None }
+        Pause { until_ms: None, spread_ms: 0, by: by.into(), why: why.into() }
     }
 
     /// Sets the end, in milliseconds since the Unix epoch.

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use futures_util::{StreamExt, future::join_all};
+use futures_util::StreamExt;
 use queuey_core::{
     Backend, Envelope, Error, Pause, Result,
     backend::now_ms,
@@ -26,9 +26,6 @@ const REPLY_IDLE_TIMEOUT: Duration = Duration::from_millis(800);
 
 /// Time without a control message after which the log counts as read.
 const LOG_IDLE_TIMEOUT: Duration = Duration::from_millis(50);
-
-/// Time limit for counting consumers, because jobs keep starting until the pause is sent.
-const COUNT_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Time limit for the first answer of a worker.
 const FIRST_REPLY_TIMEOUT: Duration = Duration::from_secs(3);
@@ -128,31 +125,6 @@ impl Fleet {
     /// [`Error::Overtaken`] if a concurrent change came first, or a connection error.
     pub async fn pause(&mut self, queues: Vec<String>, pause: Pause) -> Result<()> {
         self.member.change(&Change::Pause(queues, pause), &self.by).await
-    }
-
-    /// Pauses queues like [`pause`](Self::pause), and records their [consumers](Pause::consumers). The broker doesn't count the
-    /// workers of a paused classic queue, so only this number later reveals one that doesn't reply.
-    ///
-    /// # Errors
-    ///
-    /// The errors of [`pause`](Self::pause).
-    pub async fn count_and_pause(
-        &mut self,
-        backend: &dyn Operate,
-        queues: Vec<String>,
-        mut pause: Pause,
-    ) -> Result<()> {
-        let levels = join_all(queues.iter().map(|queue| timeout(COUNT_TIMEOUT, backend.level(queue)))).await;
-        let counts = queues.iter().zip(levels).map(|(queue, level)| {
-            let earlier = self.paused().get(queue).filter(|earlier| earlier.lasts(now_ms()));
-            let stopped = earlier.and_then(|earlier| earlier.consumers).unwrap_or(0);
-            let active = level.ok().and_then(Result::ok).map_or(0, |level| level.consumers as u32);
-            stopped.max(active)
-        });
-        // All queues share one pause, so only the smallest count fits each. Zero says nothing, because a worker that is shutting
-        // down has jobs but no consumer.
-        pause.consumers = counts.filter(|count| *count > 0).min();
-        self.pause(queues, pause).await
     }
 
     /// Resumes queues on all workers.

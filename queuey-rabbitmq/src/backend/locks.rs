@@ -38,6 +38,7 @@ use crate::{
         publisher::Publisher,
     },
     error::{RESOURCE_LOCKED, Refusal, describe, failure, has_code},
+    topology::{announcement_spec, declare_queue},
 };
 
 /// Time limit for the reply of a lock's holder.
@@ -147,6 +148,20 @@ impl Shared {
             }
             Err(_) => {}
         }
+    }
+
+    /// Consumes an empty queue until the guard is dropped. Also returns the number of its consumers.
+    pub(super) async fn consume_empty_queue(&self, queue: &str, expiry: Duration) -> Option<(Lock, u32)> {
+        let channel = self.consume_connection().await.ok()?.live().await.ok()?.channel().await.ok()?;
+        let spec = announcement_spec(queue, expiry).ok()?;
+        declare_queue(&channel, &spec).await.ok()?;
+        // A check for the queue sends a message, whose missing ack would make the broker close the channel.
+        let options = BasicConsumeOptions { no_ack: true, ..BasicConsumeOptions::default() };
+        let checks =
+            channel.basic_consume(spec.name.clone(), "".into(), options, FieldTable::default()).await.ok()?;
+        channel.keep_until_close(checks);
+        let consumers = channel.declare_passive(spec.name).await.ok()?.consumer_count();
+        Some((Lock::new(channel), consumers))
     }
 
     pub(super) async fn is_lock_held(&self, queue: &str, lock: &str) -> bool {

@@ -29,6 +29,7 @@ mod cancel;
 mod intakes;
 mod locks;
 mod source_locks;
+mod stand_ins;
 mod operate;
 mod partitions;
 mod permits;
@@ -257,6 +258,10 @@ impl Backend for RabbitMqBackend {
         stop: BoxFuture<'static, ()>,
     ) -> BoxFuture<'a, Result<DeliveryStream>> {
         Box::pin(self.0.consume(queue, None, stop))
+    }
+
+    fn announce_pause(&self, queue: &str) {
+        self.spawn_stand_ins(queue);
     }
 
     fn consume_old<'a>(

@@ -4,12 +4,10 @@
 
 use std::time::Duration;
 
-use lapin::types::FieldTable;
 use queuey_core::backend::{Intake, Lock};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{Shared, locks::lock_queue_name};
-use crate::topology::{announcement_spec, declare_queue};
 
 /// Time in which a worker that has the lock subscribes to the source, or releases the lock.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -38,7 +36,7 @@ impl Shared {
             sleep(POLL_INTERVAL).await;
         }
         let rivals = lock_queue_name(&intake.queue.name, &format!("rivals for {lock}"));
-        match timeout(REQUEST_TIMEOUT, self.join_rivals(&rivals)).await {
+        match timeout(REQUEST_TIMEOUT, self.consume_empty_queue(&rivals, RIVALS_EXPIRY)).await {
             Ok(Some((_, 2..))) => None,
             // A rival may have come and gone since the last check.
             Ok(Some((guard, _))) => self.services.connection.lacks_queue(&name).await.then_some(guard),
@@ -48,15 +46,5 @@ impl Shared {
 
     async fn is_consumed(&self, intake: &Intake) -> bool {
         matches!(timeout(REQUEST_TIMEOUT, self.count(&intake.name)).await, Ok(Ok((_, 1..))))
-    }
-
-    /// Consumes an empty queue until the guard is dropped. Also returns the number of its consumers.
-    async fn join_rivals(&self, queue: &str) -> Option<(Lock, u32)> {
-        let channel = self.consume_connection().await.ok()?.live().await.ok()?.channel().await.ok()?;
-        let spec = announcement_spec(queue, RIVALS_EXPIRY).ok()?;
-        declare_queue(&channel, &spec).await.ok()?;
-        channel.keep_until_close(channel.consume(queue, "", 1, FieldTable::default()).await.ok()?);
-        let rivals = channel.declare_passive(spec.name).await.ok()?.consumer_count();
-        Some((Lock::new(channel), rivals))
     }
 }

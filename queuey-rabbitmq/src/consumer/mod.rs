@@ -5,6 +5,7 @@ use std::sync::Arc;
 use futures_util::future::join_all;
 use parking_lot::Mutex;
 use queuey_core::{BoxFuture, DeliveryStream, Result};
+use tokio_util::sync::CancellationToken;
 
 mod protocol;
 mod channel;
@@ -73,6 +74,16 @@ impl Consumers {
         let all = self.0.lock();
         all.iter()
             .flat_map(|s| std::iter::repeat_n(s.target.queue().to_owned(), s.stopped_consumers()))
+            .collect()
+    }
+
+    /// Takes the stopped consumers of a queue and of its old queue that the broker may not count. Each has the name of its
+    /// queue, and a token that fires when its jobs are settled or lost.
+    pub(crate) fn take_uncounted(&self, queue: &str) -> Vec<(String, CancellationToken)> {
+        let all = self.0.lock();
+        let of_queue = all.iter().filter(|s| s.target.config.name == queue);
+        of_queue
+            .flat_map(|s| s.take_uncounted().into_iter().map(|ended| (s.target.queue().to_owned(), ended)))
             .collect()
     }
 

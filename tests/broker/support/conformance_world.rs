@@ -215,6 +215,10 @@ impl Backend for Recorded {
         self.backend.ack_timeout(queue)
     }
 
+    fn announce_pause(&self, queue: &str) {
+        self.backend.announce_pause(queue);
+    }
+
     fn is_lock_held<'a>(&'a self, queue: &'a str, name: &'a str) -> BoxFuture<'a, bool> {
         self.backend.is_lock_held(queue, name)
     }

@@ -278,16 +278,6 @@ mod tests {
         assert_eq!((later.state.unwrap().rev, later.request), (3, Some(Request::Unknown)));
     }
 
-    #[test]
-    fn the_count_of_consumers_is_optional_in_a_pause() {
-        for (text, consumers) in
-            [(r#"{"by":"","why":""}"#, None), (r#"{"by":"","why":"","consumers":2}"#, Some(2))]
-        {
-            let pause: Pause = serde_json::from_str(text).unwrap();
-            assert_eq!((pause.consumers, &*serde_json::to_string(&pause).unwrap()), (consumers, text));
-        }
-    }
-
     proptest! {
         #[test]
         fn parsing_an_invalid_message_does_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..80), text in ".{0,80}") {

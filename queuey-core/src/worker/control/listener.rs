@@ -205,5 +205,15 @@ impl ControlListener<'_> {
             }
             Event::Asked(..) => {}
         }
+        self.announce_pauses();
+    }
+
+    /// Tells the backend of the operators' pauses. Unlike the main loop, the listener also runs during a shutdown.
+    fn announce_pauses(&self) {
+        for (index, queue) in self.control.settings.queues.iter().enumerate() {
+            if self.control.pauses.is_paused_by_operator(index) {
+                self.backend.announce_pause(queue.name);
+            }
+        }
     }
 }

@@ -20,6 +20,9 @@ use crate::{
 /// again.
 const MAX_RATE_LIMIT_PAUSE: Duration = Duration::from_secs(15 * 60);
 
+/// Author of the pause that a rate-limited job causes.
+const RATE_LIMIT_AUTHOR: &str = "a rate limit";
+
 /// Requested pauses of a worker's queues, by queue index. It also passes other requests to the main loop.
 pub(crate) struct Pauses {
     requests: Mutex<Vec<PauseRequests>>,
@@ -57,6 +60,14 @@ impl Pauses {
         self.notify_changed();
     }
 
+    /// Returns `true` if an operator has paused the queue for all workers.
+    pub(crate) fn is_paused_by_operator(&self, queue: usize) -> bool {
+        let requests = self.requests.lock();
+        requests[queue]
+            .active_from(PauseSource::Control, clock::now_ms())
+            .is_some_and(|pause| pause.by != RATE_LIMIT_AUTHOR)
+    }
+
     /// Makes the main loop check its pauses, recalls and inquiries.
     pub(crate) fn notify_changed(&self) {
         self.revision.fetch_add(1, SeqCst);
@@ -74,7 +85,7 @@ impl Pauses {
     pub(crate) fn pause_for_rate_limit(&self, queue: usize, delay: Duration, why: &str) {
         let (delay, now) = (delay.min(MAX_RATE_LIMIT_PAUSE), clock::now_ms());
         let until = now + clock::millis(delay);
-        let pause = Pause::new("a rate limit", truncate_for_log(why)).until_ms(until).spread(delay);
+        let pause = Pause::new(RATE_LIMIT_AUTHOR, truncate_for_log(why)).until_ms(until).spread(delay);
         // Running jobs hit the same limit one after the other; keep the longest pause.
         {
             let mut requests = self.requests.lock();

@@ -58,6 +58,8 @@ pub(crate) struct Subscription {
     connection: ConnectionHandle,
     /// True while the subscription has a consumer on the broker.
     active: AtomicBool,
+    /// True once [`Self::take_uncounted`] has returned the channels.
+    has_stand_ins: AtomicBool,
     /// Reason that the queue can't be consumed. A lost connection doesn't set it.
     suspended: Mutex<Option<String>>,
     /// The current channel and earlier ones that may have unsettled deliveries, each with its `ended` token.
@@ -88,6 +90,7 @@ impl Subscription {
             services: services.clone(),
             connection: connection.clone(),
             active: AtomicBool::new(false),
+            has_stand_ins: AtomicBool::new(false),
             suspended: Mutex::default(),
             sources: Mutex::default(),
             dropped,
@@ -191,8 +194,7 @@ impl Subscription {
     async fn needs_extra_channel(&self, source: &DeliverySource) {
         loop {
             source.slow_settlements.congested().await;
-            let channels = self.sources.lock().iter().filter(|(_, ended)| !ended.is_cancelled()).count();
-            if channels < MAX_CHANNELS {
+            if self.open_channels().len() < MAX_CHANNELS {
                 return;
             }
             tokio::time::sleep(CHANNEL_LIMIT_POLL_INTERVAL).await;
@@ -272,13 +274,32 @@ impl Subscription {
         self.active.load(SeqCst)
     }
 
-    /// Counts the stopped consumers that the broker still counts. A quorum queue does so until their last
-    /// delivery is settled.
+    /// Returns `true` for a quorum queue, which counts a stopped consumer until its last delivery is settled.
+    fn counts_stopped_consumers(&self) -> bool {
+        self.target.old_queue.is_none() && self.target.config.kind == QueueKind::Quorum
+    }
+
+    /// Returns the `ended` token of each channel that has yet to end.
+    fn open_channels(&self) -> Vec<CancellationToken> {
+        self.sources
+            .lock()
+            .iter()
+            .map(|(_, ended)| ended)
+            .filter(|ended| !ended.is_cancelled())
+            .cloned()
+            .collect()
+    }
+
+    /// Counts the stopped consumers that the broker still counts.
     pub(super) fn stopped_consumers(&self) -> usize {
-        let is_counted = self.target.old_queue.is_none() && self.target.config.kind == QueueKind::Quorum;
-        let open =
-            self.sources.lock().iter().filter(|(_, ended)| is_counted && !ended.is_cancelled()).count();
+        let open = if self.counts_stopped_consumers() { self.open_channels().len() } else { 0 };
         open.saturating_sub(self.is_consuming().into())
+    }
+
+    /// Returns the open channels if the subscription was told to stop, and the broker may not count them. Later calls return none.
+    pub(super) fn take_uncounted(&self) -> Vec<CancellationToken> {
+        let is_uncounted = self.stopping.clone().now_or_never().is_some() && !self.counts_stopped_consumers();
+        if is_uncounted && !self.has_stand_ins.swap(true, SeqCst) { self.open_channels() } else { Vec::new() }
     }
 
     /// Returns the reason that the queue can't be consumed. `None` if there is none, or the subscription has ended.

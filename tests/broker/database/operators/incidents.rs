@@ -1,10 +1,11 @@
 //! A waiting job says why it waits, and an operator can act on that.
 
-use std::{ffi::OsString, fs, process::ExitCode, time::Duration};
+use std::{ffi::OsString, fs, process::ExitCode, sync::Arc, time::Duration};
 
 use queuey::{Envelope, prelude::*, status::JobState};
 use queuey_broker_tests::{Admin, Browser, Proxy, Running, eventually, until};
 use serde_json::json;
+use tokio::sync::Notify;
 
 use super::{
     Cli,
@@ -231,40 +232,60 @@ async fn an_application_enqueues_a_job_from_its_command_line() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_silent_worker_is_no_proof_of_an_empty_queue_or_of_its_own_end() {
+    freeze_a_paused_worker(false).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_worker_that_freezes_during_its_shutdown_keeps_a_paused_queue_busy() {
+    freeze_a_paused_worker(true).await;
+}
+
+async fn freeze_a_paused_worker(is_shutting_down: bool) {
     let url = queuey_broker_tests::shared_broker();
     let cli = Cli { broker: Some(url.clone()), ..Cli::without_database() };
     let proxy = Proxy::start(&url).await;
     let backend = rabbit(proxy.url()).await;
     let queue = Work.name();
     backend.publish(&envelope(0), None).await.unwrap();
-    let hang = async |_, ctx: JobContext| {
-        ctx.cancelled().await;
-        Ok(())
+    let may_end = Arc::new(Notify::new());
+    let ending = may_end.clone();
+    let hang = move |_, _| {
+        let ending = ending.clone();
+        async move {
+            ending.notified().await;
+            Ok(())
+        }
     };
-    let running = Running::start(worker(backend, hang).control(true)).await;
+    let busy = worker(backend, hang.clone()).control(true).shutdown_timeout(Duration::from_secs(300));
+    let running = Running::start(busy).await;
     until("the job runs", || running.stats().in_flight == 1).await;
     let id = cli.json(&format!("workers {queue}"), 0).await[0]["id"].as_str().unwrap().to_owned();
+    let observer = queuey::RabbitMqBackend::connect(&url).await.unwrap();
     let idle = Running::start(worker(rabbit(&url).await, hang).control(true)).await;
     until("the second worker is ready", || idle.handle.health().ready).await;
+    if is_shutting_down {
+        running.handle.shutdown();
+    }
     cli.run(&format!("queue pause {queue} --yes"), 0).await;
+    eventually("the busy worker has a stand-in", async || observer.may_have_stand_in(queue).await).await;
     proxy.stall();
     let log = queuey::control::control_name([queue]);
     assert_has(&cli.run(&format!("worker drain {id} --log {log} --yes"), 1).await.err, &["frozen"]);
     let wait = async |seconds: u32, code| {
         cli.run(&format!("queue wait {queue} --empty --timeout {seconds}s"), code).await
     };
-    let (waited, ()) = tokio::join!(wait(10, 3), async {
+    assert_has(&wait(1, 3).await.err, &["frozen"]);
+    proxy.resume();
+    // The worker's last report has a job.
+    let (waited, _) = tokio::join!(wait(60, 0), async {
         tokio::time::sleep(Duration::from_secs(5)).await;
-        proxy.resume();
+        may_end.notify_one();
+        running.stop().await
     });
-    assert_has(&waited.out, &["still has 0 ready"]);
-    running.stop().await;
+    assert_has(&waited.out, &["is empty"]);
     idle.stop().await;
-    assert_has(&wait(1, 0).await.err, &["count as stopped"]);
-    // A pause can't count a worker that is shutting down.
-    cli.run(&format!("queue resume {queue} --yes"), 0).await;
-    cli.run(&format!("queue pause {queue} --yes"), 0).await;
-    assert_has(&wait(1, 0).await.err, &["count as stopped"]);
+    let without_workers = wait(60, 0).await.err;
+    assert!(!without_workers.contains("frozen"), "{without_workers}");
     let admin = Admin::new(&url);
     admin.delete_all(queue, &[]).await;
     for suffix in ["", ".cancel", ".packs"] {
