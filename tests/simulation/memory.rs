@@ -1,6 +1,10 @@
 //! The world of the memory backend, SQLite and the paused clock.
 
-use std::{rc::Rc, sync::Arc, time::Duration};
+use std::{
+    rc::Rc,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use queuey::{Backend, Envelope, MemoryBackend, WorkerBuilder, backend::now_ms};
 use queuey_sqlx::Once;
@@ -15,15 +19,23 @@ use crate::{
     program::{NAME, Program, Queue, SIDE_NAMES, Work},
     scenario::{Burst, Fault, Release},
     side::{Host, SideJobs, Stage},
-    sqlite::{Sqlite, stop_clock_during_statements},
+    sqlite::{MAX_REAL_TIME, Sqlite, stop_clock_during_statements},
     world::{Network, World},
 };
 
 /// Error of the comparison of two times, because the product and the database round to milliseconds.
 const SQL_CLOCK_PRECISION_MS: u64 = 2;
 
-/// Runs an application on a runtime of its own.
+/// Runs an application. Runs it once more if the machine was so slow that SQLite may have left the paused clock.
 pub(crate) fn run(application: &Application) -> Record {
+    let began = Instant::now();
+    let record = run_once(application);
+    let is_void = application.scenario.outbox.is_some() && began.elapsed() >= MAX_REAL_TIME;
+    if is_void { run_once(application) } else { record }
+}
+
+/// Runs an application on a runtime of its own.
+fn run_once(application: &Application) -> Record {
     let (scenario, mut runtime) = (&application.scenario, tokio::runtime::Builder::new_current_thread());
     // A process refuses a unique job if any of its workers runs that job on the same queue without `Once`.
     let [work, sides @ ..] = match scenario.outbox {

@@ -17,6 +17,9 @@ const HEAD_START_MS: u64 = 100_000;
 /// Real time after which the clock continues, in case the product waits for a timer while it has the connection.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// Real time within which a run can't have used up its head start.
+pub(crate) const MAX_REAL_TIME: Duration = Duration::from_millis(HEAD_START_MS);
+
 thread_local! {
     /// The pool of the scenario on this thread.
     static POOL: RefCell<Option<SqlitePool>> = const { RefCell::new(None) };
