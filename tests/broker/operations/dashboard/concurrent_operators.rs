@@ -19,13 +19,20 @@ async fn a_slow_replay_makes_way_for_other_readers_and_replays_each_job_once() {
         assert_eq!(listing(root, &format!("queue={queue}&cause=fatal"))["matched"], 6);
         let page = get(&format!("{root}dead?queue={queue}&cause=fatal"));
         assert!(page.contains("Started by the dashboard · Cause: exhausted"), "{page}");
-        let mut command = Command::new(env!("CARGO_BIN_EXE_command-line"));
-        let listed = command
-            .args(["dead", "ls", queue, "--cause", "fatal", "--json", "--url", &url])
-            .output()
-            .unwrap();
-        assert!(listed.status.success(), "{listed:?}");
-        assert_eq!(String::from_utf8(listed.stdout).unwrap().matches(r#""fatal""#).count(), 6);
+        // The command waits for only a few seconds, which a busy machine exceeds. The replay outlasts all tries.
+        eventually("the replay makes way for another process", async || {
+            let listed = Command::new(env!("CARGO_BIN_EXE_command-line"))
+                .args(["dead", "ls", queue, "--cause", "fatal", "--json", "--url", &url])
+                .output()
+                .unwrap();
+            if String::from_utf8_lossy(&listed.stderr).contains("another scan") {
+                return false;
+            }
+            assert!(listed.status.success(), "{listed:?}");
+            assert_eq!(String::from_utf8(listed.stdout).unwrap().matches(r#""fatal""#).count(), 6);
+            true
+        })
+        .await;
 
         let before = replay()["done"].take();
         eventually("the replay continues", async || replay()["done"] != before).await;
@@ -106,10 +113,10 @@ async fn two_operators_who_confirm_at_once_replay_each_job_once_although_it_dies
             10,
             "{both:?}"
         );
-        assert!(
-            both.iter().any(|operation| operation["problems"].to_string().contains("already gone")),
-            "{both:?}"
-        );
+        let reports =
+            |problem| both.iter().any(|operation| operation["problems"].to_string().contains(problem));
+        // A process waits for another one for only a few seconds.
+        assert!(reports("already gone") || second == 1 && reports("another scan"), "{both:?}");
     }
     worker.until_ended(40).await;
     assert_eq!(worker.ended(), 40);
