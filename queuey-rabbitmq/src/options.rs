@@ -93,6 +93,7 @@ pub struct RabbitMqOptions {
     pub(crate) deferred_suffix: String,
     pub(crate) holds: Holds,
     pub(crate) replicated_permits: bool,
+    pub(crate) visible_while_paused: bool,
     retry_in_place: bool,
     pub(crate) retry_granularity: Duration,
     pub(crate) deferred_granularity: Duration,
@@ -119,6 +120,7 @@ impl Default for RabbitMqOptions {
             deferred_suffix: QueueSuffixes::DEFAULT.hold.to_owned(),
             holds: Holds::AsQueue,
             replicated_permits: false,
+            visible_while_paused: false,
             retry_in_place: false,
             retry_granularity: Duration::from_secs(1),
             deferred_granularity: Duration::from_secs(1),
@@ -210,6 +212,16 @@ impl RabbitMqOptions {
     #[must_use]
     pub fn replicated_permits(self, enabled: bool) -> Self {
         Self { replicated_permits: enabled, ..self }
+    }
+
+    /// Lets the broker count a worker that still has jobs of a classic queue after `queuey queue pause`. Without the
+    /// management API, `queuey queue wait` then waits for these jobs even if the worker freezes. Default: `false`.
+    ///
+    /// The worker declares and consumes an empty queue, in every [`TopologyMode`]. Its user and that of the command
+    /// line need the permissions configure and read on `{name}.run-*.lock`.
+    #[must_use]
+    pub fn visible_while_paused(self, enabled: bool) -> Self {
+        Self { visible_while_paused: enabled, ..self }
     }
 
     /// Sets the kind of queue in which delayed jobs wait. Default: [`Holds::AsQueue`].
@@ -397,6 +409,7 @@ impl fmt::Debug for RabbitMqOptions {
             .field("deferred_suffix", &self.deferred_suffix)
             .field("holds", &self.holds)
             .field("replicated_permits", &self.replicated_permits)
+            .field("visible_while_paused", &self.visible_while_paused)
             .field("retry_in_place", &self.retry_in_place)
             .field("retry_granularity", &self.retry_granularity)
             .field("deferred_granularity", &self.deferred_granularity)

@@ -8,10 +8,9 @@ use std::{sync::Arc, time::Duration};
 use queuey_core::{Error, operate::Operate};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
-use tracing::info;
+use tracing::warn;
 
 use super::{RabbitMqBackend, locks::lock_queue_name};
-use crate::options::TopologyMode;
 
 /// Time in which a worker without running jobs ends its consumer, which then needs no stand-in.
 const GRACE: Duration = Duration::from_millis(250);
@@ -35,7 +34,7 @@ impl RabbitMqBackend {
     }
 
     pub(super) fn spawn_stand_ins(&self, queue: &str) {
-        if self.0.context.options.topology != TopologyMode::Declare {
+        if !self.0.context.options.visible_while_paused {
             return;
         }
         let (shared, queue) = (Arc::downgrade(&self.0), queue.to_owned());
@@ -55,7 +54,7 @@ impl RabbitMqBackend {
         // This task must not keep the backend open.
         drop(self);
         if !matches!(consumer, Ok(Some(_))) && !ended.is_cancelled() {
-            info!(
+            warn!(
                 queue,
                 "cannot consume `{name}`; if this worker freezes, only the management API shows its running jobs"
             );

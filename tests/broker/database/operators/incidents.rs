@@ -244,7 +244,12 @@ async fn freeze_a_paused_worker(is_shutting_down: bool) {
     let url = queuey_broker_tests::shared_broker();
     let cli = Cli { broker: Some(url.clone()), ..Cli::without_database() };
     let proxy = Proxy::start(&url).await;
-    let backend = rabbit(proxy.url()).await;
+    let connect = async |url: &str| {
+        let options = RabbitMqOptions::default().visible_while_paused(true);
+        Arc::new(RabbitMqBackend::with_options(url, options).await.unwrap())
+    };
+    let backend = connect(proxy.url()).await;
+    backend.declare(&[Work.config()]).await.unwrap();
     let queue = Work.name();
     backend.publish(&envelope(0), None).await.unwrap();
     let may_end = Arc::new(Notify::new());
@@ -261,7 +266,7 @@ async fn freeze_a_paused_worker(is_shutting_down: bool) {
     until("the job runs", || running.stats().in_flight == 1).await;
     let id = cli.json(&format!("workers {queue}"), 0).await[0]["id"].as_str().unwrap().to_owned();
     let observer = queuey::RabbitMqBackend::connect(&url).await.unwrap();
-    let idle = Running::start(worker(rabbit(&url).await, hang).control(true)).await;
+    let idle = Running::start(worker(connect(&url).await, hang).control(true)).await;
     until("the second worker is ready", || idle.handle.health().ready).await;
     if is_shutting_down {
         running.handle.shutdown();

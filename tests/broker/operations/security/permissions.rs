@@ -3,7 +3,8 @@
 use std::{collections::BTreeSet, sync::Mutex};
 
 use queuey::{Credentials, DeliveryStream, Error, Holds, Result, TopologyMode, prelude::*};
-use queuey_broker_tests::{Admin, Node, Running, eventually, queue_set, unique};
+use queuey_broker_tests::{Admin, ClosedPort, Node, Running, eventually, queue_set, unique, until};
+use tokio::sync::Notify;
 
 use crate::{
     command_line::{run, run_for},
@@ -354,4 +355,36 @@ async fn a_worker_that_may_not_read_the_cancel_log_lets_no_cancellation_succeed(
     assert!(matches!(producer.cancel_tag("tag").await, Err(Error::CannotCancel(_))));
     drop(build(node.url()).await.unwrap());
     assert!(matches!(build(&narrow).await, Err(Error::AccessRefused { .. })));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pause_and_a_wait_for_running_jobs_need_no_permission_for_locks() {
+    let node = Node::start().await;
+    let required =
+        r"^amq\.default$|(Handled|Bare)(\.dead|\.deferred\..*)?$|control(\.cancel|\.packs|\.slow)?$";
+    let url = user(&node, "limited", [required; 3]).await;
+    let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
+    let may_end = Arc::new(Notify::new());
+    let handler = FnHandler::<Task, _>::with(may_end.clone(), async |may_end: Arc<Notify>, _, _| {
+        may_end.notified().await;
+        Ok(())
+    });
+    let worker =
+        Running::start(Worker::<Set, _>::builder(backend.clone()).control(true).handler(handler)).await;
+    Producer::<Set, _>::new_undeclared(backend).enqueue(&Task).await.unwrap();
+    until("the job runs", || worker.stats().in_flight == 1).await;
+
+    let (queue, closed) = (Set::Handled.name(), ClosedPort::new());
+    let without_api = ["--mgmt-url", &format!("http://{}", closed.address())];
+    let exits_with = async |code, arguments: &[&str]| {
+        run(&url, &[&["queue"], arguments, &without_api].concat()).await.code == code
+    };
+    eventually("the worker confirms the pause", async || exits_with(0, &["pause", queue, "--yes"]).await)
+        .await;
+    assert!(exits_with(3, &["wait", queue, "--empty", "--timeout", "1s"]).await);
+    may_end.notify_one();
+    assert!(exits_with(0, &["wait", queue, "--empty", "--timeout", "60s"]).await);
+    worker.stop().await;
+    let log = node.log().await;
+    assert_eq!(log.lines().find(|line| line.contains(&format!("{queue}.run-"))), None);
 }
