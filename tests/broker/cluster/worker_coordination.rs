@@ -222,7 +222,9 @@ async fn with_a_limit_on_the_wait_for_the_cancel_log_jobs_continue_beside_a_froz
             // The broker keeps a single active consumer until the consumer's node counts as down. For as long,
             // a new channel of RabbitMQ 3.10 can't publish to or consume a queue whose leader has frozen.
             let may_wait = *queue != Set::Plain || is_before_4;
-            assert!(may_wait || gap < 40 * SECOND, "jobs waited as long as for the broker's timeout");
+            // On later versions, a channel that opens before the election waits 30 s for the frozen leader.
+            // A reconnect may precede and follow that.
+            assert!(may_wait || gap < 55 * SECOND, "jobs waited as long as for the broker's timeout");
         }
     };
     let freeze = async {

@@ -409,7 +409,10 @@ fn in_erlang(arguments: &[&str]) -> Option<String> {
             Some(table(&format!("rabbit_amqqueue:info_all({}, {{}})", binary(vhost)), columns))
         }
         ["list_connections", ref columns @ ..] => {
-            Some(table("rabbit_networking:connection_info_all({})", columns))
+            // A connection may end while it is asked.
+            let list = "[Info || Each <- rabbit_networking:connections(),
+                Info <- [catch rabbit_networking:connection_info(Each, {})], is_list(Info)]";
+            Some(table(list, columns))
         }
         _ => None,
     }
