@@ -5,7 +5,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use queuey_core::operate::{Level, Operate};
+use queuey_core::{
+    Error,
+    operate::{Level, Operate},
+};
 use queuey_ops::{
     Fleet, Management, QueueWorkers, delayed_in_place, existing_shards, find_intakes, held_for, is_quorum,
 };
@@ -247,13 +250,18 @@ impl Workers {
 
     /// Returns `false` if a paused worker has jobs that it hasn't reported, or has returned them by its end.
     async fn is_empty_on_broker(&mut self, queue: &str) -> bool {
-        if !self.backend.may_have_stand_in(queue).await {
-            return self.backend.level(queue).await.is_ok_and(|level| level.ready == 0);
-        }
-        if !std::mem::replace(&mut self.has_explained_stand_in, true) {
-            message!(
+        let explanation = match self.backend.has_stand_in(queue).await {
+            Ok(false) => return self.backend.level(queue).await.is_ok_and(|level| level.ready == 0),
+            Ok(true) => format!(
                 "a paused worker seems to have jobs of {queue} that it doesn't report: it has prefetched them, or is frozen"
-            );
+            ),
+            Err(error @ Error::AccessRefused { .. }) => {
+                format!("cannot count the paused workers that have jobs of {queue}: {error}")
+            }
+            Err(_) => return false,
+        };
+        if !std::mem::replace(&mut self.has_explained_stand_in, true) {
+            message!("{explanation}");
         }
         false
     }

@@ -5,7 +5,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use queuey_core::{Error, operate::Operate};
+use queuey_core::{Error, Result, operate::Operate};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
@@ -19,17 +19,22 @@ const GRACE: Duration = Duration::from_millis(250);
 const EXPIRY: Duration = Duration::from_secs(2);
 
 impl RabbitMqBackend {
-    /// Returns `true` if a paused worker has unsettled jobs of this classic queue, or if the broker doesn't tell.
+    /// Returns `true` if a paused worker has unsettled jobs of this classic queue.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::AccessRefused`], or a connection error.
     #[doc(hidden)]
-    pub async fn may_have_stand_in(&self, queue: &str) -> bool {
+    pub async fn has_stand_in(&self, queue: &str) -> Result<bool> {
         let name = stand_in_queue_name(queue);
         // The broker would log the count of a missing queue as an error.
         if self.0.services.connection.lacks_queue(&name).await {
-            return false;
+            return Ok(false);
         }
         match self.level(&name).await {
-            Ok(level) => level.consumers > 0,
-            Err(error) => !matches!(error, Error::NoQueue(_)),
+            Ok(level) => Ok(level.consumers > 0),
+            Err(Error::NoQueue(_)) => Ok(false),
+            Err(error) => Err(error),
         }
     }
 
@@ -56,7 +61,7 @@ impl RabbitMqBackend {
         if !matches!(consumer, Ok(Some(_))) && !ended.is_cancelled() {
             warn!(
                 queue,
-                "cannot consume `{name}`; if this worker freezes, only the management API shows its running jobs"
+                "cannot consume `{name}`, so `visible_while_paused` has no effect; check that the user may configure and read it"
             );
         }
         ended.cancelled().await;
