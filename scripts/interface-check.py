@@ -23,8 +23,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any
 
-# The latest release has passed this check itself, so it stands for the releases before it.
-RELEASES = ["6f2723ef"]
+# The first of these has passed this check itself, so it stands for the releases before it.
+RELEASES = ["6f2723ef", "19ec9117"]
 
 CHECKOUT = Path(__file__).resolve().parent.parent
 RECORDS = CHECKOUT / "tests" / "interface"

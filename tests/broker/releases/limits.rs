@@ -2,10 +2,10 @@
 
 use std::{env, path::PathBuf, sync::LazyLock};
 
-use queuey_broker_tests::{Admin, eventually, shared_broker, until};
+use queuey_broker_tests::{eventually, until};
 
 use crate::{
-    Fleet, LAST_COMMIT, Process, Program,
+    FORMAT_4_COMMIT, Fleet, LAST_COMMIT, Process, Program,
     Release::{self, New, Old},
     earlier::build_against,
     features::{command, create_database, lines},
@@ -18,9 +18,15 @@ use crate::{
 const CODE: &str =
     concat!(include_str!("limits_program.rs"), "mod program {\n", include_str!("program.rs"), "}");
 
-static OLD_PROGRAM: LazyLock<PathBuf> = LazyLock::new(|| build_against(LAST_COMMIT, "limits_program", CODE));
+static FORMAT_4_BUILD: LazyLock<PathBuf> =
+    LazyLock::new(|| build_against(FORMAT_4_COMMIT, "limits_program", CODE));
 
-static PROGRAM: Program = Program { commit: LAST_COMMIT, old: &OLD_PROGRAM, test: "limits::child_process" };
+static LAST_BUILD: LazyLock<PathBuf> = LazyLock::new(|| build_against(LAST_COMMIT, "limits_program", CODE));
+
+static PROGRAMS: [Program; 2] = [
+    Program { commit: FORMAT_4_COMMIT, old: &FORMAT_4_BUILD, test: "limits::child_process" },
+    Program { commit: LAST_COMMIT, old: &LAST_BUILD, test: "limits::child_process" },
+];
 
 /// Runs the program of this checkout. Does nothing unless [`Fleet::spawn`] started the process.
 #[test]
@@ -47,16 +53,15 @@ async fn held_tagged_and_replaced_jobs_survive_a_deploy_and_a_rollback_on_sqlite
 }
 
 async fn run_on<DB: Db>(kind: &str) {
-    with_fleet_of(&PROGRAM, &format!("limits.{kind}.work"), async |fleet| {
-        let _server = create_database::<DB>(fleet, kind).await;
-        hand_over(fleet, Old, New).await;
-        hand_over(fleet, New, Old).await;
-        let control = queuey::control::control_name([fleet.queue.as_str()]);
-        for stream in queuey::cancel::cancel_stream_names(&control).iter().chain([&control]) {
-            Admin::new(&shared_broker()).delete(stream).await;
-        }
-    })
-    .await;
+    for program in &PROGRAMS {
+        with_fleet_of(program, &format!("limits.{}.{kind}.work", program.commit), async |fleet| {
+            let _server = create_database::<DB>(fleet, kind).await;
+            hand_over(fleet, Old, New).await;
+            hand_over(fleet, New, Old).await;
+            fleet.delete_streams().await;
+        })
+        .await;
+    }
 }
 
 /// Lets one release leave jobs of four customers, which the next release ends beside it or after it.

@@ -11,6 +11,8 @@ mod feature_program;
 mod features;
 mod limits_program;
 mod limits;
+mod unique_keys_program;
+mod unique_keys;
 
 use std::{
     cell::{Cell, RefCell},
@@ -32,8 +34,11 @@ use crate::ledger::Ledger;
 
 const OLD_COMMIT: &str = "c9ca557";
 
-/// The last release, with broker format 4 and SQL schema 4.
-const LAST_COMMIT: &str = "6f2723ef";
+/// The release with broker format 4 and SQL schema 4.
+const FORMAT_4_COMMIT: &str = "6f2723ef";
+
+/// The last release, with broker format 5, and further kinds of row in SQL schema 4.
+const LAST_COMMIT: &str = "19ec9117";
 
 /// The program of the earlier release.
 static OLD_PROGRAM: LazyLock<PathBuf> =
@@ -78,6 +83,14 @@ async fn a_deploy_and_a_rollback_keep_the_order_and_repeat_nothing() {
 #[tokio::test]
 async fn a_deploy_and_a_rollback_that_kill_workers_keep_the_order() {
     with_fleet("kills", async |fleet| deploy_and_roll_back(fleet, true).await).await;
+}
+
+#[tokio::test]
+async fn a_deploy_and_a_rollback_to_broker_format_4_keep_the_order() {
+    static OLD: LazyLock<PathBuf> =
+        LazyLock::new(|| earlier::build_against(FORMAT_4_COMMIT, "program", include_str!("program.rs")));
+    static PROGRAM: Program = Program { commit: FORMAT_4_COMMIT, old: &OLD, test: "child_process" };
+    with_fleet_of(&PROGRAM, "format-4", async |fleet| deploy_and_roll_back(fleet, false).await).await;
 }
 
 #[tokio::test]
@@ -148,11 +161,8 @@ async fn share_a_rate(fleet: &Fleet) {
     // One worker of the earlier release runs at a time.
     let limit = program::RATE + program::OLD_SLOTS;
     assert_eq!(micros.windows(limit + 1).find(|run| run[limit] - run[0] < 1_000_000), None);
-    let control = queuey::control::control_name([fleet.queue.as_str()]);
-    let others = [format!("{}.rate-permits", fleet.queue), control.clone()];
-    for name in queuey::cancel::cancel_stream_names(&control).iter().chain(&others) {
-        Admin::new(&url).delete(name).await;
-    }
+    Admin::new(&url).delete(&format!("{}.rate-permits", fleet.queue)).await;
+    fleet.delete_streams().await;
 }
 
 async fn deploy_and_roll_back(fleet: &Fleet, kills: bool) {
@@ -251,6 +261,14 @@ impl Drop for Process {
 }
 
 impl Fleet {
+    /// Deletes the streams of workers with `control(true)`.
+    async fn delete_streams(&self) {
+        let control = queuey::control::control_name([self.queue.as_str()]);
+        for stream in queuey::cancel::cancel_stream_names(&control).iter().chain([&control]) {
+            Admin::new(&shared_broker()).delete(stream).await;
+        }
+    }
+
     /// Starts a producer if it has a first job, and otherwise a worker.
     fn spawn(&self, release: Release, first_job: Option<usize>) -> Process {
         let name = format!("{release:?}-{}", self.processes.replace(self.processes.get() + 1));

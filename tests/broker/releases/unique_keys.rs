@@ -1,0 +1,183 @@
+//! Each release obeys the rows that the other has stored for unique keys, their retries, deferrals and held runs.
+
+use std::{env, path::PathBuf, sync::LazyLock};
+
+use queuey_broker_tests::{Admin, eventually, shared_broker, until};
+use sqlx::Pool;
+
+use crate::{
+    Fleet, LAST_COMMIT, Process, Program,
+    Release::{self, New, Old},
+    earlier::build_against,
+    features::{command, create_database, lines},
+    sql_program::Db,
+    unique_keys_program::{self, DELAY_LEVEL},
+    with_fleet_of,
+};
+
+/// The program of the earlier release, with the module that it imports.
+const CODE: &str =
+    concat!(include_str!("unique_keys_program.rs"), "mod program {\n", include_str!("program.rs"), "}");
+
+static OLD_PROGRAM: LazyLock<PathBuf> =
+    LazyLock::new(|| build_against(LAST_COMMIT, "unique_keys_program", CODE));
+
+static PROGRAM: Program =
+    Program { commit: LAST_COMMIT, old: &OLD_PROGRAM, test: "unique_keys::child_process" };
+
+/// Runs the program of this checkout. Does nothing unless [`Fleet::spawn`] started the process.
+#[test]
+#[ignore = "other tests run this as a process"]
+fn child_process() {
+    if env::var_os(crate::program::PROCESS).is_some() {
+        unique_keys_program::main();
+    }
+}
+
+#[tokio::test]
+async fn unique_keys_and_their_retries_survive_a_deploy_and_a_rollback_on_postgres() {
+    run_on::<sqlx::Postgres>("postgres").await;
+}
+
+#[tokio::test]
+async fn unique_keys_and_their_retries_survive_a_deploy_and_a_rollback_on_mysql() {
+    run_on::<sqlx::MySql>("mysql").await;
+}
+
+#[tokio::test]
+async fn unique_keys_and_their_retries_survive_a_deploy_and_a_rollback_on_sqlite() {
+    run_on::<sqlx::Sqlite>("sqlite").await;
+}
+
+async fn run_on<DB: Db>(kind: &str) {
+    for (first, next) in [(Old, New), (New, Old)] {
+        with_fleet_of(&PROGRAM, &format!("keys.{first:?}.{kind}.work"), async |fleet| {
+            let _server = create_database::<DB>(fleet, kind).await;
+            let url = fleet.database.borrow().clone().unwrap();
+            let change = Change {
+                pool: Pool::<DB>::connect(&url).await.unwrap(),
+                first: Client::start(fleet, first).await,
+                next: Client::start(fleet, next).await,
+            };
+            change.keep_the_priority_of_a_key().await;
+            // An open transaction locks all of SQLite.
+            if kind != "sqlite" {
+                change.share_a_key().await;
+            }
+            change.take_over_waiting_jobs().await;
+            Admin::new(&shared_broker()).delete_levels(&fleet.queue, DELAY_LEVEL).await;
+        })
+        .await;
+    }
+}
+
+/// A deploy or a rollback, from the release of one client to that of the other.
+struct Change<'a, DB: Db> {
+    pool: Pool<DB>,
+    first: Client<'a>,
+    next: Client<'a>,
+}
+
+impl<DB: Db> Change<'_, DB> {
+    async fn keep_the_priority_of_a_key(&self) {
+        assert_eq!(self.first.run("change ranked 5").await, "enqueued");
+        assert_eq!(self.next.run("change ranked 5").await, "exists");
+        assert_eq!(self.next.run("change ranked 9").await, "enqueued");
+        assert_eq!(self.first.run("change ranked 9").await, "exists");
+    }
+
+    /// Lets the holder of a key arrive while a transaction of the next release relies on it.
+    async fn share_a_key(&self) {
+        let fleet = self.first.fleet;
+        assert_eq!(self.first.run("change shared 0").await, "enqueued");
+        self.next.run("begin").await;
+        assert_eq!(self.next.run("change shared 0").await, "exists");
+        let worker = self.first.start_worker();
+        self.wait_for_rows(&["knock", "gate"]).await;
+        // Each release uses a side key, instead of waiting for the transaction.
+        assert_eq!(self.first.run("change shared 0").await, "enqueued");
+        self.first.expect("list shared", "succeeded waiting").await;
+        self.next.run("commit").await;
+        self.next.expect("list shared", "succeeded succeeded").await;
+        assert_eq!(self.next.run("change shared 0").await, "enqueued");
+        self.first.expect("list shared", "succeeded succeeded succeeded").await;
+        fleet.stop(worker).await;
+    }
+
+    /// Lets a worker of the first release leave retries, a deferral and a held run to the next release.
+    async fn take_over_waiting_jobs(&self) {
+        let fleet = self.first.fleet;
+        let worker = self.first.start_worker();
+        for states in ["retrying", "discarded retrying waiting"] {
+            self.first.run("change failing 0").await;
+            self.first.expect("list failing", states).await;
+        }
+        self.first.run("change deferring 0").await;
+        self.next.expect("reason deferring", "the index is closed").await;
+        self.replace_a_running_job().await;
+        self.wait_for_rows(&["leader", "standin", "newest", "outdated", "run"]).await;
+        fleet.stop(worker).await;
+
+        let skipped = self.count_sweeps("discarded").await;
+        let worker = self.next.start_worker();
+        self.next.run("change failing 0").await;
+        self.next.expect("list failing", "discarded discarded retrying waiting").await;
+        eventually("runs are skipped", async || self.count_sweeps("discarded").await > skipped + 1).await;
+        assert_eq!(self.count_sweeps("held").await, 1);
+        fleet.stop(worker).await;
+    }
+
+    async fn replace_a_running_job(&self) {
+        let fleet = self.first.fleet;
+        self.first.run("replace slow").await;
+        until("the job runs", || lines(fleet, "", "ran").iter().any(|key| key == "slow")).await;
+        self.next.run("replace slow").await;
+        fleet.record(&self.next.process, "open slow");
+        self.next.expect("list slow", "cancelled succeeded").await;
+    }
+
+    async fn count_sweeps(&self, state: &str) -> usize {
+        self.next.run(&format!("sweeps {state}")).await.matches(state).count()
+    }
+
+    /// Waits until `queuey_once` has a row of each kind.
+    async fn wait_for_rows(&self, kinds: &[&str]) {
+        for kind in kinds {
+            let query = format!("select 'row' from queuey_once where name like '{kind}:%'");
+            eventually(&format!("a row has the kind {kind}"), async || {
+                !DB::run(&mut self.pool.acquire().await.unwrap(), &query).await.unwrap().is_empty()
+            })
+            .await;
+        }
+    }
+}
+
+/// The process of one release that enqueues and reads jobs.
+struct Client<'a> {
+    fleet: &'a Fleet,
+    release: Release,
+    process: Process,
+}
+
+impl<'a> Client<'a> {
+    async fn start(fleet: &'a Fleet, release: Release) -> Self {
+        let client = Client { fleet, release, process: fleet.spawn(release, Some(0)) };
+        client.run("sweeps held").await;
+        client
+    }
+
+    fn start_worker(&self) -> Process {
+        self.fleet.spawn(self.release, None)
+    }
+
+    /// Runs a command, and returns its result.
+    async fn run(&self, line: &str) -> String {
+        command(self.fleet, &self.process, line).await;
+        lines(self.fleet, &self.process.name, "done").pop().unwrap()
+    }
+
+    /// Repeats a command until it has this result.
+    async fn expect(&self, line: &str, result: &str) {
+        eventually(&format!("`{line}` returns {result}"), async || self.run(line).await == result).await;
+    }
+}
