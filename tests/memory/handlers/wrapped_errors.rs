@@ -50,6 +50,54 @@ fn a_fatal_error_wins_over_the_outermost_and_a_text_counts_for_nothing() {
     assert_eq!(kind(anyhow!("{}", JobError::fatal_msg("x"))), JobErrorKind::Retryable);
 }
 
+/// The errors of several recipients, with an optional cause.
+#[derive(Debug, thiserror::Error)]
+#[error("sending failed: {} and {:?}", errors[0], &errors[1..])]
+struct Several {
+    errors: Vec<JobError>,
+    #[source]
+    cause: Option<Holder>,
+}
+
+#[test]
+fn differing_errors_side_by_side_are_retried_unless_one_is_fatal() {
+    type Make = fn() -> JobError;
+    let discard: Make = || JobError::discard_msg("unsubscribed");
+    let table: [(Make, Make, JobErrorKind); 9] = [
+        (discard, || JobError::retryable_msg("the server is down"), JobErrorKind::Retryable),
+        (discard, || JobError::deferred(HOUR), JobErrorKind::Retryable),
+        (JobError::requeue, || JobError::retry_after(HOUR, "x"), JobErrorKind::Retryable),
+        (discard, || JobError::fatal_msg("x"), JobErrorKind::Fatal),
+        (|| JobError::retryable_msg("x"), || Fatal::new("x").into(), JobErrorKind::Fatal),
+        (discard, discard, JobErrorKind::Discard),
+        (discard, || Holder(JobError::discard_msg("x")).into(), JobErrorKind::Discard),
+        (|| JobError::deferred(HOUR / 2), || JobError::deferred(HOUR), JobErrorKind::Deferred(HOUR)),
+        // The inner error is nested, and not beside its wrapper.
+        (
+            || JobError::retry_after(HOUR, Holder(JobError::requeue())),
+            || JobError::retry_after(HOUR, "x"),
+            JobErrorKind::RetryAfter(HOUR),
+        ),
+    ];
+    for (one, other, expected) in table {
+        for errors in [vec![one(), other()], vec![other(), one()], vec![one(), other(), one()]] {
+            let error = JobError::from(Several { errors, cause: None });
+            assert_eq!(error.kind(), expected, "{error}");
+            assert_eq!(JobError::from_any(anyhow!(error).context("outer")).kind(), expected);
+        }
+    }
+}
+
+#[test]
+fn only_a_fatal_cause_overrides_differing_errors() {
+    let kind = |cause| {
+        let errors = vec![JobError::discard_msg("x"), JobError::retryable_msg("x")];
+        JobError::from(Several { errors, cause: Some(Holder(cause)) }).kind()
+    };
+    assert_eq!(kind(JobError::discard_msg("x")), JobErrorKind::Retryable);
+    assert_eq!(kind(JobError::fatal_msg("x")), JobErrorKind::Fatal);
+}
+
 #[tokio::test(start_paused = true)]
 async fn a_worker_obeys_the_errors_of_a_handler_with_anyhow() {
     queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::exponential(3)) });

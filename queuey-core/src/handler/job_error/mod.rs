@@ -11,6 +11,8 @@ use crate::{
 pub(crate) mod classify;
 mod embedded;
 
+use embedded::Request;
+
 /// The result of a handler. `Ok` acknowledges the job.
 pub type JobResult = Result<(), JobError>;
 
@@ -199,7 +201,9 @@ impl JobError {
     }
 
     /// Returns the requested action. A retryable error takes the kind of a [`Fatal`], a `JobError` or a
-    /// [classified](crate::classify_error) error inside it. Among several, a fatal error wins, and otherwise the outermost.
+    /// [classified](crate::classify_error) error inside it. Among nested errors, a fatal one wins, and otherwise the outermost.
+    ///
+    /// If one message shows errors of differing kinds side by side, a fatal one wins, and otherwise the job is retried.
     ///
     /// ```
     /// # extern crate queuey_core as queuey;
@@ -217,13 +221,11 @@ impl JobError {
         if !matches!(own, JobErrorKind::Retryable | JobErrorKind::RetryAfter(_)) {
             return own;
         }
-        let inner = self
-            .chain()
-            .flat_map(|error| [classify::kind_of(classify::Found::Source(error)), embedded::kind_in(error)]);
-        inner.flatten().fold(own, |outer, inner| match (outer, inner) {
-            (JobErrorKind::Retryable, _) | (_, JobErrorKind::Fatal) => inner,
-            _ => outer,
-        })
+        let inner = self.chain().flat_map(|error| {
+            let classified = classify::kind_of(classify::Found::Source(error));
+            [classified.map(Request::Kind), embedded::request_in(error)]
+        });
+        inner.flatten().fold(Request::Kind(own), Request::around).kind()
     }
 
     /// Returns the kind from the constructor, or from a [`Fatal`] among the sources.
@@ -286,7 +288,6 @@ impl JobError {
 
     /// Writes the kind as a prefix of the message. Writes nothing for `Retryable`. An inner `JobError` writes its own prefix.
     fn fmt_kind(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        embedded::announce(|| self.kind());
         match self.marked_kind() {
             JobErrorKind::Retryable => return Ok(()),
             JobErrorKind::RetryAfter(delay) => write!(f, "retry after {}", format_short(delay))?,
@@ -366,6 +367,7 @@ impl From<JobError> for eyre::Report {
 
 impl fmt::Display for JobError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let _paused_search = embedded::announce(|| self.kind());
         self.fmt_kind(f)?;
         f.write_str(&self.reason())
     }
@@ -374,6 +376,7 @@ impl fmt::Display for JobError {
 impl fmt::Debug for JobError {
     /// Formats like `Display`, but with one source per line, so that `unwrap()` prints a readable message.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let _paused_search = embedded::announce(|| self.kind());
         self.fmt_kind(f)?;
         self.source().map_or(Ok(()), |source| fmt_with_sources(source, f))
     }
@@ -414,7 +417,7 @@ fn is_fatal_mark(error: &(dyn StdError + 'static)) -> bool {
 
 impl fmt::Display for Fatal {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        embedded::announce(|| JobErrorKind::Fatal);
+        let _paused_search = embedded::announce(|| JobErrorKind::Fatal);
         self.0.fmt(f)
     }
 }
