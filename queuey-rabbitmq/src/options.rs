@@ -315,6 +315,10 @@ impl RabbitMqOptions {
 
     /// Treats a broker that is unreachable at the start like a lost connection: creating the backend succeeds,
     /// and the backend reconnects. A refused login or virtual host still fails. Default: `false`.
+    ///
+    /// `build()` of a worker, `Producer::new` and `Store::start` then wait for the first connection until the
+    /// [`reconnect`](Self::reconnect) policy gives up, which by default is never. If the broker appears and refuses the
+    /// login, they fail after [`publish_timeout`](Self::publish_timeout). Enqueues keep that timeout too.
     #[must_use]
     pub fn retry_first_connect(self, enabled: bool) -> Self {
         Self { retry_first_connect: enabled, ..self }

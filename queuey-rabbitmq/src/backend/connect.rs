@@ -112,6 +112,7 @@ impl RabbitMqBackend {
             dialler,
             replies: Replies::new(services.connection.clone(), services.publisher.clone()),
             services,
+            was_connected: OnceCell::new(),
             consuming,
             consume_connect_failure: Mutex::default(),
             consumers,

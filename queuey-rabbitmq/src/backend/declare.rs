@@ -10,15 +10,8 @@ impl Shared {
     pub(super) async fn declare(&self, configs: &[QueueConfig]) -> Result<()> {
         self.ensure_open()?;
         self.context.topology.check(configs)?;
-        match self.consuming.get() {
-            Some(connection) => self.startup_declare(connection, configs).declare(|| connection.live()).await,
-            // `ready` waits until the broker unblocks the connection; an earlier declare would hang.
-            None => {
-                self.startup_declare(&self.services.connection, configs)
-                    .declare(|| self.services.connection.ready())
-                    .await
-            }
-        }?;
+        self.wait_for_first_connection().await?;
+        self.on_unblocked(|connection| self.startup_declare(connection, configs).declare()).await?;
         configs.iter().for_each(|config| self.context.topology.remember(config));
         Ok(())
     }
@@ -29,17 +22,50 @@ impl Shared {
         for config in configs {
             self.declared_config(&config.name)?;
         }
-        self.startup_declare(&self.services.connection, configs).check_delay_permissions().await
+        self.on_unblocked(|connection| self.startup_declare(connection, configs).check_delay_permissions())
+            .await
     }
 
     /// Declares the schedule queue of each queue.
     pub(super) async fn prepare_schedules(&self, configs: &[QueueConfig]) -> Result<()> {
         self.ensure_open()?;
-        self.startup_declare(&self.services.connection, configs).declare_schedules().await
+        self.on_unblocked(|connection| self.startup_declare(connection, configs).declare_schedules()).await
+    }
+
+    /// Declares the permit queue of each queue.
+    pub(super) async fn prepare_permits(&self, configs: &[QueueConfig]) -> Result<()> {
+        self.ensure_open()?;
+        self.on_unblocked(|connection| self.startup_declare(connection, configs).declare_permits()).await
+    }
+
+    /// Runs an idempotent request on a connection that no alarm blocks, so that workers can start during an alarm.
+    ///
+    /// That is the consume connection. A program that only enqueues opens it only if the broker blocks the other one.
+    pub(super) async fn on_unblocked<'a, F: Future<Output = Result<()>>>(
+        &'a self,
+        request: impl Fn(&'a ConnectionHandle) -> F,
+    ) -> Result<()> {
+        if self.consuming.get().is_none() {
+            let publishing = &self.services.connection;
+            tokio::select! {
+                biased;
+                () = publishing.blocked() => {}
+                result = request(publishing) => return result,
+            }
+        }
+        request(self.consume_connection().await?).await
+    }
+
+    /// With `retry_first_connect`, waits until the backend has been connected once.
+    async fn wait_for_first_connection(&self) -> Result<()> {
+        if self.context.options.retry_first_connect {
+            self.was_connected.get_or_try_init(|| self.services.connection.accepted()).await?;
+        }
+        Ok(())
     }
 
     /// Creates the helper that declares `configs` on `connection`. Sends nothing to the broker.
-    pub(super) fn startup_declare<'a>(
+    fn startup_declare<'a>(
         &'a self,
         connection: &'a ConnectionHandle,
         configs: &'a [QueueConfig],

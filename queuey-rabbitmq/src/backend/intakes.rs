@@ -96,7 +96,7 @@ async fn type_from_refusal(live: &LiveConnection, queue: &str) -> Result<&'stati
 
 impl IntakeTransport for RabbitMqBackend {
     fn declare_exchange<'a>(&'a self, name: &'a str, kind: ExchangeKind) -> BoxFuture<'a, Result<()>> {
-        Box::pin(self.with_timeout(async move {
+        Box::pin(self.with_publish_timeout(async move {
             let live = self.0.services.connection.ready().await?;
             let mut channel = live.channels.take_spare();
             declare_exchange(&mut channel, &live.channels, &self.0.context.topology, (name, kind))

@@ -84,6 +84,8 @@ struct Shared {
     dialler: Dialler,
     services: Arc<SettleServices>,
     replies: Replies,
+    /// Set once a start with `retry_first_connect` has seen a connection.
+    was_connected: OnceCell<()>,
     /// Consume connection, opened on first use. It is separate because a broker that throttles publishers
     /// stops reading from their connections, which would also block acks.
     consuming: OnceCell<ConnectionHandle>,
@@ -106,8 +108,18 @@ struct Shared {
 }
 
 impl RabbitMqBackend {
-    /// Runs `request` with the same timeout as a publish. Fails at once if the backend is closed.
+    /// Runs a `request` that no alarm holds up, for at most `publish_timeout`. Fails at once if the backend is closed.
     async fn with_timeout<T>(&self, request: impl Future<Output = Result<T>>) -> Result<T> {
+        self.0.ensure_open()?;
+        tokio::select! {
+            answered = request => answered,
+            () = self.0.context.closed.cancelled() => Err(Error::ShutDown),
+            () = tokio::time::sleep(self.0.context.options.publish_timeout) => Err(Error::NotConnected),
+        }
+    }
+
+    /// Runs a `request` on the publish connection, with the timeouts of a publish. Fails at once if the backend is closed.
+    async fn with_publish_timeout<T>(&self, request: impl Future<Output = Result<T>>) -> Result<T> {
         self.0.ensure_open()?;
         tokio::select! {
             answered = request => answered,
@@ -304,7 +316,7 @@ impl Backend for RabbitMqBackend {
     }
 
     fn schedules<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Listing>> {
-        Box::pin(self.with_timeout(schedules(&self.0.services.connection, queue)))
+        Box::pin(self.with_publish_timeout(schedules(&self.0.services.connection, queue)))
     }
 
     fn try_lock<'a>(&'a self, queue: &'a str, name: &'a str) -> BoxFuture<'a, Result<Option<Lock>>> {
@@ -316,9 +328,9 @@ impl Backend for RabbitMqBackend {
     }
 
     fn prepare_control<'a>(&'a self, log: &'a str) -> BoxFuture<'a, Result<()>> {
-        Box::pin(self.with_timeout(async move {
-            prepare_control(&*self.0.services.connection.ready().await?, &self.0.context, log).await
-        }))
+        Box::pin(self.with_timeout(self.0.on_unblocked(move |connection| async move {
+            prepare_control(&*connection.ready().await?, &self.0.context, log).await
+        })))
     }
 
     fn join_control<'a>(&'a self, log: &'a str) -> Joining<'a> {
@@ -334,7 +346,7 @@ impl Backend for RabbitMqBackend {
     }
 
     fn is_marked<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>> {
-        Box::pin(self.with_timeout(self.has_pause_marker(queue)))
+        Box::pin(self.with_publish_timeout(self.has_pause_marker(queue)))
     }
 
     fn shard_transport(&self) -> Option<Arc<dyn ShardTransport>> {

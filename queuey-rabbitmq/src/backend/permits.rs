@@ -13,16 +13,13 @@ use crate::{permits::join_permits, topology::PERMIT_QUEUE_EXPIRY};
 
 impl PermitTransport for RabbitMqBackend {
     fn prepare_permits<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async move {
-            self.0.ensure_open()?;
-            self.0.startup_declare(&self.0.services.connection, queues).declare_permits().await
-        })
+        Box::pin(self.0.prepare_permits(queues))
     }
 
     fn may_have_lost_records<'a>(&'a self, queue: &'a str, period: Duration) -> BoxFuture<'a, bool> {
         let name = format!("{queue}{PERMIT_QUEUE_SUFFIX}");
         Box::pin(async move {
-            // `lacks_queue` would publish, after which an alarm blocks the declares of this start.
+            // During an alarm, `lacks_queue` would get no answer.
             period > PERMIT_QUEUE_EXPIRY && matches!(self.level(&name).await, Err(Error::NoQueue(_)))
         })
     }

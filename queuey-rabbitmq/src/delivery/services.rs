@@ -149,7 +149,7 @@ impl SettleServices {
         let _one_at_a_time = self.declaring.lock().await;
         if topology.declared_config(&config.name).is_none() {
             let declare = StartupDeclare { connection, topology, configs: std::slice::from_ref(config) };
-            declare.declare(|| connection.ready()).await.map_err(|error| match error {
+            declare.declare().await.map_err(|error| match error {
                 // A lost connection or a timeout is transient.
                 Error::Backend(why) => {
                     Error::Unavailable { queue: config.name.clone(), why: why.to_string() }

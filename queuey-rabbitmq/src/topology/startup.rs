@@ -36,12 +36,9 @@ impl StartupDeclare<'_> {
     /// # Errors
     ///
     /// The first refusal, the list of missing queues, a lost connection or a timeout.
-    pub(crate) async fn declare<L: Future<Output = Result<Arc<LiveConnection>>>>(
-        &self,
-        live: impl Fn() -> L,
-    ) -> Result<()> {
+    pub(crate) async fn declare(self) -> Result<()> {
         self.with_timeout(async {
-            let declaring = self.declare_across_connections(live, |topology, live, config| async move {
+            let declaring = self.declare_across_connections(|topology, live, config| async move {
                 topology.declare(&live.channels, &config).await
             });
             let (live, declared) = declaring.await?;
@@ -60,7 +57,7 @@ impl StartupDeclare<'_> {
     /// # Errors
     ///
     /// A missing permission, a lost connection or a timeout.
-    pub(crate) async fn check_delay_permissions(&self) -> Result<()> {
+    pub(crate) async fn check_delay_permissions(self) -> Result<()> {
         self.declare_when_ready(|topology, live, config| async move {
             topology.check_delay_permissions(&live.channels, &config).await
         })
@@ -72,7 +69,7 @@ impl StartupDeclare<'_> {
     /// # Errors
     ///
     /// The first refusal, a lost connection or a timeout.
-    pub(crate) async fn declare_schedules(&self) -> Result<()> {
+    pub(crate) async fn declare_schedules(self) -> Result<()> {
         self.declare_when_ready(|topology, live, config| async move {
             topology.declare_schedules(&live.channels, &config).await
         })
@@ -85,7 +82,7 @@ impl StartupDeclare<'_> {
     /// # Errors
     ///
     /// The first refusal, a lost connection or a timeout.
-    pub(crate) async fn declare_permits(&self) -> Result<()> {
+    pub(crate) async fn declare_permits(self) -> Result<()> {
         self.declare_when_ready(|topology, live, config| async move {
             let (spec, mut kept) =
                 (permit_queue_spec(&config, &topology.options).map_err(local_refusal)?, None);
@@ -108,7 +105,7 @@ impl StartupDeclare<'_> {
         declare: impl Fn(Arc<Topology>, Arc<LiveConnection>, QueueConfig) -> F,
     ) -> Result<()> {
         self.with_timeout(async {
-            let (_, declared) = self.declare_across_connections(|| self.connection.ready(), declare).await?;
+            let (_, declared) = self.declare_across_connections(declare).await?;
             Ok(declared.map(drop))
         })
         .await
@@ -116,19 +113,17 @@ impl StartupDeclare<'_> {
 
     /// Runs `declare` for all queues, and starts again if the channels are exhausted
     /// meanwhile. Also returns the last connection.
-    async fn declare_across_connections<T, F, L>(
+    async fn declare_across_connections<T, F>(
         &self,
-        live: impl Fn() -> L,
         declare: impl Fn(Arc<Topology>, Arc<LiveConnection>, QueueConfig) -> F,
     ) -> Result<(Arc<LiveConnection>, Result<Vec<T>, DeclareError>)>
     where
         T: Default + Send + 'static,
         F: Future<Output = Result<T, DeclareError>> + Send + 'static,
-        L: Future<Output = Result<Arc<LiveConnection>>>,
     {
         let (mut first, mut _alone) = (Some(self.connection.declare_turn.read().await), None);
         loop {
-            let live = live().await?;
+            let live = self.connection.ready().await?;
             match self.declare_each(&live, &declare).await {
                 // Other declares may have used the channels. A second failure shows that the limit is too low.
                 Err(DeclareError::Lost(error)) if first.is_some() && is_channel_limit(&error) => {}

@@ -32,6 +32,9 @@ const MAX_SCOPE_CHARACTERS: usize = 255;
 /// Pause between two tries to declare the queues in the background.
 const DECLARE_PAUSE: Duration = Duration::from_secs(1);
 
+/// Time after which a pending declare checks for an outage of the broker.
+const OUTAGE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
 /// Longest wait of a stop for the last writes of aborted jobs.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -260,7 +263,7 @@ impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
 /// Declares the queues of a set, until that succeeds or the backend is closed.
 async fn declare<Q: QueueSet>(backend: Arc<dyn Backend>) {
     let mut logged = String::new();
-    while let Err(error) = Producer::<Q>::new(backend.clone()).await {
+    while let Err(error) = try_declare::<Q>(&backend).await {
         if matches!(error, queuey_core::Error::ShutDown | queuey_core::Error::GaveUp { .. }) {
             return;
         }
@@ -268,6 +271,23 @@ async fn declare<Q: QueueSet>(backend: Arc<dyn Backend>) {
             warn!(%error, "cannot declare the queues; jobs wait in the outbox");
         }
         sleep(DECLARE_PAUSE).await;
+    }
+}
+
+/// Fails while the backend reconnects, because a declare may wait for the first connection without a limit.
+async fn try_declare<Q: QueueSet>(backend: &Arc<dyn Backend>) -> queuey_core::Result<()> {
+    let outage = async {
+        loop {
+            sleep(OUTAGE_CHECK_INTERVAL).await;
+            if backend.health().await.reconnecting.is_some() {
+                return queuey_core::Error::NotConnected;
+            }
+        }
+    };
+    tokio::select! {
+        biased;
+        declared = Producer::<Q>::new(backend.clone()) => declared.map(drop),
+        error = outage => Err(error),
     }
 }
 

@@ -84,18 +84,30 @@ async fn the_builder_gives_all_parts_its_scope_and_the_producer_its_tracker<DB: 
 }
 
 #[tokio::test]
-async fn a_store_enqueues_before_its_broker_is_up() {
+async fn a_store_enqueues_before_its_broker_is_up_or_waits_for_it() {
     let (database, url) = (Store::<sqlx::Sqlite>::shared().await, shared_broker());
     let (proxy, admin) = (Proxy::start(&url).await, Admin::new(&url));
     proxy.refuse_new().await;
     let options = queuey::RabbitMqOptions::default().retry_first_connect(true);
+    let options = options.publish_timeout(std::time::Duration::from_secs(6));
+    let (log, _guard) = queuey_broker_tests::captured();
     let backend = Arc::new(queuey::RabbitMqBackend::with_options(proxy.url(), options).await.unwrap());
-    let store =
-        Application::builder(database.pool.clone(), backend).wait_for_broker(false).start().await.unwrap();
+    let store = Application::builder(database.pool.clone(), backend.clone())
+        .wait_for_broker(false)
+        .start()
+        .await
+        .unwrap();
     let mut tx = store.pool.begin().await.unwrap();
     store.outbox.enqueue(&mut tx, &Order(1)).await.unwrap();
     tx.commit().await.unwrap();
-    proxy.accept_new().await;
+    let late_broker = async {
+        until("the store warns", || log.lines_with(&["WARN", "jobs wait in the outbox"]) == 1).await;
+        // The other store has now waited for longer than a publish may.
+        assert!(store.producer.enqueue(&Order(2)).await.is_err());
+        proxy.accept_new().await;
+    };
+    let (waiting, ()) = tokio::join!(Application::without_relay(database.pool.clone(), backend), late_broker);
+    waiting.unwrap().stop().await;
     eventually("the row is published", async || database.count("queuey_outbox").await == 0).await;
     store.stop().await;
     assert_eq!(admin.ready(Work.name()).await, 1);

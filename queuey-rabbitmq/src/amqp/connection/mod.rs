@@ -38,7 +38,7 @@ pub(crate) use supervise::MIN_HEALTHY_UPTIME;
 
 use crate::{
     amqp::channels::{Channel, Channels},
-    error::{format_error_chain, is_unreachable},
+    error::{failure, format_error_chain, is_unreachable},
     event::ConnectionEvent,
     options::RabbitMqOptions,
     reconnect::GivenUp,
@@ -91,6 +91,8 @@ pub(crate) struct ConnectionStatus {
     /// The broker's reason for blocking publishers. `None` if publishers aren't blocked.
     pub(crate) blocked: Option<String>,
     pub(crate) reconnecting: Option<Reconnecting>,
+    /// True if the broker has refused the login or the virtual host of the last attempt to reconnect.
+    pub(crate) is_refused: bool,
     /// Time since which the broker does not answer, and the reason to report. `None` if the broker answers.
     pub(crate) unresponsive: Option<(SystemTime, String)>,
     /// True if the connection is permanently closed.
@@ -319,6 +321,22 @@ impl ConnectionHandle {
         self.wait_for(|state| state.live.clone().filter(|live| !live.channels.are_exhausted())).await
     }
 
+    /// Waits for a connection for as long as the broker is unreachable.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the connection is permanently closed, or `publish_timeout` after the broker has refused the login or the
+    /// virtual host. A new broker may get its users only after its start.
+    pub(crate) async fn accepted(&self) -> Result<()> {
+        self.wait_for(|state| (state.live.is_some() || state.is_refused).then_some(())).await?;
+        match tokio::time::timeout(self.context.options.publish_timeout, self.live()).await {
+            Ok(live) => live.map(drop),
+            Err(_) => {
+                Err(self.state().reconnecting.map_or(Error::NotConnected, |outage| failure(outage.reason)))
+            }
+        }
+    }
+
     /// Waits like [`live`](Self::live), but skips a connection that has broken and is not yet reported as lost.
     ///
     /// # Errors
@@ -375,6 +393,13 @@ impl ConnectionHandle {
     /// Returns true if the broker blocks publishers.
     pub(crate) fn is_blocked(&self) -> bool {
         self.state.borrow().blocked.is_some()
+    }
+
+    /// Waits until the broker blocks publishers. Never resolves once the connection is permanently closed.
+    pub(crate) async fn blocked(&self) {
+        if self.wait_for(|state| state.blocked.as_ref().map(drop)).await.is_err() {
+            std::future::pending::<()>().await;
+        }
     }
 
     /// Returns the error for a publish that timed out before it was sent.

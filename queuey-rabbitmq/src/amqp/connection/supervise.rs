@@ -8,12 +8,12 @@ use std::{
 
 use futures_util::StreamExt;
 use lapin::Event;
-use queuey_core::{Reconnecting, observe::ConnectionState};
+use queuey_core::{Error, Reconnecting, observe::ConnectionState};
 use tracing::{debug, error, warn};
 
 use super::{ConnectionHandle, ConnectionStatus, LiveConnection, not_connected};
 use crate::{
-    error::{describe, format_error_chain},
+    error::{describe, failure, format_error_chain, is_unreachable},
     event::ConnectionEvent,
     reconnect::{Attempt, GivenUp, Rebuilding},
 };
@@ -186,6 +186,7 @@ impl ConnectionHandle {
                 Some(next)
             }
             Err(error) => {
+                let error = format_error_chain(&error);
                 warn!(
                     who = self.label,
                     error, "cannot replace a connection with few channels left; retrying"
@@ -225,9 +226,14 @@ impl ConnectionHandle {
     ) -> Result<Arc<LiveConnection>, Option<GivenUp>> {
         let (since, start) = (SystemTime::now(), Instant::now());
         let mut attempt: u32 = 0;
+        let mut is_refused = false;
         loop {
             let reconnecting = Some(Reconnecting::new(since, attempt, reason.clone()));
-            self.state.send_replace(ConnectionStatus { reconnecting, ..ConnectionStatus::default() });
+            self.state.send_replace(ConnectionStatus {
+                reconnecting,
+                is_refused,
+                ..ConnectionStatus::default()
+            });
             let last = Attempt::new(*failures, &reason, Rebuilding::Connection);
             let Some(wait) = self.context.options.reconnect_delay(last) else {
                 let attempts = self.context.options.reconnect.is_some().then_some(attempt);
@@ -247,14 +253,16 @@ impl ConnectionHandle {
                     self.report(ConnectionEvent::Recovered { downtime: start.elapsed() }, "");
                     return Ok(live);
                 }
-                Err(error) => reason = error,
+                Err(error) => {
+                    is_refused = !is_unreachable(&error);
+                    reason = format_error_chain(&error);
+                }
             }
         }
     }
 
-    async fn dial_and_redeclare(&self) -> Result<Arc<LiveConnection>, String> {
-        let dialled = self.dialler.dial_with_renewal(self.label).await;
-        let live = dialled.map_err(|error| format_error_chain(&error))?;
+    async fn dial_and_redeclare(&self) -> Result<Arc<LiveConnection>, Error> {
+        let live = self.dialler.dial_with_renewal(self.label).await?;
         let (context, on) = (self.context.clone(), live.clone());
         let mut redeclaring = tokio::spawn(async move {
             let redeclared =
@@ -265,7 +273,7 @@ impl ConnectionHandle {
         match tokio::time::timeout(REDECLARE_TIMEOUT, &mut redeclaring).await {
             Ok(Ok(Err(error))) => {
                 live.abort();
-                Err(describe(&error))
+                Err(failure(describe(&error)))
             }
             Ok(_) => Ok(live),
             Err(_) => {

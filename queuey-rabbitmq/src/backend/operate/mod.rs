@@ -96,7 +96,7 @@ impl Operate for RabbitMqBackend {
     }
 
     fn purge<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u64>> {
-        Box::pin(self.with_timeout(async move {
+        Box::pin(self.with_publish_timeout(async move {
             let (live, queue) = (self.0.services.connection.live().await?, short_name(queue)?);
             let purge = async {
                 let channel = live.channel().await?;
@@ -109,7 +109,7 @@ impl Operate for RabbitMqBackend {
     }
 
     fn inspect<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<Vec<Inspected>>> {
-        Box::pin(self.with_timeout(async move {
+        Box::pin(self.with_publish_timeout(async move {
             let topology = &self.0.context.topology;
             topology.check(std::slice::from_ref(queue))?;
             let live = self.0.services.connection.live().await?;
@@ -134,7 +134,7 @@ impl Operate for RabbitMqBackend {
     }
 
     fn declare_delays<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<()>> {
-        Box::pin(self.with_timeout(async move {
+        Box::pin(self.with_publish_timeout(async move {
             let (live, mut levels) = (self.0.services.connection.ready().await?, Levels::default());
             let declaring = async {
                 let channel = live.channel().await.map_err(DeclareError::Lost)?;
@@ -149,7 +149,7 @@ impl Operate for RabbitMqBackend {
     }
 
     fn set_marker<'a>(&'a self, queue: &'a str, is_paused: bool) -> BoxFuture<'a, Result<()>> {
-        Box::pin(self.with_timeout(set_marker(&self.0.services.connection, queue, is_paused)))
+        Box::pin(self.with_publish_timeout(set_marker(&self.0.services.connection, queue, is_paused)))
     }
 
     fn companions(&self, queue: &str) -> Vec<String> {

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use queuey::prelude::*;
-use queuey_broker_tests::{Captured, Node, Running, in_own_process};
+use queuey::{BackoffPolicy, Error, prelude::*};
+use queuey_broker_tests::{Captured, Node, Proxy, Running, in_own_process, shared_broker};
 
 use crate::fixtures::backend_and_jobs::connect;
 
@@ -45,6 +45,60 @@ async fn a_program_runs_without_any_time_limit() {
         .blocked_timeout(Duration::MAX)
         .heartbeat(Duration::MAX);
     run_program(node.url(), options).await;
+}
+
+/// Returns a backend that keeps trying to connect through a proxy, which refuses it.
+async fn connect_too_early(proxy: &Proxy, policy: BackoffPolicy) -> Arc<RabbitMqBackend> {
+    proxy.refuse_new().await;
+    let options = RabbitMqOptions::default().retry_first_connect(true).reconnect(policy);
+    connect(proxy.url(), options.publish_timeout(Duration::from_secs(6))).await.0
+}
+
+fn builder(backend: Arc<RabbitMqBackend>) -> WorkerBuilder<Mailer> {
+    Worker::<Mailer>::builder(backend).handler(FnHandler::<Mail, _>::new(async |_, _| Ok(())))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_start_waits_for_the_first_connection_and_an_enqueue_keeps_its_timeout() {
+    let node = Node::start().await;
+    let proxy = Proxy::start(node.url()).await;
+    let backend = connect_too_early(&proxy, BackoffPolicy::default()).await;
+    let late_broker = async {
+        // This wait makes the timeout of a start end before that of the enqueue.
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        let enqueued = Producer::<Mailer>::new_undeclared(backend.clone()).enqueue(&Mail).await;
+        assert!(matches!(enqueued, Err(Error::NotConnected)), "{enqueued:?}");
+        proxy.accept_new().await;
+    };
+    let (worker, producer, ()) =
+        tokio::join!(builder(backend.clone()).build(), Producer::<Mailer>::new(backend.clone()), late_broker);
+    let worker = Running::start_built(worker.unwrap());
+    producer.unwrap().enqueue(&Mail).await.unwrap();
+    worker.until_ended(1).await;
+    worker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_start_fails_when_the_reconnect_policy_gives_up() {
+    let proxy = Proxy::start(&shared_broker()).await;
+    let backend = connect_too_early(&proxy, BackoffPolicy::default().max_attempts(2)).await;
+    let error = builder(backend).build().await.unwrap_err();
+    assert!(matches!(error, Error::GaveUp { .. }), "{error:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_start_fails_with_the_cause_if_a_late_broker_refuses_the_login() {
+    let proxy = Proxy::start(&shared_broker()).await;
+    proxy.refuse_new().await;
+    let options = RabbitMqOptions::default()
+        .retry_first_connect(true)
+        .publish_timeout(Duration::from_secs(1))
+        .credentials(async || Ok(queuey::Credentials::new("no-such-user", "mistyped")));
+    let (backend, _) = connect(proxy.url(), options).await;
+    proxy.accept_new().await;
+    let built = tokio::time::timeout(Duration::from_secs(120), builder(backend).build()).await.unwrap();
+    let error = format!("{:?}", built.unwrap_err());
+    assert!(error.contains("refused the login"), "{error}");
 }
 
 /// lapin logs on a thread of its own, which only a global subscriber sees.

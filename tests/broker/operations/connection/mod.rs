@@ -6,6 +6,7 @@ mod last_acks;
 mod reconnect_backoff;
 mod recovery;
 mod resets_and_outages;
+mod starts_during_alarms;
 mod subscriptions;
 mod timeouts;
 mod urls;
