@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use queuey::testing::drain;
+use queuey::{RetryDecision, testing::drain};
 use queuey_tests::captured;
 use tokio::time::Instant;
 
@@ -21,6 +21,7 @@ enum Shop {
 enum Plain {
     #[queue(retry(max_attempts = 9))]
     Hooks,
+    Once,
 }
 
 #[derive(Serialize, Deserialize, Job)]
@@ -43,6 +44,18 @@ struct Brief;
 #[job(queue = Plain::Hooks, name = "plain", retry(give_up_after = "24h"))]
 struct OnPlain;
 
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Hooks, name = "hourly", retry(give_up_after = "24h", max = "1h"))]
+struct Hourly;
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Hooks, name = "steady", retry(give_up_after = "1m", backoff = "fixed", delay = "2s"))]
+struct Steady;
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Plain::Once, name = "alone", retry(give_up_after = "1m", backoff = "fixed", delay = "2s"))]
+struct OnQueueWithoutRetries;
+
 /// Returns the builder of a worker whose only handler always fails.
 fn failing<J: Job>(backend: &Arc<MemoryBackend>) -> WorkerBuilder<J::Queue> {
     let handler = FnHandler::<J, _>::new(async |_, _| Err(JobError::retryable_msg("down")));
@@ -62,6 +75,39 @@ async fn a_job_with_only_give_up_after_is_retried_until_then() {
     let stats = drain(&backend, failing::<Patient>(&backend).build().await.unwrap()).await.unwrap();
     assert_eq!(stats.dead_total(), 1);
     assert!((Duration::from_hours(24)..Duration::from_hours(25)).contains(&start.elapsed()), "{stats:?}");
+}
+
+/// Returns the attempts that the warning of `build()` suggests.
+async fn suggested_attempts<J: Job>() -> u32 {
+    let (log, _guard) = captured();
+    drop(failing::<J>(&Arc::new(MemoryBackend::new())).build().await.unwrap());
+    let text = log.text();
+    let (_, rest) = text.split_once("`max_attempts = ").expect(&text);
+    rest.split_once('`').unwrap().0.parse().unwrap()
+}
+
+#[tokio::test]
+async fn the_warning_names_the_attempts_that_last_until_give_up_after() {
+    assert_eq!(suggested_attempts::<Steady>().await, 31);
+    assert_eq!(suggested_attempts::<OnQueueWithoutRetries>().await, 31);
+}
+
+#[tokio::test]
+async fn the_suggested_attempts_allow_for_jitter() {
+    let attempts = suggested_attempts::<Hourly>().await;
+    assert!(attempts < 200, "{attempts}");
+    let mut policy = Hourly::retry_policy().unwrap();
+    policy.max_attempts = attempts;
+    let mut random = fastrand::Rng::with_seed(1);
+    for _ in 0..1_000 {
+        let mut age = Duration::ZERO;
+        let mut attempt = 1;
+        while let RetryDecision::Retry { delay } = policy.decide_with(attempt, age, random.f64()) {
+            age += delay;
+            attempt += 1;
+        }
+        assert!(age >= Duration::from_hours(24), "{attempts} attempts end after {age:?}");
+    }
 }
 
 #[tokio::test]

@@ -319,7 +319,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     /// Logs a warning for each risky setting, such as:
     ///
     /// - a job type or a queue without a handler
-    /// - a job whose `retry(…)` lowers its attempts for lack of `max_attempts`
+    /// - a job whose `retry(…)` lowers its attempts, or ends before its `give_up_after`, for lack of `max_attempts`
     /// - a handler or a retry override for a queue that the worker doesn't consume
     /// - `message_ttl` on a classic queue without `dead_letter_expired`
     /// - a wait for a slot plus a timeout that can exceed the ack timeout

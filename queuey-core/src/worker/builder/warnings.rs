@@ -150,7 +150,7 @@ fn warn_of_missing_retries(settings: &Settings) {
     }
 }
 
-/// Warns of each job whose `retry(…)` has fewer attempts than its queue only because it lacks `max_attempts`.
+/// Warns of each job whose `retry(…)` lacks `max_attempts`, and so ends before its `give_up_after` or its queue's policy.
 pub(crate) fn warn_of_lowered_attempts(
     settings: &Settings,
     set: TypeId,
@@ -163,16 +163,33 @@ pub(crate) fn warn_of_lowered_attempts(
         for handler in
             handlers(settings, queue).filter(|handler| lacks_key(handler) && !is_overridden(handler))
         {
-            let (own, of_queue) = (handler.policy.max_attempts, queue.config.retry.max_attempts);
-            if own < of_queue {
-                warn!(
-                    job = handler.job,
-                    queue = queue.name,
-                    "the job's `retry(...)` lowers its attempts from {of_queue} to {own}, because it replaces the queue's whole policy: add `max_attempts`"
-                );
+            if let Some(warning) = describe_missing_attempts(&handler.policy, &queue.config.retry) {
+                warn!(job = handler.job, queue = queue.name, "{warning}");
             }
         }
     }
+}
+
+/// Returns the warning for a job's policy without `max_attempts`, or `None` if the default does no harm.
+fn describe_missing_attempts(policy: &RetryPolicy, of_queue: &RetryPolicy) -> Option<String> {
+    let own = policy.max_attempts;
+    let of_queue = of_queue.max_attempts;
+    // The production defaults lift the limit from a policy that has only `give_up_after`.
+    if own == u32::MAX {
+        return None;
+    }
+    let needed = policy.attempts_until_give_up().filter(|needed| *needed > own);
+    let remedy = needed.zip(policy.give_up_after).map(|(needed, age)| {
+        format!("to retry for its `give_up_after` of {}, set `max_attempts = {needed}`", format_short(age))
+    });
+    if own >= of_queue {
+        return remedy
+            .map(|remedy| format!("the job's `retry(...)` has the default of {own} attempts: {remedy}"));
+    }
+    let remedy = remedy.map_or(String::new(), |remedy| format!("; {remedy}"));
+    Some(format!(
+        "the job's `retry(...)` lowers its attempts from {of_queue} to {own}, because it replaces the queue's whole policy: add `max_attempts`{remedy}"
+    ))
 }
 
 fn warn_of_handlerless(queue: &ConsumedQueue) {
