@@ -1,4 +1,4 @@
-//! Priorities: jobs with a higher priority run first.
+//! Priorities: jobs with a higher priority run first, and a deferred job returns with its own priority.
 
 use std::time::Duration;
 
@@ -7,8 +7,9 @@ use queuey::prelude::*;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 #[queues(prefix = "priorities")]
 enum Desk {
-    /// The broker can't reorder jobs that it has already delivered, so the prefetch is 1.
-    #[queue(prefetch = 1, max_priority = 5)]
+    /// The broker can't reorder jobs that it has already delivered, so the prefetch is 1. Without
+    /// `deferral_keeps_priority`, a deferred newsletter would return ahead of any complaint.
+    #[queue(prefetch = 1, max_priority = 5, deferral_keeps_priority = true)]
     Letters,
 }
 
@@ -16,6 +17,14 @@ enum Desk {
 #[job(queue = Desk::Letters, name = "answer")]
 struct Answer {
     letter: String,
+}
+
+async fn answer(job: Answer, ctx: JobContext) -> JobResult {
+    if job.letter == "a newsletter" && ctx.deferrals == 0 {
+        return Err(JobError::deferred_msg(Duration::from_secs(1), "the printer is busy"));
+    }
+    println!("{}, with priority {}", job.letter, ctx.priority);
+    Ok(())
 }
 
 #[tokio::main]
@@ -32,13 +41,8 @@ async fn main() -> anyhow::Result<()> {
         producer.enqueue_with(&Answer { letter: "a spy".into() }, EnqueueOptions::now().priority(6)).await;
     println!("refused: {}", never.expect_err("5 is the highest"));
 
-    let worker = Worker::<Desk>::builder(backend)
-        .handler(FnHandler::<Answer, _>::new(async |job, _| {
-            println!("{}", job.letter);
-            Ok(())
-        }))
-        .build()
-        .await?;
+    let worker =
+        Worker::<Desk>::builder(backend).handler(FnHandler::<Answer, _>::new(answer)).build().await?;
     let handle = worker.handle();
     let all_answered = async {
         while handle.stats().succeeded < 4 {

@@ -115,7 +115,9 @@ fn a_retry_delays_only_its_own_key() {
 
 #[test]
 fn priorities_go_first_and_equals_keep_their_order() {
-    assert_eq!(run("priorities")[1..], ["a complaint", "an order", "another order", "a newsletter"]);
+    let letters = [("a complaint", 5), ("an order", 2), ("another order", 2), ("a newsletter", 0)];
+    let expected = letters.map(|(letter, priority)| format!("{letter}, with priority {priority}"));
+    assert_eq!(run("priorities")[1..], expected);
 }
 
 #[test]

@@ -380,6 +380,7 @@ fn owning_attribute(word: &str) -> Option<&'static str> {
         | "dead_letter_expired"
         | "ack_timeout"
         | "rate_over"
+        | "deferral_keeps_priority"
         | "drains" => "`#[queue(…)]`",
         "retry_keeps_priority" => "`#[queue(…)]`, beside `retry(…)`",
         "retry" | "max_deferrals" | "rate" | "priority" => "`#[job(…)]` or `#[queue(…)]`",

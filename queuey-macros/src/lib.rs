@@ -69,6 +69,7 @@ use syn::DeriveInput;
 /// | `drains = "img"` | none | previous `name`; workers also drain that queue |
 /// | `retry(…)` | no retry | retry policy for jobs without their own |
 /// | `retry_keeps_priority = true` | `false` | a retry has the priority of its enqueue, instead of 0 |
+/// | `deferral_keeps_priority = true` | `false` | a deferred job returns with that priority, instead of the top one |
 ///
 /// A quorum queue is always durable, and needs a `redelivery_limit` of at least 1. It takes a `max_priority` from 1 to 10
 /// with the production defaults, unless it has `shards`.

@@ -95,6 +95,7 @@ macro_rules! suite {
             }
             cases::start_order {
                 a_returning_deferral_overtakes_all_but_the_prefetched,
+                an_urgent_job_passes_due_deferrals_that_keep_their_priority,
                 the_backlog_drains_beside_jobs_that_defer_for_ever,
                 jobs_start_in_the_order_each_producer_enqueued_them,
                 a_retry_keeps_the_priority_of_its_enqueue,

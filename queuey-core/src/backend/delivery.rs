@@ -73,7 +73,7 @@ pub trait Delivery: Any + Send {
         self.settle(Settlement::Retry { next, delay })
     }
 
-    /// Publishes `next` after `delay` ahead of the backlog, then acknowledges.
+    /// Publishes `next` after `delay` with its priority, which is usually the top one, then acknowledges.
     fn defer(
         self: Box<Self>,
         next: Envelope,
@@ -137,7 +137,7 @@ pub enum Settlement {
         /// Delay before the next attempt. Zero publishes immediately.
         delay: Duration,
     },
-    /// Publish `next` after `delay`, ahead of the backlog.
+    /// Publish `next` after `delay` with its priority, which is usually the top one.
     Defer {
         /// The envelope of the same attempt.
         next: Envelope,

@@ -215,15 +215,18 @@ impl Envelope {
 
     /// Returns the envelope for replaying a dead letter: increments `replays` and resets all other counters.
     ///
-    /// The age restarts at zero, because otherwise `give_up_after` would prevent retries of an old job. If
-    /// the job was ever deferred, its priority is reset to 0.
+    /// The age restarts at zero, because otherwise `give_up_after` would prevent retries of an old job.
+    ///
+    /// The job gets the priority of its enqueue if a worker has recorded that, as it does with
+    /// [`retry_keeps_priority`](crate::QueueConfig::retry_keeps_priority()). Otherwise it keeps its priority, or gets 0 if it
+    /// was ever deferred.
     #[must_use]
     pub fn replayed(&self) -> Self {
         Envelope {
             attempt: 1,
             deferrals: 0,
             redeliveries: 0,
-            priority: if self.deferrals == 0 { self.priority } else { 0 },
+            priority: self.replay_priority(),
             ..self.replayed_as_it_is()
         }
     }

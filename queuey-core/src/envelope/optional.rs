@@ -7,7 +7,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use serde_json::value::to_raw_value;
 
 use super::Envelope;
-use crate::clock;
+use crate::{QueueConfig, clock};
 
 const OWN_PRIORITY: &str = "own_priority";
 const EXPIRES_AFTER_MS: &str = "expires_after_ms";
@@ -21,9 +21,24 @@ impl Envelope {
         self.field(OWN_PRIORITY).unwrap_or(self.priority)
     }
 
-    /// Stores the priority of the enqueue, if `priority` differs from it.
+    /// Returns the priority of the enqueue on `queue`. Only with `retry_keeps_priority` has every earlier deferral recorded it.
+    pub(crate) fn own_priority_on(&self, queue: &QueueConfig) -> u8 {
+        if queue.retry_keeps_priority { self.own_priority() } else { self.replay_priority() }
+    }
+
+    /// Returns the priority with which the job returns to `queue` from a deferral.
+    pub(crate) fn priority_after_deferral(&self, queue: &QueueConfig) -> u8 {
+        if queue.deferral_keeps_priority { self.own_priority_on(queue) } else { queue.deferral_priority() }
+    }
+
+    /// Returns the priority of a replay. Without a record, the `priority` of a job that was deferred may be the top one.
+    pub(super) fn replay_priority(&self) -> u8 {
+        self.field(OWN_PRIORITY).unwrap_or(if self.deferrals == 0 { self.priority } else { 0 })
+    }
+
+    /// Stores the priority of the enqueue, unless the next run and a replay have it anyway.
     pub(crate) fn remember_priority(&mut self, own: u8) {
-        if self.own_priority() != own {
+        if self.own_priority() != own || self.replay_priority() != own {
             self.set_field(OWN_PRIORITY, own);
         }
     }

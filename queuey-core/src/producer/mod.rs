@@ -188,8 +188,8 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
         self.enqueue_with(job, EnqueueOptions::after(delay))
     }
 
-    /// Enqueues a job that joins its queue after `delay` with the top priority, ahead of the backlog. Returns
-    /// the job's id.
+    /// Enqueues a job that joins its queue after `delay` like a [deferred](crate::JobError::deferred) job, by default
+    /// ahead of the backlog. Returns the job's id.
     ///
     /// # Errors
     ///

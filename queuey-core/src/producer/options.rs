@@ -48,7 +48,7 @@ enum RequestedTime {
     At(SystemTime),
 }
 
-/// Timing of a publish: immediate, delayed, or deferred (delayed with the top priority).
+/// Timing of a publish: immediate, delayed, or deferred (delayed, by default with the top priority).
 #[derive(Debug, Clone, Copy)]
 pub(super) enum PublishMode {
     Now,
@@ -76,7 +76,7 @@ impl EnqueueOptions {
         EnqueueOptions { when: RequestedTime::After(delay), ..Self::default() }
     }
 
-    /// Delays the job, then adds it to its queue ahead of the backlog.
+    /// Delays the job, then adds it to its queue like a [deferred](crate::JobError::deferred) job, by default ahead of the backlog.
     pub fn deferred(delay: Duration) -> Self {
         EnqueueOptions { when: RequestedTime::Deferred(delay), ..Self::default() }
     }
@@ -95,7 +95,8 @@ impl EnqueueOptions {
     /// it with those defaults.
     ///
     /// Retries have the priority of their type, unless they [keep this one](QueueConfig::retry_keeps_priority()). A
-    /// [deferred](Self::deferred) job always has the top priority: enqueuing it with this option fails.
+    /// [deferred](Self::deferred) job refuses this option, because it has the top priority, unless its queue has
+    /// [`deferral_keeps_priority`](QueueConfig::deferral_keeps_priority()).
     pub fn priority(self, priority: u8) -> Self {
         Self { priority: Some(priority), ..self }
     }
@@ -271,14 +272,15 @@ impl EnqueueOptions {
     fn set_priority(&self, job: &mut Envelope, queue: &QueueConfig, when: PublishMode) -> Result<()> {
         let refused = |why| Err(Error::InvalidOption { job_type: job.job_type.clone(), why });
         match (self.priority, when, queue.highest_priority()) {
+            (None, ..) if queue.deferral_keeps_priority => {}
             (None, ..) => {
                 let own = std::mem::replace(&mut job.priority, queue.deferral_priority());
                 if queue.retry_keeps_priority {
                     job.remember_priority(own);
                 }
             }
-            (Some(_), PublishMode::Deferred(_), _) => {
-                let why = "a deferral always has the queue's top priority; remove the `priority` option";
+            (Some(_), PublishMode::Deferred(_), _) if !queue.deferral_keeps_priority => {
+                let why = "a deferral always has the queue's top priority; remove the `priority` option, or give the queue `deferral_keeps_priority`";
                 return refused(why.to_owned());
             }
             (Some(priority), _, Some(max)) if priority > max => {

@@ -28,6 +28,7 @@ config_keys! {
         rate_over: Option<RateOver>,
         retry: Option<ConfigRetry>,
         retry_keeps_priority: Option<bool>,
+        deferral_keeps_priority: Option<bool>,
         drains: Option<String>,
         shards: Option<u16>,
         drains_shards: Option<u16>,
@@ -73,6 +74,7 @@ impl<'de> Deserialize<'de> for QueueConfig {
             rate_over: keys.rate_over.unwrap_or_default(),
             retry: keys.retry.map_or(config.retry, |retry| retry.policy),
             retry_keeps_priority: keys.retry_keeps_priority.unwrap_or(config.retry_keeps_priority),
+            deferral_keeps_priority: keys.deferral_keeps_priority.unwrap_or(config.deferral_keeps_priority),
             drains: keys.drains,
             shards: keys.shards,
             drains_shards: keys.drains_shards,
@@ -106,6 +108,7 @@ impl Serialize for QueueConfig {
             retry: Some(ConfigRetry { policy: config.retry, has_attempts: true }),
             retry_keeps_priority: Some(config.retry_keeps_priority)
                 .filter(|keeps| *keeps != config.production),
+            deferral_keeps_priority: config.deferral_keeps_priority.then_some(true),
             drains: config.drains,
             shards: config.shards,
             drains_shards: config.drains_shards,

@@ -164,6 +164,8 @@ pub struct QueueConfig {
     pub on_retry: OnRetry,
     /// If true, a retry has the priority with which its job was enqueued, instead of 0. Default: false.
     pub retry_keeps_priority: bool,
+    /// If true, a deferred job returns with the priority of its enqueue, instead of the top priority. Default: false.
+    pub deferral_keeps_priority: bool,
     /// True if the configuration started from the [production defaults](Self::production()).
     pub production: bool,
 }
@@ -195,6 +197,7 @@ impl QueueConfig {
             drains_shards: None,
             on_retry: OnRetry::Wait,
             retry_keeps_priority: false,
+            deferral_keeps_priority: false,
             production: false,
         }
     }
@@ -319,6 +322,16 @@ impl QueueConfig {
         Self { retry_keeps_priority: keeps, ..self }
     }
 
+    /// Sets whether a deferred job returns with the priority of its enqueue, behind the ready jobs of that priority.
+    /// Default: false, which puts it ahead of all other jobs.
+    ///
+    /// Set it on a queue that has both urgent jobs and bulk jobs that defer. Otherwise an urgent job waits for all
+    /// deferred jobs that are due.
+    #[must_use]
+    pub fn deferral_keeps_priority(self, keeps: bool) -> Self {
+        Self { deferral_keeps_priority: keeps, ..self }
+    }
+
     /// Names an old queue that this queue replaces. Default: none.
     ///
     /// Workers consume both queues, but never create or change the old queue. Retries, deferrals and dead
@@ -328,8 +341,13 @@ impl QueueConfig {
         Self { drains: Some(queue.into()), ..self }
     }
 
-    /// Returns the priority of deferred jobs: `max_priority` on a classic queue, 0 if priorities are
-    /// disabled, and 10 on a quorum queue.
+    /// Returns `true` if a job of this queue needs the priority of its enqueue for its later runs.
+    pub(crate) fn records_own_priority(&self) -> bool {
+        self.retry_keeps_priority || self.deferral_keeps_priority
+    }
+
+    /// Returns the top priority: `max_priority` on a classic queue, 0 if priorities are disabled, and 10 on a quorum queue.
+    /// Deferred jobs have it, unless they [keep their own](Self::deferral_keeps_priority()).
     pub fn deferral_priority(&self) -> u8 {
         match self.kind {
             QueueKind::Quorum => DEFAULT_MAX_PRIORITY,
@@ -367,6 +385,7 @@ mod tests {
             .redelivery_limit(0)
             .dead_letter_expired(true)
             .max_deferrals(7)
+            .deferral_keeps_priority(true)
             .rate("100/m".parse().unwrap())
             .rate_over(RateOver::AllWorkers)
             .retry(RetryPolicy::exponential(4));

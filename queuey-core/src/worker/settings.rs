@@ -177,7 +177,9 @@ impl ConsumedQueue {
         if self.observers.is_empty() {
             return;
         }
-        let wait = |late| (Operation::of_delayed(delivery.envelope(), self.config.deferral_priority()), late);
+        let deferral_priority =
+            if self.config.deferral_keeps_priority { 0 } else { self.config.deferral_priority() };
+        let wait = |late| (Operation::of_delayed(delivery.envelope(), deferral_priority), late);
         let late = delivery.overdue().filter(|_| !delivery.redelivered()).map(wait);
         self.notify(&Observation::Delivered { queue: self.name, late });
     }

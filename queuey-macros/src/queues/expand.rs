@@ -103,8 +103,10 @@ impl Queue<'_> {
             .map(|over| rt.variant("RateOver", over))
             .map(|over| quote!(.rate_over(#over)));
         let retry = self.retry.value().map(|retry| retry.expand(rt)).map(|policy| quote!(.retry(#policy)));
-        let keeps_priority =
+        let retry_priority =
             self.retry_keeps_priority.value().map(|keeps| quote!(.retry_keeps_priority(#keeps)));
+        let deferral_priority =
+            self.deferral_keeps_priority.value().map(|keeps| quote!(.deferral_keeps_priority(#keeps)));
         let shards = self.shards.value().map(|count| quote!(.shards(#count)));
         let drains_shards = self.drains_shards.value().map(|count| quote!(.drains_shards(#count)));
         let on_retry = self
@@ -115,7 +117,7 @@ impl Queue<'_> {
         quote! {
             #defaults
                 #kind #prefetch #concurrency #durable #message_ttl #max_priority #redelivery_limit #dead_letter_expired
-                #ack_timeout #max_deferrals #rate #rate_over #retry #keeps_priority
+                #ack_timeout #max_deferrals #rate #rate_over #retry #retry_priority #deferral_priority
                 #shards #drains_shards #on_retry #dead_queue #dead_exchange #dead_key
         }
     }

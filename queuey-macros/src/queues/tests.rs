@@ -105,6 +105,8 @@ fn each_mistake_is_one_error() {
         ("concurrency = 0", "`concurrency`: expected a whole number from 1"),
         ("retry_keeps_priority = 1", "`retry_keeps_priority`: expected `true` or `false`"),
         ("retry(retry_keeps_priority = true)", "it belongs in `#[queue(…)]`"),
+        ("deferral_keeps_priority = 1", "`deferral_keeps_priority`: expected `true` or `false`"),
+        ("deferrals_keep_priority = true", "did you mean `deferral_keeps_priority`?"),
         ("retry", "expected `retry(key = value, …)`"),
         ("retry = 3", "expected `retry(key = value, …)`"),
     ] {

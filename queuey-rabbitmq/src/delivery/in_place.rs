@@ -3,8 +3,8 @@
 //! Only short delays use this step. A job that waits in its queue keeps the broker from freeing the disk
 //! space of later jobs, and its TTL keeps running.
 //!
-//! Two settlements always publish a copy. A handler's requeue belongs behind the ready jobs, but the broker
-//! puts a returned message first. A dead letter needs a confirm, because the dead-letter route of a work
+//! Some settlements always publish a copy. A handler's requeue and a deferral that keeps its priority belong behind
+//! the ready jobs, but the broker puts a returned message first. A dead letter needs a confirm, because the dead-letter route of a work
 //! queue drops messages while its target has no leader. A safer route needs other queue arguments, with which
 //! older programs could no longer declare the queue.
 
@@ -32,7 +32,9 @@ impl RabbitMqDelivery {
     /// Carries out a settlement of a delivery that came over AMQP 1.0.
     pub(super) async fn apply_in_place(&self, settlement: Settlement) -> Result<(), SettleFailure> {
         let options = &self.ack_handle.source().services.context.options;
+        let keeps_priority = self.ack_handle.source().config.deferral_keeps_priority;
         let (next, delay) = match &settlement {
+            Settlement::Defer { .. } if keeps_priority => return self.apply(settlement).await,
             Settlement::Defer { next, delay: Duration::ZERO } => (next, options.deferred_granularity),
             Settlement::Retry { next, delay } | Settlement::Defer { next, delay } => (next, *delay),
             Settlement::Redeliver { next } => (next, Duration::ZERO),

@@ -164,3 +164,42 @@ pub(crate) async fn a_retry_keeps_the_priority_of_its_enqueue(world: World) {
     assert_eq!(retries, [(0, 0), (7, 7)]);
     worker.stop().await;
 }
+
+pub(crate) async fn an_urgent_job_passes_due_deferrals_that_keep_their_priority(world: World) {
+    const BULK: usize = 8;
+    queue_set!(Set {
+        Work: |queue| queuey::QueueConfig::production(queue.name)
+            .kind(queue.kind)
+            .prefetch(1)
+            .deferral_keeps_priority(true),
+    });
+    #[derive(Clone, Copy, Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, name = "mail")]
+    struct Mail {
+        is_urgent: bool,
+    }
+    let (is_open, gate) = tokio::sync::watch::channel(false);
+    let sent: Log<bool> = Log::default();
+    let handler =
+        FnHandler::with((sent.clone(), gate), async |(sent, mut gate), job: Mail, ctx: JobContext| {
+            if !job.is_urgent && ctx.deferrals == 0 {
+                return Err(JobError::deferred(Duration::from_secs(1)));
+            }
+            note(&sent, job.is_urgent);
+            gate.wait_for(|is_open| *is_open).await.unwrap();
+            Ok(())
+        });
+    let producer = producer::<Set>(&world).await;
+    producer.try_enqueue_many(&[Mail { is_urgent: false }; BULK]).await.unwrap();
+    let worker = Running::start(Worker::<Set>::builder(world.backend.clone()).handler(handler)).await;
+    queuey_tests::eventually("all deferred jobs are due", async || {
+        !noted(&sent).is_empty() && world.operator.ready(Set::Work.name()).await == BULK - 1
+    })
+    .await;
+    let options = queuey::EnqueueOptions::now().priority(5);
+    producer.enqueue_with(&Mail { is_urgent: true }, options).await.unwrap();
+    is_open.send_replace(true);
+    worker.until_ended(BULK as u64 + 1).await;
+    worker.stop().await;
+    assert_eq!(noted(&sent).iter().position(|is_urgent| *is_urgent), Some(1));
+}

@@ -57,7 +57,7 @@ pub enum JobErrorKind {
     RetryAfter(Duration),
     /// Dead-letter the job without a retry.
     Fatal,
-    /// Run the job again after this delay, ahead of the backlog, without using up an attempt.
+    /// Run the job again after this delay, without using up an attempt. See [`JobError::deferred`].
     Deferred(Duration),
     /// Defer the job by this delay and pause its queue. See [`JobError::rate_limited`].
     RateLimited(Duration),
@@ -107,7 +107,8 @@ impl JobError {
         Self::fatal(message.into())
     }
 
-    /// Runs the job again after `delay`, ahead of the backlog, without using up an attempt.
+    /// Runs the job again after `delay`, without using up an attempt. It then goes ahead of the backlog, unless its
+    /// queue has [`deferral_keeps_priority`](crate::QueueConfig::deferral_keeps_priority()).
     ///
     /// The retry policy doesn't apply, but `max_deferrals` does. A zero delay becomes the backend's shortest
     /// delay: 1 s in memory, `deferred_granularity` on RabbitMQ.
@@ -169,7 +170,7 @@ impl JobError {
 
     /// Requeues the job immediately for any worker, without using up an attempt or changing a counter.
     ///
-    /// The job goes to the back of its queue with priority 0. During a shutdown it keeps its position.
+    /// The job goes to the back, with at most the `priority` of its queue. During a shutdown it keeps its position.
     ///
     /// After [`Cancelled::TimeLimit`](crate::Cancelled::TimeLimit), a requeue counts as a timeout and uses up
     /// an attempt. Otherwise a job that is always too slow would be requeued forever.

@@ -364,7 +364,7 @@ impl Operation {
     }
 
     /// Infers the operation that delayed a job. Deferrals have `deferral_priority`, and retries have no
-    /// priority. On a queue without priorities, a deferral after a retry therefore counts as a retry.
+    /// priority. If `deferral_priority` is 0, a deferral after a retry therefore counts as a retry.
     pub(crate) fn of_delayed(envelope: &Envelope, deferral_priority: u8) -> Self {
         let comes_first = deferral_priority > 0 && envelope.priority == deferral_priority;
         match (envelope.attempt, envelope.deferrals) {

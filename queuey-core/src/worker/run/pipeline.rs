@@ -268,7 +268,7 @@ async fn settle_failure(context: &mut DeliveryContext<'_>, registered: &Register
         redeliveries: redelivery_count(&*delivery),
         policy: own_policy.as_deref().unwrap_or(&registered.policy),
         max_deferrals: registered.max_deferrals,
-        deferral_priority: context.queue.config.deferral_priority(),
+        deferral_priority: delivery.envelope().priority_after_deferral(&context.queue.config),
         priorities: (registered.priorities)(context.queue.name),
         stopping: context.shared.shutdown.is_cancelled(),
         age: delivery.envelope().retry_age(),

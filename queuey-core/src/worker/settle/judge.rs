@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::{
-    DeadLetterCause, Envelope, JobErrorKind, RetryDecision, RetryPolicy, Settlement,
+    DeadLetterCause, Envelope, JobErrorKind, QueueConfig, RetryDecision, RetryPolicy, Settlement,
     duration::format_short,
     handler::{
         context::RunOutput,
@@ -117,11 +117,22 @@ pub(crate) fn judge<'a>(outcome: Outcome, case: impl FnOnce() -> Case<'a>) -> Ve
     }
 }
 
-/// Gives a retry the priority with which `job` was enqueued, and records that priority in any other successor.
-pub(crate) fn keep_priority(job: &Envelope, settlement: &mut Settlement) {
+/// Gives a retry the priority with which `job` was enqueued, and records that priority in any other successor, as far
+/// as the queue needs it. A deferred job that `may_be_held` needs it to wait for its place.
+pub(crate) fn keep_priority(
+    job: &Envelope,
+    queue: &QueueConfig,
+    may_be_held: bool,
+    settlement: &mut Settlement,
+) {
     match settlement {
-        Settlement::Retry { next, .. } => next.priority = job.own_priority(),
-        Settlement::Defer { next, .. } | Settlement::Rejoin { next } => {
+        Settlement::Retry { next, .. } if queue.retry_keeps_priority => next.priority = job.own_priority(),
+        Settlement::Retry { next, .. } | Settlement::Defer { next, .. } | Settlement::Rejoin { next }
+            if queue.records_own_priority() =>
+        {
+            next.remember_priority(job.own_priority_on(queue));
+        }
+        Settlement::Defer { next, .. } if may_be_held && next.priority != job.own_priority() => {
             next.remember_priority(job.own_priority());
         }
         _ => {}

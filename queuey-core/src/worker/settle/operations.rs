@@ -93,12 +93,7 @@ pub(crate) async fn apply_verdict(
     if context.queue.config.shards.is_some() && outlasts_question(delivery.envelope(), &verdict.settlement) {
         verdict = Verdict::discard(format!("its next run would be after the time limit: {}", verdict.reason));
     }
-    // A deferred job waits for its place with its own priority.
-    let may_be_held = matches!(verdict.settlement, Settlement::Defer { .. })
-        && context.tracking.as_ref().is_some_and(|it| it.key_limit(delivery.envelope()).is_some());
-    if context.queue.config.retry_keeps_priority || may_be_held {
-        keep_priority(delivery.envelope(), &mut verdict.settlement);
-    }
+    keep_own_priority(context, delivery.envelope(), &mut verdict.settlement);
     let is_republish = matches!(verdict.settlement, Settlement::Redeliver { .. } | Settlement::Rejoin { .. });
     let Some((error, delivery)) = try_settle(context, delivery, verdict).await else { return };
     if !is_republish {
@@ -106,6 +101,12 @@ pub(crate) async fn apply_verdict(
     }
     log!(warn, context.job, error, "cannot republish the job; requeuing it, which may count as a redelivery");
     requeue(context, delivery, JobOutcome::Requeued).await;
+}
+
+fn keep_own_priority(context: &DeliveryContext<'_>, job: &Envelope, settlement: &mut Settlement) {
+    let may_be_held = matches!(settlement, Settlement::Defer { .. })
+        && context.tracking.as_ref().is_some_and(|it| it.key_limit(job).is_some());
+    keep_priority(job, &context.queue.config, may_be_held, settlement);
 }
 
 /// Dead-letters a job whose settlement failed permanently. If that fails too, requeues the job after a delay.
@@ -285,7 +286,8 @@ fn on_refusal<'a>(
     }
     // A deferral resets the redeliveries, without which two copies would supersede each other for ever.
     let next = delivery.envelope().deferred(delivery.envelope().priority);
-    let settlement = Settlement::Defer { next, delay: SUPERSEDED_DELAY };
+    let mut settlement = Settlement::Defer { next, delay: SUPERSEDED_DELAY };
+    keep_own_priority(context, delivery.envelope(), &mut settlement);
     let reason = "a newer run of the job has started".to_owned();
     Box::pin(try_settle(context, delivery, Verdict { settlement, reason }))
 }

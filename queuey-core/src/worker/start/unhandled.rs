@@ -49,7 +49,7 @@ pub(super) fn judge_unhandled(context: &DeliveryContext<'_>, delivery: &dyn Deli
     }
     let (job_type, registry, now) = (context.job.job_type, &shared.settings.registry, clock::now_ms());
     if registry.index_for(envelope, queue.name).is_some() {
-        let next = envelope.unhandled(now, queue.config.deferral_priority());
+        let next = envelope.unhandled(now, envelope.priority_after_deferral(&queue.config));
         let reason = "its exchange is a fanout".to_owned();
         return Verdict { settlement: Settlement::Defer { next, delay: FANOUT_DELAY }, reason };
     }
@@ -81,7 +81,7 @@ pub(super) fn judge_unhandled(context: &DeliveryContext<'_>, delivery: &dyn Deli
                     format_short(shared.settings.handler_wait)
                 );
             }
-            let next = envelope.unhandled(since, queue.config.deferral_priority());
+            let next = envelope.unhandled(since, envelope.priority_after_deferral(&queue.config));
             Verdict { settlement: Settlement::Defer { next, delay }, reason }
         }
         None => Verdict::dead(DeadLetterCause::NoHandler, reason),

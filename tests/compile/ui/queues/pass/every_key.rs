@@ -40,7 +40,7 @@ enum Set {
 #[queues(prefix = "shop", defaults = "production")]
 enum Shop {
     Mails,
-    #[queue(shards = 4, ack_timeout = "2h", retry_keeps_priority = false)]
+    #[queue(shards = 4, ack_timeout = "2h", retry_keeps_priority = false, deferral_keeps_priority = true)]
     Orders,
     #[queue(kind = "classic", max_priority = 3)]
     Previews,
@@ -88,6 +88,7 @@ fn main() {
         QueueConfig::production("shop.orders")
             .ack_timeout(Duration::from_secs(7200))
             .retry_keeps_priority(false)
+            .deferral_keeps_priority(true)
             .shards(4)
     );
     assert_eq!(
