@@ -92,6 +92,7 @@ pub struct RabbitMqOptions {
     pub(crate) dead_letters: DeadLetterMode,
     pub(crate) deferred_suffix: String,
     pub(crate) holds: Holds,
+    pub(crate) punctual_delays: bool,
     pub(crate) replicated_permits: bool,
     pub(crate) visible_while_paused: bool,
     retry_in_place: bool,
@@ -119,6 +120,7 @@ impl Default for RabbitMqOptions {
             dead_letters: DeadLetterMode::Declare,
             deferred_suffix: QueueSuffixes::DEFAULT.hold.to_owned(),
             holds: Holds::AsQueue,
+            punctual_delays: false,
             replicated_permits: false,
             visible_while_paused: false,
             retry_in_place: false,
@@ -228,6 +230,17 @@ impl RabbitMqOptions {
     #[must_use]
     pub fn holds(self, holds: Holds) -> Self {
         Self { holds, ..self }
+    }
+
+    /// Keeps delays and retries on time on RabbitMQ 4.0 to 4.2. It has no effect on other versions. Default: `false`.
+    ///
+    /// On those versions, deferred jobs and delayed jobs with a priority above 4 hold up the other delayed jobs of their
+    /// queue. With this option, the broker sees a priority of at most 4 on each job that waits in the delay levels.
+    /// Such a job keeps its [`priority`](queuey_core::Envelope::priority), but no longer overtakes the backlog of a
+    /// quorum queue when it is due. Set the option in all workers and producers of the queue.
+    #[must_use]
+    pub fn punctual_delays(self, enabled: bool) -> Self {
+        Self { punctual_delays: enabled, ..self }
     }
 
     /// Lets retries and deferrals of up to five minutes wait in their own queue, without copies. Applies to
@@ -412,6 +425,7 @@ impl fmt::Debug for RabbitMqOptions {
             .field("dead_letters", &self.dead_letters)
             .field("deferred_suffix", &self.deferred_suffix)
             .field("holds", &self.holds)
+            .field("punctual_delays", &self.punctual_delays)
             .field("replicated_permits", &self.replicated_permits)
             .field("visible_while_paused", &self.visible_while_paused)
             .field("retry_in_place", &self.retry_in_place)

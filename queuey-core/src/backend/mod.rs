@@ -408,6 +408,8 @@ pub struct Health {
     /// The queues whose deliveries can't be settled until an operator fixes the broker, each with the
     /// broker's error.
     pub held_up: Vec<(String, String)>,
+    /// The consumed queues whose delayed jobs the broker has recently released late, each with the cause and the remedy.
+    pub late_delays: Vec<(String, String)>,
 }
 
 /// Progress of reconnecting after a lost connection.

@@ -91,6 +91,14 @@ impl Message {
         self.map_properties(move |properties| properties.with_priority(priority))
     }
 
+    /// Lowers the priority on the broker to `max`, if it is higher. The body is unchanged.
+    pub(crate) fn with_priority_at_most(self, max: u8) -> Self {
+        self.map_properties(move |properties| {
+            let priority = properties.priority().unwrap_or(0).min(max);
+            properties.with_priority(priority)
+        })
+    }
+
     /// Sets a header. The header must be short, because its size isn't checked.
     pub(crate) fn with_header(self, name: &'static str, value: AMQPValue) -> Self {
         self.map_properties(move |properties| {

@@ -56,9 +56,10 @@ impl Shared {
     fn version(&self) -> Option<(u32, u32)> {
         let live = self.services.connection.state().live?;
         let identify = || {
-            let greeting = live.intercepted.greeting.get()?;
+            // An unreadable greeting says nothing about the product.
+            live.intercepted.greeting.get()?;
             let [product, version] =
-                ["product", "version"].map(|name| text_property(greeting, name).unwrap_or(""));
+                ["product", "version"].map(|name| live.node_property(name).unwrap_or(""));
             if !product.contains("RabbitMQ") {
                 warn!(
                     ?product,
@@ -68,8 +69,9 @@ impl Shared {
                 return None;
             }
             info!(version, "the broker is RabbitMQ");
-            self.server.must_warn_of_priorities.store(parse_version(version) < STRICT_PRIORITIES, Relaxed);
-            Some(parse_version(version))
+            let version = live.node_version().unwrap_or_default();
+            self.server.must_warn_of_priorities.store(version < STRICT_PRIORITIES, Relaxed);
+            Some(version)
         };
         *self.server.version.get_or_init(identify)
     }
@@ -95,25 +97,7 @@ impl Shared {
 
 /// Returns `true` if the node of a connection applies a consumer's own ack timeout. queuey speaks AMQP 1.0 to such a node.
 pub(super) fn has_consumer_timeouts(live: &LiveConnection) -> bool {
-    node_version(live) >= Some(CONSUMER_ACK_TIMEOUTS)
-}
-
-/// Returns the major and minor version of a connection's node, if its greeting has one.
-pub(super) fn node_version(live: &LiveConnection) -> Option<(u32, u32)> {
-    text_property(live.intercepted.greeting.get()?, "version").map(parse_version)
-}
-
-/// Finds a long string in an encoded table.
-fn text_property<'a>(table: &'a [u8], name: &str) -> Option<&'a str> {
-    let key = [&[name.len() as u8], name.as_bytes(), b"S"].concat();
-    let rest = &table[table.windows(key.len()).position(|window| window == key)? + key.len()..];
-    let (size, rest) = rest.split_first_chunk()?;
-    str::from_utf8(rest.get(..u32::from_be_bytes(*size) as usize)?).ok()
-}
-
-fn parse_version(version: &str) -> (u32, u32) {
-    let mut numbers = version.split('.').map(|number| number.parse().unwrap_or(0));
-    (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0))
+    live.node_version() >= Some(CONSUMER_ACK_TIMEOUTS)
 }
 
 fn ack_timeout(version: (u32, u32), queue: &QueueConfig) -> Option<Duration> {
@@ -123,29 +107,5 @@ fn ack_timeout(version: (u32, u32), queue: &QueueConfig) -> Option<Duration> {
         _ if version < CONSUMER_ACK_TIMEOUTS => queue.ack_timeout.or(minutes(30)),
         QueueKind::Quorum => queue.ack_timeout.or(minutes(24 * 60)),
         _ => None,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn has_strict_priorities(version: &str) -> bool {
-        parse_version(version) >= STRICT_PRIORITIES
-    }
-
-    #[test]
-    fn a_property_is_read_from_a_greeting_unless_it_is_cut_off() {
-        let table = b"\x07productS\0\0\0\x07LavinMQ\x07versionS\0\0\0\x052.1";
-        assert_eq!(text_property(table, "product"), Some("LavinMQ"));
-        assert_eq!(text_property(table, "version"), None);
-    }
-
-    #[test]
-    fn priorities_are_strict_from_4_3_on() {
-        assert_eq!(
-            ["3.13.7", "4.2.9", "4.3.0", "4.10.1", ""].map(has_strict_priorities),
-            [false, false, true, true, false]
-        );
     }
 }

@@ -3,7 +3,10 @@
 use std::{
     collections::HashMap,
     pin::Pin,
-    sync::{Arc, Weak},
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -16,6 +19,7 @@ use uuid::Uuid;
 
 use super::{
     declarer::{DECLARE_RETRY_PAUSE, Declarer, MAX_UNROUTABLE_RETRIES, may_be_missing},
+    punctuality::{MAX_PLAIN_PRIORITY, has_priority_classes},
     request::DelayRequest,
 };
 use crate::{
@@ -25,7 +29,7 @@ use crate::{
         publisher::Publisher,
     },
     error::describe,
-    options::TopologyMode,
+    options::{RabbitMqOptions, TopologyMode},
     topology::{
         DeclareError, LevelRoute, Levels, ShardRoute, declare_level_exchange, delay_level_name,
         switch_shard_routes,
@@ -43,12 +47,22 @@ pub(super) struct DelayLevels {
     declarer: Arc<Declarer>,
     /// True if an operator may have declared the levels.
     accepts_premade: bool,
+    /// The option `punctual_delays`.
+    is_punctual: bool,
+    /// True if the node that has last declared levels has priority classes. Each new connection declares them again.
+    has_priority_classes: AtomicBool,
 }
 
 impl DelayLevels {
-    pub(super) fn new(publisher: Publisher, declarer: Arc<Declarer>, topology: TopologyMode) -> Self {
-        let accepts_premade = topology != TopologyMode::Declare;
-        DelayLevels { publisher, declared: Mutex::default(), declarer, accepts_premade }
+    pub(super) fn new(publisher: Publisher, declarer: Arc<Declarer>, options: &RabbitMqOptions) -> Self {
+        DelayLevels {
+            publisher,
+            declared: Mutex::default(),
+            declarer,
+            accepts_premade: options.topology != TopologyMode::Declare,
+            is_punctual: options.punctual_delays,
+            has_priority_classes: AtomicBool::new(false),
+        }
     }
 
     /// Publishes a message to the delay levels of its queue. A confirmed message is safe, because each level
@@ -71,7 +85,7 @@ impl DelayLevels {
                 reason = cancel.as_mut() => break reason,
             }
             let due = now_ms().saturating_add(u64::from(route.seconds()) * 1_000);
-            let held = message.for_delay_levels(exchange.clone(), key.clone(), due);
+            let held = self.cap_priority(message.for_delay_levels(exchange.clone(), key.clone(), due));
             let Err(error) = self.publisher.publish_until(held, cancel.as_mut()).await else { return Ok(()) };
             if vanished == MAX_UNROUTABLE_RETRIES || !may_be_missing(&error, cancel.as_mut()) {
                 break error;
@@ -81,6 +95,15 @@ impl DelayLevels {
             self.declared.lock().remove(&queue);
         };
         Err(if in_doubt { Error::Unconfirmed { job_id: message.id } } else { error })
+    }
+
+    /// Applies the option `punctual_delays`.
+    fn cap_priority(&self, message: Message) -> Message {
+        if self.is_punctual && self.has_priority_classes.load(Relaxed) {
+            message.with_priority_at_most(MAX_PLAIN_PRIORITY)
+        } else {
+            message
+        }
     }
 
     /// Routes due jobs to the shards of `config` instead of those of the `former` numbers. Tries again after a
@@ -128,6 +151,7 @@ impl DelayLevels {
                 return Ok(());
             }
             let making = self.declarer.declare(queue.as_str(), async |channel, live| {
+                self.has_priority_classes.store(has_priority_classes(live), Relaxed);
                 let mut made = match is_forbidden {
                     true => levels.verify(channel, queue.as_str(), route, ordered.is_some()).await,
                     false => levels.declare_for(channel, queue.as_str(), route).await,

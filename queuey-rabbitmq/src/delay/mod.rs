@@ -22,8 +22,10 @@ mod declarer;
 mod request;
 mod lease;
 mod hold_queues;
+mod punctuality;
 mod levels;
 
+pub(crate) use punctuality::{LateDelays, has_priority_classes};
 pub(crate) use request::DelayRequest;
 
 use crate::{
@@ -56,7 +58,7 @@ impl DelayQueues {
     ) -> Self {
         let declarer = Arc::new(Declarer::new(connection, blocked_settlements, options.publish_timeout));
         let hold_queues = HoldQueues::new(publisher.clone(), options.clone(), declarer.clone());
-        let levels = DelayLevels::new(publisher, declarer.clone(), options.topology);
+        let levels = DelayLevels::new(publisher, declarer.clone(), &options);
         let (forbidden_levels, forbidden_shard_routes) = Default::default();
         DelayQueues { options, hold_queues, levels, forbidden_levels, forbidden_shard_routes, declarer }
     }

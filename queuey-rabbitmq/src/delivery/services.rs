@@ -21,7 +21,7 @@ use crate::{
     amqp1::Connections,
     blocked_settlements::BlockedSettlements,
     context::BackendContext,
-    delay::{DelayQueues, DelayRequest},
+    delay::{DelayQueues, DelayRequest, LateDelays},
     topology::{DeadRoute, StartupDeclare},
 };
 
@@ -46,6 +46,7 @@ pub(crate) struct SettleServices {
     /// Connections for retries in place.
     pub(crate) amqp1: Connections,
     pub(crate) delay_queues: DelayQueues,
+    pub(crate) late_delays: LateDelays,
     pub(crate) blocked_settlements: BlockedSettlements,
     /// Recently settled messages, by queue name.
     recently_settled: Mutex<HashMap<String, Arc<RecentlySettled>>>,
@@ -73,6 +74,7 @@ impl SettleServices {
             publisher,
             amqp1: Connections::new(dialler),
             delay_queues,
+            late_delays: LateDelays::default(),
             blocked_settlements,
             recently_settled,
             last_alarm_probe,

@@ -10,7 +10,7 @@ use lapin::{
     options::{BasicAckOptions, BasicQosOptions, BasicRejectOptions},
     types::ShortString,
 };
-use queuey_core::{QueueConfig, QueueKind};
+use queuey_core::{QueueConfig, QueueKind, backend::now_ms};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::{recently_settled::RecentlySettled, services::SettleServices, slow_settlements::SlowSettlements};
@@ -21,6 +21,8 @@ use crate::{
         connection::LiveConnection,
     },
     amqp1::LinkSender,
+    delay::has_priority_classes,
+    message::ReceivedHeaders,
 };
 
 /// The queue of a subscription.
@@ -58,6 +60,8 @@ pub(crate) struct DeliverySource {
     pub(crate) cancelled: CancellationToken,
     /// Number of unsettled deliveries of the connection.
     pub(crate) in_flight: Arc<AtomicUsize>,
+    /// Time of the connection's login, in milliseconds since the Unix epoch. `None` if the node's delay levels ignore priorities.
+    watches_delays_since_ms: Option<u64>,
     /// True after the warning that the broker redelivers jobs early.
     pub(super) has_warned_of_skew: AtomicBool,
 }
@@ -83,7 +87,16 @@ impl DeliverySource {
             lost,
             cancelled: CancellationToken::new(),
             in_flight: live.in_flight.clone(),
+            watches_delays_since_ms: has_priority_classes(live)
+                .then(|| now_ms().saturating_sub(live.age().as_millis() as u64)),
             has_warned_of_skew: AtomicBool::new(false),
+        }
+    }
+
+    /// Reports a received job if the priorities of other jobs have held it up in the delay levels.
+    pub(crate) fn check_punctuality(&self, headers: &ReceivedHeaders) {
+        if let Some((job, connected_ms)) = headers.level_exit.zip(self.watches_delays_since_ms) {
+            self.services.late_delays.note(&self.config.name, job, connected_ms);
         }
     }
 

@@ -38,6 +38,18 @@ pub(crate) struct ReceivedHeaders {
     pub(crate) counters: Option<Counters>,
     /// True if the message has a TTL of its own. Only AMQP 1.0 sets this field.
     pub(crate) expires: bool,
+    /// `None` unless the message comes from a delay level. Only AMQP 0-9-1 sets this field.
+    pub(crate) level_exit: Option<LevelExit>,
+}
+
+/// The end of a message's way through the delay levels. Times are milliseconds since the Unix epoch.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct LevelExit {
+    /// Priority of the message on the broker.
+    pub(crate) priority: u8,
+    pub(crate) due_ms: u64,
+    /// Time at which the message left its last level, in whole seconds by the broker's clock.
+    pub(crate) left_ms: u64,
 }
 
 impl Received {
@@ -80,6 +92,7 @@ impl ReceivedHeaders {
     pub(crate) fn of(properties: &BasicProperties) -> Self {
         let mut headers = ReceivedHeaders::default();
         let mut was_dropped = false;
+        let mut left_levels_ms = None;
         for (name, value) in properties.headers().iter().flat_map(|table| table.inner()) {
             match (name.as_str(), value) {
                 (HEADER_NONCE, AMQPValue::LongLongInt(nonce)) => headers.nonce = Some(*nonce),
@@ -98,9 +111,14 @@ impl ReceivedHeaders {
                         .as_slice()
                         .iter()
                         .any(|death| is_drop_by_level(|name| text_field(death, name)));
+                    left_levels_ms = deaths.as_slice().iter().filter_map(level_exit_ms).max();
                 }
                 _ => {}
             }
+        }
+        if let Some((due_ms, left_ms)) = headers.available_at_ms.zip(left_levels_ms) {
+            let priority = properties.priority().unwrap_or(0);
+            headers.level_exit = Some(LevelExit { priority, due_ms, left_ms });
         }
         if was_dropped {
             headers.await_due_time();
@@ -118,6 +136,14 @@ impl ReceivedHeaders {
 /// `text` reads a field of one of the message's deaths.
 pub(crate) fn is_drop_by_level<'a>(text: impl Fn(&str) -> Option<&'a str>) -> bool {
     text("reason") == Some("delivery_limit") && text("queue").is_some_and(|queue| queue.contains(LEVEL_INFIX))
+}
+
+/// Returns the time of a death in a delay level, or `None` for a death in another queue.
+fn level_exit_ms(death: &AMQPValue) -> Option<u64> {
+    if !text_field(death, "queue")?.contains(LEVEL_INFIX) {
+        return None;
+    }
+    Some(death.as_field_table()?.inner().get("time")?.as_timestamp()?.saturating_mul(1_000))
 }
 
 fn text_field<'a>(table: &'a AMQPValue, name: &str) -> Option<&'a str> {

@@ -52,6 +52,7 @@ pub(crate) enum Problem {
     GivenUp,
     Closed,
     SlotsFull,
+    LateDelays,
     Suspended(&'static str),
     NoConsumer(&'static str),
     SettleBlocked(&'static str),

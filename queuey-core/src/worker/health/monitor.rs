@@ -84,6 +84,8 @@ impl HealthMonitor {
         let is_full = busy_slots(&self.states, stats.in_flight) >= total as u64;
         let queue = if is_full { None } else { self.full_queue() };
         let full_for = (is_full || queue.is_some()).then(|| lasted(Problem::SlotsFull));
+        let late_delays = health.and_then(|health| self.late_delays(health));
+        let late_delays = late_delays.map(|why| (lasted(Problem::LateDelays), why));
         let queues = self.states.iter().zip(self.pauses.current()).map(|(state, pause)| {
             let (name, is_working) = (state.name, matches!(phase, Phase::Working { .. }));
             let is_left_alone = state.is_left_alone.load(Relaxed);
@@ -127,9 +129,16 @@ impl HealthMonitor {
             phase,
             panicked,
             outage,
+            late_delays,
             slots: SlotUsage { total, full_for, queue },
             queues: queues.collect(),
         }
+    }
+
+    /// Returns the backend's report on the first consumed queue whose delayed jobs are late.
+    fn late_delays(&self, health: &Health) -> Option<String> {
+        let is_consumed = |queue: &str| self.states.iter().any(|state| state.name == queue);
+        health.late_delays.iter().find(|(queue, _)| is_consumed(queue)).map(|(_, why)| why.clone())
     }
 
     /// Returns the first queue that may take no further slot.

@@ -23,6 +23,7 @@ mod repair;
 mod inbound;
 mod dial;
 mod existence;
+mod greeting;
 mod outage;
 mod password_renewal;
 mod side;
@@ -209,6 +210,11 @@ impl LiveConnection {
     ) -> BoxStream<'static, T> {
         let items = items.scan((), |(), item| std::future::ready(item.ok()));
         items.take_until(async move { self.ended().await }).boxed()
+    }
+
+    /// Returns the time since the login.
+    pub(crate) fn age(&self) -> Duration {
+        self.since.elapsed()
     }
 
     pub(crate) fn is_connected(&self) -> bool {

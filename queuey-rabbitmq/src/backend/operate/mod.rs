@@ -12,7 +12,7 @@ use queuey_syntax::auxiliary::Auxiliary;
 mod republish;
 mod delete;
 
-use super::{RabbitMqBackend, Shared, server::node_version};
+use super::{RabbitMqBackend, Shared};
 use crate::{
     amqp::message::short_name,
     browse::{DelayBrowser, level, message, operator_error},
@@ -64,7 +64,7 @@ impl Operate for RabbitMqBackend {
         Box::pin(async move {
             let queue = short_name(delay_queue)?;
             let live = self.0.dialler.named("scan").dial().await?;
-            let version = node_version(&live);
+            let version = live.node_version();
             Ok(Box::new(DelayBrowser::open(live, queue, version, delivery_limit).await?) as Box<dyn Reading>)
         })
     }

@@ -232,6 +232,7 @@ impl Subscription {
             let _ = ack_handle.ack();
             return;
         }
+        source.check_punctuality(&headers);
         let delivery = RabbitMqDelivery::new(ack_handle, envelope, headers);
         if let Some(remaining) = delivery.time_until_due() {
             // The prefetch bounds these tasks too.

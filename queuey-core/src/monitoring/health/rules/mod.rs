@@ -59,6 +59,8 @@ pub(crate) struct WorkerFacts {
     pub(crate) panicked: Option<Duration>,
     /// Duration and reason, if the worker can't subscribe to the control log or the cancel log.
     pub(crate) outage: Option<(Duration, String)>,
+    /// Duration and reason, if the broker releases the delayed jobs of a consumed queue late.
+    pub(crate) late_delays: Option<(Duration, String)>,
     pub(crate) slots: SlotUsage,
     pub(crate) queues: Vec<QueueFacts>,
 }
@@ -165,6 +167,9 @@ pub(crate) fn evaluate(facts: &HealthFacts, now: SystemTime) -> WorkerHealth {
     add(ALARM_CHECK, check_alarm(facts.blocked.as_ref()));
     if let Some(worker) = &facts.worker {
         add("slots", check_slots(worker.slots));
+        if let Some((since, why)) = &worker.late_delays {
+            add("delays", problem(Degraded, *since, why));
+        }
         for queue in &worker.queues {
             add(&format!("queue {}", queue.name), check_queue(queue));
         }

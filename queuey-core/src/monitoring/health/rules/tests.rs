@@ -27,6 +27,7 @@ fn well() -> HealthFacts {
     };
     HealthFacts {
         worker: Some(WorkerFacts {
+            late_delays: None,
             phase: Phase::Working { heartbeat_age: seconds(5), is_stopping: false },
             panicked: None,
             outage: None,
