@@ -35,6 +35,18 @@ pub trait Delivery: Any + Send {
     /// [`SettleError`] if the delivery is lost or the failure is permanent.
     fn settle(self: Box<Self>, settlement: Settlement) -> BoxFuture<'static, Result<(), SettleError>>;
 
+    /// Replaces an unstarted delivery by `next`, whose message has the next higher priority. The envelope is unchanged.
+    ///
+    /// The job thus keeps its place without a requeue, which the broker may count. A worker calls this only below the
+    /// [highest strict priority](crate::Backend::highest_strict_priority). The default is [`Settlement::Rejoin`].
+    ///
+    /// # Errors
+    ///
+    /// As [`settle`](Self::settle).
+    fn return_to_place(self: Box<Self>, next: Envelope) -> BoxFuture<'static, Result<(), SettleError>> {
+        self.settle(Settlement::Rejoin { next })
+    }
+
     /// Replaces the envelope by [that of the next run](Settlement::into_next), and leaves the message
     /// unacknowledged. Only deliveries from a [shard](crate::backend::ShardConsumer) need this. The default
     /// does nothing.

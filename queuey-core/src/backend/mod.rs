@@ -119,6 +119,13 @@ pub trait Backend: Send + Sync + 'static {
         Duration::ZERO
     }
 
+    /// Returns the priority up to which the broker delivers the messages of this queue strictly by priority. A worker uses it
+    /// for [`Delivery::return_to_place`]. The default is 0, which means that the queue has no such order.
+    fn highest_strict_priority(&self, queue: &QueueConfig) -> u8 {
+        let _ = queue;
+        0
+    }
+
     /// Returns the time for which the broker lets a delivery of this queue stay unacknowledged, or `None` if it has no
     /// limit. A worker warns of jobs that may take longer. The default is the queue's `ack_timeout`, or 30 minutes.
     fn ack_timeout<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Option<Duration>> {

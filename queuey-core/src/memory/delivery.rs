@@ -187,6 +187,34 @@ impl MemoryDelivery {
         settled
     }
 
+    /// Calls `settle` unless the delivery is lost. The error has the delivery if another settlement may succeed.
+    fn settle_with(
+        mut self: Box<Self>,
+        settle: impl FnOnce(&mut Self) -> Result<()>,
+    ) -> Result<(), SettleError> {
+        let Some(settled) = self.unless_timed_out(settle) else {
+            let error = Error::backend("the delivery has exceeded the `ack_timeout` of its queue");
+            return Err(SettleError { error, delivery: None });
+        };
+        match settled {
+            Ok(()) => Ok(()),
+            // No settlement can succeed on a closed backend, so the delivery is lost.
+            Err(error @ Error::ShutDown) => Err(SettleError { error, delivery: None }),
+            Err(error) => Err(SettleError { error, delivery: Some(self) }),
+        }
+    }
+
+    fn return_now(&mut self, next: Envelope) -> Result<()> {
+        if self.consumer.closed.is_cancelled() {
+            return Err(Error::ShutDown);
+        }
+        let priority = next.priority.saturating_add(1);
+        self.consumer.successor_queue.publish_at_priority(next, priority)?;
+        self.envelope = None;
+        self.consumer.release_prefetch();
+        Ok(())
+    }
+
     fn settle_now(&mut self, settlement: Settlement) -> Result<()> {
         if self.consumer.closed.is_cancelled() {
             return Err(Error::ShutDown);
@@ -203,7 +231,7 @@ impl MemoryDelivery {
                 }
                 None
             }
-            Settlement::Redeliver { next } => queue.publish_at_top_priority(next).map(|()| None)?,
+            Settlement::Redeliver { next } => queue.publish_at_priority(next, u8::MAX).map(|()| None)?,
             Settlement::Rejoin { next } => queue.publish(next, Duration::ZERO).map(|()| None)?,
             Settlement::Ack => Some(AckKind::Succeeded),
             Settlement::Continue(next) => {
@@ -255,19 +283,12 @@ impl Delivery for MemoryDelivery {
         self.meta.due.map(|due| due.elapsed())
     }
 
-    fn settle(mut self: Box<Self>, settlement: Settlement) -> BoxFuture<'static, Result<(), SettleError>> {
-        Box::pin(async move {
-            let Some(settled) = self.unless_timed_out(|delivery| delivery.settle_now(settlement)) else {
-                let error = Error::backend("the delivery has exceeded the `ack_timeout` of its queue");
-                return Err(SettleError { error, delivery: None });
-            };
-            match settled {
-                Ok(()) => Ok(()),
-                // No settlement can succeed on a closed backend, so the delivery is lost.
-                Err(error @ Error::ShutDown) => Err(SettleError { error, delivery: None }),
-                Err(error) => Err(SettleError { error, delivery: Some(self) }),
-            }
-        })
+    fn settle(self: Box<Self>, settlement: Settlement) -> BoxFuture<'static, Result<(), SettleError>> {
+        Box::pin(async move { self.settle_with(|delivery| delivery.settle_now(settlement)) })
+    }
+
+    fn return_to_place(self: Box<Self>, next: Envelope) -> BoxFuture<'static, Result<(), SettleError>> {
+        Box::pin(async move { self.settle_with(|delivery| delivery.return_now(next)) })
     }
 
     fn settle_locally(&mut self, settlement: Settlement) {

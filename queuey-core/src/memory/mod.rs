@@ -421,6 +421,10 @@ impl Backend for MemoryBackend {
         self.0.declared.read().values().cloned().collect()
     }
 
+    fn highest_strict_priority(&self, queue: &QueueConfig) -> u8 {
+        queue::highest_priority(queue)
+    }
+
     fn may_have_idle_consumer<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
             crate::operate::Operate::level(self, queue)

@@ -125,10 +125,10 @@ impl MemoryQueue {
         Ok(())
     }
 
-    /// Adds a job at the queue's highest priority, ignoring the envelope's priority.
-    pub(super) fn publish_at_top_priority(&self, envelope: Envelope) -> Result<()> {
+    /// Adds a job at `priority` or at the queue's highest, ignoring the envelope's priority.
+    pub(super) fn publish_at_priority(&self, envelope: Envelope, priority: u8) -> Result<()> {
         check_envelope_size(&envelope)?;
-        let meta = MessageMeta { priority: u8::MAX, ..MessageMeta::default() };
+        let meta = MessageMeta { priority, ..MessageMeta::default() };
         self.push(Message { body: Body::Job(Box::new(envelope)), meta });
         Ok(())
     }
@@ -146,16 +146,9 @@ impl MemoryQueue {
         state.next_sequence += 1;
         state.activity += 1;
         let expires_at = self.config.message_ttl.map(|ttl| due.unwrap_or_else(Instant::now) + ttl);
-        let priority = self.effective_priority(message.meta.priority);
+        let priority = message.meta.priority.min(highest_priority(&self.config));
         let meta = MessageMeta { priority, sequence, expires_at, due, ..message.meta };
         state.ready_at(priority).push_back(Message { meta, ..message });
-    }
-
-    fn effective_priority(&self, priority: u8) -> u8 {
-        match self.config.kind {
-            QueueKind::Quorum => priority.min(MAX_QUORUM_PRIORITY),
-            QueueKind::Classic => priority.min(self.config.max_priority.unwrap_or(0)),
-        }
     }
 
     /// Requeues a message at its original position, or dead-letters it if it exceeds the delivery limit.
@@ -347,6 +340,14 @@ impl State {
 
     fn wake(&mut self) {
         self.idle.drain(..).for_each(|waker| waker.wake());
+    }
+}
+
+/// Returns the priority to which a queue lowers all higher ones.
+pub(super) fn highest_priority(queue: &QueueConfig) -> u8 {
+    match queue.kind {
+        QueueKind::Quorum => MAX_QUORUM_PRIORITY,
+        QueueKind::Classic => queue.max_priority.unwrap_or(0),
     }
 }
 

@@ -58,7 +58,7 @@ impl ScheduleSubscription {
         }
         drop(schedules);
         let published = job.map_or(Ok(()), |job| match job.shard().and_then(|name| self.shards.get(&name)) {
-            Some(shard) => shard.publish_at_top_priority(job.clone()),
+            Some(shard) => shard.publish_at_priority(job.clone(), u8::MAX),
             None => self.queue.publish(job.clone(), Duration::ZERO),
         });
         published.map_or_else(Told::Refused, |()| Told::Kept)

@@ -54,7 +54,7 @@ impl Shared {
     /// Appends a job to a shard. All jobs get the same priority, so that none overtakes another.
     pub(super) fn publish_to_shard(&self, envelope: &Envelope, name: String) -> Result<()> {
         match self.shard(&name) {
-            Ok(shard) => shard.queue.publish_at_top_priority(envelope.clone()),
+            Ok(shard) => shard.queue.publish_at_priority(envelope.clone(), u8::MAX),
             Err(_) => Err(Error::Unroutable { job_id: envelope.job_id, queue: name }),
         }
     }

@@ -40,6 +40,7 @@ mod subscription;
 mod watchdog;
 mod slots;
 mod prefetch_window;
+mod spare_priorities;
 mod handlers;
 mod settings;
 mod backlog;

@@ -20,6 +20,7 @@ use crate::{
         receive::{Consumers, Received},
         run::executor::Executor,
         shared::WorkerShared,
+        spare_priorities::SparePriorities,
     },
 };
 
@@ -53,6 +54,7 @@ struct TunedQueue {
     /// Number of started or dropped jobs up to the previous step.
     started: u64,
     is_probing: bool,
+    spare_priorities: SparePriorities,
 }
 
 /// Reason to call [`Tuner::apply`].
@@ -69,7 +71,11 @@ impl Tuner {
     pub(crate) fn new(shared: &Arc<WorkerShared>, backend: &Arc<dyn Backend>) -> Option<Self> {
         let queues = shared.settings.queues.iter().enumerate().filter_map(|(index, queue)| {
             let controller = Controller::new(queue.auto?, queue.config.prefetch);
-            Some((index, TunedQueue { controller, started: 0, is_probing: false }))
+            let mut spare_priorities = SparePriorities::up_to(backend.highest_strict_priority(&queue.config));
+            for handler in shared.settings.registry.iter().filter(|handler| handler.queue == queue.name) {
+                spare_priorities.remove((handler.priorities)(queue.name).of_job);
+            }
+            Some((index, TunedQueue { controller, started: 0, is_probing: false, spare_priorities }))
         });
         let (queues, now) = (BTreeMap::from_iter(queues), Instant::now());
         (!queues.is_empty()).then(|| Tuner {
@@ -101,9 +107,10 @@ impl Tuner {
                 self.round_trips.drain(..self.round_trips.len().saturating_sub(PINGS));
             }
             Event::Probed(queue, action) => {
-                self.queues.entry(queue).and_modify(|tuned| tuned.is_probing = false);
+                let Some(tuned) = self.queues.get_mut(&queue) else { return };
+                tuned.is_probing = false;
                 if let Some(action) = action.filter(|_| !is_held_back(&self.shared, executor, queue)) {
-                    return_jobs(executor, queue, action);
+                    return_jobs(executor, queue, action, &tuned.spare_priorities);
                 }
             }
         }
@@ -113,8 +120,9 @@ impl Tuner {
     /// would otherwise pile up in the buffers of the connection.
     pub(crate) fn on_arrivals(&mut self, batch: &[Received], consumers: &mut Consumers, executor: &Executor) {
         for Received { queue, message, .. } in batch {
-            if let (Some(tuned), Some(Ok(delivery))) = (self.queues.get_mut(queue), message)
-                && tuned.controller.on_arrival(delivery.envelope().estimated_size())
+            let (Some(tuned), Some(Ok(delivery))) = (self.queues.get_mut(queue), message) else { continue };
+            tuned.spare_priorities.remove(delivery.envelope().priority);
+            if tuned.controller.on_arrival(delivery.envelope().estimated_size())
                 && !consumers.is_resizing(*queue)
                 && !is_held_back(&self.shared, executor, *queue)
             {
@@ -148,7 +156,7 @@ impl Tuner {
                     consumers.resize(&self.backend, &self.shared, queue, window);
                 }
                 // Another worker would wait for the same rate or lease.
-                Some(Action::Offer { .. })
+                Some(Action::Offer { .. } | Action::OfferSurplus { .. })
                     if executor.starter.scheduler.backlog.blocks.get(queue).is_some() => {}
                 Some(action) => {
                     tuned.is_probing = true;
@@ -191,8 +199,11 @@ impl Tuner {
         }
         for (entry, waited) in returnable(executor, now) {
             let Some(sample) = samples.get_mut(&entry.arrival.queue) else { continue };
+            let job = entry.item.0.delivery.envelope();
             sample.waiting += 1;
-            sample.waiting_bytes += entry.item.0.delivery.envelope().estimated_size();
+            sample.waiting_bytes += job.estimated_size();
+            sample.may_lose_place |=
+                !self.queues[&entry.arrival.queue].spare_priorities.has_next_after(job.priority);
             sample.longest_wait = sample.longest_wait.max(waited);
         }
         samples
@@ -222,7 +233,7 @@ fn is_held_back(shared: &WorkerShared, executor: &Executor, queue: usize) -> boo
 async fn probe(backend: Arc<dyn Backend>, name: &str, queue: usize, action: Action) -> Event {
     let helps = async {
         let health = backend.health().await;
-        let needs_taker = matches!(action, Action::Offer { .. });
+        let needs_taker = matches!(action, Action::Offer { .. } | Action::OfferSurplus { .. });
         health.connected
             && health.blocked.is_none()
             && (!needs_taker || backend.may_have_idle_consumer(name).await.unwrap_or(false))
@@ -244,17 +255,19 @@ fn returnable(executor: &Executor, now: Instant) -> impl Iterator<Item = (&Entry
 }
 
 /// Republishes the jobs that `action` selects, so that the broker counts no redelivery.
-fn return_jobs(executor: &mut Executor, queue: usize, action: Action) {
+fn return_jobs(executor: &mut Executor, queue: usize, action: Action, spare: &SparePriorities) {
     let own = returnable(executor, Instant::now()).filter(|(entry, _)| entry.arrival.queue == queue);
     let mut jobs = Vec::from_iter(own.map(|(entry, waited)| (entry.sequence, waited)));
     jobs.sort_unstable();
     match action {
-        Action::ReturnSurplus { keep } => jobs.truncate(jobs.len().saturating_sub(keep)),
+        Action::ReturnSurplus { keep } | Action::OfferSurplus { keep } => {
+            jobs.truncate(jobs.len().saturating_sub(keep));
+        }
         Action::Offer { waited } => jobs.retain(|job| job.1 >= waited),
         Action::Resize(_) => return,
     }
     let is_selected =
         |entry: &Entry<Pending>| jobs.binary_search_by_key(&entry.sequence, |job| job.0).is_ok();
     let taken = executor.starter.scheduler.backlog.take_from(queue, is_selected);
-    executor.requeue_tasks.return_surplus(taken);
+    executor.requeue_tasks.return_surplus(taken, |job| spare.has_next_after(job.priority));
 }

@@ -386,6 +386,10 @@ impl Backend for RabbitMqBackend {
         self.0.services.delay_queues.step(queue)
     }
 
+    fn highest_strict_priority(&self, queue: &QueueConfig) -> u8 {
+        self.0.highest_strict_priority(queue)
+    }
+
     fn ack_timeout<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Option<Duration>> {
         Box::pin(async { self.0.ack_timeout(queue) })
     }

@@ -17,6 +17,9 @@ use crate::amqp::connection::LiveConnection;
 /// First version of RabbitMQ whose quorum queues deliver strictly by priority.
 const STRICT_PRIORITIES: (u32, u32) = (4, 3);
 
+/// Highest priority of a quorum queue from that version on.
+const MAX_QUORUM_PRIORITY: u8 = 31;
+
 /// First version that applies a queue's `ack_timeout`.
 const OWN_ACK_TIMEOUTS: (u32, u32) = (3, 12);
 
@@ -53,7 +56,18 @@ impl Shared {
         ack_timeout(self.version().unwrap_or(OWN_ACK_TIMEOUTS), queue)
     }
 
+    /// Returns the highest priority that this broker follows strictly on a queue.
+    pub(super) fn highest_strict_priority(&self, queue: &QueueConfig) -> u8 {
+        match queue.kind {
+            QueueKind::Quorum if self.version() >= Some(STRICT_PRIORITIES) => MAX_QUORUM_PRIORITY,
+            _ => queue.max_priority_argument().unwrap_or(0),
+        }
+    }
+
     fn version(&self) -> Option<(u32, u32)> {
+        if let Some(known) = self.server.version.get() {
+            return *known;
+        }
         let live = self.services.connection.state().live?;
         let identify = || {
             // An unreadable greeting says nothing about the product.

@@ -123,6 +123,20 @@ impl RabbitMqDelivery {
         }
     }
 
+    /// Replaces the delivery with a message of the next higher priority.
+    async fn publish_ahead(&self, next: &Envelope) -> Result<(), SettleFailure> {
+        let message = self.encode(next)?.with_priority(next.priority.saturating_add(1));
+        self.ack_handle.publish_then_ack(Successor::Immediate(message)).await
+    }
+
+    /// Returns the error of a failed settlement, with this delivery if another settlement may succeed.
+    fn into_error(self: Box<Self>, failure: SettleFailure) -> SettleError {
+        match failure {
+            SettleFailure::Lost(error) => SettleError { error, delivery: None },
+            SettleFailure::Permanent(error) => SettleError { error, delivery: Some(self) },
+        }
+    }
+
     /// Replaces the delivery with a message that reaches the same queue after `delay`.
     async fn publish_delayed(
         &self,
@@ -199,12 +213,12 @@ impl Delivery for RabbitMqDelivery {
                 }
                 _ => Box::pin(self.apply(settlement)).await,
             };
-            match settled {
-                Ok(()) => Ok(()),
-                Err(SettleFailure::Lost(error)) => Err(SettleError { error, delivery: None }),
-                Err(SettleFailure::Permanent(error)) => Err(SettleError { error, delivery: Some(self) }),
-            }
+            settled.map_err(|failure| self.into_error(failure))
         })
+    }
+
+    fn return_to_place(self: Box<Self>, next: Envelope) -> BoxFuture<'static, Result<(), SettleError>> {
+        Box::pin(async move { self.publish_ahead(&next).await.map_err(|failure| self.into_error(failure)) })
     }
 
     fn settle_locally(&mut self, settlement: Settlement) {

@@ -227,6 +227,10 @@ impl Backend for Recorded {
         self.backend.delay_step(queue)
     }
 
+    fn highest_strict_priority(&self, queue: &QueueConfig) -> u8 {
+        self.backend.highest_strict_priority(queue)
+    }
+
     fn virtual_host(&self) -> Option<String> {
         self.backend.virtual_host()
     }

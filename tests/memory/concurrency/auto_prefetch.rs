@@ -127,6 +127,22 @@ async fn a_surplus_of_redelivered_jobs_is_returned_too_and_stays_behind_urgent_j
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_returned_surplus_stays_behind_later_jobs_of_the_next_priority() {
+    let it = Fixture::new().await;
+    let urgent =
+        async || it.producer.enqueue_with(&Work(0), EnqueueOptions::now().priority(1)).await.unwrap();
+    urgent().await;
+    it.enqueue(8_000, |_| Work(1)).await;
+    let worker = Running::start(it.builder(&[Set::Work], 8)).await;
+    worker.until_ended(8_001).await;
+    it.enqueue(300, |_| Work(10_000)).await;
+    sleep(8 * SECOND).await;
+    assert!(worker.stats().requeued > 50, "{:?}", worker.stats());
+    let id = urgent().await;
+    assert_eq!(it.backend.pending(Set::Work)[0].job_id, id);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_full_worker_passes_a_job_to_an_idle_worker_and_otherwise_keeps_it() {
     let it = Fixture::new().await;
     let busy = Running::start(it.builder(&[Set::Work, Set::Other], 1)).await;

@@ -36,12 +36,13 @@ mod retry_priorities;
 mod run_now;
 mod subscriptions;
 mod timed_chains;
+mod turns;
 mod unique_keys;
 
 /// Function that chooses the plan of a feature.
 pub(crate) type Generator = fn(&mut Rng, &Scenario) -> Rc<dyn Feature>;
 
-pub(crate) const GENERATORS: [Generator; 23] = [
+pub(crate) const GENERATORS: [Generator; 24] = [
     cursors::generate,
     exceptions::generate,
     expiry::generate,
@@ -65,6 +66,7 @@ pub(crate) const GENERATORS: [Generator; 23] = [
     retry_priorities::generate,
     ordinary_days::generate,
     run_now::generate,
+    turns::generate,
 ];
 
 /// Name of each plan that needs the worker of the second application.

@@ -62,10 +62,18 @@ impl RemoteDelivery {
     }
 }
 
-/// Settles a delivery at the broker. Settlements of the memory backend never wait.
 fn settle_at_broker(connection: &Connection, tag: Tag, settlement: Settlement) -> Result<()> {
+    at_broker(connection, tag, |delivery| delivery.settle(settlement))
+}
+
+/// Passes the broker's side of a delivery to `settle`. Settlements of the memory backend never wait.
+fn at_broker(
+    connection: &Connection,
+    tag: Tag,
+    settle: impl FnOnce(Box<dyn Delivery>) -> BoxFuture<'static, Result<(), SettleError>>,
+) -> Result<()> {
     let delivery = connection.unacked.lock().unwrap().remove(&tag).ok_or(Error::NotConnected)?;
-    delivery.settle(settlement).now_or_never().unwrap().map_err(|failure| failure.error)
+    settle(delivery).now_or_never().unwrap().map_err(|failure| failure.error)
 }
 
 impl Delivery for RemoteDelivery {
@@ -104,6 +112,15 @@ impl Delivery for RemoteDelivery {
                         .await
                 }
             };
+            self.tag = None;
+            settled.map_err(|error| SettleError { error, delivery: None })
+        })
+    }
+    fn return_to_place(mut self: Box<Self>, next: Envelope) -> BoxFuture<'static, Result<(), SettleError>> {
+        Box::pin(async move {
+            let (connection, tag) = (self.connection.clone(), self.tag.unwrap());
+            let returning = async { at_broker(&connection, tag, |delivery| delivery.return_to_place(next)) };
+            let settled = self.link.publish_on(&connection, returning).await;
             self.tag = None;
             settled.map_err(|error| SettleError { error, delivery: None })
         })

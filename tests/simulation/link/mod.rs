@@ -231,6 +231,9 @@ impl Backend for Link {
     fn delay_step(&self, _: &QueueConfig) -> Duration {
         DELAY_STEP
     }
+    fn highest_strict_priority(&self, queue: &QueueConfig) -> u8 {
+        self.broker.highest_strict_priority(queue)
+    }
     fn declared_queues(&self) -> Vec<QueueConfig> {
         self.broker.declared_queues()
     }

@@ -237,7 +237,7 @@ fn leave(queue: usize, is_ordered: bool, consumers: &mut Consumers, executor: &m
     let (jobs, tasks) = (executor.starter.scheduler.backlog.take(queue), &mut executor.requeue_tasks);
     let (ordered, others) = jobs.into_iter().partition(|(job, _)| is_ordered || job.shard_lease.is_some());
     tasks.requeue_all(ordered);
-    tasks.return_surplus(others);
+    tasks.return_surplus(others, |_| false);
     for rest in rest {
         if is_ordered { tasks.requeue_remaining(queue, rest) } else { tasks.republish_remaining(queue, rest) }
     }

@@ -7,7 +7,7 @@ use futures_util::{StreamExt, future::join_all};
 use tokio::{task::JoinSet, time::timeout};
 
 use crate::{
-    Delivery, DeliveryStream, Result,
+    Delivery, DeliveryStream, Envelope, Result,
     worker::{
         delivery::{Execution, Pending},
         settle::{
@@ -59,10 +59,11 @@ impl RequeueTasks {
         });
     }
 
-    /// Republishes deliveries with their own priority, so that they don't get ahead of urgent jobs.
-    pub(crate) fn return_surplus(&mut self, group: Vec<Pending>) {
-        self.spawn(group, |shared, job| async move {
-            return_surplus(&shared, job.queue, job.delivery, job.admission).await;
+    /// Republishes deliveries behind the urgent jobs. Those that `keeps_place` accepts go ahead of their backlog.
+    pub(crate) fn return_surplus(&mut self, group: Vec<Pending>, keeps_place: impl Fn(&Envelope) -> bool) {
+        self.spawn(group, |shared, job| {
+            let keeps_place = keeps_place(job.delivery.envelope());
+            async move { return_surplus(&shared, job, keeps_place).await }
         });
     }
 

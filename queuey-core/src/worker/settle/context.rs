@@ -36,6 +36,8 @@ pub(crate) struct DeliveryContext<'a> {
     pub(crate) observers: &'a Observers,
     /// True once this delivery's attempt has begun.
     pub(crate) has_run: bool,
+    /// True if the copy of a [`Settlement::Rejoin`] goes ahead of the ready jobs of its priority.
+    pub(crate) keeps_place: bool,
     /// Duration of the attempt. `None` if the job has not run or was untimed.
     pub(crate) ran: Option<Duration>,
     /// Kind of failure, if the attempt failed.
@@ -90,6 +92,7 @@ impl<'a> DeliveryContext<'a> {
                 .map_or(queue.config.retry.max_attempts, |job| job.policy.max_attempts.max(1)),
             observers: own.map_or(&queue.observers, |registered| &registered.observers),
             has_run: false,
+            keeps_place: false,
             ran: None,
             failure: None,
             discard_outcome: JobOutcome::Discarded,

@@ -160,41 +160,40 @@ pub(crate) async fn republish_unstarted(
     admission: Admission,
 ) {
     let reason = if shared.shutdown.is_cancelled() { "the worker shuts down" } else { "its queue is paused" };
-    let verdict = |next| Verdict { settlement: Settlement::Redeliver { next }, reason: reason.to_owned() };
-    replace_unstarted(shared, queue, delivery, admission, verdict).await;
-}
-
-/// Replaces an unstarted delivery as [`republish_unstarted`] does, but behind the jobs of its own priority.
-pub(crate) async fn return_surplus(
-    shared: &WorkerShared,
-    queue: usize,
-    delivery: Box<dyn Delivery>,
-    admission: Admission,
-) {
-    let reason = "the worker can't start it soon";
-    let verdict = |next| Verdict { settlement: Settlement::Rejoin { next }, reason: reason.to_owned() };
-    replace_unstarted(shared, queue, delivery, admission, verdict).await;
-}
-
-async fn replace_unstarted(
-    shared: &WorkerShared,
-    queue: usize,
-    delivery: Box<dyn Delivery>,
-    admission: Admission,
-    verdict: impl FnOnce(Envelope) -> Verdict,
-) {
-    let next = match admission {
-        Admission::Run => {
-            let mut next = delivery.envelope().clone();
-            next.redeliveries = redelivery_count(&*delivery);
-            next
-        }
-        Admission::Republish => delivery.envelope().redelivered(),
-        _ => return requeue_unstarted(shared, queue, delivery).await,
+    let Some(next) = copy_of_unstarted(&*delivery, admission) else {
+        return requeue_unstarted(shared, queue, delivery).await;
     };
     let job_type = next.job_type.clone();
     let context = DeliveryContext::for_job_type(shared, queue, &job_type, &*delivery);
-    apply_verdict(&context, delivery, verdict(next)).await;
+    let verdict = Verdict { settlement: Settlement::Redeliver { next }, reason: reason.to_owned() };
+    apply_verdict(&context, delivery, verdict).await;
+}
+
+/// Replaces an unstarted delivery as [`republish_unstarted`] does, but the copy stays behind urgent jobs. With
+/// `keeps_place`, it goes ahead of the ready jobs of its priority.
+pub(crate) async fn return_surplus(shared: &WorkerShared, job: Execution, keeps_place: bool) {
+    let Execution { queue, delivery, admission, .. } = job;
+    let Some(next) = copy_of_unstarted(&*delivery, admission) else {
+        return requeue_unstarted(shared, queue, delivery).await;
+    };
+    let job_type = next.job_type.clone();
+    let mut context = DeliveryContext::for_job_type(shared, queue, &job_type, &*delivery);
+    context.keeps_place = keeps_place;
+    let reason = "the worker can't start it soon".to_owned();
+    apply_verdict(&context, delivery, Verdict { settlement: Settlement::Rejoin { next }, reason }).await;
+}
+
+/// Returns the copy that replaces an unstarted delivery, or `None` for a job above its redelivery limit.
+fn copy_of_unstarted(delivery: &dyn Delivery, admission: Admission) -> Option<Envelope> {
+    match admission {
+        Admission::Run => {
+            let mut next = delivery.envelope().clone();
+            next.redeliveries = redelivery_count(delivery);
+            Some(next)
+        }
+        Admission::Republish => Some(delivery.envelope().redelivered()),
+        Admission::GiveUp { .. } => None,
+    }
 }
 
 /// Republishes a delivery that arrived after its queue was paused, or reports a malformed message.
@@ -299,7 +298,10 @@ async fn settle(
     mut settlement: Settlement,
 ) -> Result<(), SettleError> {
     mark_started(context, &mut *delivery, &mut settlement);
-    delivery.settle(settlement).await
+    match settlement {
+        Settlement::Rejoin { next } if context.keeps_place => delivery.return_to_place(next).await,
+        settlement => delivery.settle(settlement).await,
+    }
 }
 
 /// Returns `true` if the delivery can still be settled. Otherwise logs and reports it as lost.

@@ -5,3 +5,4 @@ mod batched_acks;
 pub(crate) mod confirm_before_ack;
 mod cut_before_ack;
 mod refusals_and_outages;
+mod turns;
