@@ -19,7 +19,7 @@ const EXPECTED: &str = "\"auto\", or a number from 1 to 65535";
 #[non_exhaustive]
 pub enum Prefetch {
     /// The worker holds enough jobs to keep its slots busy while it waits for the broker. It returns the jobs that it
-    /// can't start within about five seconds, and those that an idle worker could start.
+    /// can't start soon, and those that an idle worker could start.
     ///
     /// The worker adjusts the prefetch up to ten times per second, and each adjustment replaces its consumer.
     /// A quorum queue counts the former consumer until its jobs have ended. The reserve of jobs is limited to

@@ -16,7 +16,7 @@ use crate::{
             redelivery::{Admission, PoisonRisk},
         },
         delivery::Pending,
-        prefetch_window::{Action, Controller, Sample},
+        prefetch_window::{Action, Controller, Sample, may_leave},
         receive::{Consumers, Received},
         run::executor::Executor,
         shared::WorkerShared,
@@ -156,7 +156,7 @@ impl Tuner {
                     consumers.resize(&self.backend, &self.shared, queue, window);
                 }
                 // Another worker would wait for the same rate or lease.
-                Some(Action::Offer { .. } | Action::OfferSurplus { .. })
+                Some(Action::Offer { .. })
                     if executor.starter.scheduler.backlog.blocks.get(queue).is_some() => {}
                 Some(action) => {
                     tuned.is_probing = true;
@@ -202,8 +202,8 @@ impl Tuner {
             let job = entry.item.0.delivery.envelope();
             sample.waiting += 1;
             sample.waiting_bytes += job.estimated_size();
-            sample.may_lose_place |=
-                !self.queues[&entry.arrival.queue].spare_priorities.has_next_after(job.priority);
+            let keeps_place = self.queues[&entry.arrival.queue].spare_priorities.has_next_after(job.priority);
+            sample.free_to_leave += usize::from(may_leave(keeps_place, waited));
             sample.longest_wait = sample.longest_wait.max(waited);
         }
         samples
@@ -233,7 +233,7 @@ fn is_held_back(shared: &WorkerShared, executor: &Executor, queue: usize) -> boo
 async fn probe(backend: Arc<dyn Backend>, name: &str, queue: usize, action: Action) -> Event {
     let helps = async {
         let health = backend.health().await;
-        let needs_taker = matches!(action, Action::Offer { .. } | Action::OfferSurplus { .. });
+        let needs_taker = matches!(action, Action::Offer { .. });
         health.connected
             && health.blocked.is_none()
             && (!needs_taker || backend.may_have_idle_consumer(name).await.unwrap_or(false))
@@ -256,18 +256,21 @@ fn returnable(executor: &Executor, now: Instant) -> impl Iterator<Item = (&Entry
 
 /// Republishes the jobs that `action` selects, so that the broker counts no redelivery.
 fn return_jobs(executor: &mut Executor, queue: usize, action: Action, spare: &SparePriorities) {
-    let own = returnable(executor, Instant::now()).filter(|(entry, _)| entry.arrival.queue == queue);
-    let mut jobs = Vec::from_iter(own.map(|(entry, waited)| (entry.sequence, waited)));
-    jobs.sort_unstable();
-    match action {
-        Action::ReturnSurplus { keep } | Action::OfferSurplus { keep } => {
-            jobs.truncate(jobs.len().saturating_sub(keep));
+    let is_eligible = |entry: &Entry<Pending>, waited: Duration| match action {
+        Action::ReturnSurplus { .. } => {
+            may_leave(spare.has_next_after(entry.item.0.delivery.envelope().priority), waited)
         }
-        Action::Offer { waited } => jobs.retain(|job| job.1 >= waited),
-        Action::Resize(_) => return,
+        Action::Offer { waited: patience } => waited >= patience,
+        Action::Resize(_) => false,
+    };
+    let eligible = returnable(executor, Instant::now())
+        .filter(|(entry, waited)| entry.arrival.queue == queue && is_eligible(entry, *waited));
+    let mut sequences = Vec::from_iter(eligible.map(|(entry, _)| entry.sequence));
+    sequences.sort_unstable();
+    if let Action::ReturnSurplus { keep } = action {
+        sequences.truncate(sequences.len().saturating_sub(keep));
     }
-    let is_selected =
-        |entry: &Entry<Pending>| jobs.binary_search_by_key(&entry.sequence, |job| job.0).is_ok();
+    let is_selected = |entry: &Entry<Pending>| sequences.binary_search(&entry.sequence).is_ok();
     let taken = executor.starter.scheduler.backlog.take_from(queue, is_selected);
     executor.requeue_tasks.return_surplus(taken, |job| spare.has_next_after(job.priority));
 }

@@ -5,8 +5,8 @@
 //! measured rate of starts. A window that limits this rate therefore grows, until the slots, the processor, a
 //! rate limit or the supply of jobs is the limit.
 //!
-//! If jobs become slower, the window shrinks, and the jobs of former subscriptions are a *surplus*. The worker keeps a surplus
-//! that it will start soon, and returns any other, because urgent jobs and other workers would have to wait for it.
+//! If jobs become slower, the window shrinks, and the jobs of former subscriptions are a *surplus*. Urgent jobs would
+//! have to wait for it, so the worker returns each late job of it that [may leave](may_leave).
 
 use std::time::Duration;
 
@@ -23,8 +23,8 @@ const RESERVE_TIME: Duration = Duration::from_millis(20);
 /// Time that a job may wait in the worker, beyond twice the time of the reserve.
 const PATIENCE: Duration = Duration::from_millis(200);
 
-/// Time within which a worker must start a surplus in order to keep it.
-const SURPLUS_TIME: Duration = Duration::from_secs(5);
+/// Time for which a worker keeps a job that would lose its place by a return, because the job's service may recover.
+const KEEP_TIME: Duration = Duration::from_secs(3);
 
 /// Longest interval between two offers of waiting jobs.
 const MAX_OFFER_INTERVAL: Duration = Duration::from_secs(2);
@@ -78,8 +78,8 @@ pub(crate) struct Sample {
     pub(crate) waiting: usize,
     pub(crate) waiting_bytes: usize,
     pub(crate) longest_wait: Duration,
-    /// True if one of these jobs would lose its place by a return.
-    pub(crate) may_lose_place: bool,
+    /// Number of these jobs that [may leave](may_leave).
+    pub(crate) free_to_leave: usize,
     pub(crate) round_trip: Duration,
     /// True while the worker can't carry out an action, for example during the previous action.
     pub(crate) is_busy: bool,
@@ -90,13 +90,16 @@ pub(crate) struct Sample {
 pub(crate) enum Action {
     /// Replaces the subscription with one that has this prefetch.
     Resize(u16),
-    /// Returns the oldest waiting jobs except `keep`. Former subscriptions have left these jobs behind.
+    /// Returns the jobs that may leave, except the newest `keep`. Former subscriptions have left these jobs behind.
     ReturnSurplus { keep: usize },
-    /// Returns the same jobs, but only if another worker may be idle.
-    OfferSurplus { keep: usize },
     /// Returns the jobs that have waited for this long, if another worker may be idle. The broker would otherwise
     /// only replace them.
     Offer { waited: Duration },
+}
+
+/// Returns `true` if a job of a surplus may return although no other worker is idle.
+pub(crate) fn may_leave(keeps_place: bool, waited: Duration) -> bool {
+    keeps_place || waited >= KEEP_TIME
 }
 
 impl Controller {
@@ -157,11 +160,11 @@ impl Controller {
         if std::mem::replace(&mut self.window, window) != window {
             return Some(Action::Resize(window as u16));
         }
+        if is_late && sample.free_to_leave > window {
+            return Some(Action::ReturnSurplus { keep: window });
+        }
         if is_late && sample.waiting > window {
-            return Some(match self.may_start_soon(sample) {
-                true => Action::OfferSurplus { keep: window },
-                false => Action::ReturnSurplus { keep: window },
-            });
+            return Some(Action::Offer { waited: patience });
         }
         // The jobs of a batch wait on purpose.
         let (since, interval) = self.offers;
@@ -169,14 +172,6 @@ impl Controller {
             self.offers = (Duration::ZERO, (interval * 2).clamp(PATIENCE, MAX_OFFER_INTERVAL));
             Action::Offer { waited: patience }
         })
-    }
-
-    /// Returns `true` if the waiting jobs may start within [`SURPLUS_TIME`]. The estimate assumes that each round of the slots
-    /// takes as long as the wait so far. Jobs that would lose their place get the whole time, because their service may recover.
-    fn may_start_soon(&self, sample: Sample) -> bool {
-        let rounds =
-            if sample.may_lose_place { 1 } else { sample.waiting.div_ceil(self.bounds.slots.max(1)) };
-        sample.longest_wait.saturating_mul(rounds as u32) < SURPLUS_TIME
     }
 
     /// Returns the number of jobs that start within `time`, up to the limits.
@@ -253,7 +248,7 @@ mod tests {
                 waiting_bytes: waiting as usize * bytes,
                 longest_wait: Duration::from_secs_f64(waiting / per_ms / 1_000.0),
                 round_trip: Duration::from_millis(round_trip_ms),
-                may_lose_place: false,
+                free_to_leave: waiting as usize,
                 is_busy: false,
             };
             (0..sample.started).for_each(|_| _ = controller.on_arrival(bytes));
@@ -297,7 +292,8 @@ mod tests {
         let starved = Sample { elapsed: STEP, waiting: 16, longest_wait: STEP * 10, ..Sample::default() };
         assert_eq!(controller.step(Sample { is_busy: true, ..starved }), None);
         assert_eq!(controller.step(starved), Some(Action::Resize(1)));
-        assert_eq!(controller.step(starved), Some(Action::OfferSurplus { keep: 1 }));
+        let surplus = Sample { free_to_leave: 16, ..starved };
+        assert_eq!(controller.step(surplus), Some(Action::ReturnSurplus { keep: 1 }));
         let offers = (0..75).filter(|_| controller.step(Sample { waiting: 1, ..starved }).is_some());
         assert_eq!(Vec::from_iter(offers), [0, 2, 6, 14, 30, 50, 70]);
         let running = Sample { elapsed: STEP, running: 1, ..Sample::default() };
@@ -309,27 +305,20 @@ mod tests {
     }
 
     #[test]
-    fn a_large_surplus_is_returned_sooner_unless_it_would_lose_its_place() {
-        let returned_after_ms = |waiting, may_lose_place| {
-            let mut controller = controller();
-            let stuck = Sample { elapsed: STEP, running: 16, waiting, may_lose_place, ..Sample::default() };
-            let is_returned = |steps: &u32| {
-                let action = controller.step(Sample { longest_wait: STEP * *steps, ..stuck });
-                matches!(action, Some(Action::ReturnSurplus { .. }))
-            };
-            (1..100).find(is_returned).map(|steps| steps * 100)
-        };
-        assert_eq!(returned_after_ms(32, false), Some(2_500));
-        assert_eq!(returned_after_ms(160, false), Some(500));
-        assert_eq!(returned_after_ms(160, true), Some(5_000));
+    fn only_a_job_that_would_lose_its_place_stays_for_a_while() {
+        assert!(may_leave(true, Duration::ZERO));
+        assert!(!may_leave(false, Duration::from_secs(2)));
+        assert!(may_leave(false, Duration::from_secs(3)));
     }
 
     #[test]
-    fn the_window_grows_again_only_when_the_surplus_has_started() {
+    fn a_kept_surplus_is_offered_at_each_step_and_keeps_the_window_small() {
         let mut controller = Controller::new(Bounds { slots: 16, min: 1 }, 1);
         let slow =
             Sample { elapsed: STEP, started: 2, running: 16, longest_wait: STEP * 5, ..Sample::default() };
-        assert_eq!(controller.step(Sample { waiting: 40, ..slow }), Some(Action::OfferSurplus { keep: 1 }));
+        for _ in 0..10 {
+            assert!(matches!(controller.step(Sample { waiting: 40, ..slow }), Some(Action::Offer { .. })));
+        }
         assert_eq!(controller.step(Sample { waiting: 8, ..slow }), Some(Action::Resize(16)));
     }
 

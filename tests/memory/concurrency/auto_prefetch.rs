@@ -59,6 +59,17 @@ impl Fixture {
             .handler(FnHandler::<Ordered, _>::new(|job: Ordered, ctx| run(job.0, ctx)))
     }
 
+    /// Starts a worker with eight slots, which notes the time of each job that it starts.
+    async fn start_noting(&self, started: &Log<u64>) -> Running {
+        let handler = FnHandler::<Work, _>::with(started.clone(), async |started: Log<u64>, job: Work, _| {
+            note(&started, job.0);
+            sleep(Duration::from_millis(job.0)).await;
+            Ok(())
+        });
+        let builder = Worker::<Set>::builder(self.backend.clone() as Arc<dyn Backend>).queues(&[Set::Work]);
+        Running::start(builder.concurrency(8).handler(handler)).await
+    }
+
     async fn enqueue<J: Job<Queue = Set>>(&self, count: u64, job: impl Fn(u64) -> J) {
         let results = self.producer.enqueue_many(&Vec::from_iter((0..count).map(job))).await;
         assert!(results.iter().all(Result::is_ok));
@@ -107,14 +118,8 @@ async fn after_a_burst_of_short_jobs_slow_jobs_are_shared_with_a_new_worker() {
 #[tokio::test(start_paused = true)]
 async fn a_surplus_of_redelivered_jobs_is_returned_too_and_stays_behind_urgent_jobs() {
     let (it, started) = (Fixture::new().await, Log::default());
-    let handler = FnHandler::<Work, _>::with(started.clone(), async |started: Log<u64>, job: Work, _| {
-        note(&started, job.0);
-        sleep(Duration::from_millis(job.0)).await;
-        Ok(())
-    });
     it.enqueue(8_000, |_| Work(1)).await;
-    let builder = Worker::<Set>::builder(it.backend.clone() as Arc<dyn Backend>).queues(&[Set::Work]);
-    let worker = Running::start(builder.concurrency(8).handler(handler)).await;
+    let worker = it.start_noting(&started).await;
     worker.until_ended(8_000).await;
     for _ in 0..150 {
         it.backend.publish(&Envelope::new(&Work(10_000)).unwrap().redelivered(), None).await.unwrap();
@@ -124,6 +129,22 @@ async fn a_surplus_of_redelivered_jobs_is_returned_too_and_stays_behind_urgent_j
     it.producer.enqueue_with(&Work(7), EnqueueOptions::default().priority(5)).await.unwrap();
     sleep(45 * SECOND).await;
     assert!(noted(&started).contains(&7));
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_urgent_job_takes_the_next_free_slot_after_jobs_have_become_slow() {
+    const URGENT: u64 = 0;
+    for (fast_ms, slow_ms) in [(10, 900), (5, 1_000), (5, 3_000), (2, 600)] {
+        let (it, started) = (Fixture::new().await, Log::default());
+        it.enqueue(8_000, |_| Work(fast_ms)).await;
+        it.enqueue(300, |_| Work(slow_ms)).await;
+        let worker = it.start_noting(&started).await;
+        worker.until_ended(8_000).await;
+        sleep(Duration::from_millis(450)).await;
+        it.producer.enqueue_with(&Work(URGENT), EnqueueOptions::now().priority(5)).await.unwrap();
+        sleep(Duration::from_millis(slow_ms)).await;
+        assert!(noted(&started).contains(&URGENT), "jobs of {fast_ms} ms and then of {slow_ms} ms");
+    }
 }
 
 #[tokio::test(start_paused = true)]
