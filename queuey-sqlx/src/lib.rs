@@ -35,6 +35,8 @@ pub use database::{
     migration::{add_state_index, migrate},
     schema::Schema,
 };
+#[doc(hidden)]
+pub use database::{advise_on_certificates, with_demanded_tls};
 pub use error::{Error, Result};
 pub use feature::unique::options::{Unique, UniqueJob};
 pub use once::{Begun, Once};

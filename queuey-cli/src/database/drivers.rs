@@ -4,7 +4,7 @@ use std::{fmt::Display, str::FromStr, sync::Arc, time::Duration};
 
 use queuey_core::{BoxError, BoxFuture, outbox::OutboxTables};
 use queuey_rabbitmq::RabbitMqBackend;
-use queuey_sqlx::{Database, Relay, Tables};
+use queuey_sqlx::{Database, Relay, Tables, advise_on_certificates, with_demanded_tls};
 use sqlx::{Connection, pool::PoolOptions};
 use tokio::time::timeout;
 use tracing_subscriber::{
@@ -41,6 +41,7 @@ pub(super) fn sqlite(target: Target) -> BoxFuture<'static, Result<Box<dyn Pool>>
 }
 
 fn parse<T: FromStr<Err: Display>>(url: &str) -> Result<T> {
+    let url = with_demanded_tls(url).map_err(|why| Failure::new(Exit::Usage, sanitize_line(&why)))?;
     url.parse().map_err(|error| {
         let why =
             format!("the database URL is invalid: {error}; percent-encode `/`, `?` and `#` in a password");
@@ -56,19 +57,17 @@ async fn connect<DB: Database>(options: <DB::Connection as Connection>::Options)
         let _ = connection.close().await;
         Ok::<_, sqlx::Error>(())
     };
-    let why = match timeout(CONNECT_TIMEOUT, probe).await {
+    let (why, advice) = match timeout(CONNECT_TIMEOUT, probe).await {
         Ok(Ok(())) => {
             return Ok(Box::new(
                 PoolOptions::<DB>::new().acquire_timeout(CONNECT_TIMEOUT).connect_lazy_with(options),
             ));
         }
-        Ok(Err(error)) => sanitize_line(&error.to_string()),
-        Err(_) => format!("no reply within {} s", CONNECT_TIMEOUT.as_secs()),
+        Ok(Err(error)) => (sanitize_line(&error.to_string()), advise_on_certificates(&error)),
+        Err(_) => (format!("no reply within {} s", CONNECT_TIMEOUT.as_secs()), None),
     };
-    Err(Failure::new(
-        Exit::NoAccess,
-        format!("cannot connect to the database: {why}; check the server and the URL"),
-    ))
+    let advice = advice.unwrap_or("check the server and the URL");
+    Err(Failure::new(Exit::NoAccess, format!("cannot connect to the database: {why}; {advice}")))
 }
 
 impl<DB: Database> Pool for sqlx::Pool<DB> {

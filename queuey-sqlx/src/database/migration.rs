@@ -50,38 +50,27 @@ pub async fn migrate<DB: Database>(pool: &sqlx::Pool<DB>) -> Result<()> {
 /// Adds an index of the tracked jobs that have not succeeded, unless it exists. Call it from one process, after [`migrate`].
 ///
 /// With the index, a list by state is complete however many jobs have succeeded, and the dashboard counts the states.
-/// Programs of every version work with and without it. Only on SQLite do writers wait while it is built.
+/// Programs of every version work with and without it. Only on SQLite do writers wait while it is built. The
+/// time limits of the session don't apply.
 ///
 /// # Errors
 ///
 /// [`Error::Database`] if the database is unreachable, the tables are missing, or the user may not change them.
 pub async fn add_state_index<DB: Database>(pool: &sqlx::Pool<DB>) -> Result<()> {
     let pool = Pool::new(pool.clone());
+    let script = match pool.dialect() {
+        Dialect::Postgres => return state_index::build_concurrently(&pool).await,
+        Dialect::MySql => format!("set lock_wait_timeout = 1; {}", Schema::mysql_state_index()),
+        Dialect::Sqlite => Schema::sqlite_state_index().to_owned(),
+    };
     let deadline = Instant::now() + MAX_LOCK_WAIT;
     while !transact!(&pool, Mode::Read, |tx| state_index::exists(tx).await).await? {
-        let script = match pool.dialect() {
-            Dialect::Postgres => return build_concurrently(&pool).await,
-            Dialect::MySql => format!("set lock_wait_timeout = 1; {}", Schema::mysql_state_index()),
-            Dialect::Sqlite => Schema::sqlite_state_index().to_owned(),
-        };
         match transact!(&pool, Mode::Migration, |tx| tx.script(&script).await).await {
             Err(error) if Failure::of(&error) == Failure::Locked && Instant::now() < deadline => {
                 sleep(LOCK_PAUSE).await;
             }
             result => return result,
         }
-    }
-    Ok(())
-}
-
-async fn build_concurrently(pool: &Pool) -> Result<()> {
-    let mut pooled = pool.acquire_within(Duration::MAX).await?;
-    pooled.connection().script(Schema::postgres_state_index().to_owned()).await?;
-    drop(pooled);
-    // An interrupted build leaves an invalid index.
-    if !transact!(pool, Mode::Read, |tx| state_index::exists(tx).await).await? {
-        let mut pooled = pool.acquire_within(Duration::MAX).await?;
-        pooled.connection().script("reindex index concurrently queuey_jobs_state".to_owned()).await?;
     }
     Ok(())
 }

@@ -126,6 +126,12 @@ impl<'a> Transaction<'a> {
         Ok(())
     }
 
+    /// Returns `true` on SQLite if the connection fails instead of waiting for another writer.
+    pub(crate) async fn lacks_busy_timeout(&mut self) -> bool {
+        self.dialect == Dialect::Sqlite
+            && matches!(self.query_one("pragma busy_timeout", &[]).await, Ok(0_i64))
+    }
+
     /// Runs any number of statements without parameters. An own transaction may [defer](super::own_link) them, and their error.
     pub(crate) fn script<'f>(&'f mut self, sql: &'f str) -> BoxFuture<'f, Result<()>> {
         Box::pin(async move {

@@ -1,6 +1,10 @@
 //! All parts of this crate for one pool.
 
-use std::{fmt, sync::Arc, time::Duration};
+use std::{
+    fmt,
+    sync::{Arc, atomic::AtomicBool},
+    time::Duration,
+};
 
 use parking_lot::Mutex;
 use queuey_core::{Backend, Producer, QueueSet, Worker, WorkerBuilder, store::LayerRequirement};
@@ -57,6 +61,8 @@ pub struct Store<Q, DB: Database> {
     relay: Arc<Mutex<Option<RelayHandle>>>,
     /// The task that declares the queues, if the start has not waited for the broker.
     declaring: Arc<Mutex<JoinSet<()>>>,
+    /// True once the log has named a connection of SQLite that has no busy timeout.
+    has_advised: Arc<AtomicBool>,
 }
 
 impl<Q: QueueSet, DB: Database> Store<Q, DB> {
@@ -79,11 +85,13 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     }
 
     /// Opens the pool of [`connect`](Self::connect), for a [`builder`](Self::builder). It has up to ten connections, and
-    /// replaces those that a failover has left silent. TLS needs the feature `tls`.
+    /// replaces those that a failover has left silent. TLS needs the feature `tls`. With `?mode=rwc`, a missing SQLite file is
+    /// created. An empty file gets a write-ahead log.
     ///
     /// # Errors
     ///
-    /// [`Error::Database`] if the address is invalid, or if the database refuses the login or is unreachable for 30 s.
+    /// [`Error::Database`] if the address is invalid or demands a TLS that fails, or if the database refuses the login or is
+    /// unreachable for 30 s.
     pub async fn open_pool(database_url: &str) -> Result<sqlx::Pool<DB>> {
         open_pool(database_url).await
     }
@@ -256,7 +264,7 @@ impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
         }
         outbox.stream = relay.as_ref().and_then(|relay| relay.stream_of::<Q>(outbox.scope_name()));
         let relay = Arc::new(Mutex::new(relay.as_ref().map(Relay::spawn)));
-        Ok(Store { pool, outbox, producer, once, tracker, relay, declaring })
+        Ok(Store { pool, outbox, producer, once, tracker, relay, declaring, has_advised: Arc::default() })
     }
 }
 

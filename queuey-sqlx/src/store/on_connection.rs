@@ -1,9 +1,10 @@
 //! The calls that take the application's transaction, for any database library.
 
-use std::fmt;
+use std::{fmt, sync::atomic::Ordering::Relaxed};
 
 use queuey_core::{Chain, EnqueueOptions, Job, JobContext, QueueSet, SameSet, events::Event};
 use serde::Serialize;
+use tracing::warn;
 use uuid::Uuid;
 
 use crate::{
@@ -164,7 +165,16 @@ impl<Q: QueueSet, DB: Database> OnConnection<'_, Q, DB> {
         if self.has_begun {
             self.connection.begin_own().await?;
         }
-        self.join()
+        let has_advised = &self.store.has_advised;
+        let mut tx = self.join()?;
+        if !has_advised.load(Relaxed) && tx.lacks_busy_timeout().await {
+            has_advised.store(true, Relaxed);
+            warn!(
+                "a connection of the application fails with \"database is locked\" while queuey writes: run \
+                 `pragma busy_timeout = 5000` on each connection"
+            );
+        }
+        Ok(tx)
     }
 
     /// Ends the call's own transaction, if it has one. Returns the first error.

@@ -94,3 +94,4 @@ mod failover;
 mod migration;
 mod schemas;
 mod drivers;
+mod addresses;

@@ -460,3 +460,30 @@ async fn check_limited_store<DB: Db>(url: &str) {
     until("the row is published", || backend.pending(Work).len() == 1).await;
     store.stop().await;
 }
+
+#[tokio::test]
+async fn the_state_index_outlasts_a_statement_timeout_and_leaves_no_invalid_index() {
+    let store = Store::<Postgres>::shared().await;
+    store
+        .sql(
+            "create index queuey_jobs_state on queuey_jobs (state); \
+             create index queuey_jobs_state_ccnew on queuey_jobs (state); \
+             update pg_index set indisvalid = false where indexrelid::regclass::text like 'queuey_jobs_state%'",
+        )
+        .await;
+    let hasty =
+        crate::test_database::connect::<Postgres>(&format!("{}&options[statement_timeout]=500", store.url));
+    let writer = store.pool.begin_with("begin; delete from queuey_jobs").await.unwrap();
+    let (added, ()) = tokio::join!(queuey_sqlx::add_state_index(&hasty), async {
+        tokio::time::sleep(crate::jobs::MOMENT * 150).await;
+        writer.commit().await.unwrap();
+    });
+    added.unwrap();
+    let indexes = "select concat(indexrelid::regclass, ' ', indisvalid) from pg_index \
+        where indexrelid::regclass::text like 'queuey_jobs_state%'";
+    assert_eq!(store.sql(indexes).await, ["queuey_jobs_state t"]);
+    assert_eq!(
+        Postgres::run(&mut hasty.acquire().await.unwrap(), "show statement_timeout").await.unwrap(),
+        ["500ms"]
+    );
+}

@@ -22,9 +22,12 @@ mod listener;
 mod diesel_adapter;
 #[cfg(feature = "sea-orm")]
 mod sea_orm_adapter;
+mod tls_address;
 mod own_pool;
 
+pub use own_pool::advise_on_certificates;
 pub(crate) use own_pool::open_pool;
+pub use tls_address::with_demanded_tls;
 
 /// Time within which a connection must answer the ping that precedes its return to the pool.
 const PING_TIMEOUT: Duration = Duration::from_secs(5);

@@ -5,7 +5,7 @@ use std::io::ErrorKind::NotFound;
 use sqlx::{Connection, pool::PoolOptions};
 use tokio::time::timeout;
 
-use super::{Database, PING_TIMEOUT};
+use super::{Database, PING_TIMEOUT, tls_address::with_demanded_tls};
 use crate::{
     Error, Result,
     database::{
@@ -25,21 +25,24 @@ pub(crate) async fn open_pool<DB: Database>(url: &str) -> Result<sqlx::Pool<DB>>
             DB::URL_SCHEMES[0]
         )));
     }
-    match DB::QUEUEY_DIALECT {
-        Dialect::Sqlite => open_file(url).await,
-        #[cfg(feature = "postgres")]
-        Dialect::Postgres => open_server(&with_demanded_tls(url).map_err(advise)?).await,
-        _ => open_server(url).await,
-    }
+    if is_file { open_file(url).await } else { open_server(&with_demanded_tls(url).map_err(invalid)?).await }
 }
 
 async fn open_file<DB: Database>(url: &str) -> Result<sqlx::Pool<DB>> {
     // A database in memory ends with its connection.
-    let mut options = PoolOptions::new().idle_timeout(None).max_lifetime(None);
+    let mut options = PoolOptions::<DB>::new().idle_timeout(None).max_lifetime(None);
     if url.contains(":memory:") || url.contains("mode=memory") {
         options = options.max_connections(1);
     }
-    Ok(options.connect(url).await?)
+    let pool = options.connect(url).await.map_err(advise_on_file)?;
+    // A file keeps its journal mode. The backups of an existing file may rely on its mode.
+    let mut connection = pool.acquire().await?;
+    let pages = DB::fetch_script(&mut connection, "pragma page_count".to_owned()).await?;
+    if pages.integer(0, 0)? == Some(0) {
+        // Of several processes that start together, one suffices.
+        let _ = DB::erase_connection(&mut connection).script("pragma journal_mode = wal".to_owned()).await;
+    }
+    Ok(pool)
 }
 
 async fn open_server<DB: Database>(url: &str) -> Result<sqlx::Pool<DB>> {
@@ -56,64 +59,49 @@ async fn open_server<DB: Database>(url: &str) -> Result<sqlx::Pool<DB>> {
     }
 }
 
-/// Adds the `sslmode` that PostgreSQL's own client infers from an address. sqlx would check less.
-#[cfg(feature = "postgres")]
-fn with_demanded_tls(url: &str) -> sqlx::Result<String> {
-    use sqlx::{
-        ConnectOptions,
-        postgres::{PgConnectOptions, PgSslMode},
-    };
-
-    let options: PgConnectOptions = url.parse()?;
-    match options.get_ssl_mode() {
-        PgSslMode::Require => {}
-        PgSslMode::Prefer if url.split(['?', '&']).any(|parameter| parameter == "ssl=true") => {}
-        _ => return Ok(url.to_owned()),
-    }
-    // Only their URL shows the certificate of the options. sqlx panics on names that don't fit into one.
-    let settings = options.host("host").username("user").to_url_lossy();
-    let has_root = settings.query_pairs().any(|(name, _)| name == "sslrootcert");
-    let separator = if url.contains('?') { '&' } else { '?' };
-    Ok(format!("{url}{separator}sslmode={}", if has_root { "verify-ca" } else { "require" }))
-}
-
 fn advise(error: sqlx::Error) -> Error {
     match &error {
         sqlx::Error::Configuration(cause) if !cause.to_string().contains("ssl") => invalid(format!(
             "{cause}: the database's URL needs exactly one host, which is `localhost` for a socket, and a password with `#`, `?` or \
              `/` needs `%23`, `%3F` or `%2F`"
         )),
-        sqlx::Error::Io(cause) if cause.kind() == NotFound => {
-            invalid("the database's URL names a certificate, a key or a socket whose file doesn't exist".to_owned())
+        _ if error.to_string().contains("built without TLS") => {
+            invalid("the database's URL demands TLS: enable the feature `tls` of queuey-sqlx".to_owned())
         }
-        _ if error.to_string().contains("CaUsedAsEndEntity") => invalid(
-            "the database's certificate is that of an authority: issue it with `basicConstraints=CA:FALSE` and a `subjectAltName`"
-                .to_owned(),
-        ),
-        _ => error.into(),
+        _ => match advise_on_certificates(&error) {
+            Some(advice) => invalid(format!("{error}: {advice}")),
+            None => error.into(),
+        },
     }
+}
+
+/// Returns the remedy for a connection that has failed because of a certificate, or `None` for another cause.
+pub fn advise_on_certificates(error: &sqlx::Error) -> Option<&'static str> {
+    let text = error.to_string();
+    if matches!(error, sqlx::Error::Io(cause) if cause.kind() == NotFound) {
+        Some("the database's URL names a certificate, a key or a socket whose file doesn't exist")
+    } else if text.contains("CaUsedAsEndEntity") {
+        Some(
+            "the database's certificate is that of an authority: issue it with `basicConstraints=CA:FALSE` and a `subjectAltName`",
+        )
+    } else if text.contains("UnsupportedCertVersion") {
+        Some("the database's certificate has X.509 version 1: issue it again with a `subjectAltName`")
+    } else if text.contains("UnknownIssuer") {
+        Some(
+            "the URL must name the authority that has issued the database's TLS certificate, with `sslrootcert` or on MySQL with `ssl-ca`",
+        )
+    } else {
+        None
+    }
+}
+
+fn advise_on_file(error: sqlx::Error) -> Error {
+    if error.to_string().contains("unable to open database file") {
+        return invalid(format!("{error}: check its path, or add `?mode=rwc` to the address to create it"));
+    }
+    error.into()
 }
 
 fn invalid(why: String) -> Error {
     sqlx::Error::InvalidArgument(why).into()
-}
-
-#[cfg(test)]
-#[cfg(feature = "postgres")]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_address_is_never_checked_less_than_it_demands() {
-        for (parameters, added) in [
-            ("", ""),
-            ("?ssl=true", "&sslmode=require"),
-            ("?sslrootcert=ca.crt&sslmode=require", "&sslmode=verify-ca"),
-            ("?ssl-mode=REQUIRE&ssl-root-cert=ca.crt", "&sslmode=verify-ca"),
-            ("?ssl=true&sslmode=verify-full&sslrootcert=ca.crt", ""),
-        ] {
-            let url = format!("postgres://host/shop{parameters}");
-            assert_eq!(with_demanded_tls(&url).unwrap(), format!("{url}{added}"));
-        }
-    }
 }
