@@ -33,7 +33,7 @@
 //!
 //! | method | task |
 //! |---|---|
-//! | [`call`](Layer::call) | Claim the job under its name and its [`aliases`], run it, and then mark it as done, for which you may [`free_slot`]. [`read_payload`] decodes [`JobContext::raw_payload`] for a key. Return [`requeue_after`] while another worker has the claim, or while the database is down. |
+//! | [`call`](Layer::call) | Claim the job under its name and its [`aliases`], run it, and then mark it as done, for which you may [`free_slot`]. [`read_payload`] decodes [`JobContext::raw_payload`] for a key. Return [`requeue_after`] while another worker has the claim, or while the database is down, and [`postponed`] while an open transaction has locked the job's unique key. |
 //! | [`before_dead_letter`](Layer::before_dead_letter), [`before_cancel`](Layer::before_cancel) | Free the job's unique key. These jobs may never reach `call`. |
 //! | [`as_store`](Layer::as_store) | Return a [`StoreLayer`]. It frees the keys of cancelled jobs that are still delayed, by their ids and by the [`key_of_tag`]. [`Track::record_cancelled`] does the same for a producer. |
 //! | [`layer_name`](Layer::layer_name) | Name the layer, so that the enqueue of a unique job can [require](LayerRequirement) it. A type with [`Job::JOB_UNIQUE`] requires a name that ends with `::Once`. |
@@ -55,7 +55,7 @@
 //! 5. Check with [`is_name_of`] that a stored status has the job type that its reader expects.
 //! 6. Start a job with a [`key_limit`](Tracking::key_limit) only while its key has room. Otherwise store its envelope,
 //!    return [`held`], and publish the job when a run of the key has ended. A relay may hold such jobs in advance.
-//!    [`StoreLayer::reserve_place`] spares them the permit of a rate. Neither [`held`] nor [`requeue_after`] counts as a start.
+//!    [`StoreLayer::reserve_place`] spares them the permit of a rate. [`held`], [`postponed`] and [`requeue_after`] count as no start.
 //!
 //! # Health
 //!
@@ -98,7 +98,7 @@ pub use crate::{
     },
     handler::{
         extract::{HandlerArg, Source, States},
-        job_error::{CancelledWith, cancelled, held, requeue_after},
+        job_error::{CancelledWith, cancelled, held, postponed, requeue_after},
         layer::StoreLayer,
         required_layers::LayerRequirement,
         tracking::{ProblemReporter, TRACKER_SUFFIX, Tracking},

@@ -27,11 +27,19 @@ use crate::{
         },
         status::identity::Identity,
         tracking::TRACKER_NAME,
-        unique::{enqueue::RUNNING_JOB, job_key::JobKey, retries::Retry},
+        unique::{
+            enqueue::RUNNING_JOB,
+            job_key::JobKey,
+            release::{KeyOutcome, await_commit},
+            retries::Retry,
+        },
     },
     once::{LAYER_NAME, Once},
     table::{
-        once::names::{Purpose, RowName, Subject, sorted_names},
+        once::{
+            names::{Purpose, RowName, Subject, sorted_names},
+            unique_keys::KeyEffect,
+        },
         owner::Owner,
     },
 };
@@ -178,7 +186,7 @@ impl<DB: Database> Once<DB> {
                 count_once(ctx.job_type, "busy");
                 Err(requeue_after(self.pause()))
             }
-            Ok(None) => Err(requeue_after(self.pause())),
+            Ok(None) => Err(await_commit(ctx)),
             Err(error) => {
                 self.failures.add(ctx.job_type, &error);
                 warn!(error, "cannot claim the job in the database; requeuing the job without running it");
@@ -224,7 +232,10 @@ impl<DB: Database> Once<DB> {
         if reply.is_key_locked
             && let Some(change) = key_change
         {
-            if !self.releaser.try_change_for(ctx.job_type, change).await {
+            // Only a start that releases its key depends on that change.
+            if change.effect != KeyEffect::Release {
+                self.releaser.change_now_or_later(ctx.job_type, change).await;
+            } else if self.releaser.try_change_for(ctx.job_type, change).await != KeyOutcome::Done {
                 return Ok(None);
             }
             reply = claim.take(None, reads()).await?;
@@ -259,8 +270,8 @@ impl<DB: Database> Once<DB> {
         self.queues.lock().entry(owner.queue).or_insert_with(|| owner.queues().into()).clone()
     }
 
-    /// After a final result, writes the `marks`, and releases the job's unique key and its claim. Retries until the job is
-    /// cancelled. A unique job is then requeued, because an ack would leave its key taken.
+    /// After a final result, writes the `marks`, and releases the job's unique key and its claim. A locked key is released
+    /// later. Retries until the job is cancelled. A unique job is then requeued, because an ack would leave its key taken.
     async fn finish(
         &self,
         ctx: &JobContext,
@@ -274,11 +285,14 @@ impl<DB: Database> Once<DB> {
         }
         loop {
             match (claim.end(marks.clone(), release).await, release) {
-                (Ok(false), Some(locked)) => {
-                    if self.releaser.try_change_for(ctx.job_type, locked).await {
+                (Ok(false), Some(locked)) => match self.releaser.try_change_for(ctx.job_type, locked).await {
+                    KeyOutcome::Done => return result,
+                    KeyOutcome::Locked => {
+                        self.releaser.change_later(locked);
                         return result;
                     }
-                }
+                    KeyOutcome::Failed => {}
+                },
                 (Ok(_), _) => return result,
                 (Err(error), _) => {
                     self.failures.add(ctx.job_type, &error);

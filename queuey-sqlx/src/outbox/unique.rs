@@ -29,9 +29,8 @@ use crate::{
 impl<Q: QueueSet> Outbox<Q> {
     /// Adds a job unless another job of its type holds the key. Locks the key until the transaction ends.
     ///
-    /// The job that holds the key waits for that lock before it ends, or with [`Unique::until_started`]
-    /// before it starts. Only one such job at a time waits on a connection. A tracked job ends regardless, and its key is
-    /// released after the transaction.
+    /// With [`Unique::until_started`], the job that holds the key starts only after the transaction. Any other holder runs and
+    /// ends regardless, and its key is released after the transaction.
     ///
     /// # Errors
     ///

@@ -25,7 +25,10 @@ use crate::{
             request::StatusRequest,
         },
         tracking::Statuses,
-        unique::{cancelled::OwnCancellations, release::Releaser},
+        unique::{
+            cancelled::OwnCancellations,
+            release::{KeyOutcome, Releaser},
+        },
     },
     table::{limits::ScopedKey, once::unique_keys::KeyEffect, owner::Owner},
 };
@@ -286,7 +289,7 @@ impl<DB: Database> Tracker<DB> {
         }
         let without_key = StatusRequest { key_change: None, ..request.clone() };
         if matches!(request.change, Change::Start(_)) && key_change.effect == KeyEffect::Release {
-            let is_released = self.releaser.try_change_for(job_type, key_change).await;
+            let is_released = self.releaser.try_change_for(job_type, key_change).await == KeyOutcome::Done;
             return if is_released { self.batches.request(without_key).await } else { Ok(verdict) };
         }
         let verdict = self.batches.request(without_key).await?;

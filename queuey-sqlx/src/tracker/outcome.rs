@@ -61,6 +61,8 @@ pub(super) fn own_change(settling: &Settling<'_>, tracking: &Tracking, run: Opti
         (JobOutcome::Expired, _) => {
             Change::Lapse { state: JobState::Cancelled, reason: "the job expired before it started" }
         }
+        // The transaction for which a postponed job waits may have locked the status too.
+        (JobOutcome::Requeued, _) if by.is_none() => return None,
         (_, Settlement::Retry { delay, .. }) => wait(delay, Some((attempt, (*reason).to_owned())), None),
         (_, Settlement::Defer { delay, next }) => wait(delay, None, next.deferral_reason()),
         _ if by.is_some() => wait(&Duration::ZERO, None, None),

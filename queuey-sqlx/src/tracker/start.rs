@@ -32,7 +32,7 @@ use crate::{
             identity::Identity,
             request::StatusRequest,
         },
-        unique::job_key::JobKey,
+        unique::{job_key::JobKey, release::await_commit},
     },
     table::{
         cursors::RunId,
@@ -147,6 +147,7 @@ impl<DB: Database> Starter<'_, DB> {
                 self.duplicate(JobState::Dead, Err(JobError::fatal_msg(error)))
             }
             Verdict::Ended(state, _) => self.discard(state),
+            Verdict::KeyLocked => Err(await_commit(self.ctx)),
             Verdict::Replaced => Err(cancelled(CancelledWith::Nothing)),
             full @ Verdict::Full { .. } => Box::pin(self.hold(job, full)).await?,
             // Copies that waited in the worker would fill its prefetch, and hold up the other keys.

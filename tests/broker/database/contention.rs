@@ -169,16 +169,18 @@ async fn locked_keys_leave_the_pool_to_other_jobs<DB: Db>(store: Store<DB>) {
         async { Ok(()) }
     });
     let running = Running::start(worker.layer(Once::new(pool.connect_lazy(&store.url).unwrap()))).await;
-    until("the jobs wait", || log.text().matches("an open transaction has locked").count() >= 16).await;
+    until("the jobs wait", || running.ended() == 4 && running.stats().requeued >= 8).await;
+    assert!(log.text().contains("an open transaction has locked"));
     if is_long() {
         sleep(Duration::from_secs(180)).await;
     }
     backend.publish(&envelope(9), None).await.unwrap();
-    running.until_ended(1).await;
-    assert_eq!((running.ended(), runs.load(SeqCst)), (1, 5));
+    running.until_ended(5).await;
+    assert_eq!((running.ended(), runs.load(SeqCst)), (5, 5));
     open.commit().await.unwrap();
     running.until_ended(9).await;
-    assert_eq!((runs.load(SeqCst), store.count(HELD).await), (9, 0));
+    assert_eq!(runs.load(SeqCst), 9);
+    eventually("all keys are free", async || store.count(HELD).await == 0).await;
 }
 
 async fn a_key_is_released_after_the_time_limit_of_a_hook<DB: Db>(store: Store<DB>) {

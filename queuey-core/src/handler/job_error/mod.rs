@@ -287,6 +287,12 @@ impl JobError {
         pause.filter(|_| self.kind == JobErrorKind::Requeue).map(|pause| pause.0)
     }
 
+    /// Returns the delay and the reason of an error from [`postponed`], or `None` for other errors.
+    pub(crate) fn postponement(&self) -> Option<Postponement> {
+        let found = self.chain().find_map(|error| error.downcast_ref::<Postponement>());
+        found.filter(|_| self.kind == JobErrorKind::Requeue).copied()
+    }
+
     /// Writes the kind as a prefix of the message. Writes nothing for `Retryable`. An inner `JobError` writes its own prefix.
     fn fmt_kind(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.marked_kind() {
@@ -311,6 +317,13 @@ impl JobError {
 /// `pause`, without a slot. A deferral would be less safe, because the delay queues of a classic queue can lose jobs.
 pub fn requeue_after(pause: Duration) -> JobError {
     JobError::with_source(JobErrorKind::Requeue, RequeuePause(pause))
+}
+
+/// Requeues a job like [`requeue_after`], but lets it wait on the broker, as a deferral that changes none of its counters.
+/// Use it if other jobs of the queue can run, because a job that waits in the worker fills the prefetch. The job of an ordered
+/// queue keeps its place.
+pub fn postponed(delay: Duration, reason: &'static str) -> JobError {
+    JobError::with_source(JobErrorKind::Requeue, Postponement { delay, reason })
 }
 
 /// Ends a job that a layer has found cancelled. The worker discards it with the outcome `cancelled`.
@@ -454,6 +467,13 @@ impl StdError for SharedSource {
 #[derive(Debug, thiserror::Error)]
 #[error("a layer can't run the job yet")]
 struct RequeuePause(Duration);
+
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+#[error("{reason}")]
+pub(crate) struct Postponement {
+    pub(crate) delay: Duration,
+    pub(crate) reason: &'static str,
+}
 
 #[derive(Debug, thiserror::Error)]
 #[error("its key is at its concurrency, so it is held in the database")]

@@ -244,6 +244,9 @@ fn outcome_of(result: JobResult) -> Outcome {
             if let Some(with) = error.cancellation() {
                 return Outcome::Cancelled(with);
             }
+            if let Some(postponement) = error.postponement() {
+                return Outcome::Postponed(postponement);
+            }
             let failure = match &error {
                 error if error.is_panic() => Failure::Panic,
                 error if error.is_timeout() => Failure::Timeout,

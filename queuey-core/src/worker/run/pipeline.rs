@@ -135,6 +135,7 @@ impl Pipeline {
                 }
             }
             Outcome::Held => context.discard_outcome = JobOutcome::Requeued,
+            Outcome::Postponed(_) => context.deferral_outcome = JobOutcome::Requeued,
             _ => {}
         }
 

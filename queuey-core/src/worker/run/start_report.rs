@@ -79,7 +79,10 @@ impl<'a, 'b> AttemptObserver<'a, 'b> {
     /// Reports the start of a job that has not passed the store, unless that has held or requeued it.
     pub(super) fn on_outcome(&self, outcome: &Outcome) {
         if let Some(pending) = &self.pending
-            && !matches!(outcome, Outcome::Held | Outcome::Failed { pause: Some(_), .. })
+            && !matches!(
+                outcome,
+                Outcome::Held | Outcome::Postponed(_) | Outcome::Failed { pause: Some(_), .. }
+            )
         {
             pending.report();
         }

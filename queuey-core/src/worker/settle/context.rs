@@ -44,6 +44,8 @@ pub(crate) struct DeliveryContext<'a> {
     pub(crate) failure: Option<Failure>,
     /// Outcome of a discard: `Cancelled`, `Expired` or, for a held job, `Requeued`, unless the job has discarded itself.
     pub(crate) discard_outcome: JobOutcome,
+    /// Outcome of a deferral: `Requeued` if a layer has postponed the job, and otherwise `Deferred`.
+    pub(crate) deferral_outcome: JobOutcome,
     /// True for a question that is skipped for lack of time. Its asker gets no reply, and times out.
     pub(crate) is_too_late: bool,
     /// `None` unless the job is tracked.
@@ -96,6 +98,7 @@ impl<'a> DeliveryContext<'a> {
             ran: None,
             failure: None,
             discard_outcome: JobOutcome::Discarded,
+            deferral_outcome: JobOutcome::Deferred,
             is_too_late: false,
             tracking: is_tracked.then(|| {
                 Tracking::new(

@@ -7,7 +7,7 @@ use crate::{
     duration::format_short,
     handler::{
         context::RunOutput,
-        job_error::{CancelledWith, Held},
+        job_error::{CancelledWith, Held, Postponement},
     },
     job::priority::Priorities,
     observe::Failure,
@@ -31,6 +31,8 @@ pub(crate) enum Outcome {
     Cancelled(CancelledWith),
     /// A layer has stored the job for a later run.
     Held,
+    /// A layer can't run the job yet, and lets it wait on the broker.
+    Postponed(Postponement),
     /// The payload can't be decoded as the job. `reason` may quote the payload, so only `location` is logged.
     Undecodable {
         reason: String,
@@ -42,7 +44,7 @@ impl Outcome {
     /// Returns the kind of failure, or `None` if the attempt succeeded.
     pub(crate) fn failure(&self) -> Option<Failure> {
         match self {
-            Outcome::Succeeded | Outcome::Produced(_) | Outcome::Held => None,
+            Outcome::Succeeded | Outcome::Produced(_) | Outcome::Held | Outcome::Postponed(_) => None,
             Outcome::Failed { failure, .. } => Some(*failure),
             Outcome::Cancelled(_) => Some(Failure::Error),
             Outcome::Undecodable { .. } => Some(Failure::Decode),
@@ -81,6 +83,15 @@ impl Verdict {
         Verdict { settlement: Settlement::Discard, reason: reason.into() }
     }
 
+    /// Defers a job with unchanged counters and priority.
+    pub(crate) fn postpone(job: &Envelope, redeliveries: u32, delay: Duration, reason: &str) -> Self {
+        let mut next = job.clone();
+        next.redeliveries = redeliveries;
+        next.unhandled_since_ms = None;
+        next.record_deferral(reason);
+        Verdict { settlement: Settlement::Defer { next, delay }, reason: reason.to_owned() }
+    }
+
     pub(crate) fn dead(cause: DeadLetterCause, reason: String) -> Self {
         Verdict { settlement: Settlement::DeadLetter { cause, reason: reason.clone() }, reason }
     }
@@ -98,6 +109,10 @@ pub(crate) fn judge<'a>(outcome: Outcome, case: impl FnOnce() -> Case<'a>) -> Ve
         }
         Outcome::Cancelled(with) => return Verdict::discard(with.to_string()),
         Outcome::Held => return Verdict::discard(Held.to_string()),
+        Outcome::Postponed(Postponement { delay, reason }) => {
+            let case = case();
+            return Verdict::postpone(case.envelope, case.redeliveries, delay, reason);
+        }
         Outcome::Failed { kind, reason, pause, .. } => (kind, reason, pause),
     };
     let case = &case();

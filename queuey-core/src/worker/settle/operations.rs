@@ -240,7 +240,11 @@ pub(crate) async fn try_settle(
     verdict: Verdict,
 ) -> Retriable {
     let (outcome, operation) = outcome_and_operation(&verdict.settlement);
-    let outcome = if outcome == JobOutcome::Discarded { context.discard_outcome } else { outcome };
+    let outcome = match outcome {
+        JobOutcome::Discarded => context.discard_outcome,
+        JobOutcome::Deferred => context.deferral_outcome,
+        other => other,
+    };
     // The record of a success can spare the redelivery of a lost job its run.
     let is_recorded = outcome == JobOutcome::Succeeded && context.tracking.is_some();
     if !is_recorded && !check_not_lost(context, &*delivery) {

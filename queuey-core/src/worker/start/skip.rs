@@ -110,12 +110,8 @@ pub(crate) async fn settle_skipped(
     Skipped::Settled
 }
 
-/// Defers a job with unchanged counters and priority.
 fn postpone(delivery: &dyn Delivery, delay: Duration, reason: &str) -> Verdict {
-    let mut next = delivery.envelope().clone();
-    (next.redeliveries, next.unhandled_since_ms) = (redelivery_count(delivery), None);
-    next.record_deferral(reason);
-    Verdict { settlement: Settlement::Defer { next, delay }, reason: reason.to_owned() }
+    Verdict::postpone(delivery.envelope(), redelivery_count(delivery), delay, reason)
 }
 
 /// Republishes a redelivered job with a higher redelivery count.

@@ -242,7 +242,8 @@ impl UniqueEnqueue<'_> {
         loop {
             let key = match access {
                 Access::Spare => self.request().acquire_spare(tx).await?,
-                _ => self.lock_key(tx).await?,
+                _ if displaced.is_none() => self.lock_key(tx).await?,
+                _ => self.request().acquire_after(tx, self.aliases).await?,
             };
             let Some(holder) = &key.holder else {
                 if self.unique.replaces_retries {
@@ -265,9 +266,9 @@ impl UniqueEnqueue<'_> {
     }
 
     /// Locks the key, and takes it if it is free. A key that was seen with a holder needs no insert.
-    async fn lock_key(&mut self, tx: &mut Transaction<'_>) -> Result<LockedKey> {
+    async fn lock_key(&self, tx: &mut Transaction<'_>) -> Result<LockedKey> {
         let name = self.key_name();
-        let is_held = self.seen.take().is_some_and(|seen| seen.contains_key(&name));
+        let is_held = self.seen.as_ref().is_some_and(|seen| seen.contains_key(&name));
         if is_held
             && self.aliases.is_empty()
             && let Some(holder) = keys::lock(tx, name).await?

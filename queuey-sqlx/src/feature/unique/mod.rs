@@ -4,6 +4,7 @@ pub(crate) mod options;
 pub(crate) mod job_key;
 pub(crate) mod cancelled;
 pub(crate) mod enqueue;
+mod patience;
 pub(crate) mod release;
 pub(crate) mod sharing;
 pub(crate) mod free_key;

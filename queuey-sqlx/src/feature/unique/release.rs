@@ -1,18 +1,20 @@
 //! A worker's changes of unique keys, which an open transaction may have locked.
 //!
 //! A waiting statement keeps its connection, so only one change at a time waits for a lock. Without any wait,
-//! overlapping transactions could keep a busy key locked forever.
+//! overlapping transactions could keep a busy key locked forever. A release that finds its key locked leaves a knock,
+//! so no later enqueue relies on its job. If the worker stops before the release, a relay frees the key.
 
 use std::{sync::Arc, time::Duration};
 
+use parking_lot::Mutex;
 use queuey_core::{
-    BoxFuture,
-    store::{Application, Cancellation, QueueNames},
+    BoxFuture, Envelope, JobContext, JobError,
+    store::{Application, Cancellation, QueueNames, postponed, read_envelope},
 };
 use tokio::{
     sync::Semaphore,
     task::JoinHandle,
-    time::{sleep, timeout},
+    time::{Instant, sleep, timeout},
 };
 use tracing::{Instrument, warn};
 use uuid::Uuid;
@@ -27,7 +29,10 @@ use crate::{
     feature::{
         cancellations::{Pending, TagSearch, may_be_of_tag},
         counters::count_once,
-        unique::job_key::JobKey,
+        unique::{
+            job_key::JobKey,
+            patience::{Patience, delay_at},
+        },
     },
     table::{
         once::{shared_keys, unique_keys, unique_keys::KeyChange},
@@ -37,7 +42,7 @@ use crate::{
 };
 
 /// Time for which one try waits for a locked key, and the pause after a failed try.
-const PATIENCE: Duration = Duration::from_secs(1);
+const LOCK_WAIT: Duration = Duration::from_secs(1);
 
 /// Pauses before the further searches for a cancelled tag, whose jobs may have been uncommitted at first.
 const LATER_SEARCHES: [Duration; 2] = [Duration::from_secs(2), Duration::from_secs(60)];
@@ -48,6 +53,7 @@ pub(crate) struct Releaser {
     pool: Pool,
     batches: Arc<Batcher<KeyChange>>,
     turn: Arc<Semaphore>,
+    patience: Arc<Mutex<Patience>>,
     cancelled: Pending,
 }
 
@@ -62,39 +68,66 @@ pub(crate) enum KeyOutcome {
 
 struct KeyStorage;
 
+/// Returns the result of a job that can't start, because an open transaction relies on its run.
+pub(crate) fn await_commit(ctx: &JobContext) -> JobError {
+    let age = read_envelope(ctx, Envelope::age).unwrap_or_default();
+    postponed(delay_at(age), "its unique key can't be released yet, probably because of an open transaction")
+}
+
 impl Releaser {
     pub(crate) fn new(pool: Pool) -> Self {
         Releaser {
             batches: Batcher::new(&pool, KeyStorage),
             pool,
             turn: Arc::new(Semaphore::new(1)),
+            patience: Arc::default(),
             cancelled: Pending::default(),
         }
     }
 
-    /// Tries to change the key of a job in a worker, and counts a failure. Returns `true` on success.
-    pub(crate) async fn try_change_for(&self, job_type: &'static str, change: KeyChange) -> bool {
-        match Box::pin(self.try_change(change)).await {
-            KeyOutcome::Done => return true,
+    /// Tries to change the key of a job in a worker, and counts a failure.
+    pub(crate) async fn try_change_for(&self, job_type: &'static str, change: KeyChange) -> KeyOutcome {
+        let outcome = Box::pin(self.try_change(change)).await;
+        match outcome {
+            KeyOutcome::Done => {}
             KeyOutcome::Locked => count_once(job_type, "locked"),
             KeyOutcome::Failed => count_once(job_type, "error"),
         }
-        false
+        outcome
     }
 
     /// Tries to change the key of a job in a worker, and leaves it to a task after a failure.
     pub(crate) async fn change_now_or_later(&self, job_type: &'static str, change: KeyChange) {
-        if !self.try_change_for(job_type, change).await {
-            self.spawn_change(change);
+        if self.try_change_for(job_type, change).await != KeyOutcome::Done {
+            self.change_later(change);
         }
     }
 
-    /// Changes a key in a task, because an open transaction can outlast the time limit of a hook.
+    /// Changes a key in a task that waits for no lock, and so leaves the turn to the jobs.
+    pub(crate) fn change_later(&self, change: KeyChange) {
+        let releaser = self.clone();
+        let changing = async move {
+            while !releaser.pool.is_closed() {
+                sleep(LOCK_WAIT).await;
+                if releaser.try_at_once(change).await == KeyOutcome::Done {
+                    return;
+                }
+            }
+        };
+        tokio::spawn(changing.in_current_span());
+    }
+
+    /// Changes a key in a task, because an outage can outlast the time limit of a hook. The task ends when the key is
+    /// changed, or is known to be locked.
     pub(crate) fn spawn_change(&self, change: KeyChange) -> JoinHandle<()> {
         let releaser = self.clone();
         let changing = async move {
-            while releaser.try_change(change).await != KeyOutcome::Done && !releaser.pool.is_closed() {
-                sleep(PATIENCE).await;
+            while !releaser.pool.is_closed() {
+                match releaser.try_change(change).await {
+                    KeyOutcome::Done => return,
+                    KeyOutcome::Locked => return releaser.change_later(change),
+                    KeyOutcome::Failed => sleep(LOCK_WAIT).await,
+                }
             }
         };
         tokio::spawn(changing.in_current_span())
@@ -187,7 +220,7 @@ impl Releaser {
                 && !self.pool.is_closed()
             {
                 warn!(%error, "cannot find the unique keys of cancelled jobs; retrying");
-                sleep(PATIENCE).await;
+                sleep(LOCK_WAIT).await;
             }
         }
     }
@@ -208,25 +241,33 @@ impl Releaser {
             unique_keys::change_unless_locked(tx, releases).await
         });
         for release in freeing.await?.blocked {
-            let _ = timeout(PATIENCE, self.spawn_change(release)).await;
+            let _ = timeout(LOCK_WAIT, self.spawn_change(release)).await;
         }
         Ok(())
     }
 
-    /// Changes a key if its job holds it, and logs a failure.
+    /// Changes a key if its job holds it. Waits a moment for a lock, unless such waits have lately failed.
     async fn try_change(&self, change: KeyChange) -> KeyOutcome {
-        let job_id = change.job_id;
-        match self.batches.request_in_time(change).await {
-            Ok(KeyOutcome::Locked) if !self.wait_for(change).await => {
-                warn!(%job_id, "an open transaction has locked the job's unique key; retrying until it ends");
-                KeyOutcome::Locked
-            }
-            Ok(_) => KeyOutcome::Done,
-            Err(error) => {
-                warn!(%job_id, error, "cannot release the job's unique key; retrying");
-                KeyOutcome::Failed
-            }
+        let outcome = self.try_at_once(change).await;
+        if outcome != KeyOutcome::Locked || !self.patience.lock().allows_wait(Instant::now()) {
+            return outcome;
         }
+        let has_succeeded = self.wait_for(change).await;
+        self.patience.lock().record_wait(has_succeeded, Instant::now());
+        if has_succeeded {
+            return KeyOutcome::Done;
+        }
+        let job_id = change.job_id;
+        warn!(%job_id, "an open transaction has locked the job's unique key; retrying until it ends");
+        KeyOutcome::Locked
+    }
+
+    /// Changes a key unless it is locked, and logs a failure.
+    async fn try_at_once(&self, change: KeyChange) -> KeyOutcome {
+        self.batches.request_in_time(change).await.unwrap_or_else(|error| {
+            warn!(job_id = %change.job_id, error, "cannot release the job's unique key; retrying");
+            KeyOutcome::Failed
+        })
     }
 
     /// Changes a locked key, and waits a moment for that. Returns `true` on success.
@@ -242,7 +283,7 @@ impl Releaser {
             // A failure is usually the server's lock timeout. The next try reports any other cause.
             matches!(changing.await, Ok(Ok(())))
         };
-        timeout(PATIENCE, waiting).await.unwrap_or(false)
+        timeout(LOCK_WAIT, waiting).await.unwrap_or(false)
     }
 }
 

@@ -148,10 +148,23 @@ impl UniqueEnqueue<'_> {
         if self.is_stale(tx, name, holder.job_id).await? {
             return Ok(false);
         }
-        if !self.unique.ends_at_start || holder.job_id == self.job_id {
+        if !self.unique.ends_at_start {
+            return Ok(!self.has_ended(tx, name, holder).await?);
+        }
+        if holder.job_id == self.job_id {
             return Ok(true);
         }
         Ok(self.is_served_by(holder, holder_of(tx, name.with_purpose(Purpose::Knock)).await?))
+    }
+
+    /// Returns `true` if the holder of a key that lasts until its end has knocked.
+    async fn has_ended(&self, tx: &mut Transaction<'_>, name: RowName, holder: &Holder) -> Result<bool> {
+        let knock = match &self.seen {
+            Some(seen) if seen.contains_key(&name) => seen.get(&name.with_purpose(Purpose::Knock)).cloned(),
+            _ if self.unique.period.is_some() => None,
+            _ => shared_keys::read_knock(tx, name).await?,
+        };
+        Ok(knock.is_some_and(|knock| knock.is_knock_of(holder)))
     }
 
     fn is_served_by(&self, holder: &Holder, knocker: Option<Uuid>) -> bool {

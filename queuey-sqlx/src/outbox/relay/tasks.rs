@@ -149,7 +149,10 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
 
     pub(super) async fn delete_expired_keys(&self) {
         loop {
-            let deleting = transact!(&self.pool, Mode::Scan, |tx| once::delete_expired(tx).await);
+            let deleting = transact!(&self.pool, Mode::Scan, |tx| {
+                once::shared_keys::release_knocked(tx).await?;
+                once::delete_expired(tx).await
+            });
             match deleting.await {
                 Ok(true) => continue,
                 Ok(false) => {}

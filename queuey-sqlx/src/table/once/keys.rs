@@ -83,6 +83,11 @@ impl Holder {
     pub(crate) fn is_live(&self) -> bool {
         self.left_ms > 0
     }
+
+    /// Returns `true` if this knock stems from the holder of a key, and not from an earlier enqueue of the same id.
+    pub(crate) fn is_knock_of(&self, holder: &Holder) -> bool {
+        self.is_live() && self.token == holder.token
+    }
 }
 
 impl<'a> Key<'a> {

@@ -40,7 +40,7 @@ pub(crate) enum Purpose {
     Replaced,
     /// A member of a group was the first to add members under a name.
     Members,
-    /// A job has found its unique key locked at its start.
+    /// A job has found its unique key locked when it was to release it.
     Knock,
     /// The row that an enqueue locks before it takes such a key.
     Gate,

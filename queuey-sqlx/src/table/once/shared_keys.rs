@@ -7,21 +7,24 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::{
-        Dialect, Transaction, Value, Version,
+        Dialect, MAX_ROWS, Transaction, Value, Version,
         bulk::{array, query_keys},
         failure::{Failure, is_deadlock},
         record, series, values,
     },
-    table::once::{
-        claims,
-        claims::{Holders, OwnRow},
-        keys::Holder,
-        names::{Purpose, RowName},
-        unique_keys::KeyChange,
+    table::{
+        once::{
+            claims,
+            claims::{Holders, OwnRow},
+            keys::Holder,
+            names::{Purpose, RowName},
+            unique_keys::{KeyChange, KeyEffect, change_unless_locked},
+        },
+        time::duration_of,
     },
 };
 
-/// Time for which a key counts as busy after its holder has found it locked.
+/// Time for which a key that lasts until a start counts as busy after its holder has found it locked.
 const KNOCK_LIFETIME: Duration = Duration::from_secs(3_600);
 
 /// The result of a [`glance`].
@@ -142,28 +145,57 @@ pub(crate) async fn try_lock(tx: &mut Transaction<'_>, name: RowName) -> Result<
     locks_at_once(tx, "select 1 from queuey_once where name = ? for update", &values![name]).await
 }
 
-/// Records that jobs wait to release their keys. Leaves out the rows that are locked.
+/// Records that jobs wait to release their keys. Leaves out the rows that are locked, or that say so already.
 pub(crate) async fn knock(tx: &mut Transaction<'_>, blocked: &[KeyChange]) -> Result<()> {
+    let releases = || blocked.iter().filter(|change| change.effect == KeyEffect::Release);
+    let names = releases().flat_map(|change| [vec![change.name], rows_of_knock(change.name)].concat());
+    let existing = claims::read(tx, &Vec::from_iter(names)).await?;
     let mut rows = BTreeMap::new();
-    for change in blocked.iter().filter(|change| change.name.has_purpose(Purpose::Unstarted)) {
-        for name in [Purpose::Knock, Purpose::Gate].map(|purpose| change.name.with_purpose(purpose)) {
-            rows.insert(
-                name,
-                OwnRow {
-                    name,
-                    token: Uuid::now_v7(),
-                    job_id: change.job_id,
-                    lifetime: KNOCK_LIFETIME,
-                    mark: None,
-                },
-            );
+    for &KeyChange { name: key, job_id, .. } in releases() {
+        let Some(holder) = existing.get(&key).filter(|holder| holder.job_id == job_id) else { continue };
+        // An ended job doesn't return to knock again.
+        let lifetime =
+            if key.has_purpose(Purpose::Unique) { duration_of(holder.left_ms) } else { KNOCK_LIFETIME };
+        let token = holder.token.unwrap_or_default();
+        for name in rows_of_knock(key) {
+            if !existing.get(&name).is_some_and(|row| row.is_knock_of(holder)) {
+                rows.insert(name, OwnRow { name, token, job_id, lifetime, mark: None });
+            }
         }
     }
-    let names = Vec::from_iter(rows.keys().copied());
-    let unlocked = claims::lock_unlocked(tx, &names).await?;
-    let existing = claims::read(tx, &names).await?;
+    let unlocked = claims::lock_unlocked(tx, &Vec::from_iter(rows.keys().copied())).await?;
     rows.retain(|name, _| unlocked.contains_key(name) || !existing.contains_key(name));
     claims::overwrite(tx, &Vec::from_iter(rows.into_values())).await
+}
+
+/// Releases the keys that last until their jobs' end, and whose jobs have knocked. Earlier releases would take those for held.
+pub(crate) async fn release_knocked(tx: &mut Transaction<'_>) -> Result<()> {
+    if !tx.dialect.locks_rows() {
+        return Ok(());
+    }
+    let sql = format!(
+        "select name, job_id from queuey_once knock where name >= 'knock' and name < 'knocl' \
+         and token = (select token from queuey_once held where held.name = concat('unique', substr(knock.name, 6))) \
+         order by name limit {MAX_ROWS}"
+    );
+    let knocks: Vec<(RowName, Uuid)> = tx.query(&sql, &[]).await?;
+    let release =
+        |(knock, job_id): (RowName, Uuid)| KeyChange::release(knock.with_purpose(Purpose::Unique), job_id);
+    let releases = knocks.into_iter().map(release).collect();
+    change_unless_locked(tx, releases).await.map(drop)
+}
+
+/// Reads the knock of a key. A database that locks no rows has none.
+pub(crate) async fn read_knock(tx: &mut Transaction<'_>, key: RowName) -> Result<Option<Holder>> {
+    if !tx.dialect.locks_rows() {
+        return Ok(None);
+    }
+    Ok(claims::read(tx, &[key.with_purpose(Purpose::Knock)]).await?.into_values().next())
+}
+
+fn rows_of_knock(key: RowName) -> Vec<RowName> {
+    let gate = key.has_purpose(Purpose::Unstarted).then_some(Purpose::Gate);
+    [Purpose::Knock].into_iter().chain(gate).map(|purpose| key.with_purpose(purpose)).collect()
 }
 
 pub(crate) async fn connection_id(tx: &mut Transaction<'_>) -> Result<i64> {
