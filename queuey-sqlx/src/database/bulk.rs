@@ -17,6 +17,12 @@ use crate::{
 /// Maximum number of rows in one statement. MariaDB turns a longer list of ids into a join.
 pub(crate) const MAX_ROWS: usize = 512;
 
+/// Maximum number of keys in one array of PostgreSQL.
+const MAX_ARRAY_KEYS: usize = 16 * MAX_ROWS;
+
+/// Number of keys that a single enqueue may read.
+const FEW_KEYS: usize = 16;
+
 /// Size of texts from which a statement takes no further row. MySQL limits the size of a statement.
 const MAX_BYTES: usize = 1 << 20;
 
@@ -187,17 +193,24 @@ pub(crate) async fn query_keys<R: Record>(
     keys.sort_unstable();
     keys.dedup();
     let mut rows = Vec::new();
-    for keys in keys.chunks(MAX_ROWS) {
+    for keys in keys.chunks(if tx.dialect == Dialect::Postgres { MAX_ARRAY_KEYS } else { MAX_ROWS }) {
         let mut values = Vec::new();
         let test = if tx.dialect == Dialect::Postgres {
             values.push(array(keys));
-            "= any(?::text[])".to_owned()
+            in_array(tx, keys.len()).to_owned()
         } else {
             format!("in {}", list(&mut values, keys))
         };
         rows.extend(tx.query(&sql.replace("IN_KEYS", &test), &values).await?);
     }
     Ok(rows)
+}
+
+/// Returns the comparison with any of `count` texts in an [`array`](fn@array). The plan of an application's transaction may
+/// scan the table, and `any` would then parse the whole array for each row.
+pub(crate) fn in_array(tx: &Transaction<'_>, count: usize) -> &'static str {
+    let is_cheap = count <= if tx.is_own() { MAX_ROWS } else { FEW_KEYS };
+    if is_cheap { "= any(?::text[])" } else { "in (select unnest(?::text[]))" }
 }
 
 /// A key whose text has no character that SQL would have to escape.

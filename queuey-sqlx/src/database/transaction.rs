@@ -146,6 +146,11 @@ impl<'a> Transaction<'a> {
         })
     }
 
+    /// Returns `false` for a transaction of the application.
+    pub(super) fn is_own(&self) -> bool {
+        matches!(self.link, Link::Own(_))
+    }
+
     /// Returns `true` if a query without parameters saves a round trip.
     pub(super) fn has_unsent(&self) -> bool {
         matches!(&self.link, Link::Own(own) if own.has_unsent())
@@ -333,7 +338,7 @@ impl Transaction<'_> {
 
     /// Returns `false` for the version that depends on privileges, if the application may have changed its role.
     fn shares(&self, version: Version) -> bool {
-        version != Version::V4 || matches!(self.link, Link::Own(_))
+        version != Version::V4 || self.is_own()
     }
 
     /// Returns the time if the tables have a version.

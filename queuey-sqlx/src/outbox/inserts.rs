@@ -53,7 +53,7 @@ impl<Q: QueueSet> Outbox<Q> {
         job: &Envelope,
         enqueue: &mut UniqueEnqueue<'_>,
     ) -> Result<bool> {
-        let Some(FreeKey { now, names, mut inserts }) = enqueue.find_free_key(tx).await? else {
+        let Some(FreeKey { now, names, mut inserts, condition }) = enqueue.find_free_key(tx).await? else {
             return Ok(false);
         };
         let name = enqueue.key_name();
@@ -67,7 +67,8 @@ impl<Q: QueueSet> Outbox<Q> {
         inserts.extend(outbox::insert_of(&[row], self.scope_name()));
 
         let wanted = inserts.iter().map(|insert| insert.rows).sum();
-        let written = series::run(tx, outbox::comment(self.is_polled()), inserts).instrument(span).await?;
+        let comment = outbox::comment(self.is_polled());
+        let written = series::run_if(tx, comment, condition, inserts).instrument(span).await?;
         if written < wanted {
             for name in names.iter().take(written) {
                 KeyChange::release(*name, job.job_id).apply(tx).await?;

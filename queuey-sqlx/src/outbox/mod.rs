@@ -129,7 +129,7 @@ impl<Q: QueueSet> Outbox<Q> {
     }
 
     /// Adds jobs with one statement for each 1,000 jobs or megabyte, and returns their ids in order. Adds none
-    /// if any job is invalid.
+    /// if any job is invalid. Unique jobs need a few more statements on PostgreSQL, and some for each job elsewhere.
     pub async fn enqueue_many<J: Job<Queue: SameSet<Q>>>(
         &self,
         tx: &mut sqlx::Transaction<'_, impl Database>,

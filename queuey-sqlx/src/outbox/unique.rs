@@ -1,7 +1,5 @@
 //! Enqueues under unique keys.
 
-use std::collections::BTreeMap;
-
 use queuey_core::{
     EnqueueOptions, Envelope, Job, QueueSet, SameSet,
     outbox::OutboxRow,
@@ -17,13 +15,14 @@ use crate::{
         unique::{
             enqueue::{Acquired, UniqueEnqueue},
             job_key::DEBOUNCED_METADATA,
+            many_keys::acquire_all,
             options::{Unique, UniqueJob},
             sharing,
         },
     },
     once::LAYER_NAME,
     outbox::Outbox,
-    table::owner::Owner,
+    table::{owner::Owner, tags::NewTags},
 };
 
 impl<Q: QueueSet> Outbox<Q> {
@@ -145,19 +144,15 @@ impl<Q: QueueSet> Outbox<Q> {
             return Ok(vec![UniqueJob::Enqueued(job.job_id)]);
         }
 
-        // 1. Take the keys in their sorted order, so that two calls can't wait for each other.
-        let mut order = Vec::from_iter(0..jobs.len());
-        order.sort_by_key(|position| &jobs[*position].1.unique.key);
-        let mut keys = BTreeMap::new();
-        for position in order {
-            keys.insert(position, jobs[position].1.acquire(tx).await?);
-        }
+        // 1. Take the keys.
+        let mut enqueues = Vec::from_iter(jobs.iter_mut().map(|(_, enqueue)| enqueue));
+        let keys = Box::pin(acquire_all(tx, &mut enqueues)).await?;
 
         // 2. Insert the new jobs in the order of the call.
         let mut results = Vec::new();
         let mut new = Vec::new();
         let mut holders = Vec::new();
-        for ((mut job, enqueue), key) in jobs.into_iter().zip(keys.into_values()) {
+        for ((mut job, enqueue), key) in jobs.into_iter().zip(keys) {
             match key {
                 Acquired::Repeat => results.push(UniqueJob::Exists(job.job_id)),
                 Acquired::Held(name, holder) => {
@@ -180,8 +175,15 @@ impl<Q: QueueSet> Outbox<Q> {
         record_enqueued(tx, &new, None).await?;
 
         // 3. Make them findable.
-        for (job, (name, enqueue)) in new.iter().zip(holders) {
-            enqueue.index_holder(tx, job, name).await?;
+        if new.iter().zip(&holders).any(|(job, (_, enqueue))| enqueue.needs_index(job)) {
+            let now = tx.now().await?;
+            let mut tags = NewTags::default();
+            for (job, (name, enqueue)) in new.iter().zip(&holders) {
+                tags.append(enqueue.index_of(job, *name, now));
+            }
+            tags.insert(tx).await?;
+        }
+        for (name, enqueue) in holders {
             enqueue.show_due_time(tx, name).await?;
         }
         Ok(results)

@@ -152,6 +152,10 @@ impl NewTags {
         );
     }
 
+    pub(crate) fn append(&mut self, other: NewTags) {
+        self.0.extend(other.0);
+    }
+
     pub(crate) async fn insert(self, tx: &mut Transaction<'_>) -> Result<()> {
         self.write(tx, Existing::ReplaceExcept(&[])).await
     }
@@ -234,6 +238,14 @@ pub(crate) async fn of_holder(
         tags.retain(|(_, at)| *at >= newest);
     }
     Ok(tags)
+}
+
+/// Returns the tags of these ids, each with its id and the time of its enqueue.
+pub(crate) async fn of_ids(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<Vec<(Uuid, (Uuid, u64))>> {
+    if ids.is_empty() || !is_usable(tx).await? {
+        return Ok(Vec::new());
+    }
+    query_keys(tx, "select tagged, tag, tagged_at from queuey_tags where tagged IN_KEYS", ids).await
 }
 
 /// Returns the spare rows of all jobs with this id.

@@ -84,6 +84,7 @@ mod contention;
 mod round_trips;
 mod shortcuts;
 mod until_started;
+mod bad_days;
 mod status;
 mod groups;
 mod concurrency;

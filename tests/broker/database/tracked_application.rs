@@ -78,6 +78,12 @@ impl<DB: Db> Site<DB> {
         Remote::start(&self.backend, |worker| worker.layer(self.tracker.clone())).await
     }
 
+    /// Creates the log that a cancellation needs, and leaves no worker running.
+    pub(crate) async fn allow_cancelling(&self) {
+        let worker = Remote::start(&self.backend, |it| it.layer(self.tracker.clone()).control(true)).await;
+        worker.running.stop().await;
+    }
+
     /// Starts a worker on another broker, which has only a copy of `job`.
     pub(crate) async fn worker_with_copy(&self, job: &Envelope) -> Remote {
         let backend = broker().await;

@@ -7,6 +7,7 @@ use crate::side::{OPEN, OtherQueue};
 
 const PROMISE: &str = "the holder of a key runs if a unique enqueue has returned it";
 const REPLACED: &str = "a job runs in place of the unstarted job that it replaces";
+const TIMELY: &str = "a delayed holder stands in for no earlier job of a key that lasts until a start";
 const APART: &str = "two applications don't share a unique key";
 
 const HOLDER: &str = "holder";
@@ -149,6 +150,10 @@ impl Feature for UniqueKeys {
         if self.end == End::Replaced && (second.note(EXISTS).is_some() || !holder.runs.is_empty()) {
             view.report(REPLACED, &[holder, second]);
         }
+        // The holder is delayed unless it expires, and the second job is due at once.
+        if self.is_until_started && self.end != End::Expires && second.note(EXISTS).is_some() {
+            view.report(TIMELY, &[holder, second]);
+        }
         let from = second.note(EXISTS).map(|at| if self.is_until_started { at } else { 0 });
         if from.is_some_and(|from| holder.runs.iter().all(|run| run.start < from)) {
             view.report(PROMISE, &[holder, second]);
@@ -196,7 +201,7 @@ impl UniqueKeys {
 
 #[test]
 fn each_rule_can_fail() {
-    let plan = UniqueKeys { at_ms: 0, is_until_started: true, end: End::Waits, is_shared: true };
+    let plan = UniqueKeys { at_ms: 0, is_until_started: true, end: End::Expires, is_shared: true };
     let (holder, refused) =
         (|| forged::job(HOLDER, 0), |role| forged::job(role, 0).excused().noted(EXISTS, 10_500));
     assert_eq!(forged::broken(&plan, &[holder().ran(11_000), refused(SECOND)]), [""; 0]);
@@ -204,6 +209,8 @@ fn each_rule_can_fail() {
         forged::broken(&plan, &[holder().ran(10_000), refused(SECOND), refused(FOREIGN)]),
         [APART, PROMISE]
     );
+    let delayed = UniqueKeys { end: End::Waits, ..plan };
+    assert_eq!(forged::broken(&delayed, &[holder().ran(11_000), refused(SECOND)]), [TIMELY]);
     let both = [holder().ran(11_000), forged::job(SECOND, 0).ran(11_000)];
     assert_eq!(forged::broken(&UniqueKeys { end: End::Replaced, ..plan }, &both), [REPLACED]);
 }

@@ -3,7 +3,7 @@
 //! The copies share a status and a unique key, but an expiry or the cancellation of a tag may end only an earlier copy.
 //! So a further enqueue leaves a mark with its time, and the end of an earlier copy leaves both alone.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use queuey_core::status::JobState;
 use uuid::Uuid;
@@ -61,17 +61,29 @@ impl Copies {
     }
 }
 
-/// Returns `true` if a further copy of a job would be dropped: the job has ended for good, or has started and `counts_start`.
-pub(crate) async fn is_spent(tx: &mut Transaction<'_>, job: &Identity, counts_start: bool) -> Result<bool> {
-    if !tags::is_usable(tx).await? {
-        return Ok(false);
+/// Returns the ids of the jobs whose further copies would be dropped: the job has ended for good, or has started and
+/// `counts_start`.
+pub(crate) async fn find_spent(
+    tx: &mut Transaction<'_>,
+    jobs: &[Identity],
+    counts_start: bool,
+) -> Result<BTreeSet<Uuid>> {
+    if jobs.is_empty() || !tags::is_usable(tx).await? {
+        return Ok(BTreeSet::new());
     }
-    let rows = jobs::read_well_formed(tx, &[vec![job.job_id], job.spare_ids()].concat()).await?;
+    let candidates = Vec::from_iter(jobs.iter().map(|job| [vec![job.job_id], job.spare_ids()].concat()));
     let has_started = |row: &JobRow| !row.state.is_final() && row.attempt > 0;
-    Ok(rows
+    let rows = jobs::read_well_formed(tx, &candidates.concat()).await?.into_iter();
+    let spent = rows.filter(|row| row.has_ended_for_good() || counts_start && has_started(row));
+    let spent = BTreeMap::from_iter(spent.map(|row| (row.id, row)));
+    let is_spent =
+        |job: &Identity, ids: &[Uuid]| ids.iter().filter_map(|id| spent.get(id)).any(|row| job.owns(row));
+    Ok(jobs
         .iter()
-        .filter(|row| job.owns(row))
-        .any(|row| row.has_ended_for_good() || counts_start && has_started(row)))
+        .zip(&candidates)
+        .filter(|(job, ids)| is_spent(job, ids))
+        .map(|(job, _)| job.job_id)
+        .collect())
 }
 
 fn depends_on_mark(request: &StatusRequest, row: &JobRow) -> bool {

@@ -3,7 +3,10 @@
 //! A cancellation can't free a unique key that is locked or uncommitted, or whose database is down. The enqueue that
 //! follows it therefore asks whether the key's holder is cancelled.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet, VecDeque},
+    sync::Arc,
+};
 
 use parking_lot::Mutex;
 use queuey_core::store::{Cancellation, QueueNames};
@@ -45,5 +48,23 @@ impl OwnCancellations {
         let applies =
             |it: &Cancellation| keys.iter().any(|&(key, since_ms)| key == it.key && since_ms <= it.at_ms);
         Ok(self.0.lock().iter().any(|(queues, it)| applies(it) && queues.covers(queue)))
+    }
+
+    /// Returns those of the holders that the cancellations may [cover](Self::cover), with at most one query for their tags.
+    pub(crate) async fn may_cover(
+        &self,
+        tx: &mut Transaction<'_>,
+        holders: &[Uuid],
+    ) -> Result<BTreeSet<Uuid>> {
+        let mut keys = Vec::from_iter(holders.iter().map(|holder| (*holder, (*holder, 0))));
+        if self.0.lock().iter().any(|(_, it)| may_be_of_tag(it)) {
+            keys.extend(tags::of_ids(tx, holders).await?);
+        }
+        let mut latest = BTreeMap::new();
+        for (_, it) in &*self.0.lock() {
+            latest.entry(it.key).and_modify(|at_ms| *at_ms = it.at_ms.max(*at_ms)).or_insert(it.at_ms);
+        }
+        keys.retain(|(_, (key, since_ms))| latest.get(key) >= Some(since_ms));
+        Ok(keys.into_iter().map(|(holder, _)| holder).collect())
     }
 }

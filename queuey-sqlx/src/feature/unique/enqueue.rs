@@ -1,6 +1,6 @@
 //! The steps of an enqueue under a unique key.
 
-use std::time::Duration;
+use std::{slice, time::Duration};
 
 use queuey_core::{Envelope, status::JobState, store::sql_millis as millis};
 use tracing::warn;
@@ -77,6 +77,7 @@ pub(crate) struct UniqueEnqueue<'a> {
 }
 
 /// The result of asking for a key.
+#[derive(Clone, Copy)]
 pub(crate) enum Acquired {
     /// The job is enqueued. It holds the key with this name.
     New(RowName),
@@ -98,7 +99,7 @@ impl UniqueEnqueue<'_> {
             Some(seen) => seen,
             None => &self.glance(tx).await?,
         };
-        if self.request().details.due_after.is_some() && !once::has_details(tx).await? {
+        if (self.unique.replaces || self.unique.debounce.is_some()) && !once::has_details(tx).await? {
             return Err(Error::NotMigrated {
                 feature: if self.unique.replaces { "`replace`" } else { "a debounce" },
             });
@@ -160,20 +161,8 @@ impl UniqueEnqueue<'_> {
         }
     }
 
-    /// Makes a new holder findable by its tags, and marks it as the newest copy of its id. Call it after the job's insert,
-    /// which may delete the status of an earlier copy with all its tags.
-    pub(crate) async fn index_holder(
-        &self,
-        tx: &mut Transaction<'_>,
-        job: &Envelope,
-        name: RowName,
-    ) -> Result<()> {
-        if !self.needs_index(job) {
-            return Ok(());
-        }
-        self.index_of(job, name, tx.now().await?).insert(tx).await
-    }
-
+    /// Returns the rows that make a new holder findable by its tags, and mark it as the newest copy of its id. Insert them after
+    /// the job, whose insert may delete the status of an earlier copy with all its tags.
     pub(crate) fn index_of(&self, job: &Envelope, name: RowName, now: i64) -> NewTags {
         let mut rows = NewTags::default();
         if !self.needs_index(job) {
@@ -195,7 +184,7 @@ impl UniqueEnqueue<'_> {
     }
 
     /// The status of a tracked job has its tags.
-    fn needs_index(&self, job: &Envelope) -> bool {
+    pub(crate) fn needs_index(&self, job: &Envelope) -> bool {
         self.unique.period.is_none() && (self.may_repeat || !job.is_tracked() && job.tags().next().is_some())
     }
 
@@ -232,6 +221,9 @@ impl UniqueEnqueue<'_> {
         } else if let Some(debounce) = unique.debounce {
             request.details.due_after = Some(debounce.quiet);
             request.details.latest_after = Some(debounce.at_most);
+        } else if unique.ends_at_start && !delay.is_zero() {
+            // An enqueue that is due earlier can't rely on this job.
+            request.details.due_after = Some(delay);
         }
         request
     }
@@ -339,7 +331,9 @@ impl UniqueEnqueue<'_> {
 
     async fn is_spent(&self, tx: &mut Transaction<'_>, id: Uuid) -> Result<bool> {
         let Some(job) = &self.tracked else { return Ok(false) };
-        copies::is_spent(tx, &job.with_id(id), self.unique.ends_at_start).await
+        let spent =
+            copies::find_spent(tx, slice::from_ref(&job.with_id(id)), self.unique.ends_at_start).await?;
+        Ok(!spent.is_empty())
     }
 
     /// Records that the job has asked for the key, and returns `true` if it has done so before. The repeat would

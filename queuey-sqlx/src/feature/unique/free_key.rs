@@ -4,10 +4,14 @@ use std::time::Duration;
 
 use crate::{
     Result,
-    database::{Transaction, series::Insert},
+    database::{
+        Transaction,
+        series::{Condition, Insert},
+    },
     feature::unique::enqueue::UniqueEnqueue,
     table::once::{
-        keys::Key,
+        buckets,
+        keys::{Holder, Key},
         names::{Purpose, RowName},
         shared_keys,
     },
@@ -18,6 +22,8 @@ pub(crate) struct FreeKey {
     /// The rows in the order of their locks. The job may have the key if all are written.
     pub(crate) names: Vec<RowName>,
     pub(crate) inserts: Vec<Insert>,
+    /// The try to lock the key's bucket, for an enqueue that must not wait.
+    pub(crate) condition: Option<Condition>,
 }
 
 impl UniqueEnqueue<'_> {
@@ -33,14 +39,15 @@ impl UniqueEnqueue<'_> {
             [Purpose::Knock, Purpose::Gate].map(|purpose| self.key_name().with_purpose(purpose));
         let glance = shared_keys::glance(tx, &[&names[..], &[knock, gate]].concat()).await?;
 
-        let is_used =
-            |name| glance.rows.get(name).is_some_and(|holder| holder.is_live() || holder.is_shareable());
+        let is_used = |name| glance.rows.get(name).is_some_and(Holder::is_in_use);
         let is_gated = self.may_share() && glance.rows.contains_key(&gate);
         if let Some(now) = glance.now
             && !is_gated
             && !names.iter().any(is_used)
         {
-            return Ok(Some(FreeKey { now, names, inserts: rows.iter().map(Key::to_insert).collect() }));
+            let inserts = rows.iter().map(Key::to_insert).collect();
+            let condition = self.may_share().then(|| buckets::condition(self.key_name()));
+            return Ok(Some(FreeKey { now, names, inserts, condition }));
         }
         self.seen = Some(glance.rows);
         Ok(None)

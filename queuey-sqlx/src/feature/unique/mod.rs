@@ -8,4 +8,5 @@ mod patience;
 pub(crate) mod release;
 pub(crate) mod sharing;
 pub(crate) mod free_key;
+pub(crate) mod many_keys;
 pub(crate) mod retries;

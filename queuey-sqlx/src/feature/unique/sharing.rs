@@ -1,17 +1,10 @@
 //! Lets the enqueues of a key that lasts until its job starts go ahead without waiting for each other.
 //!
-//! The enqueues that leave their work to the holder *share* the lock of its key, so the holder starts after their commits. A
-//! holder that finds its key locked *knocks*: it writes its id into a second row, and no further enqueue relies on it. It also
-//! leaves a *gate*, which is locked by the enqueue that takes the key next, because the others could not see an uncommitted key
-//! without waiting for it.
-//!
-//! An enqueue that meets a lock uses a *side key* of its connection, which no other transaction can have.
-//!
-//! An enqueue in another mode and a release update the key. On PostgreSQL they pass the sharers, for which the next holder then
-//! waits. On MySQL they wait, except that transactions which share the key would deadlock, and so take turns at its spare row.
+//! ARCHITECTURE.md has the rules, under "Unique keys".
 
 use std::time::Duration;
 
+use queuey_core::store::sql_millis as millis;
 use uuid::Uuid;
 
 use crate::{
@@ -19,10 +12,11 @@ use crate::{
     database::Transaction,
     feature::{
         duplicates::owned::{LockedKey, OwnedKey},
-        unique::enqueue::UniqueEnqueue,
+        unique::enqueue::{DUE_MARGIN_MS, UniqueEnqueue},
     },
     table::{
         once::{
+            buckets,
             claims::Holders,
             keys::{Holder, Key, holder_of},
             names::{Purpose, RowName},
@@ -93,7 +87,9 @@ impl UniqueEnqueue<'_> {
             if !self.may_share() {
                 return Ok(Some(Access::Exclusive));
             }
-            if rows.contains_key(&gate) && !shared_keys::try_lock(tx, gate).await? {
+            if !lock_bucket(tx, name).await?
+                || rows.contains_key(&gate) && !shared_keys::try_lock(tx, gate).await?
+            {
                 return Ok(Some(Access::Busy(name)));
             }
             // The keys of aliases must be locked in their order.
@@ -101,22 +97,22 @@ impl UniqueEnqueue<'_> {
             return Ok((!is_taken).then_some(Access::Exclusive));
         };
         if !self.owner.owns(&holder.queues) || !holder.is_shareable() {
-            return Ok(Some(Access::Exclusive));
+            let may_wait = !self.may_share() || !buckets::exist(tx);
+            return Ok(Some(if may_wait { Access::Exclusive } else { try_exclusive(tx, name).await? }));
         }
         if !self.may_share() {
             let could_deadlock = shared_keys::could_deadlock(tx, name, holder).await?;
             return Ok(Some(if could_deadlock { Access::Spare } else { Access::Exclusive }));
         }
         let knocker = rows.get(&knock).map(|row| row.job_id);
-        let access = if holder.is_live()
-            && self.is_served_by(holder, knocker)
-            && !self.is_stale(tx, name, holder.job_id).await?
+        if !holder.is_live()
+            || !self.is_served_by(holder, knocker)
+            || self.is_stale(tx, name, holder.job_id).await?
         {
-            shared_keys::try_share(tx, name, holder).await?.then_some(Access::Shared(name, holder.job_id))
-        } else {
-            shared_keys::try_lock(tx, name).await?.then_some(Access::Exclusive)
-        };
-        Ok(access.or(Some(Access::Busy(name))))
+            return try_exclusive(tx, name).await.map(Some);
+        }
+        let is_shared = shared_keys::try_share(tx, name, holder).await?;
+        Ok(Some(if is_shared { Access::Shared(name, holder.job_id) } else { Access::Busy(name) }))
     }
 
     /// Locks the side key of a busy key, and takes it unless its holder stays.
@@ -125,10 +121,8 @@ impl UniqueEnqueue<'_> {
         tx: &mut Transaction<'_>,
         busy: RowName,
     ) -> Result<LockedKey> {
-        let name = busy.side_key(shared_keys::connection_id(tx).await?);
-        let request = self.request();
-        let key = Key::new(name, self.job_id, request.lifetime.min(MAX_SIDE_LIFETIME))
-            .with_details(request.details);
+        let key = self.side_key(busy, shared_keys::connection_id(tx).await?);
+        let name = key.name;
         if let Some(holder) = key.acquire(tx).await? {
             if self.owner.owns(&holder.queues) && self.leaves_key_to(tx, name, &holder).await? {
                 return Ok(LockedKey { name, holder: Some(holder) });
@@ -136,6 +130,12 @@ impl UniqueEnqueue<'_> {
             key.take_from(tx, holder.job_id).await?;
         }
         Ok(LockedKey { name, holder: None })
+    }
+
+    pub(super) fn side_key(&self, busy: RowName, connection: i64) -> Key<'_> {
+        let request = self.request();
+        let lifetime = request.lifetime.min(MAX_SIDE_LIFETIME);
+        Key::new(busy.side_key(connection), self.job_id, lifetime).with_details(request.details)
     }
 
     /// Returns `true` if the holder of an exclusively locked key does the work of this job.
@@ -167,9 +167,28 @@ impl UniqueEnqueue<'_> {
         Ok(knock.is_some_and(|knock| knock.is_knock_of(holder)))
     }
 
-    fn is_served_by(&self, holder: &Holder, knocker: Option<Uuid>) -> bool {
-        holder.level() >= self.priority && knocker != Some(holder.job_id)
+    /// Returns `true` if an unstarted holder runs as soon as this job would.
+    pub(super) fn is_served_by(&self, holder: &Holder, knocker: Option<Uuid>) -> bool {
+        holder.level() >= self.priority && knocker != Some(holder.job_id) && !self.is_due_before(holder)
     }
+
+    fn is_due_before(&self, holder: &Holder) -> bool {
+        // The key of an earlier release has no due time, but outlasts its job's delay by the same expiry.
+        let due_in_ms = holder.due_in_ms.unwrap_or(holder.left_ms.saturating_sub(millis(self.unique.expiry)));
+        // Two enqueues for the same time compute it at different moments.
+        let margin = if self.own_delay.is_zero() { 0 } else { DUE_MARGIN_MS };
+        self.unique.debounce.is_none() && due_in_ms > millis(self.own_delay).saturating_add(margin)
+    }
+}
+
+/// Locks an existing key for a write, without waiting.
+async fn try_exclusive(tx: &mut Transaction<'_>, name: RowName) -> Result<Access> {
+    let is_locked = lock_bucket(tx, name).await? && shared_keys::try_lock(tx, name).await?;
+    Ok(if is_locked { Access::Exclusive } else { Access::Busy(name) })
+}
+
+async fn lock_bucket(tx: &mut Transaction<'_>, name: RowName) -> Result<bool> {
+    Ok(buckets::try_lock(tx, &[name]).await?.contains(&name))
 }
 
 /// Frees a key for the application. Returns `false` if it had no holder.

@@ -52,7 +52,7 @@ impl ClaimScript<'_> {
 fn insert_claims(rows: &[OwnRow<'_>]) -> String {
     format!(
         "insert into queuey_once (name, token, job_id, expires_at) values ({}) \
-         on conflict do nothing returning name, job_id, token, expires_at, queues;",
+         on conflict do nothing returning name, job_id, token, expires_at, queues, due_at;",
         own_values(rows)
     )
 }

@@ -74,7 +74,7 @@ pub(crate) async fn read(tx: &mut Transaction<'_>, names: &[RowName]) -> Result<
 }
 
 /// Reads and locks those of the rows that no other transaction has locked.
-pub(super) async fn lock_unlocked(tx: &mut Transaction<'_>, names: &[RowName]) -> Result<Holders> {
+pub(crate) async fn lock_unlocked(tx: &mut Transaction<'_>, names: &[RowName]) -> Result<Holders> {
     select(tx, names, tx.dialect.skip_locked()).await
 }
 

@@ -1,6 +1,6 @@
 //! Takes one row of `queuey_once`, and keeps it locked until the transaction ends.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use queuey_core::{outbox::KeyMode, store::sql_millis as millis};
 use uuid::Uuid;
@@ -8,7 +8,11 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::{
-        Dialect, Transaction, Value, Version, bulk::join, columns, record, series::Insert, text::storable,
+        Dialect, Transaction, Value, Version,
+        bulk::{array, join},
+        columns, record,
+        series::Insert,
+        text::storable,
         values,
     },
     table::{
@@ -61,6 +65,8 @@ record! {
     since V2 {
         /// See [`Owner::queues`]. Empty for a row without details.
         queues: String,
+        /// Time until the job is due. `None` unless the key knows that.
+        due_in_ms: Option<i64> = "due_at - NOW_MS",
     }
 }
 
@@ -82,6 +88,11 @@ impl Holder {
 
     pub(crate) fn is_live(&self) -> bool {
         self.left_ms > 0
+    }
+
+    /// Returns `true` if a job holds the key, or if transactions may still share its row.
+    pub(crate) fn is_in_use(&self) -> bool {
+        self.is_live() || self.is_shareable()
     }
 
     /// Returns `true` if this knock stems from the holder of a key, and not from an earlier enqueue of the same id.
@@ -204,6 +215,40 @@ impl<'a> Key<'a> {
         let sql = "delete from queuey_once where name = ? and token = ?";
         tx.execute(sql, &values![self.name, self.token]).await.map(drop)
     }
+}
+
+/// Does what [`Key::insert`] does for many rows in their order, with one statement of PostgreSQL. The tables must have
+/// [details](super::has_details). Returns the rows that were free or expired. All others are locked.
+pub(crate) async fn insert_all(tx: &mut Transaction<'_>, rows: &[&Key<'_>]) -> Result<BTreeSet<RowName>> {
+    const TEXTS: [&str; 8] =
+        ["name", "token", "job_id", "scope", "job_type", "queues", "key_text", "key_mode"];
+    const TIMES: [&str; 3] = ["due_at", "latest_at", "expires_at"];
+    if rows.is_empty() {
+        return Ok(BTreeSet::new());
+    }
+    let rows = Vec::from_iter(rows.iter().map(|row| row.columns(true)));
+    let column = |name: &str, missing: Value<'static>| {
+        array(rows.iter().map(|(names, _, values)| {
+            names
+                .iter()
+                .position(|own| *own == name)
+                .map_or(missing.clone(), |index| values[index].borrowed())
+        }))
+    };
+    let mut values = TEXTS.map(|name| column(name, "".into())).to_vec();
+    values.extend(TIMES.map(|name| column(name, (-1_i64).into())));
+    let names = [&TEXTS[..], &TIMES].concat();
+    let sql = format!(
+        "insert into queuey_once ({list}) \
+         select name, token, job_id, scope, job_type, queues, key_text, nullif(key_mode, ''), \
+         NOW_MS + nullif(due_at, -1), NOW_MS + nullif(latest_at, -1), coalesce(NOW_MS + nullif(expires_at, 0), 0) \
+         from unnest({}, {}) as new ({list}) {} returning name",
+        join(TEXTS.map(|_| "?::text[]")),
+        join(TIMES.map(|_| "?::bigint[]")),
+        replace_expired(Dialect::Postgres, &names[1..]),
+        list = names.join(", "),
+    );
+    Ok(BTreeSet::from_iter(tx.query(&sql, &values).await?))
 }
 
 /// Locks a row, and returns its holder, which may have expired. A plain read on MySQL would return the transaction's snapshot.

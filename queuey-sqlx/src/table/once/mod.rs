@@ -7,6 +7,7 @@ use crate::{
 
 pub(crate) mod names;
 pub(crate) mod keys;
+pub(crate) mod buckets;
 pub(crate) mod claims;
 pub(crate) mod claim_script;
 pub(crate) mod unique_keys;

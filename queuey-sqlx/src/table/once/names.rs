@@ -117,6 +117,11 @@ impl RowName {
         RowName { prefix: purpose.prefix(), hash }
     }
 
+    /// Reads the name of any row. Returns `None` for another text.
+    pub(super) fn of_text(text: &str) -> Option<Self> {
+        Self::parse(text, &Purpose::ALL)
+    }
+
     /// Reads the name of a unique key. Returns `None` for a text that names no such key.
     pub(crate) fn of_unique_key(text: &str) -> Option<Self> {
         Self::parse(text, &[Purpose::Unique, Purpose::Unstarted])
@@ -142,6 +147,10 @@ impl RowName {
     /// Returns the name of the key that a connection uses while this one is locked.
     pub(crate) fn side_key(self, connection: i64) -> Self {
         Self::new(Purpose::Unstarted, Uuid::new_v5(&self.hash, &connection.to_be_bytes()))
+    }
+
+    pub(super) fn hash(self) -> Uuid {
+        self.hash
     }
 
     pub(crate) fn has_purpose(self, purpose: Purpose) -> bool {
@@ -171,7 +180,7 @@ impl From<RowName> for Value<'_> {
 
 impl Field for RowName {
     fn read_field(row: &mut RowReader<'_>) -> Result<Self> {
-        Self::parse(&row.text()?, &Purpose::ALL).ok_or_else(|| malformed("a key has a malformed name"))
+        Self::of_text(&row.text()?).ok_or_else(|| malformed("a key has a malformed name"))
     }
 }
 

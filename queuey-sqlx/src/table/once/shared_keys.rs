@@ -1,6 +1,9 @@
 //! The statements on unique keys that many transactions use at once.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use uuid::Uuid;
 
@@ -8,7 +11,7 @@ use crate::{
     Result,
     database::{
         Dialect, MAX_ROWS, Transaction, Value, Version,
-        bulk::{array, query_keys},
+        bulk::{array, in_array, query_keys},
         failure::{Failure, is_deadlock},
         record, series, values,
     },
@@ -42,6 +45,7 @@ record! {
         token: Option<Uuid>,
         left_ms: i64 = "expires_at - NOW_MS",
         queues: String = "to_jsonb(queuey_once) ->> 'queues'",
+        due_in_ms: Option<i64> = "(to_jsonb(queuey_once) ->> 'due_at')::bigint - NOW_MS",
     }
 }
 
@@ -82,18 +86,20 @@ async fn glance_on_postgres(tx: &mut Transaction<'_>, names: &[RowName]) -> Resu
     // A plan that was cached for a small table would scan it for each key of a large transaction.
     let sql = format!(
         "select name, COLUMNS from queuey_once \
-         where name = any(?::text[]) and {is_safe} \
-         union all select ({is_safe})::text, '', '', NOW_MS, '' \
+         where name {} and {is_safe} \
+         union all select ({is_safe})::text, '', '', NOW_MS, '', null \
          from generate_series(1, ?::bigint) a, generate_series(1, ?::bigint) b \
          where {}",
+        in_array(tx, names.len()),
         tx.version_test(&series::VERSIONS)
     );
     let rows: Vec<(String, Seen)> =
         tx.query(&sql, &values![array(names.iter().copied()), 1_i64, 1_i64]).await?;
     let mut glance = Glance::default();
-    for (text, Seen { job_id, token, left_ms, queues }) in rows {
-        if let Some(name) = names.iter().find(|name| name.to_string() == text) {
-            glance.rows.insert(*name, Holder { job_id: job_id.unwrap_or_default(), token, left_ms, queues });
+    for (text, Seen { job_id, token, left_ms, queues, due_in_ms }) in rows {
+        if let Some(name) = RowName::of_text(&text) {
+            let job_id = job_id.unwrap_or_default();
+            glance.rows.insert(name, Holder { job_id, token, left_ms, queues, due_in_ms });
         } else {
             glance.now = (text == "true").then_some(left_ms);
             series::learn_versions(tx);
@@ -122,6 +128,17 @@ pub(crate) async fn try_share(tx: &mut Transaction<'_>, name: RowName, holder: &
         "select 1 from queuey_once where name = ? and token = ? for key share"
     };
     locks_at_once(tx, sql, &values![name, holder.token]).await
+}
+
+/// Does what [`try_share`] does for many keys on PostgreSQL, and returns those that it has locked.
+pub(crate) async fn try_share_all(tx: &mut Transaction<'_>, keys: &Holders) -> Result<BTreeSet<RowName>> {
+    if keys.is_empty() {
+        return Ok(BTreeSet::new());
+    }
+    let sql = "select name from queuey_once where (name, token) in (select * from unnest(?::text[], ?::text[])) \
+         for key share skip locked";
+    let values = [array(keys.keys().copied()), array(keys.values().map(|holder| holder.token))];
+    Ok(BTreeSet::from_iter(tx.query(sql, &values).await?))
 }
 
 /// Returns `true` if an update of a key waits for the transactions that share it.
