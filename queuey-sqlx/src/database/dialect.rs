@@ -52,6 +52,26 @@ impl Mode {
     pub(crate) const WRITE: Mode = Mode::Write(LockWait::Full);
 }
 
+impl LockWait {
+    fn on_postgres(self) -> &'static str {
+        match self {
+            LockWait::Minimal => "10ms",
+            LockWait::Brief => "250ms",
+            LockWait::Second => "1s",
+            LockWait::Full => "7s",
+        }
+    }
+
+    fn on_mysql(self) -> &'static str {
+        match self {
+            // Only MariaDB runs the comment, and allows no wait.
+            LockWait::Minimal => "1 /*M! - 1 */",
+            LockWait::Brief | LockWait::Second => "1",
+            LockWait::Full => "7",
+        }
+    }
+}
+
 impl Dialect {
     /// Returns `false` for a database that is locked as a whole.
     pub(crate) fn locks_rows(self) -> bool {
@@ -123,6 +143,15 @@ impl Dialect {
         }
     }
 
+    /// Returns the script that changes the wait of a write. It may be empty.
+    pub(super) fn set_wait(self, wait: LockWait) -> String {
+        match self {
+            Dialect::Postgres => format!("set local lock_timeout = '{}'", wait.on_postgres()),
+            Dialect::MySql => format!("set innodb_lock_wait_timeout = {}", wait.on_mysql()),
+            Dialect::Sqlite => String::new(),
+        }
+    }
+
     /// Returns the script that ends a transaction with `commit` or `rollback`, and restores the session's settings.
     pub(super) fn end(self, mode: Mode, verb: &str) -> String {
         match (self, mode) {
@@ -173,12 +202,7 @@ impl Dialect {
 }
 
 fn begin_on_postgres(wait: LockWait, idle_seconds: u64, turned_off: &[&str]) -> String {
-    let wait = match wait {
-        LockWait::Minimal => "10ms",
-        LockWait::Brief => "250ms",
-        LockWait::Second => "1s",
-        LockWait::Full => "7s",
-    };
+    let wait = wait.on_postgres();
     let mut script = format!(
         "begin isolation level read committed; set local lock_timeout = '{wait}'; \
          set local idle_in_transaction_session_timeout = '{idle_seconds}s'"
@@ -190,12 +214,7 @@ fn begin_on_postgres(wait: LockWait, idle_seconds: u64, turned_off: &[&str]) -> 
 }
 
 fn begin_on_mysql(wait: LockWait, idle_seconds: u64) -> String {
-    let wait = match wait {
-        // Only MariaDB runs the comment, and allows no wait.
-        LockWait::Minimal => "1 /*M! - 1 */",
-        LockWait::Brief | LockWait::Second => "1",
-        LockWait::Full => "7",
-    };
+    let wait = wait.on_mysql();
     // The default level locks gaps, so enqueues would wait while the relay waits for the broker.
     format!(
         "set @queuey_idle = @@wait_timeout, @queuey_lock_wait = @@innodb_lock_wait_timeout, \

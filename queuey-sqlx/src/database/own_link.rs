@@ -23,7 +23,7 @@ pub(super) struct OwnLink<'a> {
     pool: &'a Pool,
     /// `None` once the connection is released or given up.
     connection: Option<Box<dyn Pooled>>,
-    mode: Mode,
+    pub(super) mode: Mode,
     pub(super) time_limit: Duration,
     /// The statements that go ahead of the next one.
     unsent: String,

@@ -9,7 +9,7 @@ use crate::{
     Error, Result,
     database::{
         connection::{Connection, Rows, Statement, Value},
-        dialect::{Dialect, IDLE_SCAN_SECONDS, Mode},
+        dialect::{Dialect, IDLE_SCAN_SECONDS, LockWait, Mode},
         driver::Database,
         failure::{Failure, explain},
         own_link::OwnLink,
@@ -99,6 +99,12 @@ impl<'a> Transaction<'a> {
         if let Link::Own(own) = &mut self.link {
             own.time_limit = time_limit;
         }
+    }
+
+    /// Changes the wait of a write that has begun with the minimal one. Any other transaction keeps its wait.
+    pub(crate) async fn set_wait_of_retry(&mut self, wait: LockWait) -> Result<()> {
+        let is_retry = matches!(&self.link, Link::Own(own) if own.mode == Mode::Write(LockWait::Minimal));
+        if is_retry { self.script(&self.dialect.set_wait(wait)).await } else { Ok(()) }
     }
 
     /// Awaits work outside the database, and meanwhile keeps the locks of a scan. The next statement reports a lost connection.

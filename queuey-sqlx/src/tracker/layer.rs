@@ -1,21 +1,29 @@
 //! The tracker as a layer: admits each run of a tracked job, and records each outcome before its settlement.
 
-use std::{ops::ControlFlow, sync::Arc};
+use std::{ops::ControlFlow, sync::Arc, time::Duration};
 
 use queuey_core::{
     BoxError, BoxFuture, Envelope, JobContext, JobResult, Layer, Next, Settling,
     observe::JobOutcome,
     store::{Application, Cancellation, ProblemReporter, StoreLayer, Tracking, tracking},
 };
+use tokio::time::sleep;
 use tracing::warn;
 use uuid::Uuid;
 
 use crate::{
     Result,
-    database::Database,
-    feature::{cancellations::of_ids, tracking::TRACKER_NAME},
+    database::{Database, Mode, transact},
+    feature::{
+        cancellations::{Cancelled, of_ids},
+        tracking::TRACKER_NAME,
+    },
+    table::jobs,
     tracker::{Tracker, run::Run, start::Starter, watch::watch},
 };
+
+/// Pause before another try to record a cancellation.
+const CANCEL_RETRY_PAUSE: Duration = Duration::from_secs(2);
 
 impl<DB: Database> Layer for Tracker<DB> {
     async fn call(&self, ctx: JobContext, next: Next) -> JobResult {
@@ -118,10 +126,27 @@ impl<DB: Database> Tracker<DB> {
             let tracker = self.clone();
             tokio::spawn(async move {
                 while let Some(cancelled) = tracker.cancelled.take() {
-                    // After a failure, a job gets its state when it arrives.
-                    let _ = tracker.statuses.cancel_jobs(&tracker.batches, cancelled).await;
+                    if let Err(error) = tracker.statuses.cancel_jobs(&tracker.batches, &cancelled).await {
+                        tokio::spawn(tracker.clone().retry_cancelled(cancelled, error));
+                    }
                 }
             });
+        }
+    }
+
+    /// Reports a failure, and adds the cancellations again unless their worker has ended. The next worker reads them from the log.
+    async fn retry_cancelled(self, cancelled: Cancelled, error: BoxError) {
+        let pool = &self.statuses.pool;
+        let has_statuses = transact!(pool, Mode::Read, |tx| jobs::is_usable(tx).await).await;
+        if pool.is_closed() || matches!(has_statuses, Ok(false)) {
+            return;
+        }
+        warn!(%error, "cannot record a cancellation in the statuses of its jobs; retrying");
+        let application = cancelled.application.map(|application| Arc::downgrade(&application));
+        sleep(CANCEL_RETRY_PAUSE).await;
+        match application.map(|application| application.upgrade()) {
+            Some(None) => {}
+            application => self.end_cancelled(application.flatten().as_ref(), &cancelled.cancellations),
         }
     }
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     Result,
-    database::Transaction,
+    database::{LockWait, Transaction},
     feature::status::{change::Change, locking::LockedRows, request::StatusRequest},
     table::{
         key_id::KeyId,
@@ -65,6 +65,8 @@ impl LockedLimits {
             return Ok(keys);
         }
         limits::require(tx).await?;
+        // No application locks a limit. With less patience than the other batches, a retry would never get its turn.
+        tx.set_wait_of_retry(LockWait::Brief).await?;
         for round in 0..=MAX_ADDITIONS {
             // A single key usually exists. Several are created first, so that they are locked in their order.
             if round > 0 || wanted.len() > 1 {
@@ -73,6 +75,7 @@ impl LockedLimits {
             keys.add(limits::lock(tx, &Vec::from_iter(wanted)).await?);
             missing.retain(|id, _| !keys.rows.contains_key(id));
             if missing.is_empty() {
+                tx.set_wait_of_retry(LockWait::Minimal).await?;
                 return Ok(keys);
             }
             wanted = missing.keys().copied().collect();

@@ -7,7 +7,7 @@ use std::{
     mem,
 };
 
-use queuey_core::Envelope;
+use queuey_core::{Envelope, status::JobState};
 use uuid::Uuid;
 
 use crate::{
@@ -74,12 +74,27 @@ impl LockedLimits {
         Ok(released.jobs)
     }
 
+    /// Frees the reservations whose jobs were cancelled without the lock of their key.
+    pub(super) async fn unreserve_cancelled(&mut self, tx: &mut Transaction<'_>) -> Result<()> {
+        let reserved = Vec::from_iter(self.rows.values().flat_map(KeyRow::reserved));
+        self.unreserve(tx, &reserved, |state| state == JobState::Cancelled).await
+    }
+
     /// Frees the postponed reservations whose jobs have ended.
     async fn unreserve_ended(&mut self, tx: &mut Transaction<'_>) -> Result<()> {
         let postponed =
             Vec::from_iter(self.rows.values().filter(|key| key.has_held()).flat_map(KeyRow::postponed));
-        for row in jobs::read_well_formed(tx, &postponed).await? {
-            if row.state.is_final()
+        self.unreserve(tx, &postponed, JobState::is_final).await
+    }
+
+    async fn unreserve(
+        &mut self,
+        tx: &mut Transaction<'_>,
+        ids: &[Uuid],
+        is_over: fn(JobState) -> bool,
+    ) -> Result<()> {
+        for row in jobs::read_well_formed(tx, ids).await? {
+            if is_over(row.state)
                 && let Some(key) = row.limit.and_then(|id| self.rows.get_mut(&id))
             {
                 key.unreserve(row.id);

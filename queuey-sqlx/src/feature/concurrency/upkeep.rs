@@ -75,6 +75,20 @@ pub(crate) async fn set_limit(
     pool.repeat_while_locked(LockWait::Full, setting).await
 }
 
+/// Frees the reservations of cancelled jobs, and dismisses the first of those that are held. Returns `true` if
+/// [`check_keys`] may find more.
+pub(crate) async fn refill_after_cancellation(pool: &Pool, ids: &[KeyId]) -> Result<bool> {
+    let refilling = || {
+        transact!(pool, Mode::WRITE, |tx| {
+            let mut keys = LockedLimits::lock(tx, &[], ids.iter().copied().collect()).await?;
+            keys.seeks_ended = true;
+            keys.unreserve_cancelled(tx).await?;
+            Ok(keys.finish(tx).await? >= MAX_ROWS)
+        })
+    };
+    pool.repeat_while_locked(LockWait::Full, refilling).await
+}
+
 /// Refills the keys whose places have expired, and deletes idle keys. Returns `true` if more may be due.
 pub(crate) async fn check_keys(pool: &Pool) -> Result<bool> {
     let due = transact!(pool, Mode::Read, |tx| limits::due_for_check(tx).await).await?;

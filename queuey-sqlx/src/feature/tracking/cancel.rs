@@ -1,12 +1,13 @@
 //! Cancels waiting jobs and groups, and waives members.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use queuey_core::{
     BoxError, BoxFuture, Envelope,
     status::{GroupState, JobState},
     store::{Cancellation, group_of, key_of_tag},
 };
+use tracing::warn;
 use uuid::Uuid;
 
 use crate::{
@@ -14,17 +15,22 @@ use crate::{
     database::{MAX_ROWS, Mode, TIMEOUT, batcher::Batcher, failure::within, transact},
     feature::{
         cancellations::{Cancelled, TagSearch},
-        concurrency::upkeep::check_keys,
         status::{
             change::{Cause, Change, Verdict},
             request::{StatusRequest, Target},
         },
-        tracking::{Statuses, changes::apply_changes},
+        tracking::{
+            Statuses,
+            changes::apply_changes,
+            marking::{Marking, Patience},
+        },
     },
     table::{
         groups,
         groups::{FollowUp, GroupRow},
-        jobs, outbox,
+        jobs,
+        jobs::job_row::JobRow,
+        outbox,
         outbox::StoredJob,
         tags::{MarkKind, TaggedId},
         time::{NEVER, unsigned},
@@ -34,28 +40,32 @@ use crate::{
 /// Remaining delay from which a cancelled member is deleted from the outbox. No relay is publishing such a row.
 const MIN_DELETED_DELAY_MS: i64 = 60_000;
 
+/// Another worker is probably marking a locked page of a tag. Further cancellations wait, and a failed one is repeated.
+const WITH_TAGS: Patience = Patience { pause: Duration::from_secs(1), for_skipped: Duration::from_secs(2) };
+
+/// A locked member is probably that of a batch, and the application waits.
+const WITH_GROUPS: Patience = Patience { pause: Duration::from_millis(20), for_skipped: TIMEOUT };
+
 impl Statuses {
     /// Ends the waiting jobs to which cancellations apply, by their ids and by their tags.
     pub(crate) async fn cancel_jobs(
         &self,
         batches: &Arc<Batcher<StatusRequest>>,
-        cancelled: Cancelled,
+        cancelled: &Cancelled,
     ) -> Result<(), BoxError> {
-        let target = cancelled.application.map_or(Target::Row, Target::RowOf);
-        let cancel = |id, cause, at_ms| StatusRequest::new(id, target.clone(), Change::Cancel(cause, at_ms));
-        let by_id = cancelled.cancellations.iter().map(|it| cancel(it.key, Cause::Id, it.at_ms)).collect();
-        batches.request_all(by_id).await?;
-        let mut search = TagSearch::start(&self.pool, &cancelled.cancellations).await?;
-        while let Some((Cancellation { key, at_ms }, page)) = search.next_page(MarkKind::Status).await? {
-            let ids = Vec::from_iter(page.iter().map(|tagged| tagged.id));
-            let tags = transact!(&self.pool, Mode::Read, |tx| jobs::read_tags(tx, &ids).await).await?;
-            let request = |tagged: &TaggedId| {
-                Some(cancel(tagged.id, cause_of(tagged, key, tags.get(&tagged.id)?)?, at_ms))
-            };
-            let by_tag = page.iter().filter_map(request).collect();
-            batches.request_all(by_tag).await?;
-        }
-        Ok(())
+        let target = cancelled.application.clone().map_or(Target::Row, Target::RowOf);
+        let by_id = |it: &Cancellation| {
+            StatusRequest::new(it.key, target.clone(), Change::Cancel(Cause::Id, it.at_ms))
+        };
+        let by_tag = async {
+            let mut marking = Marking::new(self, WITH_TAGS);
+            let marked = self.mark_tagged(&mut marking, &cancelled.cancellations, &target).await;
+            marking.finish(marked).await
+        };
+        let (by_id, by_tag) =
+            tokio::join!(batches.request_all(cancelled.cancellations.iter().map(by_id).collect()), by_tag);
+        by_id?;
+        Ok(by_tag?)
     }
 
     /// Cancels a group and its open members. Returns `false` if the group is unknown, has succeeded or has another scope.
@@ -81,34 +91,53 @@ impl Statuses {
     /// Cancels the open members of a cancelled group.
     pub(super) fn cancel_members<'a>(&'a self, group: Uuid) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
-            let mut after = None;
-            let mut has_delayed = false;
-            let mut has_limited = false;
-            loop {
-                // Without statistics on a new group, a plain read would sort all its members for each page.
-                let reading =
-                    transact!(&self.pool, Mode::Scan, |tx| jobs::open_members(tx, group, after).await);
-                let members = within(TIMEOUT, reading).await?;
-                let Some(last) = members.last() else { break };
-                after = Some(last.id);
-                has_limited |= members.iter().any(|row| row.limit.is_some());
-                has_delayed |= members
-                    .iter()
-                    .any(|row| row.run == 0 && row.timing.time() > Some(row.now + MIN_DELETED_DELAY_MS));
-                let requests = Vec::from_iter(
-                    members.iter().map(|row| StatusRequest::of_row(row.id, Change::Cancel(Cause::Group, 0))),
-                );
-                self.commit(&requests).await?;
-            }
+            let mut marking = Marking::new(self, WITH_GROUPS);
+            let marked = self.mark_members(&mut marking, group).await;
+            let has_delayed = matches!(marked, Ok(true));
+            marking.finish(marked.map(drop)).await?;
             self.change_group(group, |group| group.check_at = NEVER).await?;
-            // The last members may still be at the front of their keys. After a failure, a sweep dismisses them.
-            while has_limited && check_keys(&self.pool).await.unwrap_or(false) {}
-            if has_delayed {
-                // The members are cancelled. Those that stay in the outbox end when they arrive.
-                let _ = self.delete_delayed_members(group).await;
+            if has_delayed && let Err(error) = self.delete_delayed_members(group).await {
+                warn!(%error, %group, "cannot delete the delayed members of a cancelled group; they end when they are due");
             }
             Ok(())
         })
+    }
+
+    async fn mark_tagged(
+        &self,
+        marking: &mut Marking<'_>,
+        cancellations: &[Cancellation],
+        target: &Target,
+    ) -> Result<()> {
+        let mut search = TagSearch::start(&self.pool, cancellations).await?;
+        while let Some((Cancellation { key, at_ms }, page)) = search.next_page(MarkKind::Status).await? {
+            let ids = Vec::from_iter(page.iter().map(|tagged| tagged.id));
+            let tags = transact!(&self.pool, Mode::Read, |tx| jobs::read_tags(tx, &ids).await).await?;
+            let request = |tagged: &TaggedId| {
+                let cause = cause_of(tagged, key, tags.get(&tagged.id)?)?;
+                Some(StatusRequest::new(tagged.id, target.clone(), Change::Cancel(cause, at_ms)))
+            };
+            marking.add_page(&Vec::from_iter(page.iter().filter_map(request))).await?;
+        }
+        Ok(())
+    }
+
+    /// Returns `true` if a member has a long delay left.
+    async fn mark_members(&self, marking: &mut Marking<'_>, group: Uuid) -> Result<bool> {
+        let mut after = None;
+        let mut has_delayed = false;
+        loop {
+            // Without statistics on a new group, a plain read would sort all its members for each page.
+            let reading = transact!(&self.pool, Mode::Scan, |tx| jobs::open_members(tx, group, after).await);
+            let members = within(TIMEOUT, reading).await?;
+            let Some(last) = members.last() else { return Ok(has_delayed) };
+            after = Some(last.id);
+            has_delayed |= members
+                .iter()
+                .any(|row| row.run == 0 && row.timing.time() > Some(row.now + MIN_DELETED_DELAY_MS));
+            let cancel = |row: &JobRow| StatusRequest::of_row(row.id, Change::Cancel(Cause::Group, 0));
+            marking.add_page(&Vec::from_iter(members.iter().map(cancel))).await?;
+        }
     }
 
     async fn delete_delayed_members(&self, group: Uuid) -> Result<()> {

@@ -26,9 +26,19 @@ pub(crate) type Verdicts = Vec<Option<Verdict>>;
 #[derive(Clone, Copy)]
 pub(crate) struct Terms {
     pub(crate) retention: Duration,
-    /// True for a transaction in which the lock of a limit could stop all its jobs for long. A job that such a
-    /// transaction ends keeps its reservation until it arrives.
-    pub(crate) may_stay_open: bool,
+    pub(crate) reach: Reach,
+}
+
+/// The rows that a transaction locks besides statuses and groups. Without the lock of its limit, an ended job keeps its
+/// reservation.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Reach {
+    /// No further rows, because the transaction may stay open.
+    Statuses,
+    /// The marks of the newest copies.
+    Copies,
+    /// Those marks, and the limits.
+    Limits,
 }
 
 /// The locked rows on which the change of a status depends.
@@ -41,7 +51,7 @@ struct Related {
 
 impl Terms {
     /// The terms of an application or an operator.
-    pub(crate) const OUTSIDE_WORKER: Terms = Terms { retention: DEFAULT_RETENTION, may_stay_open: true };
+    pub(crate) const OUTSIDE_WORKER: Terms = Terms { retention: DEFAULT_RETENTION, reach: Reach::Statuses };
 }
 
 /// Applies up to [`MAX_ROWS`](crate::database::MAX_ROWS) requests in their order.
@@ -83,8 +93,10 @@ pub(crate) fn apply_changes<'a>(
 impl Related {
     async fn lock(tx: &mut Transaction<'_>, rows: &LockedRows<'_>, terms: Terms) -> Result<Self> {
         let mut related = Related::default();
-        if !terms.may_stay_open {
+        if terms.reach >= Reach::Copies {
             related.copies = Copies::lock(tx, rows).await?;
+        }
+        if terms.reach >= Reach::Limits {
             related.limits = LockedLimits::lock_for(tx, rows).await?;
         }
         related.cancelled_groups = lock_cancelled_groups(tx, rows).await?;

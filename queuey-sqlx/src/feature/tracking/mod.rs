@@ -11,7 +11,7 @@ use crate::{
     feature::{
         group::advance_group,
         status::{DEFAULT_RETENTION, request::StatusRequest},
-        tracking::changes::{Terms, Verdicts, apply_changes},
+        tracking::changes::{Reach, Terms, Verdicts, apply_changes},
     },
     table::{groups, groups::GroupRow},
 };
@@ -20,6 +20,7 @@ mod key_check;
 mod claims;
 pub(crate) mod changes;
 mod shortcut;
+mod marking;
 mod cancel;
 pub(crate) mod sweep;
 pub(crate) mod storage;
@@ -64,6 +65,6 @@ impl Statuses {
     }
 
     fn terms(&self) -> Terms {
-        Terms { retention: self.retention, may_stay_open: false }
+        Terms { retention: self.retention, reach: Reach::Limits }
     }
 }

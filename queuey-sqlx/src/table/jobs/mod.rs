@@ -17,6 +17,7 @@ use crate::{
     table::{
         cursors,
         jobs::job_row::{JobRow, Success, parse_list},
+        key_id::KeyId,
         tags,
     },
 };
@@ -30,6 +31,18 @@ const JOBS: Table = Table { name: "queuey_jobs", primary_key: &["id"], from_now:
 
 /// The columns that never change.
 const FIXED: &[&str] = &["group_id", "job_type", "queue", "job_id", "tags", "enqueued_at"];
+
+/// Condition for the jobs that have yet to end.
+const IS_OPEN: &str = "state in ('waiting', 'running', 'retrying')";
+
+record! {
+    pub(crate) struct OpenJob {
+        id: Uuid,
+    }
+    since V4 {
+        limit: Option<KeyId> = "limit_id",
+    }
+}
 
 record! {
     pub(crate) struct MemberAnswer {
@@ -100,6 +113,16 @@ pub(crate) async fn lock_unlocked(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Res
     select(tx, "id", ids, tx.dialect.skip_locked()).await
 }
 
+/// Returns those of the jobs that have yet to end.
+pub(crate) async fn read_open(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<Vec<OpenJob>> {
+    select_open(tx, ids, "").await
+}
+
+/// Locks those of the jobs that have yet to end, and that no other transaction has locked.
+pub(crate) async fn lock_open(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<Vec<OpenJob>> {
+    select_open(tx, ids, tx.dialect.skip_locked()).await
+}
+
 /// Deletes locked rows with their cursors and tags.
 pub(crate) async fn delete(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<()> {
     tx.script(&for_keys(tx.dialect, "delete from queuey_jobs where id IN_KEYS", ids)).await?;
@@ -140,7 +163,7 @@ pub(crate) async fn open_members(
     group: Uuid,
     after: Option<Uuid>,
 ) -> Result<Vec<JobRow>> {
-    let sql = members_query("COLUMNS", "and state in ('waiting', 'running', 'retrying')", MAX_ROWS);
+    let sql = members_query("COLUMNS", &format!("and {IS_OPEN}"), MAX_ROWS);
     tx.query(&sql, &values![group, after]).await
 }
 
@@ -159,6 +182,13 @@ fn members_query(columns: &str, condition: &str, limit: usize) -> String {
         "select {columns} from queuey_jobs where group_id > '' and group_id = ? and id > ? {condition} \
          order by group_id, id limit {limit}"
     )
+}
+
+async fn select_open(tx: &mut Transaction<'_>, ids: &[Uuid], lock: &str) -> Result<Vec<OpenJob>> {
+    let hint = tx.dialect.by_primary_key();
+    let sql =
+        format!("select COLUMNS from queuey_jobs {hint} where id IN_KEYS and {IS_OPEN} order by id {lock}");
+    query_keys(tx, &sql, ids).await
 }
 
 async fn select<R: Record>(

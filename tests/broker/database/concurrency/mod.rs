@@ -10,6 +10,7 @@ mod unique_keys;
 mod crashes;
 mod exclusion;
 mod waiting;
+mod contention;
 
 use std::{ops::Deref, time::Duration};
 

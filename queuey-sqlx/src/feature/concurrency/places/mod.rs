@@ -230,6 +230,11 @@ impl KeyRow {
         self.places.iter().filter(|(_, place)| place.since > self.now).map(|((id, _), _)| *id)
     }
 
+    /// Returns the jobs that have a reservation, which may be late.
+    pub(crate) fn reserved(&self) -> impl Iterator<Item = Uuid> {
+        self.places.keys().filter(|(_, stage)| !matches!(stage, Stage::Running(_))).map(|(id, _)| *id)
+    }
+
     /// Records that a job no longer waits on the broker.
     pub(crate) fn unreserve(&mut self, job_id: Uuid) {
         for stage in [Stage::Reserved, Stage::Late] {
