@@ -44,7 +44,7 @@ use crate::{
             unique_keys::{KeyChange, KeyLocks},
         },
         outbox,
-        outbox::{StoredJob, selection::Selection, survey, survey::SURVEY_TIMEOUT},
+        outbox::{StoredJob, dead_rows, selection::Selection, survey, survey::SURVEY_TIMEOUT},
     },
 };
 
@@ -53,6 +53,9 @@ const MAX_LISTED: u32 = 1_000;
 
 /// Time that a statement may take to reach its rows.
 const LOCK_MARGIN: Duration = Duration::from_millis(250);
+
+/// Age from which a snapshot is reported regardless of the dead rows in the outbox. The other tables grow too.
+const OLD_SNAPSHOT: Duration = Duration::from_secs(3_600);
 
 const LOCKED_KEY: &str = "an open transaction has locked the unique key; try again when it has ended";
 
@@ -105,7 +108,18 @@ macro_rules! reply_of {
 
 impl<DB: Database> OutboxTables for Tables<DB> {
     fn survey(&self) -> TablesReply<'_, OutboxSurvey> {
-        reply_of!(self, Mode::Read, |tx, scope| survey_with_waits(tx, scope))
+        reply(async {
+            let pool = self.pool();
+            let surveying =
+                transact!(&pool, Mode::Read, |tx| survey_with_waits(tx, self.scope.as_deref()).await);
+            let mut survey = surveying.await?;
+            if pool.counts_dead_rows() {
+                let described = describe_old_snapshot(&pool).await;
+                survey.old_snapshot = described
+                    .unwrap_or_else(|error| Some(format!("cannot check for an old snapshot: {error}")));
+            }
+            Ok(survey)
+        })
     }
 
     fn rows<'a>(&'a self, filter: &'a RowFilter) -> TablesReply<'a, Vec<StoredRow>> {
@@ -198,11 +212,29 @@ impl<DB: Database> OutboxTables for Tables<DB> {
 }
 
 async fn survey_with_waits(tx: &mut Transaction<'_>, scope: Option<&str>) -> Result<OutboxSurvey> {
+    tx.set_time_limit(SURVEY_TIMEOUT);
     let mut survey = survey_tables(tx, scope).await?;
     if !survey.keys.is_empty() {
         add_waits(tx, &mut survey.keys).await?;
     }
     Ok(survey)
+}
+
+/// Returns a sentence on the oldest snapshot, if that is old or keeps many dead rows.
+async fn describe_old_snapshot(pool: &Pool) -> Result<Option<String>> {
+    let oldest = transact!(pool, Mode::Read, |tx| dead_rows::oldest_snapshot(tx).await).await?;
+    let Some(snapshot) = oldest else { return Ok(None) };
+    // The first count also has the rows that no snapshot needs.
+    let count = || transact!(pool, Mode::Scan, |tx| dead_rows::count(tx).await);
+    let has_many = count().await?.count >= dead_rows::MANY && count().await?.count >= dead_rows::MANY;
+    let since = snapshot.age().map(|age| format!(" for {} min", age.as_secs() / 60)).unwrap_or_default();
+    Ok((has_many || snapshot.age() >= Some(OLD_SNAPSHOT)).then(|| {
+        format!(
+            "{} has kept the tables from being vacuumed{since}, so they grow and jobs become slower: end it unless it is \
+             a backup or an import that still works",
+            snapshot.owner
+        )
+    }))
 }
 
 async fn run_row_now(tx: &mut Transaction<'_>, scope: Option<&str>, row: i64) -> Result<bool> {

@@ -155,6 +155,9 @@ pub struct OutboxSurvey {
     /// A sentence that names the schemas and the repair, if PostgreSQL finds the tables in several schemas. `None` if the
     /// tables are in one schema.
     pub split: Option<String>,
+    /// A sentence that names the session or the replication slot whose old snapshot keeps PostgreSQL from vacuuming the
+    /// tables. `None` if no snapshot does harm.
+    pub old_snapshot: Option<String>,
     /// The keys that hold the most jobs, the fullest first, and the keys that have their own limit.
     pub keys: Vec<LimitedKey>,
 }

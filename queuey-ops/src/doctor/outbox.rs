@@ -105,6 +105,7 @@ fn check(survey: &OutboxSurvey, missing: &BTreeSet<&str>) -> Vec<Finding> {
         );
         findings.push(finding(Severity::Warning, ABOUT, detail));
     }
+    findings.extend(survey.old_snapshot.clone().map(|detail| finding(Severity::Warning, ABOUT, detail)));
     let outdated = "the tables have an earlier version: run `queuey outbox migrate`";
     findings.extend(survey.needs_migration.then(|| finding(Severity::Warning, ABOUT, outdated)));
     findings

@@ -25,7 +25,7 @@ pub(crate) mod batcher;
 pub(crate) use bulk::{MAX_ROWS, columns};
 pub(crate) use connection::{Value, values};
 pub(crate) use dialect::{Dialect, LockWait, Mode};
-pub(crate) use driver::open_pool;
+pub(crate) use driver::{Commits, open_pool};
 pub use driver::{Database, advise_on_certificates, with_demanded_tls};
 pub(crate) use failure::TIMEOUT;
 pub(crate) use pool::Pool;

@@ -3,13 +3,13 @@
 use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
-use tokio::{sync::Notify, time::Instant};
+use tokio::time::Instant;
 
 use crate::{
     Error, Result,
     database::{
         dialect::{Dialect, LockWait},
-        driver::{AnyPool, Database, Pooled},
+        driver::{AnyPool, Commits, Database, Pooled},
         failure::{Failure, TIMEOUT, within},
         version::SchemaCache,
     },
@@ -68,9 +68,14 @@ impl Pool {
         self.dialect() == Dialect::Postgres
     }
 
-    /// Notifies `wake` of each commit that adds outbox rows, until the connection fails.
-    pub(crate) async fn listen(&self, wake: &Notify) -> Result<()> {
-        self.connections.listen(wake).await
+    /// Returns `true` if the database can count the deleted rows that it keeps for old snapshots.
+    pub(crate) fn counts_dead_rows(&self) -> bool {
+        self.dialect() == Dialect::Postgres
+    }
+
+    /// Tells `commits` of each commit that adds outbox rows, until the connection fails.
+    pub(crate) async fn listen(&self, commits: Commits<'_>) -> Result<()> {
+        self.connections.listen(commits).await
     }
 
     /// Runs a transaction within [`TIMEOUT`]. With a full `wait`, and on a database that is locked as a whole, repeats it

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuey_core::store::ProblemReporter;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tracing::warn;
 
 use crate::{
@@ -13,6 +13,12 @@ use crate::{
 };
 
 const INTERVAL: Duration = Duration::from_secs(2);
+
+/// Pause after a search for late rows, as a multiple of its duration. Beside a backup, it reads all deleted rows.
+const SEARCH_PAUSE_FACTOR: u32 = 100;
+
+/// Limit of that pause.
+const MAX_SEARCH_PAUSE: Duration = Duration::from_secs(10);
 
 /// Number of further checks that must find the same late row. The rows of a long transaction are late at its commit.
 const MIN_CHECKS: u64 = 2;
@@ -24,6 +30,7 @@ const NO_RELAY: &str = "jobs with a `concurrency` wait in the outbox, and no rel
 pub(super) async fn watch(pool: Pool, scope: String, health: ProblemReporter) {
     let mut stuck = None;
     let mut checks = 0;
+    let mut next_search = Instant::now();
     loop {
         sleep(INTERVAL).await;
         if health.is_closed() || pool.is_closed() {
@@ -31,8 +38,16 @@ pub(super) async fn watch(pool: Pool, scope: String, health: ProblemReporter) {
         }
         // A relay checks the keys less often, and an earlier version never. The jobs themselves report an outage.
         while check_keys(&pool).await.unwrap_or(false) {}
+        let began = Instant::now();
+        if began < next_search {
+            continue;
+        }
         let reading = transact!(&pool, Mode::Scan, |tx| held::first_late_release(tx, &scope).await);
         let Ok(late) = reading.await else { continue };
+        // A late row is checked again soon.
+        if late.is_none() {
+            next_search = began + (began.elapsed() * SEARCH_PAUSE_FACTOR).min(MAX_SEARCH_PAUSE);
+        }
         checks = if late.is_some() && late == stuck { checks + 1 } else { 0 };
         stuck = late;
         if health.set((checks >= MIN_CHECKS).then(|| NO_RELAY.to_owned())) {

@@ -31,9 +31,9 @@ macro_rules! impl_driver {
 
             $(fn listen_for_commits<'a>(
                 pool: &'a sqlx::Pool<Self>,
-                wake: &'a tokio::sync::Notify,
+                commits: super::Commits<'a>,
             ) -> BoxFuture<'a, crate::Result<()>> {
-                Box::pin($listen(pool, wake))
+                Box::pin($listen(pool, commits))
             })?
         }
 

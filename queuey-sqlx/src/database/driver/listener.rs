@@ -1,10 +1,11 @@
 //! PostgreSQL's notifications of new outbox rows.
 
-use std::{io, time::Duration};
+use std::{io, sync::atomic::Ordering::Relaxed, time::Duration};
 
 use sqlx::{Executor, PgPool, postgres::PgListener};
-use tokio::{sync::Notify, time::timeout};
+use tokio::time::timeout;
 
+use super::Commits;
 use crate::{
     Result,
     database::failure::{TIMEOUT, within},
@@ -13,10 +14,10 @@ use crate::{
 /// Time without a notification after which the connection is tested. Only a write reveals that it has fallen silent.
 const PROBE_AFTER: Duration = Duration::from_secs(10);
 
-/// Notifies `wake` of each commit, until the connection fails or falls silent.
-pub(super) async fn listen(pool: &PgPool, wake: &Notify) -> Result<()> {
+/// Tells `commits` of each commit, until the connection fails or falls silent.
+pub(super) async fn listen(pool: &PgPool, commits: Commits<'_>) -> Result<()> {
     let mut listener = within(TIMEOUT, subscribe(pool)).await?;
-    wake.notify_one();
+    commits.wake.notify_one();
     loop {
         let Ok(received) = timeout(PROBE_AFTER, listener.try_recv()).await else {
             within(TIMEOUT, async { Ok(listener.execute(r#"LISTEN "queuey_outbox""#).await?) }).await?;
@@ -25,7 +26,8 @@ pub(super) async fn listen(pool: &PgPool, wake: &Notify) -> Result<()> {
         if received?.is_none() {
             return Err(sqlx::Error::Io(io::ErrorKind::ConnectionAborted.into()).into());
         }
-        wake.notify_one();
+        commits.has_heard.store(true, Relaxed);
+        commits.wake.notify_one();
     }
 }
 

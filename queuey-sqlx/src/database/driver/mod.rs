@@ -1,6 +1,11 @@
 //! The adapter for sqlx. It keeps the database's type and sqlx's many trait bounds out of all other signatures.
 
-use std::{future::pending, iter, sync::Arc, time::Duration};
+use std::{
+    future::pending,
+    iter,
+    sync::{Arc, atomic::AtomicBool},
+    time::Duration,
+};
 
 use queuey_core::BoxFuture;
 use sqlx::pool::PoolConnection;
@@ -46,6 +51,15 @@ mod sealed {
     }
 }
 
+/// The receiver of a database's notifications.
+#[derive(Debug, Clone, Copy)]
+pub struct Commits<'a> {
+    /// Fires at each notification, and when the listener starts.
+    pub(crate) wake: &'a Notify,
+    /// Is set before a notification fires.
+    pub(crate) has_heard: &'a AtomicBool,
+}
+
 /// The calls that depend on the database's type.
 pub trait Driver: sqlx::Database {
     /// Returns a connection without its type.
@@ -54,8 +68,11 @@ pub trait Driver: sqlx::Database {
     /// Runs statements without parameters in one round trip, and returns the rows of all.
     fn fetch_script(connection: &mut Self::Connection, sql: String) -> BoxFuture<'_, Result<Box<dyn Rows>>>;
 
-    /// Notifies `wake` of each commit that adds outbox rows, until the connection fails. The default waits forever.
-    fn listen_for_commits<'a>(_pool: &'a sqlx::Pool<Self>, _wake: &'a Notify) -> BoxFuture<'a, Result<()>> {
+    /// Tells `commits` of each commit that adds outbox rows, until the connection fails. The default waits forever.
+    fn listen_for_commits<'a>(
+        _pool: &'a sqlx::Pool<Self>,
+        _commits: Commits<'a>,
+    ) -> BoxFuture<'a, Result<()>> {
         Box::pin(pending())
     }
 }
@@ -79,7 +96,7 @@ pub(super) trait AnyPool: Send + Sync {
     /// Returns a further pool of one connection, with the same hooks.
     fn spare(&self) -> Arc<dyn AnyPool>;
 
-    fn listen<'a>(&'a self, wake: &'a Notify) -> BoxFuture<'a, Result<()>>;
+    fn listen<'a>(&'a self, commits: Commits<'a>) -> BoxFuture<'a, Result<()>>;
 }
 
 /// A connection of a pool. After a drop, it returns to the pool if it answers a ping, and is otherwise closed.
@@ -145,8 +162,8 @@ impl<DB: Database> AnyPool for sqlx::Pool<DB> {
         Arc::new(options.connect_lazy_with((*self.connect_options()).clone()))
     }
 
-    fn listen<'a>(&'a self, wake: &'a Notify) -> BoxFuture<'a, Result<()>> {
-        DB::listen_for_commits(self, wake)
+    fn listen<'a>(&'a self, commits: Commits<'a>) -> BoxFuture<'a, Result<()>> {
+        DB::listen_for_commits(self, commits)
     }
 }
 

@@ -30,7 +30,7 @@ use crate::{
     outbox::relay::{
         Relay,
         judge::{Case, is_partly_delivered, judge},
-        lanes::{Flow, Flows, Task},
+        lanes::{Flow, Flows, Pace, Task},
         routes::Routes,
     },
     table::{
@@ -39,7 +39,7 @@ use crate::{
         outbox,
         outbox::{
             due,
-            due::{Content, DueRow, End, Penalty, Taken, Tries},
+            due::{Content, DueRow, End, Penalty, Search, Taken, Tries},
             selection::{EVENT_LABEL, Selection},
         },
     },
@@ -174,7 +174,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             selection.except.extend(routes.ordered_labels());
         }
 
-        let taken = due::take(tx, &selection, end, self.batch_size).await?;
+        let taken = self.poll(tx, task, &selection, end).await?;
         outcomes.flows.has_more = taken.has_more || end == End::Newest;
         outcomes.has_backlog = taken.has_more && end == End::Oldest;
         let mut entries = self.sort_out(taken, &routes, outcomes);
@@ -197,7 +197,30 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             outcomes.applicants.push(applicant);
             false
         });
+        if entries.iter().any(|entry| entry.row.tries != Tries::Untried && entry.job.key_limit().is_some()) {
+            self.note_admitted();
+        }
         Ok(entries)
+    }
+
+    /// Reads due rows. Only the main task has a position.
+    async fn poll(
+        &self,
+        tx: &mut Transaction<'_>,
+        task: &Task,
+        selection: &Selection,
+        end: End,
+    ) -> Result<Taken> {
+        let began = Instant::now();
+        // The rows that a paused lane waits for may precede the position.
+        let has_position = *task == Task::Main && self.state.lanes.lock().next(Pace::Main).is_none();
+        let from = if has_position { self.state.position.lock().start(began) } else { None };
+        let taken = due::take(tx, selection, Search { end, from, limit: self.batch_size }).await?;
+        if *task == Task::Main && end == End::Oldest {
+            let oldest = taken.rows.first().map(|(_, row)| row.due_at);
+            self.state.position.lock().on_poll(from, oldest, began);
+        }
+        Ok(taken)
     }
 
     async fn apply_limits(&self, task: &Task, outcomes: &mut Outcomes) -> Result<()> {

@@ -3,7 +3,7 @@
 //! A batch leaves out the jobs that need a place. A transaction of their own then admits or holds them, so that no key
 //! stays locked while the relay waits for the broker. The next batch publishes the admitted jobs.
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
 use queuey_core::{Backend, Envelope, store::sql_millis as millis};
 use tokio::time::Instant;
@@ -44,6 +44,8 @@ pub(super) struct Gate {
     /// the newest rows, which would otherwise wait for all of it.
     pub(super) turned: Vec<Task>,
     pub(super) published_at: Option<Instant>,
+    /// True if a notification has preceded the batch that was published then.
+    was_announced: bool,
 }
 
 impl Gate {
@@ -52,10 +54,15 @@ impl Gate {
         if self.turned.extract_if(.., |it| it == task).count() > 0 { End::Newest } else { End::Oldest }
     }
 
-    /// Returns the longest pause of a relay. The end of a published job releases the next, and its notification may
-    /// get lost.
-    pub(super) fn pause(&self) -> Duration {
-        self.published_at.map_or(Duration::MAX, |at| (at.elapsed() / PAUSES_PER_RUN).max(STREAM_INTERVAL / 2))
+    /// Returns the longest pause of a relay. The end of a published job releases the next, so a relay that hears no
+    /// notifications must poll for that.
+    pub(super) fn pause(&self, has_heard: bool) -> Duration {
+        match self.published_at {
+            Some(at) if !self.was_announced && !has_heard => {
+                (at.elapsed() / PAUSES_PER_RUN).max(STREAM_INTERVAL / 2)
+            }
+            _ => Duration::MAX,
+        }
     }
 }
 
@@ -66,7 +73,6 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         if row.tries != Tries::Untried {
             limit.is_admitted = true;
             limit.apply_to(job);
-            self.state.gate.lock().published_at = Some(Instant::now());
             return None;
         }
         let limited = Limited::new(Identity::scope_of(job, Some(&self.scope)), limit, job);
@@ -77,6 +83,13 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             rank: Rank::of(job, None),
             limited,
         })
+    }
+
+    /// Notes that a batch publishes jobs with a concurrency.
+    pub(super) fn note_admitted(&self) {
+        let mut gate = self.state.gate.lock();
+        gate.published_at = Some(Instant::now());
+        gate.was_announced = self.state.has_heard.swap(false, Relaxed);
     }
 
     /// Admits or holds rows, and returns the number of held rows. A failure postpones only the rows of its key.

@@ -11,6 +11,7 @@ use std::{
 use gate::Gate;
 use lanes::{Lanes, Pace, Task};
 use parking_lot::Mutex;
+use position::Position;
 use queuey_core::{
     Backend, QueueConfig, QueueSet, QueueSets,
     store::{CheckReporter, HealthCheck},
@@ -38,6 +39,7 @@ mod routes;
 mod lanes;
 mod judge;
 mod gate;
+mod position;
 mod batch;
 mod watch;
 mod tasks;
@@ -66,6 +68,8 @@ const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(10);
 /// - A relay that has lost its broker keeps its current rows until their publish times out, and leaves further rows to other relays.
 /// - A queue that stops confirming delays the other queues once, by the backend's `publish_timeout`, or by `blocked_timeout` in an alarm.
 /// - Millions of due rows of failing queues or other applications slow each relay.
+/// - While an old snapshot of PostgreSQL keeps thousands of deleted rows, most polls skip those. The jobs of a transaction that
+///   has stayed open for over a second then wait for a full poll. That comes every 1 to 10 s, depending on the number of rows.
 /// - The search for due rows gets 10 s, or up to twice its last duration. The surveys that count rows get 60 s.
 /// - If the `LISTEN` connection is quiet for 10 s, the relay tests it, and replaces it if the test fails.
 /// - `NOTIFY` serializes the commits of PostgreSQL, so a store with a relay leaves it out if enqueues are less than 2 ms apart. Such
@@ -95,6 +99,9 @@ pub struct Relay<DB: Database, B: Backend + ?Sized = dyn Backend> {
 struct State {
     lanes: Mutex<Lanes>,
     gate: Mutex<Gate>,
+    position: Mutex<Position>,
+    /// True if a notification has arrived since the relay last published jobs with a concurrency.
+    has_heard: AtomicBool,
     /// Wakes the task of each [`Pace`] when it gets a lane, and the main task after a commit.
     wake: [Notify; 3],
     /// Brings the next survey forward.
@@ -201,6 +208,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
                 _ = async { tokio::join!(relay.run_main(&stopped), side(Pace::Slow), side(Pace::Failing)) } => {}
                 () = relay.wake_at_commits(), if relay.listens => {}
                 () = relay.watch(check) => {}
+                () = relay.count_dead_rows(), if relay.pool.counts_dead_rows() => {}
                 () = relay.delete_expired_keys() => {}
                 () = relay.sweep_statuses() => {}
             }

@@ -1,6 +1,6 @@
 //! The loops of a running relay.
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
 use queuey_core::Backend;
 use tokio::{
@@ -8,12 +8,12 @@ use tokio::{
     time::{Instant, sleep, timeout},
 };
 use tokio_util::sync::CancellationToken;
-use tracing::{error, warn};
+use tracing::{debug, error, warn};
 
 use super::{BATCH_TIMEOUT, MAINTENANCE_INTERVAL};
 use crate::{
     Error,
-    database::{Database, Mode, TIMEOUT, failure::within, transact},
+    database::{Commits, Database, Mode, TIMEOUT, failure::within, transact},
     feature::{counters::count_error, tracking::sweep::SWEEP_FAILED},
     outbox::{
         relay::{
@@ -22,11 +22,14 @@ use crate::{
         },
         stream::STREAM_INTERVAL,
     },
-    table::{jobs, once, outbox},
+    table::{jobs, once, outbox, outbox::dead_rows},
 };
 
 /// Pause after a batch in which rows failed and none was confirmed. It limits the load from such a backlog.
 const FAILED_BATCH_PAUSE: Duration = Duration::from_millis(50);
+
+/// Interval of counting the dead rows while they are few. Counting many takes as long as a full poll.
+const COUNT_INTERVAL: Duration = Duration::from_secs(2);
 
 const NO_BROKER: &str = "the relay has no connection to the broker, and leaves its rows to other relays";
 
@@ -44,7 +47,8 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             if !has_more {
                 let next = self.state.lanes.lock().next(Pace::Main);
                 let pause = next.map_or(Duration::MAX, |(_, until)| until - Instant::now());
-                let pause = pause.min(self.state.gate.lock().pause());
+                let pause = pause.min(self.state.gate.lock().pause(self.state.has_heard.load(Relaxed)));
+                let pause = pause.min(self.state.position.lock().pause(Instant::now()));
                 let woken = async {
                     tokio::select! {
                         () = main.notified() => {}
@@ -125,11 +129,27 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     }
 
     pub(super) async fn wake_at_commits(&self) {
+        let commits =
+            Commits { wake: &self.state.wake[Pace::Main as usize], has_heard: &self.state.has_heard };
         loop {
-            if let Err(error) = self.pool.listen(&self.state.wake[Pace::Main as usize]).await {
+            if let Err(error) = self.pool.listen(commits).await {
                 warn!(%error, "the relay cannot listen for commits; polling until it can");
             }
             sleep(MAINTENANCE_INTERVAL).await;
+        }
+    }
+
+    /// Tells the main task whether its polls should skip the dead rows.
+    pub(super) async fn count_dead_rows(&self) {
+        loop {
+            let mut pause = MAINTENANCE_INTERVAL;
+            match transact!(&self.pool, Mode::Scan, |tx| dead_rows::count(tx).await).await {
+                Ok(dead) if self.state.position.lock().on_count(&dead, Instant::now()) => {}
+                Ok(_) => pause = COUNT_INTERVAL,
+                // The batches report an outage.
+                Err(error) => debug!(%error, "the relay cannot count the dead rows of the outbox"),
+            }
+            sleep(pause).await;
         }
     }
 

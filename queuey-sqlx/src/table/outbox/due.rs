@@ -66,6 +66,15 @@ pub(crate) enum End {
     Newest,
 }
 
+/// The due rows that a batch asks for.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Search {
+    pub(crate) end: End,
+    /// The earliest due time that must be read. `None` for all. A database may read earlier rows too.
+    pub(crate) from: Option<i64>,
+    pub(crate) limit: usize,
+}
+
 /// The consequence of a failed publish for its row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Penalty {
@@ -111,15 +120,10 @@ impl End {
 }
 
 /// Reads due rows, and locks them if the database can.
-pub(crate) async fn take(
-    tx: &mut Transaction<'_>,
-    selection: &Selection,
-    end: End,
-    limit: usize,
-) -> Result<Taken> {
+pub(crate) async fn take(tx: &mut Transaction<'_>, selection: &Selection, search: Search) -> Result<Taken> {
     let mut taken = match tx.dialect {
-        Dialect::MySql => search_and_lock(tx, selection, end, limit).await?,
-        _ => lock_in_search(tx, selection, end, limit).await?,
+        Dialect::MySql => search_and_lock(tx, selection, search.end, search.limit).await?,
+        _ => lock_in_search(tx, selection, search).await?,
     };
     taken.rows.sort_unstable_by_key(|(_, row)| (row.due_at, row.id));
     Ok(taken)
@@ -177,15 +181,12 @@ pub(crate) async fn record_failure(
     Ok(())
 }
 
-async fn lock_in_search(
-    tx: &mut Transaction<'_>,
-    selection: &Selection,
-    end: End,
-    limit: usize,
-) -> Result<Taken> {
-    let mut values = Vec::new();
+async fn lock_in_search(tx: &mut Transaction<'_>, selection: &Selection, search: Search) -> Result<Taken> {
+    let Search { end, from, limit } = search;
+    let mut values = Vec::from_iter(from.map(Value::from));
+    let start = if from.is_some() { " and due_at >= ?" } else { "" };
     let sql = format!(
-        "select envelope, COLUMNS from queuey_outbox where due_at <= NOW_MS{} order by {} limit {limit} {}",
+        "select envelope, COLUMNS from queuey_outbox where due_at <= NOW_MS{start}{} order by {} limit {limit} {}",
         selection.conditions(tx.dialect, &mut values),
         end.order(),
         tx.dialect.skip_locked()

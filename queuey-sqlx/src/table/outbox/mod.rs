@@ -24,6 +24,7 @@ use crate::{
 pub(crate) mod selection;
 pub(crate) mod due;
 pub(crate) mod held;
+pub(crate) mod dead_rows;
 pub(crate) mod survey;
 pub(crate) mod skipping;
 
