@@ -11,6 +11,7 @@ mod river;
 mod groups;
 mod limits;
 mod store;
+mod bad_day;
 mod bull;
 
 use std::time::Duration;
@@ -21,7 +22,7 @@ use riverqueue::sqlx::postgres::PgPoolOptions;
 use servers::Servers;
 use work::{COLUMNS, Figures, Plan};
 
-const USAGE: &str = "usage: queuey-bench-peers [store [--only TEXT]... | tracked | groups | limits | fairness] [--rounds N] [--round-trip MS] [--job MS]";
+const USAGE: &str = "usage: queuey-bench-peers [store [--only TEXT]... | bad-day | tracked | groups | limits | fairness] [--rounds N] [--round-trip MS] [--job MS]";
 
 struct Arguments {
     rounds: u64,
@@ -59,13 +60,15 @@ const CONTENDERS: [(Contender, &str, &str); 8] = [
 
 fn main() -> Result<()> {
     let mut words = std::env::args().skip(1).peekable();
-    let part =
-        words.next_if(|word| ["store", "tracked", "groups", "limits", "fairness"].contains(&word.as_str()));
+    let part = words.next_if(|word| {
+        ["store", "bad-day", "tracked", "groups", "limits", "fairness"].contains(&word.as_str())
+    });
     let arguments = arguments(words)?;
     let Arguments { rounds, round_trip, job, .. } = arguments;
     let servers = Servers::start(round_trip)?;
     match part.as_deref() {
         Some("store") => return store::compare(&servers.urls, &arguments),
+        Some("bad-day") => return bad_day::compare(&servers.urls, &arguments),
         Some("groups") => return runtime()?.block_on(groups::compare(servers.urls.clone(), rounds)),
         Some("limits") => return runtime()?.block_on(limits::compare(servers.urls.clone(), rounds)),
         Some("fairness") => return runtime()?.block_on(limits::wait_behind(servers.urls.clone())),

@@ -109,10 +109,7 @@ impl Case {
 
 /// Prints the jobs per second of each case in each set-up, and the latencies in the first set-up.
 pub(crate) fn compare(urls: &Urls, arguments: &Arguments) -> Result<()> {
-    PrometheusBuilder::new()
-        .set_buckets_for_metric(Matcher::Suffix("_seconds".into()), &SECONDS)?
-        .set_buckets_for_metric(Matcher::Full("queuey_job_attempts".into()), &ATTEMPTS)?
-        .install_recorder()?;
+    record_metrics()?;
     let is_chosen =
         |name: &str| arguments.only.is_empty() || arguments.only.iter().any(|it| name.contains(it));
     let mut turns = Vec::new();
@@ -143,6 +140,15 @@ pub(crate) fn compare(urls: &Urls, arguments: &Arguments) -> Result<()> {
         }
     }
     print(&measured, arguments.rounds);
+    Ok(())
+}
+
+/// Installs the recorder that the checklist asks for.
+pub(crate) fn record_metrics() -> Result<()> {
+    PrometheusBuilder::new()
+        .set_buckets_for_metric(Matcher::Suffix("_seconds".into()), &SECONDS)?
+        .set_buckets_for_metric(Matcher::Full("queuey_job_attempts".into()), &ATTEMPTS)?
+        .install_recorder()?;
     Ok(())
 }
 
@@ -186,7 +192,7 @@ async fn create_template(postgres: &str, setup: usize, rows: u64) -> Result<()> 
     Ok(())
 }
 
-async fn run(url: &str, script: String) -> Result<()> {
+pub(crate) async fn run(url: &str, script: String) -> Result<()> {
     let mut connection = PgConnection::connect(url).await?;
     sqlx::Executor::execute(&mut connection, sqlx::raw_sql(AssertSqlSafe(script))).await?;
     Ok(connection.close().await?)
