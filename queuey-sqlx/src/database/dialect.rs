@@ -48,6 +48,13 @@ const IDLE_WRITE_SECONDS: u64 = 5;
 /// The same time for a scan.
 pub(super) const IDLE_SCAN_SECONDS: u64 = 15;
 
+/// The settings that PostgreSQL turns off, so that a statement uses the index of its order.
+///
+/// An outbox is usually empty, so its statistics suggest a table scan or the wrong index just when a backlog has built up. So
+/// does a plan that was cached for any empty table. A backlog also makes the planner compile each query, which takes longer
+/// than the batch.
+const BY_INDEX: [&str; 4] = ["enable_seqscan", "enable_bitmapscan", "enable_sort", "jit"];
+
 impl Mode {
     pub(crate) const WRITE: Mode = Mode::Write(LockWait::Full);
 }
@@ -113,17 +120,10 @@ impl Dialect {
     pub(super) fn begin(self, mode: Mode) -> String {
         match (self, mode) {
             (Dialect::Postgres, Mode::Read) => begin_on_postgres(LockWait::Second, 10, &[]),
-            // An outbox is usually empty, so its statistics suggest a table scan just when a backlog has built up.
-            // A backlog also makes the planner compile each query, which takes longer than the batch.
-            (Dialect::Postgres, Mode::Scan) => begin_on_postgres(
-                LockWait::Full,
-                IDLE_SCAN_SECONDS,
-                &["enable_seqscan", "enable_bitmapscan", "enable_sort", "jit"],
-            ),
-            // A plan that was cached for an empty table would otherwise scan it.
-            (Dialect::Postgres, Mode::Write(wait)) => {
-                begin_on_postgres(wait, IDLE_WRITE_SECONDS, &["enable_seqscan", "enable_bitmapscan", "jit"])
+            (Dialect::Postgres, Mode::Scan) => {
+                begin_on_postgres(LockWait::Full, IDLE_SCAN_SECONDS, &BY_INDEX)
             }
+            (Dialect::Postgres, Mode::Write(wait)) => begin_on_postgres(wait, IDLE_WRITE_SECONDS, &BY_INDEX),
             // A stricter level would take its snapshot before the script's lock.
             // A script waits for open transactions within one statement. `transaction_timeout` exists from PostgreSQL 17.
             (Dialect::Postgres, Mode::Migration) => "begin isolation level read committed; \

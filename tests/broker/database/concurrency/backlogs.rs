@@ -223,9 +223,8 @@ async fn a_new_key_passes_a_backlog_after_a_publish_has_failed() {
 #[tokio::test]
 async fn a_relay_reads_only_its_batches_of_a_backlog_that_postgres_has_analyzed_before_the_commit() {
     let app = App::new(Store::<sqlx::Postgres>::shared().await).await;
-    app.sql("alter table queuey_outbox set (autovacuum_enabled = off)").await;
-    app.store.tracker.set_concurrency::<Sync>("a", Some(250)).await.unwrap();
     let connect = || sqlx::postgres::PgPoolOptions::new().max_connections(1).connect_lazy(&app.url).unwrap();
+    app.store.tracker.set_concurrency::<Sync>("a", Some(250)).await.unwrap();
     // A connection reports its counts at the latest when it closes.
     let read_pages = async |pool: sqlx::PgPool, change: &str| {
         pool.close().await;
@@ -235,14 +234,19 @@ async fn a_relay_reads_only_its_batches_of_a_backlog_that_postgres_has_analyzed_
         app.sql(sql).await[0].parse::<u32>().unwrap()
     };
     let pool = connect();
+    // An earlier backlog has left the statistics of the columns.
+    let earlier = "alter table queuey_outbox set (autovacuum_enabled = off); \
+        insert into queuey_outbox (due_at, envelope) select n / 1000, '' from generate_series(1, 50000) n; \
+        analyze queuey_outbox; truncate queuey_outbox restart identity";
+    sqlx::raw_sql(earlier).execute(&pool).await.unwrap();
     let mut tx = pool.begin().await.unwrap();
     let jobs = Vec::from_iter((0..500).map(|number| sync("a", number)));
     app.store.outbox.enqueue_many(&mut tx, &jobs).await.unwrap();
-    let later = "insert into queuey_outbox (due_at, envelope) select 4e12, '' from generate_series(1, 50000)";
+    let later = "insert into queuey_outbox (due_at, envelope) select 4e12 + n, repeat('x', 600) from generate_series(1, 50000) n";
     sqlx::query(later).execute(&mut *tx).await.unwrap();
     app.sql("analyze queuey_outbox").await;
     tx.commit().await.unwrap();
-    let before = read_pages(pool, "n_tup_ins").await;
+    let before = read_pages(pool, "n_tup_ins - 50000").await;
 
     let pool = connect();
     // A lock timeout postpones the batch.
