@@ -68,8 +68,9 @@ impl LockedLimits {
         // No application locks a limit. With less patience than the other batches, a retry would never get its turn.
         tx.set_wait_of_retry(LockWait::Brief).await?;
         for round in 0..=MAX_ADDITIONS {
-            // A single key usually exists. Several are created first, so that they are locked in their order.
-            if round > 0 || wanted.len() > 1 {
+            // A single key usually exists, and so do those of admitted jobs. Other keys are created first, so that all are
+            // locked in their order.
+            if round > 0 || wanted.len() > 1 && missing.values().any(|key| !key.limit.is_admitted) {
                 limits::create(tx, &missing).await?;
             }
             keys.add(limits::lock(tx, &Vec::from_iter(wanted)).await?);

@@ -35,6 +35,9 @@ const MAX_READ_BYTES: usize = 32_000;
 /// Maximum number of lines in one query, on a database without arrays.
 const MAX_LINES_PER_QUERY: usize = 64;
 
+/// Maximum number of the statements with which PostgreSQL changes the turns of a batch.
+const MAX_UPDATES: usize = 2;
+
 /// The column `due_at` of a row that is not set aside.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Turn {
@@ -156,7 +159,9 @@ pub(crate) async fn set_turns(tx: &mut Transaction<'_>, rows: &[(i64, Turn)]) ->
          tries = case when {due_at} < {HELD} then {ADMITTED} else 0 end, due_at = {due_at} where"
         )
     };
-    if tx.dialect == Dialect::Postgres && !rows.is_empty() {
+    let is_alike = |(_, one): &(i64, Turn), (_, other): &(i64, Turn)| one == other;
+    // Looking up each row's time takes longer than a few statements.
+    if tx.dialect == Dialect::Postgres && rows.chunk_by(is_alike).count() > MAX_UPDATES {
         let ids = array(rows.iter().map(|(id, _)| *id));
         let times = array(rows.iter().map(|(_, turn)| turn.due_time()));
         // A join could scan the table. A subquery parses its array only once.
@@ -165,7 +170,7 @@ pub(crate) async fn set_turns(tx: &mut Transaction<'_>, rows: &[(i64, Turn)]) ->
         return tx.execute(&format!("{statement} {condition}"), &[ids, times]).await.map(drop);
     }
     let mut script = String::new();
-    for alike in rows.chunk_by(|(_, one), (_, other)| one == other) {
+    for alike in rows.chunk_by(is_alike) {
         let (_, turn) = alike[0];
         let ids = Vec::from_iter(alike.iter().map(|(id, _)| *id));
         script += &for_rows(tx.dialect, &update(&turn.due_time().to_string()), &ids);
