@@ -223,7 +223,7 @@ impl Program {
     }
 }
 
-async fn until(condition: impl Fn() -> bool) -> Result<()> {
+pub(crate) async fn until(condition: impl Fn() -> bool) -> Result<()> {
     let began = Instant::now();
     while !condition() {
         ensure!(began.elapsed() < TIME_LIMIT, "the jobs didn't end");

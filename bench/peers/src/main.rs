@@ -12,6 +12,7 @@ mod groups;
 mod limits;
 mod store;
 mod bad_day;
+mod interference;
 mod bull;
 
 use std::time::Duration;
@@ -22,7 +23,7 @@ use riverqueue::sqlx::postgres::PgPoolOptions;
 use servers::Servers;
 use work::{COLUMNS, Figures, Plan};
 
-const USAGE: &str = "usage: queuey-bench-peers [store [--only TEXT]... | bad-day | tracked | groups | limits | fairness] [--rounds N] [--round-trip MS] [--job MS]";
+const USAGE: &str = "usage: queuey-bench-peers [store [--only TEXT]... | bad-day | interference | tracked | groups | limits | fairness] [--rounds N] [--round-trip MS] [--job MS]";
 
 struct Arguments {
     rounds: u64,
@@ -61,7 +62,8 @@ const CONTENDERS: [(Contender, &str, &str); 8] = [
 fn main() -> Result<()> {
     let mut words = std::env::args().skip(1).peekable();
     let part = words.next_if(|word| {
-        ["store", "bad-day", "tracked", "groups", "limits", "fairness"].contains(&word.as_str())
+        ["store", "bad-day", "interference", "tracked", "groups", "limits", "fairness"]
+            .contains(&word.as_str())
     });
     let arguments = arguments(words)?;
     let Arguments { rounds, round_trip, job, .. } = arguments;
@@ -69,6 +71,7 @@ fn main() -> Result<()> {
     match part.as_deref() {
         Some("store") => return store::compare(&servers.urls, &arguments),
         Some("bad-day") => return bad_day::compare(&servers.urls, &arguments),
+        Some("interference") => return runtime()?.block_on(interference::measure(servers.urls.clone())),
         Some("groups") => return runtime()?.block_on(groups::compare(servers.urls.clone(), rounds)),
         Some("limits") => return runtime()?.block_on(limits::compare(servers.urls.clone(), rounds)),
         Some("fairness") => return runtime()?.block_on(limits::wait_behind(servers.urls.clone())),
