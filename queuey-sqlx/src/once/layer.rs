@@ -27,12 +27,7 @@ use crate::{
         },
         status::identity::Identity,
         tracking::TRACKER_NAME,
-        unique::{
-            enqueue::RUNNING_JOB,
-            job_key::JobKey,
-            release::{KeyOutcome, await_commit},
-            retries::Retry,
-        },
+        unique::{enqueue::RUNNING_JOB, job_key::JobKey, release::KeyOutcome, retries::Retry},
     },
     once::{LAYER_NAME, Once},
     table::{
@@ -186,7 +181,7 @@ impl<DB: Database> Once<DB> {
                 count_once(ctx.job_type, "busy");
                 Err(requeue_after(self.pause()))
             }
-            Ok(None) => Err(await_commit(ctx)),
+            Ok(None) => Err(self.releaser.await_commit()),
             Err(error) => {
                 self.failures.add(ctx.job_type, &error);
                 warn!(error, "cannot claim the job in the database; requeuing the job without running it");

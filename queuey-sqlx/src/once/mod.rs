@@ -90,7 +90,7 @@ pub struct Once<DB: Database> {
     replaced_at: Arc<Mutex<Option<Instant>>>,
     failures: Arc<Failures>,
     batches: Arc<Batcher<ClaimRequest>>,
-    releaser: Releaser,
+    pub(crate) releaser: Releaser,
     database: PhantomData<fn() -> DB>,
 }
 

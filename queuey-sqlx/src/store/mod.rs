@@ -240,7 +240,8 @@ impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
     ///
     /// The errors of [`migrate`] and of [`Producer::new`], and [`Error::ScopeTooLong`].
     pub async fn start(self) -> Result<Store<Q, DB>> {
-        let StoreBuilder { pool, mut outbox, producer, once, tracker, mut relay, waits_for_broker } = self;
+        let StoreBuilder { pool, mut outbox, producer, once, mut tracker, mut relay, waits_for_broker } =
+            self;
         if outbox.scope_name().chars().count() > MAX_SCOPE_CHARACTERS {
             return Err(Error::ScopeTooLong);
         }
@@ -255,6 +256,7 @@ impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
         } else {
             declaring.spawn(declare::<Q>(backend));
         }
+        tracker.releaser.share_patience_with(&once.releaser);
         let producer = producer.with_tracker(tracker.clone());
         let declaring = Arc::new(Mutex::new(declaring));
         outbox.schema = Some(tracker.statuses.pool.schema.clone());

@@ -94,7 +94,7 @@ pub struct Tracker<DB: Database> {
     is_exclusive: bool,
     cancelled: Pending,
     pub(crate) own_cancellations: OwnCancellations,
-    releaser: Releaser,
+    pub(crate) releaser: Releaser,
     database: PhantomData<fn() -> DB>,
 }
 

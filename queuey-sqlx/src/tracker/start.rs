@@ -32,7 +32,7 @@ use crate::{
             identity::Identity,
             request::StatusRequest,
         },
-        unique::{job_key::JobKey, release::await_commit},
+        unique::job_key::JobKey,
     },
     table::{
         cursors::RunId,
@@ -147,7 +147,7 @@ impl<DB: Database> Starter<'_, DB> {
                 self.duplicate(JobState::Dead, Err(JobError::fatal_msg(error)))
             }
             Verdict::Ended(state, _) => self.discard(state),
-            Verdict::KeyLocked => Err(await_commit(self.ctx)),
+            Verdict::KeyLocked => Err(self.tracker.releaser.await_commit()),
             Verdict::Replaced => Err(cancelled(CancelledWith::Nothing)),
             full @ Verdict::Full { .. } => Box::pin(self.hold(job, full)).await?,
             // Copies that waited in the worker would fill its prefetch, and hold up the other keys.

@@ -2,7 +2,7 @@
 
 use queuey::{
     BackendProbe, BoxError, BuildError, CheckState, Settling, WorkerHealth,
-    store::{Application, Cancellation, CheckReporter, StoreLayer},
+    store::{Application, Cancellation, CheckReporter, StoreLayer, postponed},
 };
 
 use crate::fixtures::scripted_backend::*;
@@ -105,4 +105,37 @@ async fn a_layer_is_a_tracker_by_its_declaration_or_by_its_name() {
     let built = builder().layer(Named("other::Once")).build().await;
     let Err(Error::Build(errors)) = built else { panic!("the worker was built") };
     assert!(matches!(errors[..], [BuildError::MissingLayer { job: "export", .. }]), "{errors:?}");
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+enum Kinds {
+    Classic,
+    #[queue(kind = "quorum")]
+    Quorum,
+}
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Kinds::Classic, name = "on_classic")]
+struct OnClassic;
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Kinds::Quorum, name = "on_quorum")]
+struct OnQuorum;
+
+#[tokio::test(start_paused = true)]
+async fn a_postponed_job_enters_no_delay_queue_that_could_lose_it() {
+    fn postpone<J: Job>() -> impl JobHandler<Job = J> {
+        FnHandler::<J, _>::new(async |_, _| Err(postponed(Duration::from_secs(8), "its key is locked")))
+    }
+    let backend = Arc::new(MemoryBackend::new());
+    let builder = Worker::<Kinds, _>::builder(backend.clone());
+    let worker =
+        Running::start(builder.handler(postpone::<OnClassic>()).handler(postpone::<OnQuorum>())).await;
+    backend.publish(&Envelope::new(&OnClassic).unwrap(), None).await.unwrap();
+    backend.publish(&Envelope::new(&OnQuorum).unwrap(), None).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    assert_eq!([Kinds::Classic, Kinds::Quorum].map(|queue| backend.deferred(queue).len()), [0, 1]);
+    assert!((2..20).contains(&worker.stats().requeued), "{:?}", worker.stats());
+    worker.stop().await;
+    assert_eq!(backend.pending(Kinds::Classic)[0].attempt, 1);
 }

@@ -321,7 +321,8 @@ pub fn requeue_after(pause: Duration) -> JobError {
 
 /// Requeues a job like [`requeue_after`], but lets it wait on the broker, as a deferral that changes none of its counters.
 /// Use it if other jobs of the queue can run, because a job that waits in the worker fills the prefetch. The job of an ordered
-/// queue keeps its place.
+/// queue keeps its place. On a classic queue without the production defaults, the job rejoins its queue after at most 100 ms instead,
+/// because a hold queue can lose it.
 pub fn postponed(delay: Duration, reason: &'static str) -> JobError {
     JobError::with_source(JobErrorKind::Requeue, Postponement { delay, reason })
 }

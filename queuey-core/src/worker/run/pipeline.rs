@@ -115,12 +115,13 @@ impl Pipeline {
         if let Some(tracking) = &context.tracking {
             tracking.lacks_permit.store(lacks_permit, Relaxed);
         }
-        let Some(attempt) =
+        let Some(mut attempt) =
             run_attempt(context, registered, &self.in_flight, delivery, (call_guard, lock.as_mut())).await
         else {
             return Disposition::Aborted;
         };
         drop(lock);
+        attempt.outcome = attempt.outcome.avoid_hold_queues(&context.queue.config);
         match &attempt.outcome {
             Outcome::Failed { kind: JobErrorKind::RateLimited(delay), reason, .. } => {
                 shared.pauses.pause_for_rate_limit(queue, *delay, reason);

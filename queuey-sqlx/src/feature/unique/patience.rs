@@ -11,17 +11,19 @@ use tokio::time::Instant;
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Limits of the delay of a job whose key stays locked.
-const MIN_DELAY_SECONDS: u64 = 1;
-const MAX_DELAY_SECONDS: u64 = 8;
+const MIN_DELAY: Duration = Duration::from_secs(1);
+const MAX_DELAY: Duration = Duration::from_secs(32);
 
-/// Age of such a job, as a multiple of its delay.
-const AGE_PER_DELAY: u64 = 8;
+/// Time between the returns of two such jobs. Jobs that return faster than the workers pass them on would fill their queue.
+const RETURN_GAP: Duration = Duration::from_millis(40);
 
-/// The results of one layer's waits.
+/// The results of the waits of one store, or of a single layer.
 #[derive(Default)]
 pub(super) struct Patience {
     /// `None` unless the latest wait has failed.
     next_probe: Option<Instant>,
+    /// Time until which the postponed jobs use up the pace of [`RETURN_GAP`].
+    booked_until: Option<Instant>,
 }
 
 impl Patience {
@@ -38,12 +40,14 @@ impl Patience {
     pub(super) fn record_wait(&mut self, has_succeeded: bool, now: Instant) {
         self.next_probe = (!has_succeeded).then(|| now + PROBE_INTERVAL);
     }
-}
 
-/// Returns the time for which a job leaves its queue. It is a power of two, because each delay may need a queue of its own.
-pub(super) fn delay_at(age: Duration) -> Duration {
-    let seconds = (age.as_secs() / AGE_PER_DELAY).clamp(MIN_DELAY_SECONDS, MAX_DELAY_SECONDS);
-    Duration::from_secs(1 << seconds.ilog2())
+    /// Returns the time for which the next job leaves its queue. It is a power of two, because each delay may need a queue of its own.
+    pub(super) fn next_delay(&mut self, now: Instant) -> Duration {
+        let booked = self.booked_until.map_or(Duration::ZERO, |until| until.saturating_duration_since(now));
+        let booked = (booked + RETURN_GAP).min(MAX_DELAY);
+        self.booked_until = Some(now + booked);
+        Duration::from_secs(booked.max(MIN_DELAY).as_secs().next_power_of_two())
+    }
 }
 
 #[cfg(test)]
@@ -64,8 +68,11 @@ mod tests {
     }
 
     #[test]
-    fn the_delay_grows_with_the_age() {
-        let delays = [0, 15, 16, 31, 32, 86_400].map(|age| delay_at(Duration::from_secs(age)).as_secs());
-        assert_eq!(delays, [1, 1, 2, 2, 4, 8]);
+    fn the_delay_grows_with_the_number_of_postponed_jobs_and_shrinks_after_them() {
+        let mut patience = Patience::default();
+        let now = Instant::now();
+        let delays = Vec::from_iter((0..2_000).map(|_| patience.next_delay(now).as_secs()));
+        assert_eq!([0, 48, 49, 199, 1_999].map(|job| delays[job]), [1, 1, 2, 8, 32]);
+        assert_eq!(patience.next_delay(now + MAX_DELAY), MIN_DELAY);
     }
 }

@@ -8,8 +8,8 @@ use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use queuey_core::{
-    BoxFuture, Envelope, JobContext, JobError,
-    store::{Application, Cancellation, QueueNames, postponed, read_envelope},
+    BoxFuture, JobError,
+    store::{Application, Cancellation, QueueNames, postponed},
 };
 use tokio::{
     sync::Semaphore,
@@ -29,10 +29,7 @@ use crate::{
     feature::{
         cancellations::{Pending, TagSearch, may_be_of_tag},
         counters::count_once,
-        unique::{
-            job_key::JobKey,
-            patience::{Patience, delay_at},
-        },
+        unique::{job_key::JobKey, patience::Patience},
     },
     table::{
         once::{shared_keys, unique_keys, unique_keys::KeyChange},
@@ -68,12 +65,6 @@ pub(crate) enum KeyOutcome {
 
 struct KeyStorage;
 
-/// Returns the result of a job that can't start, because an open transaction relies on its run.
-pub(crate) fn await_commit(ctx: &JobContext) -> JobError {
-    let age = read_envelope(ctx, Envelope::age).unwrap_or_default();
-    postponed(delay_at(age), "its unique key can't be released yet, probably because of an open transaction")
-}
-
 impl Releaser {
     pub(crate) fn new(pool: Pool) -> Self {
         Releaser {
@@ -83,6 +74,17 @@ impl Releaser {
             patience: Arc::default(),
             cancelled: Pending::default(),
         }
+    }
+
+    /// Lets a failed wait of either releaser count for both, because one transaction may lock the keys of both.
+    pub(crate) fn share_patience_with(&mut self, other: &Releaser) {
+        self.patience = other.patience.clone();
+    }
+
+    /// Returns the result of a job that can't start, because an open transaction relies on its run.
+    pub(crate) fn await_commit(&self) -> JobError {
+        let delay = self.patience.lock().next_delay(Instant::now());
+        postponed(delay, "its unique key can't be released yet, probably because of an open transaction")
     }
 
     /// Tries to change the key of a job in a worker, and counts a failure.

@@ -1,6 +1,6 @@
 //! Unique jobs beside a transaction that stays open, and many of them in one call.
 
-use std::{collections::BTreeSet, ops::Range};
+use std::{collections::BTreeSet, ops::Range, time::Instant};
 
 use queuey::{BoxFuture, prelude::*};
 use queuey_broker_tests::{Running, captured, eventually, until};
@@ -68,11 +68,16 @@ async fn an_import_holds_up_only_the_jobs_that_must_follow_its_commit<DB: Db>(da
     let open = import().await;
     store.producer.enqueue(&Plain(0)).await.unwrap();
 
+    let began = Instant::now();
     let worker = worker(&store).await;
     worker.until_ended(2 * KEYS + 1).await;
     until("each other job has left the queue", || worker.stats().requeued >= 2 * KEYS).await;
-    let waits = log.text().matches("an open transaction has locked").count();
-    assert!((1..KEYS as usize).contains(&waits), "{waits} waits for a lock have failed");
+    let text = log.text();
+    let waits = Vec::from_iter(text.lines().filter(|line| line.contains("an open transaction has locked")));
+    assert!((1..KEYS as usize).contains(&waits.len()), "{waits:#?}");
+    // The tracked jobs come after the first failed wait, so they only probe.
+    let probes = waits.iter().filter(|line| line.contains("tracked_")).count() as u64;
+    assert!(probes <= began.elapsed().as_secs() / 5, "{waits:#?}");
     assert_eq!(worker.stats().succeeded, 2 * KEYS + 1);
 
     open.commit().await.unwrap();
