@@ -26,9 +26,9 @@ use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 
 pub use crate::fleet::control_log::{
-    Answers, BlockedKey, Change, ControlState, Entry, Heard, JobQuery, JobReport, JobStage, JobsReport,
-    Joined, Joining, Line, Message, Minute, PausedKey, ProblemReport, QueueReport, Request, WorkerReport,
-    control_name, control_names,
+    ActivityReport, Answers, BlockedKey, Change, ControlState, Entry, Heard, JobQuery, JobReport, JobStage,
+    JobsReport, Joined, Joining, LatestJobs, Line, Message, Minute, PausedKey, ProblemReport, QueueReport,
+    Request, RunTotals, TypeReport, WorkerReport, control_name, control_names,
 };
 use crate::{Backend, Error, Result, clock};
 

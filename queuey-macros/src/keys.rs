@@ -381,6 +381,7 @@ fn owning_attribute(word: &str) -> Option<&'static str> {
         | "ack_timeout"
         | "rate_over"
         | "deferral_keeps_priority"
+        | "start_within"
         | "drains" => "`#[queue(…)]`",
         "retry_keeps_priority" => "`#[queue(…)]`, beside `retry(…)`",
         "retry" | "max_deferrals" | "rate" | "priority" => "`#[job(…)]` or `#[queue(…)]`",

@@ -70,6 +70,7 @@ use syn::DeriveInput;
 /// | `retry(…)` | no retry | retry policy for jobs without their own |
 /// | `retry_keeps_priority = true` | `false` | a retry has the priority of its enqueue, instead of 0 |
 /// | `deferral_keeps_priority = true` | `false` | a deferred job returns with that priority, instead of the top one |
+/// | `start_within = "30s"` | none | health and metrics report the queue as behind if due jobs wait longer |
 ///
 /// A quorum queue is always durable, and needs a `redelivery_limit` of at least 1. It takes a `max_priority` from 1 to 10
 /// with the production defaults, unless it has `shards`.

@@ -43,6 +43,7 @@ impl<'a> Value<'a> {
             "max_attempts" => "1 means no retries",
             "delay" | "delays" | "base" => "`backoff = \"none\"` retries at once",
             "message_ttl" => "every job would expire immediately",
+            "start_within" => "leave it out for no target",
             "ack_timeout" => "leave it out to use the default",
             "timeout" | "expires_after" | "give_up_after" | "concurrency" => "leave it out for no limit",
             _ => return self.expected_error(expected),

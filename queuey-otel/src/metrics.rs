@@ -87,7 +87,8 @@ fn writer(meter: &Meter, metric: &Metric) -> Writer {
     match metric.instrument {
         Instrument::Count(unit) => build!(meter.u64_counter(name).with_unit(unit), add),
         Instrument::Seconds => build!(meter.f64_counter(name).with_unit("s"), add),
-        // Gauges have no unit, because exporters add the suffix `_ratio` for the unit `1`.
+        Instrument::Time => build!(meter.f64_gauge(name).with_unit("s"), record),
+        // The other gauges have no unit, because exporters add the suffix `_ratio` for the unit `1`.
         Instrument::Level => build!(meter.i64_up_down_counter(name), add),
         Instrument::Flag => build!(meter.u64_gauge(name), record),
         Instrument::Durations => {

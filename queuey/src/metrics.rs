@@ -82,7 +82,7 @@ impl fmt::Debug for Metrics {
 }
 
 fn describe(&Metric { name, kind, help, instrument, .. }: &Metric) {
-    let is_time = matches!(instrument, Instrument::Seconds | Instrument::Durations);
+    let is_time = matches!(instrument, Instrument::Seconds | Instrument::Time | Instrument::Durations);
     let unit = if is_time { Unit::Seconds } else { Unit::Count };
     match kind {
         Kind::Counter => describe_counter!(name, unit, help),
@@ -111,7 +111,7 @@ fn register(&Metric { name, instrument, .. }: &Metric, labels: &Labels) -> Serie
             let gauge = gauge!(name, labels);
             Box::new(move |by| if by < 0.0 { gauge.decrement(-by) } else { gauge.increment(by) })
         }
-        Instrument::Flag => {
+        Instrument::Flag | Instrument::Time => {
             let gauge = gauge!(name, labels);
             Box::new(move |value| gauge.set(value))
         }

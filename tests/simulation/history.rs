@@ -11,6 +11,9 @@ use uuid::Uuid;
 
 use crate::scenario::{Behavior, Burst, Fault, Release, Shape, Tracking};
 
+/// Start of the detail of a queue that is behind. It names a symptom, and explains no wait.
+pub(crate) const BEHIND: &str = "it is behind";
+
 /// Number of events at which a run counts as endless.
 const MAX_EVENTS: usize = 200_000;
 

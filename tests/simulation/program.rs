@@ -102,6 +102,7 @@ impl Queue {
             queue = queue.message_ttl(Duration::from_millis(ttl_ms)).dead_letter_expired(true);
         }
         queue.auto_prefetch = release.is_auto;
+        queue.start_within = plan.start_within_ms.map(Duration::from_millis);
         queue.ack_timeout = plan.ack_timeout_ms.map(Duration::from_millis);
         (queue.shards, queue.drains_shards) = (release.shards, release.drains_shards);
         if plan.overtakes && release.shards.is_some() { queue.on_retry(OnRetry::Overtake) } else { queue }

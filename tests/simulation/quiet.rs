@@ -45,14 +45,17 @@ fn noise_of(scenario: Scenario) -> Vec<String> {
         _ => Vec::new(),
     });
     let untrue = details.filter(|detail| !TRUE_DETAILS.iter().any(|start| detail.starts_with(start)));
-    untrue.chain(log.text().lines().map(str::to_owned)).collect()
+    let text = log.text();
+    untrue.chain(text.lines().filter(|line| !line.contains("attempt failed")).map(str::to_owned)).collect()
 }
 
-/// Removes the faults, the failures and the time limits from a scenario, and makes its first burst a backlog.
+/// Removes the faults, the failures and the time limits from a scenario. Its first burst becomes a backlog within the queue's
+/// target, of which one job in fifty fails.
 fn without_faults(mut scenario: Scenario) -> Scenario {
     let (queue, first) = (&mut scenario.queue, scenario.release);
     (queue.ttl_ms, queue.expires_ms, queue.ack_timeout_ms) = (None, None, None);
     (queue.late_call_ms, queue.sides, queue.redelivery_limit) = (None, None, 20);
+    queue.start_within_ms = Some(3_600_000);
     scenario.release.lacks_handler = false;
     scenario.steps.retain(|(_, step)| !matches!(step, Step::Fault { .. } | Step::Alarm { .. }));
     for (_, step) in &mut scenario.steps {
@@ -67,6 +70,10 @@ fn without_faults(mut scenario: Scenario) -> Scenario {
     }
     if let ((_, Step::Enqueue(burst)), None) = (&mut scenario.steps[0], scenario.outbox) {
         *burst = Burst { jobs: 200, keys: 200, gap_ms: 0, run_ms: 2_000, shape: Shape::Plain, ..*burst };
+        // A retry would block its shard, which health rightly reports.
+        if first.shards.is_none() {
+            *burst = Burst { behavior: Behavior::FailOnce, every: 50, ..*burst };
+        }
     }
     scenario
 }

@@ -46,6 +46,7 @@ pub(crate) struct QueuePlan {
     pub(crate) ack_timeout_ms: Option<u64>,
     /// The `expires_after` of all jobs.
     pub(crate) expires_ms: Option<u64>,
+    pub(crate) start_within_ms: Option<u64>,
     /// True if the production defaults are the base of these settings.
     pub(crate) is_production: bool,
     /// Time for which the host is suspended between some permits and their handlers. It needs the paused clock.
@@ -223,7 +224,9 @@ impl Scenario {
         let late_call_ms =
             pick(random, &[None, Some(15), Some(40), Some(90)]).filter(|_| has_only_shared_rates);
         let overtakes = release.shards.is_some() && random.u8(..3) == 0;
-        let queue = QueuePlan { expires_ms, is_production, late_call_ms, overtakes, ..queue };
+        let start_within_ms = maybe(random, 2, &[2_000, 10_000]);
+        let queue =
+            QueuePlan { expires_ms, start_within_ms, is_production, late_call_ms, overtakes, ..queue };
         Scenario { seed, queue, release, workers, steps, outbox: None }
     }
 

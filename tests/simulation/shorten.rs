@@ -11,6 +11,7 @@ const MAX_NEW_TYPE_BURST: usize = 3;
 pub(crate) fn shorten(mut scenario: Scenario) -> Scenario {
     // The real clock can't jump.
     scenario.queue.late_call_ms = None;
+    scenario.queue.start_within_ms = None;
     shorten_time(&mut scenario.queue.retry_ms);
     scenario.queue.ttl_ms.iter_mut().chain(&mut scenario.queue.ack_timeout_ms).for_each(shorten_time);
     scenario.workers.iter_mut().for_each(|round_trip| *round_trip = MAX_ROUND_TRIP_MS.min(*round_trip));

@@ -31,6 +31,7 @@ fn simplifications(scenario: &Scenario) -> Vec<Scenario> {
     add(&|it| it.queue.has_control = false);
     add(&|it| it.queue.key_rate = None);
     add(&|it| it.queue.late_call_ms = None);
+    add(&|it| it.queue.start_within_ms = None);
     add(&|it| it.queue.batch = None);
     add(&|it| it.queue.schedule_ms = None);
     add(&|it| it.queue.ttl_ms = None);

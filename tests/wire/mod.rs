@@ -106,13 +106,24 @@ fn the_mark_of_an_import_outlasts_a_replay() {
 fn a_job_with_a_concurrency_has_a_name_that_older_workers_do_not_know() {
     let limited = golden(include_str!("golden/envelope_limited.json"));
     let malformed = limited.replace(r#""limit":2"#, r#""limit":-1"#);
-    for (text, name, limit) in [(limited, "export", Some(2)), (&malformed, "limited:export", None)] {
+    let admitted = golden(include_str!("golden/envelope_admitted.json"));
+    for (text, name, limit) in
+        [(limited, "export", Some(2)), (admitted, "export", Some(2)), (&malformed, "limited:export", None)]
+    {
         let mut envelope = Envelope::from_bytes(text.as_bytes()).unwrap();
         let read = envelope.next_attempt().key_limit();
         assert_eq!((envelope.job_type.as_str(), read.as_ref().map(|it| it.limit)), (name, limit));
         read.inspect(|it| it.apply_to(&mut envelope));
         assert_eq!(envelope.to_bytes(), text.as_bytes());
     }
+}
+
+#[test]
+fn a_control_message_has_the_beginning_of_each_pause() {
+    let text = golden(include_str!("golden/control_pause.json"));
+    let message = queuey::control::Message::from_bytes(text.as_bytes()).unwrap();
+    assert_eq!(message.to_bytes(), text.as_bytes());
+    assert_eq!(message.state.unwrap().paused_since_ms("shop.mails"), Some(1_700_000_000_000));
 }
 
 const TRACE: &str = r#""traceparent":"00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01""#;

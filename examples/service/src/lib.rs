@@ -16,8 +16,10 @@ pub use telemetry::Telemetry;
 #[queues(prefix = "shop", defaults = "production")]
 pub enum Shop {
     /// Confirmations and payments.
+    #[queue(start_within = "30s")]
     Orders,
     /// Bulk work. Its own queue keeps payments from waiting behind the rows of an import.
+    #[queue(start_within = "1h")]
     Imports,
 }
 

@@ -80,6 +80,7 @@ impl<B: Backend + ?Sized> Backend for Erased<B> {
         fn flush<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<()>>;
         fn ping(&self) -> BoxFuture<'_, Result<()>>;
         fn may_have_idle_consumer<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>>;
+        fn count_ready_jobs<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u64>>;
         fn prepare_schedules<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>>;
         fn take_seat<'a>(&'a self, queue: &'a QueueConfig) -> TakingSeat<'a>;
         fn schedules<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Listing>>;

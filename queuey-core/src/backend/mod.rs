@@ -213,6 +213,17 @@ pub trait Backend: Send + Sync + 'static {
         Box::pin(async { Ok(true) })
     }
 
+    /// Returns the number of a queue's ready jobs, without reading any. A worker that runs jobs and starts none uses it to tell
+    /// whether the queue is behind. The default returns 0.
+    ///
+    /// # Errors
+    ///
+    /// A connection error.
+    fn count_ready_jobs<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u64>> {
+        let _ = queue;
+        Box::pin(async { Ok(0) })
+    }
+
     /// Declares the schedule queues of these queues.
     ///
     /// [`WorkerBuilder::build`](crate::WorkerBuilder::build) calls this for the queues that have schedules,

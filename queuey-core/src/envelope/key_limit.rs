@@ -40,6 +40,9 @@ pub struct KeyLimit {
     /// True if the job has had its turn among the jobs of its key.
     #[serde(default, rename = "admitted", skip_serializing_if = "std::ops::Not::not")]
     pub is_admitted: bool,
+    /// Time at which a relay has published the admitted job, in milliseconds since the Unix epoch. `None` if it is unknown.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub admitted_at_ms: Option<u64>,
 }
 
 impl KeyLimit {
@@ -54,6 +57,7 @@ impl KeyLimit {
             expires_after_ms: J::expires_after().map(clock::millis),
             spans_rate_keys: concurrency.spans_rate_keys,
             is_admitted: false,
+            admitted_at_ms: None,
         })
     }
 
@@ -67,6 +71,7 @@ impl KeyLimit {
             expires_after_ms: None,
             spans_rate_keys: false,
             is_admitted: false,
+            admitted_at_ms: None,
         }
     }
 

@@ -425,6 +425,10 @@ impl Backend for MemoryBackend {
         queue::highest_priority(queue)
     }
 
+    fn count_ready_jobs<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(async move { Ok(crate::operate::Operate::level(self, queue).await?.ready) })
+    }
+
     fn may_have_idle_consumer<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>> {
         Box::pin(async move {
             crate::operate::Operate::level(self, queue)

@@ -29,6 +29,7 @@ config_keys! {
         retry: Option<ConfigRetry>,
         retry_keeps_priority: Option<bool>,
         deferral_keeps_priority: Option<bool>,
+        start_within: Option<ConfigDuration>,
         drains: Option<String>,
         shards: Option<u16>,
         drains_shards: Option<u16>,
@@ -75,6 +76,7 @@ impl<'de> Deserialize<'de> for QueueConfig {
             retry: keys.retry.map_or(config.retry, |retry| retry.policy),
             retry_keeps_priority: keys.retry_keeps_priority.unwrap_or(config.retry_keeps_priority),
             deferral_keeps_priority: keys.deferral_keeps_priority.unwrap_or(config.deferral_keeps_priority),
+            start_within: keys.start_within.map(|key| key.0),
             drains: keys.drains,
             shards: keys.shards,
             drains_shards: keys.drains_shards,
@@ -109,6 +111,7 @@ impl Serialize for QueueConfig {
             retry_keeps_priority: Some(config.retry_keeps_priority)
                 .filter(|keeps| *keeps != config.production),
             deferral_keeps_priority: config.deferral_keeps_priority.then_some(true),
+            start_within: config.start_within.map(ConfigDuration),
             drains: config.drains,
             shards: config.shards,
             drains_shards: config.drains_shards,

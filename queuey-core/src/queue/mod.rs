@@ -166,6 +166,8 @@ pub struct QueueConfig {
     pub retry_keeps_priority: bool,
     /// If true, a deferred job returns with the priority of its enqueue, instead of the top priority. Default: false.
     pub deferral_keeps_priority: bool,
+    /// Time within which a due job should start. Default: none.
+    pub start_within: Option<Duration>,
     /// True if the configuration started from the [production defaults](Self::production()).
     pub production: bool,
 }
@@ -198,6 +200,7 @@ impl QueueConfig {
             on_retry: OnRetry::Wait,
             retry_keeps_priority: false,
             deferral_keeps_priority: false,
+            start_within: None,
             production: false,
         }
     }
@@ -332,6 +335,15 @@ impl QueueConfig {
         Self { deferral_keeps_priority: keeps, ..self }
     }
 
+    /// Sets the time within which a due job should start. It must be above zero. Default: none.
+    ///
+    /// A queue whose jobs wait longer is *behind*, which degrades its health check and shows in the metrics. The target
+    /// changes neither the order of jobs nor the queue's arguments. Without it, only the operators' tools warn, from 15 minutes on.
+    #[must_use]
+    pub fn start_within(self, target: Duration) -> Self {
+        Self { start_within: Some(target), ..self }
+    }
+
     /// Names an old queue that this queue replaces. Default: none.
     ///
     /// Workers consume both queues, but never create or change the old queue. Retries, deferrals and dead
@@ -386,6 +398,7 @@ mod tests {
             .dead_letter_expired(true)
             .max_deferrals(7)
             .deferral_keeps_priority(true)
+            .start_within(Duration::from_secs(30))
             .rate("100/m".parse().unwrap())
             .rate_over(RateOver::AllWorkers)
             .retry(RetryPolicy::exponential(4));

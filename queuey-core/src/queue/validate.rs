@@ -54,6 +54,9 @@ impl QueueConfig {
         if self.message_ttl.is_some_and(|ttl| ttl.is_zero() || ttl > MAX_MESSAGE_TTL) {
             return Err("`message_ttl` must be above zero and at most 4294967295 ms (49d 17h 2m)".to_owned());
         }
+        if self.start_within.is_some_and(|target| target.is_zero()) {
+            return Err("`start_within` must be above zero; leave it out for no target".to_owned());
+        }
         if self.kind == QueueKind::Quorum {
             if self.max_priority.is_some() && self.highest_priority().is_none() {
                 return Err("a quorum queue takes no `max_priority` with `shards`, or without the production defaults; leave it out".to_owned());
@@ -196,6 +199,7 @@ mod tests {
             (QueueConfig::production("q").max_priority(5).shards(2), "`shards`"),
             (quorum().durable(false), "durable"),
             (quorum().ack_timeout(Duration::ZERO), "ack_timeout"),
+            (quorum().start_within(Duration::ZERO), "start_within"),
             (quorum().redelivery_limit(0), "redelivery_limit"),
         ] {
             let why = refusal(std::slice::from_ref(&config));

@@ -22,7 +22,7 @@ use crate::{
         pause::state::Pauses,
         schedules::table::{QueueSchedules, Schedules},
         settings::{ConsumedQueue, Settings},
-        state::{queue::QueueState, recent::RecentJobs},
+        state::{activity::Activity, queue::QueueState, recent::RecentJobs},
         subscription::Outages,
     },
 };
@@ -41,6 +41,8 @@ pub(crate) struct WorkerShared {
     pub(crate) settings: Arc<Settings>,
     /// State of each queue, in the order of `Settings::queues`.
     pub(crate) states: Arc<[QueueState]>,
+    /// Indexes of the queues whose states have the length of their backlog.
+    pub(crate) counted_queues: Vec<usize>,
     /// `None` if the worker has no cancel log.
     pub(crate) cancellations: Option<Arc<Cancellations>>,
     pub(crate) cancelled_groups: CancelledGroups,
@@ -84,12 +86,19 @@ impl WorkerShared {
         let recent = || control_log.as_ref().map(|_| Mutex::new(RecentJobs::new(settings.queues.len())));
         let state = |queue: &ConsumedQueue| QueueState {
             name: queue.name,
+            is_measured: control_log.is_some() || queue.config.start_within.is_some(),
             recent: recent(),
+            activity: Arc::new(Mutex::new(Activity::new(
+                queue.config.start_within,
+                settings.registry.batch_sizes(queue.name),
+            ))),
             is_left_alone: queue.is_handlerless.into(),
             ..QueueState::default()
         };
         let inquiries = Arc::<Inquiries>::default();
         let states: Arc<[_]> = settings.queues.iter().map(state).collect();
+        let is_counted = |queue: &usize| states[*queue].is_measured || settings.batch_queues.contains(queue);
+        let counted_queues = (0..states.len()).filter(is_counted).collect();
         let health = Arc::new(HealthMonitor::new(
             probe,
             settings.clone(),
@@ -115,6 +124,7 @@ impl WorkerShared {
             settings,
             states,
             cancellations,
+            counted_queues,
             cancelled_groups: CancelledGroups::default(),
             outages: health.outages.clone(),
             pauses,

@@ -143,6 +143,7 @@ fn each_mistake_is_one_error() {
         ("#[job(queue = Q::A, expires = \"1m\")] struct J;", "did you mean `expires_after`?"),
         ("#[job(queue = Q::A, retry_keeps_priority = true)] struct J;", "it belongs in `#[queue(…)]`"),
         ("#[job(queue = Q::A, deferral_keeps_priority = true)] struct J;", "it belongs in `#[queue(…)]`"),
+        ("#[job(queue = Q::A, start_within = 30)] struct J;", "it belongs in `#[queue(…)]`"),
         ("#[job(queue = Q::A, rate = \"1/2d\")] struct J;", "a period of at most a day"),
         ("#[job(queue = Q::A, key = (a, b))] struct J { a: u8, b: u8 }", "the parts of a compound key"),
         ("#[job(queue = Q::A, key = [a, b])] struct J { a: u8, b: u8 }", "the parts of a compound key"),

@@ -107,6 +107,7 @@ impl Queue<'_> {
             self.retry_keeps_priority.value().map(|keeps| quote!(.retry_keeps_priority(#keeps)));
         let deferral_priority =
             self.deferral_keeps_priority.value().map(|keeps| quote!(.deferral_keeps_priority(#keeps)));
+        let start_within = rt.duration_call("start_within", &self.start_within);
         let shards = self.shards.value().map(|count| quote!(.shards(#count)));
         let drains_shards = self.drains_shards.value().map(|count| quote!(.drains_shards(#count)));
         let on_retry = self
@@ -118,7 +119,7 @@ impl Queue<'_> {
             #defaults
                 #kind #prefetch #concurrency #durable #message_ttl #max_priority #redelivery_limit #dead_letter_expired
                 #ack_timeout #max_deferrals #rate #rate_over #retry #retry_priority #deferral_priority
-                #shards #drains_shards #on_retry #dead_queue #dead_exchange #dead_key
+                #start_within #shards #drains_shards #on_retry #dead_queue #dead_exchange #dead_key
         }
     }
 }

@@ -107,6 +107,9 @@ fn each_mistake_is_one_error() {
         ("retry(retry_keeps_priority = true)", "it belongs in `#[queue(…)]`"),
         ("deferral_keeps_priority = 1", "`deferral_keeps_priority`: expected `true` or `false`"),
         ("deferrals_keep_priority = true", "did you mean `deferral_keeps_priority`?"),
+        ("start_within = \"0s\"", "above zero (leave it out for no target)"),
+        ("start_within = \"soon\"", "`start_within`: expected integers with a unit"),
+        ("starts_within = \"30s\"", "did you mean `start_within`?"),
         ("retry", "expected `retry(key = value, …)`"),
         ("retry = 3", "expected `retry(key = value, …)`"),
     ] {

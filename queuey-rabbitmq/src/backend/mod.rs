@@ -303,6 +303,10 @@ impl Backend for RabbitMqBackend {
         Box::pin(self.with_timeout(self.0.ping()))
     }
 
+    fn count_ready_jobs<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(self.with_timeout(async move { Ok(self.0.count(queue).await?.0) }))
+    }
+
     fn may_have_idle_consumer<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>> {
         Box::pin(self.with_timeout(self.0.may_have_idle_consumer(queue)))
     }

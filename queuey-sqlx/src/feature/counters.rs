@@ -10,6 +10,7 @@ const ERRORS: &str = "queuey_outbox_errors_total";
 const LAG: &str = "queuey_outbox_lag_seconds";
 const SET_ASIDE: &str = "queuey_outbox_set_aside";
 const ROWS: &str = "queuey_outbox_rows";
+const KEY_WAIT: &str = "queuey_outbox_key_wait_seconds";
 const ONCE: &str = "queuey_once_events_total";
 
 pub(crate) fn describe() {
@@ -18,6 +19,7 @@ pub(crate) fn describe() {
     describe_gauge!(LAG, "Time for which the oldest due outbox row has waited for a relay");
     describe_gauge!(SET_ASIDE, "Outbox rows that wait for an operator");
     describe_gauge!(ROWS, "Outbox rows by queue and state");
+    describe_gauge!(KEY_WAIT, "Longest time for which a key has had held jobs and no start");
     describe_counter!(ONCE, "Decisions and failures of the Once layer");
 }
 
@@ -43,6 +45,12 @@ pub(crate) fn set_rows(scope: &str, queue: &str, rows: &QueueRows) {
         labels.extend([Label::new("queue", queue.to_owned()), Label::new("state", state)]);
         gauge!(ROWS, labels).set(count as f64);
     }
+}
+
+pub(crate) fn set_key_wait(scope: &str, group: &str, wait: Duration) {
+    let mut labels = scope_label(scope);
+    labels.push(Label::new("group", group.to_owned()));
+    gauge!(KEY_WAIT, labels).set(wait);
 }
 
 fn scope_label(scope: &str) -> Vec<Label> {

@@ -136,6 +136,10 @@ impl Backend for Recorded {
         self.backend.ping()
     }
 
+    fn count_ready_jobs<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u64>> {
+        self.backend.count_ready_jobs(queue)
+    }
+
     fn may_have_idle_consumer<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>> {
         self.backend.may_have_idle_consumer(queue)
     }

@@ -197,11 +197,14 @@ async fn full_slots_and_failing_jobs_degrade_health_but_keep_readiness() {
     assert_eq!(unwell(&worker.handle.health()), ["slots degraded: all 2 are taken"]);
     gate.add_permits(4);
     worker.until_ended(4).await;
+    let of_type = format!("job task degraded: 4 of its last 4 jobs on `{}` have failed", Set::Work.name());
     let failing = format!("queue {} degraded: 4 of the last 4 runs failed", Set::Work.name());
-    assert_eq!(unwell(&worker.handle.health()), [failing]);
+    assert_eq!(unwell(&worker.handle.health()), [failing, of_type.clone()]);
     assert!(is(&worker.handle, true, true));
     // Old failures stop being reported.
     tokio::time::sleep(SECOND * 130).await;
+    assert_eq!(unwell(&worker.handle.health()), [of_type]);
+    tokio::time::sleep(SECOND * 780).await;
     assert_eq!(unwell(&worker.handle.health()), [""; 0]);
     worker.stop().await;
 }

@@ -72,6 +72,13 @@ fn series(metric: &Metric) -> Vec<(Vec<KeyValue>, f64)> {
                         (point.attributes().cloned().collect(), $number)
                     })
                     .collect(),
+                MetricData::Gauge(gauge) => gauge
+                    .data_points()
+                    .map(|point| {
+                        let $value = point.value();
+                        (point.attributes().cloned().collect(), $number)
+                    })
+                    .collect(),
                 MetricData::Histogram(histogram) => histogram
                     .data_points()
                     .map(|point| (point.attributes().cloned().collect(), point.count() as f64))

@@ -9,6 +9,7 @@ mod timeline;
 mod endings;
 mod starts;
 mod stalls;
+mod targets;
 mod totals;
 mod database;
 mod answers;
@@ -31,6 +32,8 @@ pub(crate) enum Rule {
     Redeliveries,
     /// A job that could run starts soon, or health names the reason.
     SilentStall,
+    /// Health reports a start after the queue's `start_within`, and calls a queue behind only if a job is late.
+    Behind,
     /// After the last fault, all jobs finish and health recovers.
     Recovery,
     /// Statistics and observers agree with the history.
@@ -86,6 +89,7 @@ pub(crate) fn check(scenario: &Scenario, history: &History) -> Vec<Violation> {
     endings::check(&timeline, report);
     starts::check(&timeline, report);
     stalls::check(&timeline, report);
+    targets::check(&timeline, report);
     totals::check(&timeline, report);
     answers::check(history, report);
     database::check(&timeline, report);

@@ -7,7 +7,7 @@ use super::{
     timeline::{JobLine, Run, Timeline, WorkerLine},
 };
 use crate::{
-    history::{Event, StatusEvent},
+    history::{BEHIND, Event, StatusEvent},
     scenario::Shape,
 };
 
@@ -81,9 +81,10 @@ fn check_recovery(timeline: &Timeline<'_>, report: Report<'_>) {
     for (id, worker) in
         timeline.workers.iter().enumerate().filter(|(_, worker)| worker.leaving >= timeline.end)
     {
-        // A schedule keeps the worker busy, and the binding of a removed routing key stays.
+        // A schedule keeps the worker busy, and the binding of a removed routing key stays. Being behind has its own rule.
         let is_lasting = |detail: &&String| {
             !detail.starts_with("all ")
+                && !detail.starts_with(BEHIND)
                 && !detail.ends_with("rate is used up")
                 && !detail.contains(r#"with the routing key "user.deleted""#)
         };
@@ -149,7 +150,8 @@ fn is_explained(timeline: &Timeline<'_>, now: u64) -> bool {
         running(id) < room && now < worker.leaving && !details(worker, now).iter().any(is_pause)
     };
     // A paused worker may keep the jobs of a plain queue, but must hand its shards over.
-    let is_reason = |detail: &String| !(is_pause(detail) && timeline.scenario.is_ordered());
+    let is_reason =
+        |detail: &String| !(detail.starts_with(BEHIND) || is_pause(detail) && timeline.scenario.is_ordered());
     let holds_batches = timeline.scenario.queue.batch.is_some() && !present().all(has_room);
     // Running jobs may take the whole prefetch of a shard, and no other worker can run the jobs behind them.
     let fills_shard = timeline.scenario.is_ordered()
@@ -162,6 +164,6 @@ fn is_explained(timeline: &Timeline<'_>, now: u64) -> bool {
         || present().any(|(_, worker)| details(worker, now).iter().any(is_reason))
 }
 
-fn details(worker: &WorkerLine, now: u64) -> &[String] {
+pub(super) fn details(worker: &WorkerLine, now: u64) -> &[String] {
     worker.health.iter().rev().find(|(at, _)| *at <= now).map_or(&[], |(_, details)| details)
 }

@@ -2,7 +2,7 @@
 
 use super::{Rule, check};
 use crate::{
-    history::{Counts, Ending, Event, History, JobId, JobPlan, SqlEvent, Turn},
+    history::{BEHIND, Counts, Ending, Event, History, JobId, JobPlan, SqlEvent, Turn},
     scenario::{Behavior, OutboxPlan, QueuePlan, Release, Scenario, Shape, Tracking},
 };
 
@@ -175,4 +175,17 @@ fn a_holder_that_starts_before_the_commit_or_its_quiet_time_is_found() {
     let exists = SqlEvent::Exists { job: 1, holder: 0, called_at: 250, committing_at: 250 };
     assert_eq!(Forged::stored(Shape::Unique { debounce_ms: None }).sql(250, exists).broken(), [Rule::Exists]);
     assert_eq!(Forged::stored(Shape::Unique { debounce_ms: Some((400, 1_200)) }).broken(), [Rule::Debounce]);
+}
+
+#[test]
+fn a_queue_is_behind_exactly_after_a_late_start() {
+    for (start, detail, is_broken) in
+        [(5_000, BEHIND, false), (5_000, "all ", true), (500, BEHIND, true), (500, "all ", false)]
+    {
+        let forged = Forged::new(&[Shape::Plain], |it| it.queue.start_within_ms = Some(2_000))
+            .run(0, start)
+            .at(start + 100, Event::Health { worker: 0, details: vec![detail.to_owned()] })
+            .at(start + 3_000, Event::Health { worker: 0, details: Vec::new() });
+        assert_eq!(forged.broken(), Vec::from_iter(is_broken.then_some(Rule::Behind)), "{start} {detail}");
+    }
 }

@@ -214,6 +214,9 @@ impl Backend for Link {
         Box::pin(self.call(self.broker.ping()))
     }
 
+    fn count_ready_jobs<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u64>> {
+        Box::pin(self.call(self.broker.count_ready_jobs(queue)))
+    }
     fn may_have_idle_consumer<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>> {
         Box::pin(self.call(self.broker.may_have_idle_consumer(queue)))
     }

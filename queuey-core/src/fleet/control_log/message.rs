@@ -6,7 +6,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use uuid::Uuid;
 
-use super::{jobs::JobQuery, state::ControlState};
+use super::{activity::ActivityReport, jobs::JobQuery, state::ControlState};
 use crate::Pause;
 
 /// One message of a control log.
@@ -138,6 +138,9 @@ pub struct ProblemReport {
     pub detail: String,
     /// Duration of the problem in milliseconds. `None` if it is unknown.
     pub lasted_ms: Option<u64>,
+    /// True for a queue that is behind and for a failing type, which [`QueueReport::activity`] shows too.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_in_activity: bool,
 }
 
 /// A rate key or a job type that [`JobError::key_limited`](crate::JobError::key_limited) has paused. The texts are empty if
@@ -219,6 +222,9 @@ pub struct QueueReport {
     /// The job types that are paused in this worker. The rate leader adds the paused keys of all workers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub paused_keys: Vec<PausedKey>,
+    /// The recent runs and waits. `None` from an earlier version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub activity: Option<ActivityReport>,
 }
 
 /// A key whose jobs wait for the retry or the deferral of an earlier job.

@@ -3,9 +3,12 @@
 
 mod state;
 mod jobs;
+mod activity;
 mod message;
 mod transport;
 
+pub(crate) use activity::has_recovered;
+pub use activity::{ActivityReport, LatestJobs, RunTotals, TypeReport};
 pub use jobs::{JobQuery, JobReport, JobStage, JobsReport, Minute};
 pub use message::{BlockedKey, Message, PausedKey, ProblemReport, QueueReport, Request, WorkerReport};
 pub use state::{Change, ControlState, control_name, control_names};

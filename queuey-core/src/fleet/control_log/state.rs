@@ -30,9 +30,19 @@ pub struct ControlState {
     /// Author of this revision.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub by: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    starts: Option<PauseStarts>,
     /// Unknown fields from newer versions, preserved when the state is republished.
     #[serde(flatten)]
     rest: Map<String, Value>,
+}
+
+/// The times at which the pauses began. An earlier version passes them on unchanged when it pauses or resumes a queue, so they
+/// apply only to their own revision.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+struct PauseStarts {
+    rev: u64,
+    since_ms: BTreeMap<String, u64>,
 }
 
 impl Default for ControlState {
@@ -42,6 +52,7 @@ impl Default for ControlState {
             rev: 0,
             paused: BTreeMap::new(),
             by: String::new(),
+            starts: None,
             rest: Map::new(),
         }
     }
@@ -92,7 +103,20 @@ impl ControlState {
             }
             Change::Resume(queues) => next.paused.retain(|queue, _| !queues.contains(queue)),
         }
+        let since = |queue: &String| {
+            let has_lasted = self.paused.get(queue).is_some_and(|pause| pause.lasts(now_ms));
+            let known = if has_lasted { self.paused_since_ms(queue) } else { None };
+            (queue.clone(), known.unwrap_or(now_ms))
+        };
+        let since_ms = BTreeMap::from_iter(next.paused.keys().map(since));
+        next.starts = (!since_ms.is_empty()).then_some(PauseStarts { rev: next.rev, since_ms });
         next
+    }
+
+    /// Returns a time since which `queue` has been paused, in milliseconds since the Unix epoch. Returns `None` without a
+    /// pause, and if an earlier version has made the last change.
+    pub fn paused_since_ms(&self, queue: &str) -> Option<u64> {
+        self.starts.as_ref().filter(|starts| starts.rev == self.rev)?.since_ms.get(queue).copied()
     }
 
     /// Returns true if `change` can be retried: each of its queues is unchanged since `before`, or is already
@@ -152,6 +176,16 @@ pub fn control_names(queue: &str) -> Vec<String> {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+
+    #[test]
+    fn a_pause_keeps_its_beginning_until_it_ends_or_an_earlier_version_makes_a_change() {
+        let pause = |until_ms| Change::Pause(vec!["q".to_owned()], Pause::new("", "").until_ms(until_ms));
+        let mut extended = ControlState::default().changed(&pause(10), "", 1).changed(&pause(20), "", 5);
+        assert_eq!(extended.paused_since_ms("q"), Some(1));
+        assert_eq!(extended.changed(&pause(40), "", 30).paused_since_ms("q"), Some(30));
+        extended.rev += 1;
+        assert_eq!(extended.paused_since_ms("q"), None);
+    }
 
     #[test]
     fn a_state_preserves_unknown_fields() {

@@ -2,6 +2,7 @@
 
 use std::{fmt, time::SystemTime};
 
+mod symptoms;
 mod rules;
 mod reporter;
 mod probe;
@@ -10,6 +11,7 @@ pub use probe::BackendProbe;
 pub(crate) use probe::{Lasted, Problem};
 pub use reporter::{CheckReporter, HealthCheck};
 pub(crate) use rules::{ExitReason, Phase, QueueFacts, RunCounts, SlotUsage, WorkerFacts};
+pub(crate) use symptoms::is_about_activity;
 
 /// Name of the check that reports a broker that blocks publishers.
 const ALARM_CHECK: &str = "alarm";
@@ -31,7 +33,8 @@ pub struct WorkerHealth {
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Check {
-    /// Subject of the check: `worker`, `dispatcher`, `connection`, `alarm`, `slots`, `queue <name>`, `outbox` for
+    /// Subject of the check: `worker`, `dispatcher`, `connection`, `alarm`, `slots`, `queue <name>`, `job <type>` while
+    /// a job type fails, `outbox` for
     /// a relay, `tracker` while outcomes can't be recorded, or `once` while jobs can't be claimed or marked.
     pub name: String,
     /// Outcome of the check.

@@ -56,6 +56,7 @@ pub(crate) enum Problem {
     Suspended(&'static str),
     NoConsumer(&'static str),
     SettleBlocked(&'static str),
+    Behind(&'static str),
 }
 
 /// Function that notes a problem as current, and returns the time since the problem was first observed.

@@ -62,13 +62,15 @@ pub enum Instrument {
     Attempts,
     /// A histogram of jobs per batch.
     BatchSizes,
+    /// A gauge that is set to a number of seconds.
+    Time,
 }
 
 impl Instrument {
     pub(super) const fn kind(self) -> Kind {
         match self {
             Self::Count(_) | Self::Seconds => Kind::Counter,
-            Self::Level | Self::Flag => Kind::Gauge,
+            Self::Level | Self::Flag | Self::Time => Kind::Gauge,
             Self::Durations | Self::Attempts | Self::BatchSizes => Kind::Histogram,
         }
     }

@@ -7,7 +7,7 @@
 //! omits its label. A metric has the label `queue` unless its help text ends with `; no queue label`.
 
 use super::metric::{
-    Instrument::{Attempts, BatchSizes, Count, Durations, Flag, Level, Seconds},
+    Instrument::{Attempts, BatchSizes, Count, Durations, Flag, Level, Seconds, Time},
     Metric,
 };
 use crate::{
@@ -174,6 +174,20 @@ table! { |has_handler|
     Leases = "queuey_hold_leases_total", Count("{lease}"), ["result"],
     "Lease operations that keep hold queues from expiring, by result; no queue label" {
         HoldLease(lease) => 1, [lease.as_str()];
+    }
+    Target = "queuey_queue_start_within_seconds", Time, [], "Time within which due jobs should start" {
+        WaitEstimated { target, .. } => target.as_secs_f64(), [];
+    }
+    Wait = "queuey_queue_wait_seconds", Time, [], "Estimated wait of due jobs, except for their own keys" {
+        WaitEstimated { wait, .. } => wait.as_secs_f64(), [];
+    }
+    RunningJobs = "queuey_jobs_running", Level, ["job_type"], "Running jobs in this process" {
+        Started { .. } => 1, [];
+        Finished { .. } => -1, [];
+    }
+    Failing = "queuey_job_type_failing", Flag, ["job_type"],
+    "1 if at least half of the type's latest jobs have failed, otherwise 0" {
+        TypeFailing { is_failing, .. } => is_failing, [];
     }
 }
 

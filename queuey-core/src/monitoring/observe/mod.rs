@@ -291,6 +291,27 @@ pub enum Observation<'a> {
         /// True if the reason now applies.
         is_stalled: bool,
     },
+    /// A worker has estimated the wait of a queue with a [`start_within`](crate::QueueConfig::start_within()). It does so every
+    /// five seconds.
+    #[non_exhaustive]
+    WaitEstimated {
+        /// The queue.
+        queue: &'a str,
+        /// The wait of due jobs, without their waits for their own keys. Zero during a pause.
+        wait: Duration,
+        /// The queue's target. The queue is behind if the wait is longer.
+        target: Duration,
+    },
+    /// At least half of a type's latest jobs have failed, or that has ended. It repeats every five seconds while it lasts.
+    #[non_exhaustive]
+    TypeFailing {
+        /// The queue.
+        queue: &'a str,
+        /// The job type.
+        job_type: &'a str,
+        /// False if the failures have ended.
+        is_failing: bool,
+    },
 }
 
 /// The job that an observation refers to.

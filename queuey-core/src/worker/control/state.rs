@@ -5,6 +5,7 @@ use std::sync::{Arc, atomic::Ordering::Relaxed};
 use crate::{
     Check, CheckState, clock,
     control::{ControlState, JobQuery, JobsReport, ProblemReport, QueueReport, WorkerReport},
+    monitoring::health::is_about_activity,
     queue::pause::PauseSource,
     signal::Signal,
     worker::{
@@ -67,7 +68,7 @@ impl Control {
         };
         let served = self.settings.queues.iter().enumerate().filter(|(index, _)| is_served(*index));
         let queues = served.map(|(index, queue)| {
-            let (counts, waiting) = (&stats.queues[queue.name], &self.states[index].waiting_for_batches);
+            let (counts, waiting) = (&stats.queues[queue.name], &self.states[index].backlog);
             let stall = self.states[index].stall_reason().map(|reason| reason.label_and_detail());
             let held = findings.queues.remove(queue.name);
             let oldest_due_ms = held.as_ref().and_then(|held| held.oldest_due_ms);
@@ -96,6 +97,7 @@ impl Control {
                 paused: paused.remove(queue.name),
                 shards: queue.config.shards,
                 paused_keys: self.states[index].key_pauses.list(),
+                activity: Some(self.states[index].activity.lock().report(clock::now_ms())),
             };
             (queue.name.to_owned(), report)
         });
@@ -147,6 +149,7 @@ fn problem_of(check: Check) -> Option<ProblemReport> {
     (check.state != CheckState::Ok).then(|| ProblemReport {
         detail: without_keys(&check.detail).to_owned(),
         lasted_ms: check.since.map(|since| clock::millis(since.elapsed().unwrap_or_default())),
+        is_in_activity: is_about_activity(&check),
         check: check.name,
     })
 }

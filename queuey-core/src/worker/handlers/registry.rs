@@ -161,6 +161,12 @@ impl Registry {
         self.handlers.iter()
     }
 
+    /// Returns the job types of a queue that have a batch handler, with the sizes of their batches.
+    pub(crate) fn batch_sizes(&self, queue: &str) -> impl Iterator<Item = (&'static str, usize)> {
+        let own = self.iter().filter(move |handler| handler.queue == queue);
+        own.filter_map(|handler| Some((handler.job, handler.batch.as_ref()?.size)))
+    }
+
     pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = &mut RegisteredHandler> {
         self.handlers.iter_mut()
     }

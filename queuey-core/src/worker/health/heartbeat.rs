@@ -22,7 +22,7 @@ use tracing::error;
 use crate::{
     clock,
     monitoring::health::ExitReason,
-    worker::health::{liveness::RunStage, monitor::HealthMonitor, stalls::Stalls},
+    worker::health::{liveness::RunStage, monitor::HealthMonitor, stalls::Stalls, symptoms},
 };
 
 /// Interval at which an idle main loop wakes up, and at which the heartbeat file is touched.
@@ -45,6 +45,7 @@ impl RunGuard {
     pub(crate) fn begin(monitor: &Arc<HealthMonitor>) -> Self {
         let mut tasks = JoinSet::new();
         tasks.spawn(poll_health(monitor.clone()));
+        tasks.spawn(symptoms::watch(monitor.clone()));
         if let Some(file) = &monitor.settings.heartbeat_file {
             tasks.spawn(touch_while_live(monitor.clone(), file.clone()));
         }

@@ -3,5 +3,6 @@
 pub(crate) mod liveness;
 pub(crate) mod monitor;
 mod stalls;
+mod symptoms;
 pub(crate) mod heartbeat;
 pub(crate) mod stores;

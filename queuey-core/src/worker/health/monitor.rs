@@ -39,11 +39,11 @@ pub(crate) struct HealthMonitor {
     snapshots: Mutex<Snapshots>,
 }
 
-/// The last two snapshots of the counters. The earlier snapshot is the baseline for recent runs.
+/// The last two snapshots of the counters, by queue index. The earlier snapshot is the baseline for recent runs.
 #[derive(Default)]
 struct Snapshots {
-    earlier: Stats,
-    later: Stats,
+    earlier: Vec<RunCounts>,
+    later: Vec<RunCounts>,
     taken_at: Option<Instant>,
 }
 
@@ -79,50 +79,61 @@ impl HealthMonitor {
         let mut snapshots = self.snapshots.lock();
         let (stats, now) = (read_counters(&self.states), Instant::now());
         self.silent_locks.sweep(now);
-        let baseline = snapshots.baseline(&stats, now);
+        let recent =
+            snapshots.recent(self.states.iter().map(|state| count_runs(state, &stats)).collect(), now);
         let (phase, total) = (self.phase(now), self.settings.concurrency);
         let is_full = busy_slots(&self.states, stats.in_flight) >= total as u64;
         let queue = if is_full { None } else { self.full_queue() };
         let full_for = (is_full || queue.is_some()).then(|| lasted(Problem::SlotsFull));
         let late_delays = health.and_then(|health| self.late_delays(health));
         let late_delays = late_delays.map(|why| (lasted(Problem::LateDelays), why));
-        let queues = self.states.iter().zip(self.pauses.current()).map(|(state, pause)| {
-            let (name, is_working) = (state.name, matches!(phase, Phase::Working { .. }));
-            let is_left_alone = state.is_left_alone.load(Relaxed);
-            let needs_consumer =
-                is_working && pause.is_none() && !is_left_alone && !state.is_suspended.load(Relaxed);
-            let health = health.filter(|_| needs_consumer);
-            let mut find = |problem, reasons: &[(String, String)]| {
-                reasons.iter().find(|(queue, _)| queue == name).map(|(_, why)| (lasted(problem), why.clone()))
-            };
-            let shards = || {
-                self.outages.find(|topic, queue| needs_consumer && topic == Topic::Shards && queue == name)
-            };
-            QueueFacts {
-                name,
-                suspended: health
-                    .and_then(|health| find(Problem::Suspended(name), &health.suspended))
-                    .or_else(shards),
-                settle_blocked: health.and_then(|health| find(Problem::SettleBlocked(name), &health.held_up)),
-                no_consumer: health
-                    .is_some_and(|health| health.consuming.iter().all(|queue| queue != name))
-                    .then(|| lasted(Problem::NoConsumer(name))),
-                stall: state
-                    .stall
-                    .borrow()
-                    .map(|(since, reason)| (now.saturating_duration_since(since), reason)),
-                // Messages are moved during a pause too.
-                outage: self
-                    .outages
-                    .find(|topic, queue| queue == name && (pause.is_none() || topic == Topic::Source))
-                    .or_else(|| state.unbound_event(now)),
-                is_left_alone,
-                has_stranded_jobs: state.stranded_at.lock().is_some(),
-                partial_wait: state.partial_waits.reason(0),
-                recent: runs_between(baseline, &stats, name),
-                paused: pause.map(|pause| pause.told(clock::now_ms())),
-            }
-        });
+        let queues =
+            self.states.iter().zip(self.pauses.current()).zip(recent).map(|((state, pause), recent)| {
+                let (name, is_working) = (state.name, matches!(phase, Phase::Working { .. }));
+                let is_left_alone = state.is_left_alone.load(Relaxed);
+                let needs_consumer =
+                    is_working && pause.is_none() && !is_left_alone && !state.is_suspended.load(Relaxed);
+                let health = health.filter(|_| needs_consumer);
+                let mut find = |problem, reasons: &[(String, String)]| {
+                    reasons
+                        .iter()
+                        .find(|(queue, _)| queue == name)
+                        .map(|(_, why)| (lasted(problem), why.clone()))
+                };
+                let shards = || {
+                    self.outages
+                        .find(|topic, queue| needs_consumer && topic == Topic::Shards && queue == name)
+                };
+                let behind = state.activity.lock().report_if_behind(clock::now_ms());
+                let failing_types = state.activity.lock().failing(clock::now_ms());
+                QueueFacts {
+                    name,
+                    suspended: health
+                        .and_then(|health| find(Problem::Suspended(name), &health.suspended))
+                        .or_else(shards),
+                    settle_blocked: health
+                        .and_then(|health| find(Problem::SettleBlocked(name), &health.held_up)),
+                    no_consumer: health
+                        .is_some_and(|health| health.consuming.iter().all(|queue| queue != name))
+                        .then(|| lasted(Problem::NoConsumer(name))),
+                    stall: state
+                        .stall
+                        .borrow()
+                        .map(|(since, reason)| (now.saturating_duration_since(since), reason)),
+                    // Messages are moved during a pause too.
+                    outage: self
+                        .outages
+                        .find(|topic, queue| queue == name && (pause.is_none() || topic == Topic::Source))
+                        .or_else(|| state.unbound_event(now)),
+                    is_left_alone,
+                    has_stranded_jobs: state.stranded_at.lock().is_some(),
+                    partial_wait: state.partial_waits.reason(0),
+                    recent,
+                    behind: behind.map(|activity| (lasted(Problem::Behind(name)), activity)),
+                    failing_types,
+                    paused: pause.map(|pause| pause.told(clock::now_ms())),
+                }
+            });
         let panicked = self.liveness.last_panic(now);
         let outage = self.outages.find(|topic, _| matches!(topic, Topic::ControlLog | Topic::CancelLog));
         WorkerFacts {
@@ -168,20 +179,26 @@ impl HealthMonitor {
 }
 
 impl Snapshots {
-    /// Returns the counters of one to two minutes ago. Takes a snapshot of `stats` if one is due.
-    fn baseline(&mut self, stats: &Stats, now: Instant) -> &Stats {
+    /// Returns the runs of each queue in the last one to two minutes. Takes a snapshot of `counts` if one is due.
+    fn recent(&mut self, mut counts: Vec<RunCounts>, now: Instant) -> Vec<RunCounts> {
         if self.taken_at.is_none_or(|taken_at| now >= taken_at + SNAPSHOT_INTERVAL) {
-            self.earlier = std::mem::replace(&mut self.later, stats.clone());
+            self.earlier = std::mem::replace(&mut self.later, counts.clone());
             self.taken_at = Some(now);
         }
-        &self.earlier
+        for (counts, earlier) in counts.iter_mut().zip(&self.earlier) {
+            counts.succeeded -= earlier.succeeded;
+            counts.failed -= earlier.failed;
+            counts.repeated -= earlier.repeated;
+        }
+        counts
     }
 }
 
-fn runs_between(earlier: &Stats, later: &Stats, queue: &str) -> RunCounts {
-    let [earlier, later] = [earlier, later].map(|stats| stats.queues.get(queue).cloned().unwrap_or_default());
+fn count_runs(state: &QueueState, stats: &Stats) -> RunCounts {
+    let counts = &stats.queues[state.name];
     RunCounts {
-        succeeded: (later.succeeded + later.discarded) - (earlier.succeeded + earlier.discarded),
-        failed: (later.retried + later.dead_total()) - (earlier.retried + earlier.dead_total()),
+        succeeded: counts.succeeded + counts.discarded,
+        failed: counts.retried + counts.dead_total(),
+        repeated: state.activity.lock().repeated_failures,
     }
 }

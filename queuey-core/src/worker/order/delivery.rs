@@ -6,7 +6,7 @@ use serde_json::value::RawValue;
 use tokio::{sync::mpsc::UnboundedSender, time::Instant};
 
 use super::{
-    lanes::Keyed,
+    lanes::{Keyed, Lanes},
     state::{JobState, ShardState, message_id},
 };
 use crate::{
@@ -27,6 +27,11 @@ pub(crate) fn shard_of(delivery: &dyn Delivery) -> Option<&ShardState> {
 /// Returns the time at which the worker received an ordered job, or `None` for other deliveries.
 pub(crate) fn received_from_shard_at(delivery: &dyn Delivery) -> Option<Instant> {
     Some((delivery as &dyn Any).downcast_ref::<OrderedDelivery>()?.job().received_at)
+}
+
+/// Returns `true` if an ordered job has arrived behind an unfinished job of its key, or may have done so in another worker.
+pub(crate) fn has_followed_its_key(delivery: &dyn Delivery) -> bool {
+    (delivery as &dyn Any).downcast_ref::<OrderedDelivery>().is_some_and(|ordered| ordered.job().has_followed)
 }
 
 /// Notes that a delivery has reached the backlog, and returns the lease of its shard, if it has one.
@@ -68,11 +73,18 @@ pub(super) struct ShardJob {
     pub(super) not_before_ms: Option<u64>,
     /// True if the job may have crashed a worker, and that redelivery is still uncounted.
     is_redelivered: bool,
+    /// True if the job has arrived behind an unfinished job of its key, or may have done so in another worker.
+    has_followed: bool,
 }
 
 impl ShardJob {
-    /// Applies the shard's loaded state to a delivery.
-    pub(super) fn receive((mut delivery, place): ShardDelivery, shard: Arc<ShardState>) -> Keyed<Self> {
+    /// Applies the shard's loaded state to a delivery, and adds its job to `lanes`.
+    pub(super) fn receive(
+        (mut delivery, place): ShardDelivery,
+        shard: Arc<ShardState>,
+        lanes: &mut Lanes<Self>,
+    ) {
+        let was_elsewhere = delivery.redelivered();
         let (saved, is_redelivered) = shard.receive(&*delivery);
         if let Some(saved) = &saved {
             let next = saved.applied_to(delivery.envelope().clone());
@@ -80,8 +92,10 @@ impl ShardJob {
         }
         let not_before_ms = saved.and_then(|saved| saved.not_before_ms);
         let remaining_ms = not_before_ms.and_then(|ms| ms.checked_sub(clock::now_ms_floor()));
-        Keyed {
-            key: delivery.envelope().order_key_or_id().into(),
+        let key: Arc<str> = delivery.envelope().order_key_or_id().into();
+        let has_followed = was_elsewhere || lanes.has_owner(&key);
+        lanes.push(Keyed {
+            key,
             due: remaining_ms.map(|ms| clock::deadline_after(Duration::from_millis(ms))),
             job: ShardJob {
                 delivery,
@@ -90,8 +104,9 @@ impl ShardJob {
                 received_at: Instant::now(),
                 not_before_ms,
                 is_redelivered,
+                has_followed,
             },
-        }
+        });
     }
 
     /// Puts the payload back into the envelope, if it is in a file.

@@ -44,6 +44,11 @@ impl<T> Lanes<T> {
         self.ready.push_back(job);
     }
 
+    /// Returns `true` if a new job of this key would have to wait.
+    pub(super) fn has_owner(&self, key: &str) -> bool {
+        self.followers.contains_key(key)
+    }
+
     /// Removes a job that may run now, if any. The caller must later call `repeat` or `release`.
     pub(super) fn pop(&mut self, now: Instant) -> Option<Keyed<T>> {
         loop {

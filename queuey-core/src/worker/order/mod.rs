@@ -28,4 +28,4 @@ mod inspect;
 pub(crate) mod sequencer;
 pub(crate) mod forward;
 
-pub(crate) use delivery::{accept_from_shard, received_from_shard_at, shard_of};
+pub(crate) use delivery::{accept_from_shard, has_followed_its_key, received_from_shard_at, shard_of};

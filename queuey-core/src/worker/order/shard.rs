@@ -144,7 +144,7 @@ impl Shard {
         self.recent_bytes = (7 * self.recent_bytes + size_of_job(&*delivery, place.as_ref())) / 8;
         self.has_new_message |= !delivery.redelivered();
         match self.phase {
-            Phase::Serving => lanes.push(ShardJob::receive((delivery, place), self.state.clone())),
+            Phase::Serving => ShardJob::receive((delivery, place), self.state.clone(), lanes),
             _ => self.gathered.push((delivery, place)),
         }
     }
@@ -162,7 +162,7 @@ impl Shard {
         (self.phase, self.needed_at) = (Phase::Serving, Instant::now());
         self.first_bytes = self.gathered.iter().map(|(job, place)| size_of_job(&**job, place.as_ref())).sum();
         self.gathered.sort_by_key(|(job, _)| Reverse((job.redelivered(), job.delivery_count())));
-        self.gathered.drain(..).for_each(|job| lanes.push(ShardJob::receive(job, self.state.clone())));
+        self.gathered.drain(..).for_each(|job| ShardJob::receive(job, self.state.clone(), lanes));
     }
 
     /// Ends an active job, and lets the first held job take its place.

@@ -121,6 +121,13 @@ impl Pipeline {
             return Disposition::Aborted;
         };
         drop(lock);
+        // A shutdown may have caused the failure.
+        if !shared.shutdown.is_cancelled()
+            && let Some(end) = attempt.outcome.run_end(context.job)
+        {
+            let took = context.ran.unwrap_or_default();
+            context.state.activity.lock().record_end(registered.job, end, took, clock::now_ms());
+        }
         attempt.outcome = attempt.outcome.avoid_hold_queues(&context.queue.config);
         match &attempt.outcome {
             Outcome::Failed { kind: JobErrorKind::RateLimited(delay), reason, .. } => {

@@ -13,14 +13,15 @@ use tokio::time::Instant;
 use tracing::info;
 
 use crate::{
-    Delivery,
+    Delivery, clock,
     handler::layer::OnPassed,
     observe::{Observation, Observers, Subject},
     permits::guard::CallGuard,
     worker::{
         delivery::{InFlight, RunningAttempt},
+        order::has_followed_its_key,
         settle::{context::DeliveryContext, judge::Outcome},
-        state::stats::Counters,
+        state::{activity::Activity, stats::Counters},
     },
 };
 
@@ -28,6 +29,7 @@ use crate::{
 pub(super) struct AttemptObserver<'a, 'b> {
     pub(super) context: &'a mut DeliveryContext<'b>,
     in_flight: &'a InFlight,
+    job_type: &'static str,
     started_at: Option<Instant>,
     /// `None` in a worker without a store.
     pending: Option<Arc<PendingReport>>,
@@ -39,11 +41,15 @@ struct PendingReport(Mutex<Option<(Start, Arc<Counters>, Observers)>>);
 struct Start {
     job: Subject<'static>,
     waited: Option<Duration>,
+    /// The part of that wait which the job's own key has not caused. `None` if it is unknown.
+    waited_for_queue: Option<Duration>,
+    /// `None` unless the queue is measured.
+    activity: Option<Arc<Mutex<Activity>>>,
     permit: Option<Arc<CallGuard>>,
 }
 
 impl<'a, 'b> AttemptObserver<'a, 'b> {
-    /// Stores the delivery in `in_flight`. Reads the clock only for observers and control messages.
+    /// Stores the delivery in `in_flight`. Reads the clock only for observers and measured queues.
     pub(super) fn begin(
         context: &'a mut DeliveryContext<'b>,
         in_flight: &'a InFlight,
@@ -51,9 +57,12 @@ impl<'a, 'b> AttemptObserver<'a, 'b> {
         job: Subject<'static>,
         permit: Option<Arc<CallGuard>>,
     ) -> Self {
-        let started_at =
-            (!context.observers.is_empty() || context.shared.control.is_some()).then(Instant::now);
-        let start = Start { job, waited: started_at.and_then(|_| start_latency(&*delivery)), permit };
+        let started_at = (!context.observers.is_empty() || context.state.is_measured).then(Instant::now);
+        let waited = started_at.and_then(|_| start_latency(&*delivery));
+        let activity = context.state.is_measured.then(|| context.state.activity.clone());
+        let waited_for_queue =
+            waited.and_then(|waited| without_own_key(&*delivery, waited, activity.as_ref()?));
+        let start = Start { job, waited, waited_for_queue, activity, permit };
         let counters = &context.state.counters;
         counters.enter_layers();
         let pending = if innermost_store(context).is_some() {
@@ -67,7 +76,7 @@ impl<'a, 'b> AttemptObserver<'a, 'b> {
             None
         };
         *in_flight.attempt() = Some(RunningAttempt { delivery, started_at, output: None });
-        AttemptObserver { context, in_flight, started_at, pending }
+        AttemptObserver { context, in_flight, job_type: job.job_type, started_at, pending }
     }
 
     /// Returns the number of layers after which the job has started, and the function that reports that.
@@ -97,6 +106,9 @@ impl Drop for AttemptObserver<'_, '_> {
             has_started || context.tracking.as_ref().is_some_and(|it| it.may_have_run.load(Relaxed));
         context.state.counters.leave_layers();
         if has_started {
+            if context.state.is_measured {
+                context.state.activity.lock().record_stop(self.job_type, clock::now_ms());
+            }
             context.ran = self.started_at.map(|started_at| started_at.elapsed());
             context
                 .notify(&Observation::Finished { job: context.job, took: context.ran.unwrap_or_default() });
@@ -119,6 +131,9 @@ impl Start {
         info!(target: "queuey_core::worker::run::attempt", "job started");
         let observation = Observation::Started { job: self.job, waited: self.waited };
         counters.observe(&observation);
+        if let Some(activity) = self.activity {
+            activity.lock().record_start(self.job.job_type, self.waited_for_queue, clock::now_ms());
+        }
         if !observers.is_empty() {
             observers.tell(&observation);
         }
@@ -140,4 +155,19 @@ fn start_latency(delivery: &dyn Delivery) -> Option<Duration> {
     let is_fresh = !delivery.redelivered() && envelope.redeliveries == 0;
     let is_first = envelope.attempt == 1 && envelope.deferrals == 0;
     delivery.overdue().or_else(|| is_first.then(|| envelope.age())).filter(|_| is_fresh)
+}
+
+/// Removes the time for which a job's order key or concurrency has held it. Returns `None` if that time is unknown.
+fn without_own_key(
+    delivery: &dyn Delivery,
+    waited: Duration,
+    activity: &Mutex<Activity>,
+) -> Option<Duration> {
+    let since_ms = match delivery.envelope().key_limit() {
+        // In an overloaded queue, each job follows another of its key.
+        _ if has_followed_its_key(delivery) => activity.lock().lateness.backlog_since_ms()?,
+        Some(limit) if limit.is_admitted => limit.admitted_at_ms?,
+        _ => return Some(waited),
+    };
+    Some(waited.min(Duration::from_millis(clock::now_ms().saturating_sub(since_ms))))
 }

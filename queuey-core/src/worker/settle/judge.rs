@@ -10,7 +10,8 @@ use crate::{
         job_error::{CancelledWith, Held, Postponement},
     },
     job::priority::Priorities,
-    observe::Failure,
+    observe::{Failure, Subject},
+    worker::state::activity::RunEnd,
 };
 
 /// Time for which a postponed job waits in the worker if it can't wait on the broker. It fills the prefetch meanwhile.
@@ -56,6 +57,22 @@ impl Outcome {
                 }
             }
             other => other,
+        }
+    }
+
+    /// Returns the meaning for the health of the job's type, or `None` if a store has kept the job from running.
+    pub(crate) fn run_end(&self, job: Subject<'_>) -> Option<RunEnd<'_>> {
+        use JobErrorKind::{Discard, Fatal, RetryAfter, Retryable};
+        match self {
+            Outcome::Held | Outcome::Postponed(_) | Outcome::Failed { pause: Some(_), .. } => None,
+            Outcome::Succeeded | Outcome::Produced(_) | Outcome::Failed { kind: Discard, .. } => {
+                Some(RunEnd::Success)
+            }
+            Outcome::Failed { kind: Retryable | RetryAfter(_) | Fatal, reason: error, .. }
+            | Outcome::Undecodable { location: error, .. } => {
+                Some(RunEnd::Failure { job_id: job.job_id, attempt: job.attempt, error })
+            }
+            Outcome::Failed { .. } | Outcome::Cancelled(_) => Some(RunEnd::Neutral),
         }
     }
 

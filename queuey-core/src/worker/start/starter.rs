@@ -392,11 +392,11 @@ impl Starter {
         }
     }
 
-    /// Records the blocked queues for health, and the backlog of batch handlers for the worker's report.
+    /// Records the backlogs and the blocked queues for health and for the worker's report.
     fn record_waiting(&mut self) {
         let (backlog, states) = (&self.scheduler.backlog, &self.shared.states);
-        for &queue in &self.shared.settings.batch_queues {
-            states[queue].waiting_for_batches.store(backlog.count(queue) as u64, Relaxed);
+        for &queue in &self.shared.counted_queues {
+            states[queue].backlog.store(backlog.count(queue) as u64, Relaxed);
         }
         let is_isolating = self.scheduler.is_isolating();
         let reason = |queue| match backlog.blocks.get(queue) {

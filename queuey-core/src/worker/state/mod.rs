@@ -3,6 +3,7 @@
 pub(crate) mod stats;
 pub(crate) mod waits;
 pub(crate) mod recent;
+pub(crate) mod activity;
 pub(crate) mod report;
 pub(crate) mod key_pauses;
 mod missing_handlers;

@@ -16,6 +16,7 @@ use crate::{
     Stats,
     observe::StallReason,
     worker::state::{
+        activity::Activity,
         key_pauses::KeyPauses,
         recent::RecentJobs,
         stats::{Counters, snapshot},
@@ -31,14 +32,17 @@ const UNBOUND_EVENT_TTL: Duration = Duration::from_secs(6 * 60);
 pub(crate) struct QueueState {
     pub(crate) name: &'static str,
     pub(crate) counters: Arc<Counters>,
+    /// True if a target or the worker's reports need the queue's waits.
+    pub(crate) is_measured: bool,
     /// `None` if the worker ignores control messages.
     pub(crate) recent: Option<Mutex<RecentJobs>>,
+    pub(crate) activity: Arc<Mutex<Activity>>,
     pub(crate) waits: Arc<Waits>,
     pub(crate) key_pauses: Arc<KeyPauses>,
     /// Start and reason of the queue's stall. `None` unless the health task has reported one.
     pub(crate) stall: watch::Sender<Option<(Instant, StallReason)>>,
-    /// Number of jobs in the backlog. Zero unless the queue has a batch handler.
-    pub(crate) waiting_for_batches: AtomicU64,
+    /// Number of jobs in the backlog. Zero unless the queue has a batch handler or is measured.
+    pub(crate) backlog: AtomicU64,
     /// Number of running jobs beyond the first job of each batch.
     pub(crate) sharing_slots: AtomicU64,
     /// True while the consumers are cancelled for the isolation of a suspected poison job.

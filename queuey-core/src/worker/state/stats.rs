@@ -68,8 +68,8 @@ pub struct Counts {
     /// Time that the last measured job waited between becoming due and starting. The total is the maximum
     /// over all queues.
     ///
-    /// `None` before the first measurement. Only a worker with an observer or with
-    /// [`control`](crate::WorkerBuilder::control) measures latency.
+    /// `None` before the first measurement. Only a worker with an observer, with
+    /// [`control`](crate::WorkerBuilder::control) or with a queue's `start_within` measures latency.
     pub latency: Option<Duration>,
 }
 

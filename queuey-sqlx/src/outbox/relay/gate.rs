@@ -5,7 +5,10 @@
 
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
-use queuey_core::{Backend, Envelope, store::sql_millis as millis};
+use queuey_core::{
+    Backend, Envelope,
+    store::{now_ms, sql_millis as millis},
+};
 use tokio::time::Instant;
 use tracing::warn;
 
@@ -72,6 +75,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         let mut limit = job.key_limit()?;
         if row.tries != Tries::Untried {
             limit.is_admitted = true;
+            limit.admitted_at_ms = Some(now_ms());
             limit.apply_to(job);
             return None;
         }

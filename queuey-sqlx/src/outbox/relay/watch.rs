@@ -1,11 +1,16 @@
 //! Reports the state of a relay's outbox to health, the log and the metrics.
 
-use std::{collections::BTreeSet, mem, sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+    sync::atomic::Ordering::Relaxed,
+    time::Duration,
+};
 
 use queuey_core::{
     Backend,
     outbox::{LimitedKey, OutboxSurvey, QueueRows},
-    store::CheckReporter,
+    store::{CheckReporter, now_ms},
 };
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
@@ -15,7 +20,10 @@ use crate::{
     Result,
     database::{Database, Mode, transact},
     error::MIGRATION_HINT,
-    feature::counters::{set_gauges, set_rows},
+    feature::{
+        concurrency::overview::add_waits,
+        counters::{set_gauges, set_key_wait, set_rows},
+    },
     outbox::relay::Relay,
     table::{once::relays, outbox::selection::EVENT_LABEL},
     tables::survey_tables,
@@ -44,6 +52,7 @@ struct Surveys {
     latest: Result<OutboxSurvey>,
     next_at: Instant,
     gauged_queues: BTreeSet<String>,
+    gauged_groups: BTreeSet<String>,
     /// True once the log has advised a migration.
     has_advised: bool,
 }
@@ -54,6 +63,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             latest: Ok(OutboxSurvey::default()),
             next_at: Instant::now(),
             gauged_queues: BTreeSet::new(),
+            gauged_groups: BTreeSet::new(),
             has_advised: false,
         };
         loop {
@@ -103,7 +113,10 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         }
         let surveying = transact!(&self.pool, Mode::Read, |tx| {
             let started = Instant::now();
-            let survey = survey_tables(tx, Some(&self.scope)).await?;
+            let mut survey = survey_tables(tx, Some(&self.scope)).await?;
+            if survey.keys.iter().any(|key| key.held > 0) {
+                add_waits(tx, &mut survey.keys).await?;
+            }
             surveys.next_at = started + started.elapsed() * SURVEY_PAUSE_FACTOR;
             Ok(survey)
         });
@@ -113,6 +126,11 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             warn!("queuey's tables have version 1, in which queue sets share their keys: {MIGRATION_HINT}");
         }
         self.publish_survey(survey, &mut surveys.gauged_queues);
+        let waits = longest_standstills(&survey.keys, now_ms());
+        surveys.gauged_groups.extend(waits.keys().map(|group| (*group).to_owned()));
+        for group in &surveys.gauged_groups {
+            set_key_wait(&self.scope, group, waits.get(&**group).copied().unwrap_or_default());
+        }
     }
 
     async fn register(&self) -> Result<()> {
@@ -144,6 +162,20 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         }
         survey.queues.iter().for_each(|rows| set_rows(&self.scope, &rows.queue, rows));
     }
+}
+
+/// Returns, for each concurrency group, the longest time for which one of its keys has had held jobs and no start.
+fn longest_standstills(keys: &[LimitedKey], now_ms: u64) -> BTreeMap<&str, Duration> {
+    let mut longest = BTreeMap::<_, Duration>::new();
+    for key in keys {
+        // A key with a free or reserved place waits for its queue, which has its own alerts.
+        let Some(waited) = key.waited.filter(|_| key.running >= key.limit.into()) else { continue };
+        let started_ms = key.blockers.iter().filter_map(|blocker| blocker.started_at_ms).max().unwrap_or(0);
+        let stood = waited.min(Duration::from_millis(now_ms.saturating_sub(started_ms)));
+        let known = longest.entry(&*key.group).or_default();
+        *known = stood.max(*known);
+    }
+    longest
 }
 
 fn report(check: &CheckReporter, is_degraded: bool, detail: &str) {
@@ -181,4 +213,37 @@ fn describe(survey: &OutboxSurvey, failures: [Option<String>; 2]) -> (bool, Stri
         format!("key {key:?} of {}: {held} held, {running} of {limit} running", group.escape_debug())
     }));
     (is_degraded, parts.join("; "))
+}
+
+#[cfg(test)]
+mod tests {
+    use queuey_core::outbox::Blocker;
+
+    use super::*;
+
+    #[test]
+    fn a_moving_key_hides_no_stuck_key_of_its_group() {
+        let key = |group: &str, limit, started_at_ms: Option<u64>| {
+            let mut key = LimitedKey::default();
+            group.clone_into(&mut key.group);
+            key.limit = limit;
+            key.running = started_at_ms.is_some().into();
+            key.waited = Some(Duration::from_millis(900));
+            key.blockers.push(Blocker::default());
+            key.blockers[0].started_at_ms = started_at_ms;
+            key
+        };
+        let keys = [
+            key("stuck", 1, Some(200)),
+            key("stuck", 1, Some(990)),
+            key("moving", 1, Some(990)),
+            key("paused", 0, None),
+            key("reserved", 1, None),
+        ];
+        let expected = [("moving", 10), ("paused", 900), ("stuck", 800)];
+        assert_eq!(
+            longest_standstills(&keys, 1_000),
+            expected.map(|(group, ms)| (group, Duration::from_millis(ms))).into()
+        );
+    }
 }

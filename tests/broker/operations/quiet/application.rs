@@ -19,11 +19,15 @@ pub(super) const READY: &str = "the worker is ready";
 /// Start of the line with which a producer names the number of runs that it causes.
 pub(super) const EXPECTED: &str = "expected runs: ";
 
+/// The error of one order in fifty.
+pub(super) const RARE_ERROR: &str = "a rare error";
+
 type Jobs = Store<Shop, sqlx::Postgres>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 #[queues(prefix = "shop", defaults = "production")]
 enum Shop {
+    #[queue(start_within = "10m")]
     Orders,
     #[queue(shards = 1)]
     Accounts,
@@ -52,7 +56,10 @@ macro_rules! jobs {
         struct $job(u32);
 
         #[handler]
-        async fn $handler(job: $job) -> JobResult {
+        async fn $handler(job: $job, ctx: JobContext) -> JobResult {
+            if $job::NAME == "order" && job.0 % 50 == 25 && ctx.attempt == 1 {
+                return Err(JobError::retryable_msg(RARE_ERROR));
+            }
             sleep(Duration::from_secs($seconds)).await;
             eprintln!("{RUN}{} {}", $job::NAME, job.0);
             Ok(())

@@ -11,7 +11,7 @@ use std::{
 use queuey_broker_tests::{DatabaseServer, Node, require_4_3, until};
 use tokio::time::sleep;
 
-use super::application::{EXPECTED, READY, RUN};
+use super::application::{EXPECTED, RARE_ERROR, READY, RUN};
 use crate::fixtures::backend_and_jobs::SECOND;
 
 /// The servers, and the lines of all processes.
@@ -51,6 +51,7 @@ async fn a_healthy_fleet_degrades_no_check_and_logs_no_warning() {
 
     let mut noise = fleet.lines_after("");
     noise.retain(|line| ![RUN, READY, EXPECTED].iter().any(|start| line.starts_with(start)));
+    noise.retain(|line| !(line.contains("attempt failed") && line.contains(RARE_ERROR)));
     let log = node.log().await;
     let is_loud = |line: &&str| line.contains("[warning]") || line.contains("[error]");
     noise.extend(log[log_start..].lines().filter(is_loud).map(str::to_owned));

@@ -2,11 +2,21 @@
 //!
 //! Unless documented otherwise, a `Duration` in the input is the time for which a condition has lasted.
 
-use std::time::{Duration, SystemTime};
+use std::{
+    collections::BTreeMap,
+    time::{Duration, SystemTime, UNIX_EPOCH},
+};
 
 use self::Severity::{Degraded, NotLive, NotReady};
-use super::{ALARM_CHECK, Check, CheckState, WorkerHealth};
-use crate::{duration::format_short, observe::StallReason};
+use super::{
+    ALARM_CHECK, Check, CheckState, WorkerHealth,
+    symptoms::{TYPE_CHECK, describe_behind, describe_failing},
+};
+use crate::{
+    control::{ActivityReport, LatestJobs},
+    duration::format_short,
+    observe::StallReason,
+};
 
 /// Heartbeat age at which liveness fails. Even an idle main loop updates its heartbeat every few seconds.
 const MAX_HEARTBEAT_AGE: Duration = Duration::from_secs(30);
@@ -120,6 +130,9 @@ pub(crate) struct QueueFacts {
     /// True if the jobs of such a queue wait, and no other worker runs them.
     pub(crate) has_stranded_jobs: bool,
     pub(crate) recent: RunCounts,
+    /// Duration and figures, if jobs wait longer than the queue's target.
+    pub(crate) behind: Option<(Duration, ActivityReport)>,
+    pub(crate) failing_types: BTreeMap<&'static str, LatestJobs>,
     /// Description of the active pause, if any.
     pub(crate) paused: Option<String>,
 }
@@ -129,6 +142,8 @@ pub(crate) struct QueueFacts {
 pub(crate) struct RunCounts {
     pub(crate) succeeded: u64,
     pub(crate) failed: u64,
+    /// The failed runs whose jobs had failed before.
+    pub(crate) repeated: u64,
 }
 
 /// Result of a health check, from best to worst. A `Degraded` worker is still live and ready.
@@ -172,6 +187,15 @@ pub(crate) fn evaluate(facts: &HealthFacts, now: SystemTime) -> WorkerHealth {
         }
         for queue in &worker.queues {
             add(&format!("queue {}", queue.name), check_queue(queue));
+        }
+        let mut failing = BTreeMap::new();
+        for queue in &worker.queues {
+            for (job_type, latest) in &queue.failing_types {
+                failing.entry(job_type).or_insert_with(|| check_type(queue.name, latest, now));
+            }
+        }
+        for (job_type, finding) in failing {
+            add(&format!("{TYPE_CHECK}{job_type}"), finding);
         }
     }
     health
@@ -241,7 +265,9 @@ fn check_slots(SlotUsage { total, full_for, queue }: SlotUsage) -> Finding {
 }
 
 fn check_queue(facts: &QueueFacts) -> Finding {
-    let RunCounts { succeeded, failed } = facts.recent;
+    let RunCounts { succeeded, failed, repeated } = facts.recent;
+    // The retries of a few broken jobs may be all that runs.
+    let telling = if facts.failing_types.is_empty() { failed.saturating_sub(repeated) } else { failed };
     let cause = facts.outage.as_ref().map_or(String::new(), |(_, why)| format!("; {why}"));
     if let Some(paused) = &facts.paused {
         match (facts.partial_wait, &facts.outage) {
@@ -274,13 +300,21 @@ fn check_queue(facts: &QueueFacts) -> Finding {
         Finding(Degraded, since, format!("{}{cause}", reason.label_and_detail().1))
     } else if let Some((since, why)) = &facts.outage {
         problem(Degraded, *since, why)
-    } else if failed >= MIN_REPORTED_FAILURES.max(succeeded) {
+    } else if telling >= MIN_REPORTED_FAILURES.max(succeeded) {
         Finding(Degraded, None, format!("{failed} of the last {} runs failed", succeeded + failed))
+    } else if let Some((since, activity)) = &facts.behind {
+        problem(Degraded, *since, describe_behind(activity))
     } else if facts.is_left_alone {
         Finding(Severity::Ok, None, "this worker has no handler for it, and leaves it to others".to_owned())
     } else {
         OK
     }
+}
+
+fn check_type(queue: &str, latest: &LatestJobs, now: SystemTime) -> Finding {
+    let lasted =
+        latest.since_ms.and_then(|ms| now.duration_since(UNIX_EPOCH + Duration::from_millis(ms)).ok());
+    Finding(Degraded, lasted, describe_failing(queue, latest))
 }
 
 /// Returns a problem that degrades its check at first, and fails readiness once it has lasted for `grace`.

@@ -22,7 +22,9 @@ fn well() -> HealthFacts {
         is_left_alone: false,
         has_stranded_jobs: false,
         settle_blocked: None,
-        recent: RunCounts { succeeded: 100, failed: 2 },
+        recent: RunCounts { succeeded: 100, failed: 2, repeated: 0 },
+        behind: None,
+        failing_types: BTreeMap::new(),
         paused: None,
     };
     HealthFacts {
@@ -160,13 +162,13 @@ fn each_condition_has_its_documented_status_codes() {
         ),
         (
             "jobs fail",
-            with_queue(|queue| queue.recent = RunCounts { succeeded: 3, failed: 3 }),
+            with_queue(|queue| queue.recent = RunCounts { succeeded: 3, failed: 3, repeated: 0 }),
             (200, 200),
             &["queue orders degraded"],
         ),
         (
             "a few jobs fail",
-            with_queue(|queue| queue.recent = RunCounts { succeeded: 0, failed: 2 }),
+            with_queue(|queue| queue.recent = RunCounts { succeeded: 0, failed: 2, repeated: 0 }),
             (200, 200),
             &[],
         ),

@@ -40,7 +40,7 @@ enum Set {
 #[queues(prefix = "shop", defaults = "production")]
 enum Shop {
     Mails,
-    #[queue(shards = 4, ack_timeout = "2h", retry_keeps_priority = false, deferral_keeps_priority = true)]
+    #[queue(shards = 4, ack_timeout = "2h", retry_keeps_priority = false, deferral_keeps_priority = true, start_within = "30s")]
     Orders,
     #[queue(kind = "classic", max_priority = 3)]
     Previews,
@@ -89,6 +89,7 @@ fn main() {
             .ack_timeout(Duration::from_secs(7200))
             .retry_keeps_priority(false)
             .deferral_keeps_priority(true)
+            .start_within(Duration::from_secs(30))
             .shards(4)
     );
     assert_eq!(

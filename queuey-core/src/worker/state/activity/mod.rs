@@ -1,0 +1,123 @@
+//! The recent runs and waits of one queue in a worker. Pure; times are milliseconds since the Unix epoch.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use uuid::Uuid;
+
+mod lateness;
+mod results;
+mod totals;
+
+use lateness::Lateness;
+pub(crate) use lateness::Waiting;
+use results::Results;
+use totals::Totals;
+
+use crate::{
+    clock,
+    control::{ActivityReport, LatestJobs, TypeReport},
+};
+
+#[derive(Default)]
+pub(crate) struct Activity {
+    start_within: Option<Duration>,
+    pub(crate) lateness: Lateness,
+    /// Only types with a handler have an entry.
+    types: BTreeMap<&'static str, JobType>,
+    /// Number of failed runs whose jobs had failed before.
+    pub(crate) repeated_failures: u64,
+}
+
+#[derive(Default)]
+struct JobType {
+    totals: Totals,
+    results: Results,
+}
+
+/// The meaning of a run's end for the health of its job type.
+#[derive(Clone, Copy)]
+pub(crate) enum RunEnd<'a> {
+    Success,
+    Failure {
+        job_id: Uuid,
+        attempt: u32,
+        error: &'a str,
+    },
+    /// The job was deferred, requeued or cancelled.
+    Neutral,
+}
+
+impl Activity {
+    /// Creates the record of a queue. `batch_sizes` has the job types with a batch handler.
+    pub(crate) fn new(
+        start_within: Option<Duration>,
+        batch_sizes: impl Iterator<Item = (&'static str, usize)>,
+    ) -> Self {
+        let with_size = |size| JobType { totals: Totals::of_batches(size), results: Results::default() };
+        let types = batch_sizes.map(|(name, size)| (name, with_size(size))).collect();
+        Activity { start_within, types, ..Activity::default() }
+    }
+
+    /// Records that a job has taken a slot. `waited` is `None` if the wait says nothing about the queue.
+    pub(crate) fn record_start(&mut self, job_type: &'static str, waited: Option<Duration>, now_ms: u64) {
+        let wait_ms = waited.map(clock::millis);
+        self.lateness.record_start(wait_ms);
+        self.types.entry(job_type).or_default().totals.record_start(wait_ms, now_ms);
+    }
+
+    /// Records that a started job has left its slot.
+    pub(crate) fn record_stop(&mut self, job_type: &'static str, now_ms: u64) {
+        self.types.entry(job_type).or_default().totals.record_stop(now_ms);
+    }
+
+    pub(crate) fn record_end(
+        &mut self,
+        job_type: &'static str,
+        end: RunEnd<'_>,
+        took: Duration,
+        now_ms: u64,
+    ) {
+        let JobType { totals, results } = self.types.entry(job_type).or_default();
+        totals.record_run(took, matches!(end, RunEnd::Failure { .. }), now_ms);
+        match end {
+            RunEnd::Success => results.record_success(now_ms),
+            RunEnd::Failure { job_id, attempt, error } => {
+                self.repeated_failures += u64::from(attempt > 1);
+                results.record_failure(job_id, attempt, error, now_ms);
+            }
+            RunEnd::Neutral => {}
+        }
+    }
+
+    /// Returns the failing job types.
+    pub(crate) fn failing(&self, now_ms: u64) -> BTreeMap<&'static str, LatestJobs> {
+        let all = self.types.iter().map(|(name, job_type)| (*name, job_type.results.latest(now_ms)));
+        all.filter(|(_, latest)| latest.is_failing()).collect()
+    }
+
+    /// Returns a report if the queue has a target, and its jobs wait longer.
+    pub(crate) fn report_if_behind(&mut self, now_ms: u64) -> Option<ActivityReport> {
+        (self.lateness.wait_ms() > clock::millis(self.start_within?)).then(|| self.report(now_ms))
+    }
+
+    pub(crate) fn report(&mut self, now_ms: u64) -> ActivityReport {
+        let mut types = BTreeMap::new();
+        for (name, JobType { totals, results }) in &mut self.types {
+            let report = TypeReport {
+                running: totals.running,
+                totals: totals.sum(now_ms),
+                latest: results.latest(now_ms),
+            };
+            // An older success may end the failures that another worker still reports.
+            if report.running + report.totals.runs + report.latest.count() > 0 {
+                types.insert((*name).to_owned(), report);
+            }
+        }
+        ActivityReport {
+            start_within_ms: self.start_within.map(clock::millis),
+            wait_ms: self.lateness.wait_ms(),
+            paused_ms: self.lateness.paused_since_ms.map(|since_ms| now_ms.saturating_sub(since_ms)),
+            types,
+        }
+    }
+}
