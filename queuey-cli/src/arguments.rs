@@ -8,6 +8,7 @@ use crate::{
     dashboard::DashboardArgs,
     dead::arguments::DeadArgs,
     delayed::arguments::DelayedCommand,
+    doctor::DoctorArgs,
     enqueue::EnqueueArgs,
     exit::EXIT_CODES_HELP,
     job::JobArgs,
@@ -98,11 +99,11 @@ pub(crate) enum Command {
     /// While the broker blocks publishers, shows the broker's statistics instead of the list, and exits with
     /// 4
     Schedules(SchedulesArgs),
-    /// Checks the broker, the workers and the outbox for anything that can lose or delay jobs
+    /// Checks whether jobs are late or fail, and the broker, the workers and the outbox for the causes
     ///
-    /// Exits with 3 for a problem. A warning, such as a silent worker or a cluster's missing policy, leaves
-    /// the exit code at 0
-    Doctor,
+    /// Exits with 3 for a problem. A warning, such as a queue that is behind or has no worker, leaves the exit code at 0
+    /// unless you pass `--strict`
+    Doctor(DoctorArgs),
     /// Serves a web page with queues, dead letters, workers, schedules and health
     Dashboard(DashboardArgs),
     /// Prints a shell completion script

@@ -17,7 +17,7 @@ use uuid::Uuid;
 use crate::{
     Context, Exit, Failure, Result,
     fleet::{ControlLogArg, find_logs, log_for_queue},
-    job::{ask_workers, find_dead_letters, print_gaps, queues_to_search},
+    job::{ask_workers, describe_silent_workers, find_dead_letters, print_gaps, queues_to_search},
     outbox::release_cancelled,
     output::sanitize_line,
     tag_counts::TagCounts,
@@ -77,10 +77,11 @@ pub(crate) async fn run(args: &CancelArgs, context: &Context) -> Result<Exit> {
         let mut ignored_gaps = JobSearch::default();
         let listing = queues_to_search(args.queue.as_deref(), Some(&log), context, &mut ignored_gaps);
         let queues = timeout(LISTING_TIMEOUT, listing).await.unwrap_or_default();
-        search.gaps = describe_silent_workers(&backend, &log, &queues, tagged.replies()).await;
+        search.gaps =
+            describe_silent_workers(&backend, std::slice::from_ref(&log), &queues, tagged.replies()).await;
     } else {
         let queues = queues_to_search(args.queue.as_deref(), Some(&log), context, &mut search).await;
-        let silent = describe_silent_workers(&backend, &log, &queues, &search).await;
+        let silent = describe_silent_workers(&backend, std::slice::from_ref(&log), &queues, &search).await;
         search.gaps.extend(silent);
         dead = find_dead_letters(&backend, &queues, &args.ids, &mut search).await;
     }
@@ -107,26 +108,6 @@ async fn ask_about_ids(backend: &Arc<RabbitMqBackend>, log: &str, ids: &[Uuid]) 
         search.gaps.push(format!("the workers were asked about only the first {} ids", first.len()));
     }
     search
-}
-
-/// Describes the consumers that are missing from `replies`, because they may ignore the cancellation.
-async fn describe_silent_workers(
-    backend: &Arc<RabbitMqBackend>,
-    log: &str,
-    queues: &[String],
-    replies: &JobSearch,
-) -> Vec<String> {
-    let describe = async |workers| {
-        let mut search = JobSearch::default();
-        search.workers = workers;
-        search.note_silent_workers(&**backend, queues).await;
-        search.gaps
-    };
-    if describe(replies.workers.clone()).await.is_empty() {
-        return Vec::new();
-    }
-    // A worker may have started since the first question.
-    describe(ask_workers(backend, &[log.to_owned()], &JobQuery::of(&[], &[])).await.workers).await
 }
 
 /// Returns the only control log that fits, because several applications may use the same tag.

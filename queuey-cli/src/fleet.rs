@@ -1,6 +1,10 @@
 //! Finds and joins control logs, the streams that carry control messages to workers.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use clap::Args;
 use queuey_core::{Backend, control::WorkerReport, operate::Operate};
@@ -142,4 +146,28 @@ pub(crate) async fn worker_reports(fleets: &mut [(String, Fleet)]) -> Result<Vec
         reports.extend(fleet.workers().await?);
     }
     Ok(reports)
+}
+
+/// The workers' reports, and a count of the consumers of each queue that they name.
+pub(crate) struct Replies {
+    pub(crate) reports: Vec<WorkerReport>,
+    pub(crate) consumers: BTreeMap<String, u64>,
+}
+
+/// Collects the reports, and counts the consumers. If a consumer lacks a report, the workers are asked again after that count.
+/// A worker adds a consumer when it starts or changes its prefetch, which may have happened since its report.
+pub(crate) async fn reports_with_consumers(
+    backend: &dyn Operate,
+    fleets: &mut [(String, Fleet)],
+) -> Result<Replies> {
+    let mut reports = worker_reports(fleets).await?;
+    let mut consumers = BTreeMap::new();
+    for queue in BTreeSet::from_iter(reports.iter().flat_map(|worker| worker.queues.keys())) {
+        // The caller reads the queue again, and reports its error.
+        consumers.extend(backend.level(queue).await.map(|level| (queue.clone(), level.consumers)));
+    }
+    if consumers.iter().any(|(queue, count)| QueueWorkers::of(queue, &reports, *count).silent > 0) {
+        reports = worker_reports(fleets).await?;
+    }
+    Ok(Replies { reports, consumers })
 }

@@ -108,8 +108,8 @@ impl Findings {
             Some(queue) => log_for_queue(backend, queue, &args.control).await.map(|log| vec![log]),
             None => find_logs(context, backend, &args.control).await.map(Vec::from_iter),
         };
-        let mut search = match logs {
-            Ok(logs) => ask_workers(backend, &logs, &JobQuery::of(&[args.id], &[])).await,
+        let mut search = match &logs {
+            Ok(logs) => ask_workers(backend, logs, &JobQuery::of(&[args.id], &[])).await,
             Err(failure) => with_gap(format!("no worker was asked: {}", failure.why)),
         };
         let (mut dead, mut row, is_open) = (None, None, !self.stored.has_succeeded());
@@ -123,7 +123,9 @@ impl Findings {
             let queues =
                 queues_to_search(args.queue.as_deref(), args.control.log.as_deref(), context, &mut search)
                     .await;
-            search.note_silent_workers(&**backend, &queues).await;
+            let silent =
+                describe_silent_workers(backend, logs.as_deref().unwrap_or_default(), &queues, &search).await;
+            search.gaps.extend(silent);
             dead = find_dead_letters(backend, &queues, &[args.id], &mut search).await.remove(&args.id);
         }
         self.found = search.whereabouts(args.id, dead.as_ref(), now_ms());
@@ -200,6 +202,26 @@ pub(crate) async fn ask_workers(
         .into_iter()
         .for_each(|reply| search.merge(reply));
     search
+}
+
+/// Describes the consumers that are missing from `replies`.
+pub(crate) async fn describe_silent_workers(
+    backend: &Arc<RabbitMqBackend>,
+    logs: &[String],
+    queues: &[String],
+    replies: &JobSearch,
+) -> Vec<String> {
+    let describe = async |workers| {
+        let mut search = JobSearch::default();
+        search.workers = workers;
+        search.note_silent_workers(&**backend, queues).await;
+        search.gaps
+    };
+    if describe(replies.workers.clone()).await.is_empty() {
+        return Vec::new();
+    }
+    // A worker may have started, or changed its prefetch, since the first question.
+    describe(ask_workers(backend, logs, &JobQuery::of(&[], &[])).await.workers).await
 }
 
 fn with_gap(gap: String) -> JobSearch {

@@ -35,6 +35,7 @@ mod rate_keys;
 mod enqueue;
 mod tag_counts;
 mod cancel;
+mod type_stats;
 mod stats;
 mod topology;
 mod schedules;
@@ -115,7 +116,7 @@ async fn execute(arguments: Arguments, known: Vec<QueueConfig>, audit: &Audit) -
         Command::Topology(topology) => unless_interrupted(topology::run(&topology, &context)).await,
         Command::Schedules(args) => schedules::run(&args, &context).await,
         Command::Dashboard(args) => dashboard::run(&args, &context).await,
-        Command::Doctor => doctor::run(&context).await,
+        Command::Doctor(args) => doctor::run(&args, &context).await,
         Command::Completions { shell } => generate::completions(shell),
         Command::Man => generate::man(),
     };

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::{
     Context, Exit, Failure, Result,
     fleet::{self, ControlLogArg},
-    job::print_gaps,
+    job::{describe_silent_workers, print_gaps},
     output::sanitize_line,
     time::format_epoch_ms,
 };
@@ -63,7 +63,8 @@ pub(crate) async fn run(args: &RateKeysArgs, context: &Context) -> Result<Exit> 
         search.workers.extend(reports);
     }
     found.retain(|(_, own, _)| queue.is_none_or(|queue| queue == own));
-    search.note_silent_workers(&*backend, &[]).await;
+    let logs = Vec::from_iter(fleets.iter().map(|(log, _)| log.clone()));
+    search.gaps = describe_silent_workers(&backend, &logs, &[], &search).await;
     if search.workers.is_empty() {
         search.gaps.push("no worker answers, and only workers know the paused keys".to_owned());
     }

@@ -3,12 +3,10 @@
 use std::{collections::BTreeSet, fmt::Write, io, sync::Arc, time::Duration};
 
 use clap::Args;
-use queuey_core::{
-    Backend, Error, backend::now_ms, control::WorkerReport, operate::Operate, outbox::OutboxSurvey,
-};
+use queuey_core::{Backend, Error, backend::now_ms, operate::Operate, outbox::OutboxSurvey};
 use queuey_ops::{
-    Fleet, Management, OutboxBacklog, QueueSeen, QueueWorkers, Rates, describe_silent, find_intakes,
-    held_for, recorded_shards,
+    Fleet, Management, OutboxBacklog, QueueActivity, QueueSeen, QueueWorkers, Rates, describe_silent,
+    find_intakes, held_for, recorded_shards,
 };
 use queuey_rabbitmq::RabbitMqBackend;
 use serde_json::{Value, json};
@@ -16,11 +14,12 @@ use serde_json::{Value, json};
 use crate::{
     Context, Exit, Failure, Result,
     database::Database,
-    fleet::{self, ControlLogArg},
+    fleet::{self, ControlLogArg, Replies},
     output::sanitize_line,
     shards::{count_in_flight, count_ready, find_shards},
     signal::shutdown_signal,
     time::parse_duration,
+    type_stats,
 };
 
 const COLUMNS: [&str; 12] = [
@@ -53,6 +52,9 @@ pub(crate) struct StatsArgs {
     /// Print in the Prometheus text format
     #[arg(long, conflicts_with = "json")]
     prometheus: bool,
+    /// Show each job type's runs, failures, average duration, average wait and share of the slots' time in the last five minutes
+    #[arg(long, conflicts_with = "prometheus")]
+    types: bool,
     #[command(flatten)]
     control: ControlLogArg,
 }
@@ -67,7 +69,11 @@ struct Sources<'a> {
 
 pub(crate) async fn run(args: &StatsArgs, context: &Context) -> Result<Exit> {
     let database = context.optional_database()?;
-    let columns = [&COLUMNS[..], if database.is_some() { &OUTBOX_COLUMNS } else { &[] }].concat();
+    let columns = match database {
+        _ if args.types => type_stats::COLUMNS.to_vec(),
+        Some(_) => [&COLUMNS[..], &OUTBOX_COLUMNS].concat(),
+        None => COLUMNS.to_vec(),
+    };
     let backend = Arc::new(context.connect().await?);
     let joining = fleet::join_all(context, &backend, args.queue.as_deref(), &args.control);
     let fleets = match fleet::await_replies(&backend, joining).await {
@@ -84,7 +90,11 @@ pub(crate) async fn run(args: &StatsArgs, context: &Context) -> Result<Exit> {
     let signal = shutdown_signal();
     tokio::pin!(signal);
     loop {
-        let rows = sources.rows(args.queue.as_deref()).await?;
+        let replies = sources.workers().await;
+        let mut rows = sources.rows(args.queue.as_deref(), replies.as_ref()).await?;
+        if args.types {
+            rows = rows.iter().flat_map(|row| split_by_type(row, replies.as_ref())).collect();
+        }
         if args.prometheus {
             io::Write::write_all(&mut io::stdout(), format_prometheus(&rows).as_bytes())?;
         } else {
@@ -117,17 +127,16 @@ pub(crate) async fn show_if_blocked(
     );
     // The broker has stopped reading from the connection that published the request.
     let backend = Arc::new(context.connect().await?);
-    let rows = Sources { context, backend, fleets: Vec::new(), database: None }.rows(queue).await?;
+    let rows = Sources { context, backend, fleets: Vec::new(), database: None }.rows(queue, None).await?;
     context.output.list(&COLUMNS, rows)?;
     Ok(Exit::PartlyDone)
 }
 
 impl Sources<'_> {
     /// Returns one JSON object of statistics for `queue`, or one for each work queue if `queue` is `None`.
-    async fn rows(&mut self, queue: Option<&str>) -> Result<Vec<Value>> {
+    async fn rows(&self, queue: Option<&str>, replies: Option<&Replies>) -> Result<Vec<Value>> {
         let survey = self.survey().await;
         let in_outbox = BTreeSet::from_iter(survey.iter().flat_map(|it| &it.queues).map(|rows| &rows.queue));
-        let workers = self.workers().await;
         let api = self.context.management()?;
         let (listed, list_error) = match api.queues().await {
             Ok(listed) => (Some(listed), None),
@@ -136,7 +145,12 @@ impl Sources<'_> {
         let mut names: BTreeSet<String> = queue.map(str::to_owned).into_iter().collect();
         if names.is_empty() {
             names.extend(self.context.known_queues.iter().map(|queue| queue.name.clone()));
-            names.extend(workers.iter().flatten().flat_map(|worker| worker.queues.keys().cloned()));
+            names.extend(
+                replies
+                    .iter()
+                    .flat_map(|replies| &replies.reports)
+                    .flat_map(|worker| worker.queues.keys().cloned()),
+            );
             names.extend(listed.iter().flatten().filter_map(|listed| self.work_queue(&listed.name)));
         }
         let on_broker = names.clone();
@@ -159,7 +173,7 @@ impl Sources<'_> {
         for name in names {
             // A malformed row may have a name that AMQP can't express.
             let row = match on_broker.contains(&name) || (1..=usize::from(u8::MAX)).contains(&name.len()) {
-                true => self.row(&name, workers.as_deref(), &api, listed.as_deref()).await,
+                true => self.row(&name, replies, &api, listed.as_deref()).await,
                 false => Err(Error::NoQueue(name.clone())),
             };
             match row {
@@ -187,11 +201,15 @@ impl Sources<'_> {
     }
 
     /// Returns the reports of the workers, or `None` if no worker can answer.
-    async fn workers(&mut self) -> Option<Vec<WorkerReport>> {
+    async fn workers(&mut self) -> Option<Replies> {
         if self.fleets.is_empty() {
             return None;
         }
-        let reports = fleet::await_replies(&self.backend, fleet::worker_reports(&mut self.fleets)).await;
+        let reports = fleet::await_replies(
+            &self.backend,
+            fleet::reports_with_consumers(&*self.backend, &mut self.fleets),
+        )
+        .await;
         let warn = |failure: &Failure| message!("running, workers and paused are unknown: {}", failure.why);
         reports.inspect_err(warn).ok()
     }
@@ -216,18 +234,20 @@ impl Sources<'_> {
     }
 
     /// Returns the statistics of the queue `name` as a JSON object. `listed` is the queue list of the
-    /// management API. `workers` and `listed` are `None` if unavailable.
+    /// management API. `replies` and `listed` are `None` if unavailable.
     async fn row(
         &self,
         name: &str,
-        workers: Option<&[WorkerReport]>,
+        replies: Option<&Replies>,
         api: &Management,
         listed: Option<&[QueueSeen]>,
     ) -> Result<Value, Error> {
         let level = self.backend.level(name).await?;
         let dead = self.dead_letter_count(name, listed).await;
         let listed_queue = listed.and_then(|all| all.iter().find(|listed| listed.name == name));
-        let own = QueueWorkers::of(name, workers.unwrap_or_default(), level.consumers);
+        let workers = replies.map(|replies| &*replies.reports);
+        let counted = replies.and_then(|replies| replies.consumers.get(name)).unwrap_or(&level.consumers);
+        let own = QueueWorkers::of(name, workers.unwrap_or_default(), level.consumers.min(*counted));
         let mut shards = find_shards(
             name,
             &self.context.known_queues,
@@ -258,8 +278,8 @@ impl Sources<'_> {
         // The worker columns are unknown if the queue has consumers and none of them replied.
         let is_known = workers.is_some() && (own.answered > 0 || level.consumers == 0);
         let known = is_known.then_some(());
-        if workers.is_some() {
-            print_obstacles(name, &own);
+        if let Some(reports) = workers {
+            print_obstacles(name, &own, &QueueActivity::of(name, reports, now_ms()));
         }
         Ok(json!({
             "queue": name,
@@ -279,12 +299,26 @@ impl Sources<'_> {
     }
 }
 
+/// Replaces the statistics of a queue with those of its job types.
+fn split_by_type(row: &Value, replies: Option<&Replies>) -> Vec<Value> {
+    let silent = row["silent_workers"].as_u64().or(row["consumers"].as_u64()).unwrap_or(0);
+    type_stats::rows(
+        row["queue"].as_str().unwrap_or_default(),
+        replies.map_or(&[], |replies| &replies.reports),
+        silent,
+    )
+}
+
 /// Prints the facts that the figures of a queue hide.
-fn print_obstacles(queue: &str, workers: &QueueWorkers) {
+fn print_obstacles(queue: &str, workers: &QueueWorkers, activity: &QueueActivity) {
+    let behind =
+        activity.is_behind().then(|| format!("`{queue}` is behind: {}", activity.sum.describe_wait()));
     let stall = workers.stall.as_ref().map(|stall| format!("`{queue}` stands still in a worker: {stall}"));
     let blocked = workers.describe_blocked(true, now_ms()).map(|text| format!("`{queue}`: {text}"));
     let rate = workers.is_at_rate.then(|| format!("`{queue}` is at its rate limit"));
-    for text in [describe_silent([(queue, workers.silent)]), stall, blocked, rate].into_iter().flatten() {
+    for text in
+        [describe_silent([(queue, workers.silent)]), behind, stall, blocked, rate].into_iter().flatten()
+    {
         message!("{}", sanitize_line(&text));
     }
 }

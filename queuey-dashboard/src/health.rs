@@ -2,10 +2,10 @@
 
 use std::cmp::Reverse;
 
-use queuey_ops::{Finding, Severity, examine_outbox, examine_with};
+use queuey_ops::{Finding, Severity, examine_all};
 use serde::Serialize;
 
-use crate::{broker::Broker, outbox::Outbox, queues::Queue};
+use crate::{broker::Broker, outbox::Outbox};
 
 /// First words of the advice with which the text of a finding ends.
 const ADVICE_OPENERS: [&str; 10] = [
@@ -36,25 +36,26 @@ pub(crate) struct Check {
     pub(crate) remedy: Option<String>,
 }
 
-pub(crate) async fn load(broker: &Broker, outbox: Option<&Outbox>, queues: &[Queue]) -> Health {
-    let mut findings = examine_with(&*broker.backend, broker.management.as_ref(), &broker.known).await;
-    if let Some(outbox) = outbox {
-        let survey = outbox.survey().await;
-        let survey = survey.as_deref().map_err(|failure| &*failure.message);
-        findings.extend(examine_outbox(&*broker.backend, survey, &broker.known).await);
+pub(crate) async fn load(broker: &Broker, outbox: Option<&Outbox>) -> Health {
+    let survey = match outbox {
+        Some(outbox) => Some(outbox.survey().await),
+        None => None,
+    };
+    let survey = survey.as_ref().map(|survey| survey.as_deref().map_err(|failure| &*failure.message));
+    let mut findings = examine_all(&*broker.backend, broker.management.as_ref(), &broker.known, survey).await;
+    // Monitors of `api/health` rely on this state, as scripts rely on the exit code of `doctor`.
+    for finding in findings.iter_mut().filter(|finding| finding.lacks_worker) {
+        finding.severity = Severity::Problem;
     }
-    findings.sort_by_key(|finding| Reverse(finding.severity));
-    let unconsumed = queues.iter().filter(|queue| queue.lacks_worker()).map(|queue| Check {
-        state: Severity::Problem.as_str(),
-        about: "workers",
-        detail: format!("`{}` has ready jobs, but no worker", queue.name),
-        remedy: Some("start a worker for this queue".to_owned()),
-    });
-    Health { checks: unconsumed.chain(findings.iter().map(to_check)).collect() }
+    findings.sort_by_key(|finding| Reverse((finding.lacks_worker, finding.severity)));
+    Health { checks: findings.iter().map(to_check).collect() }
 }
 
 fn to_check(finding: &Finding) -> Check {
-    let (detail, advice) = split_advice(&finding.detail);
+    let (detail, advice) = match finding.advice.as_deref() {
+        Some(advice) => (finding.detail.trim_end_matches(advice).trim_end_matches("; "), Some(advice)),
+        None => split_advice(&finding.detail),
+    };
     let fallback = match (finding.severity, finding.about) {
         (Severity::Unseen, "management") => Some(
             "enable the plugin `rabbitmq_management`, and pass its address to `--mgmt-url` or `Dashboard::management`",

@@ -8,8 +8,8 @@ use queuey_core::{
     outbox::OutboxSurvey,
 };
 use queuey_ops::{
-    Activity, OutboxBacklog, QueueSeen, QueueWorkers, describe_silent, find_intakes, find_shards, held_for,
-    paused_keys,
+    Activity, OutboxBacklog, QueueActivity, QueueSeen, QueueWorkers, TypeFigures, describe_silent,
+    find_intakes, find_shards, held_for, paused_keys,
 };
 use queuey_syntax::auxiliary::Auxiliary;
 use serde::Serialize;
@@ -69,6 +69,12 @@ pub(crate) struct Queue {
     pub(crate) stall: Option<String>,
     /// The key with the most jobs behind a delayed job. Its name is empty if keys are hidden.
     pub(crate) blocked: Option<BlockedKey>,
+    /// The figures of the job types. `None` if no worker reports them.
+    pub(crate) types: Option<Vec<TypeFigures>>,
+    /// The reason why `types` is unknown or incomplete.
+    pub(crate) types_missing: Option<String>,
+    #[serde(skip)]
+    pub(crate) activity: QueueActivity,
     pub(crate) log: Option<String>,
     /// `false` if the queue is known to lack a schedule queue.
     #[serde(skip)]
@@ -234,6 +240,8 @@ impl Sources<'_> {
         figures.oldest_ms = figures.oldest_ms.max(workers.oldest_waiting_ms);
         // A paused worker has no consumer, so a queue without consumers may have workers on an unread log.
         let has_none = figures.consumers == Some(0) && !self.workers.may_miss(name);
+        let activity = QueueActivity::of(name, &self.reports, now_ms());
+        let unreported = if log.is_some() { workers.silent } else { figures.consumers.unwrap_or(0) };
         Ok(Some(Queue {
             name: name.to_owned(),
             workers: (workers.answered > 0 || has_none).then_some(workers.answered),
@@ -245,6 +253,9 @@ impl Sources<'_> {
             is_at_rate: workers.is_at_rate,
             stall: workers.stall,
             blocked: workers.blocked,
+            types: (activity.workers > 0).then(|| activity.types()),
+            types_missing: activity.describe_gap(name, unreported),
+            activity,
             may_have_schedules: !self.is_unlisted(&Auxiliary::Schedules.name(name)),
             figures,
             shards,
@@ -263,7 +274,7 @@ impl Sources<'_> {
             return Ok(workers);
         }
         let current = self.broker.level(name).await?.map_or(0, |level| level.consumers);
-        Ok(QueueWorkers::of(name, &self.reports, current))
+        Ok(QueueWorkers::of(name, &self.reports, current.min(consumers.unwrap_or(0))))
     }
 
     /// Reads the figures from the management API, and falls back to AMQP. Returns `None` for a missing queue.
@@ -318,7 +329,9 @@ impl Overview {
         match survey {
             Ok(survey) => {
                 for queue in &mut self.queues {
-                    queue.outbox = Some(OutboxBacklog::of(survey, &queue.name));
+                    let rows = OutboxBacklog::of(survey, &queue.name);
+                    queue.activity.add_outbox_lag(rows.lag);
+                    queue.outbox = Some(rows);
                 }
             }
             Err(why) => self.missing.push(format!("The jobs in the outbox are missing: {why}.")),

@@ -102,8 +102,9 @@ impl Shared {
     }
 
     pub(crate) async fn health(self: &Arc<Self>) -> Result<Arc<Health>> {
-        let (shared, overview) = (self.clone(), self.overview().await?);
-        self.health.get(async move { Ok(health::load(&shared.broker, shared.outbox.as_ref(), &overview.queues).await) }).await
+        self.broker.ensure_connected().await?;
+        let shared = self.clone();
+        self.health.get(async move { Ok(health::load(&shared.broker, shared.outbox.as_ref()).await) }).await
     }
 
     pub(crate) async fn activity(self: &Arc<Self>) -> Result<Arc<Activity>> {

@@ -47,7 +47,8 @@ pub use dead::{
     DeadLetters, Durable, Fingerprint, Import, ImportReport, Replay, ReplayReport, Scan, SweepReport, import,
 };
 pub use delayed::{DelayKind, DelayedJob, DelayedJobs, Gap, ReleaseReport, Ticket};
-pub use doctor::{Finding, Severity, examine, examine_outbox, examine_with};
+pub use doctor::{Finding, Severity, examine, examine_all, examine_outbox, examine_with};
+pub use fleet::activity::{QueueActivity, TypeFigures};
 pub use fleet::job_search::{JobSearch, Sighting, Whereabouts};
 pub use fleet::queue_workers::QueueWorkers;
 pub use fleet::{Fleet, Reached};

@@ -15,8 +15,10 @@ pub(super) fn render(view: &Health) -> Markup {
         "outbox has"
     } else if is_about("workers") {
         "workers have"
-    } else {
+    } else if is_about("cluster") {
         "cluster has"
+    } else {
+        "checks have found"
     };
     let verdict = match (number("problem"), number("warning"), number("unseen")) {
         (0, 0, 0) => notice("good", "All checks passed."),

@@ -8,6 +8,7 @@ use maud::{Markup, html};
 mod widgets;
 mod layout;
 mod key_tables;
+mod type_table;
 mod queue_table;
 mod worker_table;
 mod group_table;
@@ -43,8 +44,12 @@ pub(crate) fn routes() -> Router<Arc<Shared>> {
         .route("/health", get(health))
 }
 
-async fn queues(app: App, Extension(access): Extension<Access>) -> Response {
-    respond(&app, "queues", access, app.overview().await.map(|view| queue_table::render(&view, access)))
+async fn queues(app: App, Extension(access): Extension<Access>, uri: Uri) -> Response {
+    let content = app.overview().await.and_then(|view| match Params::of_query(&uri).get("queue") {
+        "" => Ok(queue_table::render(&view, access)),
+        name => queue_table::render_one(&view, name, access),
+    });
+    respond(&app, "queues", access, content)
 }
 
 async fn jobs(app: App, Extension(access): Extension<Access>, uri: Uri) -> Response {

@@ -1,10 +1,10 @@
-//! The page of all queues, and the list of queues with dead letters.
+//! The pages of all queues and of one queue, and the list of queues with dead letters.
 
 use maud::{Markup, Render, html};
 use queuey_core::backend::now_ms;
 
 use super::{
-    key_tables,
+    key_tables, type_table,
     widgets::{
         Action, badge, dead_url, delayed_url, empty, heading, job_link, muted, number, sentence, table, time,
         unknown,
@@ -12,6 +12,7 @@ use super::{
 };
 use crate::{
     access::Access,
+    failure::{Failure, Result},
     format::{capitalize, count, counted, duration},
     params::Params,
     queues::{Figures, Overview, Queue},
@@ -42,6 +43,16 @@ pub(super) fn render(view: &Overview, access: Access) -> Markup {
             (key_tables::pauses(&view.paused_keys, access))
         }
     }
+}
+
+pub(super) fn render_one(view: &Overview, name: &str, access: Access) -> Result<Markup> {
+    let queue = view.queues.iter().find(|queue| queue.name == name);
+    let queue = queue.ok_or_else(|| Failure::not_found(format!("the queue `{name}` is unknown")))?;
+    Ok(html! {
+        (heading(name, queue.types_missing.as_slice()))
+        (table(COLUMNS, [(queue.name.clone(), row(queue, access))]))
+        (type_table::render(queue))
+    })
 }
 
 pub(super) fn render_dead(view: &Overview) -> Markup {
@@ -97,7 +108,8 @@ fn row(queue: &Queue, access: Access) -> [Markup; 10] {
     });
     [
         html! {
-            strong { (queue.name) } " " (state(queue))
+            a href={ "queues?" (Params::of_queue(&queue.name)) } title="Show the job types" { strong { (queue.name) } }
+            " " (state(queue))
             (parts("shards", "shard", &queue.shards))
             (parts("intakes", "intake queue", &queue.intakes))
         },
@@ -138,8 +150,14 @@ fn state(queue: &Queue) -> Markup {
             (badge("bad", "No worker"))
         } @else if let Some(stall) = &queue.stall {
             (badge("bad", "Stands still")) small { (sentence(stall)) }
+        } @else if queue.activity.is_behind() {
+            (badge("warn", "Behind"))
+            @if queue.is_at_rate { " " (badge("", "At its rate limit")) }
         } @else if queue.is_at_rate {
             (badge("", "At its rate limit"))
+        }
+        @for failing in queue.types.iter().flatten().filter(|figures| figures.failing_since_ms.is_some()) {
+            small .failed { (failing.job_type) " is failing" }
         }
         @if let Some(blocked) = &queue.blocked {
             small {

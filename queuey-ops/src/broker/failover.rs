@@ -67,7 +67,7 @@ pub(crate) fn warnings(host: &Host<'_>, planned: &[String]) -> Vec<String> {
             true => exact_pattern(affected.iter().chain(covered).copied()),
             false => SINGLE_CONSUMER_PATTERN.to_owned(),
         };
-        describe(affected, &command(host.name, name, &pattern, *current))
+        describe(affected, &command(host.name, name, &pattern, *current, (KEY, RECOMMENDED_TIMEOUT_MS)))
     });
     described.collect()
 }
@@ -91,10 +91,16 @@ fn exact_pattern<'a>(queues: impl Iterator<Item = &'a str>) -> String {
     format!("^({})$", Vec::from_iter(patterns.collect::<BTreeSet<_>>()).join("|"))
 }
 
-/// Builds the command for a policy that outranks `current`, and adds the timeout to its keys.
-fn command(vhost: &str, name: &str, pattern: &str, current: Option<&Policy>) -> String {
+/// Builds the command for a policy that outranks `current`, and adds one key to its keys.
+pub(super) fn command(
+    vhost: &str,
+    name: &str,
+    pattern: &str,
+    current: Option<&Policy>,
+    (key, value): (&str, u64),
+) -> String {
     let mut definition = current.map(|policy| policy.definition.clone()).unwrap_or_default();
-    definition.insert(KEY.to_owned(), RECOMMENDED_TIMEOUT_MS.into());
+    definition.insert(key.to_owned(), value.into());
     let priority = current.map_or(0, |policy| policy.priority.saturating_add(1).max(0));
     let words = [vhost, name, pattern, &Value::Object(definition).to_string()].map(shell_word).join(" ");
     format!("rabbitmqctl set_policy -p {words} --apply-to quorum_queues --priority {priority}")

@@ -6,5 +6,6 @@ pub(crate) mod queue_role;
 pub(crate) mod policy_scope;
 pub(crate) mod policies;
 pub(crate) mod failover;
+pub(crate) mod level_policy;
 pub(crate) mod shards;
 pub(crate) mod intakes;

@@ -12,7 +12,10 @@ use tokio::time::timeout;
 
 use crate::{
     Fleet, Management, ManagementError, QueueSeen, QueueWorkers,
-    broker::{management::Policy, policy_scope::PolicyScope, shards::listed_or_recorded},
+    broker::{
+        failover::Host, level_policy, management::Policy, policy_scope::PolicyScope,
+        shards::listed_or_recorded,
+    },
     delayed_in_place, is_quorum,
     topology::delay_queues_of,
 };
@@ -85,7 +88,10 @@ impl<'a> Places<'a> {
             {
                 return Err(Error::backend("a level of more than 512 MiB is too large to read"));
             }
-            self.backend.read_delayed(name, self.delivery_limit(name)).await.map(Some)
+            match self.backend.read_delayed(name, self.delivery_limit(name)).await {
+                Ok(reading) => Ok(Some(reading)),
+                Err(error) => Err(self.advise_policy(name).await.map_or(error, Error::backend)),
+            }
         };
         match opening.await {
             Err(Error::NoQueue(_)) => Ok(None),
@@ -122,6 +128,20 @@ impl<'a> Places<'a> {
             }
         }
         gaps
+    }
+
+    /// Returns the command for a level that can't be read without another policy.
+    async fn advise_policy(&self, name: &str) -> Option<String> {
+        let api = self.management?;
+        if !level_policy::is_needed(api.overview().await.ok()?.rabbitmq_version.as_deref()) {
+            return None;
+        }
+        // A user who may not read the policies would get a command that hides them.
+        let policies = api.policies().await.ok()?;
+        level_policy::advice(
+            &Host { name: api.vhost(), queues: self.listed.as_deref().ok()?, policies: &policies },
+            name,
+        )
     }
 
     async fn count_in_workers(&self) -> Option<u64> {

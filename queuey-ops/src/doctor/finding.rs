@@ -8,8 +8,8 @@ pub enum Severity {
     Fine,
     /// The check could not be run.
     Unseen,
-    /// The check found a risk, such as a worker that doesn't answer, or a delay in case a node fails. A warning
-    /// doesn't change the exit code of `queuey doctor`.
+    /// The check found a risk, such as a worker that doesn't answer, or jobs that are late or fail. A warning
+    /// changes the exit code of `queuey doctor` only with `--strict`.
     Warning,
     /// The check found a condition that can lose or delay jobs.
     Problem,
@@ -37,10 +37,22 @@ pub struct Finding {
     pub about: &'static str,
     /// Description of the result, with advice for a problem.
     pub detail: String,
+    /// The end of `detail` that is advice. `None` if that is unknown.
+    #[doc(hidden)]
+    pub advice: Option<String>,
+    /// True for a queue that has ready jobs and no worker.
+    #[doc(hidden)]
+    pub lacks_worker: bool,
 }
 
 pub(super) fn finding(severity: Severity, about: &'static str, detail: impl Into<String>) -> Finding {
-    Finding { severity, about, detail: detail.into() }
+    Finding { severity, about, detail: detail.into(), advice: None, lacks_worker: false }
+}
+
+/// Creates a finding whose advice can't be confused with a job's text in its `facts`.
+pub(super) fn advised(severity: Severity, about: &'static str, facts: &str, advice: String) -> Finding {
+    let detail = format!("{facts}; {advice}");
+    Finding { advice: Some(advice), ..finding(severity, about, detail) }
 }
 
 /// Lists `names` in backticks. Returns `None` if there are none.

@@ -1,8 +1,8 @@
-//! Checks a broker for alarms and harmful settings.
+//! Checks a broker for alarms and harmful settings, and its queues for late and failing jobs.
 
 use std::{collections::BTreeSet, time::Duration};
 
-use queuey_core::{Envelope, Health, QueueConfig, operate::Operate};
+use queuey_core::{Envelope, Health, QueueConfig, backend::now_ms, operate::Operate, outbox::OutboxSurvey};
 use regex::Regex;
 use uuid::Uuid;
 
@@ -14,15 +14,19 @@ mod outbox;
 mod permissions;
 mod shards;
 mod reports;
+mod survey;
 mod workers;
+mod symptoms;
 
 pub use finding::{Finding, Severity};
 use finding::{finding, quoted};
 pub use outbox::examine_outbox;
 
 use crate::{
+    OutboxBacklog,
     broker::{
         failover::Host,
+        level_policy,
         management::{Management, ManagementError, Policy, QueueSeen},
         policies::harmful_policies,
         policy_scope::PolicyScope,
@@ -36,7 +40,7 @@ use crate::{
 const ALARM_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Checks a broker's alarms, version, queue settings and policies, and the user's permissions. Also asks the
-/// workers if a queue stands still, and on RabbitMQ 4.3 and later if they support `retry_in_place`.
+/// workers if jobs are late or fail, and on RabbitMQ 4.3 and later if they support `retry_in_place`.
 ///
 /// Without the management API, only the connection and alarms are checked. The rest is reported as
 /// [`Severity::Unseen`].
@@ -51,6 +55,17 @@ pub async fn examine_with(
     management: Option<&Management>,
     known: &[QueueConfig],
 ) -> Vec<Finding> {
+    examine_all(backend, management, known, None).await
+}
+
+/// Returns the findings of `queuey doctor` and of the dashboard: those of [`examine_with`], and with an `outbox` also those of
+/// [`examine_outbox`]. The outbox's lag then counts towards the wait of its queues.
+pub async fn examine_all(
+    backend: &dyn Operate,
+    management: Option<&Management>,
+    known: &[QueueConfig],
+    outbox: Option<Result<&OutboxSurvey, &str>>,
+) -> Vec<Finding> {
     let mut listed = None;
     let mut findings = check_broker(backend, management, known, &mut listed).await;
     findings.extend(shards::check(backend, known, listed.as_deref()).await);
@@ -61,7 +76,25 @@ pub async fn examine_with(
         let severity = if is_consumed { Severity::Warning } else { Severity::Problem };
         findings.push(finding(severity, "stranded jobs", format!("queue `{queue}`: {detail}")));
     }
-    findings.extend(workers::check(backend, known, listed.as_deref()).await);
+    let sources = survey::Sources { backend, known, listed: listed.as_deref() };
+    findings.extend(check_queues(sources.survey().await, outbox.and_then(Result::ok), now_ms()));
+    if let Some(outbox) = outbox {
+        findings.extend(examine_outbox(backend, outbox, known).await);
+    }
+    findings
+}
+
+fn check_queues(mut survey: survey::Survey, outbox: Option<&OutboxSurvey>, now_ms: u64) -> Vec<Finding> {
+    if let Some(outbox) = outbox {
+        for (name, queue) in &mut survey.queues {
+            queue.activity.add_outbox_lag(OutboxBacklog::of(outbox, name).lag);
+        }
+    }
+    let mut findings =
+        Vec::from_iter(survey.gaps.iter().map(|why| finding(Severity::Unseen, "workers", why)));
+    findings.extend(workers::judge(&survey.queues, now_ms));
+    findings.extend(reports::judge(&survey.reports, now_ms));
+    findings.extend(symptoms::judge(&survey, now_ms));
     findings
 }
 
@@ -129,6 +162,13 @@ async fn check_broker(
     };
     let host = Host { name: api.vhost(), queues: listed.as_deref().unwrap_or_default(), policies: &policies };
     findings.extend(check_policies_on(known_version.as_deref(), &policies, &roles, host.queues));
+    if level_policy::is_needed(known_version.as_deref()) {
+        findings.extend(
+            level_policy::warnings(&host)
+                .into_iter()
+                .map(|detail| finding(Severity::Warning, "delay levels", detail)),
+        );
+    }
     findings.extend(match api.nodes().await {
         Ok(nodes) => cluster::check(&host, &nodes, known_version.as_deref()),
         Err(error) => unseen("cluster", error),

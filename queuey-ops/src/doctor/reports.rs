@@ -39,9 +39,11 @@ pub(super) fn judge(reports: &[WorkerReport], now_ms: u64) -> Vec<Finding> {
         let failures: u64 = workers.iter().filter_map(|(_, detail)| count_failures(detail)).sum();
         let severity = if failures >= MIN_FAILURES { Severity::Problem } else { Severity::Warning };
         let advice = match check {
-            "slots" => "check for hanging jobs, or add workers",
+            "slots" => "check for hanging jobs with `queuey stats --types`, or add workers",
             "outbox" => "run `queuey outbox`",
-            _ if failures > 0 => "this covers up to two minutes; check the dead letters and the delayed jobs",
+            _ if failures > 0 => {
+                "this covers up to two minutes; run `queuey stats --types`, and check the dead letters and the delayed jobs"
+            }
             _ => "check its log",
         };
         findings.push(finding(
@@ -70,12 +72,42 @@ fn count_failures(detail: &str) -> Option<u64> {
     detail.strip_suffix(" runs failed")?.split_once(' ')?.0.parse().ok()
 }
 
-/// Returns `false` for a brief problem, and for a stall, which has a finding of its own.
+/// Returns `false` for a brief problem, and for one that has a finding of its own.
 fn is_news(worker: &WorkerReport, problem: &ProblemReport) -> bool {
+    if problem.is_in_activity || problem.check == "slots" && is_busy_with_target(worker) {
+        return false;
+    }
     let queue = problem.check.strip_prefix("queue ").and_then(|name| worker.queues.get(name));
     let is_stall = queue
         .and_then(|queue| queue.stall_detail.as_ref())
         .is_some_and(|stall| problem.detail.contains(stall));
     let min_ms = if problem.check == "slots" { MIN_FULL_MS } else { MIN_PROBLEM_MS };
     !is_stall && problem.lasted_ms.is_none_or(|ms| ms >= min_ms)
+}
+
+/// Returns `true` if a worker's busiest queue has a `start_within`, which tells whether its taken slots do harm.
+fn is_busy_with_target(worker: &WorkerReport) -> bool {
+    let busiest = worker.queues.values().max_by_key(|queue| queue.running);
+    busiest
+        .and_then(|queue| queue.activity.as_ref())
+        .is_some_and(|activity| activity.start_within_ms.is_some())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{from_value, json};
+
+    use super::*;
+
+    #[test]
+    fn taken_slots_are_reported_only_without_a_target() {
+        for (target, findings) in [(None, 1), (Some(3_600_000), 0)] {
+            let report = json!({
+                "id": "1", "host": "h", "pid": 1, "version": "0", "slots": 2, "running": 2,
+                "queues": { "bulk": { "running": 2, "activity": { "start_within_ms": target } }, "idle": { "running": 0 } },
+                "problems": [{ "check": "slots", "detail": "all 2 are taken", "lasted_ms": 600_000 }],
+            });
+            assert_eq!(judge(&[from_value(report).unwrap()], 0).len(), findings);
+        }
+    }
 }

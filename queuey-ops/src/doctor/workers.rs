@@ -1,106 +1,20 @@
-//! Finds workers that don't answer, and queues that stand still in a worker.
+//! Finds workers that don't answer, and queues that stand still in a worker. No I/O.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
-
-use futures_util::future::try_join_all;
-use queuey_core::{
-    Error, QueueConfig, Result,
-    backend::now_ms,
-    control::{WorkerReport, control_names},
-    operate::Operate,
-};
-use tokio::time::timeout;
+use std::collections::BTreeMap;
 
 use super::{
     finding::{Finding, Severity, finding},
-    reports,
+    survey::{Log, SurveyedQueue},
 };
-use crate::{Fleet, QueueWorkers, broker::management::QueueSeen, describe_silent};
+use crate::describe_silent;
 
 const ABOUT: &str = "workers";
 
-/// Time limit for the reports of all workers.
-const REPORT_TIMEOUT: Duration = Duration::from_secs(6);
-
-/// A queue with a control log.
-struct Controlled {
-    workers: QueueWorkers,
-    /// `true` if the queue is paused for all workers.
-    is_paused: bool,
-}
-
-/// Checks the `known` and the `listed` queues that have a control log. Workers can't answer during an alarm.
-pub(super) async fn check(
-    backend: &dyn Operate,
-    known: &[QueueConfig],
-    listed: Option<&[QueueSeen]>,
-) -> Vec<Finding> {
-    let suffix = backend.dead_letter_queue("");
-    let owners = listed.into_iter().flatten().filter_map(|queue| queue.name.strip_suffix(&suffix));
-    let names = BTreeSet::from_iter(owners.chain(known.iter().map(|queue| &*queue.name)));
-    if backend.health().await.blocked.is_some() {
-        return Vec::new();
-    }
-    match timeout(REPORT_TIMEOUT, survey(backend, &names, listed)).await {
-        Ok(Ok((queues, reports))) => [judge(&queues, now_ms()), reports::judge(&reports, now_ms())].concat(),
-        Ok(Err(error)) => vec![finding(Severity::Unseen, ABOUT, error.to_string())],
-        Err(_) => vec![finding(Severity::Unseen, ABOUT, "the workers did not answer in time")],
-    }
-}
-
-async fn survey(
-    backend: &dyn Operate,
-    names: &BTreeSet<&str>,
-    listed: Option<&[QueueSeen]>,
-) -> Result<(BTreeMap<String, Controlled>, Vec<WorkerReport>)> {
-    let mut logs = Vec::new();
-    for log in BTreeSet::from_iter(names.iter().flat_map(|name| control_names(name))) {
-        let exists = match listed {
-            Some(listed) => listed.iter().any(|queue| queue.name == log),
-            None => consumers(backend, &log).await?.is_some(),
-        };
-        logs.extend(exists.then_some(log));
-    }
-    let controlled = names.iter().filter(|name| control_names(name).iter().any(|log| logs.contains(log)));
-    let mut before = Vec::new();
-    for name in controlled {
-        before.extend(consumers(backend, name).await?.map(|count| (*name, count)));
-    }
-    let ask = async |log: &String| {
-        let mut fleet = Fleet::join_borrowed(backend, log, "doctor").await?;
-        Ok::<_, Error>((fleet.workers().await?, fleet.paused().clone()))
-    };
-    let (reports, pauses): (Vec<Vec<WorkerReport>>, Vec<_>) =
-        try_join_all(logs.iter().map(ask)).await?.into_iter().unzip();
-    let (reports, mut queues) = (reports.concat(), BTreeMap::new());
-    for (name, count) in before {
-        let mut workers = QueueWorkers::of(name, &reports, count);
-        if workers.silent > 0 {
-            // A worker that has stopped meanwhile sends no report either.
-            workers =
-                QueueWorkers::of(name, &reports, count.min(consumers(backend, name).await?.unwrap_or(0)));
-        }
-        let is_paused =
-            pauses.iter().filter_map(|paused| paused.get(name)).any(|pause| pause.lasts(now_ms()));
-        queues.insert(name.to_owned(), Controlled { workers, is_paused });
-    }
-    Ok((queues, reports))
-}
-
-/// Counts the consumers of a queue. Returns `None` if the queue is missing.
-async fn consumers(backend: &dyn Operate, queue: &str) -> Result<Option<u64>> {
-    match backend.level(queue).await {
-        Err(Error::NoQueue(_)) => Ok(None),
-        level => Ok(Some(level?.consumers)),
-    }
-}
-
-fn judge(queues: &BTreeMap<String, Controlled>, now_ms: u64) -> Vec<Finding> {
+/// Checks the queues whose control log was read.
+pub(super) fn judge(queues: &BTreeMap<String, SurveyedQueue>, now_ms: u64) -> Vec<Finding> {
     let mut findings = Vec::new();
-    for (name, Controlled { workers, is_paused }) in queues {
+    let controlled = queues.iter().filter(|(_, queue)| queue.log == Log::Read);
+    for (name, SurveyedQueue { workers, pause, .. }) in controlled.clone() {
         if let Some(stall) = &workers.stall {
             // The dashboard shows findings to users from whom it may hide keys.
             let blocked = workers.describe_blocked(false, now_ms).map(|text| format!(", and {text}"));
@@ -112,7 +26,7 @@ fn judge(queues: &BTreeMap<String, Controlled>, now_ms: u64) -> Vec<Finding> {
             );
             findings.push(finding(Severity::Problem, ABOUT, detail));
         }
-        if *is_paused && workers.silent > 0 {
+        if pause.is_some() && workers.silent > 0 {
             let (done, all) = (workers.paused, workers.answered + workers.silent);
             let detail = format!(
                 "`{name}` is paused on only {done} of {all} workers: check if the others lack `control(true)`"
@@ -120,9 +34,8 @@ fn judge(queues: &BTreeMap<String, Controlled>, now_ms: u64) -> Vec<Finding> {
             findings.push(finding(Severity::Problem, ABOUT, detail));
         }
     }
-    let silent = queues
-        .iter()
-        .filter(|(_, queue)| !queue.is_paused)
+    let silent = controlled
+        .filter(|(_, queue)| queue.pause.is_none())
         .map(|(name, queue)| (&**name, queue.workers.silent));
     findings.extend(describe_silent(silent).map(|detail| finding(Severity::Warning, ABOUT, detail)));
     findings
@@ -146,12 +59,14 @@ fn remedy(reason: &str) -> Option<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::QueueWorkers;
 
     #[test]
     fn a_stall_ends_with_its_remedy() {
         let (stall, stall_reason) = (Some("it waits".to_owned()), Some("shard_lease".to_owned()));
         let workers = QueueWorkers { stall, stall_reason, ..QueueWorkers::default() };
-        let findings = judge(&[("mails".to_owned(), Controlled { workers, is_paused: false })].into(), 0);
+        let queue = SurveyedQueue { workers, log: Log::Read, ..SurveyedQueue::default() };
+        let findings = judge(&[("mails".to_owned(), queue)].into(), 0);
         assert_eq!(findings[0].detail, "`mails` stands still in a worker: it waits; check the network");
     }
 }

@@ -16,6 +16,7 @@ use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
 pub(crate) mod queue_workers;
+pub(crate) mod activity;
 pub(crate) mod job_search;
 
 use crate::JobSearch;
@@ -105,6 +106,10 @@ impl Fleet {
     /// Returns the pauses that apply to all workers, by queue name.
     pub fn paused(&self) -> &BTreeMap<String, Pause> {
         &self.member.state().paused
+    }
+
+    pub(crate) fn state(&self) -> &ControlState {
+        self.member.state()
     }
 
     /// Reads the control messages that have arrived, which updates [`paused`](Self::paused). Returns `false` if

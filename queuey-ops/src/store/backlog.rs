@@ -1,5 +1,7 @@
 //! The part of a queue that waits in the outbox. No I/O.
 
+use std::time::Duration;
+
 use queuey_core::outbox::OutboxSurvey;
 use serde::Serialize;
 
@@ -17,6 +19,9 @@ pub struct OutboxBacklog {
     pub held: u64,
     /// Rows that wait for an operator.
     pub set_aside: u64,
+    /// Time for which the oldest waiting row has been due.
+    #[serde(skip)]
+    pub lag: Duration,
 }
 
 impl OutboxBacklog {
@@ -32,6 +37,7 @@ impl OutboxBacklog {
             sum.delayed += rows.delayed;
             sum.held += rows.held;
             sum.set_aside += rows.set_aside;
+            sum.lag = sum.lag.max(rows.lag);
         }
         sum
     }

@@ -85,10 +85,11 @@ pub use queuey_dashboard::{Access, Dashboard, Operator, Server as DashboardServe
 pub use queuey_ops::{
     Activity, CleanUp, DeadLetterInfo, DeadLetters, DelayKind, DelayedJob, DelayedJobs, Durable, Edit,
     EditWarning, Filter, Finding, Fingerprint, Fleet, Gap, Import, ImportReport, JobSearch, Letter,
-    Management, ManagementError, Move, MoveReport, OperationProgress, Plan, Planned, QueueSeen, QueueWorkers,
-    Rate, Rates, Reached, ReleaseReport, Replay, ReplayReport, Retired, Scan, Search, Severity, Sighting,
-    Standing, SweepReport, Ticket, Whereabouts, check_edit, clean_up, declare, declare_with_jobs, examine,
-    examine_outbox, examine_with, import, peek, plan, plan_with_jobs, relocate, retire,
+    Management, ManagementError, Move, MoveReport, OperationProgress, Plan, Planned, QueueActivity,
+    QueueSeen, QueueWorkers, Rate, Rates, Reached, ReleaseReport, Replay, ReplayReport, Retired, Scan,
+    Search, Severity, Sighting, Standing, SweepReport, Ticket, TypeFigures, Whereabouts, check_edit,
+    clean_up, declare, declare_with_jobs, examine, examine_all, examine_outbox, examine_with, import, peek,
+    plan, plan_with_jobs, relocate, retire,
 };
 #[cfg(feature = "ops")]
 #[allow(deprecated, reason = "programs may still use the former names")]

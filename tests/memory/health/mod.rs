@@ -4,3 +4,4 @@ mod checks;
 mod failing_subscriptions;
 mod http_probes;
 mod stalled_queues;
+mod outages;

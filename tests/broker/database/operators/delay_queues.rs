@@ -33,11 +33,33 @@ impl Broker {
         let broker = Broker { admin: Admin::new(node.url()), node, backend, cli };
         broker.backend.publish(&job("quorum"), Some(HOUR)).await.unwrap();
         if node_release().starts_with("4.0") {
-            assert_has(&broker.cli.run(&broker.delayed("ls quorum"), 4).await.err, &["delivery-limit"]);
-            let limit = r#"{"delivery-limit":2147483647}"#;
-            broker.node.ctl(&["set_policy", "levels", r"\.delay\.\d+$", limit, "--apply-to", "queues"]).await;
+            broker.follow_advice_on_policies().await;
         }
         broker
+    }
+
+    /// Lifts the delivery limit of the levels, although the default policy of a provider outranks that of the manual.
+    async fn follow_advice_on_policies(&self) {
+        let listing = async || self.cli.run(&self.delayed("ls quorum"), 4).await.err;
+        assert_has(&listing().await, &["delivery-limit"]);
+        let pattern = r"\.delay\.\d+$";
+        self.node.ctl(&["set_policy", "queuey-levels", pattern, r#"{"delivery-limit":2147483647}"#]).await;
+        self.node
+            .ctl(&["set_policy", "provider", pattern, r#"{"target-group-size":3}"#, "--priority", "1"])
+            .await;
+        let doctor = format!("doctor --mgmt-url {}", self.node.management_url());
+        let advised = async || {
+            let printed = self.cli.run(&doctor, 0).await.out;
+            printed.split('`').find_map(|part| part.strip_prefix("rabbitmqctl ")).map(str::to_owned)
+        };
+        eventually("all levels have the provider's policy", async || {
+            advised().await.is_some_and(|it| !it.contains('^'))
+        })
+        .await;
+        let command = advised().await.unwrap();
+        assert_has(&listing().await, &[&command, "target-group-size"]);
+        self.node.ctl(&Vec::from_iter(command.split(' ').map(|word| word.trim_matches('\'')))).await;
+        eventually("the levels have the merged policy", async || advised().await.is_none()).await;
     }
 
     fn delayed(&self, arguments: &str) -> String {
@@ -136,7 +158,10 @@ async fn a_killed_run_loses_no_job_and_starts_only_retries() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_job_that_crashed_readers_push_out_of_its_level_does_not_arrive_early() {
     let broker = Broker::start().await;
-    broker.node.ctl(&["set_policy", "levels", r"\.delay\.\d+$", r#"{"delivery-limit":1}"#]).await;
+    broker
+        .node
+        .ctl(&["set_policy", "levels", r"\.delay\.\d+$", r#"{"delivery-limit":1}"#, "--priority", "9"])
+        .await;
     for is_in_place in [false, true] {
         let options = RabbitMqOptions::default().retry_in_place(is_in_place);
         let backend = RabbitMqBackend::with_options(broker.node.url(), options).await.unwrap();

@@ -12,6 +12,7 @@ mod delayed;
 mod delay_queues;
 mod incidents;
 mod counts;
+mod outages;
 
 use std::process::Stdio;
 

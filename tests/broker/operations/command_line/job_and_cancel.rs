@@ -1,6 +1,10 @@
 //! Tests of `queuey job`, of the answers of `queuey cancel`, and of workers that don't answer.
 
-use queuey::{QueueSet, operate::Operable};
+use queuey::{
+    QueueSet,
+    control::{ControlState, Event, Member, Request, control_name},
+    operate::Operable,
+};
 use queuey_broker_tests::{ClosedPort, Proxy, captured_at};
 use serde_json::{Value, json};
 use uuid::Uuid;
@@ -112,6 +116,31 @@ async fn a_frozen_worker_is_named_instead_of_blaming_the_broker() {
     assert!(findings.iter().any(|finding| finding.detail.contains(&silent)), "{findings:?}");
     proxy.resume();
     frozen.stop().await;
+    Place::broker(&url).clear::<Set>().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_consumer_that_appears_after_the_reports_does_not_count_as_frozen() {
+    tasks!();
+    let (url, queue) = (shared_broker(), Set::Work.name());
+    let first = worker(&url, true).await;
+    until("the first worker is ready", || first.handle.health().ready).await;
+    let backend = queuey::connect(&url).await.unwrap();
+    let stats_beside_a_start = async || {
+        let mut member =
+            Member::join(&*backend, &control_name([queue]), ControlState::default()).await.unwrap();
+        let starting = async {
+            while !matches!(member.next().await.unwrap(), Event::Asked(Request::Report, _)) {}
+            worker(&url, true).await
+        };
+        let arguments = ["stats", queue];
+        let (stats, second) = tokio::join!(run(&url, &arguments), starting);
+        second.stop().await;
+        stats
+    };
+    let stats = repeat_until(stats_beside_a_start, |_, rows| rows[0]["silent_workers"] == 0).await;
+    assert_eq!(stats.1[0]["silent_workers"], 0, "{stats:?}");
+    first.stop().await;
     Place::broker(&url).clear::<Set>().await;
 }
 

@@ -1,0 +1,171 @@
+//! Finds the jobs that are late or fail, whatever the cause. No I/O.
+
+use queuey_core::control::LatestJobs;
+
+use super::{
+    finding::{
+        Finding,
+        Severity::{Fine, Unseen, Warning},
+        advised, finding, quoted,
+    },
+    survey::{Log, Survey, SurveyedQueue},
+};
+use crate::{broker::failover::shell_word, time::describe_time};
+
+const ABOUT: &str = "jobs";
+
+/// Length from which a pause may be forgotten.
+const LONG_PAUSE_MS: u64 = 3_600_000;
+
+pub(super) fn judge(survey: &Survey, now_ms: u64) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (name, queue) in &survey.queues {
+        findings.extend(check_workers(name, queue));
+        findings.extend(check_wait(name, queue));
+        let failing = queue.activity.sum.types.iter().filter(|(_, report)| report.latest.is_failing());
+        findings
+            .extend(failing.map(|(job_type, report)| failing_type(name, job_type, &report.latest, now_ms)));
+        findings.extend(check_pause(name, queue, now_ms));
+    }
+    findings.extend(check_coverage(survey));
+    if findings.is_empty() {
+        findings.push(finding(
+            Fine,
+            ABOUT,
+            "no queue is behind or lacks a worker for its jobs, and no job type is failing",
+        ));
+    }
+    findings
+}
+
+fn check_workers(name: &str, queue: &SurveyedQueue) -> Option<Finding> {
+    // A paused worker has no consumer, so the queue may have workers on an unread log.
+    (queue.is_unserved && queue.pause.is_none() && queue.log != Log::Unread).then(|| {
+        let facts = format!("`{name}` has ready jobs, but no worker");
+        let advice = if queue.has_marker {
+            format!("run `queuey queue resume {} --marker` if its pause should end", shell_word(name))
+        } else {
+            format!("start a worker for this queue, and run `queuey stats {}`", shell_word(name))
+        };
+        Finding { lacks_worker: true, ..advised(Warning, "workers", &facts, advice) }
+    })
+}
+
+fn check_wait(name: &str, queue: &SurveyedQueue) -> Option<Finding> {
+    (queue.activity.is_behind() && queue.pause.is_none()).then(|| {
+        let facts = format!("`{name}` is behind: {}", queue.activity.sum.describe_wait());
+        advised(Warning, ABOUT, &facts, format!("run `queuey stats {} --types`", shell_word(name)))
+    })
+}
+
+fn failing_type(queue: &str, job_type: &str, latest: &LatestJobs, now_ms: u64) -> Finding {
+    // The dashboard reads backticks as markup.
+    let facts = format!(
+        "`{job_type}` on `{queue}` began to fail at least {} ({} of its last {} jobs); the last error is \"{}\"",
+        describe_time(latest.since_ms.unwrap_or(now_ms).min(now_ms), now_ms),
+        latest.failed.len(),
+        latest.count(),
+        latest.last_error.replace('`', "'"),
+    );
+    let jobs = format!("{} --type {}", shell_word(queue), shell_word(job_type));
+    advised(
+        Warning,
+        ABOUT,
+        &facts,
+        format!("run `queuey delayed ls {jobs} --retries` and `queuey dead ls {jobs}`"),
+    )
+}
+
+fn check_pause(name: &str, queue: &SurveyedQueue, now_ms: u64) -> Option<Finding> {
+    let recorded_ms = queue.paused_since_ms.map(|since_ms| now_ms.saturating_sub(since_ms));
+    let (how, advice) = match &queue.pause {
+        Some(pause) => (
+            pause.told(now_ms).replace('`', "'"),
+            format!("run `queuey queue resume {}` if it should run", shell_word(name)),
+        ),
+        None if queue.workers.paused > 0 => {
+            ("paused in a worker".to_owned(), "run `queuey workers` to find that worker".to_owned())
+        }
+        None => return None,
+    };
+    match recorded_ms.max(queue.activity.sum.paused_ms) {
+        Some(lasted_ms) if lasted_ms > LONG_PAUSE_MS => {
+            let began = describe_time(now_ms.saturating_sub(lasted_ms), now_ms);
+            Some(advised(
+                Warning,
+                ABOUT,
+                &format!("the pause of `{name}` began at least {began} ({how})"),
+                advice,
+            ))
+        }
+        None if queue.pause.is_some() => Some(advised(
+            Unseen,
+            ABOUT,
+            &format!("the pause of `{name}` began at an unknown time ({how})"),
+            advice,
+        )),
+        _ => None,
+    }
+}
+
+/// Says for which queues the other checks may have missed something.
+fn check_coverage(survey: &Survey) -> Option<Finding> {
+    const FACTS: &str = "late and failing jobs can't be seen";
+    if !survey.gaps.is_empty() {
+        let advice = "run `queuey stats` for the broker's counts".to_owned();
+        return Some(advised(Unseen, ABOUT, &format!("{FACTS} without the workers' reports"), advice));
+    }
+    if survey.queues.is_empty() {
+        let advice = "name the queues with `--spec`, or use the management API".to_owned();
+        return Some(advised(Unseen, ABOUT, &format!("{FACTS}, because no queue was found"), advice));
+    }
+    let partial =
+        survey.queues.iter().filter(|(_, queue)| queue.activity.older_workers + queue.workers.silent > 0);
+    let facts = format!("{FACTS} in some or all workers of {}", quoted(partial.map(|(name, _)| &**name))?);
+    let advice =
+        "upgrade the workers, and build them with `control(true)`; `queuey workers` lists those that answer";
+    Some(advised(Unseen, ABOUT, &facts, advice.to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use queuey_core::{Pause, control::WorkerReport};
+
+    use super::*;
+    use crate::QueueActivity;
+
+    fn reported(queues: &[&str]) -> SurveyedQueue {
+        let report = |queue| {
+            let json = format!(
+                r#"{{"id":"1","host":"h","pid":1,"version":"0","slots":1,"running":0,"queues":{{"q":{queue}}}}}"#
+            );
+            WorkerReport::from_bytes(json.as_bytes()).unwrap()
+        };
+        let activity = QueueActivity::of("q", &Vec::from_iter(queues.iter().map(report)), 0);
+        SurveyedQueue { activity, ..SurveyedQueue::default() }
+    }
+
+    #[test]
+    fn an_unknown_figure_is_neither_fine_nor_a_warning() {
+        const EARLIER: &str = r#"{"running":0,"latency_ms":9000000}"#;
+        const CURRENT: &str = r#"{"running":0,"activity":{"start_within_ms":5000}}"#;
+        let mut lagging = reported(&[CURRENT]);
+        lagging.activity.add_outbox_lag(Duration::from_secs(6));
+        for (queue, severity, text) in [
+            (reported(&[CURRENT]), Fine, "no queue is behind"),
+            (reported(&[EARLIER]), Unseen, "workers of `q`"),
+            (reported(&[EARLIER, CURRENT]), Unseen, "workers of `q`"),
+            (SurveyedQueue { pause: Some(Pause::new("", "")), ..reported(&[]) }, Unseen, "unknown time"),
+            (lagging, Warning, "its jobs wait 6s, and should start within 5s"),
+        ] {
+            let findings =
+                judge(&Survey { queues: [("q".to_owned(), queue)].into(), ..Survey::default() }, 0);
+            assert!(
+                matches!(&findings[..], [it] if it.severity == severity && it.detail.contains(text)),
+                "{findings:?}"
+            );
+        }
+    }
+}
