@@ -4,20 +4,65 @@
 groups:
   - name: queuey
     rules:
+      # The summary queries the job type, because a label that changes would restart the alert.
+      - alert: QueueyQueueBehind
+        expr: max by (queue) (queuey_queue_wait_seconds > queuey_queue_start_within_seconds)
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: >-
+            Jobs of {{ $labels.queue }} wait {{ $value | humanizeDuration }}, which is longer than its start_within
+            {{- with printf "topk(1, sum by (job_type) (sum_over_time(queuey_jobs_running{queue=%q}[5m])) > 0)" $labels.queue | query -}}
+            ; {{ . | first | label "job_type" }} uses the most slots{{ end }}
+          runbook: docs/operating/runbook.md#queueyqueuebehind
       - alert: QueueyJobsWaitLong
-        expr: histogram_quantile(0.95, sum by (queue, le) (rate(queuey_job_queue_seconds_bucket[5m]))) > 60
+        expr: |
+          histogram_quantile(0.95, sum by (queue, le) (rate(queuey_job_queue_seconds_bucket[5m]))) > 60
+          unless on (queue) queuey_queue_start_within_seconds
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: 'Jobs of {{ $labels.queue }} wait {{ $value | humanizeDuration }} before they start'
+          summary: >-
+            Jobs of {{ $labels.queue }} wait {{ $value | humanizeDuration }} before they start
+            {{- with printf "topk(1, sum by (job_type) (sum_over_time(queuey_jobs_running{queue=%q}[5m])) > 0)" $labels.queue | query -}}
+            ; {{ . | first | label "job_type" }} uses the most slots{{ end }}
           runbook: docs/operating/runbook.md#queueyjobswaitlong
+      # Retries, requeues and dead letters are no progress, because hanging handlers cause them too.
+      # The label `shard` keeps the series distinct while shards get the name of their queue.
       - alert: QueueyNothingEnds
-        expr: sum by (queue) (rabbitmq_detailed_queue_messages_ready) > 0 and on (queue) sum by (queue) (queuey_worker_jobs{state="running"}) > 0 unless on (queue) sum by (queue) (increase(queuey_jobs_settled_total[5m])) > 0
+        expr: |
+          sum by (queue) (
+            label_replace(label_replace(rabbitmq_detailed_queue_messages_ready, "shard", "$1", "queue", "(.*)"), "queue", "$1", "queue", "(.*)\\.s\\d+\\.\\d+")
+            or queuey_worker_jobs{state="waiting"}
+          ) > 0
+          and on (queue) max_over_time(queuey_worker_jobs{state="running"}[2m]) > 0
+          unless on (queue) increase(queuey_jobs_settled_total{outcome=~"succeeded|deferred|discarded|cancelled"}[5m]) > 0
         for: 15m
         labels: { severity: critical }
         annotations:
-          summary: 'Jobs of {{ $labels.queue }} are waiting and running, but none has finished for 15 minutes'
+          summary: >-
+            Jobs of {{ $labels.queue }} are waiting and running, but none has succeeded for 15 minutes
+            {{- with printf "topk(1, sum by (job_type) (sum_over_time(queuey_jobs_running{queue=%q}[5m])) > 0)" $labels.queue | query -}}
+            ; {{ . | first | label "job_type" }} uses the most slots{{ end }}
           runbook: docs/operating/runbook.md#queueynothingends
+      # The second part covers workers without the gauge. Its floor exceeds the 40 attempts that one job has by default.
+      - alert: QueueyJobTypeFails
+        expr: |
+          max by (queue, job_type) (queuey_job_type_failing) == 1
+          or
+          sum by (queue, job_type) (
+            increase(queuey_jobs_settled_total{outcome=~"retried|dead", job_type!="_OTHER"}[10m])
+            unless ignoring (outcome, cause) last_over_time(queuey_job_type_failing[10m])
+          ) > 50
+          >= 0.5 * sum by (queue, job_type) (
+            increase(queuey_jobs_settled_total{outcome=~"succeeded|discarded|retried|dead"}[10m])
+            unless ignoring (outcome, cause) last_over_time(queuey_job_type_failing[10m])
+          )
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: 'Jobs of the type {{ $labels.job_type }} on {{ $labels.queue }} keep failing'
+          runbook: docs/operating/runbook.md#queueyjobtypefails
       # `increase` misses the first value of a new series, so a new series counts with its full value.
       - alert: QueueyJobsDie
         expr: sum by (queue, cause) ((queuey_jobs_settled_total{outcome="dead"} unless last_over_time(queuey_jobs_settled_total{outcome="dead"}[1d] offset 10m)) or increase(queuey_jobs_settled_total{outcome="dead"}[10m])) > 10
@@ -31,6 +76,23 @@ groups:
         annotations:
           summary: '{{ $labels.queue }} has new dead letters: {{ $labels.cause }}'
           runbook: docs/operating/runbook.md#queueyjobdied
+      - alert: QueueyJobsExpire
+        expr: |
+          sum by (queue, job_type) (
+            (queuey_jobs_settled_total{outcome="expired"} unless last_over_time(queuey_jobs_settled_total{outcome="expired"}[1d] offset 10m))
+            or increase(queuey_jobs_settled_total{outcome="expired"}[10m])
+          ) > 0.05 * sum by (queue, job_type) (increase(queuey_jobs_settled_total[10m]))
+        labels: { severity: warning }
+        annotations:
+          summary: 'Jobs of the type {{ $labels.job_type }} on {{ $labels.queue }} expire before they start'
+          runbook: docs/operating/runbook.md#queueyjobsexpire
+      - alert: QueueyEnqueuesFail
+        expr: sum by (queue, error_type) (increase(messaging_client_sent_messages_total{operation=~"enqueue|schedule|fire", error_type!=""}[5m])) > 0
+        for: 10m
+        labels: { severity: critical }
+        annotations:
+          summary: 'Enqueues to {{ $labels.queue }} keep failing: {{ $labels.error_type }}'
+          runbook: docs/operating/runbook.md#queueyenqueuesfail
       - alert: QueueyBrokerTakesNoMessages
         expr: max by (instance, role) (queuey_connection_blocked) == 1
         for: 1m
@@ -45,13 +107,33 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has no connection to the broker'
           runbook: docs/operating/runbook.md#queueynotconnected
+      # A queue belongs to queuey if a worker or a producer has reported it within a day, or if it has auxiliary queues.
       - alert: QueueyNobodyConsumes
-        expr: label_replace(rabbitmq_detailed_queue_consumers == 0 and on (queue, vhost) rabbitmq_detailed_queue_messages_ready{queue!~".*\\.(dead|parked|deferred\\..*|delay\\..*|s\\d+\\.\\d+\\.state|shard-counts|cron|rate-permits|control|control\\..*)"} > 0, "owner", "$1", "queue", "(.*?)(\\.s\\d+\\.\\d+)?") unless on (owner) label_replace(max by (queue) (queuey_paused) == 1, "owner", "$1", "queue", "(.*)")
+        expr: |
+          label_replace(
+            rabbitmq_detailed_queue_consumers == 0
+            and on (queue, vhost) rabbitmq_detailed_queue_messages_ready{queue!~".*\\.(dead|parked|deferred\\..*|delay\\..*|s\\d+\\.\\d+\\.state|shard-counts|cron|rate-permits|control|control\\..*)"} > 0,
+            "owner", "$1", "queue", "(.*?)(\\.s\\d+\\.\\d+|\\.intake\\..+)?"
+          )
+          and on (owner) (
+            label_replace(last_over_time(queuey_worker_jobs{state="running"}[1d]), "owner", "$1", "queue", "(.*)")
+            or label_replace(last_over_time(queuey_intake_lag_seconds_count[7d]), "owner", "$1", "source", "(.*)")
+            or label_replace(rabbitmq_detailed_queue_consumers, "owner", "$1", "queue", "(.*)\\.(dead|delay\\.\\d\\d|shard-counts|rate-permits)")
+          )
+          unless on (owner) label_replace(max by (queue) (queuey_paused) == 1, "owner", "$1", "queue", "(.*)")
         for: 5m
         labels: { severity: critical }
         annotations:
           summary: 'Jobs wait on {{ $labels.queue }}, and no worker consumes it'
           runbook: docs/operating/runbook.md#queueynobodyconsumes
+      # `last_over_time` bridges a restart of all workers.
+      - alert: QueueyPausedLong
+        expr: max by (queue) (last_over_time(queuey_paused[5m])) == 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: '{{ $labels.queue }} has been paused for over an hour'
+          runbook: docs/operating/runbook.md#queueypausedlong
       # A slow rate stalls its queue by design.
       - alert: QueueyQueueStalled
         expr: max by (instance, queue, reason) (queuey_queue_stalled{reason!="rate"}) == 1
@@ -95,6 +177,14 @@ groups:
         annotations:
           summary: '{{ $value | humanize }} jobs of {{ $labels.queue }} wait for the limits of their keys, and their number does not fall'
           runbook: docs/operating/runbook.md#queueyheldjobswait
+      # The timeout of a hanging job restarts the gauge, by default every ten minutes.
+      - alert: QueueyKeyStalled
+        expr: max by (job, scope, group) (max_over_time(queuey_outbox_key_wait_seconds[10m])) > 480
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: 'A key of {{ $labels.group }} has held jobs, and has started none for {{ $value | humanizeDuration }}'
+          runbook: docs/operating/runbook.md#queueykeystalled
       # The gauges keep their last values while a relay can't read its database.
       - alert: QueueyRelayFails
         expr: sum by (instance) (increase(queuey_outbox_errors_total{error="database"}[5m])) > 0

@@ -39,7 +39,8 @@ fn alerts_and_dashboard_name_metrics_that_exist() {
     let exist = emitted();
     let dashboard = read("ops/grafana.json");
     serde_json::from_str::<serde_json::Value>(&dashboard).unwrap();
-    for (file, text) in [("alerts.yml", read("ops/alerts.yml")), ("grafana.json", dashboard)] {
+    for file in ["ops/alerts.yml", "ops/alerts.test.yml", "ops/grafana.json", "docs/recipes/autoscaling.md"] {
+        let text = read(file);
         let unknown: Vec<_> = named(&text).into_iter().filter(|name| !exist.contains(*name)).collect();
         assert!(unknown.is_empty(), "{file}: {unknown:?}");
     }
@@ -100,9 +101,9 @@ fn assert_excludes_auxiliary_queues(query: &str) -> Regex {
 fn alerts_exclude_auxiliary_queues() {
     let alerts = read("ops/alerts.yml");
     // Workers report their jobs only for work queues, so a join with that metric needs no pattern.
-    let queries = Vec::from_iter(alerts.lines().filter(|line| {
-        line.contains("rabbitmq_detailed_queue_")
-            && !line.contains("and on (queue) sum by (queue) (queuey_worker_jobs")
+    let queries = Vec::from_iter(alerts.split("- alert:").skip(1).filter(|rule| {
+        rule.contains("rabbitmq_detailed_queue_")
+            && !rule.contains("and on (queue) max_over_time(queuey_worker_jobs")
     }));
     assert!(!queries.is_empty());
     for query in queries {
@@ -123,7 +124,12 @@ fn the_dashboard_excludes_auxiliary_queues() {
 #[test]
 fn outbox_gauges_are_never_added_up_over_relays() {
     let text = read("ops/alerts.yml") + &read("ops/grafana.json");
-    for gauge in ["queuey_outbox_rows", "queuey_outbox_set_aside", "queuey_outbox_lag_seconds"] {
+    for gauge in [
+        "queuey_outbox_rows",
+        "queuey_outbox_set_aside",
+        "queuey_outbox_lag_seconds",
+        "queuey_outbox_key_wait_seconds",
+    ] {
         let queries: Vec<_> = text.lines().filter(|line| line.contains(gauge)).collect();
         assert!(!queries.is_empty() && queries.iter().all(|query| !query.contains("sum")), "{queries:#?}");
     }

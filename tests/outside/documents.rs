@@ -210,6 +210,9 @@ mod database_libraries {}
 #[doc = include_str!("../../docs/recipes/database-adapter.md")]
 mod database_adapter {}
 
+#[doc = include_str!("../../docs/recipes/autoscaling.md")]
+mod autoscaling {}
+
 #[doc = include_str!("../../docs/recipes/sentry.md")]
 mod sentry {}
 
