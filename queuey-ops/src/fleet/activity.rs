@@ -146,6 +146,7 @@ fn combine<'a>(workers: impl Iterator<Item = &'a LatestJobs>, now_ms: u64) -> La
             failing.merge(latest);
         }
     }
+    all.count_many_retries();
     // The jobs after an outage may all have run in other workers.
     failing.succeeded_at_ms = all.succeeded_at_ms;
     failing.clear_if_recovered(now_ms);
@@ -158,6 +159,22 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
+
+    #[test]
+    fn the_retries_of_new_workers_add_up() {
+        let is_failing = |workers: [(u64, std::ops::Range<u128>); 2]| {
+            let workers = workers.map(|(succeeded, retried)| {
+                let mut latest = LatestJobs::default();
+                latest.succeeded = succeeded;
+                latest.retried.extend(retried.map(Uuid::from_u128));
+                latest
+            });
+            combine(workers.iter(), 0).is_failing()
+        };
+        assert!(is_failing([(0, 0..13), (0, 13..25)]));
+        assert!(!is_failing([(0, 0..13), (0, 0..13)]));
+        assert!(!is_failing([(0, 0..13), (1, 13..25)]));
+    }
 
     #[test]
     fn a_type_fails_in_one_worker_or_across_workers_but_not_through_one_job() {

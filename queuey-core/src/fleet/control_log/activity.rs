@@ -12,6 +12,7 @@ use crate::duration::format_short;
 
 /// Number of failed jobs from which their type can count as failing.
 const MIN_FAILED_JOBS: u64 = 3;
+const MIN_RETRIED_JOBS: usize = 20;
 
 /// Time without a failure after which a success ends the failures.
 const RECOVERY_MS: u64 = 60_000;
@@ -76,6 +77,8 @@ pub struct LatestJobs {
     pub succeeded: u64,
     /// Ids of the jobs that have failed.
     pub failed: BTreeSet<Uuid>,
+    /// Ids of further jobs, of which a new worker has seen only a failed retry.
+    pub retried: BTreeSet<Uuid>,
     /// Time at which the failures began, in milliseconds since the Unix epoch. `None` without a failed job.
     pub since_ms: Option<u64>,
     /// Time of the last failed run, in the same unit. `None` if no run has lately failed.
@@ -138,10 +141,19 @@ impl LatestJobs {
         self.failed.len() as u64 >= self.succeeded.max(MIN_FAILED_JOBS)
     }
 
+    /// Counts the retried jobs as failed if they are at least 20, and no job has succeeded. New workers may get only retries:
+    /// of many jobs in an outage, and otherwise of a few broken ones.
+    pub fn count_many_retries(&mut self) {
+        if self.succeeded == 0 && self.failed.union(&self.retried).count() >= MIN_RETRIED_JOBS {
+            self.failed.append(&mut self.retried);
+        }
+    }
+
     /// Forgets the failed jobs if the last failure is over a minute old, and a job has succeeded since.
     pub fn clear_if_recovered(&mut self, now_ms: u64) {
         if has_recovered(self.failed_at_ms, self.succeeded_at_ms, now_ms) {
             self.failed.clear();
+            self.retried.clear();
             self.since_ms = None;
         }
     }
@@ -151,6 +163,7 @@ impl LatestJobs {
         self.succeeded = self.succeeded.saturating_add(other.succeeded);
         self.succeeded_at_ms = self.succeeded_at_ms.max(other.succeeded_at_ms);
         self.failed.extend(&other.failed);
+        self.retried.extend(&other.retried);
         self.since_ms = self.since_ms.into_iter().chain(other.since_ms).min();
         if other.failed_at_ms > self.failed_at_ms {
             self.failed_at_ms = other.failed_at_ms;

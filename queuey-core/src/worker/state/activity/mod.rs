@@ -109,7 +109,9 @@ impl Activity {
                 latest: results.latest(now_ms),
             };
             // An older success may end the failures that another worker still reports.
-            if report.running + report.totals.runs + report.latest.count() > 0 {
+            if report.running + report.totals.runs + report.latest.count() > 0
+                || !report.latest.retried.is_empty()
+            {
                 types.insert((*name).to_owned(), report);
             }
         }

@@ -73,12 +73,12 @@ impl Results {
         }
         latest.failed_at_ms = self.failed_at_ms;
         latest.last_error.clone_from(&self.last_error);
-        // A new worker may get only retries: of many jobs in an outage, and otherwise of a few broken ones.
-        let counts_retries = succeeded == 0 && self.jobs.len() == MAX_JOBS;
-        latest.failed.extend(
-            self.jobs.iter().filter(|job| counts_retries || !job.is_retry).filter_map(|job| job.failed),
-        );
-        if !latest.failed.is_empty() {
+        for job in &self.jobs {
+            let ids = if job.is_retry { &mut latest.retried } else { &mut latest.failed };
+            ids.extend(job.failed);
+        }
+        latest.count_many_retries();
+        if latest.failed.len() + latest.retried.len() > 0 {
             latest.since_ms = self.since_ms;
         }
         latest.clear_if_recovered(now_ms);
