@@ -10,7 +10,8 @@ const TARGET: &str = "queuey_core::worker";
 /// Creates the span for one attempt of a job that was consumed from `queue`.
 pub(crate) fn job_span(envelope: &Envelope, queue: &str) -> Span {
     let (job_id, job_type, attempt) = (envelope.job_id, envelope.job_type.as_str(), envelope.attempt);
-    info_span!(target: TARGET, "job", %job_id, job_type, queue, attempt)
+    let correlation_id = envelope.correlation_id.as_deref();
+    info_span!(target: TARGET, "job", %job_id, job_type, queue, attempt, correlation_id)
 }
 
 /// Returns `true` if the current span is the worker's own span of a job. A log line then gets `job_id`,

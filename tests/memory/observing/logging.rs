@@ -34,7 +34,8 @@ async fn every_job_can_be_followed_by_its_id_and_no_payload_is_shown() {
     let mut ids = Vec::new();
     for how in ["succeeds", "fails", "defers", "discards"] {
         let job = Task { how: how.into(), secret: "hunter2".into() };
-        ids.push(producer.enqueue(&job).await.unwrap().to_string());
+        let options = EnqueueOptions::now().correlation_id(format!("customer-{}", ids.len()));
+        ids.push(producer.enqueue_with(&job, options).await.unwrap().to_string());
     }
     backend.publish_bytes(Set::Work.name(), "hunter2 is no job").unwrap();
     let worker = Running::start(Worker::<Set>::builder(backend).handler(handler)).await;
@@ -52,6 +53,7 @@ async fn every_job_can_be_followed_by_its_id_and_no_payload_is_shown() {
     assert!(said(&ids[1], "ERROR", "max attempts (2) exhausted after attempt 2: fell over"));
     assert!(said(&ids[2], "INFO", "job deferred") && said(&ids[2], "WARN", "deferred many times"));
     assert!(said(&ids[3], "INFO", "nobody asks"));
+    assert!(said("customer-0", "INFO", "job succeeded") && said("customer-3", "INFO", "nobody asks"));
     assert!(log.lines().any(|line| line.contains("ERROR") && line.contains("malformed message")));
     assert_eq!(line_that_shows(&log, "hunter2"), None);
     let repeating = Vec::from_iter(log.lines().filter(|line| line.matches("job_id=").count() > 1));
