@@ -45,7 +45,7 @@ impl Context {
             let _ = sender.send(io::stdin().lock().read_line(&mut line).map(|_| line));
         });
         let read = async { Ok(answer.await.unwrap_or_else(|_| Ok(String::new()))?) };
-        let answer = unless_interrupted(read).await.inspect_err(|_| eprintln!())?;
+        let answer = unless_interrupted(read).await.inspect_err(|_| message!(""))?;
         match answer.trim().to_ascii_lowercase().as_str() {
             "y" | "yes" => self.audit.begin(),
             _ => Err(Failure::new(Exit::Refused, "nothing was done")),

@@ -1,8 +1,8 @@
-//! Waits for Ctrl-C and SIGTERM.
+//! Waits for Ctrl-C, SIGTERM and SIGHUP.
 
 use crate::{Failure, Result};
 
-/// Runs `work`, but cancels it and fails on Ctrl-C or SIGTERM. `work` must be cancel safe.
+/// Runs `work`, but cancels it and fails on a signal. `work` must be cancel safe.
 pub(crate) async fn unless_interrupted<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
     tokio::select! {
         biased;
@@ -11,20 +11,33 @@ pub(crate) async fn unless_interrupted<T>(work: impl Future<Output = Result<T>>)
     }
 }
 
-/// Waits for Ctrl-C or, on Unix, SIGTERM.
+/// Waits for Ctrl-C, SIGTERM, or the hangup of the terminal.
+#[cfg(unix)]
 pub(crate) async fn shutdown_signal() {
-    #[cfg(unix)]
-    let terminated = async {
-        use tokio::signal::unix::{SignalKind, signal};
-        match signal(SignalKind::terminate()) {
-            Ok(mut terminated) => drop(terminated.recv().await),
-            Err(_) => std::future::pending().await,
-        }
+    use tokio::signal::unix::{SignalKind, signal};
+
+    let receive = async |kind| match signal(kind) {
+        Ok(mut signals) => drop(signals.recv().await),
+        Err(_) => std::future::pending().await,
     };
-    #[cfg(not(unix))]
-    let terminated = std::future::pending::<()>();
     tokio::select! {
         _ = tokio::signal::ctrl_c() => {}
-        () = terminated => {}
+        () = receive(SignalKind::terminate()) => {}
+        () = receive(SignalKind::hangup()), if !ignores_hangups() => {}
     }
+}
+
+/// Waits for Ctrl-C.
+#[cfg(not(unix))]
+pub(crate) async fn shutdown_signal() {
+    let _ = tokio::signal::ctrl_c().await;
+}
+
+/// Returns `true` under `nohup`, whose setting a handler would replace. Outside Linux, only the redirected output shows it.
+#[cfg(unix)]
+fn ignores_hangups() -> bool {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let ignored =
+        status.lines().find_map(|line| u128::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
+    ignored.map_or_else(|| !std::io::IsTerminal::is_terminal(&std::io::stderr()), |signals| signals & 1 == 1)
 }
