@@ -2,7 +2,7 @@
 //!
 //! Applications call [`Producer::cancel`](crate::Producer::cancel) instead.
 
-use std::time::Duration;
+use std::{fmt, time::Duration};
 
 use tokio::time::{Instant, sleep_until, timeout};
 use uuid::Uuid;
@@ -11,10 +11,12 @@ pub use crate::fleet::cancel_log::transport::{
     CANCEL_RETENTION, CancelStreams, StreamReader, cancel_stream_names,
 };
 use crate::{
-    Backend, BoxFuture, Error, Result, clock,
+    Backend, BoxFuture, Envelope, Error, Result, clock,
     envelope::tags::key_of_tag,
     fleet::cancel_log::{
+        reading::read_all,
         record::{CancelMessage, MAX_RECORDS, Record, is_due_too_late},
+        set::CancelSet,
         transport::{LEASE, SLOW_LEASE, slow_link_name},
     },
 };
@@ -22,6 +24,34 @@ use crate::{
 /// Time that a cancellation waits beyond the workers' lease. It covers the lag of a stream's replicas, and
 /// the step from a worker's check to the handler.
 const LEASE_MARGIN: Duration = Duration::from_millis(100);
+
+/// The cancellations that a log had when it was read. The default has none.
+#[derive(Default)]
+pub struct CancelledJobs(CancelSet);
+
+impl CancelledJobs {
+    /// Reads the cancellations for the workers of a control log, such as `myapp.control`. It publishes nothing.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::NoQueue`] if the log is missing, [`Error::AccessRefused`], or a connection error.
+    pub async fn read(streams: &dyn CancelStreams, control_log: &str) -> Result<Self> {
+        let mut set = CancelSet::default();
+        read_all(streams, control_log, |records| set.extend(records, clock::now_ms())).await?;
+        Ok(CancelledJobs(set))
+    }
+
+    /// Returns `true` if a worker would discard the job, because of its id or one of its tags.
+    pub fn contains(&self, job: &Envelope) -> bool {
+        self.0.contains(job)
+    }
+}
+
+impl fmt::Debug for CancelledJobs {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("CancelledJobs").finish_non_exhaustive()
+    }
+}
 
 /// Cancels jobs by id and by tag for the workers of a control log, such as `myapp.control`.
 ///

@@ -17,6 +17,9 @@ pub use crate::error::Difference;
 /// Header with the time at which a delayed job is due, in milliseconds since the Unix epoch.
 pub const DUE_HEADER: &str = "x-available-at-ms";
 
+/// End of the name of a queue in which an operator keeps jobs from running.
+pub const PARKED_SUFFIX: &str = ".parked";
+
 /// A backend that supports queue administration.
 pub trait Operate: Backend {
     /// Returns the name of the dead-letter queue of `queue`.

@@ -93,7 +93,7 @@ pub use crate::{
         attempt_errors::push_error,
         import::imported_at_ms,
         key_limit::KeyLimit,
-        tags::{Cancellation, key_of_tag, remove_tags},
+        tags::{Cancellation, add_tag, key_of_tag, remove_tags},
         tracked::mark_tracked,
     },
     handler::{
@@ -113,6 +113,9 @@ pub use crate::{
     queue::application::{Application, QueueNames},
     status::{GROUP_KEY, Track, follow_up_column, follow_up_id, group_of},
 };
+
+/// Metadata entry with the name of the unique key that a job releases.
+pub const UNIQUE_METADATA: &str = "queuey.unique";
 
 /// Returns the state of a tracked job's delivery, or `None` for another job and in a unit test.
 pub fn tracking(ctx: &JobContext) -> Option<&Tracking> {

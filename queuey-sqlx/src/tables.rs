@@ -31,6 +31,7 @@ use crate::{
             changes::{Terms, apply_changes},
         },
         unique::job_key::JobKey,
+        withdrawal::withdraw,
     },
     table::{
         groups,
@@ -208,6 +209,10 @@ impl<DB: Database> OutboxTables for Tables<DB> {
             jobs,
             released_at.elapsed() + LOCK_MARGIN
         ))
+    }
+
+    fn withdraw<'a>(&'a self, jobs: &'a [(Envelope, Option<i64>)]) -> TablesReply<'a, Vec<bool>> {
+        reply(async { withdraw(&self.pool(), self.scope.as_deref(), jobs).await })
     }
 }
 

@@ -33,6 +33,11 @@ impl Envelope {
     }
 }
 
+/// Gives a job a further tag.
+pub fn add_tag(job: &mut Envelope, tag: &str) {
+    job.metadata.insert(format!("{TAG_PREFIX}{tag}"), String::new());
+}
+
 /// Removes all tags of a job.
 pub fn remove_tags(job: &mut Envelope) {
     job.metadata.retain(|key, _| !key.starts_with(TAG_PREFIX));

@@ -117,6 +117,13 @@ pub trait OutboxTables: Send + Sync + 'static {
         let _ = (jobs, released_at);
         Box::pin(async { Ok(()) })
     }
+
+    /// Ends up to 256 delayed jobs as cancelled, with their statuses, unique keys, places and groups. A job in the outbox comes
+    /// with its row, which is deleted. Returns `false` for each job that stays, because its row has changed or its key is locked.
+    fn withdraw<'a>(&'a self, jobs: &'a [(Envelope, Option<i64>)]) -> TablesReply<'a, Vec<bool>> {
+        let _ = jobs;
+        Box::pin(async { Err("these tables can't remove delayed jobs".into()) })
+    }
 }
 
 /// The number of jobs in each of some states.

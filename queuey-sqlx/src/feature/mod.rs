@@ -8,3 +8,4 @@ pub(crate) mod concurrency;
 pub(crate) mod group;
 pub(crate) mod tracking;
 pub(crate) mod unique;
+pub(crate) mod withdrawal;

@@ -4,7 +4,7 @@
 //! omits a part of the identity, because earlier versions use that row too. The row records the rest. A job that finds
 //! the row of another owner uses its own *spare* row. `Once` and the tracker both follow this rule.
 
-use queuey_core::{Job, QueueSet, store::QueueNames};
+use queuey_core::{Job, QueueSet, operate::PARKED_SUFFIX, store::QueueNames};
 
 /// The queue set of a job.
 #[derive(Debug, Clone, Copy)]
@@ -29,10 +29,12 @@ impl<'a> Owner<'a> {
     pub(crate) fn owns(self, queues: &str) -> bool {
         let prefix = QueueNames::prefix_of(self.queue);
         let is_sibling = |queue| prefix.is_some() && QueueNames::prefix_of(queue) == prefix;
+        // An operator's tool knows a parked row only by its parking queue.
+        let is_origin = |queue| self.queue.strip_suffix(PARKED_SUFFIX) == Some(queue);
         queues.is_empty()
-            || queues
-                .lines()
-                .any(|queue| queue == self.queue || is_sibling(queue) || self.set.contains(queue))
+            || queues.lines().any(|queue| {
+                queue == self.queue || is_sibling(queue) || is_origin(queue) || self.set.contains(queue)
+            })
     }
 
     /// Returns the name of the set in its spare rows.

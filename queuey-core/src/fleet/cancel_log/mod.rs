@@ -9,3 +9,4 @@
 pub(crate) mod record;
 pub(crate) mod set;
 pub(crate) mod transport;
+pub(crate) mod reading;

@@ -18,13 +18,11 @@ use crate::{
     clock::scale_for_paused_clock,
     error::format_error_chain,
     fleet::cancel_log::{
+        reading::{read_packs, subscribe_after},
         record::{CancelMessage, MAX_RECORDS},
         transport::{ANNOUNCEMENT_TIME, slow_link_name},
     },
 };
-
-/// Time after which a new subscription without a message counts as empty.
-const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Maximum time without a message while the confirmed end marker is still unread.
 const MARKER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -68,7 +66,7 @@ impl<'a> Subscription<'a> {
         let mut packs = streams.subscribe(&packs_name, 0).await?;
         // A new subscription needs a moment for its first message. The first marker's confirm takes as long.
         let mut marker = append_marker(backend, streams, &log_name).await?;
-        let last_pack = read_packs(&mut *packs, known).await?;
+        let last_pack = read_packs(&mut *packs, |records| known.extend(records)).await?;
         if last_pack.is_some() {
             // The last pack may end after the first marker.
             marker = append_marker(backend, streams, &log_name).await?;
@@ -171,7 +169,7 @@ impl<'a> Subscription<'a> {
 
     /// Forgets the log messages that new packs contain.
     async fn skip_packed(&mut self) -> Result<()> {
-        if let Some(pack) = read_packs(&mut *self.packs, self.known).await? {
+        if let Some(pack) = read_packs(&mut *self.packs, |records| self.known.extend(records)).await? {
             // The writer of the pack may be ahead of this worker.
             self.read_to_end().await?;
             self.unpacked.remove_through(pack.id);
@@ -227,39 +225,5 @@ async fn append_marker(
         biased;
         () = blocked => Ok(None),
         appended = streams.append(log, marker.to_bytes()) => appended.map(|()| Some(marker.id)),
-    }
-}
-
-/// Applies all new packs. Returns the last pack, or `None` if there is no new pack.
-async fn read_packs(packs: &mut dyn StreamReader, known: &Cancellations) -> Result<Option<CancelMessage>> {
-    let (mut last, mut is_at_end) = (None, false);
-    while !is_at_end {
-        let mut messages = Vec::new();
-        is_at_end = packs.read(&mut messages).await?;
-        for pack in messages.iter().filter_map(|(_, body)| CancelMessage::from_bytes(body)) {
-            known.extend(&pack.records);
-            last = Some(pack);
-        }
-    }
-    Ok(last)
-}
-
-/// Subscribes to the log after `pack`, and returns the first messages too. Starts at the oldest message if
-/// there is no pack, or if the log lacks the pack's last message.
-async fn subscribe_after(
-    streams: &dyn CancelStreams,
-    log: &str,
-    mut pack: Option<CancelMessage>,
-) -> Result<(Box<dyn StreamReader>, Vec<(u64, Vec<u8>)>)> {
-    loop {
-        let mut reader = streams.subscribe(log, pack.as_ref().map_or(0, |pack| pack.offset)).await?;
-        let _ = timeout(FIRST_MESSAGE_TIMEOUT, reader.readable()).await;
-        let mut messages = Vec::new();
-        let Some(pack) = pack.take() else { return Ok((reader, messages)) };
-        reader.read(&mut messages).await?;
-        let first = messages.first().and_then(|(_, body)| CancelMessage::from_bytes(body));
-        if first.is_some_and(|first| first.id == pack.id) {
-            return Ok((reader, messages.split_off(1)));
-        }
     }
 }

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use queuey_core::{Envelope, JobContext, store::sql_millis as millis};
+use queuey_core::{
+    Envelope, JobContext,
+    store::{UNIQUE_METADATA, sql_millis as millis},
+};
 use uuid::Uuid;
 
 use crate::table::{
@@ -12,9 +15,6 @@ use crate::table::{
     },
     time::duration_of,
 };
-
-/// Metadata entry with the name of the key that a worker releases when the job has finished.
-const UNIQUE_METADATA: &str = "queuey.unique";
 
 /// Metadata entry of a job whose key is released at its start instead. It has [`JobKey::retry`], if any.
 const UNTIL_STARTED_METADATA: &str = "queuey.until-started";

@@ -9,6 +9,7 @@ use std::{
 
 use queuey_core::{
     Backend,
+    operate::PARKED_SUFFIX,
     outbox::{LimitedKey, OutboxSurvey, QueueRows},
     store::{CheckReporter, now_ms},
 };
@@ -147,10 +148,10 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     /// Removes the queues of other relays from a survey, and sets the gauges. `reported` has the queues with gauges.
     fn publish_survey(&self, survey: &mut OutboxSurvey, reported: &mut BTreeSet<String>) {
         self.state.is_contested.store(survey.is_contested, Relaxed);
-        // Late rows may have no relay at all.
+        // Late rows may have no relay at all, which is intended only for parked rows.
         let own = self.own_labels();
         survey.queues.retain(|rows| {
-            rows.late > 0
+            rows.late > 0 && !rows.queue.ends_with(PARKED_SUFFIX)
                 || rows.queue.starts_with(EVENT_LABEL)
                 || own.as_ref().is_none_or(|own| own.contains(&rows.queue))
         });

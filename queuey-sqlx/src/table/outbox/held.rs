@@ -5,7 +5,7 @@ use std::{
     fmt::Display,
 };
 
-use queuey_core::{Envelope, outbox::QueueRows, store::sql_millis as millis};
+use queuey_core::{Envelope, operate::PARKED_SUFFIX, outbox::QueueRows, store::sql_millis as millis};
 use uuid::Uuid;
 
 use super::{by_due_time, for_rows, one_of_rows, text_of, with_ids};
@@ -191,12 +191,12 @@ pub(crate) async fn lock_unadmitted(tx: &mut Transaction<'_>, ids: &[i64]) -> Re
     Ok(rows.iter().map(|row| row.id).collect())
 }
 
-/// Returns the first of the oldest rows that has a job with a concurrency, if that is late.
+/// Returns the first of the oldest rows that has a job with a concurrency, if that is late and not parked.
 pub(crate) async fn first_late_release(tx: &mut Transaction<'_>, scope: &str) -> Result<Option<i64>> {
     let sql = format!(
         "select id from (select id, scope, substr(envelope, 1, 200) head from {} where due_at <= NOW_MS - {} \
          order by due_at, id limit {MAX_ROWS}) oldest where scope = ? and head like '%tracked:limited:%' \
-         order by id limit 1",
+         and head not like '%{PARKED_SUFFIX}\",%' order by id limit 1",
         by_due_time(tx.dialect),
         millis(QueueRows::LATE_AFTER)
     );

@@ -195,6 +195,11 @@ async fn health_names_the_fullest_key_and_a_missing_relay() {
         }
     };
     tokio::time::timeout(PATIENCE, reported).await.unwrap();
+    app.sql(r#"update queuey_outbox set envelope = replace(envelope, '","attempt"', '.parked","attempt"')"#)
+        .await;
+    until("parked rows need no relay", || worker.problem().is_none()).await;
+    app.sql("update queuey_outbox set envelope = replace(envelope, '.parked', '')").await;
+    until("the problem returns", || worker.problem().is_some()).await;
 
     let relay = app.relay();
     let watcher = App::<sqlx::Sqlite>::worker_of(app.store.worker().health_check(relay.health_check())).await;

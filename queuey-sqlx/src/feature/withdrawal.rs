@@ -1,0 +1,128 @@
+//! Ends the delayed jobs that an operator removes, as a worker would end them after a cancellation.
+
+use queuey_core::{Envelope, status::JobState, store::group_of};
+use tracing::warn;
+
+use crate::{
+    Result,
+    database::{LockWait, MAX_ROWS, Mode, Pool, Transaction, transact},
+    feature::{
+        status::{
+            change::{CHAIN_ENDED, Change, Ending, Verdict, imported_at},
+            identity::Identity,
+            request::StatusRequest,
+        },
+        tracking::{
+            Statuses,
+            changes::{Reach, Terms, apply_changes},
+        },
+        unique::job_key::JobKey,
+    },
+    table::{groups::FollowUp, once::unique_keys, outbox, outbox::selection::Selection, tags},
+};
+
+/// A job, with its row if it is in the outbox.
+type Delayed = (Envelope, Option<i64>);
+
+/// Returns `false` for each job that stays.
+pub(crate) async fn withdraw(pool: &Pool, scope: Option<&str>, jobs: &[Delayed]) -> Result<Vec<bool>> {
+    let ending = || transact!(pool, Mode::WRITE, |tx| end_jobs(tx, scope, jobs).await);
+    let ended = pool.repeat_while_locked(LockWait::Full, ending).await?;
+    for ((job, _), has_ended) in jobs.iter().zip(&ended) {
+        if *has_ended
+            && let Some(group) = group_of(job)
+            && let Some(follow_up) = FollowUp::of(group, job.job_id)
+            && let Err(error) =
+                Statuses::new(pool.clone()).change_group(group, |it| it.finish(follow_up)).await
+        {
+            warn!(%error, %group, "cannot record the end of a follow-up; its group is kept for 90 days");
+        }
+    }
+    Ok(ended)
+}
+
+async fn end_jobs(tx: &mut Transaction<'_>, scope: Option<&str>, jobs: &[Delayed]) -> Result<Vec<bool>> {
+    let mut ended = lock_rows(tx, scope, jobs).await?;
+    release_keys(tx, jobs, &mut ended).await?;
+    let ending = || jobs.iter().zip(&ended).filter(|(_, ends)| **ends).map(|(job, _)| job);
+    let rows = Vec::from_iter(ending().filter_map(|(_, row)| *row));
+    if !rows.is_empty() {
+        outbox::delete(tx, &rows).await?;
+    }
+    end_statuses(tx, scope, Vec::from_iter(ending().map(|(job, _)| job))).await?;
+    Ok(ended)
+}
+
+/// Returns `false` for each job whose row is locked, missing or changed.
+async fn lock_rows(tx: &mut Transaction<'_>, scope: Option<&str>, jobs: &[Delayed]) -> Result<Vec<bool>> {
+    let selection = Selection::of_scope(tx, scope).await?;
+    let mut may_end = Vec::new();
+    for (job, row) in jobs {
+        may_end.push(match row {
+            Some(row) => {
+                outbox::try_lock(tx, &selection, *row).await?.is_some_and(|it| it.job.as_ref() == Some(job))
+            }
+            None => true,
+        });
+    }
+    Ok(may_end)
+}
+
+/// Frees the unique keys of the jobs that may end. A job whose key is locked may then no longer end.
+async fn release_keys(tx: &mut Transaction<'_>, jobs: &[Delayed], may_end: &mut [bool]) -> Result<()> {
+    let mut releases = Vec::new();
+    for (index, (job, _)) in jobs.iter().enumerate() {
+        if may_end[index]
+            && let Some(key) = JobKey::of(job)
+            && !tags::has_newer_holder(tx, key.name, key.job_id, job.enqueued_at_ms).await?
+        {
+            releases.push((index, key.release()));
+        }
+    }
+    let changes = releases.iter().map(|(_, release)| *release).collect();
+    let locks = unique_keys::change_unless_locked(tx, changes).await?;
+    for (index, release) in releases {
+        may_end[index] = !locks.blocked.contains(&release);
+    }
+    Ok(())
+}
+
+/// Cancels the statuses of jobs and of the rest of their chains, in a way that spares a later job with the same id.
+async fn end_statuses(tx: &mut Transaction<'_>, scope: Option<&str>, jobs: Vec<&Envelope>) -> Result<()> {
+    let terms = Terms { reach: Reach::Limits, ..Terms::OUTSIDE_WORKER };
+    let request = |job: &Envelope, change| StatusRequest::of_job(Identity::new(job, scope), change);
+    let (tracked, mut ended): (Vec<_>, Vec<_>) = jobs.into_iter().partition(|job| job.is_tracked());
+    let ends = Vec::from_iter(tracked.iter().map(|job| request(job, end_of(job))));
+    let verdicts = apply_changes(tx, &ends, terms).await?;
+    // The chain of a job continues if another copy of it runs.
+    ended.extend(
+        tracked
+            .into_iter()
+            .zip(verdicts)
+            .filter(|(_, verdict)| *verdict != Some(Verdict::Busy))
+            .map(|(job, _)| job),
+    );
+    let mut lapses = Vec::new();
+    for later in
+        ended.iter().flat_map(|job| job.rest_of_chain().unwrap_or_default()).filter(Envelope::is_tracked)
+    {
+        lapses.push(request(&later, Change::Lapse { state: JobState::Cancelled, reason: CHAIN_ENDED }));
+    }
+    for lapses in lapses.chunks(MAX_ROWS) {
+        apply_changes(tx, lapses, terms).await?;
+    }
+    Ok(())
+}
+
+fn end_of(job: &Envelope) -> Change {
+    Change::End(Ending {
+        by: None,
+        is_redelivery: false,
+        is_provisional: true,
+        state: JobState::Cancelled,
+        attempt: job.attempt.saturating_sub(1).into(),
+        replays: job.replays.into(),
+        imported_at: imported_at(job),
+        reason: "an operator has removed the job".to_owned(),
+    })
+}
