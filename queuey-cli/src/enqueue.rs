@@ -1,14 +1,17 @@
 //! `enqueue`, which only an application's own command line can run.
 
-use clap::Args;
+use std::{io, path::PathBuf};
+
+use clap::{Args, builder::NonEmptyStringValueParser};
 use queuey_core::{
     __private::{JobReader, job_readers},
     Backend, Envelope,
     backend::format_error_chain,
-    raw_json::members,
+    raw_json::{members, pointer},
+    store::add_tag,
 };
-use queuey_ops::without_mark;
-use serde_json::json;
+use queuey_ops::{other_format, without_mark};
+use serde_json::{Value, json};
 
 use crate::{Context, Exit, Failure, Result, output::sanitize_line};
 
@@ -18,8 +21,14 @@ pub(crate) struct EnqueueArgs {
     #[arg(value_name = "TYPE")]
     job_type: String,
     /// The payload, such as '{"to":"ada"}'
-    #[arg(value_name = "JSON", allow_negative_numbers = true)]
-    new_payload: String,
+    #[arg(value_name = "JSON", allow_negative_numbers = true, required_unless_present = "file")]
+    new_payload: Option<String>,
+    /// Read the payload from this file; `-` is standard input
+    #[arg(long, value_name = "FILE", conflicts_with = "new_payload")]
+    file: Option<PathBuf>,
+    /// Give the job this tag. Can be repeated
+    #[arg(long, value_name = "TAG", value_parser = NonEmptyStringValueParser::new())]
+    tag: Vec<String>,
     /// Choose the job type of this queue, if several have the same name
     #[arg(long, value_name = "QUEUE")]
     queue: Option<String>,
@@ -33,9 +42,11 @@ pub(crate) struct EnqueueArgs {
 
 pub(crate) async fn run(args: &EnqueueArgs, context: &Context) -> Result<Exit> {
     let reader = find_type(args, context).map_err(|why| Failure::new(Exit::Usage, sanitize_line(&why)))?;
-    let job = read(reader, without_mark(&args.new_payload).trim()).map_err(|why| {
+    let mut job = read(reader, without_mark(&payload_of(args)?).trim()).map_err(|why| {
         Failure::new(Exit::Usage, sanitize_line(&format!("the payload doesn't fit `{}`: {why}", reader.name)))
     })?;
+    args.tag.iter().for_each(|tag| add_tag(&mut job, tag));
+    job.check()?;
     if reader.is_unique && !args.ignore_unique {
         let why =
             format!("`{}` is unique, and this command takes no key: pass `--ignore-unique`", reader.name);
@@ -58,6 +69,20 @@ pub(crate) async fn run(args: &EnqueueArgs, context: &Context) -> Result<Exit> {
     Ok(Exit::Done)
 }
 
+fn payload_of(args: &EnqueueArgs) -> Result<String> {
+    let Some(path) = &args.file else { return Ok(args.new_payload.clone().unwrap_or_default()) };
+    let bytes = if path.as_os_str() == "-" {
+        io::read_to_string(io::stdin()).map(String::into_bytes)
+    } else {
+        std::fs::read(path)
+    };
+    let bytes = bytes.map_err(|error| Failure::of_file(path, error))?;
+    match other_format(&bytes) {
+        Some(advice) => Err(Failure::of_file(path, advice)),
+        None => String::from_utf8(bytes).map_err(|error| Failure::of_file(path, error)),
+    }
+}
+
 fn find_type(args: &EnqueueArgs, context: &Context) -> Result<JobReader, String> {
     let is_known = |name: &str| context.known_queues.iter().any(|queue| queue.name == name);
     if job_readers(is_known).is_empty() {
@@ -78,15 +103,28 @@ fn find_type(args: &EnqueueArgs, context: &Context) -> Result<JobReader, String>
 /// Builds the job. Also refuses a field that the type ignores, because its name is probably mistyped.
 fn read(reader: JobReader, json: &str) -> Result<Envelope, String> {
     let job = (reader.read)(json).map_err(|error| format_error_chain(&*error))?;
-    let fields = if json.starts_with('{') { members(json).unwrap_or_default() } else { Vec::new() };
-    for (name, _) in &fields {
-        let changed = fields.iter().map(|(other, value)| {
-            format!("{}:{}", json!(other), if other == name { r#"[["another value"]]"# } else { value.get() })
-        });
-        let changed = (reader.read)(&format!("{{{}}}", Vec::from_iter(changed).join(",")));
-        if changed.is_ok_and(|changed| changed.payload.get() == job.payload.get()) {
-            return Err(format!("it has no field `{name}`"));
+    let parse = |job: &Envelope| serde_json::from_str::<Value>(job.payload.get()).ok();
+    let kept = parse(&job);
+    let mut unvisited = vec![(Vec::new(), json)];
+    while let Some((path, parent)) = unvisited.pop() {
+        for (name, value) in members(parent).unwrap_or_default() {
+            let path = [&path[..], &[name]].concat();
+            // An alias or a skipped default is missing from the job too, but another value there has an effect.
+            if parent.starts_with('{')
+                && kept.as_ref().is_some_and(|kept| kept.pointer(&pointer(&path)).is_none())
+                && (reader.read)(&with_other_value(json, value.get()))
+                    .is_ok_and(|other| parse(&other) == kept)
+            {
+                return Err(format!("it has no field `{}`", path.join(".")));
+            }
+            unvisited.push((path, value.get()));
         }
     }
     Ok(job)
+}
+
+/// Replaces `value`, which is a slice of `json`.
+fn with_other_value(json: &str, value: &str) -> String {
+    let start = value.as_ptr().addr() - json.as_ptr().addr();
+    format!(r#"{}[["another value"]]{}"#, &json[..start], &json[start + value.len()..])
 }

@@ -58,6 +58,12 @@ pub(super) struct Import {
 }
 
 #[derive(Serialize, Deserialize, Job)]
+#[job(queue = Desks::Calls, name = "round")]
+struct Round {
+    calls: Vec<Call>,
+}
+
+#[derive(Serialize, Deserialize, Job)]
 #[job(queue = Desks::Calls, name = "digest", unique)]
 struct Digest;
 
@@ -99,6 +105,7 @@ impl Desk {
             .handler(FnHandler::<Note, _>::with(ledger(), |ledger, job, ctx| handle(ledger, job.0, ctx)))
             .handler(FnHandler::<Hook, _>::with(ledger(), |ledger, job, ctx| handle(ledger, job.does, ctx)))
             .handler(FnHandler::<Import, _>::with(ledger(), |ledger, job, ctx| handle(ledger, job.does, ctx)))
+            .handler(FnHandler::<Round, _>::new(async |_, _| Ok(())))
             .handler(FnHandler::<Digest, _>::new(async |_, _| Ok(())));
         Running::start(worker).await
     }

@@ -221,10 +221,17 @@ async fn an_application_enqueues_a_job_from_its_command_line() {
     {
         assert_eq!(enqueue(wrong).await, ExitCode::from(2), "{wrong}");
     }
+    for (field, code) in [("crd", 2), ("card", 0)] {
+        let nested = format!(r#"round {{"calls":[{{"does":"Die","{field}":""}}]}} --dry-run"#);
+        assert_eq!(enqueue(&nested).await, ExitCode::from(code), "{field}");
+    }
     assert_eq!(enqueue("digest null").await, ExitCode::from(5));
     assert_eq!(enqueue(r#"call {"does":"Die"} --dry-run"#).await, ExitCode::SUCCESS);
-    assert_eq!(enqueue(r#"import {"does":"Succeed","customer":"acme"}"#).await, ExitCode::SUCCESS);
+    let file = desk.node.folder().join("payload.json");
+    std::fs::write(&file, "\u{feff}{\"does\":\"Succeed\",\r\n\"customer\":\"acme\"}\r\n").unwrap();
+    assert_eq!(enqueue(&format!("import --file {} --tag acme", file.display())).await, ExitCode::SUCCESS);
     until("the job runs", || worker.stats().succeeded == 1).await;
+    assert_eq!(desk.json("jobs --tag acme", 0).await.len(), 1);
     assert_eq!(desk.database.sql("select job_type || (limit_id <> '') from queuey_jobs").await, ["import1"]);
     assert_has(&desk.run("enqueue call {} --yes", 2).await.err, &["queuey::ops::main"]);
     worker.stop().await;
