@@ -1,6 +1,7 @@
 //! Scans a delay queue on a dedicated connection, by the [rules](super::delay_rules) that keep its due times.
 //!
-//! The scan takes all messages at once, so that even a crash returns them together. The pace of the socket bounds its memory.
+//! The scan takes all messages at once, so that even a crash returns them together: a part would return behind the messages
+//! of an earlier scan (observed on 4.3). The pace of the socket bounds its memory.
 
 use std::{
     sync::{Arc, atomic::Ordering::Relaxed},
@@ -22,7 +23,7 @@ use queuey_syntax::auxiliary::Auxiliary;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::{
-    browser::{LOCK_TIMEOUT, POLL_INTERVAL, lock_queue, unless_lost},
+    browser::{POLL_INTERVAL, lock_queue, unless_lost},
     delay_rules::{Expiries, Method, Nack, wait_below},
     message::from_amqp,
     queue_level::{level, operator_error},
@@ -45,6 +46,9 @@ const DELIVERY_OVERHEAD: usize = 8 << 10;
 /// Time without a delivery after which the missing messages count as expired. Each of them adds a millisecond.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(300);
 
+/// Maximum wait for a queue that is in use. It exceeds one pass of a run with a rate.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// Time limit for a level to take back its messages.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -61,7 +65,7 @@ pub(crate) struct DelayBrowser {
 }
 
 impl DelayBrowser {
-    /// Locks a delay queue, and takes its messages. `version` is that of the connection's node.
+    /// Locks a delay queue. The first read takes its messages. `version` is that of the connection's node.
     pub(crate) async fn open(
         live: Arc<LiveConnection>,
         queue: ShortString,
@@ -78,15 +82,14 @@ impl DelayBrowser {
             }
             live.pace.overhead.store(DELIVERY_OVERHEAD, Relaxed);
             live.pace.enable();
-            let consuming = consume(&live, &queue, method, ready).await;
-            let (channel, consumers) = consuming.map_err(|error| operator_error(&error, &queue))?;
+            let channel = live.channel().await.map_err(|error| operator_error(&error, &queue))?;
             let expiries = Expiries::default();
             Ok(DelayBrowser {
                 live: live.clone(),
                 channel,
                 queue,
                 method,
-                consumers,
+                consumers: Vec::new(),
                 ready,
                 unread: ready,
                 expiries,
@@ -101,6 +104,12 @@ impl DelayBrowser {
 
     async fn receive(&mut self) -> Result<Option<Delivery>> {
         let mut was_idle = false;
+        if self.consumers.is_empty() && self.unread > 0 {
+            // The reader may have waited since the first count.
+            self.unread = level(&self.live, &self.queue).await?.ready;
+            let consuming = consume(&self.channel, &self.queue, self.method, self.unread).await;
+            self.consumers = consuming.map_err(|error| operator_error(&error, &self.queue))?;
+        }
         while self.unread > 0 {
             let patience = IDLE_TIMEOUT + Duration::from_millis(self.unread);
             let next = select_all(self.consumers.iter_mut().map(StreamExt::next)).map(|(next, ..)| next);
@@ -160,6 +169,9 @@ impl DelayBrowser {
 
     /// Prepares the close of the channel, which requeues whatever is left.
     async fn requeue(&mut self) -> lapin::Result<()> {
+        if self.consumers.is_empty() {
+            return Ok(());
+        }
         while let Ok(Some(_)) = self.receive().await {}
         if self.method == Method::Hold {
             return Ok(());
@@ -204,12 +216,11 @@ async fn await_turn(live: &Arc<LiveConnection>, queue: &ShortString) -> Result<u
 
 /// Starts enough consumers for all messages. A close returns their messages in the order of their tags.
 async fn consume(
-    live: &Arc<LiveConnection>,
+    channel: &Channel,
     queue: &ShortString,
     method: Method,
     ready: u64,
-) -> lapin::Result<(Channel, Vec<Consumer>)> {
-    let channel = live.channel().await?;
+) -> lapin::Result<Vec<Consumer>> {
     let mut last = 0;
     if method != Method::Hold {
         channel.basic_qos(PREFETCH, BasicQosOptions::default()).await?;
@@ -222,7 +233,7 @@ async fn consume(
         let tag = ShortString::from(format!("scan-{index:02}"));
         consumers.push(channel.basic_consume(queue.clone(), tag, options, FieldTable::default()).await?);
     }
-    Ok((channel, consumers))
+    Ok(consumers)
 }
 
 impl Reading for DelayBrowser {
