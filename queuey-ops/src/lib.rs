@@ -24,6 +24,7 @@
 
 mod time;
 mod audit;
+mod selection;
 mod dead;
 mod fleet;
 mod store;
@@ -37,16 +38,13 @@ pub use audit::AUDIT_TARGET;
 pub use broker::management::{Activity, Management, ManagementError, QueueSeen, Rates};
 pub use broker::shards::{Shard, existing_shards};
 pub use dead::edit::{Edit, EditWarning, check_edit};
-pub use dead::filter::Filter;
-pub use dead::letter::{DeadLetterInfo, Letter};
 pub use dead::progress::OperationProgress;
 #[allow(deprecated, reason = "programs may still use the former name")]
 pub use dead::progress::Progress;
-pub use dead::search::Search;
 pub use dead::{
     DeadLetters, Durable, Fingerprint, Import, ImportReport, Replay, ReplayReport, Scan, SweepReport, import,
 };
-pub use delayed::{DelayKind, DelayedJob, DelayedJobs, Gap, ReleaseReport, Ticket};
+pub use delayed::{DelayedJob, DelayedJobs, Gap, ReleaseReport, RemovalReport, Ticket};
 pub use doctor::{Finding, Severity, examine, examine_all, examine_outbox, examine_with};
 pub use fleet::activity::{QueueActivity, TypeFigures};
 pub use fleet::job_search::{JobSearch, Sighting, Whereabouts};
@@ -54,6 +52,9 @@ pub use fleet::queue_workers::QueueWorkers;
 pub use fleet::{Fleet, Reached};
 pub use queue::{Move, MoveReport, Retired, peek, relocate, retire};
 pub use queuey_core::Rate;
+pub use selection::filter::Filter;
+pub use selection::letter::{DeadLetterInfo, Letter};
+pub use selection::{delay_kind::DelayKind, search::Search};
 pub use store::status::StoredStatus;
 #[allow(deprecated, reason = "programs may still use the former name")]
 pub use topology::prune;
@@ -67,13 +68,14 @@ pub use topology::{
 pub use {
     audit::log_change,
     broker::intakes::find_intakes,
+    broker::scan_memory::max_unacknowledged,
     broker::shards::{find_shards, recorded_shards, total_ready},
     dead::encoding::{other_format, without_mark},
-    dead::filter::{reason_group, reason_pattern},
-    delayed::DelayedMatches,
+    delayed::{DelayedGroup, DelayedMatches, RemovalMeans},
     fleet::job_search::{dead_job, parse_job_id},
     fleet::queue_workers::{describe_silent, paused_keys},
-    queue::{is_quorum, is_shard, refuse_delay_queue},
+    queue::{ensure_selectable, is_quorum, is_shard, refuse_delay_queue},
+    selection::filter::{reason_group, reason_pattern},
     store::backlog::OutboxBacklog,
     store::moving::{OutboxMove, OutboxMovePlan},
     store::outbox::{

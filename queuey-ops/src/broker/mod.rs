@@ -9,3 +9,4 @@ pub(crate) mod failover;
 pub(crate) mod level_policy;
 pub(crate) mod shards;
 pub(crate) mod intakes;
+pub(crate) mod scan_memory;

@@ -10,10 +10,7 @@ use uuid::Uuid;
 
 mod json_numbers;
 pub(crate) mod encoding;
-pub(crate) mod search;
-pub(crate) mod letter;
 pub(crate) mod edit;
-pub(crate) mod filter;
 mod export_record;
 pub(crate) mod rate;
 pub(crate) mod progress;
@@ -92,6 +89,14 @@ impl DeadLetters {
         only.extend(fingerprints);
         let source = SourceQueue { only: Some(only), ..self.source.clone() };
         DeadLetters { source, queue: self.queue.clone() }
+    }
+
+    /// Ends each read when it has passed over this many dead letters, because each takes about 4 kB of the broker's memory
+    /// until then. The others count as unseen. Default: no such limit.
+    #[must_use]
+    pub fn scan_limit(mut self, limit: u64) -> Self {
+        self.source.max_unacknowledged = limit;
+        self
     }
 
     /// Returns the name of the work queue.

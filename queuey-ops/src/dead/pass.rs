@@ -20,6 +20,8 @@ pub(super) struct Pass {
     pub(super) progress: OperationProgress,
     deadline: Instant,
     unread: u64,
+    /// Number of further messages that may stay unacknowledged.
+    room: u64,
     started: Instant,
     /// Time of the next check for a waiting reader. `None` before the first batch.
     probe_at: Option<Instant>,
@@ -27,17 +29,26 @@ pub(super) struct Pass {
 
 impl Pass {
     /// Starts a pass over the ready messages of `reading`, and reports their number to `progress`.
-    pub(super) fn new(reading: Box<dyn Reading>, progress: OperationProgress) -> Self {
+    pub(super) fn new(reading: Box<dyn Reading>, progress: OperationProgress, room: u64) -> Self {
         let unread = reading.ready();
         progress.start_pass(unread);
         let started = Instant::now();
-        Pass { reading, progress, deadline: started + MAX_PASS_DURATION, unread, started, probe_at: None }
+        Pass {
+            reading,
+            progress,
+            deadline: started + MAX_PASS_DURATION,
+            unread,
+            room,
+            started,
+            probe_at: None,
+        }
     }
 
     /// Returns the next message and its number in this pass. `None` at the end of the reading, after the
-    /// deadline, or after a stop.
+    /// deadline, without room, or after a stop.
     pub(super) async fn next(&mut self) -> Result<Option<(u64, Letter)>> {
-        if self.unread == 0 || self.progress.is_stopped() || Instant::now() >= self.deadline {
+        if self.unread == 0 || self.room == 0 || self.progress.is_stopped() || Instant::now() >= self.deadline
+        {
             return Ok(None);
         }
         let read = tokio::select! {
@@ -46,6 +57,7 @@ impl Pass {
         };
         Ok(read.map(|read| {
             self.unread -= 1;
+            self.room -= 1;
             self.progress.record_seen();
             (read.number, Letter::from_message(read.message))
         }))
@@ -71,6 +83,7 @@ impl Pass {
 
     /// Removes the messages with these numbers from the queue.
     pub(super) async fn remove(&mut self, numbers: &[u64]) -> Result<()> {
+        self.room += numbers.len() as u64;
         self.reading.remove(numbers).await
     }
 

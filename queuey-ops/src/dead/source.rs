@@ -20,16 +20,18 @@ pub(crate) struct SourceQueue {
     pub(super) progress: OperationProgress,
     /// The only messages that scans and sweeps may select. `None` allows all.
     pub(super) only: Option<Fingerprints>,
+    /// Number of unacknowledged messages at which a pass ends.
+    pub(super) max_unacknowledged: u64,
 }
 
 impl SourceQueue {
     pub(crate) fn new(backend: Arc<dyn Operate>, name: String, progress: OperationProgress) -> Self {
-        SourceQueue { backend, name, progress, only: None }
+        SourceQueue { backend, name, progress, only: None, max_unacknowledged: u64::MAX }
     }
 
     /// Starts a pass over the messages that are ready now.
     pub(super) async fn start_pass(&self) -> Result<Pass> {
-        Ok(Pass::new(self.backend.read(&self.name).await?, self.progress.clone()))
+        Ok(Pass::new(self.backend.read(&self.name).await?, self.progress.clone(), self.max_unacknowledged))
     }
 
     /// Starts a scan that returns at most `limit` messages that match `filter`.

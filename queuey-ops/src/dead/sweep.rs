@@ -69,6 +69,11 @@ pub(crate) trait LetterProcessor: Send {
         None
     }
 
+    /// Returns `true` if only a broker error may cause a further pass, because each pass costs the kept messages a delivery.
+    fn reads_once(&self) -> bool {
+        false
+    }
+
     /// Decides whether to process a message, skip it or end the sweep.
     fn select(&mut self, letter: &Letter) -> Selection;
 
@@ -193,6 +198,7 @@ pub(crate) async fn sweep(
             _ if source.progress.is_stopped() => return Ok(Missed::unseen(unseen)),
             // The next pass would end where this one did.
             PassOutcome::Incomplete if !made_progress => return Ok(Missed::unseen(unseen)),
+            PassOutcome::Incomplete if processor.reads_once() => return Ok(Missed::unseen(unseen)),
             PassOutcome::Incomplete => failures = ConsecutiveFailures::new(),
             PassOutcome::Yielded => {
                 failures = ConsecutiveFailures { has_yielded: true, ..ConsecutiveFailures::new() };
@@ -337,7 +343,17 @@ mod tests {
     };
 
     use super::*;
-    use crate::dead::{filter::Filter, progress::OperationProgress, remove::remove};
+    use crate::{Filter, OperationProgress, dead::remove::remove};
+
+    #[tokio::test(start_paused = true)]
+    async fn a_scan_limit_counts_only_the_dead_letters_that_stay() {
+        let backend = std::sync::Arc::new(MemoryBackend::new());
+        backend.declare(&[QueueConfig::new("mails")]).await.unwrap();
+        backend.put("mails.dead", &["a", "b", "c", "d", "e"].map(Message::new)).await;
+        let letters = crate::DeadLetters::open(&backend, "mails").await.unwrap().scan_limit(2);
+        assert_eq!(letters.remove(Filter::new().tag("none")).await.unwrap().unseen, 3);
+        assert_eq!(letters.remove(Filter::new()).await.unwrap().done, 5);
+    }
 
     #[tokio::test(start_paused = true)]
     async fn each_fingerprint_allows_one_of_several_identical_dead_letters() {

@@ -7,21 +7,23 @@ use queuey_core::{
     backend::format_error_chain,
     operate::{Operate, Reading},
 };
-use queuey_syntax::auxiliary::Auxiliary;
 use tokio::time::timeout;
 
 use crate::{
-    Fleet, Management, ManagementError, QueueSeen, QueueWorkers,
+    Fleet, Management, ManagementError, OperationProgress, QueueSeen, QueueWorkers,
     broker::{
         failover::Host, level_policy, management::Policy, policy_scope::PolicyScope,
-        shards::listed_or_recorded,
+        scan_memory::ensure_spare_memory, shards::listed_or_recorded,
     },
     delayed_in_place, is_quorum,
     topology::delay_queues_of,
 };
 
-/// Maximum size of a level that is read. The broker loads all its messages at once.
-const MAX_LEVEL_BYTES: u64 = 512 << 20;
+/// Time after which a slow pass returns its messages, because jobs that become due wait for its end.
+pub(super) const MAX_PASS_TIME: Duration = Duration::from_secs(10);
+
+/// Pause between two passes, in which a waiting reader takes its turn.
+pub(super) const PASS_PAUSE: Duration = Duration::from_millis(300);
 
 const REPORT_TIMEOUT: Duration = Duration::from_secs(6);
 
@@ -42,6 +44,7 @@ pub(super) struct Places<'a> {
     queue: &'a str,
     listed: Result<Vec<QueueSeen>, ManagementError>,
     policies: Vec<Policy>,
+    reads_any_size: bool,
 }
 
 impl Gap {
@@ -59,11 +62,12 @@ impl<'a> Places<'a> {
         backend: &'a dyn Operate,
         management: Option<&'a Management>,
         queue: &'a str,
+        reads_any_size: bool,
     ) -> Self {
         let listed = async { management.ok_or(ManagementError::NotAsked)?.queues().await }.await;
         let management = if listed.is_ok() { management } else { None };
         let policies = async { management?.policies().await.ok() }.await.unwrap_or_default();
-        Places { backend, management, queue, listed, policies }
+        Places { backend, management, queue, listed, policies, reads_any_size }
     }
 
     /// Returns the delay queues in the order in which jobs pass them, so that a scan misses no job that moves on.
@@ -74,26 +78,40 @@ impl<'a> Places<'a> {
         }
     }
 
-    /// Starts a pass over a delay queue. Returns `None` if that is empty or missing.
-    pub(super) async fn open(&self, name: &str) -> Result<Option<Box<dyn Reading>>> {
+    /// Starts a pass over a delay queue. Returns `None` if that is empty or missing, and after a stop.
+    pub(super) async fn open(
+        &self,
+        name: &str,
+        progress: &OperationProgress,
+    ) -> Result<Option<Box<dyn Reading>>> {
         let opening = async {
             let level = self.backend.level(name).await?;
             // The memory backend keeps delayed jobs in their own queue.
             if name != self.queue && level.ready + level.consumers == 0 {
                 return Ok(None);
             }
-            if let Some(api) = self.management
-                && matches!(Auxiliary::parse(name), Some((_, Auxiliary::Level(_))))
-                && api.size(name).await.is_ok_and(|bytes| bytes > MAX_LEVEL_BYTES)
+            let reading = match self.backend.read_delayed(name, self.delivery_limit(name)).await {
+                Ok(reading) => reading,
+                Err(error) => return Err(self.advise_policy(name).await.map_or(error, Error::backend)),
+            };
+            // Only this count has the messages that another reader has just returned.
+            let ready = reading.ready();
+            if !self.reads_any_size
+                && self.backend.broker_name().is_some()
+                && let Err(error) = ensure_spare_memory(self.management, name, ready).await
             {
-                return Err(Error::backend("a level of more than 512 MiB is too large to read"));
+                reading.end().await;
+                return Err(error);
             }
-            match self.backend.read_delayed(name, self.delivery_limit(name)).await {
-                Ok(reading) => Ok(Some(reading)),
-                Err(error) => Err(self.advise_policy(name).await.map_or(error, Error::backend)),
-            }
+            Ok(Some(reading))
         };
-        match opening.await {
+        // A pass takes no message before its first read.
+        let opened = tokio::select! {
+            biased;
+            () = progress.stopped() => Ok(None),
+            opened = opening => opened,
+        };
+        match opened {
             Err(Error::NoQueue(_)) => Ok(None),
             opened => opened,
         }

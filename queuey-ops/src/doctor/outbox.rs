@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use queuey_core::{
     Error, QueueConfig,
     backend::now_ms,
-    operate::Operate,
+    operate::{Operate, PARKED_SUFFIX},
     outbox::{LimitedKey, OutboxSurvey, QueueRows},
 };
 
@@ -87,6 +87,14 @@ fn check(survey: &OutboxSurvey, missing: &BTreeSet<&str>) -> Vec<Finding> {
     if findings.is_empty() {
         findings.push(finding(Severity::Fine, ABOUT, "no row is late, failing or set aside"));
     }
+    for rows in survey.queues.iter().filter(|rows| rows.queue.ends_with(PARKED_SUFFIX)) {
+        let detail = format!(
+            "jobs are parked in the outbox for `{}` (jobs: {}); when they may run, return them with `queuey queue move --holds`",
+            rows.queue,
+            rows.total()
+        );
+        findings.push(finding(Severity::Warning, ABOUT, detail));
+    }
     let paused = survey.keys.iter().filter(|key| key.limit == 0 && key.held > 0);
     let (keys, held) = paused.fold((0, 0), |(keys, held), key| (keys + 1, held + key.held));
     findings.extend((keys > 0).then(|| {
@@ -133,7 +141,7 @@ fn describe(rows: &QueueRows, is_missing: bool) -> Vec<String> {
             "{subject} set aside{error}; run `queuey outbox put-back` after you fix the cause"
         ));
     }
-    if rows.late > 0 {
+    if rows.late > 0 && (rows.error.is_some() || !rows.queue.ends_with(PARKED_SUFFIX)) {
         let (subject, lag) = (subject(rows.late), rows.lag.as_secs());
         problems
             .push(format!("{subject} up to {lag} s late{error}; check that a relay runs, and read its log"));
@@ -154,6 +162,15 @@ mod tests {
         change(&mut rows);
         survey.queues.push(rows);
         survey
+    }
+
+    #[test]
+    fn late_rows_of_a_parking_queue_are_only_a_warning() {
+        let mut parked = survey(|rows| rows.late = 2);
+        parked.queues[0].queue += PARKED_SUFFIX;
+        let worst =
+            check(&parked, &BTreeSet::new()).into_iter().max_by_key(|finding| finding.severity).unwrap();
+        assert!(worst.severity == Severity::Warning && worst.detail.contains("queue move"), "{worst:?}");
     }
 
     #[test]

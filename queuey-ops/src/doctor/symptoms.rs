@@ -1,6 +1,6 @@
 //! Finds the jobs that are late or fail, whatever the cause. No I/O.
 
-use queuey_core::control::LatestJobs;
+use queuey_core::{control::LatestJobs, operate::PARKED_SUFFIX};
 
 use super::{
     finding::{
@@ -42,7 +42,13 @@ fn check_workers(name: &str, queue: &SurveyedQueue) -> Option<Finding> {
     // A paused worker has no consumer, so the queue may have workers on an unread log.
     (queue.is_unserved && queue.pause.is_none() && queue.log != Log::Unread).then(|| {
         let facts = format!("`{name}` has ready jobs, but no worker");
-        let advice = if queue.has_marker {
+        let advice = if let Some(owner) = name.strip_suffix(PARKED_SUFFIX) {
+            format!(
+                "when they may run, return them with `queuey queue move {} {}`",
+                shell_word(name),
+                shell_word(owner)
+            )
+        } else if queue.has_marker {
             format!("run `queuey queue resume {} --marker` if its pause should end", shell_word(name))
         } else {
             format!("start a worker for this queue, and run `queuey stats {}`", shell_word(name))

@@ -3,10 +3,10 @@
 use std::{collections::BTreeMap, time::UNIX_EPOCH};
 
 use queuey_core::{
-    AttemptError,
+    AttemptError, Envelope,
     control::{JobReport, JobStage, JobsReport, Minute, WorkerReport},
     operate::Operate,
-    outbox::FinishedJob,
+    outbox::{FinishedJob, RowState, StoredRow},
 };
 use serde::Serialize;
 use uuid::Uuid;
@@ -50,7 +50,7 @@ pub struct Sighting {
 pub struct Whereabouts {
     /// Id of the job.
     pub id: Uuid,
-    /// `running`, `waiting` in a worker, `settling`, `on_broker`, `succeeded`, `discarded`, `cancelled`, `dead`,
+    /// `running`, `waiting` in a worker, `settling`, `on_broker`, `in_outbox`, `succeeded`, `discarded`, `cancelled`, `dead`,
     /// `finished` in an unknown way, or `unknown`.
     pub state: &'static str,
     /// The state in words, to follow "the job".
@@ -64,7 +64,7 @@ pub struct Whereabouts {
     pub attempt: Option<u32>,
     /// Order key, if known.
     pub key: Option<String>,
-    /// Payload as JSON text, if the search has asked for it and a worker has the job.
+    /// Payload as JSON text, if the search has read it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub payload: Option<String>,
     /// Id of the worker that has the job, or had it last.
@@ -207,7 +207,7 @@ pub fn dead_job(letter: &Letter) -> JobReport {
 impl Whereabouts {
     /// Describes a job of which only its mark in the database is left.
     pub fn finished(id: Uuid, mark: FinishedJob) -> Self {
-        let summary = "has succeeded or was discarded. Only a tracked job keeps more than that".to_owned();
+        let summary = "has succeeded or was discarded. The workers' log has the outcome and its time, and a tracked job keeps both".to_owned();
         Whereabouts {
             id,
             state: "finished",
@@ -218,9 +218,39 @@ impl Whereabouts {
         }
     }
 
+    /// Describes a job in an outbox row, which may have the job later in its chain.
+    pub fn in_outbox(id: Uuid, row: &StoredRow) -> Self {
+        let mut found = Whereabouts { id, ..Self::default() };
+        if let Some(job) = row.envelope.as_ref().filter(|job| job.job_id == id) {
+            found = Self::of_job(job);
+            if row.state == RowState::Delayed {
+                found.due_ms =
+                    row.due.and_then(|at| at.duration_since(UNIX_EPOCH).ok()?.as_millis().try_into().ok());
+            }
+        }
+        Whereabouts {
+            state: "in_outbox",
+            summary: format!("waits in row {} of the outbox", row.row),
+            ..found
+        }
+    }
+
+    /// Returns the facts of a job, without its state.
+    pub(crate) fn of_job(job: &Envelope) -> Self {
+        Whereabouts {
+            id: job.job_id,
+            job_type: Some(job.job_type.clone()),
+            queue: Some(job.queue.clone()),
+            attempt: Some(job.attempt),
+            payload: Some(job.payload.get().to_owned()),
+            earlier_errors: job.attempt_errors(),
+            ..Self::default()
+        }
+    }
+
     /// Returns `true` if a cancellation can still affect the job.
     pub fn is_cancellable(&self) -> bool {
-        matches!(self.state, "running" | "waiting" | "on_broker" | "unknown")
+        matches!(self.state, "running" | "waiting" | "on_broker" | "in_outbox" | "unknown")
     }
 
     fn in_worker(self, seen: &Sighting, now_ms: u64) -> Self {

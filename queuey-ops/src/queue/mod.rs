@@ -5,5 +5,6 @@ mod relocate;
 mod retire;
 
 pub use peek::{is_quorum, is_shard, peek, refuse_delay_queue};
-pub use relocate::{Move, MoveReport, relocate};
+pub use relocate::{Move, MoveReport, ensure_selectable, relocate};
+pub(crate) use relocate::{remaining_delay, with_delivery_mode};
 pub use retire::{Retired, retire};

@@ -36,28 +36,8 @@ pub async fn peek(
     queue: &str,
     limit: u64,
 ) -> Result<Vec<Letter>> {
-    if is_shard(&**backend, queue).await {
-        return Err(Error::backend(format!(
-            "`{queue}` is a shard of an ordered queue, and peeking would reorder its jobs"
-        )));
-    }
-    let is_quorum = is_quorum(&**backend, management, queue).await?;
-    if is_quorum {
-        refuse_delay_queue(&**backend, queue).await?;
-    }
-    if is_quorum && backend.level(queue).await?.ready == 0 {
-        let listed = async { management?.queues().await.ok() }.await;
-        if let ready @ 1.. = total_ready(&listed_or_recorded(&**backend, queue, listed.as_deref()).await?) {
-            return Err(Error::backend(format!(
-                "the {ready} ready jobs of `{queue}` are in its shards, and peeking would reorder them"
-            )));
-        }
-    }
-    if is_quorum && !supports_quorum_peek(management).await {
-        return Err(Error::backend(format!(
-            "`{queue}` is a quorum queue, and peeking counts towards the delivery limit at which the broker drops a job: \
-             peeking needs RabbitMQ 4.1 or later, and the management API to check the version"
-        )));
+    if let Some(why) = harm_of_reading(&**backend, management, queue, "peeking").await? {
+        return Err(Error::backend(why));
     }
     let mut reading = match backend.read(queue).await {
         Err(Error::InUse { .. }) if backend.level(queue).await?.consumers > 0 => {
@@ -73,6 +53,39 @@ pub async fn peek(
     }
     reading.end().await;
     Ok(letters)
+}
+
+/// Returns the reason why the jobs of a queue must not be read and requeued, if there is one. `reading` names that action.
+pub(super) async fn harm_of_reading(
+    backend: &dyn Operate,
+    management: Option<&Management>,
+    queue: &str,
+    reading: &str,
+) -> Result<Option<String>> {
+    if is_shard(backend, queue).await {
+        return Ok(Some(format!(
+            "`{queue}` is a shard of an ordered queue, and {reading} would reorder its jobs"
+        )));
+    }
+    let is_quorum = is_quorum(backend, management, queue).await?;
+    if is_quorum {
+        refuse_delay_queue(backend, queue).await?;
+    }
+    if is_quorum && backend.level(queue).await?.ready == 0 {
+        let listed = async { management?.queues().await.ok() }.await;
+        if let ready @ 1.. = total_ready(&listed_or_recorded(backend, queue, listed.as_deref()).await?) {
+            return Ok(Some(format!(
+                "the {ready} ready jobs of `{queue}` are in its shards, and {reading} would reorder them"
+            )));
+        }
+    }
+    if is_quorum && !supports_quorum_peek(management).await {
+        return Ok(Some(format!(
+            "`{queue}` is a quorum queue, and {reading} counts towards the delivery limit at which the broker drops a job: \
+             {reading} needs RabbitMQ 4.1 or later, and the management API to check the version"
+        )));
+    }
+    Ok(None)
 }
 
 /// Reads a queue that has consumers over the management API, because an exclusive consumer is refused.

@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeSet, HashSet},
+    panic::AssertUnwindSafe,
     sync::Arc,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
@@ -14,9 +15,10 @@ use queuey_core::{
 };
 
 use crate::{
-    Letter, OperationProgress,
+    Filter, Letter, OperationProgress,
     broker::{
         management::{Management, ManagementError},
+        scan_memory::max_unacknowledged,
         shards::{existing_shards, total_ready},
         version::supports_retry_in_place,
     },
@@ -25,12 +27,15 @@ use crate::{
         rate::Throttle, sweep,
     },
     delayed_in_place, is_quorum, is_shard,
-    queue::peek::{count_ready, refuse_delay_queue},
+    queue::peek::{count_ready, harm_of_reading, refuse_delay_queue},
     topology::delay_queues_of,
 };
 
 /// AMQP delivery mode of messages that are written to disk.
 const PERSISTENT_DELIVERY_MODE: u8 = 2;
+
+/// Maximum number of jobs that a filter skips. No worker can run them until the move ends.
+const MAX_SKIPPED: u64 = 100_000;
 
 /// Source, destination and rate for [`relocate()`].
 #[derive(Debug, Clone)]
@@ -43,6 +48,9 @@ pub struct Move {
     may_reorder: bool,
     limit: Option<u64>,
     enqueued_until: Option<SystemTime>,
+    filter: Filter,
+    /// The wrapper keeps this public type `UnwindSafe`, which an HTTP client isn't.
+    management: Arc<AssertUnwindSafe<Option<Management>>>,
 }
 
 impl Move {
@@ -56,6 +64,8 @@ impl Move {
             may_reorder: false,
             limit: None,
             enqueued_until: None,
+            filter: Filter::new(),
+            management: Arc::default(),
         }
     }
 
@@ -86,9 +96,18 @@ impl Move {
         Move { enqueued_until: Some(time), ..self }
     }
 
+    /// Moves only the ready jobs that match, and ends after skipping 100,000 others, or fewer if the broker is short of memory.
+    /// A skipped job keeps its attempts, but may gain a delivery.
+    /// For a quorum queue, `api` must show RabbitMQ 4.1 or later. Default: all jobs.
+    ///
+    /// Such a move takes neither a rate nor delayed jobs. [`DelayedJobs::move_to`](crate::DelayedJobs::move_to) moves those.
+    pub fn filter(self, filter: Filter, api: impl Into<Option<Management>>) -> Self {
+        Move { filter, management: Arc::new(AssertUnwindSafe(api.into())), ..self }
+    }
+
     /// Returns `true` if the move may leave jobs on purpose.
     fn is_restricted(&self) -> bool {
-        self.limit.is_some() || self.enqueued_until.is_some()
+        self.limit.is_some() || self.enqueued_until.is_some() || !self.filter.is_empty()
     }
 
     fn is_too_new(&self, letter: &Letter) -> bool {
@@ -121,6 +140,10 @@ pub struct MoveReport {
     pub unconfirmed: u64,
     /// Error of the first publish that definitely failed, or else of counting `delayed_in_place`.
     pub refused: Option<String>,
+    /// Number of ready jobs that the [filter](Move::filter) has skipped. They count as `remaining` until a worker takes them.
+    pub skipped: u64,
+    /// `true` if a move with a filter has left ready jobs that may match.
+    pub is_partial: bool,
 }
 
 /// Moves all jobs of a queue to another queue, preserving priorities and headers. Ready jobs stay ready. If
@@ -135,6 +158,7 @@ pub struct MoveReport {
 /// - [`Error::Backend`] if both queues are the same, workers consume a classic source queue, or the
 ///   management API fails.
 /// - [`Error::Backend`] if the source is a delay queue, or a shard unless [`Move::reorder`] allows that.
+/// - [`Error::Backend`] for a move with a filter if [`peek`](crate::peek()) refuses the source.
 /// - [`Error::InUse`] if another scan reads the queue.
 /// - A connection error.
 pub async fn relocate(
@@ -153,12 +177,20 @@ pub async fn relocate(
         )));
     }
     refuse_delay_queue(&**backend, &request.from).await?;
+    if !request.filter.is_empty() {
+        if holds.is_some() || request.rate.is_some() {
+            return Err(Error::backend("a move with a filter takes neither a rate nor delayed jobs"));
+        }
+        ensure_selectable(&**backend, request.management.0.as_ref(), &request.from).await?;
+    }
     let mut to = request.to.clone();
     backend.level(&to.name).await?;
     if holds.is_some() && is_quorum(&**backend, holds, &to.name).await? {
         // Quorum queues use different delay queues, so the actual type overrides the caller's config.
         to = to.kind(QueueKind::Quorum);
     }
+    let ready = backend.level(&request.from).await?.ready.min(MAX_SKIPPED);
+    let max_skipped = max_unacknowledged(request.management.0.as_ref(), ready).await.unwrap_or(MAX_SKIPPED);
     let mut mover = Mover {
         backend,
         request,
@@ -169,6 +201,9 @@ pub async fn relocate(
         moved: 0,
         held: 0,
         selected: 0,
+        skipped: 0,
+        max_skipped,
+        is_partial: false,
         unconfirmed: 0,
         unconfirmed_bodies: HashSet::new(),
         ambiguous: 0,
@@ -208,10 +243,18 @@ pub async fn relocate(
         }
         let remaining = backend.level(&request.from).await?.ready;
         if mover.moved == before || remaining == 0 || request.is_restricted() || progress.is_stopped() {
-            let Mover { moved, held, unconfirmed, ambiguous, refused, .. } = mover;
+            let Mover { moved, held, unconfirmed, ambiguous, refused, skipped, is_partial, .. } = mover;
             let unconfirmed = unconfirmed + ambiguous;
-            let mut report =
-                MoveReport { moved, held, remaining, unconfirmed, refused, ..MoveReport::default() };
+            let mut report = MoveReport {
+                moved,
+                held,
+                remaining,
+                unconfirmed,
+                refused,
+                skipped,
+                is_partial,
+                ..MoveReport::default()
+            };
             if let Some(api) = holds {
                 tokio::select! {
                     biased;
@@ -230,6 +273,23 @@ pub async fn relocate(
             return Ok(report);
         }
     }
+}
+
+/// Checks that a move may skip jobs of `queue`. It reads no job.
+///
+/// # Errors
+///
+/// [`Error::Backend`] with the alternative, [`Error::NoQueue`], or a connection error.
+pub async fn ensure_selectable(
+    backend: &dyn Operate,
+    management: Option<&Management>,
+    queue: &str,
+) -> Result<()> {
+    let Some(why) = harm_of_reading(backend, management, queue, "filtering").await? else { return Ok(()) };
+    Err(Error::backend(format!(
+        "{why}. Instead, cancel jobs by their tag, or move all jobs without a filter to a classic queue, and fetch the urgent \
+         ones back from there. The runbook has the steps under \"One job type floods a queue\""
+    )))
 }
 
 /// Adds the jobs that wait inside `queue` to `report`, or the reason why their number is unknown.
@@ -279,6 +339,10 @@ struct Mover<'a> {
     held: u64,
     /// Number of jobs that were sent in earlier passes, or selected in this pass.
     selected: u64,
+    /// Number of jobs that the filter has skipped in this pass.
+    skipped: u64,
+    max_skipped: u64,
+    is_partial: bool,
     unconfirmed: u64,
     /// Bodies of the jobs that were sent and not confirmed. Later passes skip them.
     unconfirmed_bodies: HashSet<Vec<u8>>,
@@ -296,7 +360,12 @@ impl Mover<'_> {
         match sweep(&source, self, history).await?.unseen {
             0 if !self.request.is_restricted() => Ok(0),
             // Count again, because unread delayed jobs may have become due and left the queue.
-            _ => source.stable_count().await,
+            unseen => {
+                let left = source.stable_count().await?;
+                // Workers may have taken the unseen jobs.
+                self.is_partial |= self.reads_once() && unseen > 0 && left > self.skipped;
+                Ok(left)
+            }
         }
     }
 }
@@ -304,6 +373,7 @@ impl Mover<'_> {
 impl LetterProcessor for Mover<'_> {
     fn on_pass_start(&mut self) {
         self.ambiguous_in_pass = 0;
+        self.skipped = 0;
         self.selected = self.held + self.moved + self.unconfirmed;
     }
 
@@ -317,11 +387,24 @@ impl LetterProcessor for Mover<'_> {
         self.request.rate.map_or(MAX_BATCH_SIZE, |rate| rate.batch(MAX_BATCH_SIZE))
     }
 
+    fn reads_once(&self) -> bool {
+        !self.request.filter.is_empty()
+    }
+
     fn select(&mut self, letter: &Letter) -> Selection {
         if self.request.limit.is_some_and(|limit| self.selected >= limit) {
             return Selection::Stop;
         }
+        if !self.request.filter.matches_waiting(letter) {
+            if self.skipped == self.max_skipped {
+                self.is_partial = true;
+                return Selection::Stop;
+            }
+            self.skipped += 1;
+            return Selection::Keep;
+        }
         if self.unconfirmed_bodies.contains(&letter.message.body) || self.request.is_too_new(letter) {
+            self.is_partial |= self.reads_once();
             return Selection::Keep;
         }
         self.selected += 1;
@@ -359,7 +442,7 @@ impl LetterProcessor for Mover<'_> {
 }
 
 /// Copies a message, and marks the copy as persistent if `to` is durable.
-fn with_delivery_mode(message: &Message, to: &QueueConfig) -> Message {
+pub(crate) fn with_delivery_mode(message: &Message, to: &QueueConfig) -> Message {
     let mut message = message.clone();
     if to.durable {
         message.properties.insert("delivery-mode".to_owned(), PERSISTENT_DELIVERY_MODE.into());
@@ -368,7 +451,7 @@ fn with_delivery_mode(message: &Message, to: &QueueConfig) -> Message {
 }
 
 /// Returns the time until a delayed job is due. Zero if it is overdue or has no due time.
-fn remaining_delay(message: &Message, now_ms: u64) -> Duration {
+pub(crate) fn remaining_delay(message: &Message, now_ms: u64) -> Duration {
     let due = message.headers.get(DUE_HEADER).and_then(serde_json::Value::as_u64);
     Duration::from_millis(due.unwrap_or_default().saturating_sub(now_ms))
 }

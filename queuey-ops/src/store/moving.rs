@@ -4,10 +4,11 @@ use std::{collections::BTreeSet, ops::ControlFlow};
 
 use queuey_core::{
     BoxError, Rate,
+    operate::Message,
     outbox::{OutboxTables, RowFilter, RowState, StoredRow},
 };
 
-use crate::{OperationProgress, dead::rate::Throttle, store::outbox::visit_outbox_rows};
+use crate::{Filter, Letter, OperationProgress, dead::rate::Throttle, store::outbox::visit_outbox_rows};
 
 /// The part of a [`Move`](crate::Move) that is in the database. Run it first, so that the broker's part finds the jobs which a
 /// relay publishes meanwhile.
@@ -35,6 +36,8 @@ pub struct OutboxMovePlan {
     pub staying: u64,
     /// The scopes of both.
     pub scopes: BTreeSet<String>,
+    /// The conditions on the jobs.
+    pub filter: Filter,
     last_row: i64,
 }
 
@@ -52,9 +55,22 @@ impl OutboxMove<'_> {
     ///
     /// The error of the database.
     pub async fn plan(&self, tables: &dyn OutboxTables) -> Result<OutboxMovePlan, BoxError> {
-        let mut plan = OutboxMovePlan::default();
+        self.plan_matching(tables, &Filter::new()).await
+    }
+
+    /// Counts only the rows whose jobs match.
+    ///
+    /// # Errors
+    ///
+    /// The error of the database.
+    pub async fn plan_matching(
+        &self,
+        tables: &dyn OutboxTables,
+        filter: &Filter,
+    ) -> Result<OutboxMovePlan, BoxError> {
+        let mut plan = OutboxMovePlan { filter: filter.clone(), ..OutboxMovePlan::default() };
         let visit = |row: StoredRow| {
-            match self.fate_of(&row) {
+            match self.fate_of(&row, filter) {
                 Fate::Moves => plan.moving += 1,
                 Fate::Stays => plan.staying += 1,
                 Fate::Unconcerned => return ControlFlow::Continue(()),
@@ -87,7 +103,7 @@ impl OutboxMove<'_> {
             let is_planned = |row: &&StoredRow| {
                 row.row <= plan.last_row
                     && plan.scopes.contains(&row.scope)
-                    && self.fate_of(row) == Fate::Moves
+                    && self.fate_of(row, &plan.filter) == Fate::Moves
             };
             for row in rows.iter().filter(is_planned) {
                 tokio::select! {
@@ -107,12 +123,16 @@ impl OutboxMove<'_> {
         filter
     }
 
-    fn fate_of(&self, row: &StoredRow) -> Fate {
+    fn fate_of(&self, row: &StoredRow, filter: &Filter) -> Fate {
         let Some(job) =
             row.envelope.as_ref().filter(|job| job.queue == self.from && job.event_route().is_none())
         else {
             return Fate::Unconcerned;
         };
+        if !filter.is_empty() && !filter.matches_waiting(&Letter::from_message(Message::new(job.to_bytes())))
+        {
+            return Fate::Unconcerned;
+        }
         match row.state {
             RowState::Delayed if !self.takes_delayed => Fate::Unconcerned,
             RowState::SetAside => Fate::Stays,
@@ -143,7 +163,7 @@ mod tests {
             row.state = state;
             row.envelope = Some(Envelope::raw("job", queue, Box::default()));
             let request = OutboxMove { from: "a", to: "b", takes_delayed, may_reorder: false, rate: None };
-            assert_eq!(request.fate_of(&row), fate, "{row:?}");
+            assert_eq!(request.fate_of(&row, &Filter::new()), fate, "{row:?}");
         }
     }
 }

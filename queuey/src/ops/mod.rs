@@ -41,7 +41,7 @@
 //! # Dead letters and delayed jobs
 //!
 //! Feature `ops`: `DeadLetters` lists, replays, exports and removes dead letters, on RabbitMQ and on the
-//! memory backend. `DelayedJobs` lists delayed jobs, and runs them now.
+//! memory backend. `DelayedJobs` lists, runs and removes delayed jobs.
 //!
 //! # Queues
 //!
@@ -86,10 +86,10 @@ pub use queuey_ops::{
     Activity, CleanUp, DeadLetterInfo, DeadLetters, DelayKind, DelayedJob, DelayedJobs, Durable, Edit,
     EditWarning, Filter, Finding, Fingerprint, Fleet, Gap, Import, ImportReport, JobSearch, Letter,
     Management, ManagementError, Move, MoveReport, OperationProgress, Plan, Planned, QueueActivity,
-    QueueSeen, QueueWorkers, Rate, Rates, Reached, ReleaseReport, Replay, ReplayReport, Retired, Scan,
-    Search, Severity, Sighting, Standing, SweepReport, Ticket, TypeFigures, Whereabouts, check_edit,
-    clean_up, declare, declare_with_jobs, examine, examine_all, examine_outbox, examine_with, import, peek,
-    plan, plan_with_jobs, relocate, retire,
+    QueueSeen, QueueWorkers, Rate, Rates, Reached, ReleaseReport, RemovalReport, Replay, ReplayReport,
+    Retired, Scan, Search, Severity, Sighting, Standing, SweepReport, Ticket, TypeFigures, Whereabouts,
+    check_edit, clean_up, declare, declare_with_jobs, examine, examine_all, examine_outbox, examine_with,
+    import, peek, plan, plan_with_jobs, relocate, retire,
 };
 #[cfg(feature = "ops")]
 #[allow(deprecated, reason = "programs may still use the former names")]

@@ -224,9 +224,10 @@ impl Management {
         Ok(Rates { incoming: stats.publish_details.rate, outgoing: stats.ack_details.rate })
     }
 
-    /// Returns the size of a queue's message bodies some seconds ago, or 0 without statistics.
-    pub(crate) async fn size(&self, queue: &str) -> Result<u64, ManagementError> {
-        Ok(self.stats(queue).await?.message_bytes.as_u64().unwrap_or(0))
+    /// Returns the number of a queue's messages and the size of their bodies some seconds ago, or zeros without statistics.
+    pub(crate) async fn size(&self, queue: &str) -> Result<(u64, u64), ManagementError> {
+        let stats = self.stats(queue).await?;
+        Ok(stats.messages.as_u64().zip(stats.message_bytes.as_u64()).unwrap_or_default())
     }
 
     /// Fetches the message counters and lengths of `queue` for the last ten minutes, in five-second samples.
@@ -250,7 +251,8 @@ impl Management {
     }
 
     pub(crate) async fn nodes(&self) -> Result<Vec<Node>, ManagementError> {
-        let columns = "name,running,uptime,mem_alarm,disk_free_alarm,mem_used_details.samples";
+        let columns =
+            "name,running,uptime,mem_used,mem_limit,mem_alarm,disk_free_alarm,mem_used_details.samples";
         let path = format!("nodes?columns={columns}&node_stats_age=600&node_stats_incr=60");
         self.get(&path, "the nodes").await
     }

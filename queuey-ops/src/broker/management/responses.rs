@@ -179,6 +179,7 @@ pub(super) struct QueueStats {
     /// Number of messages in the queue.
     messages_details: Samples,
     pub(super) consumers: Value,
+    pub(super) messages: Value,
     pub(super) message_bytes: Value,
     /// Seconds since the Unix epoch, or another JSON type if the broker has no timestamp.
     pub(super) head_message_timestamp: Value,
@@ -262,6 +263,9 @@ pub(crate) struct Node {
     /// Uptime of the Erlang VM in milliseconds at the last statistics collection. `None` if the node collects
     /// no statistics.
     pub(crate) uptime: Option<u64>,
+    /// Bytes in use, and the bytes from which the node blocks publishers. They are no numbers if the node doesn't monitor them.
+    pub(crate) mem_used: Value,
+    pub(crate) mem_limit: Value,
     /// True if the node blocks publishers because it is short of memory.
     pub(crate) mem_alarm: bool,
     /// True if the node blocks publishers because it is short of disk space.

@@ -1,10 +1,11 @@
-//! Selects dead letters.
+//! The conditions that select jobs.
 
 use std::time::SystemTime;
 
 use uuid::Uuid;
 
-use crate::{Letter, Search, dead::search::has_value_at};
+use super::search::has_value_at;
+use crate::{DelayKind, Letter, Search};
 
 /// Limits on the part of a reason that its pattern covers.
 const MAX_PATTERN_WORDS: usize = 40;
@@ -45,7 +46,7 @@ const STATUS_PHRASES: [&str; 13] = [
     "Unprocessable",
 ];
 
-/// Conditions that a dead letter must all match. The default filter matches every dead letter.
+/// Conditions that a ready, delayed or dead job must all match. The default filter matches every job.
 ///
 /// ```
 /// use queuey_ops::Filter;
@@ -62,6 +63,8 @@ pub struct Filter {
     reason_like: Option<Like>,
     dead_after: Option<SystemTime>,
     dead_before: Option<SystemTime>,
+    enqueued_after: Option<SystemTime>,
+    enqueued_before: Option<SystemTime>,
     attempts: Option<u32>,
     ids: Vec<Uuid>,
     payload: Vec<(String, String)>,
@@ -77,7 +80,7 @@ enum Like {
 }
 
 impl Filter {
-    /// Creates a filter that matches every dead letter.
+    /// Creates a filter that matches every job.
     pub fn new() -> Self {
         Self::default()
     }
@@ -125,6 +128,16 @@ impl Filter {
         Filter { dead_before: Some(time), ..self }
     }
 
+    /// Matches jobs enqueued at or after `time`, by the clock of their producer.
+    pub fn enqueued_after(self, time: SystemTime) -> Self {
+        Filter { enqueued_after: Some(time), ..self }
+    }
+
+    /// Matches jobs enqueued before `time`.
+    pub fn enqueued_before(self, time: SystemTime) -> Self {
+        Filter { enqueued_before: Some(time), ..self }
+    }
+
     /// Matches jobs dead-lettered on exactly this attempt.
     pub fn attempts(self, attempts: u32) -> Self {
         Filter { attempts: Some(attempts), ..self }
@@ -155,27 +168,61 @@ impl Filter {
         self
     }
 
-    /// Returns `true` if the dead letter meets all conditions. Conditions on the payload read only the payload
+    /// Returns `true` if the job meets all conditions. Conditions on the payload read only the payload
     /// of [`Letter::envelope`], so a caller can first remove hidden fields there.
     pub fn matches(&self, letter: &Letter) -> bool {
+        self.matches_with_reason(letter, &letter.info.reason)
+    }
+
+    /// Returns a sentence on what may keep the filter from matching. `None` if the filter compares no text.
+    pub fn advice(&self) -> Option<String> {
+        if let Some(search) = self.searches.iter().find_map(Search::with_equals_sign) {
+            return Some(format!("to search a field, write `{search}`; letter case counts"));
+        }
+        if self.job_type.is_some() || self.searches.len() + self.payload.len() + self.tags.len() > 0 {
+            return Some(
+                "a type, a tag or a payload value must match as a whole, and letter case counts".to_owned(),
+            );
+        }
+        self.reason_contains.is_some().then(|| "letter case counts in a reason".to_owned())
+    }
+
+    /// Matches a job in a work queue or in the outbox, whose reason is that of its last retry or deferral.
+    pub(crate) fn matches_waiting(&self, letter: &Letter) -> bool {
+        self.is_empty()
+            || letter
+                .envelope
+                .as_ref()
+                .is_some_and(|job| self.matches_with_reason(letter, &DelayKind::of(job).1))
+    }
+
+    fn matches_with_reason(&self, letter: &Letter, reason: &str) -> bool {
         let (info, envelope) = (&letter.info, letter.envelope.as_ref());
-        let is =
-            |wanted: &Option<String>, found: Option<&str>| wanted.is_none() || wanted.as_deref() == found;
+        let is = |wanted: &Option<String>, found: Option<&str>| {
+            wanted.as_ref().is_none_or(|wanted| found.is_some_and(|found| is_name(wanted, found)))
+        };
         let has = |(pointer, value): &(String, String)| {
             envelope.is_some_and(|envelope| has_value_at(&envelope.payload, pointer, value))
         };
         is(&self.job_type, info.job_type.as_deref())
             && is(&self.cause, Some(&info.cause))
-            && self.reason_contains.as_ref().is_none_or(|text| info.reason.contains(text))
-            && self.reason_like.as_ref().is_none_or(|like| like.matches(&info.reason))
+            && self.reason_contains.as_ref().is_none_or(|text| reason.contains(text))
+            && self.reason_like.as_ref().is_none_or(|like| like.matches(reason))
             && self.dead_after.is_none_or(|after| info.dead_at.is_some_and(|at| at >= after))
             && self.dead_before.is_none_or(|before| info.dead_at.is_some_and(|at| at < before))
+            && self.enqueued_after.is_none_or(|after| info.enqueued_at.is_some_and(|at| at >= after))
+            && self.enqueued_before.is_none_or(|before| info.enqueued_at.is_some_and(|at| at < before))
             && self.attempts.is_none_or(|attempts| info.attempts == Some(attempts))
             && (self.ids.is_empty() || info.id.is_some_and(|id| self.ids.contains(&id)))
-            && self.tags.iter().all(|tag| envelope.is_some_and(|job| job.tags().any(|own| own == tag)))
+            && self.tags.iter().all(|tag| envelope.is_some_and(|job| job.tags().any(|own| is_name(tag, own))))
             && self.payload.iter().all(has)
             && self.searches.iter().all(|search| envelope.is_some_and(|job| search.matches(&job.payload)))
     }
+}
+
+/// Compares names, also without the white space that pasting may have added.
+fn is_name(wanted: &str, found: &str) -> bool {
+    found == wanted || found == wanted.trim()
 }
 
 impl Like {

@@ -50,6 +50,14 @@ impl FromStr for Search {
 }
 
 impl Search {
+    /// Returns `field=value` if the search is for the value `field:value`.
+    pub(super) fn with_equals_sign(&self) -> Option<String> {
+        let (field, value) = self.value.split_once(':')?;
+        let is_field =
+            self.path.is_none() && field.starts_with(char::is_alphabetic) && !value.starts_with("//");
+        is_field.then(|| format!("{}={}", field.trim(), value.trim()))
+    }
+
     pub(crate) fn matches(&self, payload: &RawValue) -> bool {
         match &self.path {
             None => scalars(payload).any(|found| found == self.value),
