@@ -14,7 +14,7 @@ use axum::{
 };
 use futures_util::stream;
 use queuey_core::{Pause, backend::now_ms, cancel::cancel_jobs};
-use queuey_ops::{Fleet, check_edit};
+use queuey_ops::{Fleet, RemovalMeans, check_edit};
 use queuey_syntax::auxiliary::DEAD_SUFFIX;
 use serde_json::{json, value::RawValue};
 use tokio::sync::mpsc;
@@ -28,7 +28,7 @@ use crate::{
         operations::Operation,
         task::{Action, Task},
     },
-    delayed::RunRequest,
+    delayed::{Effect, RunRequest},
     failure::{Failure, Result, to_json},
     format::{capitalize, truncate},
     params::Params,
@@ -72,7 +72,8 @@ pub(crate) fn routes() -> Router<Arc<Shared>> {
         .route("/drain", post(drain))
         .route("/rate-keys/resume", post(resume_key))
         .route("/delayed", get(delayed))
-        .route("/delayed/run", post(run_delayed))
+        .route("/delayed/run", post(|app, author, form| change_delayed(app, author, form, Effect::Release)))
+        .route("/delayed/rm", post(|app, author, form| change_delayed(app, author, form, Effect::Remove)))
         .route("/delayed/stop", post(stop_delayed))
         .route("/jobs/counts", get(job_counts))
         .route("/outbox/limit", post(set_limit))
@@ -222,11 +223,12 @@ async fn delayed(app: App, uri: Uri) -> Result<Response> {
     Ok(to_json(&app.delayed_view(Params::of_query(&uri)).await?))
 }
 
-async fn run_delayed(app: App, author: Author, form: String) -> Result<Response> {
-    let request = RunRequest::parse(&form)?;
+async fn change_delayed(app: App, author: Author, form: String, effect: Effect) -> Result<Response> {
+    let request = RunRequest::parse(&form, effect)?;
     app.broker.ensure_unblocked().await?;
     let jobs = app.delayed_jobs(&request.queue).await?;
-    Ok(accepted(&app.delayed.start_run(request, jobs, &author)?))
+    let means = if effect == Effect::Remove { Some(RemovalMeans::find(&jobs).await) } else { None };
+    Ok(accepted(&app.delayed.start_run(request, jobs, means.as_ref(), &author)?))
 }
 
 async fn stop_delayed(app: App, form: String) -> Result<StatusCode> {

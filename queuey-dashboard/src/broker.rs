@@ -13,7 +13,7 @@ use queuey_core::{
     control::control_name,
     operate::{Level, Operate},
 };
-use queuey_ops::{Management, QueueSeen, recorded_shards};
+use queuey_ops::{DeadLetters, Management, QueueSeen, max_unacknowledged, recorded_shards};
 use tokio::time::{Instant, timeout};
 
 use crate::failure::{Failure, Result};
@@ -33,6 +33,8 @@ const MISSING_QUEUE_TTL: Duration = Duration::from_secs(30);
 pub(crate) struct Broker {
     pub(crate) backend: Arc<dyn Operate>,
     pub(crate) management: Option<Management>,
+    /// `true` if scans ignore the free memory.
+    pub(crate) reads_any_size: bool,
     /// Queues that the application has named.
     pub(crate) known: Vec<QueueConfig>,
     missing: Mutex<HashMap<String, Instant>>,
@@ -45,7 +47,7 @@ impl Broker {
         known: Vec<QueueConfig>,
     ) -> Self {
         backend.name_dead_letter_queues(&known);
-        Broker { backend, management, known, missing: Mutex::default() }
+        Broker { backend, management, reads_any_size: false, known, missing: Mutex::default() }
     }
 
     pub(crate) async fn ensure_connected(&self) -> Result<()> {
@@ -68,6 +70,12 @@ impl Broker {
         Err(Failure::unavailable(format!(
             "the broker blocks publishers ({reason}); free memory or disk space"
         )))
+    }
+
+    /// Returns the number of dead letters that a scan can pass over within the broker's free memory.
+    pub(crate) async fn scan_limit(&self, letters: &DeadLetters) -> Result<u64> {
+        let api = if self.reads_any_size { None } else { self.management.as_ref() };
+        Ok(max_unacknowledged(api, in_time(letters.count()).await?).await.unwrap_or(u64::MAX))
     }
 
     /// Lists all queues of the virtual host over the management API.

@@ -1,12 +1,18 @@
-//! The scans of delayed jobs, and the runs of their matches.
+//! The scans of delayed jobs, and the runs that release or remove their matches.
 //!
 //! Only a request with `read_after` starts a scan. A run takes exactly the jobs that a scan has counted.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, HashSet},
+    sync::Arc,
+};
 
 use parking_lot::Mutex;
 use queuey_core::{AttemptError, Rate, backend::now_ms};
-use queuey_ops::{DelayKind, DelayedJob, DelayedJobs, DelayedMatches, Filter, OperationProgress, Ticket};
+use queuey_ops::{
+    DelayKind, DelayedGroup, DelayedJob, DelayedJobs, DelayedMatches, Filter, OperationProgress,
+    RemovalMeans, Ticket, Whereabouts,
+};
 use serde::Serialize;
 use uuid::Uuid;
 
@@ -14,7 +20,7 @@ use crate::{
     audit::{Change, Operator},
     dead::selection::Selection,
     failure::{Failure, Result},
-    format::truncate,
+    format::{duration, epoch_ms, truncate},
     hidden::Hidden,
     params::Params,
     payload::indent,
@@ -53,9 +59,24 @@ pub(crate) struct Query {
 pub(crate) struct RunRequest {
     pub(crate) queue: String,
     scan: u64,
-    kind: Option<DelayKind>,
-    id: Option<Uuid>,
+    choice: Choice,
+    effect: Effect,
     rate: Option<Rate>,
+}
+
+#[derive(Clone, Copy)]
+enum Choice {
+    Kind(DelayKind),
+    Job(Uuid),
+    Cancelled,
+}
+
+/// The effect of a run on its jobs.
+#[derive(Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Effect {
+    Release,
+    Remove,
 }
 
 struct Scan {
@@ -63,6 +84,9 @@ struct Scan {
     progress: OperationProgress,
     /// `None` while the scan runs.
     matches: Option<DelayedMatches<Entry>>,
+    /// The cancelled jobs that would match.
+    cancelled: Vec<Ticket>,
+    advice: Option<String>,
     missing: Vec<String>,
 }
 
@@ -70,6 +94,9 @@ struct Scan {
 pub(crate) struct DelayedView {
     pub(crate) scan: Option<ScanView>,
     pub(crate) run: Option<Run>,
+    /// The queue and the filter.
+    #[serde(skip)]
+    pub(crate) params: Params,
 }
 
 #[derive(Serialize)]
@@ -77,6 +104,12 @@ pub(crate) struct ScanView {
     pub(crate) id: u64,
     /// `None` while the scan runs.
     pub(crate) matched: Option<u64>,
+    /// Number of further matches, which are cancelled.
+    pub(crate) cancelled: u64,
+    pub(crate) groups: Vec<DelayedGroup>,
+    /// The probable reason for an empty result.
+    #[serde(skip)]
+    pub(crate) advice: Option<String>,
     /// The jobs that are due first.
     pub(crate) jobs: Vec<Entry>,
     /// Sentences about the jobs that the scan has left out.
@@ -94,17 +127,25 @@ pub(crate) struct Entry {
     pub(crate) job_type: String,
     pub(crate) kind: &'static str,
     pub(crate) attempt: u32,
+    pub(crate) enqueued_ms: Option<u64>,
     pub(crate) due_ms: Option<u64>,
     pub(crate) reason: String,
     pub(crate) errors: Vec<AttemptError>,
     pub(crate) payload: String,
+    #[serde(skip)]
+    is_in_outbox: bool,
 }
 
 #[derive(Clone, Serialize)]
 pub(crate) struct Run {
     pub(crate) by: String,
     pub(crate) selected: u64,
+    pub(crate) effect: Effect,
     pub(crate) released: u64,
+    pub(crate) removed: u64,
+    /// The filter of its scan.
+    #[serde(skip)]
+    pub(crate) params: Params,
     pub(crate) finished_ms: Option<u64>,
     pub(crate) problems: Vec<String>,
     #[serde(skip)]
@@ -117,34 +158,97 @@ impl Query {
         let read_after = params.take("read_after")?;
         let mut rest = params.clone();
         let kind = rest.take("kind")?;
-        let tag: Option<String> = rest.take("tag")?;
-        if tag.is_some() && !hidden.is_empty() {
-            return Err(Failure::invalid(
-                "tags often come from payloads, so they are hidden and can't be searched",
-            ));
-        }
-        let filter =
-            tag.iter().map(|tag| tag.trim()).fold(Selection::parse(rest, hidden)?.filter, Filter::tag);
+        let filter = Selection::parse(rest, hidden)?.filter;
         params.0.sort();
         Ok(Query { params, read_after, filter, kind })
     }
 }
 
 impl RunRequest {
-    pub(crate) fn parse(form: &str) -> Result<Self> {
-        let request = Params::read(form, |params| {
-            Ok(RunRequest {
-                queue: params.require("queue")?,
-                scan: params.require("scan")?,
-                kind: params.take("kind")?,
-                id: params.take("id")?,
-                rate: params.take("rate")?,
-            })
-        })?;
-        if request.kind.is_some() == request.id.is_some() {
-            return Err(Failure::invalid("a run needs either a `kind` or an `id`"));
+    pub(crate) fn parse(form: &str, effect: Effect) -> Result<Self> {
+        Params::read(form, |params| {
+            let queue = params.require("queue")?;
+            let scan = params.require("scan")?;
+            let (rate, cancelled) = match effect {
+                Effect::Release => (params.take("rate")?, None),
+                Effect::Remove => (None, params.take("cancelled")?),
+            };
+            let choice = match (params.take("kind")?, params.take("id")?, cancelled) {
+                (Some(kind), None, None) => Choice::Kind(kind),
+                (None, Some(id), None) => Choice::Job(id),
+                (None, None, Some(true)) => Choice::Cancelled,
+                _ => return Err(Failure::invalid("the request needs either a `kind` or an `id`")),
+            };
+            Ok(RunRequest { queue, scan, choice, effect, rate })
+        })
+    }
+
+    /// Starts the event for the log of changes. `filter` is that of the scan.
+    fn to_change(&self, by: &Operator, filter: &Params) -> Change {
+        let mut subject = Vec::from_iter(filter.0.iter().map(|(name, value)| format!("{name}: {value}")));
+        subject.push(match self.choice {
+            Choice::Kind(kind) => format!("all {}", kind.noun(0)),
+            Choice::Job(id) => format!("job {id}"),
+            Choice::Cancelled => "all cancelled jobs".to_owned(),
+        });
+        let action = match self.effect {
+            Effect::Release => "delayed run",
+            Effect::Remove => "delayed rm",
+        };
+        Change::new(by, action, &subject.join("; "))
+    }
+
+    /// Returns the result in words, and the problems.
+    async fn carry_out(&self, jobs: &DelayedJobs, tickets: &[Ticket]) -> (String, Vec<String>) {
+        if self.effect == Effect::Release {
+            let report = jobs.run(tickets, self.rate).await;
+            let problems = report.gaps.into_iter().map(|gap| gap.text).collect();
+            return (format!("{} of {} released", report.released, tickets.len()), problems);
         }
-        Ok(request)
+        let report = jobs.remove(tickets).await;
+        let mut problems = Vec::from_iter(report.gaps.into_iter().map(|gap| gap.text));
+        if report.only_cancelled > 0 {
+            problems.push(format!(
+                "{} more are cancelled, unless they had already started",
+                report.only_cancelled
+            ));
+        }
+        if report.missed > 0 {
+            problems.push(format!("{} were missed, and may still run", report.missed));
+        }
+        (format!("{} of {} removed", report.removed, tickets.len()), problems)
+    }
+}
+
+impl Run {
+    fn with_progress(self) -> Self {
+        match self.effect {
+            Effect::Release => Run { released: self.progress.done(), ..self },
+            Effect::Remove => Run { removed: self.progress.done(), ..self },
+        }
+    }
+}
+
+impl Entry {
+    fn whereabouts(&self, queue: &str, read_ms: u64) -> Whereabouts {
+        let mut job = Whereabouts::default();
+        job.id = self.id;
+        job.summary = format!(
+            "was delayed when its queue was read, {} ago",
+            duration(now_ms().saturating_sub(read_ms))
+        );
+        job.state = if self.is_in_outbox { "in_outbox" } else { "on_broker" };
+        if self.due_ms.is_some_and(|due_ms| due_ms <= now_ms()) {
+            job.state = "unknown";
+            job.summary += ", and has become due since";
+        }
+        job.job_type = Some(self.job_type.clone());
+        job.queue = Some(queue.to_owned());
+        job.attempt = Some(self.attempt);
+        job.due_ms = self.due_ms;
+        job.payload = Some(self.payload.clone());
+        job.earlier_errors.clone_from(&self.errors);
+        job
     }
 }
 
@@ -172,40 +276,53 @@ impl Delayed {
                 .flat_map(DelayedMatches::first)
                 .map(|(_, entry)| entry.clone())
                 .collect(),
+            cancelled: scan.cancelled.len() as u64,
+            groups: scan.matches.as_ref().map(DelayedMatches::groups).unwrap_or_default(),
+            advice: scan.advice.clone(),
             missing: scan.missing.clone(),
             counts: scan.matches.as_ref().map(DelayedMatches::counts).unwrap_or_default(),
             progress: scan.progress.clone(),
         });
-        Ok(DelayedView { scan, run: run.map(|run| Run { released: run.progress.done(), ..run }) })
+        Ok(DelayedView { scan, run: run.map(Run::with_progress), params: query.params.clone() })
     }
 
-    /// Starts a run in the background, which logs its own result.
+    /// Describes a job as the latest scan has listed it, if any has.
+    pub(crate) fn find(&self, id: Uuid) -> Option<Whereabouts> {
+        self.scans.lock().iter().rev().find_map(|(read_ms, scan)| {
+            let (_, entry) = scan.matches.as_ref()?.first().find(|(_, entry)| entry.id == id)?;
+            Some(entry.whereabouts(scan.params.get("queue"), *read_ms))
+        })
+    }
+
+    /// Starts a run in the background, which logs its own result. Only a removal has `means`.
     pub(crate) fn start_run(
         self: &Arc<Self>,
         request: RunRequest,
         jobs: DelayedJobs,
+        means: Option<&RemovalMeans>,
         by: &Operator,
     ) -> Result<Run> {
         let mut runs = self.runs.lock();
         if runs.get(&request.queue).is_some_and(|run| run.finished_ms.is_none()) {
             return Err(Failure::invalid("another run of this queue has yet to end"));
         }
-        let (tickets, subject) = self.take_tickets(&request)?;
+        let (tickets, params) = self.take_tickets(&request, means)?;
+        let change = request.to_change(by, &params);
         let run = Run {
             by: by.name().to_owned(),
             selected: tickets.len() as u64,
+            effect: request.effect,
             released: 0,
+            removed: 0,
+            params,
             finished_ms: None,
             problems: Vec::new(),
             progress: jobs.progress().clone(),
         };
         runs.insert(request.queue.clone(), run.clone());
-        let change = Change::new(by, "delayed run", &subject);
         let delayed = self.clone();
         tokio::spawn(async move {
-            let report = jobs.run(&tickets, request.rate).await;
-            let problems = Vec::from_iter(report.gaps.into_iter().map(|gap| gap.text));
-            let result = format!("{} of {} released", report.released, tickets.len());
+            let (result, problems) = request.carry_out(&jobs, &tickets).await;
             change.end(Some(if problems.is_empty() {
                 Ok(result)
             } else {
@@ -254,7 +371,17 @@ impl Delayed {
             );
         }
         let progress = jobs.progress().clone();
-        scans.insert(id, Scan { params: query.params.clone(), progress, matches: None, missing: Vec::new() });
+        scans.insert(
+            id,
+            Scan {
+                params: query.params.clone(),
+                progress,
+                matches: None,
+                cancelled: Vec::new(),
+                advice: None,
+                missing: Vec::new(),
+            },
+        );
         tokio::spawn(self.clone().scan(id, jobs, query.filter.clone(), query.kind));
         Ok(())
     }
@@ -262,35 +389,77 @@ impl Delayed {
     async fn scan(self: Arc<Self>, id: u64, jobs: DelayedJobs, filter: Filter, kind: Option<DelayKind>) {
         let _turn = self.turn.lock().await;
         let mut matches = DelayedMatches::new(MAX_LISTED);
+        let mut cancelled = Vec::new();
         let scanning = jobs.scan(|mut job| {
             // A filter must never see hidden values.
             job.letter = self.hidden.apply(job.letter).letter;
             if kind.is_none_or(|kind| kind == job.kind) && filter.matches(&job.letter) {
-                matches.add(&job, to_entry);
+                if job.is_cancelled {
+                    cancelled.push(job.ticket);
+                    matches.scopes.extend(job.scope);
+                } else {
+                    matches.add(&job, to_entry);
+                }
             }
         });
         let gaps = scanning.await;
         if let Some(scan) = self.scans.lock().get_mut(&id) {
+            if matches.total() == 0 && cancelled.is_empty() {
+                scan.advice = filter.advice();
+            }
             scan.matches = Some(matches);
+            scan.cancelled = cancelled;
             scan.missing = gaps.into_iter().map(|gap| gap.text).collect();
         }
     }
 
-    /// Removes the confirmed jobs from their scan. Returns their tickets, and their description for the log.
-    fn take_tickets(&self, request: &RunRequest) -> Result<(Vec<Ticket>, String)> {
+    /// Removes the confirmed jobs from all scans. Returns their tickets, and the filter of their own scan.
+    fn take_tickets(
+        &self,
+        request: &RunRequest,
+        means: Option<&RemovalMeans>,
+    ) -> Result<(Vec<Ticket>, Params)> {
         let outdated = || Failure::not_found("this list is outdated; read the jobs again");
         let mut scans = self.scans.lock();
         let scan = scans.get_mut(&request.scan).filter(|scan| scan.params.get("queue") == request.queue);
-        let Some(Scan { params, matches: Some(matches), .. }) = scan else { return Err(outdated()) };
-        if request.kind.is_some() && matches.scopes.len() > 1 {
-            return Err(Failure::invalid("the jobs belong to several scopes; give the dashboard a scope"));
+        let Some(Scan { params, matches: Some(matches), cancelled, .. }) = scan else {
+            return Err(outdated());
+        };
+        let tickets = match request.choice {
+            Choice::Kind(_) | Choice::Cancelled if matches.scopes.len() > 1 => {
+                return Err(Failure::invalid(
+                    "the jobs belong to several scopes; give the dashboard a scope",
+                ));
+            }
+            Choice::Kind(wanted) => matches.tickets(wanted),
+            Choice::Job(id) => {
+                let listed = matches.first().filter(|(_, entry)| entry.id == id);
+                let mut tickets = Vec::from_iter(listed.map(|(ticket, _)| *ticket));
+                if tickets.len() > 1 && request.effect == Effect::Remove {
+                    return Err(Failure::invalid(
+                        "several listed jobs have this id; narrow the filter to one of them",
+                    ));
+                }
+                tickets.truncate(1);
+                tickets
+            }
+            Choice::Cancelled => cancelled.clone(),
+        };
+        let params = params.clone();
+        let is_taken = |ticket: &&Ticket| means.is_none_or(|means| means.suffice_for(**ticket));
+        let taken: HashSet<&Ticket> = tickets.iter().filter(is_taken).collect();
+        if taken.is_empty()
+            && let Some(refusal) = means.and_then(|means| means.refusals(&tickets).pop())
+        {
+            return Err(Failure::invalid(refusal.text));
         }
-        let own = matches.first().find(|(_, entry)| Some(entry.id) == request.id).map(|(ticket, _)| *ticket);
-        let tickets = matches.take(|kind, ticket| Some(kind) == request.kind || Some(ticket) == own);
-        let mut subject = Vec::from_iter(params.0.iter().map(|(name, value)| format!("{name}: {value}")));
-        subject.extend(request.kind.map(|kind| format!("all {}", kind.noun(0))));
-        subject.extend(request.id.map(|id| format!("job {id}")));
-        if tickets.is_empty() { Err(outdated()) } else { Ok((tickets, subject.join("; "))) }
+        for scan in scans.values_mut() {
+            scan.cancelled.retain(|ticket| !taken.contains(ticket));
+            if let Some(matches) = &mut scan.matches {
+                matches.take(|_, ticket| taken.contains(&ticket));
+            }
+        }
+        if tickets.is_empty() { Err(outdated()) } else { Ok((tickets, params)) }
     }
 }
 
@@ -302,7 +471,9 @@ fn to_entry(job: &DelayedJob) -> Entry {
         job_type: info.job_type.clone().unwrap_or_default(),
         kind: job.kind.as_str(),
         attempt: info.attempts.unwrap_or(1),
+        enqueued_ms: info.enqueued_at.map(epoch_ms),
         due_ms: job.due_ms,
+        is_in_outbox: job.scope.is_some(),
         reason: info.reason.clone(),
         errors: envelope.map(queuey_core::Envelope::attempt_errors).unwrap_or_default(),
         payload: envelope

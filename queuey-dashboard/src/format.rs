@@ -23,13 +23,13 @@ pub(crate) fn counted(number: u64, noun: &str) -> String {
     format!("{} {noun}{}", count(number), if number == 1 { "" } else { "s" })
 }
 
-/// Formats a duration, rounded down to one unit.
+/// Formats a duration, in one unit. It rounds to the nearest day, and other units down.
 pub(crate) fn duration(ms: u64) -> String {
     match ms / 1_000 {
         seconds @ 0..120 => format!("{seconds} s"),
         seconds @ 120..7_200 => format!("{} min", seconds / 60),
         seconds @ 7_200..172_800 => format!("{} h", seconds / 3_600),
-        seconds => format!("{} days", count(seconds / 86_400)),
+        seconds => format!("{} days", count((seconds + 43_200) / 86_400)),
     }
 }
 

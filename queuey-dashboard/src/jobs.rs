@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use queuey_core::{
     backend::now_ms,
     control::{JobStage, Minute},
-    outbox::FinishedJob,
+    outbox::{FinishedJob, StoredRow},
     status::{GroupStatus, Status},
 };
 use queuey_ops::{JobSearch, Sighting, StoredStatus, Whereabouts, describe_group, describe_status};
@@ -73,8 +73,8 @@ pub(crate) struct Searches(Mutex<VecDeque<(Uuid, Arc<Search>)>>);
 /// The state that all requests for one id share.
 pub(crate) struct Search {
     pub(crate) replies: Arc<Cache<JobSearch>>,
-    /// The id of the job's row in the outbox.
-    pub(crate) row: Arc<Cache<Option<i64>>>,
+    /// The job's row in the outbox.
+    pub(crate) row: Arc<Cache<Option<StoredRow>>>,
     pub(crate) mark: Arc<Cache<Option<FinishedJob>>>,
     /// `None` until the dead letters are needed.
     pub(crate) lookup: tokio::sync::Mutex<Option<Lookup>>,
@@ -138,10 +138,13 @@ impl Searches {
 pub(crate) fn hide(search: &mut JobSearch, hidden: &Hidden) {
     for Sighting { job, .. } in &mut search.sightings {
         job.key = None;
-        let payload = job.payload.take().and_then(|text| RawValue::from_string(text).ok());
-        job.payload = payload.map(|payload| hidden.payload(&payload).into_owned());
+        job.payload = hide_payload(job.payload.take(), hidden);
         if job.stage == JobStage::Settled {
             job.detail.clear();
         }
     }
+}
+
+pub(crate) fn hide_payload(payload: Option<String>, hidden: &Hidden) -> Option<String> {
+    Some(hidden.payload(&RawValue::from_string(payload?).ok()?).into_owned())
 }

@@ -191,9 +191,9 @@ impl Outbox {
         within(STATUS_TIMEOUT, Box::pin(StoredStatus::read(&*self.tables, id))).await
     }
 
-    /// Returns the id of the outbox row that has a job, if one does.
-    pub(crate) async fn find_row(&self, id: Uuid) -> Result<Option<i64>> {
-        Ok(within(STATUS_TIMEOUT, Box::pin(find_outbox_row(&*self.tables, id))).await?.map(|row| row.row))
+    /// Returns the outbox row that has a job, if one does.
+    pub(crate) async fn find_row(&self, id: Uuid) -> Result<Option<StoredRow>> {
+        within(STATUS_TIMEOUT, Box::pin(find_outbox_row(&*self.tables, id))).await
     }
 
     /// Lists the tracked jobs that match the parameters.

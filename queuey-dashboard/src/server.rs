@@ -55,6 +55,7 @@ pub fn dashboard<B: Operable + ?Sized, S: Clone + Send + Sync + 'static>(backend
 pub struct Dashboard {
     backend: Result<Arc<dyn Operate>, Failure>,
     management: Option<Management>,
+    reads_any_size: bool,
     outbox: Option<Arc<dyn OutboxTables>>,
     queues: Vec<QueueConfig>,
     origin: Option<Arc<str>>,
@@ -77,6 +78,7 @@ impl Dashboard {
         Dashboard {
             backend: backend.operate().map_err(Failure::from),
             management: None,
+            reads_any_size: false,
             outbox: None,
             queues,
             origin: None,
@@ -94,6 +96,12 @@ impl Dashboard {
     /// Default: none.
     pub fn outbox(self, tables: Arc<dyn OutboxTables>) -> Self {
         Dashboard { outbox: Some(tables), ..self }
+    }
+
+    /// Reads all delayed jobs and dead letters even if the broker may lack the memory for that, and then block all
+    /// publishers. Default: `false`.
+    pub fn any_size(self, reads_any_size: bool) -> Self {
+        Dashboard { reads_any_size, ..self }
     }
 
     /// Also shows these queues, even without the management API.
@@ -167,7 +175,9 @@ impl Dashboard {
     fn into_shared(self) -> Result<Arc<Shared>, Failure> {
         let hidden = Arc::new(self.hidden);
         let outbox = self.outbox.map(|tables| Outbox::new(tables, hidden.clone()));
-        Ok(Shared::new(Broker::new(self.backend?, self.management, self.queues), outbox, hidden))
+        let mut broker = Broker::new(self.backend?, self.management, self.queues);
+        broker.reads_any_size = self.reads_any_size;
+        Ok(Shared::new(broker, outbox, hidden))
     }
 }
 

@@ -176,7 +176,8 @@ impl Shared {
         if let Some(outbox) = self.outbox.clone().filter(|_| stored.job.is_none() && job.state == "unknown") {
             match search.row.get(async move { outbox.find_row(id).await }).await.as_deref() {
                 Ok(Some(row)) => {
-                    (job.state, job.summary) = ("in_outbox", format!("waits in row {row} of the outbox"));
+                    job = Whereabouts::in_outbox(id, row);
+                    job.payload = jobs::hide_payload(job.payload, &self.hidden);
                 }
                 Ok(None) => {}
                 Err(failure) => {
@@ -196,7 +197,16 @@ impl Shared {
                 }
             }
         }
+        match self.delayed.find(id) {
+            Some(listed) if job.state == "unknown" && stored.job.is_none() => job = listed,
+            Some(listed) => job.payload = job.payload.or(listed.payload),
+            None => {}
+        }
         let overview = self.overview().await?;
+        if job.log.is_none() {
+            let queue = overview.queues.iter().find(|queue| Some(&queue.name) == job.queue.as_ref());
+            job.log = queue.and_then(|queue| queue.log.clone());
+        }
         if let [only] = &Vec::from_iter(overview.workers.pauses.keys())[..] {
             job.log.get_or_insert_with(|| (*only).clone());
         }
@@ -258,7 +268,10 @@ impl Shared {
     pub(crate) async fn delayed_jobs(&self, queue: &str) -> Result<DelayedJobs> {
         let jobs = in_time(DelayedJobs::open(&self.broker.backend, queue)).await?;
         let tables = self.outbox.as_ref().map(|outbox| outbox.tables.clone());
-        Ok(jobs.management(self.broker.management.clone()).outbox(tables))
+        Ok(jobs
+            .management(self.broker.management.clone())
+            .any_size(self.broker.reads_any_size)
+            .outbox(tables))
     }
 
     pub(crate) fn outbox(&self) -> Result<&Outbox> {

@@ -37,6 +37,7 @@ struct Locks {
 /// The dead letters of a queue, and their locks.
 pub(super) struct Reader {
     pub(super) letters: DeadLetters,
+    scan_limit: u64,
     pub(super) hidden: Arc<Hidden>,
     backend: Arc<dyn Operate>,
     locks: Arc<Locks>,
@@ -50,11 +51,19 @@ impl Readers {
     pub(super) async fn open(&self, broker: &Broker, queue: &str) -> Result<Reader> {
         broker.ensure_connected().await?;
         let letters = in_time(DeadLetters::of(broker.backend.clone(), queue)).await?;
+        let scan_limit = broker.scan_limit(&letters).await?;
+        let letters = letters.scan_limit(scan_limit);
         let mut all = self.locks.lock();
         all.retain(|_, locks| locks.strong_count() > 0);
         let locks = all.get(queue).and_then(Weak::upgrade).unwrap_or_default();
         all.insert(queue.to_owned(), Arc::downgrade(&locks));
-        Ok(Reader { letters, hidden: self.hidden.clone(), backend: broker.backend.clone(), locks })
+        Ok(Reader {
+            letters,
+            scan_limit,
+            hidden: self.hidden.clone(),
+            backend: broker.backend.clone(),
+            locks,
+        })
     }
 }
 
@@ -96,7 +105,8 @@ impl Reader {
 
     /// Starts a scan of all dead letters that leaves this reader's progress alone.
     pub(super) async fn scan_aside(&self) -> queuey_core::Result<Scan> {
-        let letters = DeadLetters::of(self.backend.clone(), self.letters.queue()).await?;
+        let letters =
+            DeadLetters::of(self.backend.clone(), self.letters.queue()).await?.scan_limit(self.scan_limit);
         self.retry(|| letters.scan(Filter::new(), u64::MAX), || true).await
     }
 

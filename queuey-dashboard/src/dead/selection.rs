@@ -1,5 +1,6 @@
 //! Converts the parameters of a request to a filter.
 
+use jiff::Timestamp;
 use queuey_ops::{Filter, parse_time};
 
 use crate::{
@@ -9,19 +10,24 @@ use crate::{
     params::{Params, parse_value},
 };
 
-/// Name, label and example of each filter that the form has.
-pub(crate) const INPUTS: [(&str, &str, &str); 8] = [
+/// Name, label and example of each filter that a form has. Those after [`SHARED_INPUTS`] apply only to dead letters.
+pub(crate) const INPUTS: [(&str, &str, &str); 11] = [
     ("payload", "Payload has", "value or field=value"),
     ("reason", "Error contains", ""),
     ("type", "Job type", ""),
+    ("tag", "Tag", ""),
+    ("enqueued_after", "Enqueued after", "e.g. 2h or 2026-12-18T03:00Z"),
+    ("enqueued_before", "Enqueued before", "e.g. 30m"),
+    ("id", "Job id", ""),
     ("cause", "Cause", "e.g. fatal"),
     ("after", "Died after", "e.g. 2h or 2026-12-18T03:00Z"),
     ("before", "Died before", "e.g. 30d"),
     ("attempts", "Attempts", ""),
-    ("id", "Job id", ""),
 ];
 
-/// A queue, and a filter on its dead letters.
+pub(crate) const SHARED_INPUTS: &[(&str, &str, &str)] = INPUTS.split_at(7).0;
+
+/// A queue, and a filter on its dead letters or delayed jobs.
 #[derive(Debug, Clone)]
 pub(crate) struct Selection {
     pub(crate) queue: String,
@@ -39,6 +45,16 @@ impl Selection {
         for (name, mut value) in params.0 {
             if matches!(&*name, "after" | "before") {
                 value = timestamp(epoch_ms(parse_time(value.trim()).map_err(Failure::invalid)?));
+            }
+            if matches!(&*name, "enqueued_after" | "enqueued_before") {
+                // Unlike a death, an enqueue has milliseconds.
+                let time = Timestamp::try_from(parse_time(value.trim()).map_err(Failure::invalid)?);
+                value = format!("{:.3}", time.map_err(|error| Failure::invalid(error.to_string()))?);
+            }
+            if name == "tag" && !hidden.is_empty() {
+                return Err(Failure::invalid(
+                    "tags often come from payloads, so they are hidden and can't be searched",
+                ));
             }
             let field = value.split_once('=').map_or("", |(field, _)| field.trim());
             if name == "payload" && hidden.covers(field) {
@@ -68,6 +84,9 @@ fn add_condition(filter: Filter, name: &str, value: &str) -> Result<Filter> {
         _ if value.is_empty() => return Err(Failure::invalid(format!("the filter `{name}` is empty"))),
         "id" => filter.id(parse_value(name, value.trim())?),
         "type" => filter.job_type(value),
+        "tag" => filter.tag(value),
+        "enqueued_after" => filter.enqueued_after(time()?),
+        "enqueued_before" => filter.enqueued_before(time()?),
         "cause" => filter.cause(value),
         "reason" => filter.reason_contains(value),
         "like" => filter.reason_like(value),

@@ -52,7 +52,8 @@ pub(super) fn render(
         }
         (0, _) => empty(
             "No dead letter matches the filter",
-            "Remove a condition above to see the others. Filters are case-sensitive, and skip hidden fields.",
+            "Remove a condition above to see the others. Filters are case-sensitive, and skip hidden fields. \
+             To search one field of the payload, write `field=value`.",
         ),
         _ => html! { (groups(params, listing)) (entries(request, listing, access)) },
     };

@@ -2,7 +2,7 @@
 
 use maud::{Markup, Render, html};
 use queuey_core::backend::now_ms;
-use queuey_ops::DelayKind;
+use queuey_ops::{DelayKind, DelayedGroup};
 
 use super::widgets::{
     Action, attempt_errors, badge, delayed_url, empty, job_link, muted, notice, number, sentence, table,
@@ -10,23 +10,19 @@ use super::widgets::{
 };
 use crate::{
     access::Access,
-    delayed::{DelayedView, Entry, Run, ScanView},
+    dead::selection::{SHARED_INPUTS, describe_condition},
+    delayed::{DelayedView, Effect, Entry, Run, ScanView},
     failure::Result,
     format::{capitalize, count, counted},
     params::Params,
     queues::Overview,
 };
 
-const COLUMNS: [&str; 5] = ["Job", "Kind", "Reason and payload", ">Due", ">"];
+const COLUMNS: [&str; 6] = ["Job", "Kind", "Reason and payload", ">Enqueued", ">Due", ">"];
+const SUMMARY_COLUMNS: [&str; 6] = ["Job type", "Kind", "Reason", ">Jobs", ">First failure", ">Next due"];
 
-/// Name, label and example of each text field of the filter.
-const INPUTS: [(&str, &str, &str); 5] = [
-    ("reason", "Reason contains", ""),
-    ("payload", "Payload has", "value or field=value"),
-    ("type", "Job type", ""),
-    ("tag", "Tag", ""),
-    ("id", "Job id", ""),
-];
+/// Maximum number of rows in the summary.
+const MAX_GROUPS: usize = 20;
 
 pub(super) fn render_queues(view: &Overview) -> Markup {
     let rows = view.queues.iter().map(|queue| {
@@ -38,7 +34,7 @@ pub(super) fn render_queues(view: &Overview) -> Markup {
     });
     html! {
         h1 { "Delayed jobs" }
-        p .muted { "Choose a queue to see its retries, deferrals and scheduled jobs, and to run them now." }
+        p .muted { "Choose a queue to see its retries, deferrals and scheduled jobs, and to run or remove them." }
         (table(["Queue", ">On the broker", ">In the outbox"], rows))
     }
 }
@@ -55,9 +51,10 @@ pub(super) fn render(
         (form(params))
         @match view {
             Ok(view) => {
-                div #operations role="status" { @if let Some(run) = &view.run { (operation(queue, run, access)) } }
+                @let run = view.run.as_ref().filter(|run| run.finished_ms.is_none() || run.params == view.params);
+                div #operations role="status" { @if let Some(run) = run { (operation(queue, run, access)) } }
                 @match &view.scan {
-                    Some(scan) => (matches(queue, scan, access)),
+                    Some(scan) => (matches(&view.params, scan, access)),
                     None => (empty(
                         "The jobs are not read yet",
                         "Reading takes all delayed jobs of the queue from the broker for a moment, so it happens only on request.",
@@ -84,7 +81,7 @@ fn form(params: &Params) -> Markup {
                     }
                 }
             }
-            @for (name, label, example) in INPUTS {
+            @for (name, label, example) in SHARED_INPUTS {
                 label { (label) input name=(name) value=(params.get(name)) placeholder=(example); }
             }
             button { "Read the jobs" }
@@ -92,7 +89,7 @@ fn form(params: &Params) -> Markup {
     }
 }
 
-fn matches(queue: &Params, scan: &ScanView, access: Access) -> Markup {
+fn matches(filter: &Params, scan: &ScanView, access: Access) -> Markup {
     let Some(matched) = scan.matched else {
         return html! {
             div .card.toolbar data-busy {
@@ -100,16 +97,29 @@ fn matches(queue: &Params, scan: &ScanView, access: Access) -> Markup {
             }
         };
     };
-    let params = &queue.with("scan", &scan.id.to_string());
+    let params = &Params::of_queue(filter.get("queue")).with("scan", &scan.id.to_string());
     let rows = scan.jobs.iter().map(|job| (job.id.to_string(), row(params, job, access)));
     html! {
         div { @for text in &scan.missing { (notice("warn", text)) } }
         div .card.toolbar {
-            div { strong { (counted(matched, "delayed job")) } small { "Read " (time(scan.id)) } }
-            div .actions { @for (kind, jobs) in &scan.counts { (run_all(params, *kind, *jobs, access)) } }
+            div {
+                strong { (counted(matched, "delayed job")) }
+                @if !filter.get("like").is_empty() { small { (describe_condition("like", filter.get("like"))) } }
+                small { "Read " (time(scan.id)) }
+                @if scan.cancelled > 0 { small { "The list leaves out " (counted(scan.cancelled, "cancelled job")) "." } }
+                @if let Some(advice) = &scan.advice { small { (sentence(advice)) "." } }
+            }
+            div .actions {
+                @for (kind, jobs) in &scan.counts { (change_all(params, filter, *kind, *jobs, access)) }
+                @if scan.cancelled > 0 && access == Access::Write {
+                    @let jobs = counted(scan.cancelled, "cancelled job");
+                    (remove(&params.with("cancelled", "true"), &format!("Remove {jobs}"), &jobs, filter))
+                }
+            }
         }
+        section #delayed-summary { @if matched > 1 { (summary(filter, scan)) } }
         section #delayed-jobs {
-            @if !scan.jobs.is_empty() { (table(COLUMNS, rows)) }
+            @if !scan.jobs.is_empty() { h2 { "Next jobs" } (table(COLUMNS, rows)) }
             @if matched > scan.jobs.len() as u64 {
                 p .muted { "The list has only the jobs that were due first. Read again with a filter to see others." }
             }
@@ -117,18 +127,56 @@ fn matches(queue: &Params, scan: &ScanView, access: Access) -> Markup {
     }
 }
 
-fn run_all(params: &Params, kind: DelayKind, jobs: u64, access: Access) -> Markup {
+/// Renders the groups, each with a link that reads only its jobs.
+fn summary(filter: &Params, scan: &ScanView) -> Markup {
+    let row = |group: &DelayedGroup| {
+        let like = group.like.as_deref().unwrap_or_default();
+        let narrowed =
+            filter.replacing("type", &group.job_type).replacing("kind", group.kind).replacing("like", like);
+        let url = delayed_url(&narrowed.with("read_after", &scan.id.to_string()));
+        let cells = [
+            html! { a href=(url) { (group.job_type) } },
+            badge("", &capitalize(group.kind)),
+            if like.is_empty() { muted("–") } else { like.replace('⋯', "…").render() },
+            number(Some(group.jobs)),
+            group.first_failed_ms.map_or_else(|| muted("–"), time),
+            group.next_due_ms.map_or_else(unknown, time),
+        ];
+        (narrowed.to_string(), cells)
+    };
+    html! {
+        h2 { "By type and reason" }
+        (table(SUMMARY_COLUMNS, scan.groups.iter().take(MAX_GROUPS).map(row)))
+        @if scan.groups.len() > MAX_GROUPS { p .muted { "Read again with a filter to see the other groups." } }
+    }
+}
+
+fn change_all(params: &Params, filter: &Params, kind: DelayKind, jobs: u64, access: Access) -> Markup {
     let jobs = format!("{} {}", count(jobs), kind.noun(jobs));
     if access != Access::Write {
         return badge("", &jobs);
     }
-    Action {
+    let run = Action {
         route: "delayed/run",
         params: &params.with("kind", kind.as_str()),
         label: &format!("Run {jobs} now"),
         question: &format!("Run {jobs} of {} now?", params.get("queue")),
         effect: effect(kind.as_str()),
         fields: "speed",
+    };
+    html! { (run) (remove(run.params, &format!("Remove {jobs}"), &jobs, filter)) }
+}
+
+fn remove(params: &Params, label: &str, jobs: &str, filter: &Params) -> Markup {
+    let conditions = filter.0.iter().filter(|(name, _)| !matches!(&**name, "queue" | "kind"));
+    let conditions: String = conditions.map(|(name, value)| describe_condition(name, value) + "\n").collect();
+    Action {
+        route: "delayed/rm",
+        params,
+        label,
+        question: &format!("Remove {jobs} from {}?", params.get("queue")),
+        effect: &format!("{conditions}A removed job counts as cancelled, so its group fails, if it has one. This can't be undone."),
+        fields: "",
     }
     .render()
 }
@@ -143,7 +191,7 @@ fn effect(kind: &str) -> &'static str {
     }
 }
 
-fn row(params: &Params, job: &Entry, access: Access) -> [Markup; 5] {
+fn row(params: &Params, job: &Entry, access: Access) -> [Markup; 6] {
     let run = Action {
         route: "delayed/run",
         params: &params.with("id", &job.id.to_string()),
@@ -159,34 +207,50 @@ fn row(params: &Params, job: &Entry, access: Access) -> [Markup; 5] {
             @if job.reason.is_empty() { (muted("–")) } @else { (job.reason) }
             details .more { summary { "Payload" } pre { (job.payload) } (attempt_errors(&job.errors)) }
         },
+        job.enqueued_ms.map_or_else(unknown, time),
         job.due_ms.map_or_else(unknown, time),
-        html! { @if access == Access::Write { (run) } },
+        html! {
+            @if access == Access::Write {
+                div .actions { (run) (remove(run.params, "Remove", &format!("{} {}", job.job_type, job.id), &Params::default())) }
+            }
+        },
     ]
 }
 
 fn operation(queue: &Params, run: &Run, access: Access) -> Markup {
-    let amount = format!("{} of {}", count(run.released), counted(run.selected, "job"));
+    let done = run.released + run.removed;
+    let amount = format!("{} of {}", count(done), counted(run.selected, "job"));
+    let (activity, result, effect) = match run.effect {
+        Effect::Release => (
+            "Releasing",
+            format!("Released {amount} to run now."),
+            "The remaining jobs keep their due times.",
+        ),
+        Effect::Remove => {
+            ("Removing", format!("Removed {amount}."), "The remaining jobs may already be cancelled.")
+        }
+    };
     let stop = Action {
         route: "delayed/stop",
         params: queue,
         label: "Stop",
         question: "Stop after the current batch?",
-        effect: "The remaining jobs keep their due times.",
+        effect,
         fields: "",
     };
     html! {
-        @if run.finished_ms.is_some() {
-            p .notice.(if run.released == run.selected { "good" } else { "warn" }) {
-                strong { "Released " (amount) " to run now." }
-                @if run.released < run.selected { " Read the jobs again to see which are still delayed." }
+        @if let Some(finished_ms) = run.finished_ms {
+            p .notice.(if done == run.selected { "good" } else { "warn" }) {
+                strong { (result) }
+                @if done < run.selected { " Read the jobs again to see which are still delayed." }
                 @for problem in &run.problems { " " (sentence(problem)) "." }
-                small { "Started by " (run.by) }
+                small { "Started by " (run.by) ", and ended " (time(finished_ms)) }
             }
         } @else {
             div .card.toolbar data-busy {
                 div {
-                    strong { "Releasing " (amount) } small { "Started by " (run.by) }
-                    progress aria-label="Released" value=(run.released) max=(run.selected) {}
+                    strong { (activity) " " (amount) } small { "Started by " (run.by) }
+                    progress aria-label=(activity) value=(done) max=(run.selected) {}
                 }
                 @if access == Access::Write { (stop) }
             }
