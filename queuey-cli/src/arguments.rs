@@ -38,7 +38,7 @@ pub(crate) enum Command {
     /// Inspects, replays and deletes dead letters. Without a subcommand, counts them by queue and cause,
     /// which needs `--spec` or the management API
     Dead(Box<DeadArgs>),
-    /// Lists retries, deferrals and scheduled jobs, and runs them now
+    /// Lists retries, deferrals and scheduled jobs, and runs or removes them
     ///
     /// Reads all delay queues of a queue, and with `--database` its rows in the outbox. A job that becomes due meanwhile waits
     /// until its delay queue is read. Exits with 4 if jobs are out of reach, and names them

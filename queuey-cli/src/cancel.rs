@@ -1,6 +1,6 @@
 //! `queuey cancel`.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc};
 
 use clap::Args;
 use queuey_core::{
@@ -16,15 +16,14 @@ use uuid::Uuid;
 
 use crate::{
     Context, Exit, Failure, Result,
+    delayed_tags::DelayedTags,
     fleet::{ControlLogArg, find_logs, log_for_queue},
     job::{ask_workers, describe_silent_workers, find_dead_letters, print_gaps, queues_to_search},
     outbox::release_cancelled,
     output::sanitize_line,
-    tag_counts::TagCounts,
+    signal::unless_interrupted,
+    tag_counts::{LISTING_TIMEOUT, TagCounts},
 };
-
-/// Time limit for listing the queues whose workers should know of a cancelled tag.
-const LISTING_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Args)]
 pub(crate) struct CancelArgs {
@@ -41,7 +40,7 @@ pub(crate) struct CancelArgs {
     /// applies to all queues of that control log
     #[arg(long, value_name = "QUEUE")]
     queue: Option<String>,
-    /// Show the jobs that workers and `--database` have, without cancelling anything
+    /// Show the jobs that workers, the delay queues and `--database` have, without cancelling anything
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -49,12 +48,20 @@ pub(crate) struct CancelArgs {
 }
 
 pub(crate) async fn run(args: &CancelArgs, context: &Context) -> Result<Exit> {
+    let mut scans = DelayedTags::default();
+    let result = unless_interrupted(cancel(args, &mut scans, context)).await;
+    scans.end(context).await;
+    result
+}
+
+async fn cancel(args: &CancelArgs, scans: &mut DelayedTags, context: &Context) -> Result<Exit> {
     context.ensure_confirmable_unless(args.dry_run, "cancelling jobs")?;
     let database = context.optional_database()?.filter(|_| !args.ids.is_empty() && !args.dry_run);
     let backend = Arc::new(context.connect().await?);
     let log = choose_log(args, context, &backend).await?;
     // Workers discard cancelled jobs at once, and remember only their ids.
-    let tagged = TagCounts::read(&args.tags, &backend, &log, context).await;
+    let mut tagged = TagCounts::read(&args.tags, &backend, &log, context).await;
+    tagged.add_delayed(scans, &backend, (&log, args.queue.as_deref()), context).await;
     if !args.dry_run {
         let keys = if database.is_some() { ", and free their unique keys" } else { "" };
         let question = format!("{}Cancel these jobs in all queues of `{log}`{keys}?", tagged.preview());
@@ -83,7 +90,7 @@ pub(crate) async fn run(args: &CancelArgs, context: &Context) -> Result<Exit> {
         let queues = queues_to_search(args.queue.as_deref(), Some(&log), context, &mut search).await;
         let silent = describe_silent_workers(&backend, std::slice::from_ref(&log), &queues, &search).await;
         search.gaps.extend(silent);
-        dead = find_dead_letters(&backend, &queues, &args.ids, &mut search).await;
+        dead = find_dead_letters(&backend, &queues, &args.ids, &mut search, context).await;
     }
     for id in &args.ids {
         let found = search.whereabouts(*id, dead.get(id), now_ms());

@@ -3,7 +3,7 @@
 use std::{cell::RefCell, sync::Arc};
 
 use queuey_core::{Backend, Error, QueueConfig, operate::Operate};
-use queuey_ops::{DeadLetters, Management, QueueSeen};
+use queuey_ops::{DeadLetters, DelayedJobs, Management, QueueSeen, max_unacknowledged};
 use queuey_rabbitmq::{RabbitMqBackend, RabbitMqOptions};
 
 use crate::{
@@ -20,6 +20,7 @@ pub(crate) struct Context {
     dead_suffix: String,
     /// `true` with `--yes`, which skips confirmation prompts.
     pub(crate) assume_yes: bool,
+    pub(crate) any_size: bool,
     /// Queues from the embedding program and from `--spec`.
     pub(crate) known_queues: Vec<QueueConfig>,
     /// `false` with `--spec`, whose file lacks the jobs of its queues.
@@ -42,6 +43,7 @@ impl Context {
             ),
             dead_suffix: options.dead_suffix.clone(),
             assume_yes: options.yes,
+            any_size: options.any_size,
             known_queues,
             knows_jobs: options.spec.is_none(),
             connections: RefCell::default(),
@@ -127,6 +129,24 @@ impl Context {
         queues.map_err(|error| Failure::new(Exit::NoAccess, format!("{error}{hint}")))
     }
 
+    /// Applies the global options to a handle.
+    pub(crate) fn configure(&self, jobs: DelayedJobs) -> Result<DelayedJobs> {
+        Ok(jobs.management(self.management()?).any_size(self.any_size))
+    }
+
+    /// Limits the scans of dead letters to the broker's free memory, and says so.
+    pub(crate) async fn within_memory(&self, letters: DeadLetters) -> Result<DeadLetters, Error> {
+        let api = if self.any_size { None } else { self.management().ok() };
+        let Some(limit) = max_unacknowledged(api.as_ref(), letters.count().await?).await else {
+            return Ok(letters);
+        };
+        message!(
+            "queuey: the broker is short of memory, so a scan ends after {limit} dead letters of {}; `--any-size` lifts that limit",
+            letters.queue()
+        );
+        Ok(letters.scan_limit(limit))
+    }
+
     pub(crate) async fn dead_letters(&self, queue: &str) -> Result<DeadLetters> {
         // Accept the name of the dead-letter queue too, because the management UI shows that name.
         let owner = self.known_queues.iter().find(|known| known.dead_letter_queue.as_deref() == Some(queue));
@@ -142,7 +162,7 @@ impl Context {
                     why: format!("{why}; if `{queue}` names a `dead_letter_queue`, give `--spec`"),
                 })
             }
-            opened => Ok(opened?),
+            opened => Ok(self.within_memory(opened?).await?),
         }
     }
 

@@ -45,6 +45,7 @@ pub(crate) async fn run(args: &DashboardArgs, context: &Context) -> Result<Exit>
     let backend = Arc::new(context.connect_to_serve().await?);
     let mut dashboard = Dashboard::new(backend.clone())
         .management(context.management()?)
+        .any_size(context.any_size)
         .queues(context.known_queues.iter().cloned())
         .queues(args.queues.iter().map(QueueConfig::new))
         .hide_fields(&args.hidden_fields);

@@ -22,8 +22,10 @@ use crate::{
     Context, Exit, Result,
     database::database_failure,
     dead::format_details,
+    delayed::{list::keep_uncancelled, scan::Scanned},
     fleet::{ControlLogArg, await_replies, find_logs, log_for_queue, operator_name},
     output::sanitize_line,
+    signal::unless_interrupted,
     stored_status::{
         errors_to_json, format_group, format_key, format_status, group_to_json, key_to_json, status_to_json,
     },
@@ -35,11 +37,11 @@ pub(crate) struct JobArgs {
     /// The id of the job, or of a group
     ///
     /// The command exits with 4 if the job is unknown and the search has missed a place, such as a frozen
-    /// worker. A cancelled tag shows only once a worker has the job
+    /// worker. Without `--queue`, a cancelled tag shows only once a worker has the job
     #[arg(value_name = "ID", value_parser = parse_job_id)]
     id: Uuid,
-    /// Search only the dead letters and the control log of this queue. Default: all queues, which needs `--spec`
-    /// or the management API
+    /// Search only this queue, including its delayed jobs. Default: the workers and dead letters of all queues, which
+    /// needs `--spec` or the management API
     #[arg(long, value_name = "QUEUE")]
     queue: Option<String>,
     /// Also show the stored answer of a tracked job, which may contain sensitive data
@@ -60,33 +62,70 @@ struct Findings {
 
 pub(crate) async fn run(args: &JobArgs, context: &Context) -> Result<Exit> {
     let mut findings = Findings::default();
-    (findings.found.id, findings.found.state) = (args.id, "unknown");
-    let tables = match context.optional_database()? {
-        Some(database) => Some(database.tables().await),
-        None => None,
-    };
-    let unread = findings.read_status(tables.as_ref()).await.err();
-    if findings.stored.as_group().is_some() {
-        return findings.print(args.payload, context).map(|()| Exit::Done);
+    findings.found.id = args.id;
+    findings.found.state = "unknown";
+    let exit = unless_interrupted(findings.gather(args, context)).await?;
+    if let Some(queue) = &args.queue
+        && findings.is_unknown()
+    {
+        findings.search_delayed(queue, context).await?;
     }
-    match context.connect().await {
-        Ok(backend) => findings.search(&Arc::new(backend), tables.as_ref(), args, context).await,
-        Err(failure) if findings.stored.job.is_some() => {
-            findings.gaps.push(format!("the broker was not searched: {}", failure.why));
-            return findings.print(args.payload, context).map(|()| Exit::PartlyDone);
-        }
-        Err(failure) => return Err(failure),
-    }
-    findings.gaps.extend(unread.map(|why| format!("the stored status was not read: {why}")));
     findings.print(args.payload, context)?;
-    let is_unknown = findings.found.state == "unknown" && findings.stored.job.is_none();
-    Ok(if is_unknown && !findings.gaps.is_empty() { Exit::PartlyDone } else { Exit::Done })
+    Ok(if findings.is_unknown() && !findings.gaps.is_empty() { Exit::PartlyDone } else { exit })
 }
 
 /// The tables of `--database`, or the failure of the connection.
 type Tables = Result<Arc<dyn OutboxTables>>;
 
 impl Findings {
+    /// Searches all places except the delay queues. Returns `PartlyDone` if only the database was reached.
+    async fn gather(&mut self, args: &JobArgs, context: &Context) -> Result<Exit> {
+        let tables = match context.optional_database()? {
+            Some(database) => Some(database.tables().await),
+            None => None,
+        };
+        let unread = self.read_status(tables.as_ref()).await.err();
+        if self.stored.as_group().is_some() {
+            return Ok(Exit::Done);
+        }
+        match context.connect().await {
+            Ok(backend) => self.search(&Arc::new(backend), tables.as_ref(), args, context).await,
+            Err(failure) if self.stored.job.is_some() => {
+                self.gaps.push(format!("the broker was not searched: {}", failure.why));
+                return Ok(Exit::PartlyDone);
+            }
+            Err(failure) => return Err(failure),
+        }
+        self.gaps.extend(unread.map(|why| format!("the stored status was not read: {why}")));
+        Ok(Exit::Done)
+    }
+
+    fn is_unknown(&self) -> bool {
+        self.found.state == "unknown" && self.stored.job.is_none() && self.stored.group.is_none()
+    }
+
+    /// Scans the delayed jobs of a queue. Only a signal fails it. Its gaps are printed, but don't change the exit code,
+    /// because `unknown` always allows that the job is on the broker.
+    async fn search_delayed(&mut self, queue: &str, context: &Context) -> Result<()> {
+        let mut found = None;
+        let filter = Filter::new().id(self.found.id);
+        match Scanned::of(queue, &filter, context, |job| keep_uncancelled(&mut found, job)).await {
+            Err(failure) if failure.exit == Exit::Interrupted => return Err(failure),
+            Err(failure) => message!("the delayed jobs were not searched: {}", failure.why),
+            Ok(scanned) if scanned.exit == Exit::Done && self.gaps.is_empty() => {
+                self.found.summary = format!(
+                    "is in no worker, and is neither delayed nor dead in `{queue}`. It may be ready on the broker, it may \
+                     have finished a while ago, or the id is wrong"
+                );
+            }
+            Ok(_) => {}
+        }
+        if let Some(job) = found {
+            self.found = job.whereabouts(now_ms());
+        }
+        Ok(())
+    }
+
     /// Reads the stored status if there is a database. An error is the reason for the user.
     async fn read_status(&mut self, tables: Option<&Tables>) -> Result<(), String> {
         if let Some(tables) = tables {
@@ -126,7 +165,8 @@ impl Findings {
             let silent =
                 describe_silent_workers(backend, logs.as_deref().unwrap_or_default(), &queues, &search).await;
             search.gaps.extend(silent);
-            dead = find_dead_letters(backend, &queues, &[args.id], &mut search).await.remove(&args.id);
+            dead =
+                find_dead_letters(backend, &queues, &[args.id], &mut search, context).await.remove(&args.id);
         }
         self.found = search.whereabouts(args.id, dead.as_ref(), now_ms());
         if let Some(tables) = tables.filter(|_| is_open && self.found.state == "unknown") {
@@ -136,8 +176,8 @@ impl Findings {
         }
         if let Some(row) = &row {
             let reason = if row.state == RowState::Held { ", and waits for a place of its key" } else { "" };
-            (self.found.state, self.found.summary) =
-                ("in_outbox", format!("is in the outbox{reason}; see `queuey outbox show {}`", row.row));
+            self.found = Whereabouts::in_outbox(args.id, row);
+            self.found.summary = format!("is in the outbox{reason}; see `queuey outbox show {}`", row.row);
         }
         self.gaps = search.gaps;
         if let Some(Ok(tables)) = tables
@@ -257,12 +297,14 @@ pub(crate) async fn find_dead_letters(
     queues: &[String],
     ids: &[Uuid],
     search: &mut JobSearch,
+    context: &Context,
 ) -> BTreeMap<Uuid, JobReport> {
     let mut found = BTreeMap::new();
     for queue in queues {
         let scanning = async {
             let filter = ids.iter().copied().fold(Filter::new(), Filter::id);
-            let mut scan = DeadLetters::open(backend, queue).await?.scan(filter, u64::MAX).await?;
+            let letters = context.within_memory(DeadLetters::open(backend, queue).await?).await?;
+            let mut scan = letters.scan(filter, u64::MAX).await?;
             while let Some(letter) = scan.next_letter().await? {
                 let mut job = dead_job(&letter);
                 job.queue.clone_from(queue);

@@ -23,16 +23,18 @@ mod prompt;
 mod progress;
 mod spec;
 mod fleet;
+mod selection;
 mod dead;
 mod stored_status;
+mod delayed;
 mod queue;
 mod outbox;
 mod workers;
 mod job;
 mod jobs;
-mod delayed;
 mod rate_keys;
 mod enqueue;
+mod delayed_tags;
 mod tag_counts;
 mod cancel;
 mod type_stats;
@@ -106,10 +108,10 @@ async fn execute(arguments: Arguments, known: Vec<QueueConfig>, audit: &Audit) -
         Command::Enqueue(args) => unless_interrupted(enqueue::run(&args, &context)).await,
         Command::Queue(command) => queue::run(command, &context).await,
         Command::Outbox(args) => outbox::run(&args, &context).await,
-        Command::Job(args) => unless_interrupted(job::run(&args, &context)).await,
+        Command::Job(args) => job::run(&args, &context).await,
         Command::Jobs(args) => unless_interrupted(jobs::list(args, &context)).await,
         Command::Waive(args) => unless_interrupted(jobs::waive(&args, &context)).await,
-        Command::Cancel(args) => unless_interrupted(cancel::run(&args, &context)).await,
+        Command::Cancel(args) => cancel::run(&args, &context).await,
         Command::Workers(args) => workers::list(&args, &context).await,
         Command::Worker(command) => unless_interrupted(workers::run(command, &context)).await,
         Command::Stats(args) => stats::run(&args, &context).await,

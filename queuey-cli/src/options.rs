@@ -48,6 +48,9 @@ pub(crate) struct GlobalOptions {
     /// Skip confirmation prompts. Required for changes if there is no terminal
     #[arg(long, short, global = true)]
     pub(crate) yes: bool,
+    /// Read all delayed jobs or dead letters even if the broker may lack the memory for that, and then block all publishers
+    #[arg(long, global = true)]
+    pub(crate) any_size: bool,
     /// Show progress bars. `auto` shows them on a terminal, unless $NO_COLOR is set
     #[arg(long, global = true, value_name = "WHEN", default_value = "auto")]
     pub(crate) color: ColorMode,

@@ -1,4 +1,4 @@
-//! The jobs that workers and the database have under the tags of `queuey cancel`.
+//! The jobs that workers, the delay queues and the database have under the tags of `queuey cancel`.
 
 use std::{sync::Arc, time::Duration};
 
@@ -11,12 +11,16 @@ use tokio::time::timeout;
 use crate::{
     Context, Failure, Result,
     database::database_failure,
-    job::{ask_workers, print_gaps},
+    delayed_tags::{DelayedCounts, DelayedTags},
+    job::{ask_workers, print_gaps, queues_to_search},
     output::{format_count, sanitize_line},
 };
 
 /// Time limit for counting in the database, because the jobs keep running meanwhile.
 const COUNT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Time limit for listing the queues of a control log.
+pub(crate) const LISTING_TIMEOUT: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
 pub(crate) struct TagCounts<'a> {
@@ -24,6 +28,7 @@ pub(crate) struct TagCounts<'a> {
     /// Each tag with the number of its unfinished jobs in the database.
     stored: Vec<(&'a str, u64)>,
     coverage: Coverage,
+    delayed: DelayedCounts,
 }
 
 /// The part of the database that was read.
@@ -51,7 +56,32 @@ impl<'a> TagCounts<'a> {
         let mut stored = Vec::from_iter(tags.iter().map(|tag| (tag.as_str(), 0)));
         let (in_workers, coverage) =
             tokio::join!(ask_workers(backend, &logs, &query), count_stored(&mut stored, log, context));
-        TagCounts { in_workers, stored, coverage }
+        TagCounts { in_workers, stored, coverage, delayed: DelayedCounts::default() }
+    }
+
+    /// Adds the delayed jobs in all queues of a control log. `queue` is one of them, if the user has named any.
+    pub(crate) async fn add_delayed(
+        &mut self,
+        scans: &mut DelayedTags,
+        backend: &Arc<RabbitMqBackend>,
+        (log, queue): (&str, Option<&str>),
+        context: &Context,
+    ) {
+        let tags = Vec::from_iter(self.stored.iter().map(|(tag, _)| (*tag).to_owned()));
+        if tags.is_empty() {
+            return;
+        }
+        let mut search = JobSearch::default();
+        search.workers.clone_from(&self.in_workers.workers);
+        let listed = timeout(LISTING_TIMEOUT, queues_to_search(None, Some(log), context, &mut search)).await;
+        let is_complete = listed.is_ok() && search.gaps.is_empty();
+        let mut queues = Vec::from_iter(queue.map(str::to_owned));
+        queues.extend(listed.unwrap_or_default().into_iter().filter(|listed| Some(&**listed) != queue));
+        scans.skips_tracked = self.coverage == Coverage::Whole;
+        self.delayed = scans.count(&tags, &queues, backend, context).await;
+        if !is_complete {
+            self.delayed.gap = Some("further queues need `--spec` or the management API".to_owned());
+        }
     }
 
     pub(crate) fn replies(&self) -> &JobSearch {
@@ -76,6 +106,7 @@ impl<'a> TagCounts<'a> {
                 self.describe(tag, stored)
             );
             let mut object = json!({ "tag": tag, "cancelled": !dry_run, "dry_run": dry_run, "running": running, "waiting": waiting });
+            object["delayed"] = self.delayed.gap.is_none().then(|| self.count_delayed(tag)).into();
             if self.coverage != Coverage::NoDatabase {
                 object["stored"] = (self.coverage == Coverage::Whole).then_some(stored).into();
             }
@@ -99,13 +130,31 @@ impl<'a> TagCounts<'a> {
             Coverage::NoDatabase => {
                 "tracked jobs and the outbox are counted only with `--database`".to_owned()
             }
-            Coverage::Whole if stored == 0 && running + waiting == 0 => {
-                "the database had no unfinished one, so check the spelling if you expected some".to_owned()
-            }
+            Coverage::Whole if stored == 0 => "the database had no unfinished one".to_owned(),
             Coverage::Whole => format!("the database had {count} unfinished"),
             Coverage::Partial(why) => format!("the database had at least {count} unfinished ({why})"),
         };
-        format!("{in_workers}; {in_database}; the broker can't count its jobs")
+        let delayed = self.count_delayed(tag);
+        let besides = if self.coverage == Coverage::Whole && stored > 0 { " besides" } else { "" };
+        let on_broker = match &self.delayed.gap {
+            None => format!("the broker had {} delayed{besides}", format_count(delayed)),
+            Some(why) => {
+                format!("the broker had at least {} delayed{besides} ({why})", format_count(delayed))
+            }
+        };
+        let is_absent = self.coverage == Coverage::Whole && stored + delayed == 0 && running + waiting == 0;
+        let advice = if is_absent { "; check the spelling if you expected others" } else { "" };
+        format!(
+            "{in_workers}; {in_database}; {on_broker}; its ready jobs can't be counted, and the tag covers them too{advice}"
+        )
+    }
+
+    fn count_delayed(&self, tag: &str) -> u64 {
+        self.stored
+            .iter()
+            .zip(&self.delayed.jobs)
+            .find(|((own, _), _)| *own == tag)
+            .map_or(0, |(_, jobs)| *jobs)
     }
 
     /// Returns the numbers of the running and of the waiting jobs.

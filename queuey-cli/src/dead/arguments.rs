@@ -2,16 +2,15 @@
 
 use std::{path::PathBuf, time::SystemTime};
 
-use clap::{
-    ArgAction, Args, Subcommand,
-    builder::{NonEmptyStringValueParser, PossibleValuesParser},
-    value_parser,
-};
+use clap::{Args, Subcommand, builder::PossibleValuesParser, value_parser};
 use queuey_core::DeadLetterCause;
-use queuey_ops::{Filter, Rate, Search};
+use queuey_ops::{Filter, Rate};
 use uuid::Uuid;
 
-use crate::time::parse_time;
+use crate::{
+    selection::{FILTERS, SelectionArgs},
+    time::parse_time,
+};
 
 #[derive(Debug, Args)]
 pub(crate) struct DeadArgs {
@@ -185,7 +184,7 @@ impl IdArgs {
 
     /// Returns `true` if exactly one id is given, here or with `--id`.
     pub(crate) fn is_one(&self, filters: &FilterArgs) -> bool {
-        self.ids.len() + filters.id.len() == 1
+        self.ids.len() + filters.selection.id.len() == 1
     }
 
     pub(crate) fn add_to(&self, filter: Filter) -> Filter {
@@ -195,20 +194,13 @@ impl IdArgs {
 
 /// Options that select dead letters.
 #[derive(Debug, Clone, Args)]
-#[command(next_help_heading = "Filters (a dead letter must match all)")]
+#[command(next_help_heading = FILTERS)]
 pub(crate) struct FilterArgs {
-    /// Match any of these job ids
-    #[arg(long, value_name = "ID", num_args = 1.., action = ArgAction::Append, value_parser = parse_id)]
-    id: Vec<Uuid>,
-    /// Match this job type, such as emails.send
-    #[arg(long = "type", value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
-    job_type: Option<String>,
+    #[command(flatten)]
+    selection: SelectionArgs,
     /// Match this cause
     #[arg(long, value_parser = cause_parser())]
     cause: Option<String>,
-    /// Match reasons that contain this text
-    #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
-    reason: Option<String>,
     /// Match jobs dead-lettered at or after this time: 2026-12-18T03:00:00 (UTC), or an age: 90m, 2h, 30d
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     after: Option<SystemTime>,
@@ -218,12 +210,6 @@ pub(crate) struct FilterArgs {
     /// Match jobs dead-lettered on exactly this attempt
     #[arg(long, value_name = "N")]
     attempts: Option<u32>,
-    /// Match a payload value by JSON pointer: /order/id=17. `show --payload` prints a payload
-    #[arg(long, value_name = "POINTER=VALUE", value_parser = parse_payload_filter)]
-    payload_has: Vec<(String, String)>,
-    /// Match a whole payload value anywhere (acme), or in a field (order.id=17), also inside arrays
-    #[arg(long, value_name = "[FIELD=]VALUE")]
-    search: Vec<Search>,
 }
 
 /// Returns a parser that accepts the dead-letter causes set by workers and by the broker.
@@ -236,30 +222,15 @@ fn parse_id(text: &str) -> Result<Uuid, String> {
     Uuid::parse_str(text).map_err(|_| "invalid job id; `dead ls` lists the ids".to_owned())
 }
 
-pub(crate) fn parse_payload_filter(text: &str) -> Result<(String, String), String> {
-    let (pointer, value) = text.split_once('=').ok_or("write /field=value")?;
-    if !pointer.starts_with('/') {
-        return Err(format!(
-            "a JSON pointer begins with `/`: /{pointer}={value}; `--search` accepts fields with dots"
-        ));
-    }
-    Ok((pointer.to_owned(), value.to_owned()))
-}
-
 impl FilterArgs {
     pub(crate) fn have_ids(&self) -> bool {
-        !self.id.is_empty()
+        !self.selection.id.is_empty()
     }
 
     pub(crate) fn filter(&self) -> Filter {
-        let mut filter = self.id.iter().fold(Filter::new(), |filter, id| filter.id(*id));
-        filter = self.job_type.iter().fold(filter, Filter::job_type);
-        filter = self.cause.iter().fold(filter, Filter::cause);
-        filter = self.reason.iter().fold(filter, Filter::reason_contains);
+        let mut filter = self.cause.iter().fold(self.selection.filter(), Filter::cause);
         filter = self.after.into_iter().fold(filter, Filter::dead_after);
         filter = self.before.into_iter().fold(filter, Filter::dead_before);
-        filter = self.attempts.into_iter().fold(filter, Filter::attempts);
-        filter = self.search.iter().cloned().fold(filter, Filter::search);
-        self.payload_has.iter().fold(filter, |filter, (pointer, value)| filter.payload(pointer, value))
+        self.attempts.into_iter().fold(filter, Filter::attempts)
     }
 }

@@ -11,7 +11,10 @@ use super::{
     export::start_new_line,
     report::{describe_remaining, format_lower_bound, interrupted_or},
 };
-use crate::{Context, Exit, Failure, Result, output::format_count, signal::unless_interrupted};
+use crate::{
+    Context, Exit, Failure, Result, output::format_count, selection::explain_no_match,
+    signal::unless_interrupted,
+};
 
 /// Scans for the dead letters to delete. Fails after a signal.
 pub(super) async fn count_matches(
@@ -21,7 +24,13 @@ pub(super) async fn count_matches(
 ) -> Result<Counted> {
     let scanning = Counted::scan(letters, filter, u64::MAX, |_| ());
     let counted = context.with_progress(letters.progress(), scanning).await?;
-    if letters.progress().is_stopped() { Err(Failure::interrupted()) } else { Ok(counted) }
+    if letters.progress().is_stopped() {
+        return Err(Failure::interrupted());
+    }
+    if counted.matched() == 0 {
+        explain_no_match(filter);
+    }
+    Ok(counted)
 }
 
 /// Returns a handle to the counted dead letters once the user confirms, and fails if the user declines.

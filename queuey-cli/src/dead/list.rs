@@ -10,7 +10,9 @@ use super::{
     arguments::{FilterArgs, QueueArg},
     report::{describe_unseen, finish_scan, for_each_match, info_to_json, interrupted_or},
 };
-use crate::{Context, Exit, Failure, Result, output::format_count, time::format_time};
+use crate::{
+    Context, Exit, Failure, Result, output::format_count, selection::explain_no_match, time::format_time,
+};
 
 /// Returns the reason without a prefix that repeats the cause, such as
 /// `max attempts (5) exhausted after attempt 5: `.
@@ -29,7 +31,7 @@ pub(super) async fn overview(context: &Context) -> Result<Exit> {
         let letters = match DeadLetters::open(&backend, &queue).await {
             // A known queue may not be declared on this broker yet.
             Err(Error::NoQueue(_)) => continue,
-            letters => letters?,
+            letters => context.within_memory(letters?).await?,
         };
         let mut causes = CauseSummary::new();
         let scanning = for_each_match(letters.scan(Filter::new(), u64::MAX), |info| {
@@ -86,7 +88,7 @@ pub(super) async fn run(
         "no such dead letters".to_owned()
     };
     let mut listed = 0;
-    let scanning = for_each_match(letters.scan(filter, limit), |info| {
+    let scanning = for_each_match(letters.scan(filter.clone(), limit), |info| {
         listed += 1;
         let shorten = |object: &mut Value| object["reason"] = short_reason(&info).into();
         context.output.row_with(&COLUMNS, &info_to_json(&info), shorten).map_err(Failure::from)
@@ -95,6 +97,7 @@ pub(super) async fn run(
     context.output.finish_table(&COLUMNS)?;
     if listed == 0 {
         message!("{none}");
+        explain_no_match(&filter);
         if has_ids && unseen == 0 {
             return Ok(interrupted_or(&letters, Exit::Failed));
         }

@@ -12,7 +12,7 @@ use super::{
     edit::EditRequest,
     report::{describe_remaining, describe_unseen, interrupted_or},
 };
-use crate::{Context, Exit, Failure, Result, output::format_count};
+use crate::{Context, Exit, Failure, Result, output::format_count, selection::explain_no_match};
 
 /// Maximum number of reasons printed for dead letters that were not replayed.
 const MAX_PRINTED_REASONS: usize = 10;
@@ -48,6 +48,9 @@ pub(super) async fn run(args: &ReplayArgs, context: &Context) -> Result<Exit> {
     report.unseen = report.unseen.max(uncounted);
     let found =
         report.replayed + report.skipped + report.failed + report.unconfirmed + report.unseen + report.gone;
+    if found == 0 {
+        explain_no_match(&filter);
+    }
     if found == 0 && args.ids.are_given(&args.filters) && !letters.progress().is_stopped() {
         return Err(Failure::new(Exit::Failed, "no such dead letters"));
     }

@@ -1,26 +1,18 @@
 //! The arguments of `queuey delayed`.
 
-use clap::{ArgAction, Args, Subcommand, builder::NonEmptyStringValueParser, value_parser};
-use queuey_ops::{DelayKind, Filter, Rate, Search, parse_job_id};
+use clap::{Args, Subcommand, value_parser};
+use queuey_ops::{DelayKind, Filter, Rate, parse_job_id};
 use uuid::Uuid;
 
-use crate::dead::arguments::parse_payload_filter;
+use crate::{
+    Exit, Failure, Result,
+    selection::{FILTERS, SelectionArgs},
+};
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum DelayedCommand {
     /// Lists delayed jobs, the next one first
-    Ls {
-        /// The work queue, such as myapp.emails
-        queue: String,
-        /// The maximum number of jobs to list
-        #[arg(long, value_name = "N", default_value_t = 50, value_parser = value_parser!(u32).range(1..))]
-        limit: u32,
-        /// Also show the payloads, which may contain sensitive data
-        #[arg(long)]
-        payload: bool,
-        #[command(flatten)]
-        filters: FilterArgs,
-    },
+    Ls(ListArgs),
     /// Shows the details of one delayed job
     Show {
         /// The work queue, such as myapp.emails
@@ -35,26 +27,51 @@ pub(crate) enum DelayedCommand {
     /// Makes delayed jobs due now. A scheduled job needs its id or `--scheduled`
     ///
     /// The jobs keep their ids and attempts. If the command is killed, no job is lost, but up to 256 may run twice
-    Run(RunArgs),
+    Run {
+        /// The maximum rate: 50/s, 100/m, 10/h
+        #[arg(long)]
+        rate: Option<Rate>,
+        #[command(flatten)]
+        jobs: ChangeArgs,
+    },
+    /// Cancels delayed jobs, and removes them permanently
+    ///
+    /// Jobs on the broker need the cancel log of workers with `control(true)`. Jobs with a status, a unique key or a group
+    /// need `--database`. If the command is killed, its remaining jobs may already be cancelled: `--cancelled` selects them
+    Rm(ChangeArgs),
 }
 
 #[derive(Debug, Args)]
-pub(crate) struct RunArgs {
+pub(crate) struct ListArgs {
+    /// The work queue, such as myapp.emails
+    pub(super) queue: String,
+    /// The maximum number of jobs to list
+    #[arg(long, value_name = "N", default_value_t = 50, value_parser = value_parser!(u32).range(1..))]
+    pub(super) limit: u32,
+    /// Also show the payloads, which may contain sensitive data
+    #[arg(long)]
+    pub(super) payload: bool,
+    /// Count the jobs by type and error, with the time of the first failure
+    #[arg(long, conflicts_with_all = ["limit", "payload"])]
+    pub(super) summary: bool,
+    #[command(flatten)]
+    pub(super) filters: FilterArgs,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct ChangeArgs {
     /// The work queue, such as myapp.emails
     pub(super) queue: String,
     /// Select the jobs with these ids
     #[arg(value_name = "ID", value_parser = parse_job_id)]
-    pub(super) ids: Vec<Uuid>,
-    /// Run at most this many jobs, those that are due first
+    ids: Vec<Uuid>,
+    /// Select at most this many jobs, those that are due first
     #[arg(long, value_name = "N", value_parser = value_parser!(u32).range(1..))]
     pub(super) limit: Option<u32>,
-    /// Run all jobs of the selected kinds. Required if no id, filter or limit is given
+    /// Select all jobs of the given kinds. Required if no id, filter or limit is given
     #[arg(long, conflicts_with = "limit")]
-    pub(super) all: bool,
-    /// The maximum rate: 50/s, 100/m, 10/h
-    #[arg(long)]
-    pub(super) rate: Option<Rate>,
-    /// Only count the jobs that would run
+    all: bool,
+    /// Only count the selected jobs
     #[arg(long)]
     pub(super) dry_run: bool,
     #[command(flatten)]
@@ -62,7 +79,7 @@ pub(crate) struct RunArgs {
 }
 
 #[derive(Debug, Args)]
-#[command(next_help_heading = "Filters (a job must match all)")]
+#[command(next_help_heading = FILTERS)]
 pub(crate) struct FilterArgs {
     /// Jobs that wait for their next attempt
     #[arg(long, help_heading = KINDS)]
@@ -73,30 +90,35 @@ pub(crate) struct FilterArgs {
     /// Jobs that were enqueued for a later time
     #[arg(long, help_heading = KINDS)]
     pub(super) scheduled: bool,
-    /// Match any of these job ids
-    #[arg(long, value_name = "ID", num_args = 1.., action = ArgAction::Append, value_parser = parse_job_id)]
-    pub(super) id: Vec<Uuid>,
-    /// Match this job type, such as emails.send
-    #[arg(long = "type", value_name = "NAME", value_parser = NonEmptyStringValueParser::new())]
-    job_type: Option<String>,
-    /// Match this tag
-    #[arg(long, value_name = "TAG", value_parser = NonEmptyStringValueParser::new())]
-    tag: Vec<String>,
-    /// Match this text in the last error of a retry, or in the reason of a deferral
-    #[arg(long, value_name = "TEXT", value_parser = NonEmptyStringValueParser::new())]
-    reason: Option<String>,
+    #[command(flatten)]
+    pub(super) selection: SelectionArgs,
+    /// Match only cancelled jobs, which `ls` and `run` otherwise leave out
+    #[arg(long)]
+    pub(super) cancelled: bool,
     /// Match jobs that wait for exactly this attempt
     #[arg(long, alias = "attempts", value_name = "N")]
     attempt: Option<u32>,
-    /// Match a payload value by JSON pointer: /order/id=17
-    #[arg(long, value_name = "POINTER=VALUE", value_parser = parse_payload_filter)]
-    payload_has: Vec<(String, String)>,
-    /// Match a whole payload value anywhere (acme), or in a field (order.id=17), also inside arrays
-    #[arg(long, value_name = "[FIELD=]VALUE")]
-    search: Vec<Search>,
 }
 
 const KINDS: &str = "Kinds (a job must have one of those given)";
+
+impl ChangeArgs {
+    pub(super) fn has_ids(&self) -> bool {
+        !self.ids.is_empty() || !self.filters.selection.id.is_empty()
+    }
+
+    /// Fails if all jobs would match without `--all`.
+    pub(super) fn filter(&self) -> Result<Filter> {
+        let filter = self.ids.iter().copied().fold(self.filters.filter(), Filter::id);
+        if filter.is_empty() && self.limit.is_none() && !self.all && !self.filters.cancelled {
+            return Err(Failure::new(
+                Exit::Usage,
+                "no jobs selected: pass an id, a filter, `--limit N`, or `--all`",
+            ));
+        }
+        Ok(filter)
+    }
+}
 
 impl FilterArgs {
     pub(super) fn allow(&self, kind: DelayKind) -> bool {
@@ -109,12 +131,6 @@ impl FilterArgs {
     }
 
     pub(super) fn filter(&self) -> Filter {
-        let mut filter = self.id.iter().copied().fold(Filter::new(), Filter::id);
-        filter = self.job_type.iter().fold(filter, Filter::job_type);
-        filter = self.tag.iter().fold(filter, Filter::tag);
-        filter = self.reason.iter().fold(filter, Filter::reason_contains);
-        filter = self.attempt.into_iter().fold(filter, Filter::attempts);
-        filter = self.search.iter().cloned().fold(filter, Filter::search);
-        self.payload_has.iter().fold(filter, |filter, (pointer, value)| filter.payload(pointer, value))
+        self.attempt.into_iter().fold(self.selection.filter(), Filter::attempts)
     }
 }

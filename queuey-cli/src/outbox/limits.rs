@@ -14,6 +14,9 @@ use crate::{
 
 const COLUMNS: [&str; 8] = ["group", "set", "scope", "limit", "own_limit", "running", "held", "key"];
 
+const NEEDS_CONCURRENCY: &str = "a limit applies only to a job type with `concurrency`, so park any other type with \
+                                 `queuey queue move QUEUE QUEUE.parked --type TYPE`";
+
 #[derive(Debug, Args)]
 pub(super) struct LimitArgs {
     /// The concurrency group, or otherwise the name of the job type
@@ -69,7 +72,7 @@ pub(super) async fn set(args: &LimitArgs, database: &Database, context: &Context
         Failure::new(
             Exit::Failed,
             format!(
-                "{name} holds no job, runs none and has no own limit; see `queuey outbox limits`, or pass `--idle --set PREFIX`"
+                "{name} holds no job, runs none and has no own limit; see `queuey outbox limits`, or pass `--idle --set PREFIX`; {NEEDS_CONCURRENCY}"
             ),
         )
     };
@@ -84,13 +87,28 @@ pub(super) async fn set(args: &LimitArgs, database: &Database, context: &Context
         }
     };
     let limit = args.to.map_or("that of its job type".to_owned(), |limit| limit.to_string());
+    let mut condition = "";
+    if args.to.is_some() && !has_jobs_in_group(key, database).await {
+        message!("queuey: found no job of the group `{}`; {NEEDS_CONCURRENCY}", sanitize_line(&key.group));
+        condition = ", if a job type has that group";
+    }
     context.confirm(&format!("Set the limit of {name} to {limit}?")).await?;
     if !tables.set_concurrency(key, args.to).await.map_err(database_failure)? {
         return Err(unknown());
     }
     let object = json!({ "group": key.group, "key": key.key, "own_limit": args.to });
-    context.output.report(&format!("the limit of {name} is {limit}"), &object)?;
+    context.output.report(&format!("the limit of {name} is {limit}{condition}"), &object)?;
     Ok(Exit::Done)
+}
+
+/// Returns `false` if nothing shows that the group of a key exists.
+async fn has_jobs_in_group(key: &LimitedKey, database: &Database) -> bool {
+    let has_jobs = |other: &LimitedKey| other.group == key.group && other.running + other.held > 0;
+    // Only jobs create a key without an own limit.
+    let is_of_jobs = !key.id.is_empty() && !key.has_own_limit;
+    is_of_jobs
+        || has_jobs(key)
+        || database.survey().await.is_ok_and(|survey| survey.keys.iter().any(has_jobs))
 }
 
 fn to_json(key: &LimitedKey) -> Value {

@@ -8,7 +8,9 @@ mod markers;
 mod pause;
 mod peek;
 mod outbox_part;
+mod move_steps;
 mod relocate;
+mod filtered_move;
 mod retire;
 mod unbind;
 mod wait;
@@ -30,7 +32,10 @@ pub(crate) enum QueueCommand {
     /// With `--database`, also moves the jobs in the outbox, such as those that wait for a place of their key.
     /// Exits with 4 if jobs are left, also in shards. After a prompt, it moves at most the counted number of
     /// jobs
-    Move(relocate::MoveArgs),
+    ///
+    /// Filters select some of the jobs, such as one type. The others may gain a delivery, and the move ends after skipping
+    /// 100,000. On a quorum queue, filters need RabbitMQ 4.1 or later, and the management API
+    Move(Box<move_steps::MoveArgs>),
     /// Deletes a queue after checking that it is no longer used
     ///
     /// With `--database`, refuses while outbox rows are addressed to the queue or shard, even with `--blind`
@@ -64,7 +69,8 @@ pub(crate) async fn run(command: QueueCommand, context: &Context) -> Result<Exit
     match command {
         QueueCommand::Pause(args) => pause::pause(args, context).await,
         QueueCommand::Resume(args) => pause::pause_or_resume(&args, None, context).await,
-        QueueCommand::Move(args) => relocate::run(args, context).await,
+        QueueCommand::Move(args) if args.selection.filter().is_empty() => relocate::run(*args, context).await,
+        QueueCommand::Move(args) => filtered_move::run(&args, context).await,
         QueueCommand::Retire(args) => unless_interrupted(retire::run(&args, context)).await,
         QueueCommand::Unbind(args) => unless_interrupted(unbind::run(&args, context)).await,
         QueueCommand::Peek(args) => peek::run(&args, context).await,

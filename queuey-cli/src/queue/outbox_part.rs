@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use queuey_core::outbox::OutboxTables;
-use queuey_ops::{OperationProgress, OutboxMove, OutboxMovePlan};
+use queuey_ops::{Filter, OperationProgress, OutboxMove, OutboxMovePlan};
 use serde_json::Value;
 
 use crate::{
@@ -20,13 +20,13 @@ pub(super) struct OutboxPart<'a> {
 
 enum State {
     NoDatabase,
-    Planned(Arc<dyn OutboxTables>, OutboxMovePlan),
+    Planned(Arc<dyn OutboxTables>, Box<OutboxMovePlan>),
     Failed(Failure),
 }
 
 impl<'a> OutboxPart<'a> {
-    pub(super) async fn plan(request: OutboxMove<'a>, context: &Context) -> Self {
-        let state = State::read(request, context).await.unwrap_or_else(State::Failed);
+    pub(super) async fn plan(request: OutboxMove<'a>, filter: &Filter, context: &Context) -> Self {
+        let state = State::read(request, filter, context).await.unwrap_or_else(State::Failed);
         match &state {
             State::Planned(_, plan) => {
                 OutboxPart { request, moved: plan.moving, remaining: plan.staying, state }
@@ -40,7 +40,7 @@ impl<'a> OutboxPart<'a> {
         let State::Planned(tables, plan) = &self.state else { return };
         let moving = async {
             self.request.run(&**tables, plan, progress).await?;
-            self.request.plan(&**tables).await
+            self.request.plan_matching(&**tables, &plan.filter).await
         };
         match moving.await {
             Ok(left) => self.remaining = left.moving + left.staying,
@@ -92,11 +92,11 @@ impl<'a> OutboxPart<'a> {
 }
 
 impl State {
-    async fn read(request: OutboxMove<'_>, context: &Context) -> Result<Self> {
+    async fn read(request: OutboxMove<'_>, filter: &Filter, context: &Context) -> Result<Self> {
         let Some(database) = context.optional_database()? else { return Ok(State::NoDatabase) };
         let tables = database.tables().await?;
-        let plan = request.plan(&*tables).await.map_err(database_failure)?;
+        let plan = request.plan_matching(&*tables, filter).await.map_err(database_failure)?;
         ensure_one_scope(&plan.scopes)?;
-        Ok(State::Planned(tables, plan))
+        Ok(State::Planned(tables, Box::new(plan)))
     }
 }

@@ -1,49 +1,18 @@
-//! `queuey queue move`.
+//! `queuey queue move` without a filter.
 
-use std::{sync::Arc, time::SystemTime};
+use std::time::SystemTime;
 
-use clap::Args;
-use queuey_core::{QueueConfig, Rate, operate::Operate};
-use queuey_ops::{
-    Management, Move, OperationProgress, OutboxMove, delayed_in_place, held_for, is_quorum, is_shard,
-    refuse_delay_queue, relocate,
-};
+use queuey_ops::{Filter, Move, OperationProgress, delayed_in_place, held_for, is_shard, relocate};
 use serde_json::json;
 
-use super::outbox_part::OutboxPart;
+use super::{
+    move_steps::{MoveArgs, Queues, declare_parking, ensure_movable, explain_failures, explain_shards},
+    outbox_part::OutboxPart,
+};
 use crate::{Context, Exit, Failure, Result, output::format_count, shards};
 
-#[derive(Debug, Args)]
-pub(crate) struct MoveArgs {
-    /// The source queue
-    from: String,
-    /// The destination queue, which must exist
-    to: String,
-    /// Also move delayed jobs, keeping their remaining delay. Jobs that `retry_in_place` delays stay.
-    /// Needs the management API
-    ///
-    /// On a quorum queue of RabbitMQ 4.3, counting the jobs that wait in place takes 12 s or longer
-    #[arg(long)]
-    holds: bool,
-    /// The maximum rate: 50/s, 100/m, 10/h
-    #[arg(long)]
-    rate: Option<Rate>,
-    /// Allow a shard of an ordered queue as the source, although its jobs lose the order of their keys
-    #[arg(long)]
-    reorder: bool,
-    /// Show what would be done without changing anything
-    #[arg(long)]
-    dry_run: bool,
-}
-
 pub(crate) async fn run(args: MoveArgs, context: &Context) -> Result<Exit> {
-    context.ensure_confirmable_unless(args.dry_run, "moving jobs")?;
-    let backend: Arc<dyn Operate> = Arc::new(context.connect_to_publish().await?);
-    let ready = backend.level(&args.from).await?.ready;
-    backend.level(&args.to).await?;
-    refuse_delay_queue(&*backend, &args.from)
-        .await
-        .map_err(|error| Failure { exit: Exit::Refused, ..error.into() })?;
+    let Queues { backend, ready, is_new } = Queues::open(&args, context).await?;
     if !args.reorder && is_shard(&*backend, &args.from).await {
         let why = format!(
             "`{}` is a shard of an ordered queue, and moving would reorder its jobs: let workers with `drains_shards` \
@@ -67,14 +36,7 @@ pub(crate) async fn run(args: MoveArgs, context: &Context) -> Result<Exit> {
         None if args.holds => format!("{} jobs and an unknown number of delayed ones", format_count(ready)),
         None => format!("{} jobs", format_count(ready)),
     };
-    let rows = OutboxMove {
-        from: &args.from,
-        to: &args.to,
-        takes_delayed: args.holds,
-        may_reorder: args.reorder,
-        rate: args.rate,
-    };
-    let mut outbox = OutboxPart::plan(rows, context).await;
+    let mut outbox = OutboxPart::plan(args.rows(), &Filter::new(), context).await;
     let all = all + &outbox.describe(" and");
     if args.dry_run {
         let in_shards = shards::total_ready(&shards);
@@ -89,8 +51,10 @@ pub(crate) async fn run(args: MoveArgs, context: &Context) -> Result<Exit> {
         return Ok(Exit::Done);
     }
     context.confirm(&format!("Move {all} of {} to {}?", args.from, args.to)).await?;
-    let known = context.known_queues.iter().find(|queue| queue.name == args.to).cloned();
-    let mut request = Move::new(&args.from, known.unwrap_or_else(|| QueueConfig::new(&args.to)))
+    if is_new {
+        declare_parking(&*backend, &args, context).await?;
+    }
+    let mut request = Move::new(&args.from, args.destination(context))
         .shards(shards.into_iter().map(|shard| shard.name))
         .reorder(args.reorder);
     if let Some(rate) = args.rate {
@@ -133,14 +97,8 @@ pub(crate) async fn run(args: MoveArgs, context: &Context) -> Result<Exit> {
     if !context.assume_yes && !has_failed && report.remaining > report.in_shards + report.delayed_in_place {
         message!("queuey: jobs that arrived after the count stay: repeat the move, or pass `--yes`");
     }
-    if let Some(why) = &report.refused {
-        message!("queuey: some jobs were not moved: {why}");
-    }
+    explain_failures(&report);
     if report.unconfirmed > 0 {
-        let jobs = format_count(report.unconfirmed);
-        message!(
-            "queuey: {jobs} jobs were sent and not confirmed: they may be on both queues, and run twice"
-        );
         return Ok(Exit::PartlyDone);
     }
     Ok(match remaining {
@@ -150,40 +108,12 @@ pub(crate) async fn run(args: MoveArgs, context: &Context) -> Result<Exit> {
     })
 }
 
-/// Fails like [`relocate`] would, but before any row has moved.
-async fn ensure_movable(
-    backend: &dyn Operate,
-    management: Option<&Management>,
-    args: &MoveArgs,
-) -> Result<()> {
-    let from = &args.from;
-    if *from == args.to {
-        return Err(Failure::new(Exit::Failed, format!("`{from}` can't be moved to itself")));
-    }
-    if backend.level(from).await?.consumers > 0 && !is_quorum(backend, management, from).await.unwrap_or(true)
-    {
-        let why = format!("workers consume `{from}`: pause it, or the queue that drains it, and try again");
-        return Err(Failure::new(Exit::Failed, why));
-    }
-    Ok(())
-}
-
 /// Prints advice if any `jobs` wait inside `queue`.
 fn explain_delayed_in_place(queue: &str, jobs: u64) {
     if jobs > 0 {
         let jobs = format_count(jobs);
         message!(
             "queuey: {jobs} delayed jobs wait inside {queue} and can't be moved yet: repeat the move when they are due"
-        );
-    }
-}
-
-/// Prints advice if any `jobs` wait in the shards of `queue`.
-fn explain_shards(queue: &str, jobs: u64) {
-    if jobs > 0 {
-        let jobs = format_count(jobs);
-        message!(
-            "queuey: {jobs} jobs stay in the shards of {queue} to keep their order: let workers run them, or move each shard with `--reorder`"
         );
     }
 }

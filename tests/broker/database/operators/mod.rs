@@ -13,6 +13,7 @@ mod delay_queues;
 mod incidents;
 mod counts;
 mod outages;
+mod selections;
 
 use std::process::Stdio;
 
