@@ -1,6 +1,6 @@
 //! The producer's transactions.
 
-use std::{ops::Range, time::Duration};
+use std::{io::ErrorKind, ops::Range, time::Duration};
 
 use fastrand::Rng;
 use queuey_sqlx::{Error, Group, Outbox, Result, Tracker, Unique, UniqueJob};
@@ -146,7 +146,16 @@ impl<DB: Db> Writer<'_, DB> {
 
     async fn cancel_group(&self, id: Uuid, jobs: Vec<JobId>) {
         self.recorder.record(Event::Cancelling { jobs: jobs.clone() });
-        if Tracker::new(self.pool.clone()).cancel_group(id).await.unwrap() {
+        let tracker = Tracker::new(self.pool.clone());
+        let is_cancelled = loop {
+            match tracker.cancel_group(id).await {
+                // SQLite's lock isn't fair, so on a busy machine the other writers can keep it beyond the tracker's limit.
+                Err(Error::Database(sqlx::Error::Io(error)))
+                    if DB::NAME == "SQLite" && error.kind() == ErrorKind::TimedOut => {}
+                result => break result.unwrap(),
+            }
+        };
+        if is_cancelled {
             self.recorder.record(Event::Status(StatusEvent::GroupCancelled { group: jobs[0] }));
             self.recorder.record(Event::Cancelled { jobs });
         }
