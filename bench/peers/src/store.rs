@@ -52,13 +52,19 @@ enum Case {
     Tracked(usize),
     /// Tracked jobs with the optional index of the states.
     Indexed(usize),
-    /// Transactions with this number of jobs, while a worker runs.
-    RiverCommits(u64),
-    Checklist(u64),
+    /// Transactions of `jobs` jobs each, while a worker runs.
+    RiverCommits {
+        jobs: u64,
+        workers: usize,
+    },
+    Checklist {
+        jobs: u64,
+        slots: usize,
+    },
 }
 
 /// Each case is compared with the latest case of River before it.
-const CASES: [(Case, &str); 16] = [
+const CASES: [(Case, &str); 20] = [
     (Case::River(DEFAULT_SLOTS), "River, 16 workers"),
     (Case::NoDatabase(DEFAULT_SLOTS), "no database, 16 slots"),
     (Case::Untracked(DEFAULT_SLOTS), "untracked, 16 slots"),
@@ -71,10 +77,14 @@ const CASES: [(Case, &str); 16] = [
     (Case::Tracked(2_000), "tracked, 2,000 slots"),
     (Case::Indexed(2_000), "state index, 2,000 slots"),
     (Case::Tracked(200), "tracked, 200 slots"),
-    (Case::RiverCommits(1), "River, 1 job per commit"),
-    (Case::Checklist(1), "checklist, 1 job per commit"),
-    (Case::RiverCommits(100), "River, 100 jobs per commit"),
-    (Case::Checklist(100), "checklist, 100 jobs per commit"),
+    (Case::RiverCommits { jobs: 1, workers: DEFAULT_SLOTS }, "River, 16 workers, 1 job per commit"),
+    (Case::Checklist { jobs: 1, slots: DEFAULT_SLOTS }, "checklist, 16 slots, 1 job per commit"),
+    (Case::RiverCommits { jobs: 100, workers: DEFAULT_SLOTS }, "River, 16 workers, 100 jobs per commit"),
+    (Case::Checklist { jobs: 100, slots: DEFAULT_SLOTS }, "checklist, 16 slots, 100 jobs per commit"),
+    (Case::RiverCommits { jobs: 1, workers: SLOTS }, "River, tuned, 1 job per commit"),
+    (Case::Checklist { jobs: 1, slots: SLOTS }, "checklist, 2,000 slots, 1 job per commit"),
+    (Case::RiverCommits { jobs: 100, workers: SLOTS }, "River, tuned, 100 jobs per commit"),
+    (Case::Checklist { jobs: 100, slots: SLOTS }, "checklist, 2,000 slots, 100 jobs per commit"),
 ];
 
 const DEFAULT_SLOTS: usize = 16;
@@ -94,7 +104,7 @@ const FILL: &str = "
 
 impl Case {
     fn is_river(self) -> bool {
-        matches!(self, Case::River(_) | Case::RiverCommits(_))
+        matches!(self, Case::River(_) | Case::RiverCommits { .. })
     }
 
     /// Returns `false` if the set-up makes no difference to this case. The rows are only in queuey's tables.
@@ -217,9 +227,11 @@ async fn turn(case: Case, setup: usize, urls: Urls, job: Duration) -> Result<[f6
         Case::Tracked(slots) | Case::Indexed(slots) => {
             work::backlog(Queuey::<Tracked>::new(broker, Some(pool)).await?, plan(slots)).await
         }
-        Case::RiverCommits(jobs) => {
-            work::end_to_end(River::on(pool, true).await?.in_transactions(), plan(SLOTS), jobs).await
+        Case::RiverCommits { jobs, workers } => {
+            work::end_to_end(River::on(pool, true).await?.in_transactions(), plan(workers), jobs).await
         }
-        Case::Checklist(jobs) => work::end_to_end(Checked::new(broker, pool).await?, plan(SLOTS), jobs).await,
+        Case::Checklist { jobs, slots } => {
+            work::end_to_end(Checked::new(broker, pool).await?, plan(slots), jobs).await
+        }
     }
 }
