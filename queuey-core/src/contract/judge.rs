@@ -184,13 +184,16 @@ fn judge_key(old: &JobEntry, reader: Reader) -> Option<String> {
     if old_key.is_kept_by(&new_key) {
         return None;
     }
-    let change = if old_key.example == new_key.example && old_key.fields == new_key.fields {
-        format!("the order of its fields {:?}", old_key.fields)
-    } else {
+    // An entry has its fields sorted by name, so printing them would suggest a wrong order.
+    let change = if old_key.fields != new_key.fields {
         format!(
             "from {:?} of {:?} to {:?} of {:?}",
             old_key.example, old_key.fields, new_key.example, new_key.fields
         )
+    } else if old_key.example != new_key.example {
+        format!("from {:?} to {:?}", old_key.example, new_key.example)
+    } else {
+        "the order of its fields".to_owned()
     };
     Some(format!(
         "its `key` changes {change}, so new jobs could overtake waiting jobs; keep the key, or add a new job type"

@@ -105,7 +105,16 @@ fn a_changed_key_fails() {
     assert_fails(super::verdict(&by_user::jobs(), &by_shop::jobs(), false), "its `key` changes");
     release!(user_first { set { #[queue(kind = "quorum", shards = 2)] Main } job(name = "work", key = (user, shop)) [] pub struct Work { user: u8, shop: u8 } });
     release!(shop_first { set { #[queue(kind = "quorum", shards = 2)] Main } job(name = "work", key = (shop, user)) [] pub struct Work { user: u8, shop: u8 } });
-    assert_fails(super::verdict(&user_first::jobs(), &shop_first::jobs(), false), "the order of its fields");
+    assert_fails(
+        super::verdict(&user_first::jobs(), &shop_first::jobs(), false),
+        "the order of its fields, so",
+    );
+    release!(name_first { set { #[queue(kind = "quorum", shards = 2)] Main } job(name = "work", key = (name, id)) [] pub struct Work { id: u8, name: String } });
+    release!(id_first { set { #[queue(kind = "quorum", shards = 2)] Main } job(name = "work", key = (id, name)) [] pub struct Work { id: u8, name: String } });
+    assert_fails(
+        super::verdict(&name_first::jobs(), &id_first::jobs(), false),
+        r#"from "text:1" to "1:text", so"#,
+    );
 }
 
 #[test]
