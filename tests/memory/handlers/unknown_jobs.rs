@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use queuey::{Check, CheckState};
 use queuey_tests::{Running, queue_set, until};
 
 use crate::fixtures::*;
@@ -38,6 +39,32 @@ async fn a_job_waits_for_the_release_that_knows_it_and_spends_nothing() {
     until("the new release runs it", || new.stats().succeeded == 1).await;
     assert_eq!(noted(&counters), [(1, 0)]);
     new.stop().await;
+}
+
+fn handlers_check(worker: &Running) -> Option<Check> {
+    let name = format!("handlers {}", Set::Work.name());
+    worker.handle.health().checks.into_iter().find(|check| check.name == name)
+}
+
+#[tokio::test(start_paused = true)]
+async fn health_names_a_type_that_has_waited_over_a_minute_until_its_jobs_stay_away() {
+    let backend = Arc::new(MemoryBackend::new());
+    let worker = Running::start(old_release(&backend)).await;
+    let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
+    producer.enqueue(&New).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(59)).await;
+    assert_eq!(handlers_check(&worker), None);
+    tokio::time::sleep(Duration::from_secs(30)).await;
+    while worker.stats().dead_total() == 0 {
+        let check = handlers_check(&worker).expect("the job still waits");
+        assert_eq!(check.state, CheckState::Degraded);
+        assert!(check.detail.contains(r#""new""#), "{check:?}");
+        assert!(worker.handle.health().ready);
+        tokio::time::sleep(Duration::from_secs(10)).await;
+    }
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    assert_eq!(handlers_check(&worker), None);
+    worker.stop().await;
 }
 
 queue_set!(Plain { Slow: |queue| queue.max_priority(0).prefetch(1) });

@@ -34,8 +34,9 @@ pub struct WorkerHealth {
 #[non_exhaustive]
 pub struct Check {
     /// Subject of the check: `worker`, `dispatcher`, `connection`, `alarm`, `slots`, `queue <name>`, `job <type>` while
-    /// a job type fails, `threads` while blocking work is overdue, `delays` while delayed jobs are late, `outbox` for
-    /// a relay, `tracker` while outcomes can't be recorded, or `once` while jobs can't be claimed or marked.
+    /// a job type fails, `threads` while blocking work is overdue, `delays` while delayed jobs are late,
+    /// `handlers <queue>` while jobs wait for a handler, `outbox` for a relay, `tracker` while outcomes can't be
+    /// recorded, or `once` while jobs can't be claimed or marked.
     pub name: String,
     /// Outcome of the check.
     pub state: CheckState,

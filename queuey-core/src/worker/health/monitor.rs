@@ -152,6 +152,7 @@ impl HealthMonitor {
             outage: outage.or_else(|| state.unbound_event(now)),
             is_left_alone,
             has_stranded_jobs: state.stranded_at.lock().is_some(),
+            unhandled_job: state.unhandled_job.lock().waiting(clock::now_ms()),
             partial_wait: state.partial_waits.reason(0),
             recent,
             behind: behind.map(|activity| (lasted(Problem::Behind(name)), activity)),

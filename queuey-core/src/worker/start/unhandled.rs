@@ -84,6 +84,10 @@ pub(super) fn judge_unhandled(context: &DeliveryContext<'_>, delivery: &dyn Deli
                     format_short(shared.settings.handler_wait)
                 );
             }
+            // An event with another routing key has a report of its own.
+            if route.is_empty() {
+                context.state.unhandled_job.lock().note(job_type, waited, delay, now);
+            }
             let next = envelope.unhandled(since, envelope.priority_after_deferral(&queue.config));
             Verdict { settlement: Settlement::Defer { next, delay }, reason }
         }

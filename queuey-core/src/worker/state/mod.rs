@@ -7,4 +7,5 @@ pub(crate) mod activity;
 pub(crate) mod report;
 pub(crate) mod key_pauses;
 mod missing_handlers;
+mod unhandled_job;
 pub(crate) mod queue;

@@ -11,7 +11,7 @@ use std::{
 use parking_lot::Mutex;
 use tokio::{sync::watch, time::Instant};
 
-use super::missing_handlers::MissingHandlers;
+use super::{missing_handlers::MissingHandlers, unhandled_job::UnhandledJob};
 use crate::{
     Stats,
     monitoring::health::Detail,
@@ -57,6 +57,7 @@ pub(crate) struct QueueState {
     /// Time and description of the latest event that this release hasn't bound.
     pub(crate) unbound_event: Mutex<Option<(Instant, Detail)>>,
     pub(crate) missing_handlers: Mutex<MissingHandlers>,
+    pub(crate) unhandled_job: Mutex<UnhandledJob>,
     /// True once the worker knows that the queue has no shards, and never had any.
     pub(crate) never_had_shards: AtomicBool,
     /// Channel with one receiver for each task of an ordered queue that a shutdown must wait for.

@@ -128,6 +128,8 @@ pub(crate) struct QueueFacts {
     pub(crate) is_left_alone: bool,
     /// True if the jobs of such a queue wait, and no other worker runs them.
     pub(crate) has_stranded_jobs: bool,
+    /// Wait and type of a job that has long found no worker with its handler.
+    pub(crate) unhandled_job: Option<(Duration, String)>,
     pub(crate) recent: RunCounts,
     /// Duration and figures, if jobs wait longer than the queue's target.
     pub(crate) behind: Option<(Duration, ActivityReport)>,
@@ -193,6 +195,9 @@ pub(crate) fn evaluate(facts: &HealthFacts, now: SystemTime) -> WorkerHealth {
         }
         for queue in &worker.queues {
             add(&format!("queue {}", queue.name), check_queue(queue));
+            if let Some((waited, job_type)) = &queue.unhandled_job {
+                add(&format!("handlers {}", queue.name), check_handlers(*waited, job_type));
+            }
         }
         let mut failing = BTreeMap::new();
         for queue in &worker.queues {
@@ -270,6 +275,13 @@ fn check_alarm(alarm: Option<&(Duration, String)>) -> Finding {
 fn check_slots(SlotUsage { total, full_for, queue }: SlotUsage) -> Finding {
     let slots = queue.map_or(total.to_string(), |queue| format!("slots of queue `{queue}`"));
     full_for.map_or_else(no_problem, |since| problem(Degraded, since, format!("all {slots} are taken")))
+}
+
+fn check_handlers(waited: Duration, job_type: &str) -> Finding {
+    let detail = format!(
+        "jobs such as {job_type:?} wait, because this worker has no handler for them; deploy one to every worker of the queue before they become dead letters"
+    );
+    problem(Degraded, waited, detail)
 }
 
 fn check_queue(facts: &QueueFacts) -> Finding {

@@ -21,6 +21,7 @@ fn well() -> HealthFacts {
         partial_wait: None,
         is_left_alone: false,
         has_stranded_jobs: false,
+        unhandled_job: None,
         settle_blocked: None,
         recent: RunCounts { succeeded: 100, failed: 2, repeated: 0 },
         behind: None,
