@@ -22,7 +22,7 @@ pub(crate) struct FreeKey {
     /// The rows in the order of their locks. The job may have the key if all are written.
     pub(crate) names: Vec<RowName>,
     pub(crate) inserts: Vec<Insert>,
-    /// The try to lock the key's bucket, for an enqueue that must not wait.
+    /// The try to lock the key's bucket, for an enqueue that may share its key.
     pub(crate) condition: Option<Condition>,
 }
 
@@ -46,7 +46,8 @@ impl UniqueEnqueue<'_> {
             && !names.iter().any(is_used)
         {
             let inserts = rows.iter().map(Key::to_insert).collect();
-            let condition = self.may_share().then(|| buckets::condition(self.key_name()));
+            let condition =
+                self.may_share().then(|| buckets::condition(self.key_name(), self.needs_bucket()));
             return Ok(Some(FreeKey { now, names, inserts, condition }));
         }
         self.seen = Some(glance.rows);

@@ -88,10 +88,12 @@ async fn acquire_in_bulk(
         // 1. Share the keys that have a holder, and replace those that another transaction is writing.
         let names = bids.iter().flat_map(|bid| [bid.names(), vec![bid.knock(), bid.gate()]].concat());
         let seen = shared_keys::glance(tx, &Vec::from_iter(names)).await?.rows;
+        share(tx, &bids, &seen, results).await?;
+        bids.retain(|bid| !results.contains_key(&bid.position));
+        // The single steps lock a used key without a wait. A bid that may wait stays, so that all waits follow the sorted order.
         let is_used =
-            |bid: &mut Bid<'_>| bid.names().iter().any(|name| seen.get(name).is_some_and(Holder::is_in_use));
-        let used = Vec::from_iter(bids.extract_if(.., is_used));
-        share(tx, used, &seen, results).await?;
+            |bid: &Bid<'_>| bid.names().iter().any(|name| seen.get(name).is_some_and(Holder::is_in_use));
+        bids.retain(|bid| !(bid.job.needs_bucket() && is_used(bid)));
         avoid_busy_keys(tx, &mut bids, &seen).await?;
     }
 
@@ -109,11 +111,11 @@ async fn acquire_in_bulk(
 
 async fn share(
     tx: &mut Transaction<'_>,
-    bids: Vec<Bid<'_>>,
+    bids: &[Bid<'_>],
     seen: &Holders,
     results: &mut Results,
 ) -> Result<()> {
-    let mut served = with_staying_holders(tx, &bids, seen).await?;
+    let mut served = with_staying_holders(tx, bids, seen).await?;
     served.retain(|(_, holder)| holder.is_shareable());
     let wanted = served.iter().map(|(bid, holder)| (bid.name, (*holder).clone())).collect();
     let shared = shared_keys::try_share_all(tx, &wanted).await?;
@@ -123,15 +125,15 @@ async fn share(
     Ok(())
 }
 
-/// Locks the buckets and the gates of free keys. A bid that lacks one of those gets its side key.
+/// Locks the buckets and the gates of keys. A bid gets its side key if it lacks its gate, or a bucket that it needs.
 async fn avoid_busy_keys(tx: &mut Transaction<'_>, bids: &mut [Bid<'_>], seen: &Holders) -> Result<()> {
     let with_bucket = buckets::try_lock(tx, &Vec::from_iter(bids.iter().map(|bid| bid.name))).await?;
-    let gates = bids.iter().filter(|bid| with_bucket.contains(&bid.name)).map(Bid::gate);
+    let lacks_bucket = |bid: &Bid<'_>| bid.job.needs_bucket() && !with_bucket.contains(&bid.name);
+    let gates = bids.iter().filter(|bid| !lacks_bucket(bid)).map(Bid::gate);
     let gates = Vec::from_iter(gates.filter(|gate| seen.contains_key(gate)));
     let locked_gates = claims::lock_unlocked(tx, &gates).await?;
     let is_busy = |bid: &Bid<'_>| {
-        !with_bucket.contains(&bid.name)
-            || seen.contains_key(&bid.gate()) && !locked_gates.contains_key(&bid.gate())
+        lacks_bucket(bid) || seen.contains_key(&bid.gate()) && !locked_gates.contains_key(&bid.gate())
     };
     if bids.iter().any(is_busy) {
         let connection = shared_keys::connection_id(tx).await?;

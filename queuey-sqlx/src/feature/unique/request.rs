@@ -94,6 +94,13 @@ impl UniqueEnqueue<'_> {
             && !self.unique.replaces
     }
 
+    /// Returns `true` if the enqueue takes a side key unless it gets its bucket. A delayed enqueue waits for a writer of its own key
+    /// instead, because its job collects changes, and an extra run would be a second mail. It still tries the bucket, so that
+    /// immediate enqueues don't wait for it.
+    pub(super) fn needs_bucket(&self) -> bool {
+        self.may_share() && self.own_delay.is_zero()
+    }
+
     /// Returns `true` for a holder that should have released its key already.
     pub(super) async fn is_stale(
         &self,

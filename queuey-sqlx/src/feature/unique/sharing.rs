@@ -79,7 +79,7 @@ impl UniqueEnqueue<'_> {
             if !self.may_share() {
                 return Ok(Some(Access::Exclusive));
             }
-            if !lock_bucket(tx, name).await?
+            if !self.pass_bucket(tx, name).await?
                 || rows.contains_key(&gate) && !shared_keys::try_lock(tx, gate).await?
             {
                 return Ok(Some(Access::Busy(name)));
@@ -89,8 +89,8 @@ impl UniqueEnqueue<'_> {
             return Ok((!is_taken).then_some(Access::Exclusive));
         };
         if !self.owner.owns(&holder.queues) || !holder.is_shareable() {
-            let may_wait = !self.may_share() || !buckets::exist(tx);
-            return Ok(Some(if may_wait { Access::Exclusive } else { try_exclusive(tx, name).await? }));
+            let may_wait = !self.needs_bucket() || !buckets::exist(tx);
+            return Ok(Some(if may_wait { Access::Exclusive } else { self.try_exclusive(tx, name).await? }));
         }
         if !self.may_share() {
             let could_deadlock = shared_keys::could_deadlock(tx, name, holder).await?;
@@ -101,10 +101,21 @@ impl UniqueEnqueue<'_> {
             || !self.is_served_by(holder, knocker)
             || self.is_stale(tx, name, holder.job_id).await?
         {
-            return try_exclusive(tx, name).await.map(Some);
+            return self.try_exclusive(tx, name).await.map(Some);
         }
         let is_shared = shared_keys::try_share(tx, name, holder).await?;
         Ok(Some(if is_shared { Access::Shared(name, holder.job_id) } else { Access::Busy(name) }))
+    }
+
+    /// Locks an existing key for a write, without waiting.
+    async fn try_exclusive(&self, tx: &mut Transaction<'_>, name: RowName) -> Result<Access> {
+        let is_locked = self.pass_bucket(tx, name).await? && shared_keys::try_lock(tx, name).await?;
+        Ok(if is_locked { Access::Exclusive } else { Access::Busy(name) })
+    }
+
+    /// Tries to lock the bucket of a key. Returns `false` if the enqueue needs that bucket, and another transaction has it.
+    async fn pass_bucket(&self, tx: &mut Transaction<'_>, name: RowName) -> Result<bool> {
+        Ok(buckets::try_lock(tx, &[name]).await?.contains(&name) || !self.needs_bucket())
     }
 
     /// Locks the side key of a busy key, and takes it unless its holder stays.
@@ -171,16 +182,6 @@ impl UniqueEnqueue<'_> {
         let margin = if self.own_delay.is_zero() { 0 } else { DUE_MARGIN_MS };
         self.unique.debounce.is_none() && due_in_ms > millis(self.own_delay).saturating_add(margin)
     }
-}
-
-/// Locks an existing key for a write, without waiting.
-async fn try_exclusive(tx: &mut Transaction<'_>, name: RowName) -> Result<Access> {
-    let is_locked = lock_bucket(tx, name).await? && shared_keys::try_lock(tx, name).await?;
-    Ok(if is_locked { Access::Exclusive } else { Access::Busy(name) })
-}
-
-async fn lock_bucket(tx: &mut Transaction<'_>, name: RowName) -> Result<bool> {
-    Ok(buckets::try_lock(tx, &[name]).await?.contains(&name))
 }
 
 /// Frees a key for the application. Returns `false` if it had no holder.

@@ -1,7 +1,7 @@
 //! The advisory locks with which PostgreSQL tells, without a wait, whether another enqueue is writing a key.
 //!
-//! An uncommitted row is invisible, and a second insert waits for it. The keys share a fixed number of locks, the *buckets*,
-//! because the server has room for only some thousand locks.
+//! An uncommitted row is invisible, and a second insert waits for it. The keys of a table share a fixed number of locks, the
+//! *buckets*, because the server has room for only some thousand locks. So a busy bucket may stem from any other key.
 
 use std::collections::BTreeSet;
 
@@ -31,13 +31,19 @@ pub(crate) async fn try_lock(tx: &mut Transaction<'_>, keys: &[RowName]) -> Resu
     Ok(keys.iter().copied().filter(|key| locked.contains(&bucket_of(*key))).collect())
 }
 
-/// Returns that try for one key, as the condition of a series.
-pub(crate) fn condition(key: RowName) -> Condition {
-    Condition { sql: lock_of("?::bigint"), value: bucket_of(key).into() }
+/// Returns that try for one key, as the condition of a series. Unless the bucket `is_needed`, the condition also holds if the
+/// try fails.
+pub(crate) fn condition(key: RowName, is_needed: bool) -> Condition {
+    let test = if is_needed { "" } else { " is not null" };
+    Condition { sql: lock_of("?::bigint") + test, value: bucket_of(key).into() }
 }
 
+/// Returns the try to lock a bucket of the table in the search path. The table in `public` has the class itself, so that it shares its
+/// buckets with earlier releases during a deploy.
 fn lock_of(bucket: &str) -> String {
-    format!("pg_try_advisory_xact_lock({LOCK_CLASS}, {bucket}::integer)")
+    let table = "select case relnamespace::regnamespace::text when 'public' then 0 else oid::integer end \
+                 from pg_class where oid = 'queuey_once'::regclass";
+    format!("pg_try_advisory_xact_lock({LOCK_CLASS} # ({table}), {bucket}::integer)")
 }
 
 fn bucket_of(key: RowName) -> i64 {

@@ -1,6 +1,7 @@
 //! Long transactions and backups slow only what they touch.
 
 mod imports;
+mod delayed_keys;
 mod backups;
 
 use queuey::prelude::*;
