@@ -6,7 +6,7 @@ use queuey_core::{
     BoxFuture, DeadLetter, Envelope, JobContext, JobError, JobErrorKind, JobResult, Layer, Next,
     store::{
         Application, Cancellation, CancelledWith, StoreLayer, Tracking, aliases, application, cancelled,
-        free_slot, is_outermost, requeue_after, tracking,
+        free_slot, is_outermost, read_envelope, requeue_after, tracking,
     },
 };
 use tokio::time::{Instant, timeout};
@@ -33,7 +33,7 @@ use crate::{
     table::{
         once::{
             names::{Purpose, RowName, Subject, sorted_names},
-            unique_keys::KeyEffect,
+            unique_keys::{KeyChange, KeyEffect},
         },
         owner::Owner,
     },
@@ -284,14 +284,11 @@ impl<DB: Database> Once<DB> {
         }
         loop {
             match (claim.end(marks.clone(), release).await, release) {
-                (Ok(false), Some(locked)) => match self.releaser.try_change_for(ctx.job_type, locked).await {
-                    KeyOutcome::Done => return result,
-                    KeyOutcome::Locked => {
-                        self.releaser.change_later(locked);
+                (Ok(false), Some(locked)) => {
+                    if self.release_locked_key(ctx, locked).await {
                         return result;
                     }
-                    KeyOutcome::Failed => {}
-                },
+                }
                 (Ok(_), _) => return result,
                 (Err(error), _) => {
                     self.failures.add(ctx.job_type, &error);
@@ -302,6 +299,20 @@ impl<DB: Database> Once<DB> {
                 return if release.is_some() { Err(JobError::requeue()) } else { result };
             }
         }
+    }
+
+    /// Releases a key after a short wait, or leaves that to a task. Returns `false` if the database has failed.
+    async fn release_locked_key(&self, ctx: &JobContext, release: KeyChange) -> bool {
+        let outcome = self.releaser.try_change_for(ctx.job_type, release).await;
+        if outcome != KeyOutcome::Locked {
+            return outcome == KeyOutcome::Done;
+        }
+        let Some(job) = read_envelope(ctx, Envelope::clone) else { return false };
+        let stored = self.releaser.release_later(release, job).await;
+        if let Err(error) = &stored {
+            warn!(error, "cannot store a copy of the job, which would release its locked key; retrying");
+        }
+        stored.is_ok()
     }
 
     /// Starts the screening if a job may have been replaced.

@@ -212,8 +212,9 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
                 relay.stop().await;
             }
         };
-        let flushing =
-            timeout(FLUSH_TIMEOUT, async { tokio::join!(self.tracker.flush(), self.once.flush()) });
+        let flushing = timeout(FLUSH_TIMEOUT, async {
+            tokio::join!(self.tracker.flush(), self.once.flush(), self.once.releaser.hand_over())
+        });
         // The relay stops first, or it would begin a batch with the jobs that the freed places release.
         let _ = tokio::join!(stopping, flushing);
     }

@@ -2,15 +2,19 @@
 //!
 //! Rows are changed only by their ids, never by a range, because a row with a lower id can commit later.
 
-use std::iter;
+use std::{iter, slice, time::Duration};
 
-use queuey_core::{Envelope, outbox::OutboxRow, store::GROUP_KEY};
+use queuey_core::{
+    Envelope,
+    outbox::OutboxRow,
+    store::{GROUP_KEY, sql_millis as millis},
+};
 use uuid::Uuid;
 
 use crate::{
     Error, Result,
     database::{
-        Dialect, MAX_ROWS, Transaction,
+        Dialect, MAX_ROWS, Transaction, Value,
         bulk::{Existing, Table, cut, join},
         columns,
         failure::Failure,
@@ -72,6 +76,16 @@ pub(crate) async fn insert(
     Ok(())
 }
 
+/// Inserts one row, and returns its id.
+pub(crate) async fn insert_one(tx: &mut Transaction<'_>, row: &OutboxRow, scope: &str) -> Result<i64> {
+    let (sql, values) = insert_of_tuples(slice::from_ref(row), scope);
+    if tx.dialect != Dialect::MySql {
+        return tx.query_one(&format!("{sql} returning id"), &values).await;
+    }
+    tx.execute(&sql, &values).await?;
+    tx.query_one("select cast(last_insert_id() as signed)", &[]).await
+}
+
 /// Returns the time if the rows can be part of a [`series`], and the tables are of the newest version.
 pub(crate) async fn time_for_series(tx: &mut Transaction<'_>, rows: &[OutboxRow]) -> Result<Option<i64>> {
     if tx.dialect != Dialect::Postgres || cut(rows, MAX_INSERTED_ROWS, |row| row.envelope.len()).len() != 1 {
@@ -105,6 +119,13 @@ async fn insert_tuples(
     scope: &str,
     is_polled: bool,
 ) -> Result<()> {
+    let (sql, values) = insert_of_tuples(rows, scope);
+    tx.execute_as(rows.len().is_power_of_two(), &format!("{}{sql}", comment(is_polled)), &values)
+        .await
+        .map(drop)
+}
+
+fn insert_of_tuples<'a>(rows: &'a [OutboxRow], scope: &'a str) -> (String, Vec<Value<'a>>) {
     let (columns, tuple) = match scope {
         "" => ("due_at, envelope", "(NOW_MS + ?, ?)"),
         _ => ("due_at, envelope, scope", "(NOW_MS + ?, ?, ?)"),
@@ -117,8 +138,7 @@ async fn insert_tuples(
         }
     }
     let tuples = join(iter::repeat_n(tuple, rows.len()));
-    let sql = format!("{}insert into queuey_outbox ({columns}) values {tuples}", comment(is_polled));
-    tx.execute_as(rows.len().is_power_of_two(), &sql, &values).await.map(drop)
+    (format!("insert into queuey_outbox ({columns}) values {tuples}"), values)
 }
 
 /// Wakes the relays at the commit, if the database can.
@@ -208,6 +228,21 @@ pub(crate) async fn delete_unlocked(tx: &mut Transaction<'_>, row: i64) -> Resul
 /// Deletes a row if it still has this job. After a failover, a new row may have the id of a lost row.
 pub(crate) async fn delete_if_job(tx: &mut Transaction<'_>, row: i64, job_id: Uuid) -> Result<()> {
     let statement = format!("delete from queuey_outbox where envelope like '%{job_id}%' and");
+    tx.script(&for_rows(tx.dialect, &statement, &[row])).await
+}
+
+/// Gives a row a new delay if it is still delayed, and still has this job.
+pub(crate) async fn reschedule_if_job(
+    tx: &mut Transaction<'_>,
+    row: i64,
+    job_id: Uuid,
+    delay: Duration,
+) -> Result<()> {
+    // The sum keeps the planner from the index of due times.
+    let statement = format!(
+        "update queuey_outbox set due_at = NOW_MS + {} where due_at + 0 > NOW_MS and envelope like '%{job_id}%' and",
+        millis(delay)
+    );
     tx.script(&for_rows(tx.dialect, &statement, &[row])).await
 }
 

@@ -1,6 +1,10 @@
 //! Unique jobs beside a transaction that stays open, and many of them in one call.
 
-use std::{collections::BTreeSet, ops::Range, time::Instant};
+use std::{
+    collections::BTreeSet,
+    ops::Range,
+    time::{Instant, UNIX_EPOCH},
+};
 
 use queuey::{BoxFuture, prelude::*};
 use queuey_broker_tests::{Running, captured, eventually, until};
@@ -79,12 +83,18 @@ async fn an_import_holds_up_only_the_jobs_that_must_follow_its_commit<DB: Db>(da
     let probes = waits.iter().filter(|line| line.contains("tracked_")).count() as u64;
     assert!(probes <= began.elapsed().as_secs() / 5, "{waits:#?}");
     assert_eq!(worker.stats().succeeded, 2 * KEYS + 1);
+    // Only the ended jobs without a status have a copy, and their worker keeps postponing it.
+    assert_eq!(site.count("queuey_outbox").await as u64, KEYS);
+    let due = site.sql("select concat(max(due_at), '') from queuey_outbox").await.concat();
+    let unrenewed = format!("queuey_outbox where due_at <= {due}");
+    eventually("the copies are postponed", async || site.count(&unrenewed).await < KEYS as usize / 2).await;
 
     open.commit().await.unwrap();
     worker.until_ended(4 * KEYS + 1).await;
     assert_eq!((worker.stats().succeeded, worker.stats().retried), (4 * KEYS + 1, 0));
     let held = "queuey_once where name like 'un%' and expires_at > 0";
     eventually("all keys are free", async || site.count(held).await == 0).await;
+    eventually("no copy is left", async || site.count("queuey_outbox").await == 0).await;
 }
 
 async fn an_ended_job_frees_its_key_although_its_worker_stops_during_an_import<DB: Db>(database: Store<DB>) {
@@ -99,7 +109,15 @@ async fn an_ended_job_frees_its_key_although_its_worker_stops_during_an_import<D
     site.publish().await;
     let (open, _) = enqueue(0..4).await;
     let stopping = Jobs::without_relay(connect::<DB>(&site.url), site.backend.clone()).await.unwrap();
-    worker(&stopping).await.until_ended(4).await;
+    let first = worker(&stopping).await;
+    first.until_ended(4).await;
+    first.stop().await;
+    stopping.stop().await;
+    let now = || UNIX_EPOCH.elapsed().unwrap().as_millis();
+    eventually("the copies are due at the stop", async || {
+        site.count(&format!("queuey_outbox where due_at <= {}", now())).await == 4
+    })
+    .await;
     // A closed pool writes nothing, like a process that has exited.
     stopping.pool.close().await;
     open.commit().await.unwrap();
@@ -112,10 +130,13 @@ async fn an_ended_job_frees_its_key_although_its_worker_stops_during_an_import<D
         tx.commit().await.unwrap();
         assert_eq!(again, new);
     }
-    // Earlier releases see only the key.
+    // Earlier releases see only the key and the copies of the jobs.
     let _relay = site.relay();
     let held = "queuey_once where name like 'un%' and expires_at > 0";
     eventually("a relay frees the last key", async || site.count(held).await == 3).await;
+    let next = worker(&store).await;
+    next.until_ended(3 + 4).await;
+    assert_eq!((next.stats().succeeded, next.stats().discarded), (3, 4));
 }
 
 #[tokio::test]
