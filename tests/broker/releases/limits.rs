@@ -5,7 +5,7 @@ use std::{env, path::PathBuf, sync::LazyLock};
 use queuey_broker_tests::{eventually, until};
 
 use crate::{
-    FORMAT_4_COMMIT, Fleet, LAST_COMMIT, Process, Program,
+    FORMAT_4_COMMIT, FORMAT_5_COMMIT, Fleet, LAST_COMMIT, Process, Program,
     Release::{self, New, Old},
     earlier::build_against,
     features::{command, create_database, lines},
@@ -21,10 +21,14 @@ const CODE: &str =
 static FORMAT_4_BUILD: LazyLock<PathBuf> =
     LazyLock::new(|| build_against(FORMAT_4_COMMIT, "limits_program", CODE));
 
+static FORMAT_5_BUILD: LazyLock<PathBuf> =
+    LazyLock::new(|| build_against(FORMAT_5_COMMIT, "limits_program", CODE));
+
 static LAST_BUILD: LazyLock<PathBuf> = LazyLock::new(|| build_against(LAST_COMMIT, "limits_program", CODE));
 
-static PROGRAMS: [Program; 2] = [
+static PROGRAMS: [Program; 3] = [
     Program { commit: FORMAT_4_COMMIT, old: &FORMAT_4_BUILD, test: "limits::child_process" },
+    Program { commit: FORMAT_5_COMMIT, old: &FORMAT_5_BUILD, test: "limits::child_process" },
     Program { commit: LAST_COMMIT, old: &LAST_BUILD, test: "limits::child_process" },
 ];
 

@@ -27,7 +27,8 @@ use std::{
     time::Duration,
 };
 
-use futures_util::FutureExt;
+use futures_util::{FutureExt, StreamExt};
+use queuey::control::{Change, Member, WorkerReport, control_name};
 use queuey_broker_tests::{Admin, Direction, Proxy, eventually, shared_broker, unique, until};
 
 use crate::ledger::Ledger;
@@ -37,14 +38,22 @@ const OLD_COMMIT: &str = "c9ca557";
 /// The release with broker format 4 and SQL schema 4.
 const FORMAT_4_COMMIT: &str = "6f2723ef";
 
-/// The last release, with broker format 5, and further kinds of row in SQL schema 4.
-const LAST_COMMIT: &str = "19ec9117";
+/// The release with broker format 5, and further kinds of row in SQL schema 4.
+const FORMAT_5_COMMIT: &str = "19ec9117";
+
+/// The last release, with broker format 6. Its unique keys also have due times, and knocks of ended jobs.
+const LAST_COMMIT: &str = "ee69f2d7";
 
 /// The program of the earlier release.
 static OLD_PROGRAM: LazyLock<PathBuf> =
     LazyLock::new(|| earlier::build_against(OLD_COMMIT, "program", include_str!("program.rs")));
 
 static PROGRAM: Program = Program { commit: OLD_COMMIT, old: &OLD_PROGRAM, test: "child_process" };
+
+static LAST_BUILD: LazyLock<PathBuf> =
+    LazyLock::new(|| earlier::build_against(LAST_COMMIT, "program", include_str!("program.rs")));
+
+static LAST_PROGRAM: Program = Program { commit: LAST_COMMIT, old: &LAST_BUILD, test: "child_process" };
 
 const WORKERS: usize = 3;
 
@@ -94,11 +103,22 @@ async fn a_deploy_and_a_rollback_to_broker_format_4_keep_the_order() {
 }
 
 #[tokio::test]
+async fn a_deploy_and_a_rollback_to_broker_format_5_keep_the_order() {
+    static OLD: LazyLock<PathBuf> =
+        LazyLock::new(|| earlier::build_against(FORMAT_5_COMMIT, "program", include_str!("program.rs")));
+    static PROGRAM: Program = Program { commit: FORMAT_5_COMMIT, old: &OLD, test: "child_process" };
+    with_fleet_of(&PROGRAM, "format-5", async |fleet| deploy_and_roll_back(fleet, false).await).await;
+}
+
+#[tokio::test]
 async fn a_deploy_and_a_rollback_to_the_last_release_keep_the_order() {
-    static LAST: LazyLock<PathBuf> =
-        LazyLock::new(|| earlier::build_against(LAST_COMMIT, "program", include_str!("program.rs")));
-    static PROGRAM: Program = Program { commit: LAST_COMMIT, old: &LAST, test: "child_process" };
-    with_fleet_of(&PROGRAM, "last", async |fleet| deploy_and_roll_back(fleet, false).await).await;
+    with_fleet_of(&LAST_PROGRAM, "last", async |fleet| deploy_and_roll_back(fleet, false).await).await;
+}
+
+#[tokio::test]
+async fn a_worker_of_the_last_release_reports_its_activity_and_the_time_of_a_pause() {
+    let name = format!("activity-{}", program::LIMITED);
+    with_fleet_of(&LAST_PROGRAM, &name, async |fleet| read_the_activity(fleet).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -110,6 +130,35 @@ async fn both_releases_keep_one_rate_and_honour_all_cancellations() {
 async fn a_worker_of_the_earlier_release_keeps_a_tracked_job_without_running_it() {
     let name = format!("tracked-{}", program::LIMITED);
     with_fleet(&name, async |fleet| keep_a_tracked_job(fleet).await).await;
+}
+
+async fn read_the_activity(fleet: &Fleet) {
+    let url = shared_broker();
+    let backend = queuey::connect(&url).await.unwrap();
+    backend.declare(&[program::config(&fleet.queue)]).await.unwrap();
+    let payload = serde_json::value::to_raw_value(&serde_json::json!({ "is_cancelled": false })).unwrap();
+    backend.publish(&queuey::Envelope::raw("call", &fleet.queue, payload), None).await.unwrap();
+    let worker = fleet.spawn(Release::Old, None);
+    until("the job runs", || fs::read_to_string(&fleet.ledger).unwrap().contains("called")).await;
+
+    let log = control_name([fleet.queue.as_str()]);
+    let join = async || Member::join(&*backend, &log, Default::default()).await.unwrap();
+    join()
+        .await
+        .change(&Change::Pause(vec![fleet.queue.clone()], queuey::Pause::new("a test", "")), "a test")
+        .await
+        .unwrap();
+    eventually("the report has the run and the pause", async || {
+        let mut member = join().await;
+        let reply = member.ask().await.unwrap().next().await.unwrap();
+        let mut report = WorkerReport::from_bytes(&reply).unwrap();
+        let activity = report.queues.remove(&fleet.queue).unwrap().activity.unwrap();
+        activity.paused_ms.is_some() && activity.types["call"].totals.runs == 1
+    })
+    .await;
+    fleet.stop(worker).await;
+    Admin::new(&url).delete(&format!("{}.rate-permits", fleet.queue)).await;
+    fleet.delete_streams().await;
 }
 
 async fn keep_a_tracked_job(fleet: &Fleet) {
@@ -263,7 +312,7 @@ impl Drop for Process {
 impl Fleet {
     /// Deletes the streams of workers with `control(true)`.
     async fn delete_streams(&self) {
-        let control = queuey::control::control_name([self.queue.as_str()]);
+        let control = control_name([self.queue.as_str()]);
         for stream in queuey::cancel::cancel_stream_names(&control).iter().chain([&control]) {
             Admin::new(&shared_broker()).delete(stream).await;
         }

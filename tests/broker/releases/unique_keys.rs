@@ -6,7 +6,7 @@ use queuey_broker_tests::{Admin, eventually, shared_broker, until};
 use sqlx::Pool;
 
 use crate::{
-    Fleet, LAST_COMMIT, Process, Program,
+    FORMAT_5_COMMIT, Fleet, LAST_COMMIT, Process, Program,
     Release::{self, New, Old},
     earlier::build_against,
     features::{command, create_database, lines},
@@ -19,11 +19,16 @@ use crate::{
 const CODE: &str =
     concat!(include_str!("unique_keys_program.rs"), "mod program {\n", include_str!("program.rs"), "}");
 
-static OLD_PROGRAM: LazyLock<PathBuf> =
+static FORMAT_5_BUILD: LazyLock<PathBuf> =
+    LazyLock::new(|| build_against(FORMAT_5_COMMIT, "unique_keys_program", CODE));
+
+static LAST_BUILD: LazyLock<PathBuf> =
     LazyLock::new(|| build_against(LAST_COMMIT, "unique_keys_program", CODE));
 
-static PROGRAM: Program =
-    Program { commit: LAST_COMMIT, old: &OLD_PROGRAM, test: "unique_keys::child_process" };
+static PROGRAMS: [Program; 2] = [
+    Program { commit: FORMAT_5_COMMIT, old: &FORMAT_5_BUILD, test: "unique_keys::child_process" },
+    Program { commit: LAST_COMMIT, old: &LAST_BUILD, test: "unique_keys::child_process" },
+];
 
 /// Runs the program of this checkout. Does nothing unless [`Fleet::spawn`] started the process.
 #[test]
@@ -50,8 +55,14 @@ async fn unique_keys_and_their_retries_survive_a_deploy_and_a_rollback_on_sqlite
 }
 
 async fn run_on<DB: Db>(kind: &str) {
+    for program in &PROGRAMS {
+        deploy_and_roll_back::<DB>(program, kind).await;
+    }
+}
+
+async fn deploy_and_roll_back<DB: Db>(program: &'static Program, kind: &str) {
     for (first, next) in [(Old, New), (New, Old)] {
-        with_fleet_of(&PROGRAM, &format!("keys.{first:?}.{kind}.work"), async |fleet| {
+        with_fleet_of(program, &format!("keys.{}.{first:?}.{kind}.work", program.commit), async |fleet| {
             let _server = create_database::<DB>(fleet, kind).await;
             let url = fleet.database.borrow().clone().unwrap();
             let change = Change {
@@ -60,9 +71,13 @@ async fn run_on<DB: Db>(kind: &str) {
                 next: Client::start(fleet, next).await,
             };
             change.keep_the_priority_of_a_key().await;
+            if program.commit == LAST_COMMIT {
+                change.keep_the_due_time_of_a_key().await;
+            }
             // An open transaction locks all of SQLite.
             if kind != "sqlite" {
                 change.share_a_key().await;
+                change.free_the_keys_of_ended_jobs().await;
             }
             change.take_over_waiting_jobs().await;
             Admin::new(&shared_broker()).delete_levels(&fleet.queue, DELAY_LEVEL).await;
@@ -84,6 +99,40 @@ impl<DB: Db> Change<'_, DB> {
         assert_eq!(self.next.run("change ranked 5").await, "exists");
         assert_eq!(self.next.run("change ranked 9").await, "enqueued");
         assert_eq!(self.first.run("change ranked 9").await, "exists");
+    }
+
+    async fn keep_the_due_time_of_a_key(&self) {
+        assert_eq!(self.first.run("collect digest").await, "enqueued");
+        assert_eq!(self.next.run("collect digest").await, "exists");
+        assert_eq!(self.next.run("change digest 0").await, "enqueued");
+    }
+
+    /// Lets two jobs end while an import has locked their keys, and replaces their worker before the commit.
+    async fn free_the_keys_of_ended_jobs(&self) {
+        let fleet = self.first.fleet;
+        let runs = |job: &str| lines(fleet, "", "ran").iter().filter(|own| *own == job).count();
+        let ended = self.first.rebuild().await;
+        assert_eq!(self.first.run("export exported").await, "enqueued");
+        self.first.run("begin").await;
+        assert_eq!(self.first.run("rebuild").await, ended);
+        assert_eq!(self.first.run("export exported").await, "exists");
+        let worker = self.first.start_worker();
+        until("the untracked job runs", || runs("rebuild") == 1).await;
+        self.next.expect("list exported", "succeeded").await;
+        fleet.stop(worker).await;
+
+        let worker = self.next.start_worker();
+        self.first.run("commit").await;
+        assert_eq!(self.next.run("export exported").await, "enqueued");
+        eventually("the key is free", async || self.next.rebuild().await != ended).await;
+        until("both jobs run again", || [runs("rebuild"), runs("exported")] == [2, 2]).await;
+        eventually("no copy is left", async || {
+            let query = "select 'row' from queuey_outbox where envelope like '%rebuild%'";
+            DB::run(&mut self.pool.acquire().await.unwrap(), query).await.unwrap().is_empty()
+        })
+        .await;
+        fleet.stop(worker).await;
+        assert_eq!(runs("rebuild"), 2);
     }
 
     /// Lets the holder of a key arrive while a transaction of the next release relies on it.
@@ -174,6 +223,14 @@ impl<'a> Client<'a> {
     async fn run(&self, line: &str) -> String {
         command(self.fleet, &self.process, line).await;
         lines(self.fleet, &self.process.name, "done").pop().unwrap()
+    }
+
+    /// Enqueues the job without a status, and returns the id of its key's holder.
+    async fn rebuild(&self) -> String {
+        self.run("begin").await;
+        let holder = self.run("rebuild").await;
+        self.run("commit").await;
+        holder
     }
 
     /// Repeats a command until it has this result.

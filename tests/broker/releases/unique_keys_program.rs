@@ -48,6 +48,11 @@ struct Reindex {
     key: String,
 }
 
+/// A job without a status, whose key lasts until its end.
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Work, name = "rebuild", unique)]
+struct Rebuild;
+
 /// A schedule whose runs are held, because the workers set its concurrency to zero.
 #[derive(Serialize, Deserialize, Default, Job)]
 #[job(queue = Shop::Work, name = "sweep", concurrency = 1)]
@@ -71,6 +76,10 @@ async fn work<DB: Database>(store: Store<Shop, DB>) -> Result<(), BoxError> {
     let closed = spawn_blocking(|| io::read_to_string(io::stdin()));
     store.tracker.set_concurrency::<Sweep>("", Some(0)).await?;
     let builder = store.worker().handler(FnHandler::<Reindex, _>::new(reindex));
+    let builder = builder.handler(FnHandler::<Rebuild, _>::new(async |_, _| {
+        record("ran rebuild");
+        Ok(())
+    }));
     let worker = builder.handler(FnHandler::<Sweep, _>::new(async |_, _| Ok(()))).build().await?;
     worker.run_until(async { drop(closed.await) }).await?;
     store.stop().await;
@@ -90,9 +99,22 @@ impl<DB: Database> Client<DB> {
             ["begin"] => self.open = Some(self.store.pool.begin().await?),
             ["commit"] => self.open.take().ok_or("no transaction")?.commit().await?,
             ["change", key, priority] => {
-                return self.enqueue(key, Unique::key(key).until_started(), priority.parse()?).await;
+                let options = EnqueueOptions::now().priority(priority.parse()?);
+                return self.enqueue(key, Unique::key(key).until_started(), options).await;
             }
-            ["replace", key] => return self.enqueue(key, Unique::key(key).replace_retries(), 0).await,
+            ["collect", key] => {
+                return self
+                    .enqueue(key, Unique::key(key).until_started(), EnqueueOptions::after(DELAY))
+                    .await;
+            }
+            ["replace", key] => {
+                return self.enqueue(key, Unique::key(key).replace_retries(), EnqueueOptions::now()).await;
+            }
+            ["export", key] => return self.enqueue(key, Unique::key(key), EnqueueOptions::now()).await,
+            ["rebuild"] => {
+                let tx = self.open.as_mut().ok_or("no transaction")?;
+                return Ok(self.store.outbox.enqueue(tx, &Rebuild).await?.to_string());
+            }
             ["list", key] => return self.list::<Reindex>(JobFilter::new().tag(key)).await,
             ["sweeps", state] => {
                 return self.list::<Sweep>(JobFilter::new().state(state.parse()?).limit(1_000)).await;
@@ -106,9 +128,14 @@ impl<DB: Database> Client<DB> {
         Ok(String::new())
     }
 
-    async fn enqueue(&mut self, key: &str, unique: Unique, priority: u8) -> Result<String, BoxError> {
+    async fn enqueue(
+        &mut self,
+        key: &str,
+        unique: Unique,
+        options: EnqueueOptions,
+    ) -> Result<String, BoxError> {
         let job = Reindex { key: key.to_owned() };
-        let options = EnqueueOptions::now().tag(key).priority(priority);
+        let options = options.tag(key);
         let enqueued = match &mut self.open {
             Some(tx) => self.store.outbox.enqueue_unique_with(tx, &job, unique, options).await?,
             None => {
