@@ -35,13 +35,15 @@ async fn check<DB: Db>(demanding: &[&str], unknown: &[&str], harmless: &[&str]) 
 #[tokio::test]
 async fn postgres_is_never_reached_without_the_tls_that_an_address_demands() {
     let demanding = ["ssl=true", "sslrootcert=system", "channel_binding=require", "sslmode=require"];
-    check::<Postgres>(&demanding, &["sslcrl=revoked.pem"], &["ssl=false", "sslmode=disable"]).await;
+    check::<Postgres>(&demanding, &["sslcrl=revoked.pem"], &["ssl=false", "sslmode=disable", "sslcrl="])
+        .await;
 }
 
 #[tokio::test]
 async fn mysql_is_never_reached_without_the_tls_that_an_address_demands() {
-    let demanding = ["require_ssl=true", "ssl_mode=verify_identity", "sslaccept=strict", "tls=true"];
-    check::<MySql>(&demanding, &[r#"ssl={"rejectUnauthorized":true}"#], &["require_ssl=false"]).await;
+    let in_json = r#"ssl={"rejectUnauthorized":true}"#;
+    let demanding = ["require_ssl=true", "ssl_mode=verify_identity", "sslaccept=strict", "tls=true", in_json];
+    check::<MySql>(&demanding, &[r#"ssl={"ca":"ca.pem"}"#], &["require_ssl=false"]).await;
 
     let database = Store::<MySql>::shared().await;
     match open::<MySql>(&format!("{}&ssl=true", database.url)).await {

@@ -88,7 +88,8 @@ pub fn advise_on_certificates(error: &sqlx::Error) -> Option<&'static str> {
         Some("the database's certificate has X.509 version 1: issue it again with a `subjectAltName`")
     } else if text.contains("UnknownIssuer") {
         Some(
-            "the URL must name the authority that has issued the database's TLS certificate, with `sslrootcert` or on MySQL with `ssl-ca`",
+            "the authority of the database's TLS certificate is unknown: install the package `ca-certificates` for a public one, or name \
+             your own in the URL, with `sslrootcert` or on MySQL with `ssl-ca`",
         )
     } else {
         None
@@ -104,4 +105,16 @@ fn advise_on_file(error: sqlx::Error) -> Error {
 
 fn invalid(why: String) -> Error {
     sqlx::Error::InvalidArgument(why).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unknown_issuer_has_a_remedy_for_a_public_and_for_an_own_authority() {
+        let error = sqlx::Error::Tls("invalid peer certificate: UnknownIssuer".into());
+        let advice = advise_on_certificates(&error).unwrap_or_default();
+        assert!(advice.contains("`ca-certificates`") && advice.contains("`sslrootcert`"), "{advice}");
+    }
 }

@@ -1,6 +1,6 @@
 //! Translates the TLS parameters of a database's URL into those of sqlx, which ignores all others.
 
-use std::env;
+use std::{collections::BTreeMap, env};
 
 use url::{Url, form_urlencoded};
 
@@ -155,6 +155,8 @@ fn meaning_of(name: &str, value: &str, dialect: Dialect) -> Option<Meaning> {
         ("verifyidentity", "true") => Meaning::Check(Protection::KnownHost),
         _ if !concerns_tls || name.starts_with("options[") => Meaning::Unchanged,
         ("tlssniservername", _) => Meaning::Unchanged,
+        // Templates leave unused parameters empty, and libpq reads those as missing.
+        (_, "") if !is_switch && name != "sslmode" => Meaning::Ignored,
         ("sslmode", _) => Meaning::Mode(mode_named(value)?),
         ("sslrootcert", "system") => Meaning::Demand(Protection::KnownHost),
         ("sslrootcert" | "sslca", _) => Meaning::Authority,
@@ -163,22 +165,42 @@ fn meaning_of(name: &str, value: &str, dialect: Dialect) -> Option<Meaning> {
         _ if is_switch && is_off => Meaning::Ignored,
         ("sslsni" | "sslcompression" | "sslnegotiation", _) => Meaning::Ignored,
         ("sslminprotocolversion", "tlsv1" | "tlsv1.1" | "tlsv1.2") => Meaning::Ignored,
+        ("sslmaxprotocolversion", "tlsv1.3") | ("sslcertmode", "allow") => Meaning::Ignored,
+        ("sslfactory", _) => meaning_of_factory(value)?,
+        ("sslverifycert", "true") => Meaning::Demand(Protection::KnownAuthority),
+        ("sslverifyidentity", "true") => Meaning::Demand(Protection::KnownHost),
         // sqlx has no channel binding. A checked host keeps out the same attacker.
         ("channelbinding", "require") => Meaning::Demand(Protection::KnownHost),
         ("requiressl", "true") if dialect == Dialect::MySql => Meaning::Demand(Protection::KnownHost),
         ("tls", "true") | ("sslaccept", "strict") => Meaning::Demand(Protection::KnownHost),
         ("tls", "skipverify") | ("sslaccept", "acceptinvalidcerts") => Meaning::Demand(Protection::Encrypted),
         ("ssl" | "usessl" | "requiressl", "true" | "1") => Meaning::Demand(Protection::Encrypted),
-        ("ssl", _) => Meaning::Demand(mode_named(value)?),
+        ("ssl", _) => Meaning::Demand(mode_named(value).or_else(|| demand_of_json(value))?),
         _ => return None,
     })
+}
+
+/// Takes the class of a JDBC address. Returns `None` for a class with checks of its own.
+fn meaning_of_factory(class: &str) -> Option<Meaning> {
+    match class.strip_prefix("org.postgresql.ssl.")? {
+        "nonvalidatingfactory" | "libpqfactory" | "jdbc4.libpqfactory" => Some(Meaning::Ignored),
+        "defaultjavasslfactory" => Some(Meaning::Check(Protection::KnownHost)),
+        _ => None,
+    }
+}
+
+/// Takes the TLS options of Node.js, which checks the host by default. Returns `None` if there is any other option.
+fn demand_of_json(options: &str) -> Option<Protection> {
+    let mut options: BTreeMap<String, bool> = serde_json::from_str(options).ok()?;
+    let is_checked = options.remove("rejectunauthorized").unwrap_or(true);
+    options.is_empty().then_some(if is_checked { Protection::KnownHost } else { Protection::Encrypted })
 }
 
 fn mode_named(name: &str) -> Option<Protection> {
     Some(match &*simplify(name) {
         "disable" | "disabled" => Protection::Disabled,
         "allow" | "prefer" | "preferred" => Protection::Optional,
-        "require" | "required" => Protection::Encrypted,
+        "require" | "required" | "noverify" => Protection::Encrypted,
         "verifyca" => Protection::KnownAuthority,
         "verifyfull" | "verifyidentity" => Protection::KnownHost,
         _ => return None,
@@ -228,6 +250,25 @@ mod tests {
             ("mysql", "?ssl-ca=ca.crt&sslMode=REQUIRED", "?ssl-ca=ca.crt&sslmode=required"),
             ("mysql", "?useSSL=true&verifyServerCertificate=true", "?sslmode=verify_ca"),
             ("mysql", "?useSSL=false&verify_identity=true", ""),
+            ("mysql", r#"?ssl={"rejectUnauthorized":true}"#, "?sslmode=verify_identity"),
+            ("mysql", "?ssl=%7B%22rejectUnauthorized%22%3A+false%7D", "?sslmode=required"),
+            ("mysql", "?ssl={}", "?sslmode=verify_identity"),
+            ("mysql", "?ssl_verify_cert=true", "?sslmode=verify_ca"),
+            ("mysql", "?ssl_verify_cert=true&ssl_verify_identity=true", "?sslmode=verify_identity"),
+            ("postgres", "?ssl=no-verify", "?sslmode=require"),
+            ("postgres", "?sslmode=no-verify", "?sslmode=require"),
+            ("postgres", "?sslmode=require&sslcertmode=allow&sslpassword=&sslcrl=", "?sslmode=require"),
+            (
+                "postgres",
+                "?sslmode=require&sslrootcert=&ssl_max_protocol_version=TLSv1.3",
+                "?sslmode=require",
+            ),
+            ("postgres", "?ssl=true&sslfactory=org.postgresql.ssl.NonValidatingFactory", "?sslmode=require"),
+            (
+                "postgres",
+                "?ssl=true&sslfactory=org.postgresql.ssl.DefaultJavaSSLFactory",
+                "?sslmode=verify-full",
+            ),
         ] {
             let address = |query| format!("{scheme}://app:p%3Fw@host/shop{query}");
             assert_eq!(translate(&address(parameters), |_| None), Ok(address(translated)));
@@ -248,6 +289,11 @@ mod tests {
             ("tls_skip_verify=false", "`tls_skip_verify`"),
             ("sslmode=secret", "`sslmode`"),
             ("sslmode=disable&ssl=true", "both"),
+            ("sslmode=disable&channel_binding=require", "both"),
+            (r#"ssl={"rejectUnauthorized":true,"ca":"secret"}"#, "`ssl`"),
+            ("ssl", "`ssl`"),
+            ("sslcertmode=require", "`sslcertmode`"),
+            ("sslfactory=com.secret.PinningFactory", "`sslfactory`"),
         ] {
             let refusal = translate(&format!("postgres://host?{parameters}"), |_| None).unwrap_err();
             assert!(refusal.contains(cause) && !refusal.contains("secret"), "{refusal}");
