@@ -15,6 +15,7 @@ mod duration;
 pub mod raw_json;
 mod clock;
 mod signal;
+mod stop_signals;
 mod error;
 #[cfg(feature = "contract")]
 mod payload_probes;

@@ -38,6 +38,7 @@ pub use crate::{
     producer::Hooks,
     queue::application::{Application, QueueNames},
     status::{GROUP_KEY, Track, follow_up_column, follow_up_id, group_of},
+    stop_signals::watch_early_signals,
     worker::after_drain,
 };
 

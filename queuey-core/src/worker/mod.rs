@@ -13,6 +13,7 @@ use tracing::info;
 use crate::{
     Backend, BoxFuture, Error, Job, QueueSet, Result, RetryPolicy, SameSet,
     observe::{Observation, StallReason},
+    stop_signals::{StopSignals, has_early_signal},
     worker::{
         cancel::follower::{limit_waits, spawn_follower},
         control::listener::spawn_listener,
@@ -25,7 +26,7 @@ use crate::{
         run::{executor::Executor, reconciler::PauseReconciler},
         schedules::task::spawn_schedule_tasks,
         shared::WorkerShared,
-        shutdown::{StopSignals, close_backend, drain, next_stop_request, run_until_stopped},
+        shutdown::{close_backend, drain, next_stop_request, run_until_stopped},
         sources::spawn_movers,
     },
 };
@@ -177,6 +178,23 @@ impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {
     ///
     /// With a database, call `store.run_until_signal(worker)` instead, which also stops the store.
     ///
+    /// If the program is process 1, as in a container, a signal counts from its first connect to RabbitMQ or to a
+    /// store's database server. The worker then returns without starting a job.
+    ///
+    /// From this call on, those signals no longer end the process, even after the worker has ended. So don't leave the
+    /// call to a spawned task, and end the rest of the program with the worker:
+    ///
+    /// ```
+    /// # extern crate queuey_core as queuey;
+    /// # use queuey::{QueueSet, Worker};
+    /// # async fn serve_until(_: impl Future<Output = ()>) {}
+    /// # async fn run<Q: QueueSet>(worker: Worker<Q>) -> queuey::Result<()> {
+    /// let server = serve_until(worker.handle().ended());
+    /// let (ran, ()) = tokio::join!(worker.run_until_signal(), server);
+    /// ran?;
+    /// # Ok(()) }
+    /// ```
+    ///
     /// # Errors
     ///
     /// The errors of [`run`](Self::run), and [`Error::Backend`] if the signal handlers can't be installed.
@@ -217,12 +235,20 @@ fn run_until_signal(
     Box::pin(async move {
         let mut signals = StopSignals::listen()
             .map_err(|error| Error::backend(format!("the process can't listen to signals: {error}")))?;
-        let signalled = async {
-            signals.next().await;
-            info!(
-                "signal received: worker shuts down; another signal, a second later or more, stops it at once"
-            );
+        // This check follows the listener, so that no signal falls between the two.
+        let is_stopped = has_early_signal();
+        if is_stopped {
+            info!("a signal has arrived during the start: worker starts no job");
             shared.shutdown.cancel();
+        }
+        let signalled = async {
+            if !is_stopped {
+                signals.next().await;
+                info!(
+                    "signal received: worker shuts down; another signal, a second later or more, stops it at once"
+                );
+                shared.shutdown.cancel();
+            }
             next_stop_request(&mut signals, Instant::now()).await;
             info!("second signal received: worker stops at once");
             shared.stop_now.cancel();

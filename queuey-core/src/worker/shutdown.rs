@@ -1,6 +1,6 @@
-//! Graceful shutdown: stop signals, the drain with its deadline, and closing the backend.
+//! Graceful shutdown: a second stop signal, the drain with its deadline, and closing the backend.
 
-use std::{future::Future, io, time::Duration};
+use std::{future::Future, time::Duration};
 
 use tokio::time::Instant;
 use tracing::{error, info, warn};
@@ -8,6 +8,7 @@ use tracing::{error, info, warn};
 use crate::{
     Backend, RunReport, WorkerHandle, clock,
     error::format_error_chain,
+    stop_signals::StopSignals,
     worker::{receive::Consumers, run::executor::Executor, shared::WorkerShared},
 };
 
@@ -103,50 +104,6 @@ pub(crate) async fn close_backend(backend: &dyn Backend, shared: &WorkerShared) 
         Ok(Ok(())) => {}
         Ok(Err(error)) => error!(error = format_error_chain(&error), "the backend was closed with an error"),
         Err(_) => error!("the backend did not close in time"),
-    }
-}
-
-/// The signals that ask a process to end.
-#[cfg(unix)]
-pub(crate) struct StopSignals {
-    interrupt: tokio::signal::unix::Signal,
-    terminate: tokio::signal::unix::Signal,
-}
-
-#[cfg(unix)]
-impl StopSignals {
-    pub(crate) fn listen() -> io::Result<Self> {
-        use tokio::signal::unix::{SignalKind, signal};
-        Ok(StopSignals {
-            interrupt: signal(SignalKind::interrupt())?,
-            terminate: signal(SignalKind::terminate())?,
-        })
-    }
-
-    /// Resolves on the next SIGINT or SIGTERM.
-    pub(crate) async fn next(&mut self) {
-        tokio::select! {
-            _ = self.interrupt.recv() => {}
-            _ = self.terminate.recv() => {}
-        }
-    }
-}
-
-/// The signals that ask a process to end.
-#[cfg(not(unix))]
-pub(crate) struct StopSignals;
-
-#[cfg(not(unix))]
-impl StopSignals {
-    pub(crate) fn listen() -> io::Result<Self> {
-        Ok(StopSignals)
-    }
-
-    /// Resolves on the next Ctrl-C.
-    pub(crate) async fn next(&mut self) {
-        if tokio::signal::ctrl_c().await.is_err() {
-            std::future::pending::<()>().await;
-        }
     }
 }
 

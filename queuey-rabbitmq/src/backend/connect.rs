@@ -5,7 +5,10 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 #[cfg(doc)]
 use queuey_core::Error;
-use queuey_core::{__private::Spill, Result};
+use queuey_core::{
+    __private::{Spill, watch_early_signals},
+    Result,
+};
 use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 use tracing::info;
@@ -60,6 +63,7 @@ impl RabbitMqBackend {
     /// - `Error::AccessRefused` if the broker refuses the login.
     /// - `Error::Backend` for other invalid options and connection failures.
     pub async fn with_options(url: &str, options: RabbitMqOptions) -> Result<Self> {
+        watch_early_signals();
         let mut addresses = options.all_addresses(url)?;
         match Self::open(addresses.clone(), options.clone()).await {
             // A trailing `/` names the virtual host with an empty name, but nearly always means the default one.

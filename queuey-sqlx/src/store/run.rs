@@ -18,6 +18,9 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     /// With [`close_backend_on_shutdown`](queuey_core::WorkerBuilder::close_backend_on_shutdown), the backend closes after the
     /// stop. The store can still enqueue afterwards, and the relay of another process publishes those jobs.
     ///
+    /// The signals no longer end the process after this call, so end a web server with the worker, as
+    /// [`Worker::run_until_signal`] shows.
+    ///
     /// # Errors
     ///
     /// [`Error::Queue`](crate::Error::Queue) with the worker's error.

@@ -7,7 +7,7 @@
 //! `worker ADDRESS QUEUE chain CHAINS` enqueues chains of five jobs.
 //!
 //! With `IN_PLACE_LIMIT` in the environment, the program uses `retry_in_place` and a quorum queue with that
-//! redelivery limit.
+//! redelivery limit. With `WAIT_FOR_BROKER`, it uses `retry_first_connect`.
 
 use std::{
     env,
@@ -70,7 +70,9 @@ fn argument(at: usize) -> String {
 
 #[tokio::main]
 async fn main() -> queuey::Result<()> {
-    let options = RabbitMqOptions::default().retry_in_place(IN_PLACE_LIMIT.is_some());
+    let options = RabbitMqOptions::default()
+        .retry_in_place(IN_PLACE_LIMIT.is_some())
+        .retry_first_connect(env::var_os("WAIT_FOR_BROKER").is_some());
     let backend = Arc::new(RabbitMqBackend::with_options(&argument(1), options).await?);
     match argument(3).as_str() {
         "work" => work(backend).await,

@@ -2,6 +2,7 @@
 
 use std::io::ErrorKind::NotFound;
 
+use queuey_core::store::watch_early_signals;
 use sqlx::{Connection, pool::PoolOptions};
 use tokio::time::timeout;
 
@@ -46,6 +47,7 @@ async fn open_file<DB: Database>(url: &str) -> Result<sqlx::Pool<DB>> {
 }
 
 async fn open_server<DB: Database>(url: &str) -> Result<sqlx::Pool<DB>> {
+    watch_early_signals();
     let options = PoolOptions::<DB>::new().after_release(|connection, _| {
         Box::pin(async { Ok(matches!(timeout(PING_TIMEOUT, connection.ping()).await, Ok(Ok(())))) })
     });

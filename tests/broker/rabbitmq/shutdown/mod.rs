@@ -2,3 +2,4 @@
 
 mod permanent_failures;
 mod unresponsive_broker;
+mod early_signals;
