@@ -64,6 +64,7 @@ pub(crate) mod unraw;
 /// | `rename(serialize = "…")` or `rename_all(serialize = "…")` | use one name in both directions |
 /// | a NaN or infinite float, which becomes `null` | use finite floats |
 /// | a 128-bit number or numeric map key in a tagged, untagged or flattened type | use a string |
+/// | a float in such a type, if any crate turns on serde_json's `arbitrary_precision` | use `serde_json::Number` |
 /// | `deny_unknown_fields` with `flatten` or `skip_deserializing` | remove one of the attributes |
 /// | a variant of an untagged enum that also matches an earlier variant | put the larger variant first |
 /// | `Some(None)` | use a type whose JSON distinguishes it from `None` |

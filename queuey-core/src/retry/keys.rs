@@ -51,7 +51,7 @@ impl Serialize for JitterKey {
 impl<'de> Deserialize<'de> for JitterKey {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         struct Visitor;
-        impl de::Visitor<'_> for Visitor {
+        impl<'de> de::Visitor<'de> for Visitor {
             type Value = JitterKey;
 
             fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
@@ -64,6 +64,15 @@ impl<'de> Deserialize<'de> for JitterKey {
 
             fn visit_f64<E>(self, fraction: f64) -> Result<JitterKey, E> {
                 Ok(JitterKey(fraction.into()))
+            }
+
+            /// With its feature `arbitrary_precision`, serde_json passes a fraction as a map.
+            fn visit_map<A: de::MapAccess<'de>>(self, map: A) -> Result<JitterKey, A::Error> {
+                let number = serde_json::Number::deserialize(de::value::MapAccessDeserializer::new(map));
+                match number.ok().and_then(|number| number.as_f64()) {
+                    Some(fraction) => self.visit_f64(fraction),
+                    None => Err(de::Error::invalid_type(de::Unexpected::Map, &self)),
+                }
             }
         }
         deserializer.deserialize_any(Visitor)

@@ -10,6 +10,7 @@ mod features;
 mod linking;
 mod lints;
 mod manifests;
+mod settings;
 mod spans;
 mod unique_jobs;
 

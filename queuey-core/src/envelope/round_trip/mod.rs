@@ -177,7 +177,7 @@ fn refusal<J: Job>(why: &str, source: Option<serde_json::Error>) -> Error {
 }
 
 /// Fragments of serde's error messages, each with the advice to append.
-const ADVICE: [(&str, &str); 7] = [
+const ADVICE: [(&str, &str); 8] = [
     (
         "missing field",
         "; a field that may be left out needs `#[serde(default)]`, and every field needs the same name for writing and reading",
@@ -189,6 +189,10 @@ const ADVICE: [(&str, &str); 7] = [
     ),
     ("128 is not supported", "; 128-bit numbers are not supported in a tagged, untagged or flattened type"),
     ("invalid type: string", "; in a tagged, untagged or flattened type a map needs string keys"),
+    (
+        "invalid type: map, expected f",
+        "; if any crate turns on serde_json's `arbitrary_precision`, a tagged, untagged or flattened type needs `serde_json::Number` in place of a float",
+    ),
     ("invalid type: null", "; a float that is NaN or infinite is written as `null`"),
     ("recursion limit", "; nesting is limited to 127 levels"),
 ];

@@ -19,6 +19,7 @@ use crate::{
 
 /// Logs all warnings that follow from the settings. `overrides` has the retry overrides by queue name.
 pub(crate) fn warn_of_risky_settings(settings: &Settings, overrides: &HashMap<&'static str, RetryPolicy>) {
+    warn_of_aborting_panics();
     warn_of_unused_settings(settings, overrides);
     warn_of_expiry(settings);
     warn_of_idle_slots(settings);
@@ -29,6 +30,14 @@ pub(crate) fn warn_of_risky_settings(settings: &Settings, overrides: &HashMap<&'
         warn_of_limited_handlers(settings, queue);
         warn_of_shards_without_keys(settings, queue);
         warn_of_unlimited_neighbours(settings, queue);
+    }
+}
+
+fn warn_of_aborting_panics() {
+    if cfg!(panic = "abort") {
+        warn!(
+            "the program is built with `panic = \"abort\"`, so a handler's panic ends the process instead of one attempt, and all running jobs start again: remove that line from the profile in Cargo.toml"
+        );
     }
 }
 

@@ -1,0 +1,99 @@
+//! Settings of a program's build that change queuey: the crate `log`, aborting panics, and exact JSON numbers.
+
+use super::{SERDE, TinyCrate, dependency};
+
+const MANIFEST: &str = r#"
+log = "0.4"
+serde_json = { version = "1", features = ["arbitrary_precision"] }
+tokio = { version = "1", features = ["macros", "rt"] }
+
+[profile.dev]
+panic = "abort"
+"#;
+
+const MAIN: &str = r##"
+use queuey::{RetryPolicy, prelude::*};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+enum Set {
+    Work,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Amount {
+    euros: f64,
+}
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Set::Work, name = "charge")]
+struct Charge;
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Set::Work, name = "refund")]
+struct Refund {
+    #[serde(flatten)]
+    amount: Amount,
+}
+
+#[derive(Deserialize)]
+struct Settings {
+    #[serde(flatten)]
+    retry: RetryPolicy,
+}
+
+struct Printer;
+
+impl log::Log for Printer {
+    fn enabled(&self, _: &log::Metadata) -> bool {
+        true
+    }
+
+    fn log(&self, record: &log::Record) {
+        println!("{} {}", record.level(), record.args());
+    }
+
+    fn flush(&self) {}
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> queuey::Result<()> {
+    log::set_logger(&Printer).unwrap();
+    log::set_max_level(log::LevelFilter::Warn);
+
+    let policy = r#"{"jitter": 0.2}"#;
+    println!("plain {:?}", serde_json::from_str::<RetryPolicy>(policy).map(|policy| policy.jitter));
+    println!("flattened {:?}", serde_json::from_str::<Settings>(policy).map(|settings| settings.retry.jitter));
+
+    let backend = Arc::new(MemoryBackend::new());
+    let producer = Producer::<Set>::new(backend.clone()).await?;
+    println!("refused {}", producer.enqueue(&Refund { amount: Amount { euros: 0.5 } }).await.unwrap_err());
+
+    producer.enqueue(&Charge).await?;
+    let handler = FnHandler::<Charge, _>::new(async |_, _| Err(JobError::fatal_msg("no card")));
+    let worker = Worker::<Set>::builder(backend).handler(handler).allow_missing_handlers().build().await?;
+    let handle = worker.handle();
+    let is_dead = async {
+        while handle.stats().dead.is_empty() {
+            tokio::task::yield_now().await;
+        }
+    };
+    worker.run_until(is_dead).await.map(drop)
+}
+"##;
+
+#[test]
+fn a_program_with_log_aborting_panics_and_exact_numbers_gets_its_records_and_advice() {
+    let manifest = format!("[dependencies]\n{}{SERDE}{MANIFEST}", dependency("queuey", "queuey", ""));
+    let tiny = TinyCrate::new("settings").package("settings", 2024, &manifest).file("src/main.rs", MAIN);
+    let printed = tiny.cargo(&["run", "--quiet"]).clean();
+    let expected = [
+        &["ERROR", "no card", "job_id="][..],
+        &["WARN", r#"`panic = "abort"`"#],
+        &["plain Ok(Proportional(0.2))"],
+        &["flattened Ok(Proportional(0.2))"],
+        &["refused", "`arbitrary_precision`"],
+    ];
+    let count =
+        |words: &[&str]| printed.lines().filter(|line| words.iter().all(|it| line.contains(it))).count();
+    assert_eq!(expected.map(count), [1; 5], "{printed}");
+}
