@@ -24,11 +24,24 @@ impl Credentials {
     }
 
     /// Sets how long the password is valid. After three quarters of that time, the backend asks for new
-    /// credentials and sends the new password over the open connection.
+    /// credentials and sends the new password over the open connection. That connection keeps its user, so the
+    /// backend logs a warning if the user's name has changed.
     #[must_use]
     pub fn valid_for(self, time: Duration) -> Self {
         Credentials { valid_for: Some(time), ..self }
     }
+
+    /// Returns `None` if the password doesn't expire.
+    pub(crate) fn into_expiring_login(self) -> Option<ExpiringLogin> {
+        Some(ExpiringLogin { user: self.user, valid_for: self.valid_for? })
+    }
+}
+
+/// The user of an open connection, and the time for which its password was valid at the login.
+#[derive(Clone)]
+pub(crate) struct ExpiringLogin {
+    pub(crate) user: String,
+    pub(crate) valid_for: Duration,
 }
 
 impl fmt::Debug for Credentials {

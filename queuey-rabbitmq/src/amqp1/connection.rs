@@ -29,6 +29,7 @@ use super::{
 };
 use crate::{
     amqp::connection::{Dialler, LiveConnection},
+    credentials::Credentials,
     error::format_error_chain,
 };
 
@@ -116,9 +117,9 @@ impl Connections {
         };
         self.dialler.closers.spawn(driver.run(closed.clone()));
 
-        let valid_for = credentials.and_then(|login| login.valid_for);
+        let login = credentials.and_then(Credentials::into_expiring_login);
         let renewed = sessions.clone();
-        self.dialler.spawn_password_renewal(LABEL, valid_for, closed, move |password| {
+        self.dialler.spawn_password_renewal(LABEL, login, closed, move |password| {
             let session = renewed.begin(0).ok_or("the broker allows no further session");
             async move { update_password(session?, &password).await }
         });

@@ -119,8 +119,8 @@ impl Dialler {
             match self.dial_one(&self.addresses[index].with_credentials(credentials.as_ref())).await {
                 Ok(dialled) => {
                     *last() = Some(index);
-                    let valid_for = credentials.and_then(|credentials| credentials.valid_for);
-                    let live = Arc::new(LiveConnection { valid_for, ..dialled });
+                    let login = credentials.and_then(Credentials::into_expiring_login);
+                    let live = Arc::new(LiveConnection { login, ..dialled });
                     self.open.add(&live);
                     return Ok(live);
                 }

@@ -41,6 +41,7 @@ pub(crate) use supervise::MIN_HEALTHY_UPTIME;
 
 use crate::{
     amqp::channels::{Channel, Channels},
+    credentials::ExpiringLogin,
     error::{failure, format_error_chain, is_unreachable},
     event::ConnectionEvent,
     options::RabbitMqOptions,
@@ -144,9 +145,8 @@ pub(crate) struct LiveConnection {
     closed: OnceCell<()>,
     /// Socket address of the connected node. `None` if the host name resolves to only one node.
     node_address: Option<SocketAddr>,
-    /// Time for which the password was valid when the connection was made. `None` if the password does not
-    /// expire.
-    valid_for: Option<Duration>,
+    /// `None` if the password does not expire.
+    login: Option<ExpiringLogin>,
 }
 
 impl LiveConnection {
@@ -165,7 +165,7 @@ impl LiveConnection {
             since: Instant::now(),
             closed: OnceCell::new(),
             node_address: None,
-            valid_for: None,
+            login: None,
         }
     }
 

@@ -7,7 +7,10 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use super::{Dialler, LiveConnection};
-use crate::error::{describe, format_error_chain};
+use crate::{
+    credentials::ExpiringLogin,
+    error::{describe, format_error_chain},
+};
 
 /// Pause after a renewal that failed.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
@@ -28,7 +31,7 @@ impl Dialler {
         let live = self.dial().await?;
         // A weak reference: a connection that was replaced is closed when its last user drops it.
         let weak = Arc::downgrade(&live);
-        self.spawn_password_renewal(label, live.valid_for, live.lost.clone(), move |password| {
+        self.spawn_password_renewal(label, live.login.clone(), live.lost.clone(), move |password| {
             let live = weak.upgrade();
             async move {
                 let live = live.ok_or("the connection is closed")?;
@@ -40,22 +43,32 @@ impl Dialler {
     }
 
     /// Spawns a task that passes each new password to `update` until `lost` fires. Does nothing if
-    /// `valid_for` is `None`.
+    /// `login` is `None`.
     pub(crate) fn spawn_password_renewal<F: Future<Output = Result<(), String>> + Send>(
         &self,
         label: &'static str,
-        valid_for: Option<Duration>,
+        login: Option<ExpiringLogin>,
         lost: CancellationToken,
         update: impl Fn(String) -> F + Send + 'static,
     ) {
-        let Some(source) = self.credentials.clone() else { return };
+        let Some((source, login)) = self.credentials.clone().zip(login) else { return };
         let timeout = self.timeout;
-        let mut next = valid_for.map(renewal_delay);
+        let mut next = Some(renewal_delay(login.valid_for));
+        let mut has_warned = false;
         let renewing = async move {
             while let Some(wait) = next {
                 tokio::time::sleep(wait).await;
                 let renewed = match source.get(timeout).await {
-                    Ok(credentials) => update(credentials.password).await.map(|()| credentials.valid_for),
+                    Ok(credentials) => {
+                        // The password is still sent, because OAuth 2 ignores the user's name.
+                        if credentials.user != login.user && !std::mem::replace(&mut has_warned, true) {
+                            warn!(
+                                who = label,
+                                "the new credentials have another user, but an open connection keeps its user, whose deletion restarts the running jobs: rotate only the password, or keep the former user until this process ends"
+                            );
+                        }
+                        update(credentials.password).await.map(|()| credentials.valid_for)
+                    }
                     Err(error) => Err(format_error_chain(&error)),
                 };
                 next = match renewed {

@@ -250,6 +250,26 @@ async fn a_password_that_changes_needs_no_restart() {
     assert_eq!(Admin::new(node.url()).ready(&work.name).await, 2);
 }
 
+#[tokio::test]
+async fn a_renewal_with_another_user_is_reported_once_for_each_connection() {
+    let (log, _guard) = queuey_broker_tests::captured();
+    let node = Node::start().await;
+    // The user and the number of calls.
+    let state = Arc::new(Mutex::new(("guest", 0)));
+    let known = state.clone();
+    let options = RabbitMqOptions::default().credentials(move || {
+        let mut known = known.lock().unwrap();
+        known.1 += 1;
+        std::future::ready(Ok(Credentials::new(known.0, "guest").valid_for(SECOND)))
+    });
+    let (_backend, _) = connect(node.url(), options).await;
+    for (user, warnings) in [("guest", 0), ("next-lease", 1)] {
+        *state.lock().unwrap() = (user, 0);
+        until("the password is renewed twice", || state.lock().unwrap().1 > 2).await;
+        assert_eq!(log.lines_with(&["WARN", "another user"]), warnings, "{}", log.text());
+    }
+}
+
 /// A connection that was replaced because it ran out of channels keeps its consumers and deliveries.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_replaced_connection_gets_new_passwords_as_well() {
