@@ -293,7 +293,7 @@ pub fn derive_event(item: TokenStream) -> TokenStream {
 /// |---|---|---|
 /// | `concurrency = 4` | the worker's | maximum concurrent jobs of this type per worker, at least 1 |
 /// | `timeout = "30s"` | the job's, then the worker's | time limit of one attempt |
-/// | `batch = 200` | single jobs | maximum number of jobs in one call, 1 to 32767 |
+/// | `batch = 200` | single jobs | maximum number of jobs in one call, 1 to 32767: a number or a `usize` constant |
 /// | `within = "2s"` | 500 ms | maximum time that a job waits for its batch to fill; needs `batch` |
 /// | `crate = "path"` | found in `Cargo.toml` | path to queuey for the generated code |
 ///

@@ -91,6 +91,11 @@ impl<'a> Value<'a> {
         (!name.contains(char::is_lowercase)).then(|| path.to_token_stream())
     }
 
+    /// Returns `true` if the key has a value, and that is no literal.
+    pub(crate) fn is_expression(&self) -> bool {
+        self.expr.is_some_and(|expr| !matches!(expr, Expr::Lit(_)))
+    }
+
     /// Reads the text of a valid rate.
     pub(crate) fn rate(&self) -> syn::Result<String> {
         let expected = "a rate such as \"100/s\" or \"100/15m\", with a period of at most a day";

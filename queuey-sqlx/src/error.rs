@@ -39,7 +39,10 @@ pub enum Error {
     #[error("this database user may not update queuey's tables: run `queuey outbox migrate` as their owner")]
     MigrationDenied(#[source] sqlx::Error),
     /// The tables of tracked jobs are missing. Roll the transaction back.
-    #[error("tracked jobs and groups need version 3 of queuey's tables: {MIGRATION_HINT}")]
+    #[error(
+        "tracked jobs and groups need version 3 of queuey's tables: {MIGRATION_HINT}; if they exist, check the connection's \
+         database, and on PostgreSQL its search path"
+    )]
     NoStatusTables,
     /// The tables of tags and of limits are missing, or this user may not use them.
     #[error(
@@ -125,13 +128,14 @@ pub(crate) const MIGRATION_HINT: &str = "call `queuey_sqlx::migrate`, or run `qu
 pub struct LibraryError {
     error: BoxError,
     state: Option<String>,
+    advice: Option<&'static str>,
 }
 
 impl Error {
     /// Wraps the error of a [`Connection`](crate::connection::Connection). `state` is the SQLSTATE, such as `23505`, if the
     /// server has refused a statement.
     pub fn of_library(error: impl Into<BoxError>, state: Option<String>) -> Self {
-        Error::Library(LibraryError { error: error.into(), state })
+        Error::Library(LibraryError { error: error.into(), state, advice: None })
     }
 
     /// Returns the error of the library if it has the type `E`.
@@ -140,8 +144,11 @@ impl Error {
     ///
     /// Returns any other error unchanged.
     pub fn into_library<E: std::error::Error + 'static>(self) -> Result<E> {
-        let Error::Library(LibraryError { error, state }) = self else { return Err(self) };
-        error.downcast().map(|own| *own).map_err(|error| Self::of_library(error, state))
+        let Error::Library(LibraryError { error, state, advice }) = self else { return Err(self) };
+        error
+            .downcast()
+            .map(|own| *own)
+            .map_err(|error| Error::Library(LibraryError { error, state, advice }))
     }
 
     /// Returns `true` if the server has refused a statement, as opposed to being unreachable.
@@ -158,11 +165,19 @@ impl LibraryError {
     pub fn state(&self) -> Option<&str> {
         self.state.as_deref()
     }
+
+    /// Appends a remedy to the error's text.
+    pub(crate) fn with_advice(self, advice: &'static str) -> Self {
+        LibraryError { advice: Some(advice), ..self }
+    }
 }
 
 impl fmt::Display for LibraryError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.error.fmt(f)
+        match self.advice {
+            Some(advice) => write!(f, "{}: {advice}", self.error),
+            None => self.error.fmt(f),
+        }
     }
 }
 

@@ -32,13 +32,18 @@ pub(super) fn format_distinct_from(duration: Duration, other: Duration) -> Strin
     }
 }
 
-pub(super) fn similar_states_hint(similar: &[(&str, Place)]) -> String {
+pub(super) fn missing_state_hint(state: &str, similar: &[(&str, Place)]) -> String {
+    let remedy = if state.starts_with("queuey_sqlx::store::Store<") {
+        "build the worker with `store.worker()`, which also adds the store's layers"
+    } else {
+        "give the worker one with `.state(...)`"
+    };
     let given = similar.iter().map(|(state, place)| {
         format!(
             "; the `{state}` given at {place} is another type: give it as the type that the handler takes"
         )
     });
-    given.collect()
+    given.fold(remedy.to_owned(), |text, hint| text + &hint)
 }
 
 pub(super) fn missing_handler_hint(undiscovered: Option<&Origin>) -> String {

@@ -15,7 +15,7 @@ mod unanswered;
 pub use details::{Body, Origin, Place};
 use format::{
     bullet_list, describe_differences, describe_failures, format_distinct_from, missing_handler_hint,
-    similar_states_hint,
+    missing_state_hint,
 };
 pub use mismatch::{Difference, queue_mismatch_error};
 pub use sources::format_error_chain;
@@ -308,7 +308,7 @@ pub enum BuildError {
         second: (&'static str, Place),
     },
     /// A handler takes a state that the worker was not given.
-    #[error("handler {handler} takes a `State<{state}>`: give the worker one with `.state(...)`{}", similar_states_hint(.similar))]
+    #[error("handler {handler} takes a `State<{state}>`: {}", missing_state_hint(.state, .similar))]
     MissingState {
         /// The type of the state.
         state: &'static str,

@@ -89,7 +89,8 @@ pub(crate) mod unraw;
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a job",
     label = "expected a job",
-    note = "put `#[derive(Job)]` on it, and name its queue with `#[job(queue = ...)]`"
+    note = "put `#[derive(Job)]` on it, and name its queue with `#[job(queue = ...)]`",
+    note = "for a type of another crate, such as a `Vec`, derive it on a wrapper with the same JSON: `struct Rows(Vec<Row>);`"
 )]
 pub trait Job: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// The queue set the job belongs to.

@@ -46,7 +46,7 @@ impl Handler {
         let wanted = hygienic_ident("__wanted");
         let job_arg = hygienic_ident("__job");
         let ctx = hygienic_ident("__ctx");
-        let size = self.batch.value().map(|size| Literal::u16_unsuffixed(*size)).map(|size| quote!(#size,));
+        let size = self.batch.value().map(|size| quote!(#size,));
         // Trait errors should point at the parameter's type.
         let extractors = args.iter().zip(spans).map(|(arg, span)| match size {
             Some(_) => quote_spanned!(span=> let #arg = #wanted.batch_arg();),

@@ -1,6 +1,6 @@
 //! Parsing of the function signature and the `#[handler]` keys.
 
-use proc_macro2::{Ident, Span, TokenStream, TokenTree};
+use proc_macro2::{Ident, Literal, Span, TokenStream, TokenTree};
 use quote::ToTokens;
 use syn::{
     Attribute, FnArg, MacroDelimiter, MetaList, PatType, Path, Signature, Visibility,
@@ -12,6 +12,7 @@ use crate::{
     errors::Errors,
     keys::{Key, Keys},
     paths,
+    value::Value,
 };
 
 /// A parsed `#[handler]` function and its keys.
@@ -20,7 +21,8 @@ pub(super) struct Handler {
     pub(super) signature: Signature,
     pub(super) concurrency: Key<u32>,
     pub(super) timeout: Key<Millis>,
-    pub(super) batch: Key<u16>,
+    /// A number, or the path of a constant.
+    pub(super) batch: Key<TokenStream>,
     pub(super) within: Key<Millis>,
     pub(super) runtime: Key<Path>,
 }
@@ -37,8 +39,7 @@ impl Handler {
         let mut keys = Keys::from_list(&list, errors);
         let concurrency = keys.take("concurrency", |value| value.integer_in(1..=u32::MAX));
         let timeout = keys.take("timeout", duration::read);
-        // The prefetch must hold two batches.
-        let batch = keys.take("batch", |value| value.integer_in(1..=u16::MAX / 2));
+        let batch = keys.take("batch", read_batch_size);
         let within = keys.take("within", duration::read);
         let runtime = keys.take("crate", paths::read_crate_path);
         if !keys.finish().may_be_misspelled("batch") && batch.is_absent() {
@@ -55,6 +56,20 @@ impl Handler {
             FnArg::Receiver(_) => None,
         })
     }
+}
+
+/// Reads a number or a constant. `build()` checks the value of a constant.
+fn read_batch_size(value: &Value<'_>) -> syn::Result<TokenStream> {
+    if let Some(constant) = value.constant() {
+        return Ok(constant);
+    }
+    if value.is_expression() {
+        let expected = "a whole number or a `usize` constant (for a size from the environment, use `FnBatchHandler::new(size, …)`)";
+        return Err(value.expected_error(expected));
+    }
+    // The prefetch must hold two batches.
+    let size = value.integer_in(1..=u16::MAX / 2)?;
+    Ok(Literal::u16_unsuffixed(size).to_token_stream())
 }
 
 /// Returns the span of the first identifier `word`, if any. Searches nested groups too.

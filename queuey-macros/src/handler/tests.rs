@@ -63,6 +63,8 @@ fn each_mistake_in_the_keys_is_one_error() {
         ("concurrency = 0", "`concurrency`: expected a whole number from 1 to 4294967295"),
         ("concurrency = \"4\"", "found `\"4\"`"),
         ("batch = 0, within = 1", "`batch`: expected a whole number from 1 to 32767"),
+        ("batch = *SIZE", "use `FnBatchHandler::new(size, …)`"),
+        ("batch = size()", "use `FnBatchHandler::new(size, …)`"),
         ("batch_size = 5, within = 1", "did you mean `batch`?"),
         ("within = 1", "`within` needs a batch size"),
         ("concurrency = -1", "found `-1`"),

@@ -105,17 +105,6 @@ pub(crate) async fn within<T>(limit: Duration, work: impl Future<Output = Result
     })
 }
 
-/// Converts the error of a statement. For a missing table of statuses, the result says what to run.
-pub(super) fn explain(error: Error) -> Error {
-    let is_named = |table: &&str| error.to_string().contains(table);
-    if Failure::of(&error) == Failure::MissingTable
-        && ["queuey_jobs", "queuey_groups", "queuey_cursors"].iter().any(is_named)
-    {
-        return Error::NoStatusTables;
-    }
-    error
-}
-
 /// Returns `true` if MySQL has rolled back the whole transaction to end a deadlock.
 pub(crate) fn is_deadlock(error: &Error) -> bool {
     matches!(error, Error::Database(sqlx::Error::Database(refusal)) if refusal.code().as_deref() == Some("40001"))

@@ -14,7 +14,8 @@ use crate::{
         connection::{Rows, Value},
         dialect::{Dialect, Mode},
         driver::Pooled,
-        failure::{Failure, TIMEOUT, explain, within},
+        failure::{Failure, TIMEOUT, within},
+        missing_tables::explain,
         pool::Pool,
     },
 };

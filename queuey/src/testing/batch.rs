@@ -14,6 +14,7 @@ use crate::{
 /// # Panics
 ///
 /// Panics if a job fails to serialize or deserialize, or if the handler panics.
+#[must_use = "a job may have failed: check its result"]
 pub async fn run_batch<J: Job, F: Future<Output: IntoJobResult>>(
     handler: impl FnOnce(JobBatch<J>) -> F,
     jobs: &[J],
@@ -27,6 +28,7 @@ pub async fn run_batch<J: Job, F: Future<Output: IntoJobResult>>(
 /// # Panics
 ///
 /// Panics if a job fails to serialize or deserialize, or if the handler panics.
+#[must_use = "a job may have failed: check its result"]
 pub async fn run_batch_with<J: Job, F: Future<Output: IntoJobResult>>(
     handler: impl FnOnce(JobBatch<J>) -> F,
     jobs: &[J],

@@ -120,6 +120,26 @@ async fn a_tenant_gets_its_own_tables_from_a_path_with_only_its_schema() {
 }
 
 #[tokio::test]
+async fn an_enqueue_with_another_search_path_names_the_remedy_and_keeps_the_error_of_the_server() {
+    let database = with_version::<Postgres>(4).await;
+    let store = queuey_sqlx::Store::<Work, Postgres>::without_relay(database.pool.clone(), memory().await);
+    let store = store.await.unwrap();
+    let elsewhere = connect_with::<Postgres>(&database.url, "set search_path = elsewhere");
+    for is_unique in [false, true] {
+        let mut tx = elsewhere.begin().await.unwrap();
+        let error = if is_unique {
+            store.on(&mut tx).enqueue_unique(&Order(0), Unique::key(0)).await.unwrap_err()
+        } else {
+            store.on(&mut tx).enqueue(&Order(0)).await.unwrap_err()
+        };
+        let text = error.to_string();
+        assert!(text.contains("does not exist") && text.contains("search path"), "{text}");
+        let queuey_sqlx::Error::Database(sqlx::Error::Database(refusal)) = error else { panic!("{error:?}") };
+        assert_eq!(refusal.downcast::<sqlx::postgres::PgDatabaseError>().code(), "42P01");
+    }
+}
+
+#[tokio::test]
 async fn a_mixture_that_is_no_set_is_refused_with_both_schemas() {
     let version_3 = scripts::<Postgres>()[1..4].concat();
     for (version, mixing) in [

@@ -225,3 +225,20 @@ async fn a_worker_without_schedules_runs_only_the_enqueued_jobs() {
     let later = Schedule::every(Duration::from_secs(1)).job(|_| Mail(0));
     Running::start(worker.schedule(later)).await.until_ended(1).await;
 }
+
+#[tokio::test]
+async fn a_worker_that_lacks_its_store_is_pointed_to_the_builder_of_the_store() {
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+    enum Forgetful {
+        Work,
+    }
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Forgetful::Work, name = "forward")]
+    struct Forward;
+    #[handler]
+    async fn forward(_: Forward, _: State<queuey_sqlx::Store<Forgetful, sqlx::Postgres>>) {}
+
+    let worker = Worker::<Forgetful>::builder(Arc::new(MemoryBackend::new())).discover_handlers();
+    let text = worker.build().await.unwrap_err().to_string();
+    assert!(text.contains("`store.worker()`") && !text.contains(".state("), "{text}");
+}

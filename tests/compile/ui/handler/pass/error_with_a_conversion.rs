@@ -30,7 +30,9 @@ async fn asked(_: Asked) -> Result<u8, AppError> {
     work().map(|()| 1)
 }
 
-#[handler(batch = 10)]
+const SIZE: usize = 10;
+
+#[handler(batch = SIZE)]
 async fn batched(_: queuey::JobBatch<Batched>) -> Result<(), AppError> {
     work()
 }
