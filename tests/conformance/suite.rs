@@ -82,7 +82,7 @@ macro_rules! suite {
             cases::batches {
                 a_batch_starts_when_it_is_full_or_due,
                 each_job_of_a_batch_has_its_own_outcome,
-                the_jobs_of_a_crashed_batch_run_one_by_one,
+                a_batch_stays_together_after_one_crash_and_runs_one_by_one_after_two,
                 a_shutdown_and_a_pause_return_a_filling_batch_for_the_next_batch,
             }
             cases::panics {

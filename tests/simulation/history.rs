@@ -108,6 +108,12 @@ pub(crate) enum Event {
         attempt: u32,
         last_error: Option<u32>,
     },
+    /// A call of the batch handler has `size` jobs. This job has the most redeliveries among them.
+    Batched {
+        job: JobId,
+        redeliveries: u32,
+        size: usize,
+    },
     /// All workers have answered an operator who asked at `called_at`, and these jobs were running.
     Searched {
         called_at: u64,
@@ -351,6 +357,7 @@ impl Event {
             Event::Enqueued { job, .. }
             | Event::Started { job, .. }
             | Event::Retrying { job, .. }
+            | Event::Batched { job, .. }
             | Event::Ended { job, .. }
             | Event::Settled { job, .. }
             | Event::Replayed { job }

@@ -266,6 +266,10 @@ impl Program {
     }
 
     async fn run_batch(self, jobs: JobBatch<Task>) -> JobResult {
+        let counts =
+            jobs.iter().enumerate().map(|(index, task)| (jobs.context(index).redeliveries, task.job));
+        let (redeliveries, job) = counts.max().unwrap();
+        self.recorder.record(Event::Batched { job, redeliveries, size: jobs.len() });
         let runs = jobs.iter().enumerate().map(|(index, task)| self.run(*task, jobs.context(index), false));
         for (index, result) in join_all(runs).await.into_iter().enumerate() {
             result.unwrap_or_else(|error| jobs.fail(index, error));

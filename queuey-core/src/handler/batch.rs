@@ -98,10 +98,10 @@ impl<J> fmt::Debug for JobBatch<J> {
 /// A handler that runs many jobs of one type in one call. Implement `handle` as an `async fn`, and add the
 /// handler with [`batch_handler`](crate::WorkerBuilder::batch_handler).
 ///
-/// Each job keeps its own attempts and outcome. A redelivered job comes in a batch of one, because it may
-/// have crashed a worker.
+/// Each job keeps its own attempts and outcome. From its second redelivery on, a job comes in a batch of
+/// one, because it may have crashed a worker.
 ///
-/// While a redelivered job runs, the handler runs no other call in that worker. A job with an undecodable
+/// While such a job runs, the handler runs no other call in that worker. A job with an undecodable
 /// payload becomes a dead letter, and the call runs without that job. A shutdown republishes the waiting
 /// jobs, so that the next worker can batch them.
 ///

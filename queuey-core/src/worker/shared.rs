@@ -166,6 +166,11 @@ impl WorkerShared {
     /// Prepares for a crash by a possible poison job: waits for its gate, and flushes earlier settlements.
     pub(crate) async fn pass_gate(&self, gate: IsolationGate) {
         let _ = timeout(GATE_TIMEOUT, gate).await;
+        self.prepare_for_crash().await;
+    }
+
+    /// Waits a moment until the broker has the settlements so far.
+    pub(crate) async fn prepare_for_crash(&self) {
         let _ = timeout(GATE_FLUSH_TIMEOUT, self.flush()).await;
     }
 }

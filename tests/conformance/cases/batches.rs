@@ -92,14 +92,21 @@ pub(crate) async fn each_job_of_a_batch_has_its_own_outcome(world: World) {
     worker.stop().await;
 }
 
-pub(crate) async fn the_jobs_of_a_crashed_batch_run_one_by_one(world: World) {
+pub(crate) async fn a_batch_stays_together_after_one_crash_and_runs_one_by_one_after_two(world: World) {
     rows!();
     enqueue(&world, (0..5).map(Row)).await;
-    let endless = FnBatchHandler::<Row, _>::new(5, async |_| std::future::pending().await).within(LONG);
-    let crashing = Running::start(builder::<Set>(&world).batch_handler(endless)).await;
-    until("the batch runs", || crashing.stats().in_flight == 5).await;
-    crashing.cut_off().await;
-    eventually("all are requeued", async || world.operator.ready(Set::Work.name()).await == 5).await;
+    for _ in 0..2 {
+        let sizes: Log<usize> = Log::default();
+        let endless = FnBatchHandler::<Row, _>::with(5, sizes.clone(), async |sizes: Log<_>, jobs| {
+            note(&sizes, jobs.len());
+            std::future::pending().await
+        });
+        let crashing = Running::start(builder::<Set>(&world).batch_handler(endless.within(LONG))).await;
+        until("the batch runs", || !noted(&sizes).is_empty()).await;
+        assert_eq!(noted(&sizes), [5]);
+        crashing.cut_off().await;
+        eventually("all are requeued", async || world.operator.ready(Set::Work.name()).await == 5).await;
+    }
     // Each call records its size at the start, and a zero at the end.
     let events: Log<usize> = Log::default();
     let handler = FnBatchHandler::<Row, _>::with(5, events.clone(), async |events: Log<_>, jobs| {

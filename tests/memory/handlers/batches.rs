@@ -204,3 +204,61 @@ async fn the_jobs_of_a_batch_keep_their_order_answers_and_chains() {
     assert_eq!(noted(&calls), [vec![0; 3], vec![1; 3], vec![2]]);
     worker.stop().await;
 }
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+enum Crashing {
+    Classic,
+    #[queue(max_priority = 0, redelivery_limit = 0)]
+    Unlimited,
+    #[queue(kind = "quorum")]
+    Quorum,
+    #[queue(redelivery_limit = 1)]
+    Strict,
+}
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = [Crashing::Classic, Crashing::Unlimited, Crashing::Quorum, Crashing::Strict])]
+struct Insert(u16);
+
+/// Returns the sizes of the calls that finish 150 jobs after a number of crashes.
+async fn calls_after(crashes: usize, queue: InsertQueue) -> Vec<usize> {
+    let backend = Arc::new(MemoryBackend::new());
+    let producer = Producer::<Crashing>::new(backend.clone()).await.unwrap();
+    for number in 0..150 {
+        producer.enqueue(&Insert(number).on(queue)).await.unwrap();
+    }
+    let start = async |sizes: &Log<usize>, takes: Duration| {
+        let handler =
+            FnBatchHandler::<Insert, _>::with(100, sizes.clone(), move |sizes: Log<_>, jobs| async move {
+                note(&sizes, jobs.len());
+                sleep(takes).await;
+                Ok(())
+            });
+        Running::start(Worker::<Crashing>::builder(backend.clone()).batch_handler(handler)).await
+    };
+    for _ in 0..crashes {
+        let crashing = start(&Log::default(), 100 * SECOND).await;
+        sleep(10 * SECOND).await;
+        crashing.cut_off().await;
+    }
+    let sizes = Log::default();
+    start(&sizes, SECOND / 20).await.until_ended(150).await;
+    noted(&sizes)
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_crash_keeps_the_batches_unless_a_second_would_exceed_the_limit() {
+    for queue in [InsertQueue::Classic, InsertQueue::Unlimited, InsertQueue::Quorum] {
+        assert_eq!(calls_after(1, queue).await, [100, 50], "{queue:?}");
+        assert_eq!(calls_after(2, queue).await, [1; 150], "{queue:?}");
+    }
+    assert_eq!(calls_after(1, InsertQueue::Strict).await, [1; 150]);
+}
+
+#[tokio::test]
+#[expect(unused_must_use, reason = "the compiler must warn of results that a test ignores")]
+async fn a_test_cannot_ignore_the_results_of_a_batch_unnoticed() {
+    let failing = async |_: JobBatch<Row>| JobResult::Err(JobError::fatal_msg("unnoticed"));
+    run_batch(failing, &[Row(0)]).await;
+    assert!(run_batch(failing, &[Row(0)]).await[0].is_err());
+}

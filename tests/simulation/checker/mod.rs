@@ -30,6 +30,8 @@ pub(crate) enum Rule {
     Duplicate,
     /// Only a fault or a shutdown counts as a redelivery.
     Redeliveries,
+    /// From its second redelivery on, a job shares no call of a batch handler.
+    Batch,
     /// A job that could run starts soon, or health names the reason.
     SilentStall,
     /// Health reports a start after the queue's `start_within`, and calls a queue behind only if a job is late.

@@ -1,10 +1,14 @@
-//! No job starts early, after its expiry or its cancellation, above its rate or out of its key's order.
+//! No job starts early, after its expiry or its cancellation, above its rate, out of its key's order, or in a batch that it
+//! may crash.
 
 use super::{
     Report, Rule,
     timeline::{JOIN_MS, JobLine, Moment, NEVER, Run, Timeline, WorkerLine},
 };
-use crate::{history::Ending, scenario::Shape};
+use crate::{
+    history::{Ending, Event},
+    scenario::Shape,
+};
 
 /// Step to which a broker rounds delays up.
 const DELAY_STEP_MS: u64 = 1_000;
@@ -26,6 +30,7 @@ pub(super) fn check(timeline: &Timeline<'_>, report: Report<'_>) {
     }
     timeline.jobs.iter().for_each(|job| check_expiry(timeline, job, report));
     check_rates(timeline, report);
+    check_batches(timeline, report);
     if timeline.scenario.is_ordered() {
         let keyed = Vec::from_iter(timeline.jobs.iter().filter(|job| timeline.has_key(job)));
         let pairs = keyed.iter().flat_map(|first| keyed.iter().map(move |second| (first, second)));
@@ -40,6 +45,14 @@ pub(super) fn check(timeline: &Timeline<'_>, report: Report<'_>) {
                     format!("job {} {text} job {}", second.id, first.id),
                 );
             }
+        }
+    }
+}
+
+fn check_batches(timeline: &Timeline<'_>, report: Report<'_>) {
+    for (at, event) in timeline.events {
+        if let Event::Batched { job, redeliveries: 2.., size: 2.. } = event {
+            report(Rule::Batch, *at, &[*job], format!("job {job} shares a call after two redeliveries"));
         }
     }
 }

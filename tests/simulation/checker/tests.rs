@@ -110,6 +110,14 @@ fn a_start_after_the_cancellation_or_the_expiry_is_found() {
 }
 
 #[test]
+fn a_shared_call_after_two_redeliveries_is_found() {
+    let call = |redeliveries, size| {
+        Forged::plain(1).at(200, Event::Batched { job: 0, redeliveries, size }).run(0, 200).broken()
+    };
+    assert_eq!([call(1, 5), call(2, 1), call(2, 5)], [vec![], vec![], vec![Rule::Batch]]);
+}
+
+#[test]
 fn starts_above_a_rate_are_found() {
     let limits: [fn(&mut Scenario); 3] = [
         |scenario| scenario.release.rate = Some(1),

@@ -184,6 +184,7 @@ impl<'a> Timeline<'a> {
             | Event::Decided { .. }
             | Event::Dropped
             | Event::Retrying { .. }
+            | Event::Batched { .. }
             | Event::Searched { .. }
             | Event::Failed { .. }
             | Event::Sql(_)

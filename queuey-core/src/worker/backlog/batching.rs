@@ -17,14 +17,27 @@ pub(crate) struct Batching {
 pub(crate) enum BatchRole {
     /// The job shares one call and one slot with up to `size` jobs in all.
     Member { size: u16 },
-    /// The job is a redelivery. It takes all `slots` of its handler, so that a crash repeats no other call.
+    /// The job is an uncounted redelivery, whose copy will be a member. Up to `size` such jobs are republished together. They
+    /// take all `slots` of their handler, because a crash before their acks would duplicate them.
+    Uncounted { size: u16, slots: u16 },
+    /// The job is a repeated redelivery. It takes all `slots` of its handler, so that a crash repeats no other call.
     Single { slots: u16 },
+}
+
+impl BatchRole {
+    /// Returns the maximum number of jobs that start together.
+    pub(crate) fn size(self) -> usize {
+        match self {
+            BatchRole::Member { size } | BatchRole::Uncounted { size, .. } => size.into(),
+            BatchRole::Single { .. } => 1,
+        }
+    }
 }
 
 /// Returns the number of its handler's slots that a job takes. `role` is `None` for an ordinary job.
 pub(crate) fn slots_needed(role: Option<BatchRole>) -> usize {
     match role {
-        Some(BatchRole::Single { slots }) => slots.into(),
+        Some(BatchRole::Single { slots } | BatchRole::Uncounted { slots, .. }) => slots.into(),
         _ => 1,
     }
 }
@@ -48,9 +61,9 @@ pub(crate) fn is_ready(
         }
     }
     match role {
-        // Single jobs go first, because overlapping batches would never leave all slots free.
+        // The other roles go first, because overlapping batches would never leave all slots free.
         BatchRole::Member { size } => !has_other_role && (is_due || count >= size.into()),
-        BatchRole::Single { .. } => is_due,
+        BatchRole::Single { .. } | BatchRole::Uncounted { .. } => is_due,
     }
 }
 

@@ -164,12 +164,15 @@ impl<T> Backlog<T> {
         None
     }
 
-    /// Removes the next job for a starting batch of the handler with `limit_index`, if one waits.
-    pub(crate) fn pop_member(&mut self, index: usize, limit_index: Option<usize>) -> Option<T> {
+    /// Removes the next job for a starting batch of the handler with `limit_index`, if one with this `role` waits.
+    pub(crate) fn pop_member(
+        &mut self,
+        index: usize,
+        limit_index: Option<usize>,
+        role: BatchRole,
+    ) -> Option<T> {
         let queue = &mut self.queues[index];
-        let lane = queue.next_lane(|job| {
-            job.limit_index == limit_index && matches!(job.batch_role(), Some(BatchRole::Member { .. }))
-        })?;
+        let lane = queue.next_lane(|job| job.limit_index == limit_index && job.batch_role() == Some(role))?;
         let entry = queue.lanes[lane].entries.pop_front()?;
         if queue.heads().next().is_none() {
             self.round_robin.retain(|other| *other != index);

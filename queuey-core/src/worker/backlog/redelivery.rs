@@ -11,7 +11,8 @@
 //! 3. Above the limit, the job becomes a dead letter with the cause `redelivered`.
 //!
 //! A delivery that a shutdown requeued is flagged too, and counts once. A retry or a deferral resets the
-//! count. On a queue without a limit, jobs are neither copied nor isolated.
+//! count. On a queue without a limit, jobs are neither copied nor isolated, except that the jobs of a batch
+//! handler are copied. Their count decides whether they stay in their batch.
 //!
 //! A quorum queue counts by itself, so step 1 is skipped. Up to RabbitMQ 4.0 it counts every delivery that
 //! returns to the queue. RabbitMQ 4.3 and the memory backend leave out explicit requeues.
@@ -55,6 +56,9 @@ pub(crate) enum PoisonRisk {
 pub(crate) struct RedeliveryDecision {
     pub(crate) admission: Admission,
     pub(crate) poison_risk: PoisonRisk,
+    /// True for the first redelivery, unless the next one would exceed the limit. A crash returns the whole
+    /// prefetch, and most of those jobs never ran.
+    pub(crate) keeps_batch: bool,
 }
 
 /// Returns the recorded redeliveries of a job: the envelope's count plus the broker's count for this message.
@@ -80,7 +84,8 @@ impl RedeliveryDecision {
             _ if count > 0 => PoisonRisk::Redelivered,
             _ => PoisonRisk::None,
         };
-        RedeliveryDecision { admission, poison_risk }
+        let keeps_batch = count == 1 && limit.is_none_or(|limit| count < limit);
+        RedeliveryDecision { admission, poison_risk, keeps_batch }
     }
 }
 
@@ -183,11 +188,8 @@ mod tests {
         for (redeliveries, redelivered, counted, limit, admission, poison_risk) in table {
             let delivery = fake_delivery(redeliveries, redelivered, counted);
             let said = format!("{redeliveries} {redelivered} {counted:?} {limit:?}");
-            assert_eq!(
-                RedeliveryDecision::new(&delivery, limit, false),
-                RedeliveryDecision { admission, poison_risk },
-                "{said}"
-            );
+            let decision = RedeliveryDecision::new(&delivery, limit, false);
+            assert_eq!((decision.admission, decision.poison_risk), (admission, poison_risk), "{said}");
         }
     }
 
@@ -200,7 +202,11 @@ mod tests {
         let decision = RedeliveryDecision::new(&delivery, Some(2), is_own_requeue);
         assert_eq!(
             decision,
-            RedeliveryDecision { admission: Admission::Run, poison_risk: PoisonRisk::Redelivered }
+            RedeliveryDecision {
+                admission: Admission::Run,
+                poison_risk: PoisonRisk::Redelivered,
+                keeps_batch: true
+            }
         );
         assert!(!own.take(&delivery), "the next return may be another worker's crash");
         for _ in 0..2 * MAX_OWN_REQUEUES {

@@ -65,7 +65,7 @@ fn downcast<H: BatchHandler>(job: Box<dyn DecodedJob>) -> H::Job {
     job.downcast::<TypedJob<BatchOfOne<H>>>().expect("the same handler has decoded the job").job
 }
 
-/// Adapter that runs a redelivered job as a batch of one.
+/// Adapter that runs a repeatedly redelivered job as a batch of one.
 struct BatchOfOne<H>(Arc<H>);
 
 impl<H: BatchHandler> JobHandler for BatchOfOne<H> {

@@ -43,6 +43,10 @@ pub(super) async fn run_calls(
         while let Some(member) = next_member(&mut joining, has_layers).await {
             members.push(member);
         }
+        // A crash would duplicate each copy of a redelivery whose original lacks its ack.
+        if members.iter().any(|member| member.ctx.redeliveries > 0) {
+            shared.prepare_for_crash().await;
+        }
         members.retain(|member| !member.reply.is_closed());
         members.sort_unstable_by_key(|member| member.position);
         let Some(first) = members.first() else { continue };

@@ -13,7 +13,7 @@ use crate::{
         backlog::{
             batching::{BatchRole, Batching},
             queues::Arrival,
-            redelivery::{PoisonRisk, redelivery_count},
+            redelivery::PoisonRisk,
             scheduler::Slot,
         },
         delivery::IsolationGate,
@@ -21,8 +21,7 @@ use crate::{
             batch::{BatchMember, BatchPermit},
             registry::RegisteredHandler,
         },
-        order::{received_from_shard_at, shard_of},
-        settings::ConsumedQueue,
+        order::received_from_shard_at,
     },
 };
 
@@ -40,20 +39,25 @@ impl Arrival {
     pub(super) fn set_batching(
         &mut self,
         handler: &RegisteredHandler,
-        queue: &ConsumedQueue,
         delivery: &dyn Delivery,
+        keeps_batch: bool,
         now: Instant,
     ) {
         let Some(batch) = &handler.batch else { return };
         // `build()` has checked that both numbers fit.
-        let single = BatchRole::Single { slots: handler.concurrency.unwrap_or(1) as u16 };
-        let member = BatchRole::Member { size: batch.size as u16 };
+        let slots = handler.concurrency.unwrap_or(1) as u16;
+        let size = batch.size as u16;
+        let single = BatchRole::Single { slots };
+        let member = BatchRole::Member { size };
         // The time behind a key counts, or a busy key would run one job per `within`.
         let waited = received_from_shard_at(delivery).map_or(Duration::ZERO, |at| now - at);
         let within = batch.within.saturating_sub(waited).max(batch.within.min(NEXT_OF_KEY_WAIT));
         let (role, wait) = match self.poison_risk {
             PoisonRisk::None => (member, within),
-            PoisonRisk::Redelivered if keeps_batch(queue, delivery) => (member, within),
+            PoisonRisk::Redelivered if keeps_batch && self.needs_republish => {
+                (BatchRole::Uncounted { size, slots }, Duration::ZERO)
+            }
+            PoisonRisk::Redelivered if keeps_batch => (member, within),
             // A quorum queue counts each crash for all waiting jobs. In a fixed order, the whole prefetch
             // would stay behind the poison job and need isolation too.
             PoisonRisk::Redelivered if delivery.delivery_count() > Some(1) => {
@@ -69,13 +73,6 @@ impl Arrival {
         let wait = time_left.map_or(wait, |left| wait.min(left / 2));
         self.batching = Some(Batching { role, due_at: now + wait });
     }
-}
-
-/// Returns `true` for the first redelivery of an ordered job, unless the next one would exceed the limit. A crash
-/// returns the prefetch of every shard, and most of those jobs never ran.
-fn keeps_batch(queue: &ConsumedQueue, delivery: &dyn Delivery) -> bool {
-    let count = redelivery_count(delivery).saturating_add(delivery.redelivered().into());
-    shard_of(delivery).is_some() && count == 1 && queue.config.redelivery_limit != Some(1)
 }
 
 /// Gate that opens when the latest call of a batch handler is settled, by handler index.
@@ -105,7 +102,7 @@ impl BatchCalls {
         slot: Slot,
         jobs: usize,
     ) -> impl Iterator<Item = CallShare> + use<> {
-        let is_batch = matches!(slot.batch_role, Some(BatchRole::Member { .. }));
+        let is_batch = !matches!(slot.batch_role, Some(BatchRole::Single { .. }));
         let (settled, gate) = oneshot::channel();
         let former_gate = self.0.insert(handler, gate);
         let mut gate = if is_batch { None } else { former_gate };

@@ -17,7 +17,6 @@ use crate::{
     worker::{
         answer_times::{AnswerTimes, Question},
         backlog::{
-            batching::BatchRole,
             blocks::Block,
             queues::{Arrival, Entry},
             redelivery::{Admission, OwnRequeues, PoisonRisk, RedeliveryDecision},
@@ -127,10 +126,13 @@ impl Starter {
         let consumed = &queues[queue];
         let envelope = delivery.envelope();
         let is_own_requeue = self.own_requeues.take(&*delivery);
-        let RedeliveryDecision { admission, poison_risk } =
-            RedeliveryDecision::new(&*delivery, consumed.config.redelivery_limit, is_own_requeue);
-        consumed.notify_delivered(&*delivery);
         let handler = registry.index_for(envelope, consumed.name);
+        // The role of a job in a batch depends on its redeliveries, so those count even without a limit.
+        let is_batched = handler.is_some_and(|handler| registry.get(handler).batch.is_some());
+        let limit = consumed.config.redelivery_limit.or(is_batched.then_some(u32::MAX));
+        let RedeliveryDecision { admission, poison_risk, keeps_batch } =
+            RedeliveryDecision::new(&*delivery, limit, is_own_requeue);
+        consumed.notify_delivered(&*delivery);
         let shard_lease = accept_from_shard(&*delivery);
         let mut arrival = Arrival {
             job_id: envelope.job_id,
@@ -145,7 +147,7 @@ impl Starter {
             overdue_at: now + consumed.max_pending_time(),
         };
         if let Some(handler) = handler {
-            arrival.set_batching(registry.get(handler), consumed, &*delivery, now);
+            arrival.set_batching(registry.get(handler), &*delivery, keeps_batch, now);
         }
         let mut job = Execution {
             delivery,
@@ -404,8 +406,9 @@ impl Starter {
             unreachable!("a job with a batch role has a handler")
         };
         let limit_index = self.shared.settings.registry.get(handler).limit_index;
-        while matches!(slot.batch_role, Some(BatchRole::Member { size }) if jobs.len() < size.into())
-            && let Some(mut member) = self.scheduler.backlog.pop_member(queue, limit_index)
+        while let Some(role) = slot.batch_role
+            && jobs.len() < role.size()
+            && let Some(mut member) = self.scheduler.backlog.pop_member(queue, limit_index, role)
         {
             if !notify_if_lost(&self.shared, &member.job) {
                 let skip = self.decide(&mut member, now).skip();

@@ -310,14 +310,14 @@ async fn run_a_poison_job(scene: Scene) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_job_that_aborts_the_process_costs_its_batch_one_repetition() {
+async fn a_job_that_aborts_the_process_costs_its_batch_two_repetitions() {
     let size = if is_long() { 200 } else { 20 };
     let in_place =
         if can_retry_in_place(&shared_broker()) { Some(Scene::in_place("batch").await) } else { None };
     for scene in [Scene::set("batch").await].into_iter().chain(in_place) {
         scene.enqueue(size, |number| if number == size / 2 { "Aborts" } else { "Succeeds" }.into()).await;
         restart_until_poison_is_dead(&scene, &["batch", &size.to_string()]).await;
-        assert_eq!(scene.ledger.runs(), 2 * (size - 1) + 5, "{}", scene.queue);
+        assert_eq!(scene.ledger.runs(), 3 * (size - 1) + 5, "{}", scene.queue);
         assert_eq!(scene.end().await, 0);
     }
 }
