@@ -116,6 +116,8 @@ pub struct Intake {
     pub owner: IntakeOwner,
     /// The arguments with which a missing queue of [`IntakeOwner::Either`] is created.
     pub arguments: serde_json::Map<String, serde_json::Value>,
+    /// True for a source whose jobs have order keys. One worker at a time consumes it, under a lock.
+    pub is_locked: bool,
 }
 
 /// The program that creates an intake queue.
@@ -140,6 +142,7 @@ impl Intake {
             bindings: bindings.to_vec(),
             owner: IntakeOwner::Subscription,
             arguments: Default::default(),
+            is_locked: false,
         }
     }
 

@@ -77,8 +77,6 @@ pub(crate) struct ConsumedSource {
     pub(crate) reader: Reader,
     /// Index of the queue that it belongs to.
     pub(crate) queue: usize,
-    /// True if its jobs have keys, and the broker may deliver to several workers at once.
-    pub(crate) needs_lock: bool,
 }
 
 impl ConsumedSource {

@@ -24,7 +24,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     fallback::Fallback,
     handshake::{OpenError, handshake, reason},
-    management::{queue_type, update_password},
+    management::{QueueFacts, queue_facts, update_password},
     session::{Session, Sessions},
 };
 use crate::{
@@ -82,14 +82,14 @@ impl Connections {
         sessions.begin(0).ok_or_else(|| OpenError::Lost("the connection is closed".to_owned()))
     }
 
-    /// Asks for the type of a queue, on a connection of its own. Returns `None` if that fails, as it does during an alarm.
-    pub(crate) async fn queue_type(&self, live: &LiveConnection, queue: &str) -> Option<String> {
+    /// Asks for the settings of a queue, on a connection of its own. Returns `None` if that fails, as it does during an alarm.
+    pub(crate) async fn queue_facts(&self, live: &LiveConnection, queue: &str) -> Option<QueueFacts> {
         let closed = live.lost.child_token();
         let _close_guard = closed.clone().drop_guard();
         // The lock keeps a worker with many sources from opening as many connections at once.
         let _turn = self.type_turn.lock().await;
         let sessions = self.connect(live, closed).await.ok()?;
-        queue_type(sessions.begin(0)?, queue).await
+        queue_facts(sessions.begin(0)?, queue).await
     }
 
     /// Connects to the address of `live`, and spawns the tasks of a connection that ends when `closed` fires.

@@ -34,16 +34,32 @@ pub(super) async fn update_password(session: Session, password: &str) -> Result<
     call(session, request("PUT", "/auth/tokens".to_owned(), body), OnAlarm::Wait).await.map(drop)
 }
 
-/// Returns the type of a queue, such as `quorum`, or `None` if the request fails.
-pub(super) async fn queue_type(session: Session, queue: &str) -> Option<String> {
+/// The settings of an existing queue.
+pub(crate) struct QueueFacts {
+    /// The type, such as `quorum`.
+    pub(crate) kind: String,
+    pub(crate) has_single_active_consumer: bool,
+}
+
+/// Reads the settings of a queue. Returns `None` if the request fails.
+pub(super) async fn queue_facts(session: Session, queue: &str) -> Option<QueueFacts> {
     let path = format!("/queues/{}", utf8_percent_encode(queue, NON_ALPHANUMERIC));
-    let Ok(Body::Value(Value::Map(fields))) =
-        call(session, request("GET", path, Value::Null), OnAlarm::Fail).await
-    else {
+    let Ok(Body::Value(reply)) = call(session, request("GET", path, Value::Null), OnAlarm::Fail).await else {
         return None;
     };
+    let Value::String(kind) = field(&reply, "type")? else { return None };
+    let single_active = field(&reply, "arguments").and_then(|it| field(it, "x-single-active-consumer"));
+    Some(QueueFacts {
+        kind: kind.clone(),
+        has_single_active_consumer: single_active == Some(&Value::Bool(true)),
+    })
+}
+
+/// Returns the entry of a map, or `None` for any other value.
+fn field<'a>(map: &'a Value, name: &str) -> Option<&'a Value> {
+    let Value::Map(fields) = map else { return None };
     fields.iter().find_map(|field| match field {
-        (Value::String(name), Value::String(kind)) if name == "type" => Some(kind.clone()),
+        (Value::String(own), value) if own == name => Some(value),
         _ => None,
     })
 }

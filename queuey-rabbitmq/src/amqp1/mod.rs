@@ -23,4 +23,5 @@ pub(crate) use connection::Connections;
 pub(crate) use fallback::Failure;
 pub(crate) use handshake::OpenError;
 pub(crate) use link::{LinkReceiver, LinkSender};
+pub(crate) use management::QueueFacts;
 pub(crate) use sections::{dead_letter_outcome, return_outcome};

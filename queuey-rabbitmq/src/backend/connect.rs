@@ -113,6 +113,11 @@ impl RabbitMqBackend {
         Ok(RabbitMqBackend(Arc::new(Shared {
             rates: SideConnection::new("rates", &dialler, &context.closed),
             intakes: SideConnection::new("sources", &dialler, &context.closed),
+            plain_sources: SideConnection::with_configured_heartbeat(
+                "plain sources",
+                &dialler,
+                &context.closed,
+            ),
             intake_bodies: Arc::new(Spill::new(super::intakes::BODY_BUDGET)),
             other_node: SideConnection::new("streams", &dialler, &context.closed),
             context,

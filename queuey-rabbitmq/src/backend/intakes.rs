@@ -1,4 +1,7 @@
-//! Declares and consumes intake queues. They have a connection of their own, which reads at the pace of its consumers.
+//! Declares and consumes intake queues. They have connections of their own, which read at the pace of their consumers.
+//!
+//! A queue that one worker at a time consumes has the short heartbeat, because a frozen worker would stall it. A plain source has
+//! the configured heartbeat, because each lost connection repeats messages.
 
 use lapin::types::{AMQPValue, FieldTable};
 use queuey_core::{
@@ -14,9 +17,10 @@ use super::{RabbitMqBackend, server::has_consumer_timeouts};
 use crate::{
     amqp::{
         barrier::Barrier,
-        connection::LiveConnection,
+        connection::{LiveConnection, SideConnection},
         message::{Message, short_name},
     },
+    amqp1::QueueFacts,
     consumer::intake::IntakeSubscription,
     error::{Refusal, describe, failure},
     message::Death,
@@ -49,30 +53,40 @@ fn to_error(error: DeclareError) -> Error {
 }
 
 impl RabbitMqBackend {
-    /// Returns `true` for a quorum queue, and fails for a stream.
-    async fn is_quorum_intake(&self, live: &LiveConnection, intake: &Intake) -> Result<bool> {
+    /// Returns the connection of an intake queue, as far as its worker's own settings tell.
+    fn connection_of(&self, intake: &Intake) -> &SideConnection {
+        let has_one_consumer = intake.owner == IntakeOwner::Subscription
+            || intake.is_locked
+            || intake.arguments.get("x-single-active-consumer").is_some_and(|value| value == true);
+        if has_one_consumer { &self.0.intakes } else { &self.0.plain_sources }
+    }
+
+    /// Returns the settings of an intake queue, and fails for a stream. Before RabbitMQ 4.3, a source reveals only its type.
+    async fn inspect_intake(&self, live: &LiveConnection, intake: &Intake) -> Result<QueueFacts> {
         if intake.owner == IntakeOwner::Subscription {
-            return Ok(intake.queue.kind == QueueKind::Quorum);
+            let kind = if intake.queue.kind == QueueKind::Quorum { "quorum" } else { "classic" };
+            return Ok(QueueFacts { kind: kind.to_owned(), has_single_active_consumer: true });
         }
-        let mut kind = None;
+        let mut facts = None;
         if has_consumer_timeouts(live) {
             // Most of the caller's time limit remains for the other way.
             let limit = self.0.context.options.publish_timeout / 6;
-            kind = tokio::time::timeout(limit, self.0.services.amqp1.queue_type(live, &intake.name))
-                .await
-                .ok()
-                .flatten();
+            let asking = self.0.services.amqp1.queue_facts(live, &intake.name);
+            facts = tokio::time::timeout(limit, asking).await.ok().flatten();
         }
-        let kind = match &kind {
-            Some(kind) => kind,
-            None => type_from_refusal(live, &intake.name).await?,
+        let facts = match facts {
+            Some(facts) => facts,
+            None => {
+                let kind = type_from_refusal(live, &intake.name).await?;
+                QueueFacts { kind: kind.to_owned(), has_single_active_consumer: false }
+            }
         };
-        if kind == "stream" {
+        if facts.kind == "stream" {
             let why = "it is a stream, from which each worker would read only the messages that arrive while it runs; \
                        bind a queue to its exchange instead";
             return Err(Error::InvalidQueue { name: intake.name.clone(), why: why.to_owned() });
         }
-        Ok(kind == "quorum")
+        Ok(facts)
     }
 }
 
@@ -126,7 +140,7 @@ impl IntakeTransport for RabbitMqBackend {
 
     fn try_bindings<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Vec<BindFailure>>> {
         Box::pin(self.with_timeout(async {
-            let side = self.0.intakes.get().await?;
+            let side = self.connection_of(intake).get().await?;
             declare_intake(&side.live.channels, intake, &self.0.context.topology).await.map_err(to_error)
         }))
     }
@@ -134,7 +148,7 @@ impl IntakeTransport for RabbitMqBackend {
     fn check_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<()>> {
         Box::pin(self.with_timeout(async {
             if intake.owner != IntakeOwner::Subscription {
-                self.is_quorum_intake(&self.0.intakes.get().await?.live, intake).await?;
+                self.inspect_intake(&self.connection_of(intake).get().await?.live, intake).await?;
             }
             Ok(())
         }))
@@ -182,14 +196,15 @@ impl IntakeTransport for RabbitMqBackend {
 
     fn consume_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Box<dyn IntakeConsumer>>> {
         Box::pin(self.with_timeout(async {
-            let side = self.0.intakes.get().await?;
+            let mut side = self.connection_of(intake).get().await?;
+            let facts = self.inspect_intake(&side.live, intake).await?;
+            if facts.has_single_active_consumer {
+                side = self.0.intakes.get().await?;
+            }
             let failed = |error| to_error(DeclareError::of(error, &intake.name));
             // The broker's ack timeout would reorder the messages, as it would those of a shard.
-            let arguments = if self.is_quorum_intake(&side.live, intake).await? {
-                shard_consumer_arguments()
-            } else {
-                FieldTable::default()
-            };
+            let arguments =
+                if facts.kind == "quorum" { shard_consumer_arguments() } else { FieldTable::default() };
             side.live.pace.enable();
             let channel = side.live.channel().await.map_err(failed)?;
             let consumer =

@@ -98,7 +98,10 @@ struct Shared {
     rates: SideConnection,
     /// Connection for streams that have no replica on the node of the consume connection.
     other_node: SideConnection,
+    /// Connection for the intake queues and the sources that one worker at a time consumes.
     intakes: SideConnection,
+    /// Connection for all other sources.
+    plain_sources: SideConnection,
     intake_bodies: Arc<queuey_core::__private::Spill>,
     shard_counts: shard_counts::ShardCounts,
     found_queues: rare_queues::FoundQueues,

@@ -28,7 +28,7 @@ pub(super) fn collect_sources(
         }
         let intake = Intake::of_job(handler.job, queues[queue].config.clone(), handler.bindings);
         let reader = Reader::Job(handler.job, Arc::new(handler.readers.json));
-        sources.push(ConsumedSource { intake, reader, queue, needs_lock: false });
+        sources.push(ConsumedSource { intake, reader, queue });
     }
     for ErasedSource { name, bindings, owner, arguments, reader, queue } in added {
         let invalid = |why: String| Err(Error::InvalidQueue { name: name.clone(), why });
@@ -46,15 +46,16 @@ pub(super) fn collect_sources(
                     .to_owned(),
             );
         }
-        let needs_lock = match &reader {
+        let is_locked = match &reader {
             Reader::Job(job, _) => match registry.find(job) {
                 Some(handler) => handler.has_order_key,
                 None => return invalid(format!("its messages become the job `{job}`, which has no handler")),
             },
             Reader::Celery => registry.iter().any(|handler| handler.has_order_key),
         };
-        let intake = Intake { name, queue: queues[queue].config.clone(), bindings, owner, arguments };
-        sources.push(ConsumedSource { intake, reader, queue, needs_lock });
+        let intake =
+            Intake { name, queue: queues[queue].config.clone(), bindings, owner, arguments, is_locked };
+        sources.push(ConsumedSource { intake, reader, queue });
     }
     Ok(sources)
 }
@@ -86,7 +87,7 @@ pub(super) async fn prepare_sources(
     if !others.is_empty() {
         backend.declare(&others).await?;
     }
-    for ConsumedSource { intake, needs_lock, .. } in sources {
+    for ConsumedSource { intake, .. } in sources {
         for failure in transport.try_bindings(intake).await? {
             match failure {
                 // The owner may have deleted one exchange of a working subscription. Its mover reports that.
@@ -95,7 +96,7 @@ pub(super) async fn prepare_sources(
             }
         }
         transport.check_intake(intake).await?;
-        if *needs_lock {
+        if intake.is_locked {
             // Checks the permission, with a name that no other worker has.
             backend.try_lock(&intake.queue.name, &uuid::Uuid::now_v7().to_string()).await?;
         }

@@ -129,7 +129,7 @@ impl Mover<'_> {
             let yielded_at = state.yielded_at;
             let moved = tokio::select! {
                 biased;
-                Some(()) = OptionFuture::from(lock.as_mut().map(|lock| &mut lock.lost)) => Ok(()),
+                Some(()) = OptionFuture::from(lock.as_mut().map(|lock| &mut lock.lost)) => Err(self.lost("lock")),
                 moved = self.move_all(&mut *consumer, &mut state) => moved,
             };
             if let Err(error) = moved {
@@ -163,7 +163,7 @@ impl Mover<'_> {
         let intake = &self.source.intake;
         let mut lock = None;
         let failed = if is_declared { None } else { Some(self.transport.bind_intake(intake).await?) };
-        if self.source.needs_lock {
+        if intake.is_locked {
             let name = format!("source {}", intake.name);
             if let Some(_turn) = self.transport.turn_to_lock(intake, &name, is_declared).await {
                 lock = self.backend.try_lock(&intake.queue.name, &name).await?;
@@ -222,7 +222,7 @@ impl Mover<'_> {
             }
             has_problem = report_memory(consumer, &mut memory);
             if self.move_group(&group, consumer, &mut state.tries).await.is_none() {
-                return Ok(());
+                return if self.shared.shutdown.is_cancelled() { Ok(()) } else { Err(self.lost("consumer")) };
             }
             consumer.ack().await;
             if let Some(published_ms) = group.first().and_then(published_ms) {
@@ -231,6 +231,14 @@ impl Mover<'_> {
                 queue.notify(&Observation::EventsMoved { queue: queue.name, source: &intake.name, lag });
             }
         }
+    }
+
+    /// Returns the error for the loss of the source's consumer or lock.
+    fn lost(self, part: &str) -> Error {
+        let queue = &self.source.intake.name;
+        Error::backend(format!(
+            "the {part} of queue `{queue}` is lost, usually with its connection, so some messages may become jobs twice"
+        ))
     }
 
     /// Returns `true` if only another release can find the order key of a message. Unread, it would lose its place.

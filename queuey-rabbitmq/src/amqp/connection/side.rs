@@ -8,8 +8,9 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{Dialler, LiveConnection};
 
-/// Heartbeat interval. RabbitMQ closes a silent connection after three intervals.
-const HEARTBEAT_SECONDS: u16 = 2;
+/// Heartbeat interval of a connection whose work another worker must take over soon. RabbitMQ closes a silent connection after
+/// three intervals.
+const SHORT_HEARTBEAT_SECONDS: u16 = 2;
 
 /// Source of the current [`Side`]. Each new connection begins with the next address.
 pub(crate) struct SideConnection {
@@ -39,10 +40,24 @@ impl Side {
 }
 
 impl SideConnection {
-    /// Creates a source whose connections end when `closed` fires.
+    /// Creates a source whose connections have the short heartbeat, and end when `closed` fires.
     pub(crate) fn new(label: &'static str, dialler: &Dialler, closed: &CancellationToken) -> Self {
-        let dialler = Dialler { heartbeat: HEARTBEAT_SECONDS, ..dialler.named(label) };
-        SideConnection { label, dialler, closed: closed.clone(), current: Mutex::default() }
+        let dialler = Dialler { heartbeat: SHORT_HEARTBEAT_SECONDS, ..dialler.clone() };
+        Self::with_configured_heartbeat(label, &dialler, closed)
+    }
+
+    /// Creates a source like [`new`](Self::new), with the heartbeat of `dialler`.
+    pub(crate) fn with_configured_heartbeat(
+        label: &'static str,
+        dialler: &Dialler,
+        closed: &CancellationToken,
+    ) -> Self {
+        SideConnection {
+            label,
+            dialler: dialler.named(label),
+            closed: closed.clone(),
+            current: Mutex::default(),
+        }
     }
 
     /// Returns the current connection, or opens one.

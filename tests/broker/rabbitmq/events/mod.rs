@@ -7,6 +7,7 @@ mod dead_letters;
 mod publishing;
 mod interrupted_moves;
 mod sources;
+mod lost_connections;
 mod neighbours;
 
 use std::{
