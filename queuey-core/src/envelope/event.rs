@@ -40,7 +40,8 @@ const CC_KEY: &str = "queuey.header.CC";
 /// Field of a job that a subscription has moved. It is `true` if that subscription names the message's exchange.
 const SUBSCRIBED: &str = "subscribed";
 
-/// Maximum size of a body, before and after unpacking: 8 MiB.
+/// Maximum size of a published event, and of a compressed body before and after unpacking: 8 MiB. A worker reads other bodies of up
+/// to 16 MiB.
 pub const MAX_BODY_BYTES: usize = 8 * 1024 * 1024;
 
 /// Maximum size of the headers of an event. They must fit into one frame.

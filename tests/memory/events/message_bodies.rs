@@ -88,12 +88,25 @@ async fn a_dead_letter_names_the_cause() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_body_above_the_limit_is_kept_unparsed() {
-    let (scene, large) = (Scene::default(), BODY.to_owned() + &" ".repeat(MAX_BODY_BYTES));
-    scene.run(scene.builder(), &[created(large.clone()), created(BODY)]).await;
-    let [(body, reason)] = &scene.backend.malformed(Shop::Mails)[..] else { panic!("not one dead letter") };
-    assert!(*body == large.as_bytes() && reason.contains("8388608 is the maximum"), "{reason}");
+async fn a_large_body_runs_unless_it_is_compressed_or_no_job_can_hold_it() {
+    let (log, _guard) = queuey_tests::captured();
+    let of_size = |size: usize| {
+        let empty = r#"{"user":1,"name":""}"#;
+        format!(r#"{{"user":1,"name":"{}"}}"#, "x".repeat(size - empty.len()))
+    };
+    let compressed =
+        with(created(vec![0; MAX_BODY_BYTES + 1]), |it| it.content_encoding = Some("gzip".into()));
+    let largest = 16 << 20;
+    let scene = Scene::default();
+    scene.run(scene.builder(), &[created(of_size(9_500_026)), compressed, created(of_size(largest))]).await;
+
     assert_eq!(scene.jobs().len(), 1);
+    let dead = scene.backend.malformed(Shop::Mails);
+    assert_eq!(Vec::from_iter(dead.iter().map(|(body, _)| body.len())), [MAX_BODY_BYTES + 1, largest]);
+    for ((body, reason), limit) in dead.iter().zip([MAX_BODY_BYTES, largest]) {
+        assert!(reason.contains(&limit.to_string()), "{reason}");
+        assert_eq!(log.lines_with(&["ERROR", &format!("bytes={}", body.len()), reason]), 1, "{}", log.text());
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -105,16 +105,22 @@ async fn call_dead_letter_hook(context: &DeliveryContext<'_>, dead: DeadLetter) 
     }
 }
 
-/// Counts and logs a malformed message, and passes it to the dead-letter hook.
+/// Logs a malformed message, and [announces](announce_malformed) it.
 pub(crate) async fn report_malformed(shared: &WorkerShared, queue: usize, malformed: Malformed) {
+    // The reason may quote the message body, so only the hook and the dead letter get it.
+    let name = shared.settings.queues[queue].name;
+    let bytes = malformed.body.len();
+    error!(queue = name, bytes, "malformed message dead-lettered; the dead letter has the reason");
+    announce_malformed(shared, queue, malformed).await;
+}
+
+/// Counts a malformed message, and passes it to the dead-letter hook.
+pub(crate) async fn announce_malformed(shared: &WorkerShared, queue: usize, malformed: Malformed) {
     let state = &shared.states[queue];
     let queue = &shared.settings.queues[queue];
     let event = Observation::Malformed { queue: queue.name };
     state.counters.observe(&event);
     queue.notify(&event);
-    // The reason may quote the message body, so only the hook and the dead letter get it.
-    let bytes = malformed.body.len();
-    error!(queue = queue.name, bytes, "malformed message dead-lettered; the dead letter has the reason");
     if let Some(hook) = &shared.settings.dead_letter_hook
         && let Some(trouble) = run_hook(|| hook.malformed(malformed)).await
     {

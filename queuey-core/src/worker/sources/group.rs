@@ -3,12 +3,14 @@
 use std::{collections::HashSet, time::Duration};
 
 use futures_util::future::join_all;
+use tokio::sync::Semaphore;
+use tracing::error;
 
 use super::Mover;
 use crate::{
     Envelope, Error, Malformed, Result,
     events::{Failure, MAX_BODY_BYTES, Message, is_compressed, unread},
-    worker::{moving::Moved, settings::ConsumedSource, settle::hooks::report_malformed},
+    worker::{moving::Moved, settings::ConsumedSource, settle::hooks::announce_malformed},
 };
 
 /// Size of the jobs from which a mover reads no further message until they are confirmed.
@@ -17,13 +19,36 @@ const MAX_READ_BYTES: usize = 1 << 20;
 /// Size of a group up to which it needs no turn.
 const SMALL_GROUP_BYTES: usize = 256 << 10;
 
+/// Number of larger groups that a worker reads and publishes at once.
+const LARGE_GROUPS: usize = 3;
+
+/// Maximum size of a body without compression. It is also RabbitMQ's default limit for the message of a job.
+const MAX_PLAIN_BODY_BYTES: usize = 16 << 20;
+
 /// A message, and its job with the delay. The error is the reason for which no envelope can hold the message.
 pub(super) type Item<'a> = (&'a Message, Result<(Envelope, Duration), String>);
 
-/// Returns `true` if the jobs of a group may take much memory.
-pub(super) fn is_large(group: &[Message]) -> bool {
-    group.iter().map(|message| message.body().len()).sum::<usize>() > SMALL_GROUP_BYTES
-        || group.iter().any(is_compressed)
+/// The permits with which a worker bounds the memory of the jobs that it reads and publishes.
+pub(super) struct Turns {
+    large_groups: Semaphore,
+    /// The one turn of the groups with a body above [`MAX_BODY_BYTES`].
+    large_bodies: Semaphore,
+}
+
+impl Turns {
+    pub(super) fn new() -> Self {
+        Turns { large_groups: Semaphore::new(LARGE_GROUPS), large_bodies: Semaphore::new(1) }
+    }
+
+    /// Returns the permits of a group, or `None` if its jobs take little memory.
+    pub(super) fn of(&self, group: &[Message]) -> Option<&Semaphore> {
+        let sizes = || group.iter().map(|message| message.body().len());
+        if sizes().any(|size| size > MAX_BODY_BYTES) {
+            return Some(&self.large_bodies);
+        }
+        let is_large = sizes().sum::<usize>() > SMALL_GROUP_BYTES || group.iter().any(is_compressed);
+        is_large.then_some(&self.large_groups)
+    }
 }
 
 impl Mover<'_> {
@@ -47,8 +72,9 @@ impl Mover<'_> {
     fn read(self, message: &Message) -> Option<Result<(Envelope, Duration), String>> {
         let ConsumedSource { intake, reader, .. } = self.source;
         let size = message.body().len();
-        if size > MAX_BODY_BYTES {
-            return Some(Err(format!("the body has {size} bytes; {MAX_BODY_BYTES} is the maximum")));
+        let limit = if is_compressed(message) { MAX_BODY_BYTES } else { MAX_PLAIN_BODY_BYTES };
+        if size > limit {
+            return Some(Err(format!("the body has {size} bytes; {limit} is the maximum")));
         }
         match self.source.read(message, None, &self.shared.settings) {
             Ok(job) => Some(Ok(job)),
@@ -108,8 +134,33 @@ impl Mover<'_> {
         self.transport.dead_letter_message(&self.source.intake, message, reason).await?;
         let body = message.body();
         let queue = self.source.intake.queue.name.clone();
+        // These reasons name only limits, and never quote the body.
+        let source = &self.source.intake.name;
+        error!(
+            queue,
+            source,
+            bytes = body.len(),
+            reason,
+            "malformed message dead-lettered, because no job can hold it"
+        );
         let body = body.get(..64 * 1024).unwrap_or(body).to_vec();
-        report_malformed(self.shared, self.source.queue, Malformed::new(queue, reason.clone(), body)).await;
+        announce_malformed(self.shared, self.source.queue, Malformed::new(queue, reason.clone(), body)).await;
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_large_body_waits_for_another_one_and_for_no_smaller_group() {
+        let turns = Turns::new();
+        let try_turn = |size| turns.of(&[Message::new("", "", vec![0; size])]).map(Semaphore::try_acquire);
+        let large = try_turn(MAX_BODY_BYTES + 1);
+        assert!(matches!(large, Some(Ok(_))));
+        assert!(matches!(try_turn(MAX_BODY_BYTES + 1), Some(Err(_))));
+        assert!(matches!(try_turn(MAX_BODY_BYTES), Some(Ok(_))));
+        assert!(try_turn(SMALL_GROUP_BYTES).is_none());
     }
 }

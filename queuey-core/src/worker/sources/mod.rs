@@ -6,10 +6,7 @@
 use std::{mem::take, sync::Arc, time::Duration};
 
 use futures_util::future::OptionFuture;
-use tokio::{
-    sync::Semaphore,
-    time::{Instant, sleep, sleep_until},
-};
+use tokio::time::{Instant, sleep, sleep_until};
 use tracing::warn;
 
 use crate::{
@@ -29,6 +26,8 @@ use crate::{
 
 mod group;
 
+use group::Turns;
+
 /// Interval at which bindings are renewed. The broker removes them without notice when their exchange is deleted.
 const REBIND_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -41,9 +40,6 @@ const LOCK_INTERVAL: Duration = Duration::from_secs(2);
 /// Interval at which a quiet source checks a problem of the memory, which all sources share.
 const MEMORY_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Number of large groups that a worker reads and publishes at once.
-const TURNS: usize = 3;
-
 /// Number of times that a worker leaves a subscription to the workers of another release, and the pause of each.
 const MAX_YIELDS: u32 = 8;
 const YIELD_PAUSE: Duration = Duration::from_secs(1);
@@ -54,7 +50,7 @@ const YIELDS_RETURN_AFTER: Duration = Duration::from_secs(3_600);
 /// Starts the tasks, which end at the shutdown.
 pub(crate) fn spawn_movers(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) {
     let Some(transport) = backend.intake_transport() else { return };
-    let turns = Arc::new(Semaphore::new(TURNS));
+    let turns = Arc::new(Turns::new());
     for (index, source) in shared.settings.sources.iter().enumerate() {
         // The shutdown waits for the holders of this guard.
         let guard = shared.states[source.queue].order_tasks.subscribe();
@@ -78,7 +74,7 @@ struct Mover<'a> {
     transport: &'a dyn IntakeTransport,
     shared: &'a WorkerShared,
     source: &'a ConsumedSource,
-    turns: &'a Semaphore,
+    turns: &'a Turns,
 }
 
 /// The state of a mover that outlasts its subscriptions.
@@ -258,10 +254,12 @@ impl Mover<'_> {
         tries: &mut Resubscribe,
     ) -> Option<()> {
         let mut unread = group.iter();
-        let is_large = group::is_large(group);
+        let turns = self.turns.of(group);
         while unread.len() > 0 {
-            let mut turn =
-                if is_large { self.until_shutdown(self.turns.acquire()).await?.ok() } else { None };
+            let mut turn = match turns {
+                Some(turns) => self.until_shutdown(turns.acquire()).await?.ok(),
+                None => None,
+            };
             let mut items = self.read_some(&mut unread);
             let mut pause = RETRY_PAUSE;
             while !items.is_empty() {

@@ -145,10 +145,11 @@ async fn a_body_above_the_limit_becomes_a_malformed_dead_letter_and_the_next_eve
     let scene = Scene::new(Set::Work, "test.large").await;
     let runs = Runs::<Welcome>::new();
     let worker = Running::start(scene.worker::<Set>().handler(runs.handler())).await;
-    let mut body = br#"{"user": 1}"#.to_vec();
-    body.resize((8 << 20) + 1, b' ');
-    scene.publish("user.created", &body, properties()).await;
-    scene.publish("user.created", br#"{"user": 2}"#, BasicProperties::default()).await;
+    // Only a compressed body has this limit.
+    let body = vec![0; (8 << 20) + 1];
+    scene.publish("user.created", &body, properties().with_content_encoding("gzip".into())).await;
+    let next = format!(r#"{{"user": 2, "photo": "{}"}}"#, "x".repeat(9 << 20));
+    scene.publish("user.created", next.as_bytes(), BasicProperties::default()).await;
 
     let letter = scene.dead_letters(1).await.remove(0);
     assert_died(&letter, "malformed", "8388608 is the maximum");
