@@ -168,13 +168,23 @@ async fn a_stream_of_enqueues_notifies_seldom_and_its_late_commits_are_published
 async fn a_relay_that_stops_after_a_stream_wakes_the_other_relays() {
     let tables = Store::<Postgres>::shared().await;
     let store = queuey_sqlx::Store::<Shop, _>::start(tables.pool.clone(), broker().await).await.unwrap();
-    let mut open = Vec::new();
-    for _ in 0..6 {
-        open.push(tables.pool.begin().await.unwrap());
-    }
-    try_join_all(open.iter_mut().map(|tx| store.outbox.enqueue(tx, &Plain(0)))).await.unwrap();
     let mut listener = PgListener::connect(&tables.url).await.unwrap();
     listener.listen_all(["queuey_outbox", "end"]).await.unwrap();
+    // On a busy machine, enqueues may be too far apart for a stream. Only a commit without a notification proves one.
+    let mut silent = 0;
+    while silent <= 0 {
+        let mut open = Vec::new();
+        for _ in 0..6 {
+            open.push(tables.pool.begin().await.unwrap());
+        }
+        try_join_all(open.iter_mut().map(|tx| store.outbox.enqueue(tx, &Plain(0)))).await.unwrap();
+        try_join_all(open.into_iter().map(|tx| tx.commit())).await.unwrap();
+        tables.sql(r#"notify "end""#).await;
+        silent = 6;
+        while listener.recv().await.unwrap().channel() != "end" {
+            silent -= 1;
+        }
+    }
     store.stop().await;
     tables.sql(r#"notify "end""#).await;
     assert_eq!(listener.recv().await.unwrap().channel(), "queuey_outbox");
