@@ -70,24 +70,25 @@ pub(crate) async fn deferrals_never_change_the_attempt(world: World) {
     producer.enqueue(&Mixed).await.unwrap();
     // The runs defer, fail, defer, defer, fail and fail.
     let expected = [(1, 0), (1, 1), (2, 1), (2, 2), (2, 3), (3, 3)];
-    for restart in 1.. {
-        let handler =
-            FnHandler::<Mixed, _>::with(runs.clone(), async |runs: Log<_>, _job, ctx: JobContext| {
-                note(&runs, (ctx.attempt, ctx.deferrals));
-                match (ctx.attempt, ctx.deferrals) {
-                    (1, 0) | (2, 1 | 2) => Err(JobError::deferred(WAIT)),
-                    _ => Err(JobError::retryable_msg("again")),
-                }
-            });
+    for last_run in [2, 4, 6] {
+        let state = (runs.clone(), last_run);
+        let handler = FnHandler::<Mixed, _>::with(state, async |(runs, last_run), _job, ctx: JobContext| {
+            if noted(&runs).len() == last_run {
+                // This run belongs to the next worker.
+                ctx.cancelled().await;
+                return Err(JobError::requeue());
+            }
+            note(&runs, (ctx.attempt, ctx.deferrals));
+            match (ctx.attempt, ctx.deferrals) {
+                (1, 0) | (2, 1 | 2) => Err(JobError::deferred(WAIT)),
+                _ => Err(JobError::retryable_msg("again")),
+            }
+        });
         let worker = Running::start(Worker::<Set>::builder(world.backend.clone()).handler(handler)).await;
-        until("it ran twice more, or ended", || noted(&runs).len() >= 2 * restart || worker.ended() == 1)
-            .await;
-        until("it is settled", || worker.stats().in_flight == 0).await;
-        let ended = worker.ended() == 1;
+        // A stop requeues a failed job whose outcome is still open, although its handler has returned.
+        let settled = || worker.stats().deferred + worker.stats().retried + worker.ended();
+        until("two runs are settled", || settled() == 2).await;
         worker.stop().await;
-        if ended || noted(&runs).len() == expected.len() {
-            break;
-        }
     }
     assert_eq!(noted(&runs), expected);
     assert_eq!(dead_reasons(&world, Set::Work).await, ["max attempts (3) exhausted after attempt 3: again"]);
