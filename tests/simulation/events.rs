@@ -8,7 +8,7 @@ use std::{
 
 use fastrand::Rng;
 use queuey::{events::Message, prelude::*};
-use queuey_tests::{Running, is_long, queue_set};
+use queuey_tests::{Hooked, Running, is_long, queue_set};
 use tokio::time::sleep;
 use uuid::Uuid;
 
@@ -39,7 +39,7 @@ async fn start(broker: &MemoryBackend, runs: &Runs, random: &mut Rng) -> (Link, 
         runs.lock().unwrap().push((job.number, ctx.job_id));
         Ok(())
     });
-    (link.clone(), Running::start(Worker::<Set>::builder(Arc::new(link)).handler(handler)).await)
+    (link.clone(), Running::start(Worker::<Set>::builder(Arc::new(Hooked(link))).handler(handler)).await)
 }
 
 /// Publishes `count` events in 20 bursts, with a fault during each. Returns the runs.

@@ -8,6 +8,7 @@ use std::{
 
 use queuey::{Backend, Envelope, MemoryBackend, WorkerBuilder, backend::now_ms};
 use queuey_sqlx::Once;
+use queuey_tests::Hooked;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -102,7 +103,7 @@ impl World for Memory {
         round_trip: Duration,
     ) -> (Self::Link, Arc<dyn Backend>) {
         let link = Link::new((*self.broker).clone(), worker, self.alarms.clone(), round_trip);
-        let backend: Arc<dyn Backend> = Arc::new(link.clone());
+        let backend: Arc<dyn Backend> = Arc::new(Hooked(link.clone()));
         let process = self.tables.as_ref().map(|tables| {
             let (features, once) = (self.application.features.iter(), Once::new(tables.pool.clone()));
             let once = features.fold(once, |once, feature| feature.add_keys(once, release));

@@ -8,7 +8,7 @@ use queuey::{
     backend::permits::{Incoming, Outgoing},
     prelude::*,
 };
-use queuey_tests::{Running, Starts, captured, queue_set, shared_rate};
+use queuey_tests::{Hooked, Running, Starts, captured, queue_set, shared_rate};
 use tokio::time::{Instant, sleep};
 
 use crate::{
@@ -33,7 +33,7 @@ macro_rules! limited {
 
 fn builder<Q: QueueSet>(broker: &MemoryBackend, round_trip_ms: u64) -> WorkerBuilder<Q> {
     let link = Link::new(broker.clone(), 0, Watched::new(0), Duration::from_millis(round_trip_ms));
-    Worker::<Q>::builder(Arc::new(link))
+    Worker::<Q>::builder(Arc::new(Hooked(link)))
 }
 
 async fn fill<J: Job + Default>(jobs: usize) -> MemoryBackend {
@@ -116,7 +116,9 @@ async fn no_leader_resigns_because_the_broker_is_slow() {
     let (broker, starts, (log, _guard)) = (fill::<Call>(500).await, Starts::default(), captured());
     let links = [0, 1].map(|worker| Link::new(broker.clone(), worker, Watched::new(0), SECOND / 10));
     let start = |link: &Link| {
-        Running::start(Worker::<Set>::builder(Arc::new(link.clone())).handler(starts.handler::<Call>()))
+        Running::start(
+            Worker::<Set>::builder(Arc::new(Hooked(link.clone()))).handler(starts.handler::<Call>()),
+        )
     };
     let _workers = futures_util::future::join_all(links.iter().map(start)).await;
     for _ in 0..100 {

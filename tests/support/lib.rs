@@ -5,6 +5,7 @@
 mod ledger;
 mod closed_port;
 mod recording_observer;
+mod hooked_backend;
 mod http;
 mod log;
 mod own_process;
@@ -22,6 +23,7 @@ use std::{
 };
 
 pub use closed_port::ClosedPort;
+pub use hooked_backend::{Hooked, Hooks};
 pub use http::get;
 pub use ledger::Ledger;
 pub use log::{Captured, captured, captured_at, line_that_shows};

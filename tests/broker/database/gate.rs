@@ -5,7 +5,8 @@ use std::{
     time::Duration,
 };
 
-use queuey::{BoxFuture, DeliveryStream, Envelope, Health, Result, prelude::*};
+use queuey::{BoxFuture, Envelope, Result, prelude::*};
+use queuey_broker_tests::{Hooked, Hooks};
 use tokio_util::sync::CancellationToken;
 
 /// A barrier for the first task that passes one step.
@@ -49,16 +50,22 @@ impl Gate {
     }
 
     /// Wraps a backend, so that a batch passes the steps `taken`, `half-published` and `confirmed`. The
-    /// batch after a failure also passes `retried`.
+    /// batch after a failure also passes `retried`. The wrapper hides the declared queues from a relay.
     pub(crate) fn around(&'static self, backend: Arc<dyn Backend>) -> Arc<dyn Backend> {
-        Arc::new(Gated(backend, self, AtomicBool::new(false)))
+        Arc::new(Hooked(Gated(backend, self, AtomicBool::new(false))))
     }
 }
 
 /// A backend, its gate, and `true` if its last batch has failed.
 struct Gated(Arc<dyn Backend>, &'static Gate, AtomicBool);
 
-impl Backend for Gated {
+impl Hooks for Gated {
+    type Inner = dyn Backend;
+
+    fn inner(&self) -> &Arc<dyn Backend> {
+        &self.0
+    }
+
     fn publish_many<'a>(&'a self, envelopes: &'a [Envelope]) -> BoxFuture<'a, Vec<Result<()>>> {
         Box::pin(async move {
             let (first, second) = envelopes.split_at(envelopes.len() / 2);
@@ -75,27 +82,7 @@ impl Backend for Gated {
         })
     }
 
-    fn declare<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
-        self.0.declare(queues)
-    }
-
-    fn publish<'a>(&'a self, envelope: &'a Envelope, delay: Option<Duration>) -> BoxFuture<'a, Result<()>> {
-        self.0.publish(envelope, delay)
-    }
-
-    fn defer<'a>(&'a self, envelope: &'a Envelope, delay: Duration) -> BoxFuture<'a, Result<()>> {
-        self.0.defer(envelope, delay)
-    }
-
-    fn consume<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<DeliveryStream>> {
-        self.0.consume(queue)
-    }
-
-    fn health(&self) -> BoxFuture<'_, Health> {
-        self.0.health()
-    }
-
-    fn close(&self) -> BoxFuture<'_, Result<()>> {
-        self.0.close()
+    fn declared_queues(&self) -> Vec<QueueConfig> {
+        Vec::new()
     }
 }

@@ -13,15 +13,11 @@ use lapin::{
     types::AMQPValue,
 };
 use queuey::{
-    Backend, BoxFuture, DeliveryStream, Envelope, Health, Inbox, QueueConfig, RabbitMqBackend,
-    RabbitMqOptions, Result,
-    backend::{CancelStreams, Joining, Listing, PermitTransport, TakingSeat},
-    cancel::cancel_stream_names,
+    Backend, BoxFuture, QueueConfig, RabbitMqBackend, RabbitMqOptions, Result, cancel::cancel_stream_names,
     topology,
 };
 
-use queuey_tests::{DeadBody, Operator, World, eventually};
-use uuid::Uuid;
+use queuey_tests::{DeadBody, Hooked, Hooks, Operator, World, eventually};
 
 /// Delays of all hold queues that the suite may use, in milliseconds. AMQP cannot list queues.
 const HOLDS: [u32; 11] =
@@ -33,7 +29,7 @@ pub async fn rabbit_world(url: &str, in_place: bool) -> World {
     let options = RabbitMqOptions::default().retry_in_place(in_place);
     let backend = RabbitMqBackend::with_options(url, options).await.expect("the broker is there");
     let operable = Arc::new(backend.clone());
-    let recorded = Arc::new(Recorded { backend, queues: Mutex::default() });
+    let recorded = Arc::new(Hooked(Recorded { backend: Arc::new(backend), queues: Mutex::default() }));
     let connection = Connection::connect(url, ConnectionProperties::default()).await.expect("connected");
     let operator = Arc::new(RabbitOperator { connection, queues: recorded.clone(), has_levels: in_place });
     World {
@@ -67,13 +63,17 @@ pub async fn clean_up(world: &World, url: &str) {
 
 /// A backend that remembers which queues were declared on it.
 struct Recorded {
-    backend: RabbitMqBackend,
+    backend: Arc<RabbitMqBackend>,
     queues: Mutex<Vec<String>>,
 }
 
-// A method that is missing here would silently fall back to the default of the trait.
-#[deny(clippy::missing_trait_methods)]
-impl Backend for Recorded {
+impl Hooks for Recorded {
+    type Inner = RabbitMqBackend;
+
+    fn inner(&self) -> &Arc<RabbitMqBackend> {
+        &self.backend
+    }
+
     fn declare<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             self.backend.declare(queues).await?;
@@ -87,164 +87,10 @@ impl Backend for Recorded {
         })
     }
 
-    fn prepare_holds<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
-        self.backend.prepare_holds(queues)
-    }
-
-    fn publish<'a>(
-        &'a self,
-        envelope: &'a Envelope,
-        delay: Option<std::time::Duration>,
-    ) -> BoxFuture<'a, Result<()>> {
-        self.backend.publish(envelope, delay)
-    }
-
-    fn publish_many<'a>(&'a self, envelopes: &'a [Envelope]) -> BoxFuture<'a, Vec<Result<()>>> {
-        self.backend.publish_many(envelopes)
-    }
-
-    fn defer<'a>(&'a self, envelope: &'a Envelope, delay: std::time::Duration) -> BoxFuture<'a, Result<()>> {
-        self.backend.defer(envelope, delay)
-    }
-
-    fn consume<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<DeliveryStream>> {
-        self.backend.consume(queue)
-    }
-
-    fn consume_until<'a>(
-        &'a self,
-        queue: &'a QueueConfig,
-        stop: BoxFuture<'static, ()>,
-    ) -> BoxFuture<'a, Result<DeliveryStream>> {
-        self.backend.consume_until(queue, stop)
-    }
-
-    fn consume_old<'a>(
-        &'a self,
-        queue: &'a QueueConfig,
-        old: &'a str,
-        stop: BoxFuture<'static, ()>,
-    ) -> BoxFuture<'a, Result<DeliveryStream>> {
-        self.backend.consume_old(queue, old, stop)
-    }
-
-    fn flush<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<()>> {
-        self.backend.flush(queue)
-    }
-
-    fn ping(&self) -> BoxFuture<'_, Result<()>> {
-        self.backend.ping()
-    }
-
-    fn count_ready_jobs<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u64>> {
-        self.backend.count_ready_jobs(queue)
-    }
-
-    fn may_have_idle_consumer<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>> {
-        self.backend.may_have_idle_consumer(queue)
-    }
-
-    fn try_lock<'a>(
-        &'a self,
-        queue: &'a str,
-        name: &'a str,
-    ) -> BoxFuture<'a, Result<Option<queuey::backend::Lock>>> {
-        self.backend.try_lock(queue, name)
-    }
-
-    fn intake_transport(&self) -> Option<Arc<dyn queuey::backend::IntakeTransport>> {
-        self.backend.intake_transport()
-    }
-
-    fn shard_transport(&self) -> Option<Arc<dyn queuey::ShardTransport>> {
-        self.backend.shard_transport()
-    }
-
-    fn reply_inbox(&self) -> BoxFuture<'_, Result<Arc<Inbox>>> {
-        self.backend.reply_inbox()
-    }
-
-    fn publish_reply<'a>(
-        &'a self,
-        address: &'a str,
-        job_id: Uuid,
-        body: Vec<u8>,
-    ) -> BoxFuture<'a, Result<bool>> {
-        self.backend.publish_reply(address, job_id, body)
-    }
-
-    fn permit_transport(&self) -> Option<&dyn PermitTransport> {
-        self.backend.permit_transport()
-    }
-
-    fn cancel_streams(&self) -> Option<Arc<dyn CancelStreams>> {
-        self.backend.cancel_streams()
-    }
-
     fn prepare_control<'a>(&'a self, log: &'a str) -> BoxFuture<'a, Result<()>> {
         let streams = cancel_stream_names(log).into_iter().chain([log.to_owned()]);
         self.queues.lock().unwrap_or_else(PoisonError::into_inner).extend(streams);
         self.backend.prepare_control(log)
-    }
-
-    fn join_control<'a>(&'a self, log: &'a str) -> Joining<'a> {
-        self.backend.join_control(log)
-    }
-
-    fn is_marked<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>> {
-        self.backend.is_marked(queue)
-    }
-
-    fn prepare_schedules<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
-        self.backend.prepare_schedules(queues)
-    }
-
-    fn take_seat<'a>(&'a self, queue: &'a QueueConfig) -> TakingSeat<'a> {
-        self.backend.take_seat(queue)
-    }
-
-    fn schedules<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Listing>> {
-        self.backend.schedules(queue)
-    }
-
-    fn operator(self: Arc<Self>) -> Option<Box<dyn std::any::Any>> {
-        Arc::new(self.backend.clone()).operator()
-    }
-
-    fn declared_queues(&self) -> Vec<QueueConfig> {
-        self.backend.declared_queues()
-    }
-
-    fn ack_timeout<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Option<Duration>> {
-        self.backend.ack_timeout(queue)
-    }
-
-    fn announce_pause(&self, queue: &str) {
-        self.backend.announce_pause(queue);
-    }
-
-    fn is_lock_held<'a>(&'a self, queue: &'a str, name: &'a str) -> BoxFuture<'a, bool> {
-        self.backend.is_lock_held(queue, name)
-    }
-
-    fn delay_step(&self, queue: &QueueConfig) -> Duration {
-        self.backend.delay_step(queue)
-    }
-
-    fn highest_strict_priority(&self, queue: &QueueConfig) -> u8 {
-        self.backend.highest_strict_priority(queue)
-    }
-
-    fn virtual_host(&self) -> Option<String> {
-        self.backend.virtual_host()
-    }
-
-    fn health(&self) -> BoxFuture<'_, Health> {
-        self.backend.health()
-    }
-
-    fn close(&self) -> BoxFuture<'_, Result<()>> {
-        self.backend.close()
     }
 }
 
@@ -253,7 +99,7 @@ struct RabbitOperator {
     /// True if the queues are quorum queues, whose delayed jobs wait in delay levels.
     has_levels: bool,
     connection: Connection,
-    queues: Arc<Recorded>,
+    queues: Arc<Hooked<Recorded>>,
 }
 
 impl RabbitOperator {

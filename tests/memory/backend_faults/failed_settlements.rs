@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use queuey::Settlement;
-use queuey_tests::{Running, queue_set, until};
+use queuey_tests::{Hooked, Hooks, Running, queue_set, until};
 
 use crate::fixtures::{
     faulty_backend::{Fate, Faulty},
@@ -20,16 +20,18 @@ struct Task {
 }
 
 async fn enqueue(backend: &Faulty, fatal: bool, count: usize) {
-    let producer = Producer::<Set>::new(Arc::new(backend.clone())).await.unwrap();
+    let producer = Producer::<Set>::new(Arc::new(Hooked(backend.clone()))).await.unwrap();
     for _ in 0..count {
         producer.enqueue(&Task { fatal }).await.unwrap();
     }
 }
 
 fn builder(backend: &Faulty) -> WorkerBuilder<Set> {
-    Worker::<Set>::builder(Arc::new(backend.clone())).handler(FnHandler::<Task, _>::new(async |job, _ctx| {
-        if job.fatal { Err(JobError::fatal_msg("fatal")) } else { Ok(()) }
-    }))
+    Worker::<Set>::builder(Arc::new(Hooked(backend.clone()))).handler(FnHandler::<Task, _>::new(
+        async |job, _ctx| {
+            if job.fatal { Err(JobError::fatal_msg("fatal")) } else { Ok(()) }
+        },
+    ))
 }
 
 #[tokio::test(start_paused = true)]
@@ -56,7 +58,7 @@ async fn redeliveries_that_cannot_be_copied_count_for_the_rate_of_their_queue() 
         Settlement::Redeliver { .. } => Fate::ComesBack,
         _ => Fate::Passes,
     });
-    let producer = Producer::<Rated>::new(Arc::new(backend.clone())).await.unwrap();
+    let producer = Producer::<Rated>::new(Arc::new(Hooked(backend.clone()))).await.unwrap();
     for _ in 0..5 {
         producer.enqueue(&Slow).await.unwrap();
     }
@@ -64,7 +66,7 @@ async fn redeliveries_that_cannot_be_copied_count_for_the_rate_of_their_queue() 
     drop(lost);
     let start = tokio::time::Instant::now();
     let done = FnHandler::<Slow, _>::new(async |_, _| Ok(()));
-    let worker = Running::start(Worker::<Rated>::builder(Arc::new(backend)).handler(done)).await;
+    let worker = Running::start(Worker::<Rated>::builder(Arc::new(Hooked(backend))).handler(done)).await;
     worker.until_ended(5).await;
     assert!(start.elapsed() >= Duration::from_millis(3_900), "five within {:?}", start.elapsed());
     worker.stop().await;
@@ -135,7 +137,7 @@ async fn lost_deliveries_cancel_running_jobs_and_drop_waiting_ones() {
             Ok(())
         },
     );
-    let builder = Worker::<Set>::builder(Arc::new(backend.clone())).handler(handler).concurrency(1);
+    let builder = Worker::<Set>::builder(Arc::new(Hooked(backend.clone()))).handler(handler).concurrency(1);
     let worker = Running::start(builder).await;
     until("one runs, two wait", || {
         !noted(&begun).is_empty() && backend.inner.unsettled(Set::Work.name()) == 3
@@ -163,7 +165,7 @@ async fn the_worker_enforces_the_prefetch_if_the_backend_ignores_it() {
             note(&most, inner.unsettled(Set::Work.name()));
             Ok(())
         });
-    let builder = Worker::<Set>::builder(Arc::new(backend.clone())).handler(handler).concurrency(2);
+    let builder = Worker::<Set>::builder(Arc::new(Hooked(backend.clone()))).handler(handler).concurrency(2);
     let worker = Running::start(builder).await;
     worker.until_ended(100).await;
     // The prefetch is 4. One more may arrive, because the worker keeps polling to detect the stream's end.

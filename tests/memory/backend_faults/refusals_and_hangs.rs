@@ -23,14 +23,13 @@ async fn a_requeue_whose_copy_is_refused_is_no_dead_letter() {
         other => inner.settle(other),
     });
     enqueue(&backend, 1).await;
-    let worker =
-        Running::start(Worker::<Set>::builder(Arc::new(backend.clone())).handler(FnHandler::<Task, _>::new(
-            async |_, ctx: JobContext| {
-                ctx.cancelled().await;
-                Err(JobError::requeue())
-            },
-        )))
-        .await;
+    let worker = Running::start(Worker::<Set>::builder(Arc::new(Hooked(backend.clone()))).handler(
+        FnHandler::<Task, _>::new(async |_, ctx: JobContext| {
+            ctx.cancelled().await;
+            Err(JobError::requeue())
+        }),
+    ))
+    .await;
     until("runs", || worker.stats().in_flight == 1).await;
     let _report = worker.stop().await;
     let dead = backend.inner.dead_letters(Set::Work.name());
@@ -47,7 +46,7 @@ async fn a_failure_in_a_shutdown_whose_copy_is_refused_is_no_dead_letter() {
     });
     enqueue(&backend, 1).await;
     let worker = Running::start(
-        Worker::<Set>::builder(Arc::new(backend.clone()))
+        Worker::<Set>::builder(Arc::new(Hooked(backend.clone())))
             .retry_override(Set::Work, RetryPolicy::fixed(5, Duration::from_secs(1)))
             .handler(FnHandler::<Task, _>::new(async |_, ctx: JobContext| {
                 ctx.cancelled().await;
@@ -71,7 +70,7 @@ fn lost_at_once_does_not_hog_the_thread() {
             let backend = Odd { lost: Arc::new(|| Box::pin(async {})), ..Odd::plain() };
             enqueue(&backend, 1).await;
             let worker = Running::start(
-                Worker::<Set>::builder(Arc::new(backend.clone()))
+                Worker::<Set>::builder(Arc::new(Hooked(backend.clone())))
                     .shutdown_timeout(Duration::from_millis(100))
                     .handler(FnHandler::<Task, _>::new(async |_, _| Ok(()))),
             )
@@ -88,7 +87,7 @@ fn lost_at_once_does_not_hog_the_thread() {
 #[tokio::test(start_paused = true)]
 async fn missing_publish_results_are_not_successes() {
     let backend = Odd { short_results: true, ..Odd::plain() };
-    let p = Producer::<Set, Odd>::new(Arc::new(backend.clone())).await.unwrap();
+    let p = Producer::<Set, Hooked<Odd>>::new(Arc::new(Hooked(backend.clone()))).await.unwrap();
     let results = p.enqueue_many(&[Task, Task]).await;
     let there = backend.inner.pending(Set::Work.name()).len();
     assert_eq!(results.iter().filter(|r| r.is_ok()).count(), there);
@@ -100,7 +99,7 @@ async fn an_unresponsive_broker_delays_shutdown_by_at_most_a_second() {
     let backend = Odd { hangs: true, ..Odd::new(|_, _| Box::pin(std::future::pending())) };
     enqueue(&backend, 1).await;
     let worker = Running::start(
-        Worker::<Set>::builder(Arc::new(backend.clone()))
+        Worker::<Set>::builder(Arc::new(Hooked(backend.clone())))
             .shutdown_timeout(Duration::from_secs(3))
             .close_backend_on_shutdown(true)
             .handler(FnHandler::<Task, _>::new(async |_, _| std::future::pending().await)),
@@ -144,7 +143,7 @@ async fn a_second_signal_stops_at_once_in_the_flush_too() {
     }
     let backend = Odd { hangs: true, ..Odd::plain() };
     let p = Producer::<Set>::new(Arc::new(backend.inner.clone())).await.unwrap();
-    let worker = Worker::<Set>::builder(Arc::new(backend.clone()))
+    let worker = Worker::<Set>::builder(Arc::new(Hooked(backend.clone())))
         .shutdown_timeout(Duration::from_secs(8))
         .handler(FnHandler::<Task, _>::new(async |_, _| Ok(())))
         .build()
@@ -179,7 +178,7 @@ async fn a_hanging_settlement_does_not_block_other_jobs() {
         });
     enqueue(&backend, 20).await;
     let worker = Running::start(
-        Worker::<Set>::builder(Arc::new(backend.clone()))
+        Worker::<Set>::builder(Arc::new(Hooked(backend.clone())))
             .concurrency(1)
             .shutdown_timeout(Duration::from_secs(3))
             .handler(FnHandler::<Task, _>::new(async |_, _| Ok(()))),
@@ -207,12 +206,11 @@ async fn a_redelivery_that_is_copied_when_the_stop_comes_is_not_reported_as_fini
     });
     enqueue(&backend, 1).await;
     drop(backend.inner.consume(&Set::Work.config()).await.unwrap().next().await);
-    let worker =
-        Running::start(
-            Worker::<Set>::builder(Arc::new(backend.clone()))
-                .handler(FnHandler::<Task, _>::new(async |_, _| Ok(()))),
-        )
-        .await;
+    let worker = Running::start(
+        Worker::<Set>::builder(Arc::new(Hooked(backend.clone())))
+            .handler(FnHandler::<Task, _>::new(async |_, _| Ok(()))),
+    )
+    .await;
     until("it is copied", || !noted(&begun).is_empty()).await;
     let report = worker.stop().await;
     assert_eq!(backend.inner.pending(Set::Work.name()).len(), 1);
@@ -235,12 +233,11 @@ async fn a_job_whose_copy_fails_during_a_shutdown_is_not_started() {
     });
     enqueue(&backend, 1).await;
     drop(backend.inner.consume(&Set::Work.config()).await.unwrap().next().await);
-    let worker =
-        Running::start(
-            Worker::<Set>::builder(Arc::new(backend.clone()))
-                .handler(FnHandler::<Task, _>::new(async |_, _| Ok(()))),
-        )
-        .await;
+    let worker = Running::start(
+        Worker::<Set>::builder(Arc::new(Hooked(backend.clone())))
+            .handler(FnHandler::<Task, _>::new(async |_, _| Ok(()))),
+    )
+    .await;
     until("it is copied", || !noted(&begun).is_empty()).await;
     let handle = worker.handle.clone();
     worker.stop().await;

@@ -6,7 +6,7 @@ use std::{
 };
 
 use queuey::{Error, Health, Reconnecting};
-use queuey_tests::{Running, queue_set};
+use queuey_tests::{Hooked, Running, queue_set};
 use tokio::time::Instant;
 
 use crate::fixtures::{faulty_backend::Faulty, *};
@@ -17,7 +17,8 @@ queue_set!(Set { Work });
 struct Task;
 
 fn builder(backend: &Faulty) -> WorkerBuilder<Set> {
-    Worker::<Set>::builder(Arc::new(backend.clone())).handler(FnHandler::<Task, _>::new(async |_, _| Ok(())))
+    Worker::<Set>::builder(Arc::new(Hooked(backend.clone())))
+        .handler(FnHandler::<Task, _>::new(async |_, _| Ok(())))
 }
 
 fn reconnecting() -> Health {
@@ -39,7 +40,7 @@ fn failing(times: u32, error: fn() -> Error, health: Health) -> Faulty {
 async fn subscribing_is_retried_during_a_reconnect() {
     let backend = failing(7, || Error::NotConnected, reconnecting());
     let worker = Running::start(builder(&backend)).await;
-    Producer::<Set>::new(Arc::new(backend.clone())).await.unwrap().enqueue(&Task).await.unwrap();
+    Producer::<Set>::new(Arc::new(Hooked(backend.clone()))).await.unwrap().enqueue(&Task).await.unwrap();
     worker.until_ended(1).await;
     worker.stop().await;
 }
@@ -90,10 +91,10 @@ async fn a_failing_subscription_does_not_block_other_queues() {
                 if unwell { Err(Error::backend("its leader is gone")) } else { Ok(()) }
             })
         });
-        let producer = Producer::<Pair>::new(Arc::new(backend.clone())).await.unwrap();
+        let producer = Producer::<Pair>::new(Arc::new(Hooked(backend.clone()))).await.unwrap();
         producer.enqueue(&Late).await.unwrap();
         producer.enqueue(&Good).await.unwrap();
-        let builder = Worker::<Pair>::builder(Arc::new(backend))
+        let builder = Worker::<Pair>::builder(Arc::new(Hooked(backend)))
             .handler(FnHandler::<Good, _>::new(async |_, _| Ok(())))
             .handler(FnHandler::<Late, _>::new(async |_, _| Ok(())));
         let worker = Running::start(builder).await;
@@ -146,8 +147,8 @@ async fn many_queues_are_not_subscribed_to_one_after_another() {
         })
     });
     let handler = FnHandler::<WideTask, _>::new(async |_, _| Ok(()));
-    Producer::<Wide>::new(Arc::new(backend.clone())).await.unwrap().enqueue(&WideTask).await.unwrap();
-    let worker = Running::start(Worker::<Wide>::builder(Arc::new(backend)).handler(handler)).await;
+    Producer::<Wide>::new(Arc::new(Hooked(backend.clone()))).await.unwrap().enqueue(&WideTask).await.unwrap();
+    let worker = Running::start(Worker::<Wide>::builder(Arc::new(Hooked(backend))).handler(handler)).await;
     let start = Instant::now();
     worker.until_ended(1).await;
     assert!(start.elapsed() < Duration::from_secs(2), "{:?}", start.elapsed());

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use queuey_tests::{Running, Starts, queue_set, shared_rate};
+use queuey_tests::{Hooked, Running, Starts, queue_set, shared_rate};
 use tokio::time::sleep;
 
 use crate::fixtures::{
@@ -26,11 +26,11 @@ macro_rules! calls {
 /// Starts a worker, changes the link once the lease has ended, and enqueues 100 jobs.
 async fn start<J: Job + Default>(link: Link) -> (Unreliable, Running, Starts) {
     let (backend, starts) = (Unreliable::default(), Starts::default());
-    let builder = Worker::<J::Queue>::builder(Arc::new(backend.clone())).control(true);
+    let builder = Worker::<J::Queue>::builder(Arc::new(Hooked(backend.clone()))).control(true);
     let worker = Running::start(builder.handler(starts.handler::<J>())).await;
     sleep(SECOND).await;
     backend.set(link);
-    let producer = Producer::<J::Queue>::new(Arc::new(backend.clone())).await.unwrap();
+    let producer = Producer::<J::Queue>::new(Arc::new(Hooked(backend.clone()))).await.unwrap();
     for _ in 0..100 {
         producer.enqueue(&J::default()).await.unwrap();
     }
@@ -72,7 +72,7 @@ async fn a_suspect_that_waited_in_its_slot_obeys_a_new_pause() {
     sleep(SECOND).await;
     let mut suspect = queuey::Envelope::new(&Call::default()).unwrap();
     suspect.redeliveries = 3;
-    backend.publish(&suspect, None).await.unwrap();
+    backend.inner.publish(&suspect, None).await.unwrap();
     sleep(SECOND).await;
     worker.handle.pause(Set::Work).unwrap();
     backend.set(Link::default());
@@ -160,12 +160,13 @@ async fn jobs_start_without_a_broken_log_but_not_after_an_outage_of_the_worker()
 async fn with_a_limit_jobs_start_without_the_log_but_for_the_known_cancellations() {
     calls!(|queue| queue);
     let (backend, starts) = (Unreliable::default(), Starts::default());
-    let builder =
-        Worker::<Set>::builder(Arc::new(backend.clone())).control(true).wait_for_cancel_log(5 * SECOND);
+    let builder = Worker::<Set>::builder(Arc::new(Hooked(backend.clone())))
+        .control(true)
+        .wait_for_cancel_log(5 * SECOND);
     let worker = Running::start(builder.handler(starts.handler::<Call>())).await;
     let is_reported =
         || worker.handle.health().checks.iter().any(|check| check.detail.contains("jobs start although"));
-    let producer = Producer::<Set>::new(Arc::new(backend.clone())).await.unwrap();
+    let producer = Producer::<Set>::new(Arc::new(Hooked(backend.clone()))).await.unwrap();
     for round in 1..=2 {
         let cancelled = producer.enqueue_with(&Call {}, EnqueueOptions::after(3 * SECOND)).await.unwrap();
         producer.cancel(cancelled).await.unwrap();

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use queuey::{BoxFuture, DeliveryStream, Envelope, Error, Result};
-use queuey_tests::queue_set;
+use queuey::{BoxFuture, Envelope, Error, Result};
+use queuey_tests::{Hooked, Hooks, queue_set};
 use tokio::time::{Instant, sleep};
 
 use crate::fixtures::*;
@@ -22,11 +22,13 @@ struct Mail;
 struct Charge;
 
 /// A memory backend that confirms each publish after [`CONFIRM_TIME`].
-struct Slow(MemoryBackend, Log<Envelope>);
+struct Slow(Arc<MemoryBackend>, Log<Envelope>);
 
-impl Backend for Slow {
-    fn declare<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
-        self.0.declare(queues)
+impl Hooks for Slow {
+    type Inner = MemoryBackend;
+
+    fn inner(&self) -> &Arc<MemoryBackend> {
+        &self.0
     }
     fn publish<'a>(&'a self, envelope: &'a Envelope, delay: Option<Duration>) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
@@ -37,25 +39,13 @@ impl Backend for Slow {
     fn publish_many<'a>(&'a self, envelopes: &'a [Envelope]) -> BoxFuture<'a, Vec<Result<()>>> {
         Box::pin(join_all(envelopes.iter().map(|envelope| self.publish(envelope, None))))
     }
-    fn defer<'a>(&'a self, envelope: &'a Envelope, delay: Duration) -> BoxFuture<'a, Result<()>> {
-        self.0.defer(envelope, delay)
-    }
-    fn consume<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<DeliveryStream>> {
-        self.0.consume(queue)
-    }
-    fn health(&self) -> BoxFuture<'_, queuey::Health> {
-        self.0.health()
-    }
-    fn close(&self) -> BoxFuture<'_, Result<()>> {
-        self.0.close()
-    }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_batch_of_mixed_jobs_waits_once_and_has_a_result_for_each() {
     let published = Log::default();
-    let producer =
-        Producer::<Set>::new(Arc::new(Slow(MemoryBackend::new(), published.clone()))).await.unwrap();
+    let slow = Slow(Arc::new(MemoryBackend::new()), published.clone());
+    let producer = Producer::<Set>::new(Arc::new(Hooked(slow))).await.unwrap();
     let days = |days: u64| EnqueueOptions::after(Duration::from_secs(days * 86_400));
     let batch = producer.batch().job_with(&Mail, days(1)).job(&Charge).job_with(&Charge, days(999));
     let begun = Instant::now();

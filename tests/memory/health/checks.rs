@@ -9,7 +9,7 @@ use std::{
 };
 
 use queuey::{BackendProbe, CheckState, Health, QueueSet, RunReport, WorkerHandle, WorkerHealth};
-use queuey_tests::{Running, captured, queue_set, until};
+use queuey_tests::{Hooked, Running, captured, queue_set, until};
 use tokio::sync::Semaphore;
 
 use crate::fixtures::{
@@ -58,7 +58,7 @@ fn health(change: impl FnOnce(&mut Health)) -> Health {
 
 async fn told(health: Health) -> Running {
     let backend = Faulty::passing(MemoryBackend::new()).subscribing(health, |_| Box::pin(async { Ok(()) }));
-    let worker = Running::start(builder(&Arc::new(backend))).await;
+    let worker = Running::start(builder(&Arc::new(Hooked(backend)))).await;
     until("it works", || !unwell(&worker.handle.health()).iter().any(|told| told.contains("consume yet")))
         .await;
     worker
@@ -131,7 +131,7 @@ async fn a_run_that_panics_or_is_dropped_is_not_live() {
 
     let backend =
         Faulty::passing(MemoryBackend::new()).subscribing(Health::default(), |_| panic!("on purpose"));
-    let worker = builder(&Arc::new(backend)).build().await.unwrap();
+    let worker = builder(&Arc::new(Hooked(backend))).build().await.unwrap();
     let (handle, run) = (worker.handle(), tokio::spawn(worker.run()));
     assert!(run.await.unwrap_err().is_panic());
     assert!(is(&handle, false, false));
@@ -146,7 +146,7 @@ async fn a_task_panic_degrades_health_and_the_worker_continues() {
         Fate::Passes
     });
     let producer = Producer::<Set>::new(Arc::new(backend.inner.clone())).await.unwrap();
-    let worker = Running::start(builder(&Arc::new(backend))).await;
+    let worker = Running::start(builder(&Arc::new(Hooked(backend)))).await;
     producer.enqueue(&Task { fails: true }).await.unwrap();
     let panicked = "worker degraded: a task panicked; its job was requeued, and other jobs are unaffected";
     until("it is told", || unwell(&worker.handle.health()).contains(&panicked.to_owned())).await;
@@ -232,13 +232,13 @@ async fn a_check_records_its_start_time_without_being_polled() {
 #[tokio::test(start_paused = true)]
 async fn a_slow_backend_health_check_is_reported_as_unknown() {
     let slow = Faulty::passing(MemoryBackend::new()).answering_late();
-    let worker = builder(&Arc::new(slow.clone())).build().await.unwrap();
+    let worker = builder(&Arc::new(Hooked(slow.clone()))).build().await.unwrap();
     let worker = Running::start_built(worker);
     until("it works", || worker.handle.health().ready).await;
     let unknown = "connection degraded: unknown: the backend did not report its state immediately";
     assert_eq!(unwell(&worker.handle.health()), [unknown]);
     worker.stop().await;
-    let backend = Arc::new(slow);
+    let backend = Arc::new(Hooked(slow));
     let probe = BackendProbe::new(&backend);
     assert_eq!(unwell(&probe.health()), [unknown]);
     drop(backend);

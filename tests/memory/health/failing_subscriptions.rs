@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuey::CheckState;
-use queuey_tests::{Running, captured, queue_set, shared_rate};
+use queuey_tests::{Hooked, Running, captured, queue_set, shared_rate};
 use tokio::time::sleep;
 
 use crate::fixtures::{
@@ -30,7 +30,7 @@ async fn a_failing_subscription_is_logged_once_and_named_by_health() {
     ] {
         let (backend, (log, _guard)) = (Unreliable::default(), captured());
         backend.set(Link { refused: Some(refused), ..Link::default() });
-        let builder = Worker::<Set>::builder(Arc::new(backend.clone())).control(true);
+        let builder = Worker::<Set>::builder(Arc::new(Hooked(backend.clone()))).control(true);
         let worker = Running::start(builder.handler(FnHandler::<Report, _>::new(async |_, _| Ok(())))).await;
         sleep(MINUTE * 5).await;
         let (health, problem) = (worker.handle.health(), format!("cannot subscribe to the {topic}"));

@@ -9,7 +9,7 @@ use queuey::{
     Check, CheckState, Envelope, QueueSet,
     observe::{Observation, Observer},
 };
-use queuey_tests::{Captured, Running, captured, queue_set, shared_rate};
+use queuey_tests::{Captured, Hooked, Running, captured, queue_set, shared_rate};
 use tokio::time::sleep;
 
 use crate::fixtures::{
@@ -59,11 +59,12 @@ impl Fixture {
     ) -> Self {
         let (backend, reports, (log, _log_guard)) = (Unreliable::default(), Reports::default(), captured());
         backend.set(first);
-        let builder = Worker::<J::Queue>::builder(Arc::new(backend.clone())).observer(reports.clone());
+        let builder =
+            Worker::<J::Queue>::builder(Arc::new(Hooked(backend.clone()))).observer(reports.clone());
         let worker = Running::start(build(builder)).await;
         sleep(SECOND).await;
         backend.set(then);
-        let producer = Producer::<J::Queue>::new(Arc::new(backend.clone())).await.unwrap();
+        let producer = Producer::<J::Queue>::new(Arc::new(Hooked(backend.clone()))).await.unwrap();
         for _ in 0..20 {
             producer.enqueue(&J::default()).await.unwrap();
         }
@@ -221,7 +222,8 @@ async fn a_stall_ends_with_a_pause_an_empty_queue_and_the_worker() {
     sleep(SECOND).await;
     assert_eq!(noted(&reports.0), [("rate", true), ("rate", false)].repeat(2));
 
-    let worker = Running::start(succeeding::<Call>(Worker::<Set>::builder(Arc::new(backend.clone())))).await;
+    let worker =
+        Running::start(succeeding::<Call>(Worker::<Set>::builder(Arc::new(Hooked(backend.clone()))))).await;
     worker.until_ended(19).await;
     sleep(SECOND * 10).await;
     assert!(backend.inner.pending(Set::Work.name()).is_empty());
@@ -280,7 +282,7 @@ async fn a_silent_leader_holds_back_only_the_limited_jobs() {
     struct Free;
     let builder = |builder| succeeding::<Free>(succeeding::<Call>(builder));
     let fixture = Fixture::start::<Call>([Link::default(), SILENT], builder).await;
-    let producer = Producer::<Set>::new(Arc::new(fixture.backend.clone())).await.unwrap();
+    let producer = Producer::<Set>::new(Arc::new(Hooked(fixture.backend.clone()))).await.unwrap();
     for _ in 0..50 {
         producer.enqueue(&Free).await.unwrap();
     }

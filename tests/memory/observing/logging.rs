@@ -6,7 +6,7 @@ use std::{
 };
 
 use queuey::Settlement;
-use queuey_tests::{Running, captured_at, line_that_shows, queue_set};
+use queuey_tests::{Hooked, Running, captured_at, line_that_shows, queue_set};
 
 use crate::fixtures::{
     faulty_backend::{Fate, Faulty},
@@ -105,12 +105,12 @@ async fn warnings_identify_their_job_without_the_span() {
             }
             _ => Fate::Passes,
         });
-        let producer = Producer::<Set>::new(Arc::new(backend.clone())).await.unwrap();
+        let producer = Producer::<Set>::new(Arc::new(Hooked(backend.clone()))).await.unwrap();
         producer.enqueue(&Task { how: how.into() }).await.unwrap();
         let handler = FnHandler::<Task, _>::with(backend.clone(), async |backend, job: Task, ctx| {
             run(&job.how, ctx, &backend).await
         });
-        let builder = Worker::<Set>::builder(Arc::new(backend))
+        let builder = Worker::<Set>::builder(Arc::new(Hooked(backend)))
             .handler(handler.timeout(Duration::from_secs(10)))
             .on_dead_letter(FnDeadLetterHook::new(|_| async { panic!("at once") }));
         let worker = Running::start(builder).await;

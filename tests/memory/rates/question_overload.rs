@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use queuey::{Error, Question, Unanswered};
-use queuey_tests::{Running, queue_set, shared_rate};
+use queuey_tests::{Hooked, Running, queue_set, shared_rate};
 use tokio::time::sleep;
 
 use crate::fixtures::{
@@ -37,9 +37,9 @@ where
         sleep(run_time()).await;
         Ok(())
     });
-    let builder = Worker::<J::Queue>::builder(Arc::new(backend.clone())).concurrency(slots);
+    let builder = Worker::<J::Queue>::builder(Arc::new(Hooked(backend.clone()))).concurrency(slots);
     let _worker = Running::start(builder.handler(handler)).await;
-    let producer = &Producer::<J::Queue>::new(Arc::new(backend)).await.unwrap();
+    let producer = &Producer::<J::Queue>::new(Arc::new(Hooked(backend))).await.unwrap();
     let asks = (0..300).map(|number| async move {
         sleep(SECOND * number / 15).await;
         let result = producer.ask(&J::default(), SECOND).await;

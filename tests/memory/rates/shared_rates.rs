@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, time::Duration};
 
 use queuey::{MemoryBackend, prelude::*};
-use queuey_tests::{Running, Starts, is_long, queue_set, shared_rate};
+use queuey_tests::{Hooked, Running, Starts, is_long, queue_set, shared_rate};
 use tokio::time::sleep;
 
 use crate::fixtures::unreliable_protocols::{Link, Unreliable};
@@ -95,7 +95,7 @@ async fn starving_round_trips<J: Job + Default>(interval: Duration) -> Vec<(u64,
         enqueue(&far.inner, J::default(), 400).await;
         far.set(Link { latency: Duration::from_millis(round_trip_ms), ..Link::default() });
         let near = start::<J>(&far.inner, &starts).await;
-        let builder = Worker::<J::Queue>::builder(Arc::new(far));
+        let builder = Worker::<J::Queue>::builder(Arc::new(Hooked(far)));
         let workers = [near, Running::start(builder.handler(starts.handler::<J>())).await];
         sleep(SECOND * 10).await;
         let before = workers.each_ref().map(Running::ended);

@@ -40,23 +40,22 @@ async fn a_copy_delivered_before_the_ack_does_not_stall_the_worker() {
         })
     });
     let producer = Producer::<Set>::new(Arc::new(backend.inner.clone())).await.unwrap();
-    backend.publish(&suspect(&Task { n: 0 }, 2), None).await.unwrap();
+    backend.inner.publish(&suspect(&Task { n: 0 }, 2), None).await.unwrap();
     hand_out_and_drop(&backend.inner, &Set::Work.config(), 1).await;
     for n in 1..5 {
         producer.enqueue(&Task { n }).await.unwrap();
     }
     let log: Log<(u32, Duration)> = Log::default();
     let start = Instant::now();
-    let worker = Running::start(Worker::<Set>::builder(Arc::new(backend.clone())).handler(FnHandler::<
-        Task,
-        _,
-    >::with(
-        (log.clone(), start),
-        async |(log, start): (Log<(u32, Duration)>, Instant), job: Task, _| {
-            note(&log, (job.n, start.elapsed()));
-            Ok(())
-        },
-    )))
+    let worker = Running::start(Worker::<Set>::builder(Arc::new(Hooked(backend.clone()))).handler(
+        FnHandler::<Task, _>::with(
+            (log.clone(), start),
+            async |(log, start): (Log<(u32, Duration)>, Instant), job: Task, _| {
+                note(&log, (job.n, start.elapsed()));
+                Ok(())
+            },
+        ),
+    ))
     .await;
     worker.until_ended(5).await;
     worker.stop().await;
@@ -380,7 +379,7 @@ async fn innocent_waits(redeliveries: u32, lost: bool) -> Duration {
     producer.enqueue(&Innocent { long: true }).await.unwrap();
     let log: Log<Instant> = Log::default();
     let worker = Running::start(
-        Worker::<Gone>::builder(Arc::new(backend.clone()))
+        Worker::<Gone>::builder(Arc::new(Hooked(backend.clone())))
             .handler(FnHandler::<Suspect, _>::new(async |_, _| Ok(())))
             .handler(FnHandler::<Innocent, _>::with(log.clone(), async |log, job: Innocent, _| {
                 if job.long {
@@ -392,7 +391,7 @@ async fn innocent_waits(redeliveries: u32, lost: bool) -> Duration {
     )
     .await;
     until("runs", || worker.stats().in_flight == 1).await;
-    backend.publish(&suspect(&Suspect { n: 0 }, redeliveries), None).await.unwrap();
+    backend.inner.publish(&suspect(&Suspect { n: 0 }, redeliveries), None).await.unwrap();
     until("it waits in the worker", || backend.inner.unsettled(Gone::Work.name()) == 1 || worker.ended() > 0)
         .await;
     if lost {

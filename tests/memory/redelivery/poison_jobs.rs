@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use queuey::{Backend, Envelope, Settlement};
-use queuey_tests::{Running, queue_set, until};
+use queuey_tests::{Hooked, Running, queue_set, until};
 use tokio::time::Instant;
 
 use crate::fixtures::{
@@ -170,11 +170,11 @@ macro_rules! hangs {
                 Settlement::Redeliver { .. } => $fate,
                 _ => Fate::Passes,
             });
-            backend.declare(&[Set::Work.config()]).await.unwrap();
+            backend.inner.declare(&[Set::Work.config()]).await.unwrap();
             for number in 0..20 {
                 let mut envelope = Envelope::new(&Task { number, ms: 10 }).unwrap();
                 envelope.redeliveries = u32::from(number < 3);
-                backend.publish(&envelope, None).await.unwrap();
+                backend.inner.publish(&envelope, None).await.unwrap();
             }
             hand_back(&backend.inner, &Set::Work.config(), 3).await;
             let handler =
@@ -183,7 +183,8 @@ macro_rules! hangs {
                     _ => timed(runs, job.number, job.ms).await,
                 });
             let begin = Instant::now();
-            let worker = Running::start(Worker::<Set>::builder(Arc::new(backend)).handler(handler)).await;
+            let worker =
+                Running::start(Worker::<Set>::builder(Arc::new(Hooked(backend))).handler(handler)).await;
             worker.until_ended(19).await;
             // Five minutes of isolation, five for ordinary jobs, and one waiting in vain for the next
             // isolation.

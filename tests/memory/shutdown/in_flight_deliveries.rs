@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use queuey::{Error, Settlement, WorkerHandle};
-use queuey_tests::{Running, queue_set, until};
+use queuey_tests::{Hooked, Running, queue_set, until};
 
 use crate::fixtures::{
     faulty_backend::{Fate, Faulty},
@@ -100,7 +100,8 @@ async fn a_redelivery_whose_copy_fails_in_a_shutdown_is_returned() {
     enqueue(&backend.inner, 1).await;
     drop(backend.inner.consume(&Set::Work.config()).await.unwrap().next().await);
     let handler = FnHandler::<Task, _>::new(async |_, _| Ok(()));
-    let worker = Running::start(Worker::<Set>::builder(Arc::new(backend.clone())).handler(handler)).await;
+    let worker =
+        Running::start(Worker::<Set>::builder(Arc::new(Hooked(backend.clone()))).handler(handler)).await;
     until("the copy is being made", || !noted(&begun).is_empty()).await;
     let handle = worker.handle.clone();
     handle.shutdown();
@@ -119,7 +120,7 @@ async fn the_report_is_available_after_a_consumer_is_lost() {
     enqueue(&backend, 4).await;
     let broken = Faulty::passing(backend.clone());
     let handler = FnHandler::<Task, _>::new(async |_, _| std::future::pending().await);
-    let builder = Worker::<Set>::builder(Arc::new(broken.clone()))
+    let builder = Worker::<Set>::builder(Arc::new(Hooked(broken.clone())))
         .concurrency(2)
         .shutdown_timeout(Duration::from_secs(1))
         .handler(handler);

@@ -1,6 +1,7 @@
 //! Delayed jobs with a short expiry, on a broker that rounds delays up, and a release that adds an expiry.
 
 use futures_util::future::join;
+use queuey_tests::Hooked;
 
 use super::prelude::*;
 use crate::{
@@ -74,7 +75,7 @@ impl Feature for Expiry {
         let delayed = async move {
             wait(self.at_ms).await;
             let link = Link::new((*stage.broker).clone(), 0, Watched::new(0), Duration::ZERO);
-            let producer = Producer::<Queue>::new_undeclared(Arc::new(link));
+            let producer = Producer::<Queue>::new_undeclared(Arc::new(Hooked(link)));
             let [delay, limit] = [self.delay_ms, self.limit_ms].map(Duration::from_millis);
             for (key, queue) in [Queue::Left, Queue::Right].into_iter().enumerate() {
                 let job = stage.jobs.add(SideJob::new(ROLE, queue, key, stage.now() + self.delay_ms));

@@ -5,7 +5,7 @@
 //! `docs/reference/priorities.md` lists all of them.
 
 use queuey::ops::{DeadLetters, Filter, Replay};
-use queuey_tests::Running;
+use queuey_tests::{Hooked, Running};
 
 use super::prelude::*;
 use crate::{
@@ -192,7 +192,11 @@ impl Turns {
         }
     }
 
-    async fn start_worker<const IS_CLASSIC: bool>(&self, stage: &Stage, began: u64) -> (Arc<Link>, Running) {
+    async fn start_worker<const IS_CLASSIC: bool>(
+        &self,
+        stage: &Stage,
+        began: u64,
+    ) -> (Arc<Hooked<Link>>, Running) {
         let queue = Call::<IS_CLASSIC>::QUEUE;
         let (link, host) = stage.lone_worker(self.round_trip);
         let plan = *self;

@@ -1,6 +1,7 @@
 //! A worker's link to a memory backend, with latency and faults. It reconnects as the transport for RabbitMQ does.
 
 use std::{
+    any::Any,
     ops::Deref,
     sync::Arc,
     time::{Duration, SystemTime},
@@ -13,10 +14,11 @@ use futures_util::{
 use queuey::{
     MemoryBackend,
     backend::{
-        Backend, BoxFuture, CancelStreams, DeliveryStream, Envelope, Health, Joining, Line, PermitTransport,
-        QueueConfig, Reconnecting, Result, Seat, ShardTransport, TakingSeat,
+        Backend, BoxFuture, CancelStreams, DeliveryStream, Envelope, Health, Inbox, Joining, Line, Listing,
+        PermitTransport, QueueConfig, Reconnecting, Result, Seat, ShardTransport, TakingSeat,
     },
 };
+use queuey_tests::Hooks;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
@@ -49,7 +51,7 @@ pub(crate) const DELAY_STEP: Duration = Duration::from_secs(1);
 pub(crate) struct Link(Arc<State>);
 
 pub(crate) struct State {
-    broker: MemoryBackend,
+    broker: Arc<MemoryBackend>,
     worker: usize,
     one_way: Duration,
     connection: Watched<Arc<Connection>>,
@@ -75,7 +77,7 @@ impl Link {
     ) -> Self {
         let (one_way, is_frozen) = (round_trip / 2, Watched::new(false));
         let connection = Watched::new(Connection::open(one_way, &is_frozen));
-        Link(Arc::new(State { broker, worker, one_way, connection, is_frozen, alarms }))
+        Link(Arc::new(State { broker: Arc::new(broker), worker, one_way, connection, is_frozen, alarms }))
     }
 
     /// Applies a fault, and returns when it is over. The link stays down after a kill.
@@ -164,9 +166,11 @@ impl Link {
     }
 }
 
-impl Backend for Link {
-    fn declare<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
-        self.broker.declare(queues)
+impl Hooks for Link {
+    type Inner = MemoryBackend;
+
+    fn inner(&self) -> &Arc<MemoryBackend> {
+        &self.broker
     }
     fn publish<'a>(&'a self, envelope: &'a Envelope, delay: Option<Duration>) -> BoxFuture<'a, Result<()>> {
         let delay = delay.map(|delay| DELAY_STEP * delay.div_duration_f64(DELAY_STEP).ceil() as u32);
@@ -213,7 +217,6 @@ impl Backend for Link {
     fn ping(&self) -> BoxFuture<'_, Result<()>> {
         Box::pin(self.call(self.broker.ping()))
     }
-
     fn count_ready_jobs<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u64>> {
         Box::pin(self.call(self.broker.count_ready_jobs(queue)))
     }
@@ -234,26 +237,14 @@ impl Backend for Link {
     fn delay_step(&self, _: &QueueConfig) -> Duration {
         DELAY_STEP
     }
-    fn highest_strict_priority(&self, queue: &QueueConfig) -> u8 {
-        self.broker.highest_strict_priority(queue)
-    }
-    fn declared_queues(&self) -> Vec<QueueConfig> {
-        self.broker.declared_queues()
-    }
     fn intake_transport(&self) -> Option<Arc<dyn queuey::backend::IntakeTransport>> {
         Some(Arc::new(self.clone()))
-    }
-    fn prepare_schedules<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
-        self.broker.prepare_schedules(queues)
     }
     fn take_seat<'a>(&'a self, queue: &'a QueueConfig) -> TakingSeat<'a> {
         Box::pin(async move {
             let (remote, notices) = self.subscribe(&queue.name, self.broker.take_seat(queue)).await?;
             Ok((Box::new(remote) as Box<dyn Seat>, notices as _))
         })
-    }
-    fn prepare_control<'a>(&'a self, log: &'a str) -> BoxFuture<'a, Result<()>> {
-        self.broker.prepare_control(log)
     }
     fn join_control<'a>(&'a self, log: &'a str) -> Joining<'a> {
         Box::pin(async move {
@@ -284,5 +275,24 @@ impl Backend for Link {
     }
     fn close(&self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async { Ok(()) })
+    }
+
+    // The link doesn't simulate the following calls. Forwarding them would bypass its latency and its faults.
+    fn consume_old<'a>(
+        &'a self,
+        _: &'a QueueConfig,
+        old: &'a str,
+        _: BoxFuture<'static, ()>,
+    ) -> BoxFuture<'a, Result<DeliveryStream>> {
+        Box::pin(async move { Err(queuey::Error::NoQueue(old.to_owned())) })
+    }
+    fn schedules<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Result<Listing>> {
+        Box::pin(async { Err(queuey::Error::backend("a simulated link lists no schedules")) })
+    }
+    fn reply_inbox(&self) -> BoxFuture<'_, Result<Arc<Inbox>>> {
+        Box::pin(async { Err(queuey::Error::backend("a simulated link receives no answers")) })
+    }
+    fn operator(&self) -> Option<Box<dyn Any>> {
+        None
     }
 }

@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use queuey::{MemoryBackend, backend::now_ms, prelude::*};
 use queuey_sqlx::{Once, Tracker};
+use queuey_tests::Hooked;
 use sqlx::SqlitePool;
 
 use super::{Host, OPEN, OTHER_WORKER, OtherQueue, Payload, SideJob, SideJobs};
@@ -115,9 +116,9 @@ impl Stage {
     }
 
     /// Returns the link and the host of a worker on a feature's own queues. The feature chooses its faults.
-    pub(crate) fn lone_worker(&self, round_trip: u64) -> (Arc<Link>, Host) {
+    pub(crate) fn lone_worker(&self, round_trip: u64) -> (Arc<Hooked<Link>>, Host) {
         let link = Link::new((*self.broker).clone(), 0, Watched::new(0), Duration::from_millis(round_trip));
-        (Arc::new(link), self.other_worker().1)
+        (Arc::new(Hooked(link)), self.other_worker().1)
     }
 
     fn is_rolled_out(&self) -> bool {

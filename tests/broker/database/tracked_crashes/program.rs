@@ -8,11 +8,12 @@ use std::{
 };
 
 use queuey::{
-    BoxError, BoxFuture, DeliveryStream, Envelope, Health, Question, Result, Settlement, Settling,
+    BoxError, BoxFuture, Envelope, Question, Result, Settlement, Settling,
     observe::JobOutcome,
     prelude::*,
     status::{GROUP_KEY, Tracked},
 };
+use queuey_broker_tests::{Hooked, Hooks};
 use queuey_sqlx::{Error, JobState, Once, Progress, Relay, Tracker};
 use sqlx::Pool;
 use uuid::Uuid;
@@ -144,7 +145,7 @@ impl Program {
     async fn serve<DB: Db>(self, pool: Pool<DB>) {
         let (role, tracker) = (&self.0.role, Tracker::new(pool.clone()).lease(LEASE));
         let backend = rabbit(&role.broker).await;
-        let relay = Relay::new(pool.clone(), Arc::new(Doubling(backend.clone(), self)));
+        let relay = Relay::new(pool.clone(), Arc::new(Hooked(Doubling(backend.clone(), self))));
         let backoff = if role.delays_retries { Backoff::Fixed(RETRY_DELAY) } else { Backoff::None };
         let twin = super::twin::worker(backend.clone(), pool.clone()).await;
         let worker = Worker::<Work>::builder(backend)
@@ -271,7 +272,13 @@ impl Doubling {
     }
 }
 
-impl Backend for Doubling {
+impl Hooks for Doubling {
+    type Inner = dyn Backend;
+
+    fn inner(&self) -> &Arc<dyn Backend> {
+        &self.0
+    }
+
     fn publish_many<'a>(&'a self, jobs: &'a [Envelope]) -> BoxFuture<'a, Vec<Result<()>>> {
         Box::pin(async move {
             let mut all = Vec::from_iter(jobs.iter().cloned().enumerate());
@@ -287,29 +294,5 @@ impl Backend for Doubling {
             }
             results
         })
-    }
-
-    fn declare<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
-        self.0.declare(queues)
-    }
-
-    fn publish<'a>(&'a self, envelope: &'a Envelope, delay: Option<Duration>) -> BoxFuture<'a, Result<()>> {
-        self.0.publish(envelope, delay)
-    }
-
-    fn defer<'a>(&'a self, envelope: &'a Envelope, delay: Duration) -> BoxFuture<'a, Result<()>> {
-        self.0.defer(envelope, delay)
-    }
-
-    fn consume<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<DeliveryStream>> {
-        self.0.consume(queue)
-    }
-
-    fn health(&self) -> BoxFuture<'_, Health> {
-        self.0.health()
-    }
-
-    fn close(&self) -> BoxFuture<'_, Result<()>> {
-        self.0.close()
     }
 }
