@@ -15,37 +15,37 @@ use queuey::{
     Backend, ConnectionEvent, Delivery, DeliveryStream, Envelope, Error, QueueConfig, RabbitMqBackend,
     RabbitMqOptions, Settlement,
 };
-use queuey_broker_tests::shared_broker;
+use queuey_broker_tests::{Fault, Frame, Proxy, shared_broker};
 use serde_json::value::to_raw_value;
 
-use crate::fixtures::{command_line::run, raw_client, tcp_relay::Relay};
+use crate::fixtures::{command_line::run, raw_client};
 
 const SECOND: Duration = Duration::from_secs(1);
 
 struct Scene {
-    relay: Relay,
+    proxy: Proxy,
     backend: RabbitMqBackend,
     events: Arc<Mutex<Vec<ConnectionEvent>>>,
     config: QueueConfig,
-    /// Direct channel to the broker, bypassing the relay.
+    /// Direct channel to the broker, bypassing the proxy.
     operator: Channel,
     _operators: Connection,
 }
 
 impl Scene {
-    /// Connects a backend through a relay, and declares one queue.
+    /// Connects a backend through a proxy, and declares one queue.
     async fn set(label: &str, options: RabbitMqOptions) -> Self {
         let url = shared_broker();
-        let (relay, through) = Relay::start(&url).await;
+        let proxy = Proxy::start(&url).await;
         let events = Arc::new(Mutex::new(Vec::new()));
         let heard = events.clone();
         let options = options.on_event(move |event| heard.lock().unwrap().push(event));
-        let backend = RabbitMqBackend::with_options(&through, options).await.unwrap();
+        let backend = RabbitMqBackend::with_options(proxy.url(), options).await.unwrap();
         let config = QueueConfig::new(format!("test.recovery.{label}.{}", uuid::Uuid::now_v7().simple()));
         backend.declare(std::slice::from_ref(&config)).await.unwrap();
         let operators = Connection::connect(&url, ConnectionProperties::default()).await.unwrap();
         let operator = operators.create_channel().await.unwrap();
-        Scene { relay, backend, events, config, operator, _operators: operators }
+        Scene { proxy, backend, events, config, operator, _operators: operators }
     }
 
     fn job(&self, label: &str) -> Envelope {
@@ -62,6 +62,13 @@ impl Scene {
 
     async fn delete(&self, queue: &str) {
         self.operator.queue_delete(queue.into(), QueueDeleteOptions::default()).await.unwrap();
+    }
+
+    /// Delays the reply to the next declare on the connection that has declared last. A hold queue ages during that
+    /// time, so the confirm of the following publish is late.
+    fn stall_next_declare_ok(&self, time: Duration) {
+        let last = self.proxy.frames().into_iter().rfind(|frame| frame.name == "queue.declare-ok").unwrap();
+        self.proxy.plan(Frame { ordinal: last.ordinal + 1, ..last }, Fault::Stall(time));
     }
 
     fn heard(&self, wanted: impl Fn(&ConnectionEvent) -> bool) -> usize {
@@ -100,7 +107,7 @@ async fn a_lost_connection_is_restored_with_its_consumers() {
     scene.publish("first").await;
     let held = next(&mut stream).await;
     for round in 0..3 {
-        scene.relay.cut();
+        scene.proxy.cut();
         scene.publish(&format!("after cut {round}")).await;
     }
     held.lost().await;
@@ -194,14 +201,8 @@ async fn a_delayed_job_with_a_late_confirm_is_neither_lost_nor_early() {
     for stall in [0, 400, 700, 1_200, 1_700, 1_900, 2_300] {
         let start = Instant::now();
         let job = scene.job(&stall.to_string());
-        let holding = scene.backend.publish(&job, Some(SECOND));
-        let stalling = async {
-            scene.relay.stall_after(if stall == 0 { 0 } else { 1 });
-            tokio::time::sleep(Duration::from_millis(stall)).await;
-            scene.relay.resume();
-        };
-        let (held, ()) = tokio::join!(holding, stalling);
-        held.unwrap();
+        scene.stall_next_declare_ok(Duration::from_millis(stall));
+        scene.backend.publish(&job, Some(SECOND)).await.unwrap();
         // The job arrives at least once, and never early.
         let delivery = loop {
             let delivery = next(&mut stream).await;
@@ -221,8 +222,8 @@ async fn an_enqueue_during_an_outage_times_out_and_sends_nothing() {
     // The timeout also limits the requests that must succeed.
     let options = RabbitMqOptions::default().publish_timeout(5 * SECOND);
     let scene = Scene::set("outage", options).await;
-    scene.relay.refuse(true);
-    scene.relay.cut();
+    scene.proxy.close_new();
+    scene.proxy.cut();
     until("the loss is noticed", || {
         scene.heard(|event| matches!(event, ConnectionEvent::ConnectionLost)) > 0
     })
@@ -236,7 +237,7 @@ async fn an_enqueue_during_an_outage_times_out_and_sends_nothing() {
     }
     let health = scene.backend.health().await;
     assert!(!health.connected && health.reconnecting.is_some_and(|r| r.attempts > 0 && !r.reason.is_empty()));
-    scene.relay.refuse(false);
+    scene.proxy.accept_new().await;
     until("it is back", || scene.heard(|event| matches!(event, ConnectionEvent::Recovered { .. })) > 0).await;
     scene.publish("third").await;
     let delivery = next(&mut scene.consume().await).await;

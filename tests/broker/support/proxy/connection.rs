@@ -100,7 +100,9 @@ impl Line {
             if read == 0 {
                 return way.to.shutdown().await;
             }
-            if self.sealed.load(Ordering::SeqCst) {
+            // `run` notices a cut only at its next poll, and this poll may have read data that was sent after the cut.
+            let is_cut = self.cuts.has_changed().unwrap_or(true);
+            if is_cut || self.sealed.load(Ordering::SeqCst) {
                 return std::future::pending().await;
             }
             way.pass_frames().await?;
