@@ -1,9 +1,12 @@
 //! Compile tests of the macros: accepted programs and error messages.
 
-mod crates;
-
-mod acceptance;
 mod refusals;
+
+/// Each of these tests builds crates of its own.
+mod extra {
+    mod crates;
+    mod acceptance;
+}
 
 use std::{
     fs,

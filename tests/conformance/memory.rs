@@ -7,7 +7,7 @@ mod cases;
 
 /// Runs every case on the paused clock, where waiting takes no time.
 macro_rules! in_memory {
-    ($($group:ident :: $file:ident { $($case:ident),+ $(,)? })+) => {
+    ($($group:ident :: $file:ident $pace:ident { $($case:ident),+ $(,)? })+) => {
         mod memory {
             $(mod $file {
                 $(#[tokio::test(start_paused = true)]

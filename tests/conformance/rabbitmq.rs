@@ -13,8 +13,8 @@ use queuey_broker_tests::{
 
 /// Runs every case on the broker of `AMQP_URL`, on the real clock.
 macro_rules! on_rabbitmq {
-    ($($group:ident :: $file:ident { $($case:ident),+ $(,)? })+) => {
-        mod rabbit {
+    ($($group:ident :: $file:ident $pace:ident { $($case:ident),+ $(,)? })+) => {
+        mod each_version {
             $(mod $file {
                 $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
                 async fn $case() {
@@ -32,11 +32,11 @@ suite!(on_rabbitmq);
 
 /// Runs every case that applies on quorum queues with `retry_in_place`.
 macro_rules! in_place {
-    ($($group:ident :: $file:ident { $($case:ident),+ $(,)? })+) => {
+    ($($group:ident :: $file:ident $pace:ident { $($case:ident),+ $(,)? })+) => {
         mod in_place {
             $(mod $file {
                 $(unless_exempt! {
-                    $case
+                    $case $pace
                     #[test]
                     fn $case() {
                         crate::conformance::run_in_place(|world| Box::pin(crate::conformance::$group::$file::$case(world)));
@@ -47,24 +47,30 @@ macro_rules! in_place {
     };
 }
 
-/// Leaves out the cases that don't apply with `retry_in_place`.
+/// Leaves out the cases that don't apply with `retry_in_place`, and leaves the slow cases to the long run.
 macro_rules! unless_exempt {
     // A quorum queue has no `max_priority`.
-    (a_priority_above_the_maximum_counts_as_the_maximum $test:item) => {};
+    (a_priority_above_the_maximum_counts_as_the_maximum $pace:ident $test:item) => {};
     // A quorum queue always has priorities.
-    (a_queue_without_priorities_ignores_them $test:item) => {};
+    (a_queue_without_priorities_ignores_them $pace:ident $test:item) => {};
     // It changes arguments that only a classic queue has.
-    (a_queue_with_other_arguments_is_a_mismatch $test:item) => {};
+    (a_queue_with_other_arguments_is_a_mismatch $pace:ident $test:item) => {};
     // A quorum queue needs a redelivery limit.
-    (a_limit_of_zero_makes_no_copies $test:item) => {};
+    (a_limit_of_zero_makes_no_copies $pace:ident $test:item) => {};
     // A quorum queue counts redeliveries itself.
-    (a_redelivery_is_counted_on_the_message_before_it_runs $test:item) => {};
-    ($case:ident $test:item) => {
+    (a_redelivery_is_counted_on_the_message_before_it_runs $pace:ident $test:item) => {};
+    ($case:ident slow $test:item) => {
+        #[ignore = "long: scripts/test --all"]
+        $test
+    };
+    ($case:ident fast $test:item) => {
         $test
     };
 }
 
-suite!(in_place);
+mod extra {
+    suite!(in_place);
+}
 
 fn run_in_place(case: fn(World) -> LocalBoxFuture<'static, ()>) {
     let url = shared_broker();

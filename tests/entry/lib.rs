@@ -33,9 +33,7 @@ fn main() -> std::io::Result<std::process::ExitCode> {
     }
     cargo.arg("--").args(env::args_os().skip(1));
     // These tests build crates of their own, or keep the processors busy for long. `scripts/test extra` runs them.
-    for filter in ["acceptance::", "crates::", "no_jobs_on_several_threads", "keeps_to_5000_per_second"] {
-        cargo.args(["--skip", filter]);
-    }
+    cargo.args(["--skip", "extra::"]);
     // Cargo sets these variables for a test. Build scripts that watch them would run again.
     let is_of_test = |name: &String| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
     for variable in env::vars_os().filter_map(|(name, _)| name.into_string().ok()).filter(is_of_test) {

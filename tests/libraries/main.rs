@@ -1,19 +1,7 @@
 //! The store inside the transactions of each library, and the pages of the manual that need other crates.
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
-/// Runs the crash ledgers, which get their transactions from [`orders`], on PostgreSQL.
-macro_rules! on_each_database {
-    ($open:ident: $($test:ident),+ $(,)?) => {
-        mod diesel_on_postgres {$(
-            #[tokio::test]
-            async fn $test() {
-                super::$test(crate::test_database::Store::<sqlx::Postgres>::$open().await).await;
-            }
-        )+}
-    };
-}
-
-#[path = "../broker/database"]
+#[path = "../broker/database/fixtures"]
 #[allow(dead_code, reason = "the tests of the database use the rest")]
 mod shared {
     pub(crate) mod raw_sql;
@@ -23,10 +11,10 @@ mod shared {
 }
 use shared::{gate, jobs, raw_sql, test_database};
 
-#[path = "../broker/database/process.rs"]
+#[path = "../broker/database/fixtures/process.rs"]
 #[allow(dead_code, reason = "the tests of the database use the rest")]
 mod process;
-#[path = "../broker/database/crashes.rs"]
+#[path = "../broker/database/all/crashes.rs"]
 mod crashes;
 mod orders;
 mod open;
@@ -34,3 +22,6 @@ mod transactions;
 mod cases;
 mod raw_transactions;
 mod manual;
+
+/// The database of the crash ledgers, which get their transactions from [`orders`].
+type DB = sqlx::Postgres;

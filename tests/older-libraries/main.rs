@@ -10,9 +10,9 @@ mod shared {
     pub(crate) mod requirements;
     #[path = "broker/support/database_server.rs"]
     pub(crate) mod database_server;
-    #[path = "broker/database/raw_sql.rs"]
+    #[path = "broker/database/fixtures/raw_sql.rs"]
     pub(crate) mod raw_sql;
-    #[path = "broker/database/test_database.rs"]
+    #[path = "broker/database/fixtures/test_database.rs"]
     pub(crate) mod test_database;
 }
 use shared::{database_server::DatabaseServer, raw_sql, requirements::require, test_database};

@@ -67,12 +67,6 @@ async fn a_changing_fleet_keeps_to_100_per_second() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_changing_fleet_keeps_to_5000_per_second() {
-    limited!(|queue| shared_rate(queue, "5000/s").prefetch(50));
-    check_changing_fleet::<Call>(5_000, if is_long() { 96 } else { 40 }).await;
-}
-
-#[tokio::test(start_paused = true)]
 async fn free_workers_divide_the_share_of_a_busy_worker() {
     limited!(|queue| shared_rate(queue, "10/s"));
     let (backend, starts) = (MemoryBackend::new(), Starts::default());
@@ -208,4 +202,14 @@ async fn a_job_rate_on_shards_and_a_shared_rate_of_batches_are_refused() {
     let error =
         Worker::<Set>::builder(Arc::new(MemoryBackend::new())).discover_handlers().build().await.unwrap_err();
     assert!(error.to_string().contains("has a batch handler"), "{error}");
+}
+
+mod extra {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_changing_fleet_keeps_to_5000_per_second() {
+        limited!(|queue| shared_rate(queue, "5000/s").prefetch(50));
+        check_changing_fleet::<Call>(5_000, if is_long() { 96 } else { 40 }).await;
+    }
 }

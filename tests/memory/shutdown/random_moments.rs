@@ -172,10 +172,14 @@ async fn random_shutdowns_finish_in_time_and_lose_no_jobs() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
-async fn random_shutdowns_lose_no_jobs_on_several_threads() {
-    let rounds = (0..24).map(|seed| tokio::spawn(round(10_000 + seed, Duration::from_secs(20))));
-    for round in rounds.collect::<Vec<_>>() {
-        round.await.unwrap();
+mod extra {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+    async fn random_shutdowns_lose_no_jobs_on_several_threads() {
+        let rounds = (0..24).map(|seed| tokio::spawn(round(10_000 + seed, Duration::from_secs(20))));
+        for round in rounds.collect::<Vec<_>>() {
+            round.await.unwrap();
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! The database of a scenario with an outbox. Its table `effects` stands for the application's data.
 
-#[path = "../../broker/database/raw_sql.rs"]
+#[path = "../../broker/database/fixtures/raw_sql.rs"]
 #[allow(dead_code, reason = "a scenario knows the kind of its database")]
 mod raw_sql;
 mod plan;

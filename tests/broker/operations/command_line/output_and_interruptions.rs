@@ -296,22 +296,6 @@ async fn an_export_that_is_killed_while_it_removes_loses_none() {
     yard.end().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn listing_dead_letters_uses_bounded_memory() {
-    let url = shared_broker();
-    // A scan buffers a few megabytes. Either many small or few large messages fill that buffer.
-    let (few, many, size) = if is_long() { (10_000, 40_000, 2_000) } else { (270, 540, 200_000) };
-    let yard = Graveyard::dig(&url, "memory", QueueKind::Classic, 0).await;
-    let mut peaks = Vec::new();
-    for (more, letters) in [(few, few), (many - few, many)] {
-        bury(&yard, more, size).await;
-        peaks.push(memory_to_list(&url, &yard.queue, letters).await);
-    }
-    println!("{few} letters: {} MiB, {many}: {} MiB", peaks[0], peaks[1]);
-    assert!(peaks[1] < peaks[0] + 30, "{peaks:?} MiB");
-    yard.end().await;
-}
-
 /// Adds dead letters of `size` bytes. They are raw bytes, because jobs are slower to create and parse.
 async fn bury(yard: &Graveyard, letters: usize, size: usize) {
     let message = Message::new(vec![0xFF; size]).with_death(Death::new(&yard.queue, "fatal", "timeout"));
@@ -372,4 +356,24 @@ fn the_help_of_put_back_says_that_moved_jobs_lose_their_order() {
     let help = Ran::of(program("", &["outbox", "put-back", "--help"]).output().unwrap());
     let text = Vec::from_iter(help.data.split_whitespace()).join(" ");
     assert!(text.contains("lose their order"), "{text}{}", help.talk);
+}
+
+mod alone {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn listing_dead_letters_uses_bounded_memory() {
+        let url = shared_broker();
+        // A scan buffers a few megabytes. Either many small or few large messages fill that buffer.
+        let (few, many, size) = if is_long() { (10_000, 40_000, 2_000) } else { (270, 540, 200_000) };
+        let yard = Graveyard::dig(&url, "memory", QueueKind::Classic, 0).await;
+        let mut peaks = Vec::new();
+        for (more, letters) in [(few, few), (many - few, many)] {
+            bury(&yard, more, size).await;
+            peaks.push(memory_to_list(&url, &yard.queue, letters).await);
+        }
+        println!("{few} letters: {} MiB, {many}: {} MiB", peaks[0], peaks[1]);
+        assert!(peaks[1] < peaks[0] + 30, "{peaks:?} MiB");
+        yard.end().await;
+    }
 }

@@ -101,13 +101,17 @@ async fn a_start_fails_with_the_cause_if_a_late_broker_refuses_the_login() {
     assert!(error.contains("refused the login"), "{error}");
 }
 
-/// lapin logs on a thread of its own, which only a global subscriber sees.
-#[test]
-fn a_healthy_start_logs_no_warning_of_lapin_on_every_broker_version() {
-    in_own_process(async {
-        let (node, log) = (Node::start().await, Captured::default());
-        tracing_subscriber::fmt().with_env_filter("lapin=warn").with_writer(log.clone()).init();
-        run_program(node.url(), RabbitMqOptions::default()).await;
-        assert_eq!(log.text(), "");
-    });
+mod each_version {
+    use super::*;
+
+    /// lapin logs on a thread of its own, which only a global subscriber sees.
+    #[test]
+    fn a_healthy_start_logs_no_warning_of_lapin() {
+        in_own_process(async {
+            let (node, log) = (Node::start().await, Captured::default());
+            tracing_subscriber::fmt().with_env_filter("lapin=warn").with_writer(log.clone()).init();
+            run_program(node.url(), RabbitMqOptions::default()).await;
+            assert_eq!(log.text(), "");
+        });
+    }
 }

@@ -95,13 +95,6 @@ async fn a_changing_fleet_keeps_to_100_per_second() {
     check_changing_fleet::<Call>(100).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "long: scripts/test --all"]
-async fn a_changing_fleet_keeps_to_5000_per_second() {
-    limited!("5000/s", 500);
-    check_changing_fleet::<Call>(5_000).await;
-}
-
 #[tokio::test]
 async fn jobs_continue_after_a_frozen_leader_and_a_deleted_permit_queue() {
     limited!("20/s", 4);
@@ -153,20 +146,6 @@ async fn check_slow_links<J: Job + Default>(limit: usize) {
 }
 
 #[tokio::test]
-#[ignore = "long: scripts/test --all"]
-async fn a_slow_link_keeps_to_10_per_second() {
-    limited!("10/s", 100);
-    check_slow_links::<Call>(10).await;
-}
-
-#[tokio::test]
-#[ignore = "long: scripts/test --all"]
-async fn a_slow_link_keeps_to_100_per_second() {
-    limited!("100/s", 100);
-    check_slow_links::<Call>(100).await;
-}
-
-#[tokio::test]
 async fn limited_queues_share_one_connection_whatever_the_kind_of_their_permit_queues() {
     let url = shared_broker();
     let (admin, proxy) = (Admin::new(&url), Proxy::start(&url).await);
@@ -182,5 +161,30 @@ async fn limited_queues_share_one_connection_whatever_the_kind_of_their_permit_q
     until("the connection is closed", || proxy.open() == 1).await;
     for queue in &queues {
         admin.delete(&format!("{}.rate-permits", queue.name)).await;
+    }
+}
+
+mod alone {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "long: scripts/test --all"]
+    async fn a_changing_fleet_keeps_to_5000_per_second() {
+        limited!("5000/s", 500);
+        check_changing_fleet::<Call>(5_000).await;
+    }
+
+    #[tokio::test]
+    #[ignore = "long: scripts/test --all"]
+    async fn a_slow_link_keeps_to_10_per_second() {
+        limited!("10/s", 100);
+        check_slow_links::<Call>(10).await;
+    }
+
+    #[tokio::test]
+    #[ignore = "long: scripts/test --all"]
+    async fn a_slow_link_keeps_to_100_per_second() {
+        limited!("100/s", 100);
+        check_slow_links::<Call>(100).await;
     }
 }

@@ -112,42 +112,47 @@ async fn an_edit_warns_of_a_stale_order_key_and_the_job_keeps_its_former_payload
     browser.sees(".entry pre", r#"{"customer":"acem"}"#);
 }
 
-/// Prints the time and the memory of the scan.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "long: scripts/test --all"]
-async fn the_ten_largest_of_5_000_errors_and_customers_are_on_the_first_page_in_bounded_memory() {
-    let url = shared_broker();
-    let dead = Graveyard::dig(&url, "dashboard_large", QueueKind::Classic, 0).await;
-    let word = |number: usize| -> String {
-        number.to_string().bytes().map(|digit| char::from(digit + 49)).collect()
-    };
-    let message = |order: usize| {
-        // The ten largest have 30 dead letters each, at the end of the queue. The others have 19 or 20.
-        let name = word(if order < 99_700 { order % 4_990 } else { 4_990 + order % 10 });
-        let payload = to_raw_value(&json!({ "customer": name, "order": order })).unwrap();
-        let death = Death::new(&dead.queue, "fatal", format!("bank {name} refused order {order}"));
-        Message::new(Envelope::raw("task", &dead.queue, payload).to_bytes()).with_death(death)
-    };
-    for first in (0..100_000).step_by(5_000) {
-        let messages: Vec<_> = (first..first + 5_000).map(message).collect();
-        assert!(dead.backend.put(&dead.dead_queue(), &messages).await.iter().all(Result::is_ok));
+mod alone {
+    use super::*;
+
+    /// Prints the time and the memory of the scan.
+    #[tokio::test(flavor = "multi_thread")]
+    #[ignore = "long: scripts/test --all"]
+    async fn the_ten_largest_of_5_000_errors_and_customers_are_on_the_first_page_in_bounded_memory() {
+        let url = shared_broker();
+        let dead = Graveyard::dig(&url, "dashboard_large", QueueKind::Classic, 0).await;
+        let word = |number: usize| -> String {
+            number.to_string().bytes().map(|digit| char::from(digit + 49)).collect()
+        };
+        let message = |order: usize| {
+            // The ten largest have 30 dead letters each, at the end of the queue. The others have 19 or 20.
+            let name = word(if order < 99_700 { order % 4_990 } else { 4_990 + order % 10 });
+            let payload = to_raw_value(&json!({ "customer": name, "order": order })).unwrap();
+            let death = Death::new(&dead.queue, "fatal", format!("bank {name} refused order {order}"));
+            Message::new(Envelope::raw("task", &dead.queue, payload).to_bytes()).with_death(death)
+        };
+        for first in (0..100_000).step_by(5_000) {
+            let messages: Vec<_> = (first..first + 5_000).map(message).collect();
+            assert!(dead.backend.put(&dead.dead_queue(), &messages).await.iter().all(Result::is_ok));
+        }
+        let server = Server::start(&url, &[&dead.queue]);
+        let (address, started) = (format!("{}dead?queue={}", server.url, dead.queue), Instant::now());
+        eventually("the first jobs are listed", async || get(&address).contains("<summary><strong>task"))
+            .await;
+        let first_page = started.elapsed();
+        assert_eq!(listing(&server.url, &format!("queue={}", dead.queue))["matched"], 100_000);
+        println!(
+            "first jobs after {first_page:?}, counts after {:?}, {} MiB",
+            started.elapsed(),
+            server.peak_memory()
+        );
+        let page = get(&address);
+        let visible = |from: &str| page.split_once(from).unwrap().1.split_once("<details").unwrap().0;
+        for name in (4_990..5_000).map(word) {
+            assert!(visible("Why they failed").contains(&format!("bank {name} refused")), "{name}");
+            assert!(visible("By customer").contains(&format!("<span>{name}</span>")), "{name}");
+        }
+        assert!(server.peak_memory() < 115);
+        dead.end().await;
     }
-    let server = Server::start(&url, &[&dead.queue]);
-    let (address, started) = (format!("{}dead?queue={}", server.url, dead.queue), Instant::now());
-    eventually("the first jobs are listed", async || get(&address).contains("<summary><strong>task")).await;
-    let first_page = started.elapsed();
-    assert_eq!(listing(&server.url, &format!("queue={}", dead.queue))["matched"], 100_000);
-    println!(
-        "first jobs after {first_page:?}, counts after {:?}, {} MiB",
-        started.elapsed(),
-        server.peak_memory()
-    );
-    let page = get(&address);
-    let visible = |from: &str| page.split_once(from).unwrap().1.split_once("<details").unwrap().0;
-    for name in (4_990..5_000).map(word) {
-        assert!(visible("Why they failed").contains(&format!("bank {name} refused")), "{name}");
-        assert!(visible("By customer").contains(&format!("<span>{name}</span>")), "{name}");
-    }
-    assert!(server.peak_memory() < 115);
-    dead.end().await;
 }

@@ -73,40 +73,6 @@ async fn serve(app: Router) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn many_dead_letters_are_paged_and_their_replay_can_be_stopped() {
-    let url = shared_broker();
-    let browser = Browser::start();
-    let thousands: usize = if is_long() { 20 } else { 3 };
-    let dead = Graveyard::dig(&url, "dashboard_many", QueueKind::Classic, thousands * 1_000).await;
-    let server = Server::start(&url, &["--write", &dead.queue]);
-    browser.open(&server.url);
-    let started = Instant::now();
-    browser.open(&format!("{}dead?queue={}", server.url, dead.queue));
-    browser.sees(".entry:nth-child(25) code", "24");
-    println!("first page after {:?}", started.elapsed());
-    browser.sees("button", &format!("Replay all {thousands},000"));
-    println!("all counts after {:?}", started.elapsed());
-    browser.click("a[rel=next]", "");
-    browser.sees(".entry:first-child code", "25");
-
-    browser.click("button", "Replay all");
-    browser.evaluate("document.querySelector('[name=rate]').value = '10/s'");
-    browser.click("#confirm", "");
-    browser.sees("#operations progress:not([value='0'])", "");
-    confirm(&browser, "button", "Stop");
-    browser.sees("#operations", "Stopped with");
-    browser.sees("button", "Replay all");
-    let replayed = dead.take(&dead.queue).await.len();
-    browser.sees("#operations", &format!("Replayed {replayed} of"));
-    let rest = thousands * 1_000 - replayed;
-    eventually("the others stay", async || dead.admin.ready(&dead.dead_queue()).await as usize == rest).await;
-    browser.open(&format!("{}dead?queue={}&page=6", server.url, dead.queue));
-    browser.sees(".entry:first-child code", &(replayed + 125).to_string());
-    drop(server);
-    dead.end().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn an_open_page_reports_an_outage_and_recovers() {
     let url = shared_broker();
     let browser = Browser::start();
@@ -356,4 +322,43 @@ async fn a_nested_dashboard_in_memory_changes_only_what_is_allowed_and_confirmed
         .await;
     assert_eq!(DeadLetters::open(&backend, queue).await.unwrap().count().await.unwrap(), 1);
     worker.stop().await;
+}
+
+mod alone {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn many_dead_letters_are_paged_and_their_replay_can_be_stopped() {
+        let url = shared_broker();
+        let browser = Browser::start();
+        let thousands: usize = if is_long() { 20 } else { 3 };
+        let dead = Graveyard::dig(&url, "dashboard_many", QueueKind::Classic, thousands * 1_000).await;
+        let server = Server::start(&url, &["--write", &dead.queue]);
+        browser.open(&server.url);
+        let started = Instant::now();
+        browser.open(&format!("{}dead?queue={}", server.url, dead.queue));
+        browser.sees(".entry:nth-child(25) code", "24");
+        println!("first page after {:?}", started.elapsed());
+        browser.sees("button", &format!("Replay all {thousands},000"));
+        println!("all counts after {:?}", started.elapsed());
+        browser.click("a[rel=next]", "");
+        browser.sees(".entry:first-child code", "25");
+
+        browser.click("button", "Replay all");
+        browser.evaluate("document.querySelector('[name=rate]').value = '10/s'");
+        browser.click("#confirm", "");
+        browser.sees("#operations progress:not([value='0'])", "");
+        confirm(&browser, "button", "Stop");
+        browser.sees("#operations", "Stopped with");
+        browser.sees("button", "Replay all");
+        let replayed = dead.take(&dead.queue).await.len();
+        browser.sees("#operations", &format!("Replayed {replayed} of"));
+        let rest = thousands * 1_000 - replayed;
+        eventually("the others stay", async || dead.admin.ready(&dead.dead_queue()).await as usize == rest)
+            .await;
+        browser.open(&format!("{}dead?queue={}&page=6", server.url, dead.queue));
+        browser.sees(".entry:first-child code", &(replayed + 125).to_string());
+        drop(server);
+        dead.end().await;
+    }
 }

@@ -1,6 +1,9 @@
 //! TLS, logins and permissions.
 
-mod client_certificates;
-mod hosted_brokers;
-mod permissions;
 mod tls;
+
+mod each_version {
+    mod client_certificates;
+    mod hosted_brokers;
+    mod permissions;
+}

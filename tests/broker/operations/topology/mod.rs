@@ -1,9 +1,12 @@
 //! Declaring, comparing and changing queues.
 
-mod argument_mismatches;
-mod deleted_queues;
 mod earlier_versions;
 mod modes;
-mod plans_and_changes;
-mod policies;
 mod restarted_levels;
+
+mod each_version {
+    mod argument_mismatches;
+    mod deleted_queues;
+    mod plans_and_changes;
+    mod policies;
+}

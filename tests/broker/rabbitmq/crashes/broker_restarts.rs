@@ -100,11 +100,6 @@ impl Book {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn jobs_of_every_kind_finish_across_a_broker_restart() {
-    run_with_restarts(1, Node::stop).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn jobs_of_every_kind_finish_across_broker_crashes() {
     run_with_restarts(if is_long() { 8 } else { 2 }, Node::kill9).await;
 }
@@ -295,4 +290,13 @@ fn assert_ended_as_they_should(book: &Book, dead: &HashMap<Uuid, String>) {
         }
     }
     assert!(wrong.is_empty(), "{} jobs ended otherwise: {wrong:?}", wrong.len());
+}
+
+mod extra {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn jobs_of_every_kind_finish_across_a_broker_restart() {
+        run_with_restarts(1, Node::stop).await;
+    }
 }

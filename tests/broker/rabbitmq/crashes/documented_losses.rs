@@ -71,19 +71,23 @@ async fn a_rejected_job_is_lost_without_a_dead_letter_route() {
     admin.delete(&work.name).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_non_durable_queue_is_lost_in_a_broker_restart() {
-    let node = Node::start().await;
-    let (admin, (backend, _)) =
-        (Admin::new(node.url()), connect(node.url(), RabbitMqOptions::default()).await);
-    let durable = QueueConfig::new(unique("losses", "durable"));
-    let transient = QueueConfig::new(unique("losses", "transient")).durable(false);
-    backend.declare(&[durable.clone(), transient.clone()]).await.unwrap();
-    for work in [&durable, &transient] {
-        backend.publish(&job(work, "a"), None).await.unwrap();
+mod extra {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_non_durable_queue_is_lost_in_a_broker_restart() {
+        let node = Node::start().await;
+        let (admin, (backend, _)) =
+            (Admin::new(node.url()), connect(node.url(), RabbitMqOptions::default()).await);
+        let durable = QueueConfig::new(unique("losses", "durable"));
+        let transient = QueueConfig::new(unique("losses", "transient")).durable(false);
+        backend.declare(&[durable.clone(), transient.clone()]).await.unwrap();
+        for work in [&durable, &transient] {
+            backend.publish(&job(work, "a"), None).await.unwrap();
+        }
+        backend.close().await.unwrap();
+        node.stop().await;
+        node.restart().await;
+        assert_eq!((admin.ready(&durable.name).await, admin.exists(&transient.name).await), (1, false));
     }
-    backend.close().await.unwrap();
-    node.stop().await;
-    node.restart().await;
-    assert_eq!((admin.ready(&durable.name).await, admin.exists(&transient.name).await), (1, false));
 }

@@ -428,56 +428,62 @@ async fn held_by_each(node: &Node) -> Vec<usize> {
     node.ctl(&["eval", list]).await.lines().filter_map(|held| held.parse().ok()).collect()
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_backlog_stays_on_the_broker_and_is_shared_with_new_workers() {
-    let node = Node::start().await;
-    let (scene, admin) = (Scene::on(node.url(), "shared", None).await, Admin::new(node.url()));
-    // The backlog must outlast the `ctl` calls, which take many seconds on a busy machine.
-    let (jobs, ms, share) = if is_long() { (20_000, 100, 1_500) } else { (5_000, 1_000, 100) };
-    let idle = Member::join(&scene);
-    eventually("it consumes", async || admin.queue(&scene.queue).await.unwrap().consumers == 1).await;
-    let at_rest = idle.process.memory();
-    idle.leave().await;
-    // Pad each payload to 20 kB with JSON whitespace.
-    let payload = RawValue::from_string(format!(r#"{{"IsSlow":{ms:20000}}}"#)).unwrap();
-    for _ in 0..jobs / 1_000 {
-        let envelopes: Vec<_> =
-            (0..1_000).map(|_| Envelope::raw("task", &scene.queue, payload.clone())).collect();
-        assert!(scene.backend.publish_many(&envelopes).await.iter().all(Result::is_ok));
-    }
-    let mut members = vec![Member::join(&scene), Member::join(&scene)];
-    until("both work", || members.iter().all(|member| member.book.ended() > 0)).await;
-    members.push(Member::join(&scene));
-    until("the third has work", || members[2].book.ended() > 0).await;
-    assert!(admin.ready(&scene.queue).await > 0, "nobody had taken it all");
-    let done = || members.iter().map(|member| member.book.ended()).collect::<Vec<_>>();
-    let (before, start, mut most_held, mut most_memory) = (done(), Instant::now(), 0, 0);
-    loop {
-        assert!(start.elapsed() < Duration::from_secs(900), "{:?} done, {before:?} before", done());
-        let held = held_by_each(&node).await;
-        assert!(held.len() >= 3, "{held:?}");
-        most_held = held.into_iter().fold(most_held, usize::max);
-        most_memory = members.iter().map(|member| member.process.memory()).fold(most_memory, usize::max);
-        if done()[2] >= share {
-            break;
+mod extra {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_backlog_stays_on_the_broker_and_is_shared_with_new_workers() {
+        let node = Node::start().await;
+        let (scene, admin) = (Scene::on(node.url(), "shared", None).await, Admin::new(node.url()));
+        // The backlog must outlast the `ctl` calls, which take many seconds on a busy machine.
+        let (jobs, ms, share) = if is_long() { (20_000, 100, 1_500) } else { (5_000, 1_000, 100) };
+        let idle = Member::join(&scene);
+        eventually("it consumes", async || admin.queue(&scene.queue).await.unwrap().consumers == 1).await;
+        let at_rest = idle.process.memory();
+        idle.leave().await;
+        // Pad each payload to 20 kB with JSON whitespace.
+        let payload = RawValue::from_string(format!(r#"{{"IsSlow":{ms:20000}}}"#)).unwrap();
+        for _ in 0..jobs / 1_000 {
+            let envelopes: Vec<_> =
+                (0..1_000).map(|_| Envelope::raw("task", &scene.queue, payload.clone())).collect();
+            assert!(scene.backend.publish_many(&envelopes).await.iter().all(Result::is_ok));
         }
-        tokio::time::sleep(Duration::from_millis(200)).await;
-    }
-    let shares: Vec<_> = done().iter().zip(before).map(|(now, before)| now - before).collect();
-    println!(
-        "{jobs} jobs: shares {shares:?}, {most_held} held at most, {most_memory} MiB, {at_rest} MiB at rest"
-    );
-    assert!((1..=usize::from(PREFETCH)).contains(&most_held), "{most_held} unsettled");
-    assert!(shares.iter().all(|others| *others < 2 * shares[2]), "{shares:?}");
-    // Allow a quarter of the backlog's size, and at most 100 MiB.
-    assert!(most_memory < at_rest + (jobs / 200).min(100), "{most_memory} MiB, {at_rest} MiB at rest");
-    let mut ended = 0;
-    for member in members {
-        ended += member.leave().await;
-    }
-    // The broker may requeue the prefetched jobs after their worker has exited.
-    eventually("the others are requeued", async || ended + admin.ready(&scene.queue).await as usize >= jobs)
+        let mut members = vec![Member::join(&scene), Member::join(&scene)];
+        until("both work", || members.iter().all(|member| member.book.ended() > 0)).await;
+        members.push(Member::join(&scene));
+        until("the third has work", || members[2].book.ended() > 0).await;
+        assert!(admin.ready(&scene.queue).await > 0, "nobody had taken it all");
+        let done = || members.iter().map(|member| member.book.ended()).collect::<Vec<_>>();
+        let (before, start, mut most_held, mut most_memory) = (done(), Instant::now(), 0, 0);
+        loop {
+            assert!(start.elapsed() < Duration::from_secs(900), "{:?} done, {before:?} before", done());
+            let held = held_by_each(&node).await;
+            assert!(held.len() >= 3, "{held:?}");
+            most_held = held.into_iter().fold(most_held, usize::max);
+            most_memory = members.iter().map(|member| member.process.memory()).fold(most_memory, usize::max);
+            if done()[2] >= share {
+                break;
+            }
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+        let shares: Vec<_> = done().iter().zip(before).map(|(now, before)| now - before).collect();
+        println!(
+            "{jobs} jobs: shares {shares:?}, {most_held} held at most, {most_memory} MiB, {at_rest} MiB at rest"
+        );
+        assert!((1..=usize::from(PREFETCH)).contains(&most_held), "{most_held} unsettled");
+        assert!(shares.iter().all(|others| *others < 2 * shares[2]), "{shares:?}");
+        // Allow a quarter of the backlog's size, and at most 100 MiB.
+        assert!(most_memory < at_rest + (jobs / 200).min(100), "{most_memory} MiB, {at_rest} MiB at rest");
+        let mut ended = 0;
+        for member in members {
+            ended += member.leave().await;
+        }
+        // The broker may requeue the prefetched jobs after their worker has exited.
+        eventually("the others are requeued", async || {
+            ended + admin.ready(&scene.queue).await as usize >= jobs
+        })
         .await;
-    assert_eq!(ended + admin.ready(&scene.queue).await as usize, jobs, "each is done once, or is there");
-    scene.backend.close().await.unwrap();
+        assert_eq!(ended + admin.ready(&scene.queue).await as usize, jobs, "each is done once, or is there");
+        scene.backend.close().await.unwrap();
+    }
 }

@@ -47,23 +47,27 @@ async fn a_malformed_message_keeps_its_id_and_route_and_has_its_reason_once() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_nul_in_a_property_stops_neither_a_job_nor_a_dead_letter() {
-    let url = shared_broker();
-    let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
-    let (admin, work) = (Admin::new(&url), QueueConfig::new(unique("malformed", "nul")));
-    backend.declare(std::slice::from_ref(&work)).await.unwrap();
-    let mut stream = backend.consume(&work).await.unwrap();
+mod extra {
+    use super::*;
 
-    let mut own = job(&work, "a");
-    own.correlation_id = Some("order\0".to_owned());
-    backend.publish(&own, None).await.unwrap();
-    let delivery = next(&mut stream).await;
-    assert_eq!(delivery.envelope().correlation_id, own.correlation_id);
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_nul_in_a_property_stops_neither_a_job_nor_a_dead_letter() {
+        let url = shared_broker();
+        let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
+        let (admin, work) = (Admin::new(&url), QueueConfig::new(unique("malformed", "nul")));
+        backend.declare(std::slice::from_ref(&work)).await.unwrap();
+        let mut stream = backend.consume(&work).await.unwrap();
 
-    Client::python("with_pika.py", &url).run(&["nul", &work.name]).await;
-    assert!(matches!(stream.next().await, Some(Err(Error::Malformed { .. }))));
-    let dead_letters = admin.take_all(&dead(&work.name)).await;
-    assert_eq!(dead_letters[0].properties.correlation_id(), &Some("order?".into()));
-    clear(&backend, &admin, &[&work.name], &[]).await;
+        let mut own = job(&work, "a");
+        own.correlation_id = Some("order\0".to_owned());
+        backend.publish(&own, None).await.unwrap();
+        let delivery = next(&mut stream).await;
+        assert_eq!(delivery.envelope().correlation_id, own.correlation_id);
+
+        Client::python("with_pika.py", &url).run(&["nul", &work.name]).await;
+        assert!(matches!(stream.next().await, Some(Err(Error::Malformed { .. }))));
+        let dead_letters = admin.take_all(&dead(&work.name)).await;
+        assert_eq!(dead_letters[0].properties.correlation_id(), &Some("order?".into()));
+        clear(&backend, &admin, &[&work.name], &[]).await;
+    }
 }

@@ -1,6 +1,11 @@
 //! Dead letters and their queues.
 
-mod existing_queues;
 mod malformed_messages;
 mod refused;
-mod scans_and_replays;
+
+mod extra {
+    mod each_version {
+        mod existing_queues;
+        mod scans_and_replays;
+    }
+}

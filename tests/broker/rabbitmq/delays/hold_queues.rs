@@ -45,70 +45,6 @@ async fn holds_of(node: &Node) -> BTreeSet<String> {
         .collect()
 }
 
-mod jitter {
-    use super::*;
-
-    fn longest() -> Duration {
-        if is_long() { 60 * SECOND } else { 4 * SECOND }
-    }
-
-    fn policy() -> RetryPolicy {
-        // A shorter hold queue may expire during a slow publish, and the backend then publishes a duplicate.
-        let backoff = Backoff::Exponential { base: 3 * SECOND, factor: 2.0, max: longest() };
-        RetryPolicy::new(if is_long() { 5 } else { 4 }, backoff).jitter(0.5)
-    }
-
-    queue_set!(Set { Work: |queue| queue.prefetch(50).retry(policy()) });
-
-    #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, name = "task")]
-    struct Task {
-        number: usize,
-    }
-
-    #[tokio::test(flavor = "multi_thread")]
-    async fn jittered_retries_share_few_hold_queues_and_leave_none_behind() {
-        let node = Node::start().await;
-        let jobs = if is_long() { 500 } else { 100 };
-        let runs = Runs::default();
-        let handler =
-            FnHandler::<Task, _>::with(runs.clone(), async |runs: Runs, job: Task, ctx: JobContext| {
-                runs.lock().unwrap().push((job.number, ctx.attempt, Instant::now()));
-                Err(JobError::retryable_msg("never works"))
-            });
-        let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
-        let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
-        let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
-        let all: Vec<_> = (0..jobs).map(|number| Task { number }).collect();
-        assert!(producer.enqueue_many(&all).await.iter().all(Result::is_ok));
-        let mut seen = BTreeSet::new();
-        while worker.ended() < jobs as u64 {
-            let holds = holds_of(&node).await;
-            assert!(holds.len() as u64 <= longest().as_secs(), "{holds:?}");
-            seen.extend(holds);
-        }
-        assert!(!seen.is_empty() && seen.len() as u64 <= longest().as_secs(), "{seen:?}");
-        eventually("no hold is left", || async { holds_of(&node).await.is_empty() }).await;
-        let waits = policy().schedule();
-        for number in 0..jobs {
-            let runs = runs_of(&runs, number);
-            assert_eq!(
-                runs.iter().map(|run| run.0).collect::<Vec<_>>(),
-                (1..=waits.len() as u32 + 1).collect::<Vec<_>>()
-            );
-            for (wait, pair) in waits.iter().zip(runs.windows(2)) {
-                // Jitter changes a delay by up to 50 %.
-                assert!(
-                    pair[1].1 - pair[0].1 >= *wait / 2,
-                    "job {number} waited {:?} of {wait:?}",
-                    pair[1].1 - pair[0].1
-                );
-            }
-        }
-        worker.stop().await;
-    }
-}
-
 mod without_a_worker {
     use super::*;
 
@@ -171,95 +107,6 @@ mod deleted {
     }
 }
 
-mod timeout {
-    use super::*;
-
-    /// A delay that exceeds the broker's consumer timeout.
-    const WAIT: Duration = Duration::from_secs(8);
-
-    queue_set!(Set {
-        Classic: |queue| queue.prefetch(2).retry(RetryPolicy::fixed(2, WAIT)),
-        Quorum: |queue| queue.kind(QueueKind::Quorum).prefetch(2).retry(RetryPolicy::fixed(2, WAIT)),
-    });
-
-    #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
-    enum How {
-        Defers,
-        Fails,
-        Succeeds,
-    }
-
-    #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Classic, name = "classic")]
-    struct OnClassic(How);
-
-    #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Quorum, name = "quorum")]
-    struct OnQuorum(How);
-
-    /// Finished jobs, in order of completion.
-    type Ended = Arc<Mutex<Vec<How>>>;
-
-    async fn run(ended: Ended, how: How, ctx: JobContext) -> JobResult {
-        match how {
-            How::Defers if ctx.deferrals == 0 => Err(JobError::deferred(WAIT)),
-            How::Fails if ctx.attempt == 1 => Err(JobError::retryable_msg("not yet")),
-            how => {
-                ended.lock().unwrap().push(how);
-                Ok(())
-            }
-        }
-    }
-
-    #[tokio::test(flavor = "multi_thread")]
-    async fn delayed_jobs_do_not_stay_unacknowledged_in_the_worker() {
-        let options = Node::options()
-            .conf("consumer_timeout = 5000")
-            .advanced("[{rabbit, [{channel_tick_interval, 1000}]}].");
-        let node = options.start().await;
-        let (backend, events) = connect(node.url(), RabbitMqOptions::default()).await;
-        let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
-        let ended = Ended::default();
-        let worker = Worker::<Set, _>::builder(backend.clone())
-            .handler(FnHandler::<OnClassic, _>::with(ended.clone(), async |ended, job: OnClassic, ctx| {
-                run(ended, job.0, ctx).await
-            }))
-            .handler(FnHandler::<OnQuorum, _>::with(ended.clone(), async |ended, job: OnQuorum, ctx| {
-                run(ended, job.0, ctx).await
-            }));
-        let worker = Running::start(worker).await;
-        let (deferring, failing, ordinary) = if is_long() { (50, 20, 10) } else { (20, 10, 10) };
-        let waiting =
-            std::iter::repeat_n(How::Defers, deferring).chain(std::iter::repeat_n(How::Fails, failing));
-        for how in waiting {
-            producer.enqueue(&OnClassic(how)).await.unwrap();
-            producer.enqueue(&OnQuorum(how)).await.unwrap();
-        }
-        let waiting = 2 * (deferring + failing);
-        until("all of them wait", || worker.stats().deferred + worker.stats().retried == waiting as u64)
-            .await;
-        for _ in 0..ordinary {
-            producer.enqueue(&OnClassic(How::Succeeds)).await.unwrap();
-            producer.enqueue(&OnQuorum(How::Succeeds)).await.unwrap();
-        }
-        let all = waiting + 2 * ordinary;
-        while worker.ended() < all as u64 {
-            for (queue, unsettled) in queues_of(&node).await {
-                assert!(unsettled <= 2, "{queue}: {unsettled}");
-            }
-        }
-        let ended = ended.lock().unwrap().clone();
-        let ordinary = ended.iter().rposition(|how| *how == How::Succeeds);
-        assert!(ordinary < ended.iter().rposition(|how| *how != How::Succeeds), "{ended:?}");
-        assert_eq!(ended.len(), all);
-        let log = node.log().await;
-        let timeouts: Vec<_> = log.lines().filter(|line| line.to_lowercase().contains("timed out")).collect();
-        assert!(timeouts.is_empty(), "{timeouts:?}");
-        assert_eq!((worker.stats().settle_failures, events.lost()), (0, 0));
-        worker.stop().await;
-    }
-}
-
 mod outage {
     use super::*;
 
@@ -317,16 +164,6 @@ mod outage {
     }
 
     #[tokio::test(flavor = "multi_thread")]
-    async fn delayed_jobs_survive_a_broker_restart() {
-        let node = Node::start().await;
-        nine_jobs_outlive(&node, async |node| {
-            node.ctl(&["stop_app"]).await;
-            node.ctl(&["start_app"]).await;
-        })
-        .await;
-    }
-
-    #[tokio::test(flavor = "multi_thread")]
     async fn delayed_jobs_survive_a_broker_crash() {
         let node = Node::start().await;
         nine_jobs_outlive(&node, async |node| {
@@ -335,5 +172,178 @@ mod outage {
             node.restart().await;
         })
         .await;
+    }
+
+    mod extra {
+        use super::*;
+
+        #[tokio::test(flavor = "multi_thread")]
+        async fn delayed_jobs_survive_a_broker_restart() {
+            let node = Node::start().await;
+            nine_jobs_outlive(&node, async |node| {
+                node.ctl(&["stop_app"]).await;
+                node.ctl(&["start_app"]).await;
+            })
+            .await;
+        }
+    }
+}
+
+mod extra {
+    use super::*;
+
+    mod jitter {
+        use super::*;
+
+        fn longest() -> Duration {
+            if is_long() { 60 * SECOND } else { 4 * SECOND }
+        }
+
+        fn policy() -> RetryPolicy {
+            // A shorter hold queue may expire during a slow publish, and the backend then publishes a duplicate.
+            let backoff = Backoff::Exponential { base: 3 * SECOND, factor: 2.0, max: longest() };
+            RetryPolicy::new(if is_long() { 5 } else { 4 }, backoff).jitter(0.5)
+        }
+
+        queue_set!(Set { Work: |queue| queue.prefetch(50).retry(policy()) });
+
+        #[derive(Serialize, Deserialize, Job)]
+        #[job(queue = Set::Work, name = "task")]
+        struct Task {
+            number: usize,
+        }
+
+        #[tokio::test(flavor = "multi_thread")]
+        async fn jittered_retries_share_few_hold_queues_and_leave_none_behind() {
+            let node = Node::start().await;
+            let jobs = if is_long() { 500 } else { 100 };
+            let runs = Runs::default();
+            let handler =
+                FnHandler::<Task, _>::with(runs.clone(), async |runs: Runs, job: Task, ctx: JobContext| {
+                    runs.lock().unwrap().push((job.number, ctx.attempt, Instant::now()));
+                    Err(JobError::retryable_msg("never works"))
+                });
+            let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
+            let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+            let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
+            let all: Vec<_> = (0..jobs).map(|number| Task { number }).collect();
+            assert!(producer.enqueue_many(&all).await.iter().all(Result::is_ok));
+            let mut seen = BTreeSet::new();
+            while worker.ended() < jobs as u64 {
+                let holds = holds_of(&node).await;
+                assert!(holds.len() as u64 <= longest().as_secs(), "{holds:?}");
+                seen.extend(holds);
+            }
+            assert!(!seen.is_empty() && seen.len() as u64 <= longest().as_secs(), "{seen:?}");
+            eventually("no hold is left", || async { holds_of(&node).await.is_empty() }).await;
+            let waits = policy().schedule();
+            for number in 0..jobs {
+                let runs = runs_of(&runs, number);
+                assert_eq!(
+                    runs.iter().map(|run| run.0).collect::<Vec<_>>(),
+                    (1..=waits.len() as u32 + 1).collect::<Vec<_>>()
+                );
+                for (wait, pair) in waits.iter().zip(runs.windows(2)) {
+                    // Jitter changes a delay by up to 50 %.
+                    assert!(
+                        pair[1].1 - pair[0].1 >= *wait / 2,
+                        "job {number} waited {:?} of {wait:?}",
+                        pair[1].1 - pair[0].1
+                    );
+                }
+            }
+            worker.stop().await;
+        }
+    }
+
+    mod timeout {
+        use super::*;
+
+        /// A delay that exceeds the broker's consumer timeout.
+        const WAIT: Duration = Duration::from_secs(8);
+
+        queue_set!(Set {
+            Classic: |queue| queue.prefetch(2).retry(RetryPolicy::fixed(2, WAIT)),
+            Quorum: |queue| queue.kind(QueueKind::Quorum).prefetch(2).retry(RetryPolicy::fixed(2, WAIT)),
+        });
+
+        #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+        enum How {
+            Defers,
+            Fails,
+            Succeeds,
+        }
+
+        #[derive(Serialize, Deserialize, Job)]
+        #[job(queue = Set::Classic, name = "classic")]
+        struct OnClassic(How);
+
+        #[derive(Serialize, Deserialize, Job)]
+        #[job(queue = Set::Quorum, name = "quorum")]
+        struct OnQuorum(How);
+
+        /// Finished jobs, in order of completion.
+        type Ended = Arc<Mutex<Vec<How>>>;
+
+        async fn run(ended: Ended, how: How, ctx: JobContext) -> JobResult {
+            match how {
+                How::Defers if ctx.deferrals == 0 => Err(JobError::deferred(WAIT)),
+                How::Fails if ctx.attempt == 1 => Err(JobError::retryable_msg("not yet")),
+                how => {
+                    ended.lock().unwrap().push(how);
+                    Ok(())
+                }
+            }
+        }
+
+        #[tokio::test(flavor = "multi_thread")]
+        async fn delayed_jobs_do_not_stay_unacknowledged_in_the_worker() {
+            let options = Node::options()
+                .conf("consumer_timeout = 5000")
+                .advanced("[{rabbit, [{channel_tick_interval, 1000}]}].");
+            let node = options.start().await;
+            let (backend, events) = connect(node.url(), RabbitMqOptions::default()).await;
+            let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+            let ended = Ended::default();
+            let worker = Worker::<Set, _>::builder(backend.clone())
+                .handler(FnHandler::<OnClassic, _>::with(
+                    ended.clone(),
+                    async |ended, job: OnClassic, ctx| run(ended, job.0, ctx).await,
+                ))
+                .handler(FnHandler::<OnQuorum, _>::with(ended.clone(), async |ended, job: OnQuorum, ctx| {
+                    run(ended, job.0, ctx).await
+                }));
+            let worker = Running::start(worker).await;
+            let (deferring, failing, ordinary) = if is_long() { (50, 20, 10) } else { (20, 10, 10) };
+            let waiting =
+                std::iter::repeat_n(How::Defers, deferring).chain(std::iter::repeat_n(How::Fails, failing));
+            for how in waiting {
+                producer.enqueue(&OnClassic(how)).await.unwrap();
+                producer.enqueue(&OnQuorum(how)).await.unwrap();
+            }
+            let waiting = 2 * (deferring + failing);
+            until("all of them wait", || worker.stats().deferred + worker.stats().retried == waiting as u64)
+                .await;
+            for _ in 0..ordinary {
+                producer.enqueue(&OnClassic(How::Succeeds)).await.unwrap();
+                producer.enqueue(&OnQuorum(How::Succeeds)).await.unwrap();
+            }
+            let all = waiting + 2 * ordinary;
+            while worker.ended() < all as u64 {
+                for (queue, unsettled) in queues_of(&node).await {
+                    assert!(unsettled <= 2, "{queue}: {unsettled}");
+                }
+            }
+            let ended = ended.lock().unwrap().clone();
+            let ordinary = ended.iter().rposition(|how| *how == How::Succeeds);
+            assert!(ordinary < ended.iter().rposition(|how| *how != How::Succeeds), "{ended:?}");
+            assert_eq!(ended.len(), all);
+            let log = node.log().await;
+            let timeouts: Vec<_> =
+                log.lines().filter(|line| line.to_lowercase().contains("timed out")).collect();
+            assert!(timeouts.is_empty(), "{timeouts:?}");
+            assert_eq!((worker.stats().settle_failures, events.lost()), (0, 0));
+            worker.stop().await;
+        }
     }
 }

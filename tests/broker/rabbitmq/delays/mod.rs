@@ -1,8 +1,14 @@
 //! Delayed jobs and retries.
 
-mod delay_levels;
-mod hold_queue_expiry;
 mod hold_queues;
-mod punctuality;
-mod retries_in_place;
-mod simultaneous_retries;
+
+mod each_version {
+    mod delay_levels;
+    mod punctuality;
+}
+
+mod extra {
+    mod hold_queue_expiry;
+    mod retries_in_place;
+    mod simultaneous_retries;
+}

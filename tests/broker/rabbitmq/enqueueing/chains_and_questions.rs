@@ -103,25 +103,6 @@ async fn an_answer_for_a_closed_connection_disturbs_no_other_answer() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_answer_at_the_queue_limit_keeps_the_connection() {
-    queue_set!(Set { Work });
-    #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, answer = u8)]
-    struct Ping;
-    let node = Node::start().await;
-    node.ctl(&["add_vhost", "limited"]).await;
-    node.ctl(&["set_permissions", "-p", "limited", "guest", ".*", ".*", ".*"]).await;
-    let (backend, events) = connect(&node.url().replace("%2f", "limited"), RabbitMqOptions::default()).await;
-    let handler = FnHandler::<Ping, _>::answering(async |_, _| Ok(1));
-    let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
-    node.ctl(&["set_vhost_limits", "-p", "limited", r#"{"max-queues": 1}"#]).await;
-    let answer = Producer::<Set, _>::new_undeclared(backend.clone()).ask(&Ping, SLACK).await;
-    assert_eq!((answer.unwrap(), events.lost()), (1, 0));
-    worker.stop().await;
-    backend.close().await.unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn a_chain_survives_missing_queues_and_shows_in_its_dead_letter() {
     queue_set!(Set { Work, Later });
     #[derive(Serialize, Deserialize, Job)]
@@ -160,4 +141,28 @@ async fn a_chain_survives_missing_queues_and_shows_in_its_dead_letter() {
     assert!(!shown.contains("secret"), "{shown}");
     worker.stop().await;
     clear(&backend, &admin, &[Set::Work.name(), Set::Later.name()], &[SECOND]).await;
+}
+
+mod extra {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn an_answer_at_the_queue_limit_keeps_the_connection() {
+        queue_set!(Set { Work });
+        #[derive(Serialize, Deserialize, Job)]
+        #[job(queue = Set::Work, answer = u8)]
+        struct Ping;
+        let node = Node::start().await;
+        node.ctl(&["add_vhost", "limited"]).await;
+        node.ctl(&["set_permissions", "-p", "limited", "guest", ".*", ".*", ".*"]).await;
+        let (backend, events) =
+            connect(&node.url().replace("%2f", "limited"), RabbitMqOptions::default()).await;
+        let handler = FnHandler::<Ping, _>::answering(async |_, _| Ok(1));
+        let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
+        node.ctl(&["set_vhost_limits", "-p", "limited", r#"{"max-queues": 1}"#]).await;
+        let answer = Producer::<Set, _>::new_undeclared(backend.clone()).ask(&Ping, SLACK).await;
+        assert_eq!((answer.unwrap(), events.lost()), (1, 0));
+        worker.stop().await;
+        backend.close().await.unwrap();
+    }
 }

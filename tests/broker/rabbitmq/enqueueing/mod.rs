@@ -1,6 +1,9 @@
 //! Enqueueing jobs, chains and questions.
 
-mod batched_publishes;
 mod chains_and_questions;
-mod interrupted_batches;
 mod unconfirmed;
+
+mod extra {
+    mod batched_publishes;
+    mod interrupted_batches;
+}

@@ -91,63 +91,6 @@ async fn requests_time_out_like_publishes_while_the_broker_is_unreachable() {
     backend.close().await.unwrap();
 }
 
-/// For each kind of failure: every call returns in time, `Ok` means the job is queued, and the producer
-/// recovers.
-#[tokio::test(flavor = "multi_thread")]
-async fn every_publish_returns_when_the_broker_fails_with_confirms_outstanding() {
-    let node = Node::options().conf("max_message_size = 1048576").start().await;
-    let proxy = Proxy::start(node.url()).await;
-    let limit = 15 * SECOND;
-    let (backend, _) = connect(proxy.url(), RabbitMqOptions::default().publish_timeout(limit)).await;
-    let (admin, queue) = (Admin::new(node.url()), unique("unconfirmed", "deaths"));
-    backend.declare(&[QueueConfig::new(&queue)]).await.unwrap();
-    node.flush().await;
-    backend.publish(&job(&queue, "first"), None).await.unwrap();
-    copies(&admin, &queue).await;
-    for round in 0..if is_long() { 15 } else { 5 } {
-        let jobs: Vec<_> = (0..50).map(|_| job_of(&queue, 100_000)).collect();
-        let struck = proxy.struck().len();
-        proxy.plan(next_confirm(&proxy), Fault::Stall(5 * SECOND));
-        let fault = async {
-            until("a confirm is held up", || proxy.struck().len() > struck).await;
-            match round % 5 {
-                0 => {
-                    node.kill9().await;
-                    node.restart().await;
-                }
-                1 => {
-                    node.stop().await;
-                    node.restart().await;
-                }
-                2 => {
-                    let close = "[rabbit_networking:close_connection(Pid, <<\"an operator\">>) || Pid <- rabbit_networking:connections()].";
-                    drop(node.ctl(&["eval", close]).await);
-                }
-                3 => {
-                    let result = backend.publish(&job_of(&queue, 2 * MIB), None).await;
-                    assert!(matches!(result, Err(Error::TooLarge { .. })), "{result:?}");
-                }
-                _ => proxy.cut(),
-            }
-        };
-        let ((results, slowest), ()) = tokio::join!(enqueue_all(&backend, jobs), fault);
-        assert!(slowest < limit + SLACK, "round {round}: {slowest:?}");
-        until("it is connected again", || backend.health().now_or_never().unwrap().connected).await;
-        let copies = copies(&admin, &queue).await;
-        for (job, result) in &results {
-            match result {
-                Ok(()) => assert!(copies.contains_key(job), "round {round}: confirmed and not there"),
-                Err(Error::Unconfirmed { .. }) => {}
-                Err(Error::NotConnected) => assert!(!copies.contains_key(job), "round {round}: it is there"),
-                Err(error) => panic!("round {round}: {error}"),
-            }
-        }
-        backend.publish(&job(&queue, "next"), None).await.unwrap();
-        assert_eq!(self::copies(&admin, &queue).await.len(), 1);
-    }
-    clear(&backend, &admin, &[&queue], &[]).await;
-}
-
 /// Each result must also match the contents of the queue, and the connection must survive.
 #[tokio::test(flavor = "multi_thread")]
 async fn enqueues_during_an_alarm_time_out_and_report_the_block() {
@@ -290,4 +233,67 @@ async fn a_delay_queue_that_is_missing_at_the_second_try_is_recreated() {
     let url = queuey_broker_tests::shared_broker();
     let resend = |kind| resend_after_deletion(&url, kind, Some(RESEND_DELAY), true);
     tokio::try_join!(resend(QueueKind::Classic), resend(QueueKind::Quorum)).unwrap();
+}
+
+mod extra {
+    use super::*;
+
+    /// For each kind of failure: every call returns in time, `Ok` means the job is queued, and the producer
+    /// recovers.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn every_publish_returns_when_the_broker_fails_with_confirms_outstanding() {
+        let node = Node::options().conf("max_message_size = 1048576").start().await;
+        let proxy = Proxy::start(node.url()).await;
+        let limit = 15 * SECOND;
+        let (backend, _) = connect(proxy.url(), RabbitMqOptions::default().publish_timeout(limit)).await;
+        let (admin, queue) = (Admin::new(node.url()), unique("unconfirmed", "deaths"));
+        backend.declare(&[QueueConfig::new(&queue)]).await.unwrap();
+        node.flush().await;
+        backend.publish(&job(&queue, "first"), None).await.unwrap();
+        copies(&admin, &queue).await;
+        for round in 0..if is_long() { 15 } else { 5 } {
+            let jobs: Vec<_> = (0..50).map(|_| job_of(&queue, 100_000)).collect();
+            let struck = proxy.struck().len();
+            proxy.plan(next_confirm(&proxy), Fault::Stall(5 * SECOND));
+            let fault = async {
+                until("a confirm is held up", || proxy.struck().len() > struck).await;
+                match round % 5 {
+                    0 => {
+                        node.kill9().await;
+                        node.restart().await;
+                    }
+                    1 => {
+                        node.stop().await;
+                        node.restart().await;
+                    }
+                    2 => {
+                        let close = "[rabbit_networking:close_connection(Pid, <<\"an operator\">>) || Pid <- rabbit_networking:connections()].";
+                        drop(node.ctl(&["eval", close]).await);
+                    }
+                    3 => {
+                        let result = backend.publish(&job_of(&queue, 2 * MIB), None).await;
+                        assert!(matches!(result, Err(Error::TooLarge { .. })), "{result:?}");
+                    }
+                    _ => proxy.cut(),
+                }
+            };
+            let ((results, slowest), ()) = tokio::join!(enqueue_all(&backend, jobs), fault);
+            assert!(slowest < limit + SLACK, "round {round}: {slowest:?}");
+            until("it is connected again", || backend.health().now_or_never().unwrap().connected).await;
+            let copies = copies(&admin, &queue).await;
+            for (job, result) in &results {
+                match result {
+                    Ok(()) => assert!(copies.contains_key(job), "round {round}: confirmed and not there"),
+                    Err(Error::Unconfirmed { .. }) => {}
+                    Err(Error::NotConnected) => {
+                        assert!(!copies.contains_key(job), "round {round}: it is there");
+                    }
+                    Err(error) => panic!("round {round}: {error}"),
+                }
+            }
+            backend.publish(&job(&queue, "next"), None).await.unwrap();
+            assert_eq!(self::copies(&admin, &queue).await.len(), 1);
+        }
+        clear(&backend, &admin, &[&queue], &[]).await;
+    }
 }

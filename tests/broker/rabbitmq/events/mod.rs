@@ -2,13 +2,16 @@
 //!
 //! An attribute needs a fixed name for its exchange, so each test has its own exchange and deletes it first.
 
-mod other_languages;
 mod dead_letters;
 mod publishing;
 mod interrupted_moves;
 mod sources;
-mod lost_connections;
-mod neighbours;
+
+mod extra {
+    mod lost_connections;
+    mod neighbours;
+    mod other_languages;
+}
 
 use std::{
     sync::Mutex,

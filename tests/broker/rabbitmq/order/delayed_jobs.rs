@@ -78,24 +78,28 @@ async fn jobs_of_a_deleted_shard_reach_the_queue_and_a_cleanup_deletes_their_rou
     admin.delete_levels(&old.name, 1).await;
 }
 
-#[tokio::test]
-async fn a_user_who_may_not_bind_the_shards_delays_jobs_to_the_queue() {
-    let node = Node::start().await;
-    let ((log, _guard), admin) = (captured(), Admin::new(node.url()));
-    node.ctl(&["add_user", "narrow", "secret"]).await;
-    let write = r"^(amq\.default|.*\.delay\..*|levels|inside)$";
-    node.ctl(&["set_permissions", "narrow", ".*", write, ".*"]).await;
-    let url = node.url().replace("guest:guest", "narrow:secret");
-    for (case, in_place) in [("levels", false), ("inside", true)] {
-        let config = QueueConfig::new(case).kind(QueueKind::Quorum).shards(1);
-        let (backend, _) = connect(&url, RabbitMqOptions::default().retry_in_place(in_place)).await;
-        backend.declare(std::slice::from_ref(&config)).await.unwrap();
-        for _ in 0..2 {
-            backend.publish(&keyed(&config), Some(SECOND)).await.unwrap();
+mod extra {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_user_who_may_not_bind_the_shards_delays_jobs_to_the_queue() {
+        let node = Node::start().await;
+        let ((log, _guard), admin) = (captured(), Admin::new(node.url()));
+        node.ctl(&["add_user", "narrow", "secret"]).await;
+        let write = r"^(amq\.default|.*\.delay\..*|levels|inside)$";
+        node.ctl(&["set_permissions", "narrow", ".*", write, ".*"]).await;
+        let url = node.url().replace("guest:guest", "narrow:secret");
+        for (case, in_place) in [("levels", false), ("inside", true)] {
+            let config = QueueConfig::new(case).kind(QueueKind::Quorum).shards(1);
+            let (backend, _) = connect(&url, RabbitMqOptions::default().retry_in_place(in_place)).await;
+            backend.declare(std::slice::from_ref(&config)).await.unwrap();
+            for _ in 0..2 {
+                backend.publish(&keyed(&config), Some(SECOND)).await.unwrap();
+            }
+            eventually("the jobs are in the queue", async || admin.ready(case).await == 2).await;
+            assert_eq!(log.lines_with(&["WARN", "through the workers", case]), 1, "{}", log.text());
+            backend.close().await.unwrap();
         }
-        eventually("the jobs are in the queue", async || admin.ready(case).await == 2).await;
-        assert_eq!(log.lines_with(&["WARN", "through the workers", case]), 1, "{}", log.text());
-        backend.close().await.unwrap();
+        assert_eq!(log.lines_with(&["wait in classic queues"]), 0);
     }
-    assert_eq!(log.lines_with(&["wait in classic queues"]), 0);
 }

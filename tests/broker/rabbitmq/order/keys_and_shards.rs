@@ -38,79 +38,6 @@ async fn a_poison_job_is_the_only_dead_letter_of_an_ordered_queue() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn commands_count_and_protect_the_jobs_in_shards() {
-    let node = Node::options().management().start().await;
-    let fleet = Fleet::new(vec![node.url().to_owned()], "commands", (0..30).map(|key| (key, 0))).await;
-    let (api, queue) = (node.management_url(), &fleet.queue.name);
-    let command = async |line: String| {
-        let arguments: Vec<_> = line.split(' ').chain(["--json", "--yes", "--mgmt-url", &api]).collect();
-        run(node.url(), &arguments).await
-    };
-    assert_eq!(command(format!("stats {queue}")).await.objects()[0]["ready"], 30);
-    assert_eq!(command(format!("queue wait {queue} --empty --timeout 1s")).await.objects()[0]["ready"], 30);
-    assert_eq!(command(format!("queue retire {queue} --blind")).await.code, 5);
-    let peeked = command(format!("queue peek {queue}.s8.0 --count-a-delivery")).await;
-    assert!(peeked.talk.contains("would reorder"), "{}", peeked.talk);
-    let peeked = command(format!("queue peek {queue} --count-a-delivery")).await;
-    assert!(peeked.code == 1 && peeked.talk.contains("30 ready jobs"), "{}", peeked.talk);
-
-    let stranded = async || command("doctor".into()).await.data.contains("drains_shards = 8");
-    assert!(!stranded().await, "the only shards wait for their workers");
-    let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
-    backend.declare(&[fleet.queue.clone().shards(1)]).await.unwrap();
-    assert!(stranded().await);
-    fleet.delete().await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn commands_find_former_shards_without_the_management_api() {
-    let url = shared_broker();
-    let (admin, queue, closed) = (Admin::new(&url), unique("ordered", "former"), ClosedPort::new());
-    let config = |shards| QueueConfig::new(&queue).kind(QueueKind::Quorum).shards(shards);
-    let backend = RabbitMqBackend::connect(&url).await.unwrap();
-    for shards in [1, 2] {
-        backend.declare(&[config(shards)]).await.unwrap();
-    }
-    let (former, job) = (format!("{queue}.s1.0"), Envelope::raw("job", &queue, Default::default()));
-    admin.publish(&former, &job.to_bytes(), Default::default()).await;
-    let spec = std::env::temp_dir().join(&queue);
-    std::fs::write(&spec, serde_json::json!({ "v": 1, "queues": [config(2)] }).to_string()).unwrap();
-    let api = format!("http://{}", closed.address());
-    let command = async |line: String| {
-        let arguments: Vec<_> = line.split(' ').chain(["--json", "--yes", "--mgmt-url", &api]).collect();
-        run(&url, &arguments).await
-    };
-    let mut wrong = Vec::new();
-    for (line, code, text) in [
-        (format!("stats {queue}"), 0, r#""ready":1"#),
-        (format!("queue move {queue} {queue}.dead"), 4, r#""remaining":1"#),
-        (format!("queue peek {queue} --count-a-delivery"), 1, "in its shards"),
-        (format!("queue wait {queue} --empty"), 6, "ordered queue"),
-        (format!("doctor --spec {}", spec.display()), 3, former.as_str()),
-        (format!("topology verify --spec {}", spec.display()), 3, former.as_str()),
-        (format!("queue retire {former} --blind"), 5, "drains_shards = 1"),
-        (format!("queue move {former} {queue}.dead"), 5, "--reorder"),
-        (format!("queue retire {queue} --blind"), 5, "it has shards"),
-        (format!("queue move {former} {queue}.dead --reorder"), 0, r#""moved":1"#),
-    ] {
-        let ran = command(line.clone()).await;
-        let output = ran.data + &ran.talk;
-        if ran.code != code || !output.contains(text) {
-            wrong.push(format!("{line}: {} {output}", ran.code));
-        }
-    }
-    assert!(wrong.is_empty(), "{wrong:#?}");
-    for shard in [1, 2].into_iter().flat_map(|shards| config(shards).shard_names()) {
-        admin.delete(&format!("{shard}.state")).await;
-        admin.delete(&shard).await;
-    }
-    assert_eq!(command(format!("queue retire {queue} --blind")).await.code, 0);
-    assert!(!admin.exists(&format!("{queue}.shard-counts")).await);
-    admin.delete_all(&queue, &[]).await;
-    std::fs::remove_file(spec).unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn a_worker_that_declares_nothing_finishes_former_shards_that_are_partly_retired() {
     let url = shared_broker();
     queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).shards(1) });
@@ -211,19 +138,99 @@ async fn a_full_shard_stops_the_later_jobs_of_a_key() {
     admin.delete(&shard).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn a_policy_that_rejects_publishes_keeps_no_old_state() {
-    let node = Node::options().start().await;
-    node.ctl(&["set_policy", "reject", ".*", r#"{"overflow":"reject-publish"}"#, "--apply-to", "queues"])
-        .await;
-    let config = QueueConfig::new(unique("ordered", "policy")).kind(QueueKind::Quorum).shards(1);
-    let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
-    backend.declare(std::slice::from_ref(&config)).await.unwrap();
-    let (transport, shard) = (backend.shard_transport().unwrap(), config.shard_names().remove(0));
-    for state in 0..8 {
-        transport.save_shard_state(&shard, vec![state]).await.unwrap();
+mod extra {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn commands_count_and_protect_the_jobs_in_shards() {
+        let node = Node::options().management().start().await;
+        let fleet = Fleet::new(vec![node.url().to_owned()], "commands", (0..30).map(|key| (key, 0))).await;
+        let (api, queue) = (node.management_url(), &fleet.queue.name);
+        let command = async |line: String| {
+            let arguments: Vec<_> = line.split(' ').chain(["--json", "--yes", "--mgmt-url", &api]).collect();
+            run(node.url(), &arguments).await
+        };
+        assert_eq!(command(format!("stats {queue}")).await.objects()[0]["ready"], 30);
+        assert_eq!(
+            command(format!("queue wait {queue} --empty --timeout 1s")).await.objects()[0]["ready"],
+            30
+        );
+        assert_eq!(command(format!("queue retire {queue} --blind")).await.code, 5);
+        let peeked = command(format!("queue peek {queue}.s8.0 --count-a-delivery")).await;
+        assert!(peeked.talk.contains("would reorder"), "{}", peeked.talk);
+        let peeked = command(format!("queue peek {queue} --count-a-delivery")).await;
+        assert!(peeked.code == 1 && peeked.talk.contains("30 ready jobs"), "{}", peeked.talk);
+
+        let stranded = async || command("doctor".into()).await.data.contains("drains_shards = 8");
+        assert!(!stranded().await, "the only shards wait for their workers");
+        let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
+        backend.declare(&[fleet.queue.clone().shards(1)]).await.unwrap();
+        assert!(stranded().await);
+        fleet.delete().await;
     }
-    let mut consumer = transport.subscribe_shards(&config).await.unwrap();
-    assert_eq!(consumer.take_over(&[0]).await.unwrap(), [(vec![7], true)]);
-    assert_eq!(consumer.take_over(&[0]).await.unwrap(), [(vec![7], false)]);
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn commands_find_former_shards_without_the_management_api() {
+        let url = shared_broker();
+        let (admin, queue, closed) = (Admin::new(&url), unique("ordered", "former"), ClosedPort::new());
+        let config = |shards| QueueConfig::new(&queue).kind(QueueKind::Quorum).shards(shards);
+        let backend = RabbitMqBackend::connect(&url).await.unwrap();
+        for shards in [1, 2] {
+            backend.declare(&[config(shards)]).await.unwrap();
+        }
+        let (former, job) = (format!("{queue}.s1.0"), Envelope::raw("job", &queue, Default::default()));
+        admin.publish(&former, &job.to_bytes(), Default::default()).await;
+        let spec = std::env::temp_dir().join(&queue);
+        std::fs::write(&spec, serde_json::json!({ "v": 1, "queues": [config(2)] }).to_string()).unwrap();
+        let api = format!("http://{}", closed.address());
+        let command = async |line: String| {
+            let arguments: Vec<_> = line.split(' ').chain(["--json", "--yes", "--mgmt-url", &api]).collect();
+            run(&url, &arguments).await
+        };
+        let mut wrong = Vec::new();
+        for (line, code, text) in [
+            (format!("stats {queue}"), 0, r#""ready":1"#),
+            (format!("queue move {queue} {queue}.dead"), 4, r#""remaining":1"#),
+            (format!("queue peek {queue} --count-a-delivery"), 1, "in its shards"),
+            (format!("queue wait {queue} --empty"), 6, "ordered queue"),
+            (format!("doctor --spec {}", spec.display()), 3, former.as_str()),
+            (format!("topology verify --spec {}", spec.display()), 3, former.as_str()),
+            (format!("queue retire {former} --blind"), 5, "drains_shards = 1"),
+            (format!("queue move {former} {queue}.dead"), 5, "--reorder"),
+            (format!("queue retire {queue} --blind"), 5, "it has shards"),
+            (format!("queue move {former} {queue}.dead --reorder"), 0, r#""moved":1"#),
+        ] {
+            let ran = command(line.clone()).await;
+            let output = ran.data + &ran.talk;
+            if ran.code != code || !output.contains(text) {
+                wrong.push(format!("{line}: {} {output}", ran.code));
+            }
+        }
+        assert!(wrong.is_empty(), "{wrong:#?}");
+        for shard in [1, 2].into_iter().flat_map(|shards| config(shards).shard_names()) {
+            admin.delete(&format!("{shard}.state")).await;
+            admin.delete(&shard).await;
+        }
+        assert_eq!(command(format!("queue retire {queue} --blind")).await.code, 0);
+        assert!(!admin.exists(&format!("{queue}.shard-counts")).await);
+        admin.delete_all(&queue, &[]).await;
+        std::fs::remove_file(spec).unwrap();
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_policy_that_rejects_publishes_keeps_no_old_state() {
+        let node = Node::options().start().await;
+        node.ctl(&["set_policy", "reject", ".*", r#"{"overflow":"reject-publish"}"#, "--apply-to", "queues"])
+            .await;
+        let config = QueueConfig::new(unique("ordered", "policy")).kind(QueueKind::Quorum).shards(1);
+        let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
+        backend.declare(std::slice::from_ref(&config)).await.unwrap();
+        let (transport, shard) = (backend.shard_transport().unwrap(), config.shard_names().remove(0));
+        for state in 0..8 {
+            transport.save_shard_state(&shard, vec![state]).await.unwrap();
+        }
+        let mut consumer = transport.subscribe_shards(&config).await.unwrap();
+        assert_eq!(consumer.take_over(&[0]).await.unwrap(), [(vec![7], true)]);
+        assert_eq!(consumer.take_over(&[0]).await.unwrap(), [(vec![7], false)]);
+    }
 }

@@ -2,5 +2,8 @@
 
 mod lapsing_runs;
 mod leader_failover;
-mod operations_and_deploys;
 mod worker_processes;
+
+mod extra {
+    mod operations_and_deploys;
+}

@@ -37,11 +37,6 @@ async fn every_job_finishes_despite_a_fault_at_any_frame() {
     sweep_on_own_nodes(false).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn retries_in_place_finish_despite_a_fault_at_any_frame() {
-    sweep_on_own_nodes(true).await;
-}
-
 async fn sweep_on_own_nodes(in_place: bool) {
     let (calm, alarmed) = (Node::start().await, Node::start().await);
     if in_place {
@@ -154,5 +149,14 @@ impl Done {
             let file = fs::OpenOptions::new().create(true).append(true).open(path);
             writeln!(file.unwrap(), "{point}").unwrap();
         }
+    }
+}
+
+mod extra {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn retries_in_place_finish_despite_a_fault_at_any_frame() {
+        sweep_on_own_nodes(true).await;
     }
 }

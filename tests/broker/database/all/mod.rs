@@ -1,0 +1,23 @@
+//! Tests that run on all three databases. Each program names its database `DB`.
+
+mod outbox;
+pub(crate) mod once;
+pub(crate) mod once_batches;
+mod renames;
+mod unique;
+mod unique_endings;
+mod reused_ids;
+mod scopes;
+pub(crate) mod stores;
+pub(crate) mod services;
+pub(crate) mod relays;
+mod debounce;
+mod rows_and_keys;
+pub(crate) mod contention;
+pub(crate) mod until_started;
+mod status;
+mod groups;
+pub(crate) mod concurrency;
+mod crashes;
+mod tracked_crashes;
+pub(crate) mod extra;

@@ -1,0 +1,114 @@
+//! A store passes its layers and its health to its own workers, and leaves other stores alone.
+
+use queuey::{BuildError, CheckState, WorkerHandle, prelude::*};
+use queuey_broker_tests::{Admin, Proxy, Running, eventually, shared_broker, until};
+use queuey_sqlx::{Error, JobFilter, Relay, Result, Unique, UniqueJob};
+
+use crate::{
+    DB,
+    jobs::{MOMENT, Order, Work, memory, worker},
+    test_database::Store,
+    tracked_application::{Export, Shop, broker, link},
+};
+
+pub(crate) type Application<DB> = queuey_sqlx::Store<Work, DB>;
+
+fn outbox_checks(worker: &WorkerHandle) -> Vec<CheckState> {
+    worker.health().checks.iter().filter(|check| check.name == "outbox").map(|check| check.state).collect()
+}
+
+async fn enqueue(store: &Application<DB>) -> Result<UniqueJob> {
+    let mut tx = store.pool.begin().await?;
+    store.outbox.enqueue_unique(&mut tx, &Order(1), Unique::key(1)).await
+}
+
+#[tokio::test]
+async fn a_relays_failure_shows_in_workers_on_other_connections() {
+    let database = Store::<DB>::shared().await;
+    let (of_store, of_relay, other) = (memory().await, memory().await, memory().await);
+    let relay = Relay::new(database.pool.clone(), of_relay.clone()).poll_interval(MOMENT);
+    let store = Application::without_relay(database.pool.clone(), of_store).await.unwrap().with_relay(&relay);
+    let mut workers = Vec::new();
+    for builder in [store.worker(), store.worker_on(other.clone()), store.worker_on(of_relay)] {
+        let handler = FnHandler::<Order, _>::new(async |_, _| Ok(()));
+        workers.push(builder.handler(handler).build().await.unwrap().handle());
+    }
+    let stranger = worker(other, async |_, _| Ok(())).build().await.unwrap().handle();
+    database.sql("alter table queuey_outbox rename to hidden").await;
+    let is_shown = || workers.iter().all(|worker| outbox_checks(worker) == [CheckState::Degraded]);
+    until("each worker of the store shows the failure once", is_shown).await;
+    assert_eq!(outbox_checks(&stranger), []);
+    store.stop().await;
+    assert_eq!(outbox_checks(&workers[0]), []);
+}
+
+#[tokio::test]
+async fn two_stores_leave_each_others_workers_alone() {
+    let database = Store::<DB>::shared().await;
+    let (one, other) = (memory().await, memory().await);
+    let first = Application::without_relay(database.pool.clone(), one.clone()).await.unwrap();
+    let second = Application::without_relay(database.pool.clone(), other.clone()).await.unwrap();
+    let without_layer = |backend| worker(backend, async |_, _| Ok(())).build();
+    enqueue(&first).await.unwrap();
+    drop(without_layer(other).await.unwrap());
+    enqueue(&first).await.unwrap();
+    // A worker on the store's own backend would still keep the key.
+    assert!(matches!(enqueue(&second).await, Err(Error::MissingLayer { job: "order" })));
+    let Err(queuey::Error::Build(errors)) = without_layer(one).await else { panic!("the worker was built") };
+    assert!(matches!(errors[..], [BuildError::MissingLayer { job: "order", .. }]));
+}
+
+#[tokio::test]
+async fn the_builder_gives_all_parts_its_scope_and_the_producer_its_tracker() {
+    let database = Store::<DB>::shared().await;
+    let id = uuid::Uuid::from_u128(7);
+    for (number, scope) in [(0, "staging"), (1, "test")] {
+        let builder =
+            queuey_sqlx::Store::<Shop, DB>::builder(database.pool.clone(), broker().await).scope(scope);
+        let store = builder.relay(|relay| relay.poll_interval(MOMENT)).start().await.unwrap();
+        store.producer.enqueue_with(&Export(number), EnqueueOptions::now().job_id(id)).await.unwrap();
+        let mut tx = store.pool.begin().await.unwrap();
+        store
+            .outbox
+            .enqueue_unique(&mut tx, &Export(number), Unique::key(1).for_(MOMENT * 100_000))
+            .await
+            .unwrap();
+        tx.commit().await.unwrap();
+        assert_eq!(store.tracker.list::<Export>(JobFilter::new()).await.unwrap().jobs.len(), 2);
+        let handler = FnHandler::<Export, _>::answering(async |job, _| Ok(link(job.0)));
+        Running::start(store.worker().queues(&[Shop::Work]).handler(handler)).await.until_ended(2).await;
+        assert_eq!(store.tracker.status::<Export>(id).await.unwrap().unwrap().answer, Some(link(number)));
+        store.stop().await;
+    }
+}
+
+#[tokio::test]
+async fn a_store_enqueues_before_its_broker_is_up_or_waits_for_it() {
+    let (database, url) = (Store::<DB>::shared().await, shared_broker());
+    let (proxy, admin) = (Proxy::start(&url).await, Admin::new(&url));
+    proxy.refuse_new().await;
+    let options = queuey::RabbitMqOptions::default().retry_first_connect(true);
+    let options = options.publish_timeout(std::time::Duration::from_secs(6));
+    let (log, _guard) = queuey_broker_tests::captured();
+    let backend = Arc::new(queuey::RabbitMqBackend::with_options(proxy.url(), options).await.unwrap());
+    let store = Application::builder(database.pool.clone(), backend.clone())
+        .wait_for_broker(false)
+        .start()
+        .await
+        .unwrap();
+    let mut tx = store.pool.begin().await.unwrap();
+    store.outbox.enqueue(&mut tx, &Order(1)).await.unwrap();
+    tx.commit().await.unwrap();
+    let late_broker = async {
+        until("the store warns", || log.lines_with(&["WARN", "jobs wait in the outbox"]) == 1).await;
+        // The other store has now waited for longer than a publish may.
+        assert!(store.producer.enqueue(&Order(2)).await.is_err());
+        proxy.accept_new().await;
+    };
+    let (waiting, ()) = tokio::join!(Application::without_relay(database.pool.clone(), backend), late_broker);
+    waiting.unwrap().stop().await;
+    eventually("the row is published", async || database.count("queuey_outbox").await == 0).await;
+    store.stop().await;
+    assert_eq!(admin.ready(Work.name()).await, 1);
+    admin.delete_all(Work.name(), &[]).await;
+}

@@ -1,8 +1,0 @@
-//! A store whose database fails over, becomes read-only or stops replying. `--nocapture` shows the recovery times.
-
-mod application;
-mod read_only;
-mod silence;
-mod listener;
-mod members;
-mod slow_broker;

@@ -1,0 +1,5 @@
+//! Long transactions and backups slow only what they touch.
+
+mod imports;
+mod delayed_keys;
+mod backups;

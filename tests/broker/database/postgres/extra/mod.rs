@@ -1,0 +1,12 @@
+//! Tests that `scripts/test` leaves to `scripts/test extra`.
+
+mod bad_days;
+mod status_migration;
+mod key_contention;
+mod operators;
+mod failover;
+mod migration;
+mod schemas;
+mod drivers;
+mod addresses;
+mod scopes;

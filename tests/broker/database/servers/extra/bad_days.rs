@@ -1,0 +1,112 @@
+//! Unique jobs beside a transaction that stays open, and many of them in one call.
+
+use std::time::{Instant, UNIX_EPOCH};
+
+use queuey::prelude::*;
+use queuey_broker_tests::{Running, captured, eventually, until};
+use queuey_sqlx::Store as Jobs;
+
+use crate::{
+    DB,
+    all::extra::bad_days::{Rebuild, Refresh, TrackedRebuild, TrackedRefresh, jobs, site_with_store},
+    test_database::{Store, connect},
+    tracked_application::{Plain, Shop},
+};
+
+fn succeed<J: Job>() -> impl JobHandler<Job = J> {
+    FnHandler::<J, _>::new(async |_, _| Ok(()))
+}
+
+async fn worker(store: &Jobs<Shop, DB>) -> Running {
+    let builder = store.worker().queues(&[Shop::Work]).concurrency(4).handler(succeed::<Plain>());
+    let builder = builder.handler(succeed::<Refresh>()).handler(succeed::<Rebuild>());
+    Running::start(builder.handler(succeed::<TrackedRefresh>()).handler(succeed::<TrackedRebuild>())).await
+}
+
+#[tokio::test]
+async fn an_import_holds_up_only_the_jobs_that_must_follow_its_commit() {
+    let database = Store::<DB>::shared().await;
+    const KEYS: u64 = 50;
+    let (site, store) = site_with_store(database).await;
+    let (log, _guard) = captured();
+    let import = async || {
+        let mut tx = site.pool.begin().await.unwrap();
+        store.outbox.enqueue_many(&mut tx, &jobs(0..KEYS, Rebuild)).await.unwrap();
+        store.outbox.enqueue_many(&mut tx, &jobs(0..KEYS, Refresh)).await.unwrap();
+        store.outbox.enqueue_many(&mut tx, &jobs(0..KEYS, TrackedRebuild)).await.unwrap();
+        store.outbox.enqueue_many(&mut tx, &jobs(0..KEYS, TrackedRefresh)).await.unwrap();
+        tx
+    };
+    import().await.commit().await.unwrap();
+    site.publish().await;
+    let open = import().await;
+    store.producer.enqueue(&Plain(0)).await.unwrap();
+
+    let began = Instant::now();
+    let worker = worker(&store).await;
+    worker.until_ended(2 * KEYS + 1).await;
+    until("each other job has left the queue", || worker.stats().requeued >= 2 * KEYS).await;
+    let text = log.text();
+    let waits = Vec::from_iter(text.lines().filter(|line| line.contains("an open transaction has locked")));
+    assert!((1..KEYS as usize).contains(&waits.len()), "{waits:#?}");
+    // The tracked jobs come after the first failed wait, so they only probe.
+    let probes = waits.iter().filter(|line| line.contains("tracked_")).count() as u64;
+    assert!(probes <= began.elapsed().as_secs() / 5, "{waits:#?}");
+    assert_eq!(worker.stats().succeeded, 2 * KEYS + 1);
+    // Only the ended jobs without a status have a copy, and their worker keeps postponing it.
+    assert_eq!(site.count("queuey_outbox").await as u64, KEYS);
+    let due = site.sql("select concat(max(due_at), '') from queuey_outbox").await.concat();
+    let unrenewed = format!("queuey_outbox where due_at <= {due}");
+    eventually("the copies are postponed", async || site.count(&unrenewed).await < KEYS as usize / 2).await;
+
+    open.commit().await.unwrap();
+    worker.until_ended(4 * KEYS + 1).await;
+    assert_eq!((worker.stats().succeeded, worker.stats().retried), (4 * KEYS + 1, 0));
+    let held = "queuey_once where name like 'un%' and expires_at > 0";
+    eventually("all keys are free", async || site.count(held).await == 0).await;
+    eventually("no copy is left", async || site.count("queuey_outbox").await == 0).await;
+}
+
+#[tokio::test]
+async fn an_ended_job_frees_its_key_although_its_worker_stops_during_an_import() {
+    let database = Store::<DB>::shared().await;
+    let (site, store) = site_with_store(database).await;
+    let enqueue = async |numbers| {
+        let mut tx = site.pool.begin().await.unwrap();
+        let ids = store.outbox.enqueue_many(&mut tx, &jobs(numbers, Rebuild)).await.unwrap();
+        (tx, ids)
+    };
+    let (tx, ended) = enqueue(0..4).await;
+    tx.commit().await.unwrap();
+    site.publish().await;
+    let (open, _) = enqueue(0..4).await;
+    let stopping = Jobs::without_relay(connect::<DB>(&site.url), site.backend.clone()).await.unwrap();
+    let first = worker(&stopping).await;
+    first.until_ended(4).await;
+    first.stop().await;
+    stopping.stop().await;
+    let now = || UNIX_EPOCH.elapsed().unwrap().as_millis();
+    eventually("the copies are due at the stop", async || {
+        site.count(&format!("queuey_outbox where due_at <= {}", now())).await == 4
+    })
+    .await;
+    // A closed pool writes nothing, like a process that has exited.
+    stopping.pool.close().await;
+    open.commit().await.unwrap();
+
+    for numbers in [0..1, 1..3] {
+        let (tx, new) = enqueue(numbers.clone()).await;
+        tx.commit().await.unwrap();
+        assert!(new.iter().all(|id| !ended.contains(id)));
+        let (tx, again) = enqueue(numbers).await;
+        tx.commit().await.unwrap();
+        assert_eq!(again, new);
+    }
+    // Earlier releases see only the key and the copies of the jobs.
+    let _relay = site.relay();
+    let held = "queuey_once where name like 'un%' and expires_at > 0";
+    eventually("a relay frees the last key", async || site.count(held).await == 3).await;
+    let next = worker(&store).await;
+    next.until_ended(3 + 4).await;
+    assert_eq!((next.stats().succeeded, next.stats().discarded), (3, 4));
+}

@@ -1,0 +1,6 @@
+//! A store whose database fails over, becomes read-only or stops replying. `--nocapture` shows the recovery times.
+
+pub(crate) mod application;
+pub(crate) mod read_only;
+pub(crate) mod silence;
+mod slow_broker;

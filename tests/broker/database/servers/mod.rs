@@ -1,0 +1,10 @@
+//! Tests that run on PostgreSQL and MySQL. SQLite has only one relay, and its open transaction blocks all writers.
+
+mod once_batches;
+mod relays;
+pub(crate) mod contention;
+pub(crate) mod round_trips;
+pub(crate) mod until_started;
+mod status;
+pub(crate) mod concurrency;
+pub(crate) mod extra;

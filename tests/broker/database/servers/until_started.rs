@@ -1,0 +1,156 @@
+//! Several writers of a key that lasts until the start of its job.
+
+use queuey::prelude::*;
+use queuey_broker_tests::until;
+use queuey_sqlx::{Outbox, UniqueJob};
+use sqlx::Transaction;
+use tokio::time::{sleep, timeout};
+
+use crate::{
+    DB,
+    all::until_started::{key, worker},
+    jobs::{HOUR, MOMENT},
+    test_database::{Db, Store},
+    tracked_application::{PATIENCE, Plain, Shop, Site},
+};
+
+#[tokio::test]
+async fn writers_that_mix_modes_on_a_key_replace_each_other_without_a_deadlock() {
+    let site = Site::new(Store::<DB>::shared().await).await;
+    let jobs =
+        queuey_sqlx::Store::<Shop, DB>::without_relay(site.pool.clone(), site.backend.clone()).await.unwrap();
+    let replace = async |mut tx: Transaction<'static, DB>| {
+        let later = EnqueueOptions::after(HOUR);
+        jobs.outbox.enqueue_unique_with(&mut tx, &Plain(1), key().replace(), later).await.unwrap();
+        sleep(MOMENT * 20).await;
+        tx.commit().await.unwrap();
+    };
+    for shares_first in [false, true] {
+        site.sql("delete from queuey_once; delete from queuey_outbox").await;
+        site.enqueue_keyed(&Plain(0), key(), EnqueueOptions::now()).await;
+        let begin = async || {
+            let mut tx = site.pool.begin().await.unwrap();
+            DB::run(&mut *tx, "/*M!110602 set innodb_snapshot_isolation = off */").await.unwrap();
+            if shares_first {
+                jobs.outbox.enqueue_unique(&mut tx, &Plain(0), key()).await.unwrap();
+            }
+            tx
+        };
+        let [one, other, bystander] = [begin().await, begin().await, begin().await];
+        tokio::join!(replace(one), replace(other));
+        bystander.commit().await.unwrap();
+        // A replaced job has left the outbox, or has a row that says so.
+        let left = async || {
+            let replaced = site.count("queuey_once where name like 'replaced%' and expires_at > 0").await;
+            site.count("queuey_outbox").await - replaced
+        };
+        // On MySQL, only the first holder waits for the bystander's commit.
+        assert_eq!(left().await, 1 + usize::from(shares_first && DB::KIND == "mysql"));
+        replace(site.pool.begin().await.unwrap()).await;
+        assert_eq!(left().await, 1);
+    }
+}
+
+/// Returns an open transaction that relies on the holder of the key.
+pub(crate) async fn share(site: &Site<DB>) -> Transaction<'static, DB> {
+    let mut tx = site.pool.begin().await.unwrap();
+    DB::run(&mut *tx, "/*M!110602 set innodb_snapshot_isolation = off */").await.unwrap();
+    let job = outbox(site).await.enqueue_unique(&mut tx, &Plain(0), key()).await.unwrap();
+    assert!(matches!(job, UniqueJob::Exists(_)));
+    tx
+}
+
+pub(crate) async fn outbox(site: &Site<DB>) -> Outbox<Shop> {
+    let store = queuey_sqlx::Store::<Shop, DB>::without_relay(site.pool.clone(), site.backend.clone());
+    store.await.unwrap().outbox
+}
+
+#[tokio::test]
+async fn writers_that_share_a_key_release_it_without_a_deadlock() {
+    let site = Site::new(Store::<DB>::shared().await).await;
+    let outbox = outbox(&site).await;
+    site.enqueue_keyed(&Plain(0), key(), EnqueueOptions::now()).await;
+    let release = async |mut tx: Transaction<'static, DB>| {
+        let was_held = outbox.release_unique::<Plain, _>(&mut tx, key()).await.unwrap();
+        sleep(MOMENT * 20).await;
+        tx.commit().await.unwrap();
+        was_held
+    };
+    let [one, other] = [share(&site).await, share(&site).await];
+    let (first, second) = tokio::join!(release(one), release(other));
+    assert_ne!(first, second);
+    let next = site.enqueue_keyed(&Plain(0), key(), EnqueueOptions::now()).await;
+    assert!(matches!(next, UniqueJob::Enqueued(_)));
+}
+
+#[tokio::test]
+async fn writers_wait_neither_for_each_other_nor_keep_the_job_from_starting() {
+    let site = Site::new(Store::<DB>::shared().await).await;
+    let jobs =
+        queuey_sqlx::Store::<Shop, DB>::without_relay(site.pool.clone(), site.backend.clone()).await.unwrap();
+    let write = async || -> (Transaction<'_, DB>, UniqueJob) {
+        let mut tx = site.pool.begin().await.unwrap();
+        DB::run(&mut *tx, "/*M!110602 set innodb_snapshot_isolation = off */").await.unwrap();
+        let job = timeout(PATIENCE, jobs.outbox.enqueue_unique(&mut tx, &Plain(0), key())).await;
+        (tx, job.expect("the writer doesn't wait").unwrap())
+    };
+    let (tx, first) = write().await;
+    tx.commit().await.unwrap();
+    // An earlier holder has knocked, and a transaction still has the right to take the key next.
+    site.sql("insert into queuey_once (name, token, job_id, expires_at) \
+              select replace(name, 'unstarted', 'gate'), token, token, expires_at from queuey_once where expires_at > 0").await;
+    let gate = site.sql("select name from queuey_once where name like 'gate%'").await.concat();
+    let mut taker = site.pool.begin().await.unwrap();
+    DB::run(&mut *taker, &format!("select name from queuey_once where name = '{gate}' for update"))
+        .await
+        .unwrap();
+    let ahead = [write().await, write().await];
+    site.publish().await;
+    let mut worker = worker(&site).await;
+    until("the job waits", || worker.running.stats().requeued > 0).await;
+
+    let (mut behind, extra) = write().await;
+    let again = jobs.outbox.enqueue_unique(&mut behind, &Plain(0), key()).await.unwrap();
+    assert_eq!(again, UniqueJob::Exists(extra.id()));
+    assert!(matches!(extra, UniqueJob::Enqueued(_)) && worker.is_quiet());
+    for (tx, job) in ahead {
+        assert_eq!(job, UniqueJob::Exists(first.id()));
+        tx.commit().await.unwrap();
+    }
+    assert_eq!(worker.next().await.ctx.job_id, first.id());
+
+    taker.rollback().await.unwrap();
+    // The key is free, and its next holder has yet to commit.
+    let (holder, _) = write().await;
+    let (beside, second) = write().await;
+    assert_no_gap_is_locked(&site).await;
+    holder.rollback().await.unwrap();
+    for (tx, job) in [(behind, extra), (beside, second)] {
+        tx.commit().await.unwrap();
+        site.publish().await;
+        assert_eq!(worker.next().await.ctx.job_id, job.id());
+    }
+
+    // The holder in the snapshot of a transaction has started.
+    write().await.0.commit().await.unwrap();
+    let mut late = site.pool.begin().await.unwrap();
+    DB::run(&mut *late, "select fact from facts").await.unwrap();
+    site.publish().await;
+    worker.next().await;
+    let job = jobs.outbox.enqueue_unique(&mut late, &Plain(0), key()).await.unwrap();
+    assert!(matches!(job, UniqueJob::Enqueued(_)));
+    assert_no_gap_is_locked(&site).await;
+}
+
+async fn assert_no_gap_is_locked(site: &Site<DB>) {
+    let names =
+        (0..1_024).map(|part| format!("unstarted:{:03x}", part * 4)).chain(["a", "l"].map(str::to_owned));
+    // More rows at once could split the page at a locked row, for which InnoDB itself locks a gap.
+    for rows in Vec::from_iter(names.map(|name| format!("('{name}', '', '', 0)"))).chunks(32) {
+        let sql =
+            format!("insert into queuey_once (name, token, job_id, expires_at) values {}", rows.join(", "));
+        let mut tx = site.pool.begin().await.unwrap();
+        DB::run(&mut *tx, &sql).await.unwrap();
+        tx.rollback().await.unwrap();
+    }
+}
