@@ -52,7 +52,7 @@ impl Cluster {
         let mut members: Vec<_> = (1..=MEMBERS).map(member).collect();
         let folder = folder.to_str().expect("a folder's name is text");
         let mut start = script(&["cluster", &MEMBERS.to_string(), version, &name, folder]);
-        if version == "3.10" {
+        if version.starts_with("3.") {
             start.env("ADVANCED_CONF", SHORT_REPEAT);
         }
         let mut network = None;

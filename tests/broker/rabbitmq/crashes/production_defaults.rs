@@ -116,7 +116,7 @@ async fn a_quorum_queue_delivers_by_priority_and_an_older_broker_causes_a_warnin
     let warnings = log.lines_with(&["WARN", "priorities", Set::Work.name()]);
     match broker_version(&url) {
         (4, 3) => assert_eq!((delivered, warnings), (vec![10, 9, 5, 4, 3, 1, 0, 0, 0], 0)),
-        (3, 10) | (4, 0) => assert_eq!(warnings, 1, "{}", log.text()),
+        (3, _) | (4, ..3) => assert_eq!(warnings, 1, "{}", log.text()),
         _ => {}
     }
     drop(stream);

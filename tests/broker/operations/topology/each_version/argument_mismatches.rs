@@ -297,7 +297,7 @@ mod transient {
     /// Official packages of RabbitMQ 4.3 have this setting by default; 3.10 does not know it.
     #[tokio::test(flavor = "multi_thread")]
     async fn a_queue_that_is_not_durable_is_refused_with_what_to_do() {
-        require(["4.0", "4.3"].contains(&node_release()), "RabbitMQ 4.3");
+        require(!["host", "3.10"].contains(&node_release()), "RabbitMQ 4.3");
         let options = Node::options().conf("deprecated_features.permit.transient_nonexcl_queues = false");
         let node = options.start().await;
         let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;

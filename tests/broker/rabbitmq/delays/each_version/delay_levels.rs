@@ -207,7 +207,7 @@ mod extra {
     async fn jobs_due_while_the_only_node_is_down_arrive_after_its_restart() {
         // RabbitMQ 3.x repeats an unconfirmed dead-lettering only after this timeout, by default three minutes.
         let timeout = "[{rabbit, [{dead_letter_worker_publisher_confirm_timeout, 5000}]}].";
-        let options = Node::options().advanced(if node_release() == "3.10" { timeout } else { "" });
+        let options = Node::options().advanced(if node_release().starts_with("3.") { timeout } else { "" });
         let node = options.start().await;
         let (admin, config) = (Admin::new(node.url()), quorum("restarted"));
         let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;

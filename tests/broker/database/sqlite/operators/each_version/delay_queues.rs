@@ -11,7 +11,7 @@ use futures_util::{StreamExt, future::try_join_all};
 use queuey::{
     Envelope, QueueKind, cancel::cancel_stream_names, control::control_names, prelude::*, store::now_ms,
 };
-use queuey_broker_tests::{Admin, Node, eventually, is_long, node_release};
+use queuey_broker_tests::{Admin, Node, broker_version, eventually, is_long};
 use tokio::time::sleep;
 use uuid::Uuid;
 
@@ -37,7 +37,7 @@ impl Broker {
         let cli = Cli { broker: Some(node.url().to_owned()), ..Cli::without_database() };
         let broker = Broker { admin: Admin::new(node.url()), node, backend, cli };
         broker.backend.publish(&job("quorum"), Some(HOUR)).await.unwrap();
-        if node_release().starts_with("4.0") {
+        if ((4, 0)..(4, 3)).contains(&broker_version(broker.node.url())) {
             broker.follow_advice_on_policies().await;
         }
         broker
@@ -225,7 +225,7 @@ async fn a_killed_move_with_a_filter_loses_no_job_and_leaves_the_others() {
         let parked = format!("{queue}.parked");
         let api = broker.node.management_url();
         let park = format!("queue move {queue} {parked} --type wrong --yes --mgmt-url {api}");
-        if queue == "quorum" && ["3.", "4.0"].iter().any(|old| node_release().starts_with(old)) {
+        if queue == "quorum" && broker_version(broker.node.url()) < (4, 1) {
             assert_has(&broker.cli.run(&park, 5).await.err, &["without a filter"]);
             assert_eq!(broker.take(queue).await.len(), jobs.len());
             continue;
