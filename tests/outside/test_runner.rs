@@ -122,7 +122,8 @@ fn an_excuse_covers_only_the_failure_of_its_test() {
 
 #[test]
 fn a_test_without_its_server_fails_unless_the_machine_lacks_that_server() {
-    let lines = ["one: 1 passed", "NOT RUN: 1 of the tests in one, for lack of postgres"];
+    let lines =
+        ["one: 1 passed", "NOT RUN: 1 of the tests in one, for lack of postgres\n       needs_postgres"];
     assert_outcome(run("needs_postgres passes", &[("QUEUEY_MISSING", "mysql\npostgres\n")]), true, &lines);
     assert_outcome(
         run("needs_postgres", &[("QUEUEY_MISSING", "mysql\n")]),

@@ -32,7 +32,7 @@ fn another_platform_is_refused_before_the_build() {
 fn a_missing_broker_is_reported_before_the_build() {
     let variables = [("QUEUEY_BROKER_VERSION", "4.3"), ("FORKY_ROOT", "/nonexistent")];
     let error = refusal("user", &[("id", "echo 1000"), ("docker", "exit 1")], &variables);
-    assert!(error.contains("no broker: set AMQP_URL"), "{error}");
+    assert!(error.contains("no broker: install micromamba") && error.contains("set AMQP_URL"), "{error}");
 }
 
 #[test]

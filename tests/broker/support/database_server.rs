@@ -18,7 +18,7 @@ pub struct DatabaseServer {
 }
 
 impl DatabaseServer {
-    /// Returns `true` if `postgres` or `mysql` is installed.
+    /// Returns `true` if `postgres`, `pgbouncer` or `mysql` is installed.
     pub fn is_installed(kind: &str) -> bool {
         Command::new(SCRIPT).args(["has", kind]).status().is_ok_and(|status| status.success())
     }

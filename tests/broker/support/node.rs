@@ -19,10 +19,10 @@ use uuid::Uuid;
 use crate::{port::PortReservation, require};
 
 /// Returns the release of the nodes that tests start, as `scripts/broker-node` names it: `QUEUEY_BROKER_VERSION`,
-/// otherwise `4.3` if that is installed, otherwise `host`, the system's installation.
+/// otherwise `4.3` or `4.2` if that is installed, otherwise `host`, the system's installation.
 pub fn node_release() -> &'static str {
     static RELEASE: LazyLock<String> = LazyLock::new(|| {
-        let default = || if is_installed("4.3") { "4.3" } else { "host" }.to_owned();
+        let default = || ["4.3", "4.2"].into_iter().find(|it| is_installed(it)).unwrap_or("host").to_owned();
         env::var("QUEUEY_BROKER_VERSION").unwrap_or_else(|_| default())
     });
     &RELEASE

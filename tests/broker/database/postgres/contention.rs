@@ -41,7 +41,7 @@ mod extra {
     #[tokio::test]
     async fn each_job_runs_once_through_a_pooler_in_transaction_mode() {
         let store = Store::<Postgres>::shared().await;
-        let pool = connect::<Postgres>(&format!("{}&port=6432&statement-cache-capacity=0", store.url));
+        let pool = connect::<Postgres>(&store.pooler_url());
         let (backend, jobs) = (memory().await, if is_long() { 1_000 } else { 200 });
         let running =
             Running::start(worker(backend.clone(), async |_, _| Ok(())).layer(Once::new(pool.clone()))).await;

@@ -16,7 +16,7 @@ use crate::{
 #[tokio::test]
 async fn a_store_behind_a_pooler_leaves_no_listener_on_its_connections() {
     let database = Store::<Postgres>::shared().await;
-    let pool = connect::<Postgres>(&format!("{}&port=6432&statement-cache-capacity=0", database.url));
+    let pool = connect::<Postgres>(&database.pooler_url());
     let builder = queuey_sqlx::Store::<Shop, _>::builder(pool, broker().await);
     let store = builder.relay(|relay| relay.listen(false).poll_interval(MOMENT)).start().await.unwrap();
     let mut tx = store.pool.begin().await.unwrap();

@@ -42,7 +42,7 @@ async fn a_user_who_may_only_create_tables_is_told_what_to_run() {
 #[tokio::test]
 async fn a_migration_passes_through_a_pooler_in_transaction_mode() {
     let mut store = Store::<Postgres>::without_tables().await;
-    store.pool = connect(&format!("{}&port=6432&statement-cache-capacity=0", store.url));
+    store.pool = connect(&store.pooler_url());
     restore(&store).await;
     try_join_all([(); 6].map(|()| migrate(&store.pool))).await.unwrap();
     check_migrated(&store).await;
