@@ -12,7 +12,7 @@ use std::{
 };
 
 use crate::{
-    Envelope, Job, QueueSet, SameSet,
+    Envelope, Job, QueueConfig, QueueSet, SameSet,
     backend::Intake,
     job::{NamedQueue, binding::Binding, named_queues, payload_type::PayloadType},
     queue::arguments::fixed_arguments,
@@ -127,7 +127,15 @@ impl<Q: QueueSet> Contract<Q> {
     ///
     /// The message with which [`check`](Self::check) would panic.
     pub fn check_with(&self, request: &str) -> Result<(), String> {
-        check(&self.path, &Q::all().iter().map(describe_queue).collect(), &self.jobs, request)
+        // A `collect` here would compile a sort for each queue set.
+        let mut queues = BTreeMap::new();
+        for queue in Q::all() {
+            queues.insert(
+                queue.name().to_owned(),
+                describe_queue(queue.config(), Q::default_job_priority(queue)),
+            );
+        }
+        check(&self.path, &queues, &self.jobs, request)
             .map_err(|why| format!("{}: {why}", self.path.display()))
     }
 }
@@ -233,15 +241,11 @@ fn describe(
     Ok(Release::new(format, queues.clone(), entries))
 }
 
-fn describe_queue<Q: QueueSet>(queue: &Q) -> (String, QueueEntry) {
-    let config = queue.config();
+fn describe_queue(config: QueueConfig, default_priority: u8) -> QueueEntry {
     let arguments = fixed_arguments(&config).into_iter().filter(|(_, value)| value != "none");
     let arguments = arguments.map(|(argument, value)| (argument.to_owned(), value)).collect();
-    let priority = Some(Q::default_job_priority(queue)).filter(|priority| *priority > 0);
-    (
-        queue.name().to_owned(),
-        QueueEntry { arguments, shards: config.shards, drains: config.drains, priority },
-    )
+    let priority = Some(default_priority).filter(|priority| *priority > 0);
+    QueueEntry { arguments, shards: config.shards, drains: config.drains, priority }
 }
 
 fn describe_subscription(name: &str, job: &KnownJob) -> Option<Subscription> {
