@@ -25,6 +25,10 @@ fn main() -> std::io::Result<std::process::ExitCode> {
     for (name, value) in [("CARGO_INCREMENTAL", "0"), ("CARGO_PROFILE_DEV_DEBUG", "none")] {
         cargo.env(name, env::var_os(name).unwrap_or(value.into()));
     }
+    // The compiler is faster if its allocator, jemalloc, asks for transparent huge pages.
+    if cfg!(target_os = "linux") && env::var_os("MALLOC_CONF").is_none() {
+        cargo.env("MALLOC_CONF", "thp:always");
+    }
     // The target folder and the profile may come from options of the outer command: `TARGET/PROFILE/deps/PROGRAM`.
     let program = env::current_exe()?;
     cargo.arg("--target-dir").args(program.ancestors().nth(3));
