@@ -258,7 +258,8 @@ async fn with_fleet_of(program: &'static Program, name: &str, test: impl AsyncFn
     let url = shared_broker();
     earlier::require_commit(program.commit);
     LazyLock::force(program.old);
-    let queue = unique("releases", name);
+    // Queues with one prefix share a cancel log, which a test deletes at its end.
+    let queue = unique(&format!("releases.{name}"), name);
     let folder = env::temp_dir().join(&queue);
     let ledger = folder.join("ledger");
     fs::create_dir(&folder).unwrap();
