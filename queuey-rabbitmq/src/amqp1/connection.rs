@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     fallback::Fallback,
-    handshake::{OpenError, handshake, reason},
+    handshake::{DELAYED_RETURNS, MANAGEMENT, OpenError, handshake, reason},
     management::{QueueFacts, queue_facts, update_password},
     session::{Session, Sessions},
 };
@@ -75,20 +75,25 @@ impl Connections {
             return Ok(session);
         }
         let late = |_| OpenError::Lost(format!("no answer within {:?}", self.dialler.timeout));
-        let sessions = timeout(self.dialler.timeout, self.connect(live, live.lost.child_token()))
-            .await
-            .map_err(late)??;
+        let sessions =
+            timeout(self.dialler.timeout, self.connect(live, DELAYED_RETURNS, live.lost.child_token()))
+                .await
+                .map_err(late)??;
         open.push((Arc::downgrade(live), sessions.clone()));
         sessions.begin(0).ok_or_else(|| OpenError::Lost("the connection is closed".to_owned()))
     }
 
-    /// Asks for the settings of a queue, on a connection of its own. Returns `None` if that fails, as it does during an alarm.
+    /// Asks for the settings of a queue, on a connection of its own. Returns `None` if that fails, as it does during an alarm
+    /// and on RabbitMQ 3.
     pub(crate) async fn queue_facts(&self, live: &LiveConnection, queue: &str) -> Option<QueueFacts> {
+        if live.node_version() < Some(MANAGEMENT) {
+            return None;
+        }
         let closed = live.lost.child_token();
         let _close_guard = closed.clone().drop_guard();
         // The lock keeps a worker with many sources from opening as many connections at once.
         let _turn = self.type_turn.lock().await;
-        let sessions = self.connect(live, closed).await.ok()?;
+        let sessions = self.connect(live, MANAGEMENT, closed).await.ok()?;
         queue_facts(sessions.begin(0)?, queue).await
     }
 
@@ -96,13 +101,14 @@ impl Connections {
     async fn connect(
         &self,
         live: &LiveConnection,
+        min_version: (u32, u32),
         closed: CancellationToken,
     ) -> Result<Arc<Sessions>, OpenError> {
         let lost = |error| OpenError::Lost(format_error_chain(&error));
         let credentials = self.dialler.current_credentials().await.map_err(lost)?;
         let address = live.peer.address.with_credentials(credentials.as_ref());
         let stream = live.peer.connect().await.map_err(lost)?;
-        let (transport, open) = handshake(stream, &address, &self.dialler).await?;
+        let (transport, open) = handshake(stream, &address, &self.dialler, min_version).await?;
 
         let (sender, outgoing) = mpsc::unbounded_channel();
         let sessions = Sessions::new(&open, sender);

@@ -25,7 +25,10 @@ use crate::{
 const MAX_FRAME_BYTES: u32 = 128 * 1024;
 
 /// First version of RabbitMQ that delays a returned message.
-const MIN_VERSION: (u32, u32) = (4, 3);
+pub(super) const DELAYED_RETURNS: (u32, u32) = (4, 3);
+
+/// First version of RabbitMQ that has the management address.
+pub(super) const MANAGEMENT: (u32, u32) = (4, 0);
 
 /// Failure to open a connection, a session or a link.
 #[derive(Debug)]
@@ -49,6 +52,7 @@ pub(super) async fn handshake<S: IoStream>(
     stream: S,
     address: &Address,
     dialler: &Dialler,
+    min_version: (u32, u32),
 ) -> Result<(FramedTransport<S>, Open), OpenError> {
     let uri = address.uri(dialler.heartbeat);
     let mut transport = FramedTransport::new(stream, MAX_FRAME_BYTES);
@@ -74,7 +78,7 @@ pub(super) async fn handshake<S: IoStream>(
         _ => return Err(OpenError::Lost("the broker did not open the connection".to_owned())),
     };
     match open.properties.as_ref().and_then(|properties| properties.get("version")) {
-        Some(Value::String(version)) if is_supported(version) => Ok((transport, open)),
+        Some(Value::String(version)) if major_and_minor(version) >= min_version => Ok((transport, open)),
         _ => {
             let _ = transport.send_amqp(0, &Performative::Close(Close::default()), None).await;
             Err(too_old())
@@ -110,9 +114,9 @@ fn too_old() -> OpenError {
     OpenError::Unsupported("the broker is older than RabbitMQ 4.3".to_owned())
 }
 
-fn is_supported(version: &str) -> bool {
+fn major_and_minor(version: &str) -> (u32, u32) {
     let mut numbers = version.split('.').map(|number| number.parse().unwrap_or(0));
-    (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0)) >= MIN_VERSION
+    (numbers.next().unwrap_or(0), numbers.next().unwrap_or(0))
 }
 
 /// Returns the broker's text from a `detach`, `end` or `close` frame.
@@ -134,6 +138,7 @@ mod tests {
 
     #[test]
     fn versions_are_compared_as_numbers() {
+        let is_supported = |version| major_and_minor(version) >= DELAYED_RETURNS;
         assert!(["4.3.0", "4.3.0-rc.1", "4.10.2", "5.0.0"].into_iter().all(is_supported));
         assert!(!["4.2.9", "3.13.7", "4", "", "unknown"].into_iter().any(is_supported));
     }

@@ -13,7 +13,7 @@ use queuey_core::{
 use tokio::sync::OnceCell;
 use tracing::info;
 
-use super::{RabbitMqBackend, server::has_consumer_timeouts};
+use super::RabbitMqBackend;
 use crate::{
     amqp::{
         barrier::Barrier,
@@ -61,24 +61,21 @@ impl RabbitMqBackend {
         if has_one_consumer { &self.0.intakes } else { &self.0.plain_sources }
     }
 
-    /// Returns the settings of an intake queue, and fails for a stream. Before RabbitMQ 4.3, a source reveals only its type.
+    /// Returns the settings of an intake queue, and fails for a stream.
     async fn inspect_intake(&self, live: &LiveConnection, intake: &Intake) -> Result<QueueFacts> {
         if intake.owner == IntakeOwner::Subscription {
             let kind = if intake.queue.kind == QueueKind::Quorum { "quorum" } else { "classic" };
             return Ok(QueueFacts { kind: kind.to_owned(), has_single_active_consumer: true });
         }
-        let mut facts = None;
-        if has_consumer_timeouts(live) {
-            // Most of the caller's time limit remains for the other way.
-            let limit = self.0.context.options.publish_timeout / 6;
-            let asking = self.0.services.amqp1.queue_facts(live, &intake.name);
-            facts = tokio::time::timeout(limit, asking).await.ok().flatten();
-        }
-        let facts = match facts {
-            Some(facts) => facts,
-            None => {
+        // Most of the caller's time limit remains for the other way.
+        let limit = self.0.context.options.publish_timeout / 6;
+        let asking = self.0.services.amqp1.queue_facts(live, &intake.name);
+        let facts = match tokio::time::timeout(limit, asking).await {
+            Ok(Some(facts)) => facts,
+            // AMQP 0-9-1 reveals no arguments. The cautious guess keeps a frozen worker from stalling the queue.
+            Ok(None) | Err(_) => {
                 let kind = type_from_refusal(live, &intake.name).await?;
-                QueueFacts { kind: kind.to_owned(), has_single_active_consumer: false }
+                QueueFacts { kind: kind.to_owned(), has_single_active_consumer: true }
             }
         };
         if facts.kind == "stream" {

@@ -12,7 +12,6 @@ use queuey_core::{Envelope, QueueConfig, QueueKind};
 use tracing::{info, warn};
 
 use super::Shared;
-use crate::amqp::connection::LiveConnection;
 
 /// First version of RabbitMQ whose quorum queues deliver strictly by priority.
 const STRICT_PRIORITIES: (u32, u32) = (4, 3);
@@ -107,11 +106,6 @@ impl Shared {
             );
         }
     }
-}
-
-/// Returns `true` if the node of a connection applies a consumer's own ack timeout. queuey speaks AMQP 1.0 to such a node.
-pub(super) fn has_consumer_timeouts(live: &LiveConnection) -> bool {
-    live.node_version() >= Some(CONSUMER_ACK_TIMEOUTS)
 }
 
 fn ack_timeout(version: (u32, u32), queue: &QueueConfig) -> Option<Duration> {

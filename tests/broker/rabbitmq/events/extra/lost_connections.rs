@@ -5,7 +5,7 @@ use std::time::Duration;
 use lapin::types::{AMQPValue, FieldTable};
 use queuey::{Source, prelude::*};
 use queuey_broker_tests::{
-    Direction, Proxy, Running, can_retry_in_place, captured, eventually, queue_set, until,
+    Direction, Proxy, Running, broker_version, captured, eventually, queue_set, until,
 };
 use tokio::time::sleep;
 
@@ -24,50 +24,6 @@ async fn until_delivered(proxy: &Proxy, count: usize) {
     let is_delivery = |direction, name| (direction, name) == (Direction::ToClient, "basic.deliver");
     let delivered = || proxy.frames().iter().filter(|it| is_delivery(it.direction, it.name)).count();
     until("the worker has the messages", || delivered() >= count).await;
-}
-
-#[tokio::test]
-async fn a_pause_ends_the_single_active_consumers_and_repeats_no_message_of_a_plain_source() {
-    queue_set!(Set { Work });
-    #[derive(Clone, Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, name = "count")]
-    struct Count(u32);
-    let scene = Scene::new(Set::Work, "test.pause").await;
-    let [named, unnamed] = ["named", "unnamed"].map(|name| format!("{}-{name}", scene.other));
-    let mut arguments = FieldTable::default();
-    arguments.insert(SINGLE_ACTIVE.into(), AMQPValue::Boolean(true));
-    scene.admin.declare(&unnamed, arguments).await.unwrap();
-    let runs = Runs::<Count>::new();
-    let proxy = Proxy::start(&scene.url).await;
-    let builder = behind::<Set>(&proxy).await.handler(runs.handler());
-    let builder = builder
-        .source(Source::queue(&scene.other).json::<Count>().declare())
-        .source(Source::queue(&named).json::<Count>().argument(SINGLE_ACTIVE, true))
-        .source(Source::queue(&unnamed).json::<Count>());
-    let worker = Running::start(builder).await;
-    let consumers = async |queue: &str| scene.admin.queue(queue).await.unwrap().consumers;
-    for queue in [&scene.other, &named, &unnamed] {
-        eventually("the worker subscribes", async || consumers(queue).await == 1).await;
-    }
-
-    proxy.stall();
-    for number in 0..10 {
-        scene.admin.publish(&scene.other, number.to_string().as_bytes(), Default::default()).await;
-    }
-    eventually("the broker ends the consumer", async || consumers(&named).await == 0).await;
-    sleep(Duration::from_secs(2)).await;
-    assert_eq!(consumers(&scene.other).await, 1);
-    // Only RabbitMQ 4.3 tells a worker the arguments of a queue.
-    assert_eq!(consumers(&unnamed).await, u32::from(!can_retry_in_place(&scene.url)));
-    proxy.resume();
-
-    scene.admin.publish(&scene.other, b"10", Default::default()).await;
-    let numbers = Vec::from_iter(runs.at_least(11).await.into_iter().map(|(job, ..)| job.0));
-    assert_eq!(numbers, Vec::from_iter(0..11));
-    worker.stop().await;
-    scene.admin.delete(&named).await;
-    scene.admin.delete(&unnamed).await;
-    scene.end(&[]).await;
 }
 
 #[tokio::test]
@@ -100,4 +56,56 @@ async fn a_connection_that_is_lost_in_the_middle_of_a_backlog_is_logged() {
     assert_eq!(log.lines_with(&["WARN", "cannot use the source", &scene.other]), 1, "{}", log.text());
     worker.stop().await;
     scene.end(&[]).await;
+}
+
+mod each_version {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_pause_ends_the_single_active_consumers_and_repeats_no_message_of_a_plain_source() {
+        queue_set!(Set { Work });
+        #[derive(Clone, Serialize, Deserialize, Job)]
+        #[job(queue = Set::Work, name = "count")]
+        struct Count(u32);
+        let scene = Scene::new(Set::Work, "test.pause").await;
+        let [named, unnamed] = ["named", "unnamed"].map(|name| format!("{}-{name}", scene.other));
+        let mut arguments = FieldTable::default();
+        arguments.insert(SINGLE_ACTIVE.into(), AMQPValue::Boolean(true));
+        scene.admin.declare(&unnamed, arguments).await.unwrap();
+        let runs = Runs::<Count>::new();
+        let proxy = Proxy::start(&scene.url).await;
+        let builder = behind::<Set>(&proxy).await.handler(runs.handler());
+        let builder = builder
+            .source(Source::queue(&scene.other).json::<Count>().declare())
+            .source(Source::queue(&named).json::<Count>().argument(SINGLE_ACTIVE, true))
+            .source(Source::queue(&unnamed).json::<Count>());
+        let worker = Running::start(builder).await;
+        let consumers = async |queue: &str| scene.admin.queue(queue).await.unwrap().consumers;
+        for queue in [&scene.other, &named, &unnamed] {
+            eventually("the worker subscribes", async || consumers(queue).await == 1).await;
+        }
+
+        proxy.stall();
+        for number in 0..10 {
+            scene.admin.publish(&scene.other, number.to_string().as_bytes(), Default::default()).await;
+        }
+        for queue in [&named, &unnamed] {
+            eventually("the broker ends the consumer", async || consumers(queue).await == 0).await;
+        }
+        sleep(Duration::from_secs(2)).await;
+        // RabbitMQ 3 doesn't tell a worker the arguments of a queue, so each source may be single-active.
+        let is_known_as_plain = broker_version(&scene.url) >= (4, 0);
+        assert_eq!(consumers(&scene.other).await, u32::from(is_known_as_plain));
+        proxy.resume();
+
+        if is_known_as_plain {
+            scene.admin.publish(&scene.other, b"10", Default::default()).await;
+            let numbers = Vec::from_iter(runs.at_least(11).await.into_iter().map(|(job, ..)| job.0));
+            assert_eq!(numbers, Vec::from_iter(0..11));
+        }
+        worker.stop().await;
+        scene.admin.delete(&named).await;
+        scene.admin.delete(&unnamed).await;
+        scene.end(&[]).await;
+    }
 }
