@@ -12,6 +12,7 @@ mod groups;
 mod limits;
 mod store;
 mod bad_day;
+mod fleet;
 mod interference;
 mod bull;
 
@@ -23,7 +24,7 @@ use riverqueue::sqlx::postgres::PgPoolOptions;
 use servers::Servers;
 use work::{COLUMNS, Figures, Plan};
 
-const USAGE: &str = "usage: queuey-bench-peers [store [--only TEXT]... | bad-day | interference | tracked | groups | limits | fairness] [--rounds N] [--round-trip MS] [--job MS]";
+const USAGE: &str = "usage: queuey-bench-peers [store [--only TEXT]... | fleet [--only TEXT]... | bad-day | interference | tracked | groups | limits | fairness] [--rounds N] [--round-trip MS] [--job MS]";
 
 struct Arguments {
     rounds: u64,
@@ -62,14 +63,16 @@ const CONTENDERS: [(Contender, &str, &str); 8] = [
 fn main() -> Result<()> {
     let mut words = std::env::args().skip(1).peekable();
     let part = words.next_if(|word| {
-        ["store", "bad-day", "interference", "tracked", "groups", "limits", "fairness"]
+        ["store", "fleet", "bad-day", "interference", "tracked", "groups", "limits", "fairness"]
             .contains(&word.as_str())
     });
     let arguments = arguments(words)?;
     let Arguments { rounds, round_trip, job, .. } = arguments;
-    let servers = Servers::start(round_trip)?;
+    let postgres_options = if part.as_deref() == Some("fleet") { fleet::POSTGRES_OPTIONS } else { "" };
+    let servers = Servers::start(round_trip, postgres_options)?;
     match part.as_deref() {
         Some("store") => return store::compare(&servers.urls, &arguments),
+        Some("fleet") => return fleet::compare(&servers, &arguments),
         Some("bad-day") => return bad_day::compare(&servers.urls, &arguments),
         Some("interference") => return runtime()?.block_on(interference::measure(servers.urls.clone())),
         Some("groups") => return runtime()?.block_on(groups::compare(servers.urls.clone(), rounds)),

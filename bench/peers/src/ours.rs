@@ -7,7 +7,10 @@ use queuey::{WorkerBuilder, backend::Operate, metrics::Metrics, prelude::*};
 use queuey_sqlx::Store;
 use riverqueue::sqlx::{self, PgPool, Postgres};
 
-use crate::work::{Framework, Handler, Noop};
+use crate::{
+    servers::Urls,
+    work::{Framework, Handler, Noop},
+};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 pub(crate) enum Bench {
@@ -124,16 +127,38 @@ enum Shop {
 #[job(queue = Shop::Orders, name = "order")]
 struct Order(Noop);
 
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Orders, name = "export", concurrency = 1)]
+struct Export;
+
 /// A program that follows the checklist for production, and enqueues through the outbox.
-pub(crate) struct Checked(Store<Shop, Postgres>, String);
+pub(crate) struct Checked {
+    store: Store<Shop, Postgres>,
+    url: String,
+    has_limited_type: bool,
+}
 
 impl Checked {
     pub(crate) async fn new(url: &str, pool: PgPool) -> Result<Self> {
         let options = RabbitMqOptions::default().observer(Metrics::new());
-        Ok(Checked(
-            Store::start(pool, Arc::new(RabbitMqBackend::with_options(url, options).await?)).await?,
-            url.into(),
-        ))
+        let store = Store::start(pool, Arc::new(RabbitMqBackend::with_options(url, options).await?)).await?;
+        Ok(Checked { store, url: url.into(), has_limited_type: false })
+    }
+
+    /// Starts the program on the pool of `Store::connect`.
+    pub(crate) async fn connect(urls: &Urls) -> Result<Self> {
+        Self::new(&urls.rabbitmq, Store::<Shop, Postgres>::open_pool(&urls.postgres).await?).await
+    }
+
+    /// Gives the worker a job type with a concurrency, so that its tracker checks the keys.
+    pub(crate) fn with_a_limited_type(self) -> Self {
+        Checked { has_limited_type: true, ..self }
+    }
+
+    pub(crate) async fn enqueue_delayed(&self, jobs: Vec<Noop>, delay: Duration) -> Result<()> {
+        let jobs = Vec::from_iter(jobs.into_iter().map(Order));
+        self.store.enqueue_many_with(&jobs, EnqueueOptions::after(delay)).await?;
+        Ok(())
     }
 }
 
@@ -143,8 +168,8 @@ impl Framework for Checked {
     }
 
     async fn enqueue_many(&self, jobs: Vec<Noop>) -> Result<()> {
-        let mut tx = self.0.pool.begin().await?;
-        self.0.outbox.enqueue_many(&mut tx, &Vec::from_iter(jobs.into_iter().map(Order))).await?;
+        let mut tx = self.store.pool.begin().await?;
+        self.store.outbox.enqueue_many(&mut tx, &Vec::from_iter(jobs.into_iter().map(Order))).await?;
         Ok(tx.commit().await?)
     }
 
@@ -159,13 +184,16 @@ impl Framework for Checked {
                 handler.run(job.0).await;
                 Ok(())
             });
-        run(self.0.worker().handler(handler).control(true).observer(Metrics::new()).concurrency(slots), until)
-            .await
+        let mut builder = self.store.worker().handler(handler).control(true).observer(Metrics::new());
+        if self.has_limited_type {
+            builder = builder.handler(FnHandler::<Export, _>::new(async |_, _| Ok(())));
+        }
+        run(builder.concurrency(slots), until).await
     }
 
     async fn clear(&self) -> Result<()> {
-        self.0.stop().await;
-        purge(&self.1, Shop::Orders).await
+        self.store.stop().await;
+        purge(&self.url, Shop::Orders).await
     }
 }
 

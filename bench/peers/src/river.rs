@@ -38,6 +38,10 @@ impl River {
         Ok(River { pool, client, is_tuned, has_transactions: false })
     }
 
+    pub(crate) fn pool(&self) -> &PgPool {
+        &self.pool
+    }
+
     pub(crate) fn in_transactions(self) -> Self {
         River { has_transactions: true, ..self }
     }

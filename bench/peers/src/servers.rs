@@ -29,14 +29,20 @@ pub(crate) struct Servers {
     node: String,
     folder: TempDir,
     databases: Vec<Child>,
+    postgres_options: &'static str,
 }
 
 impl Servers {
     /// Installs missing servers and starts all. Their addresses have this round trip.
-    pub(crate) fn start(round_trip: Duration) -> Result<Self> {
+    pub(crate) fn start(round_trip: Duration, postgres_options: &'static str) -> Result<Self> {
         let node = format!("peers-{}", std::process::id());
-        let mut servers =
-            Servers { urls: Urls::default(), node, folder: TempDir::new()?, databases: Vec::new() };
+        let mut servers = Servers {
+            urls: Urls::default(),
+            node,
+            folder: TempDir::new()?,
+            databases: Vec::new(),
+            postgres_options,
+        };
         servers.urls = Urls {
             rabbitmq: link::delayed(&servers.broker()?, round_trip)?,
             postgres: link::delayed(&servers.database("postgres", true)?, round_trip)?,
@@ -44,6 +50,14 @@ impl Servers {
             synced_redis: link::delayed(&servers.database("redis", true)?, round_trip)?,
         };
         Ok(servers)
+    }
+
+    /// Returns the number of channels on each connection to the broker.
+    pub(crate) fn channels_of_each_connection(&self) -> Result<Vec<usize>> {
+        let listed =
+            Command::new(BROKER_NODE).args(["ctl", &self.node, "list_connections", "channels"]).output()?;
+        ensure!(listed.status.success(), "the broker didn't list its connections");
+        Ok(String::from_utf8(listed.stdout)?.lines().filter_map(|line| line.trim().parse().ok()).collect())
     }
 
     fn broker(&self) -> Result<String> {
@@ -64,6 +78,7 @@ impl Servers {
         let mut server = Command::new(DATABASE_SERVER)
             .args(["run", kind])
             .env("SERVER_PORT", port.to_string())
+            .env("POSTGRES_OPTIONS", self.postgres_options)
             .env("DURABLE", if is_durable { "1" } else { "" })
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())

@@ -94,7 +94,11 @@ impl Handler {
         }
     }
 
-    async fn until(&self, jobs: u64) {
+    pub(crate) fn finished(&self) -> u64 {
+        self.finished.load(SeqCst)
+    }
+
+    pub(crate) async fn until(&self, jobs: u64) {
         self.awaited.store(jobs, SeqCst);
         while self.finished.load(SeqCst) < jobs {
             self.reached.notified().await;

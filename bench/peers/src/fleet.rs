@@ -1,0 +1,324 @@
+//! The cost of further instances of the checklist's program to the database and the broker, beside as many clients of River.
+
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context, Result, ensure};
+use futures_util::future::{join_all, try_join_all};
+use riverqueue::sqlx::{self, AssertSqlSafe, Connection, PgConnection, PgPool};
+use tokio::{
+    sync::watch,
+    task::JoinSet,
+    time::{interval, sleep, timeout},
+};
+
+use crate::{
+    Arguments, median,
+    ours::Checked,
+    river::River,
+    runtime,
+    servers::{Servers, Urls},
+    store::{record_metrics, run},
+    work::{Framework, Handler, noop},
+};
+
+/// Settings of the server, which counts statements and has room for a pool of ten and a listener in each instance.
+pub(crate) const POSTGRES_OPTIONS: &str =
+    "-c shared_preload_libraries=pg_stat_statements -c max_connections=700";
+
+const SIZES: [usize; 3] = [1, 10, 50];
+const SLOTS: usize = 16;
+
+/// Time from the start to the first measurement.
+const SETTLING_TIME: Duration = Duration::from_secs(15);
+
+/// Length of each count. The intervals of the upkeep divide it.
+const WINDOW: Duration = Duration::from_secs(30);
+
+/// Interval of the whole fleet's jobs at the low rate.
+const JOB_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Number of tasks that commit the jobs of the load, and the time for which they do so.
+const COMMITTERS: usize = 50;
+const LOAD_TIME: Duration = Duration::from_secs(5);
+
+/// Time after the load at which the connections are counted.
+const REST: Duration = Duration::from_secs(120);
+
+const DELAYED_JOBS: u64 = 50_000;
+const TIME_LIMIT: Duration = Duration::from_secs(300);
+
+const COLUMNS: &str = "| | Idle statements/s | Idle rows/s | Beside delayed jobs: statements/s | rows/s | Per job: statements | rows \
+    | Connections: idle | low rate | after a load | Jobs/s | Latency in ms | Broker connections | channels |";
+
+/// An instance of a fleet, with a pool and connections of its own.
+pub(crate) trait Instance: Framework + Sized {
+    const NAME: &str;
+
+    fn start(urls: &Urls) -> impl Future<Output = Result<Self>> + Send;
+
+    /// Adds jobs that are due in a day.
+    fn add_delayed(&self, jobs: u64) -> impl Future<Output = Result<()>> + Send;
+}
+
+impl Instance for Checked {
+    const NAME: &str = "queuey";
+
+    async fn start(urls: &Urls) -> Result<Self> {
+        Ok(Checked::connect(urls).await?.with_a_limited_type())
+    }
+
+    async fn add_delayed(&self, jobs: u64) -> Result<()> {
+        self.enqueue_delayed(Vec::from_iter((0..jobs).map(noop)), Duration::from_hours(24)).await
+    }
+}
+
+impl Instance for River {
+    const NAME: &str = "River";
+
+    async fn start(urls: &Urls) -> Result<Self> {
+        Ok(River::on(PgPool::connect(&urls.postgres).await?, true).await?.in_transactions())
+    }
+
+    async fn add_delayed(&self, jobs: u64) -> Result<()> {
+        let sql = format!(
+            "insert into river_job (args, kind, max_attempts, queue, state, scheduled_at) \
+             select jsonb_build_object('text', repeat('x', 200)), 'bench_noop', 25, 'default', 'scheduled', \
+             now() + interval '1 day' from generate_series(1, {jobs})"
+        );
+        sqlx::query(AssertSqlSafe(sql)).execute(self.pool()).await?;
+        Ok(())
+    }
+}
+
+/// The work of the database: in total, per second or per job.
+#[derive(Debug, Clone, Copy)]
+struct Work {
+    statements: f64,
+    rows: f64,
+}
+
+/// The results of one fleet.
+struct Figures {
+    idle: Work,
+    beside_delayed: Work,
+    per_job: Work,
+    idle_connections: i64,
+    working_connections: i64,
+    rested_connections: i64,
+    jobs_per_second: f64,
+    latency_ms: f64,
+    broker_connections: usize,
+    channels: usize,
+}
+
+/// Prints the figures of each fleet.
+pub(crate) fn compare(servers: &Servers, arguments: &Arguments) -> Result<()> {
+    record_metrics()?;
+    runtime()?.block_on(run(&servers.urls.postgres, "create extension pg_stat_statements".to_owned()))?;
+    println!("{COLUMNS}\n|{}", "---|".repeat(COLUMNS.matches('|').count() - 1));
+    for size in SIZES {
+        print_fleet::<Checked>(servers, size, &arguments.only)?;
+        print_fleet::<River>(servers, size, &arguments.only)?;
+    }
+    Ok(())
+}
+
+fn print_fleet<I: Instance>(servers: &Servers, size: usize, only: &[String]) -> Result<()> {
+    let name = format!("{}, {size} of them", I::NAME);
+    if !only.is_empty() && !only.iter().any(|text| name.contains(text)) {
+        return Ok(());
+    }
+    let figures = runtime()?.block_on(measure::<I>(servers, size)).context(name.clone())?;
+    let Figures { idle, beside_delayed, per_job, .. } = figures;
+    let work =
+        [idle, beside_delayed, per_job].map(|work| format!("{:.1} | {:.0}", work.statements, work.rows));
+    println!(
+        "| {name} | {} | {} | {} | {} | {:.0} | {:.1} | {} | {} |",
+        work.join(" | "),
+        figures.idle_connections,
+        figures.working_connections,
+        figures.rested_connections,
+        figures.jobs_per_second,
+        figures.latency_ms,
+        figures.broker_connections,
+        figures.channels
+    );
+    Ok(())
+}
+
+async fn measure<I: Instance>(servers: &Servers, size: usize) -> Result<Figures> {
+    let database = Database::create(&servers.urls.postgres).await?;
+    let fleet = Fleet::<I>::start(&Urls { postgres: database.url(), ..servers.urls.clone() }, size).await?;
+    sleep(SETTLING_TIME).await;
+
+    let idle = database.work_during(sleep(WINDOW)).await?.0.per(WINDOW.as_secs_f64());
+    let idle_connections = database.connections().await?;
+    let channels = servers.channels_of_each_connection()?;
+
+    let (work, latencies) = database.work_during(fleet.run_at_low_rate()).await?;
+    let latencies = latencies?;
+    let per_job = work.without(idle, WINDOW).per(latencies.len() as f64);
+    let working_connections = database.connections().await?;
+
+    let jobs_per_second = fleet.run_load().await?;
+    let rested = sleep(REST);
+    fleet.instances[0].add_delayed(DELAYED_JOBS).await?;
+    run(&database.url(), "vacuum analyze".to_owned()).await?;
+    sleep(WINDOW).await;
+    let beside_delayed = database.work_during(sleep(2 * WINDOW)).await?.0.per(2.0 * WINDOW.as_secs_f64());
+    rested.await;
+    let rested_connections = database.connections().await?;
+
+    fleet.stop().await?;
+    Ok(Figures {
+        idle,
+        beside_delayed,
+        per_job,
+        idle_connections,
+        working_connections,
+        rested_connections,
+        jobs_per_second,
+        latency_ms: median(latencies.into_iter()),
+        broker_connections: channels.len(),
+        channels: channels.iter().sum(),
+    })
+}
+
+struct Fleet<I> {
+    instances: Vec<Arc<I>>,
+    handler: Arc<Handler>,
+    workers: JoinSet<Result<()>>,
+    stop: watch::Sender<()>,
+}
+
+impl<I: Instance> Fleet<I> {
+    /// Starts the first instance, which creates the tables, and then all others at once.
+    async fn start(urls: &Urls, size: usize) -> Result<Self> {
+        let mut instances = vec![I::start(urls).await?];
+        instances.extend(try_join_all((1..size).map(|_| I::start(urls))).await?);
+        let instances = Vec::from_iter(instances.into_iter().map(Arc::new));
+        let handler = Arc::new(Handler::default());
+        let stop = watch::Sender::new(());
+        let mut workers = JoinSet::new();
+        for instance in instances.clone() {
+            let handler = handler.clone();
+            let mut stopped = stop.subscribe();
+            workers.spawn(async move {
+                instance.work(SLOTS, handler, async { _ = stopped.changed().await }).await
+            });
+        }
+        let fleet = Fleet { instances, handler, workers, stop };
+        fleet.run_job(0).await?;
+        Ok(fleet)
+    }
+
+    /// Lets the instances enqueue in turn for one window. Returns the milliseconds from each enqueue to its handler.
+    async fn run_at_low_rate(&self) -> Result<Vec<f64>> {
+        let mut ticks = interval(JOB_INTERVAL);
+        let mut latencies = Vec::new();
+        for number in 0..WINDOW.div_duration_f64(JOB_INTERVAL) as usize {
+            ticks.tick().await;
+            latencies.push(self.run_job(number).await?.as_secs_f64() * 1_000.0);
+        }
+        ticks.tick().await;
+        Ok(latencies)
+    }
+
+    async fn run_job(&self, number: usize) -> Result<Duration> {
+        let awaited = self.handler.finished() + 1;
+        let began = Instant::now();
+        self.instances[number % self.instances.len()].enqueue(noop(number as u64)).await?;
+        timeout(TIME_LIMIT, self.handler.until(awaited)).await.context("a job didn't run")?;
+        Ok(began.elapsed())
+    }
+
+    /// Returns the jobs per second, from the first commit to the end of the last handler.
+    async fn run_load(&self) -> Result<f64> {
+        let before = self.handler.finished();
+        let began = Instant::now();
+        let committers = self.instances.iter().cycle().take(COMMITTERS).cloned().map(|instance| async move {
+            let mut jobs = 0;
+            while began.elapsed() < LOAD_TIME {
+                instance.enqueue(noop(jobs)).await?;
+                jobs += 1;
+            }
+            anyhow::Ok(jobs)
+        });
+        let jobs = JoinSet::from_iter(committers).join_all().await.into_iter().sum::<Result<u64>>()?;
+        timeout(TIME_LIMIT, self.handler.until(before + jobs)).await.context("a job didn't run")?;
+        Ok(jobs as f64 / began.elapsed().as_secs_f64())
+    }
+
+    async fn stop(mut self) -> Result<()> {
+        ensure!(self.workers.try_join_next().is_none(), "a worker has ended early");
+        drop(self.stop);
+        self.workers.join_all().await.into_iter().collect::<Result<()>>()?;
+        join_all(self.instances.iter().map(|instance| instance.clear())).await.into_iter().collect()
+    }
+}
+
+/// The database of one fleet, by the address of its server.
+struct Database<'a>(&'a str);
+
+impl<'a> Database<'a> {
+    async fn create(server: &'a str) -> Result<Self> {
+        run(server, "drop database if exists fleet with (force)".to_owned()).await?;
+        run(server, "create database fleet".to_owned()).await?;
+        Ok(Database(server))
+    }
+
+    fn url(&self) -> String {
+        format!("{}fleet", self.0)
+    }
+
+    async fn connections(&self) -> Result<i64> {
+        count(self.0, "select count(*) from pg_stat_activity where datname = 'fleet' and usename is not null")
+            .await
+    }
+
+    async fn work_during<T>(&self, action: impl Future<Output = T>) -> Result<(Work, T)> {
+        let before = self.work().await?;
+        let output = action.await;
+        let after = self.work().await?;
+        Ok((
+            Work { statements: after.statements - before.statements, rows: after.rows - before.rows },
+            output,
+        ))
+    }
+
+    /// Counts each statement, also `begin` and `set`, and the rows that scans have read from the tables.
+    async fn work(&self) -> Result<Work> {
+        let statements = "select coalesce(sum(calls), 0)::bigint from pg_stat_statements \
+            where dbid = (select oid from pg_database where datname = 'fleet')";
+        let rows = "select sum(seq_tup_read + coalesce(idx_tup_fetch, 0))::bigint from pg_stat_user_tables";
+        Ok(Work {
+            statements: count(self.0, statements).await? as f64,
+            rows: count(&self.url(), rows).await? as f64,
+        })
+    }
+}
+
+impl Work {
+    fn per(self, units: f64) -> Work {
+        Work { statements: self.statements / units, rows: self.rows / units }
+    }
+
+    /// Subtracts the work that an idle fleet does in this time.
+    fn without(self, idle: Work, time: Duration) -> Work {
+        let seconds = time.as_secs_f64();
+        Work {
+            statements: self.statements - idle.statements * seconds,
+            rows: self.rows - idle.rows * seconds,
+        }
+    }
+}
+
+async fn count(url: &str, sql: &'static str) -> Result<i64> {
+    let mut connection = PgConnection::connect(url).await?;
+    let count = sqlx::query_scalar(sql).fetch_one(&mut connection).await?;
+    connection.close().await?;
+    Ok(count)
+}
