@@ -18,6 +18,9 @@ use crate::{Exit, Failure, Result, output::sanitize_line};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Time after which a relay or a dashboard closes a connection that it has not needed.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+
 /// Interval of checking that a relay still runs.
 const RELAY_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -59,9 +62,8 @@ async fn connect<DB: Database>(options: <DB::Connection as Connection>::Options)
     };
     let (why, advice) = match timeout(CONNECT_TIMEOUT, probe).await {
         Ok(Ok(())) => {
-            return Ok(Box::new(
-                PoolOptions::<DB>::new().acquire_timeout(CONNECT_TIMEOUT).connect_lazy_with(options),
-            ));
+            let pool = PoolOptions::<DB>::new().acquire_timeout(CONNECT_TIMEOUT).idle_timeout(IDLE_TIMEOUT);
+            return Ok(Box::new(pool.connect_lazy_with(options)));
         }
         Ok(Err(error)) => (sanitize_line(&error.to_string()), advise_on_certificates(&error)),
         Err(_) => (format!("no reply within {} s", CONNECT_TIMEOUT.as_secs()), None),

@@ -17,6 +17,8 @@ pub(crate) enum Failure {
     Timeout,
     /// The server accepts no writes, as a standby or a former primary.
     ReadOnly,
+    /// The server or its pooler allows no further connection.
+    ConnectionLimit,
     /// A lock timeout or a deadlock.
     Locked,
     MissingTable,
@@ -50,13 +52,14 @@ impl Failure {
         matches!(self, Failure::Locked | Failure::DuplicateKey | Failure::BadRow)
     }
 
-    fn of_refusal(refusal: &dyn DatabaseError) -> Self {
+    pub(super) fn of_refusal(refusal: &dyn DatabaseError) -> Self {
         #[cfg(feature = "mysql")]
         if let Some(refusal) = refusal.try_downcast_ref::<sqlx::mysql::MySqlDatabaseError>() {
             match refusal.number() {
                 // MariaDB has 1180 for a row that `skip locked` meets in a transaction that may not wait.
                 1205 | 1213 | 1180 | 3572 => return Failure::Locked,
                 1142 | 1143 => return Failure::Denied,
+                1040 | 1203 | 1226 => return Failure::ConnectionLimit,
                 1290 | 1836 => return Failure::ReadOnly,
                 _ => {}
             }
@@ -78,6 +81,8 @@ impl Failure {
             }
             "42000" if text.contains("command denied") => Failure::Denied,
             "25006" => Failure::ReadOnly,
+            "53300" => Failure::ConnectionLimit,
+            "08P01" if text.contains("max_client_conn") => Failure::ConnectionLimit,
             "55P03" | "40P01" => Failure::Locked,
             "42P01" | "42S02" => Failure::MissingTable,
             "42703" | "42S22" => Failure::MissingColumn,

@@ -44,7 +44,7 @@ const LOCK_PAUSE: Duration = Duration::from_secs(1);
 /// logs a warning then. [`Error::Database`] if the database is unreachable, the user may not create the tables, or
 /// the wait ends. [`Error::MixedSchemas`] if the search path leads to tables of several schemas that form no set.
 pub async fn migrate<DB: Database>(pool: &sqlx::Pool<DB>) -> Result<()> {
-    migrate_tables(&Pool::new(pool.clone())).await
+    migrate_tables(&Pool::new(pool.clone()).for_upkeep()).await
 }
 
 /// Adds an index of the tracked jobs that have not succeeded, unless it exists. Call it from one process, after [`migrate`].

@@ -1,16 +1,18 @@
 //! The application's pool, from which this crate removes the connections that a failover has made useless.
 
-use std::{sync::Arc, time::Duration};
+use std::{io, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
+use queuey_core::Backend;
 use tokio::time::Instant;
 
 use crate::{
     Error, Result,
     database::{
         dialect::{Dialect, LockWait},
-        driver::{AnyPool, Commits, Database, Pooled},
+        driver::{Commits, Database, Pooled},
         failure::{Failure, TIMEOUT, within},
+        supply::{Need, Supply},
         version::SchemaCache,
     },
 };
@@ -24,7 +26,8 @@ const CLOSING_INTERVAL: Duration = Duration::from_secs(5);
 /// A pool of any database. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Pool {
-    connections: Arc<dyn AnyPool>,
+    supply: Arc<Supply>,
+    need: Need,
     reuse: Reuse,
     pub(crate) schema: SchemaCache,
     /// Time at which the idle connections were last closed.
@@ -42,20 +45,40 @@ enum Reuse {
 impl Pool {
     pub(crate) fn new<DB: Database>(pool: sqlx::Pool<DB>) -> Self {
         Pool {
-            connections: Arc::new(pool),
+            supply: Supply::new(Arc::new(pool), Arc::default()),
+            need: Need::Urgent,
             reuse: Reuse::Return,
             schema: SchemaCache::default(),
             closed_at: Arc::default(),
         }
     }
 
+    /// Returns a handle for periodic work, which waits a moment for an open connection before the pool opens another.
+    pub(crate) fn for_upkeep(&self) -> Self {
+        Pool { need: Need::Upkeep, ..self.clone() }
+    }
+
+    /// Shows in the health of a backend and of its workers when the server refuses connections.
+    pub(crate) fn report_limit_to<B: Backend + ?Sized>(&self, backend: &Arc<B>) {
+        self.supply.limit.report_to(backend);
+    }
+
+    /// Begins a transaction of the application on `pool`, which this handle wraps.
+    pub(crate) async fn begin_on<DB: Database>(
+        &self,
+        pool: &sqlx::Pool<DB>,
+    ) -> sqlx::Result<sqlx::Transaction<'static, DB>> {
+        let connection = self.supply.acquire_with(self.need, || Box::pin(pool.acquire())).await?;
+        sqlx::Transaction::begin(connection, None).await
+    }
+
     pub(crate) fn is_closed(&self) -> bool {
-        self.connections.is_closed()
+        self.supply.connections.is_closed()
     }
 
     /// Returns `true` if all connections are in use.
     pub(crate) fn is_exhausted(&self) -> bool {
-        self.connections.is_exhausted()
+        self.supply.connections.is_exhausted()
     }
 
     /// Returns `false` for a database that is locked as a whole.
@@ -75,7 +98,7 @@ impl Pool {
 
     /// Tells `commits` of each commit that adds outbox rows, until the connection fails.
     pub(crate) async fn listen(&self, commits: Commits<'_>) -> Result<()> {
-        self.connections.listen(commits).await
+        self.supply.connections.listen(commits).await.inspect_err(|_| self.supply.test_limit())
     }
 
     /// Runs a transaction within [`TIMEOUT`]. With a full `wait`, and on a database that is locked as a whole, repeats it
@@ -98,16 +121,16 @@ impl Pool {
     }
 
     pub(super) fn dialect(&self) -> Dialect {
-        self.connections.dialect()
+        self.supply.connections.dialect()
     }
 
     pub(super) fn is_large(&self) -> bool {
-        self.locks_rows() && self.connections.max_connections() >= MIN_CONNECTIONS_OF_LARGE_POOL
+        self.locks_rows() && self.supply.connections.max_connections() >= MIN_CONNECTIONS_OF_LARGE_POOL
     }
 
     /// Returns `true` if a kept connection makes no other task wait.
     pub(super) fn can_spare_one(&self) -> bool {
-        self.is_large() && !self.is_exhausted() && !self.is_closed()
+        self.is_large() && !self.is_exhausted() && !self.is_closed() && !self.supply.limit.is_reached()
     }
 
     /// Returns a handle that keeps the connection of a large pool between transactions, until it is dropped. The pool would
@@ -126,7 +149,7 @@ impl Pool {
             return self.clone();
         }
         Pool {
-            connections: self.connections.spare(),
+            supply: Supply::new(self.supply.connections.spare(), self.supply.limit.clone()),
             reuse: Reuse::Close,
             closed_at: Arc::default(),
             ..self.clone()
@@ -141,12 +164,23 @@ impl Pool {
         {
             return Ok(connection);
         }
-        let limit = if is_patient && self.connections.is_exhausted() { Duration::MAX } else { TIMEOUT };
+        let limit =
+            if is_patient && self.supply.connections.is_exhausted() { Duration::MAX } else { TIMEOUT };
         self.acquire_within(limit).await
     }
 
     pub(super) async fn acquire_within(&self, limit: Duration) -> Result<Box<dyn Pooled>> {
-        within(limit, self.connections.acquire()).await.inspect_err(|error| self.recover_from(error))
+        let error = match within(limit, async { Ok(self.supply.acquire(self.need).await?) }).await {
+            Ok(connection) => return Ok(connection),
+            Err(error) => error,
+        };
+        self.recover_from(&error);
+        match self.supply.limit.problem() {
+            Some(problem) if Failure::of(&error) == Failure::Timeout => {
+                Err(sqlx::Error::Io(io::Error::new(io::ErrorKind::TimedOut, problem)).into())
+            }
+            _ => Err(error),
+        }
     }
 
     /// Takes a connection whose transaction has ended.
@@ -162,7 +196,7 @@ impl Pool {
     pub(super) fn recover_from(&self, error: &Error) {
         match Failure::of(error) {
             // Only those that answer a ping return.
-            Failure::Timeout => drop(self.connections.take_idle()),
+            Failure::Timeout => drop(self.supply.connections.take_idle(u32::MAX)),
             Failure::ReadOnly => self.close_idle(),
             _ => {}
         }
@@ -172,7 +206,7 @@ impl Pool {
         let mut closed_at = self.closed_at.lock();
         if closed_at.is_none_or(|at| at.elapsed() >= CLOSING_INTERVAL) {
             *closed_at = Some(Instant::now());
-            self.connections.take_idle().into_iter().for_each(Pooled::close);
+            self.supply.connections.take_idle(u32::MAX).into_iter().for_each(Pooled::close);
         }
     }
 }

@@ -141,8 +141,11 @@ struct DuplicateKey {
 impl<DB: Database> Once<DB> {
     /// Creates the layer. The key of a job is its id and its number of replays.
     pub fn new(pool: sqlx::Pool<DB>) -> Self {
+        Self::on(Pool::new(pool))
+    }
+
+    pub(crate) fn on(pool: Pool) -> Self {
         describe();
-        let pool = Pool::new(pool);
         Once {
             releaser: Releaser::new(pool.clone()),
             batches: Batcher::new(&pool, ClaimStorage),

@@ -16,7 +16,7 @@ use tracing::warn;
 
 use crate::{
     Error, Result,
-    database::{Database, migration::migrate, open_pool},
+    database::{DEFAULT_POOL_SIZE, Database, Pool, migration::migrate, open_pool},
     once::Once,
     outbox::{
         Outbox,
@@ -128,8 +128,8 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
         Self::start(Self::open_pool(database_url).await?, backend).await
     }
 
-    /// Opens the pool of [`connect`](Self::connect), for a [`builder`](Self::builder). It has up to ten connections, and
-    /// replaces those that a failover has left silent. TLS needs the feature `tls`. With `?mode=rwc`, a missing SQLite file is
+    /// Opens the pool of [`connect`](Self::connect), for a [`builder`](Self::builder). It has up to ten connections. It closes
+    /// those that it has not needed for 30 s, and replaces those that a failover has left silent. TLS needs the feature `tls`. With `?mode=rwc`, a missing SQLite file is
     /// created. An empty file gets a write-ahead log.
     ///
     /// # Errors
@@ -137,19 +137,33 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     /// [`Error::Database`] if the address is invalid or demands a TLS that fails, or if the database refuses the login or is
     /// unreachable for 30 s.
     pub async fn open_pool(database_url: &str) -> Result<sqlx::Pool<DB>> {
-        open_pool(database_url).await
+        open_pool(database_url, DEFAULT_POOL_SIZE).await
+    }
+
+    /// Opens a pool like [`open_pool`](Self::open_pool), with up to `size` connections. Pass it to [`start`](Self::start) or to a
+    /// [`builder`](Self::builder).
+    ///
+    /// The store itself works with one connection. Add one for each handler or request that may hold a transaction at once.
+    ///
+    /// # Errors
+    ///
+    /// Those of `open_pool`, also for a size of zero.
+    pub async fn open_pool_with_size(database_url: &str, size: u32) -> Result<sqlx::Pool<DB>> {
+        open_pool(database_url, size).await
     }
 
     /// Returns the builder of a store with options.
     pub fn builder(pool: sqlx::Pool<DB>, backend: Arc<dyn Backend>) -> StoreBuilder<Q, DB> {
         let mut outbox = Outbox::new();
         outbox.workers = LayerRequirement::on(&backend);
+        let shared = Pool::new(pool.clone());
+        shared.report_limit_to(&backend);
         StoreBuilder {
             outbox,
             producer: Producer::new_undeclared(backend.clone()),
-            once: Once::new(pool.clone()),
-            tracker: Tracker::new(pool.clone()),
-            relay: Some(Relay::new(pool.clone(), backend).queues::<Q>()),
+            once: Once::on(shared.clone()),
+            tracker: Tracker::on(shared.clone()),
+            relay: Some(Relay::on(shared, backend).queues::<Q>()),
             pool,
             waits_for_broker: true,
         }
@@ -171,7 +185,7 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
         self
     }
 
-    /// Begins a transaction on the pool.
+    /// Begins a transaction on the pool. If the server refuses a further connection, it takes the next one that becomes idle.
     ///
     /// # Errors
     ///
@@ -183,7 +197,10 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     /// writes stay uncommitted.
     pub async fn begin(&self) -> sqlx::Result<sqlx::Transaction<'static, DB>> {
         let pool = self.pool.clone();
-        tokio::spawn(async move { pool.begin().await }).await.map_err(|_| sqlx::Error::WorkerCrashed)?
+        let shared = self.tracker.statuses.pool.clone();
+        tokio::spawn(async move { shared.begin_on(&pool).await })
+            .await
+            .map_err(|_| sqlx::Error::WorkerCrashed)?
     }
 
     /// Returns the builder of a worker with the layers `Once` and `Tracker`, with the relay's health check, and
@@ -194,6 +211,7 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
 
     /// Returns a builder like [`worker`](Self::worker), on another connection to the broker.
     pub fn worker_on(&self, backend: Arc<dyn Backend>) -> WorkerBuilder<Q> {
+        self.tracker.statuses.pool.report_limit_to(&backend);
         let builder = Worker::builder(backend).layer(self.once.clone()).layer(self.tracker.clone());
         let check = self.relay.lock().as_ref().map(RelayHandle::health_check);
         check.into_iter().fold(builder, WorkerBuilder::health_check).state(self.clone())

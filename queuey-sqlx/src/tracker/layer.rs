@@ -78,7 +78,7 @@ impl<DB: Database> StoreLayer for Tracker<DB> {
     }
 
     fn watch_held_jobs(&self, application: &Application, health: ProblemReporter) {
-        tokio::spawn(watch(self.statuses.pool.clone(), application.scope.clone(), health));
+        tokio::spawn(watch(self.statuses.pool.for_upkeep(), application.scope.clone(), health));
     }
 }
 

@@ -103,7 +103,10 @@ pub struct Tracker<DB: Database> {
 impl<DB: Database> Tracker<DB> {
     /// Creates a tracker on the tables in `pool`.
     pub fn new(pool: sqlx::Pool<DB>) -> Self {
-        let pool = Pool::new(pool);
+        Self::on(Pool::new(pool))
+    }
+
+    pub(crate) fn on(pool: Pool) -> Self {
         let statuses = Statuses::new(pool.clone());
         Tracker {
             batches: statuses.batcher(),

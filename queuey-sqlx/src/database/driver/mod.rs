@@ -2,13 +2,12 @@
 
 use std::{
     future::pending,
-    iter,
     sync::{Arc, atomic::AtomicBool},
     time::Duration,
 };
 
 use queuey_core::BoxFuture;
-use sqlx::pool::PoolConnection;
+use sqlx::{ConnectOptions, pool::PoolConnection};
 use tokio::{runtime::Handle, sync::Notify, time::timeout};
 
 use crate::{
@@ -16,6 +15,7 @@ use crate::{
     database::{
         connection::{Connection, Rows, Statement},
         dialect::Dialect,
+        surplus::Usage,
     },
 };
 
@@ -31,7 +31,7 @@ mod tls_address;
 mod own_pool;
 
 pub use own_pool::advise_on_certificates;
-pub(crate) use own_pool::open_pool;
+pub(crate) use own_pool::{DEFAULT_POOL_SIZE, open_pool};
 pub use tls_address::with_demanded_tls;
 
 /// Time within which a connection must answer the ping that precedes its return to the pool.
@@ -88,10 +88,18 @@ pub(super) trait AnyPool: Send + Sync {
     /// Returns `true` if all connections are in use.
     fn is_exhausted(&self) -> bool;
 
-    fn acquire(&self) -> BoxFuture<'_, Result<Box<dyn Pooled>>>;
+    fn usage(&self) -> Usage;
 
-    /// Takes the idle connections without testing them.
-    fn take_idle(&self) -> Vec<Box<dyn Pooled>>;
+    fn acquire_timeout(&self) -> Duration;
+
+    /// Takes a connection, which holds `guard` until it is back in the pool.
+    fn acquire(&self, guard: Option<Arc<()>>) -> BoxFuture<'_, sqlx::Result<Box<dyn Pooled>>>;
+
+    /// Takes up to `limit` idle connections without testing them.
+    fn take_idle(&self, limit: u32) -> Vec<Box<dyn Pooled>>;
+
+    /// Makes one attempt to connect outside the pool, and closes that connection.
+    fn connect_once(&self) -> BoxFuture<'static, sqlx::Result<()>>;
 
     /// Returns a further pool of one connection, with the same hooks.
     fn spare(&self) -> Arc<dyn AnyPool>;
@@ -143,12 +151,33 @@ impl<DB: Database> AnyPool for sqlx::Pool<DB> {
         self.num_idle() == 0 && self.size() >= self.max_connections()
     }
 
-    fn acquire(&self) -> BoxFuture<'_, Result<Box<dyn Pooled>>> {
-        Box::pin(async { Ok(Acquired::boxed(sqlx::Pool::acquire(self).await?)) })
+    fn usage(&self) -> Usage {
+        Usage {
+            open: self.size(),
+            idle: self.num_idle().try_into().unwrap_or(u32::MAX),
+            min_connections: self.options().get_min_connections(),
+            idle_timeout: self.options().get_idle_timeout(),
+        }
     }
 
-    fn take_idle(&self) -> Vec<Box<dyn Pooled>> {
-        iter::from_fn(|| self.try_acquire()).map(Acquired::boxed).collect()
+    fn acquire_timeout(&self) -> Duration {
+        self.options().get_acquire_timeout()
+    }
+
+    fn acquire(&self, guard: Option<Arc<()>>) -> BoxFuture<'_, sqlx::Result<Box<dyn Pooled>>> {
+        Box::pin(async { Ok(Acquired::boxed(sqlx::Pool::acquire(self).await?, guard)) })
+    }
+
+    fn take_idle(&self, limit: u32) -> Vec<Box<dyn Pooled>> {
+        (0..limit)
+            .map_while(|_| self.try_acquire())
+            .map(|connection| Acquired::boxed(connection, None))
+            .collect()
+    }
+
+    fn connect_once(&self) -> BoxFuture<'static, sqlx::Result<()>> {
+        let options = self.connect_options();
+        Box::pin(async move { sqlx::Connection::close(options.connect().await?).await })
     }
 
     fn spare(&self) -> Arc<dyn AnyPool> {
@@ -170,11 +199,12 @@ impl<DB: Database> AnyPool for sqlx::Pool<DB> {
 struct Acquired<DB: Database> {
     connection: PoolConnection<DB>,
     is_closing: bool,
+    guard: Option<Arc<()>>,
 }
 
 impl<DB: Database> Acquired<DB> {
-    fn boxed(connection: PoolConnection<DB>) -> Box<dyn Pooled> {
-        Box::new(Acquired { connection, is_closing: false })
+    fn boxed(connection: PoolConnection<DB>, guard: Option<Arc<()>>) -> Box<dyn Pooled> {
+        Box::new(Acquired { connection, is_closing: false, guard })
     }
 }
 
@@ -200,7 +230,12 @@ impl<DB: Database> Drop for Acquired<DB> {
             && let Ok(runtime) = Handle::try_current()
         {
             // The ping of sqlx has no time limit, so a silent connection would keep its place in the pool.
-            runtime.spawn(timeout(PING_TIMEOUT, self.connection.return_to_pool()));
+            let returning = timeout(PING_TIMEOUT, self.connection.return_to_pool());
+            let guard = self.guard.take();
+            runtime.spawn(async move {
+                let _ = returning.await;
+                drop(guard);
+            });
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Opens the pool of a store from an address. No error repeats the address, because it may have a password.
 
-use std::io::ErrorKind::NotFound;
+use std::{io::ErrorKind::NotFound, time::Duration};
 
 use queuey_core::store::watch_early_signals;
 use sqlx::{Connection, pool::PoolOptions};
@@ -15,8 +15,16 @@ use crate::{
     },
 };
 
-/// Opens a pool that replaces the connections which a failover has left silent.
-pub(crate) async fn open_pool<DB: Database>(url: &str) -> Result<sqlx::Pool<DB>> {
+pub(crate) const DEFAULT_POOL_SIZE: u32 = 10;
+
+/// Time after which a server gets back a connection that the process has not needed.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Opens a pool that shrinks when it is idle, and replaces the connections which a failover has left silent.
+pub(crate) async fn open_pool<DB: Database>(url: &str, size: u32) -> Result<sqlx::Pool<DB>> {
+    if size == 0 {
+        return Err(invalid("the size of a pool must be at least 1".to_owned()));
+    }
     let url = url.trim();
     let is_file = DB::QUEUEY_DIALECT == Dialect::Sqlite;
     let is_own = |(scheme, _): (&str, _)| DB::URL_SCHEMES.iter().any(|own| own.eq_ignore_ascii_case(scheme));
@@ -26,12 +34,16 @@ pub(crate) async fn open_pool<DB: Database>(url: &str) -> Result<sqlx::Pool<DB>>
             DB::URL_SCHEMES[0]
         )));
     }
-    if is_file { open_file(url).await } else { open_server(&with_demanded_tls(url).map_err(invalid)?).await }
+    if is_file {
+        open_file(url, size).await
+    } else {
+        open_server(&with_demanded_tls(url).map_err(invalid)?, size).await
+    }
 }
 
-async fn open_file<DB: Database>(url: &str) -> Result<sqlx::Pool<DB>> {
+async fn open_file<DB: Database>(url: &str, size: u32) -> Result<sqlx::Pool<DB>> {
     // A database in memory ends with its connection.
-    let mut options = PoolOptions::<DB>::new().idle_timeout(None).max_lifetime(None);
+    let mut options = PoolOptions::<DB>::new().max_connections(size).idle_timeout(None).max_lifetime(None);
     if url.contains(":memory:") || url.contains("mode=memory") {
         options = options.max_connections(1);
     }
@@ -46,9 +58,10 @@ async fn open_file<DB: Database>(url: &str) -> Result<sqlx::Pool<DB>> {
     Ok(pool)
 }
 
-async fn open_server<DB: Database>(url: &str) -> Result<sqlx::Pool<DB>> {
+async fn open_server<DB: Database>(url: &str, size: u32) -> Result<sqlx::Pool<DB>> {
     watch_early_signals();
-    let options = PoolOptions::<DB>::new().after_release(|connection, _| {
+    let options = PoolOptions::<DB>::new().max_connections(size).idle_timeout(IDLE_TIMEOUT);
+    let options = options.after_release(|connection, _| {
         Box::pin(async { Ok(matches!(timeout(PING_TIMEOUT, connection.ping()).await, Ok(Ok(())))) })
     });
     match options.connect(url).await {

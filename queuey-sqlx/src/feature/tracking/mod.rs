@@ -41,6 +41,11 @@ impl Statuses {
         Statuses { pool, retention: DEFAULT_RETENTION }
     }
 
+    /// Returns these statuses on a handle [for upkeep](Pool::for_upkeep).
+    pub(crate) fn for_upkeep(&self) -> Self {
+        Statuses { pool: self.pool.for_upkeep(), retention: self.retention }
+    }
+
     /// Changes and advances a group. Returns its state after `change`, or `None` if it is unknown.
     pub(crate) async fn change_group(
         &self,

@@ -79,7 +79,7 @@ impl Storage<StatusRequest> for StatusStorage {
     fn tick(&self) {
         let Ok(mut swept_at) = self.swept_at.clone().try_lock_owned() else { return };
         if swept_at.is_none_or(|at| at.elapsed() >= SWEEP_INTERVAL) {
-            let statuses = self.statuses.clone();
+            let statuses = self.statuses.for_upkeep();
             tokio::spawn(async move {
                 if let Err(error) = statuses.sweep().await
                     && !statuses.pool.is_closed()

@@ -94,6 +94,8 @@ const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(10);
 #[derive_where::derive_where(Clone)]
 pub struct Relay<DB: Database, B: Backend + ?Sized = dyn Backend> {
     pool: Pool,
+    /// The same pool, for all work except batches.
+    upkeep: Pool,
     backend: Arc<B>,
     batch_size: usize,
     poll_interval: Duration,
@@ -143,11 +145,15 @@ pub struct RelayHandle {
 impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     /// Creates a relay from the outbox in `pool` to `backend`.
     pub fn new(pool: sqlx::Pool<DB>, backend: Arc<B>) -> Self {
+        Self::on(Pool::new(pool), backend)
+    }
+
+    pub(crate) fn on(pool: Pool, backend: Arc<B>) -> Self {
         describe();
-        let pool = Pool::new(pool);
         let second = Duration::from_secs(1);
         Relay {
-            statuses: Statuses::new(pool.clone()),
+            statuses: Statuses::new(pool.for_upkeep()),
+            upkeep: pool.for_upkeep(),
             pool,
             backend,
             batch_size: 500,
@@ -224,6 +230,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     /// Panics outside a tokio runtime.
     pub fn spawn(&self) -> RelayHandle {
         let relay = Relay { state: Arc::default(), ..self.clone() };
+        self.pool.report_limit_to(&self.backend);
         let stop = CancellationToken::new();
         let check = CheckReporter::new(&self.backend, format!("outbox {}", self.scope).trim_end().to_owned());
         let stopped = stop.clone();

@@ -143,7 +143,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     pub(super) async fn count_dead_rows(&self) {
         loop {
             let mut pause = MAINTENANCE_INTERVAL;
-            match transact!(&self.pool, Mode::Scan, |tx| dead_rows::count(tx).await).await {
+            match transact!(&self.upkeep, Mode::Scan, |tx| dead_rows::count(tx).await).await {
                 Ok(dead) if self.state.position.lock().on_count(&dead, Instant::now()) => {}
                 Ok(_) => pause = COUNT_INTERVAL,
                 // The batches report an outage.
@@ -157,7 +157,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     pub(super) async fn sweep_statuses(&self) {
         loop {
             sleep(MAINTENANCE_INTERVAL.min(self.poll_interval.saturating_mul(10))).await;
-            if let Ok(true) = transact!(&self.pool, Mode::Read, |tx| jobs::is_usable(tx).await).await {
+            if let Ok(true) = transact!(&self.upkeep, Mode::Read, |tx| jobs::is_usable(tx).await).await {
                 let failure =
                     self.statuses.sweep().await.err().map(|error| format!("{SWEEP_FAILED}: {error}"));
                 if std::mem::replace(&mut *self.state.sweep_failure.lock(), failure.clone()) != failure {
@@ -169,7 +169,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
 
     pub(super) async fn delete_expired_keys(&self) {
         loop {
-            let deleting = transact!(&self.pool, Mode::Scan, |tx| {
+            let deleting = transact!(&self.upkeep, Mode::Scan, |tx| {
                 once::shared_keys::release_knocked(tx).await?;
                 once::delete_expired(tx).await
             });

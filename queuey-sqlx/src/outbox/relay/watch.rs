@@ -112,7 +112,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         if Instant::now() < surveys.next_at {
             return;
         }
-        let surveying = transact!(&self.pool, Mode::Read, |tx| {
+        let surveying = transact!(&self.upkeep, Mode::Read, |tx| {
             let started = Instant::now();
             let mut survey = survey_tables(tx, Some(&self.scope)).await?;
             if survey.keys.iter().any(|key| key.held > 0) {
@@ -138,7 +138,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         let Some(virtual_host) = self.backend.virtual_host() else { return Ok(()) };
         let sets = self.sets.iter().filter_map(|set| set.iter().map(|queue| &*queue.name).min());
         for queue in Vec::from_iter(sets.chain(self.sets.is_empty().then_some(""))) {
-            transact!(&self.pool, Mode::Scan, |tx| relays::register(tx, &self.scope, queue, &virtual_host)
+            transact!(&self.upkeep, Mode::Scan, |tx| relays::register(tx, &self.scope, queue, &virtual_host)
                 .await)
             .await?;
         }

@@ -11,6 +11,7 @@ mod all;
 mod servers;
 
 mod outbox;
+mod connections;
 mod once_batches;
 mod contention;
 mod round_trips;

@@ -14,6 +14,7 @@ mod outbox;
 mod once;
 mod once_batches;
 mod stores;
+mod fleets;
 mod services;
 mod claims;
 mod rows_and_keys;

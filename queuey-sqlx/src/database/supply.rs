@@ -1,0 +1,148 @@
+//! Takes connections from a pool so that the process needs few, and continues if the server allows no further one.
+//!
+//! A pool of sqlx opens a connection whenever none is idle. If the server refuses it, the pool repeats that connect without a
+//! word, and ignores the connections that become idle meanwhile.
+
+use std::{sync::Arc, time::Duration};
+
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::database::{
+    dialect::Dialect,
+    driver::{AnyPool, Pooled},
+    failure::TIMEOUT,
+    server_limit::ServerLimit,
+    surplus::Surplus,
+};
+
+/// Longest wait for an open connection before the pool may open another. Also the time after which a connect counts as slow.
+const PATIENCE: Duration = Duration::from_millis(250);
+
+/// Interval of checking for an idle connection, which sqlx doesn't announce.
+const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(2);
+
+/// Shortest time between two tests of the server's limit.
+const TEST_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The same time if the cause of a wait is known or likely: the limit is reached, or the pool is exhausted.
+const RARE_TEST_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The work that needs a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Need {
+    /// A job or the application waits, so the pool may grow at once.
+    Urgent,
+    /// Periodic work, which first waits for an open connection.
+    Upkeep,
+}
+
+/// A pool, and all that this process has learned about its connections.
+pub(super) struct Supply {
+    pub(super) connections: Arc<dyn AnyPool>,
+    pub(super) limit: Arc<ServerLimit>,
+    tested_at: Mutex<Option<Instant>>,
+    surplus: Mutex<Surplus>,
+    /// Reference count of the connections in upkeep. Each holds a clone until it is back in the pool.
+    upkeep: Arc<()>,
+}
+
+impl Supply {
+    pub(super) fn new(connections: Arc<dyn AnyPool>, limit: Arc<ServerLimit>) -> Arc<Self> {
+        Arc::new(Supply {
+            connections,
+            limit,
+            tested_at: Mutex::default(),
+            surplus: Mutex::default(),
+            upkeep: Arc::default(),
+        })
+    }
+
+    pub(super) async fn acquire(&self, need: Need) -> sqlx::Result<Box<dyn Pooled>> {
+        let guard = || (need == Need::Upkeep).then(|| self.upkeep.clone());
+        self.acquire_with(need, || self.connections.acquire(guard())).await
+    }
+
+    /// Takes a connection with `acquire`, which must be safe to cancel.
+    pub(super) async fn acquire_with<T, F: Future<Output = sqlx::Result<T>>>(
+        &self,
+        need: Need,
+        acquire: impl Fn() -> F,
+    ) -> sqlx::Result<T> {
+        if self.connections.dialect() == Dialect::Sqlite {
+            return acquire().await;
+        }
+        let time_limit = self.connections.acquire_timeout().saturating_add(PATIENCE);
+        let acquiring = timeout(time_limit, self.reuse_or_open(need, acquire));
+        let connection = acquiring.await.map_err(|_| sqlx::Error::PoolTimedOut)??;
+        self.close_surplus();
+        Ok(connection)
+    }
+
+    /// Learns the server's answer to a connect in a task, unless a test is recent.
+    pub(super) fn test_limit(&self) {
+        let is_explained = self.limit.is_reached() || self.connections.is_exhausted();
+        let interval = if is_explained { RARE_TEST_INTERVAL } else { TEST_INTERVAL };
+        let mut tested_at = self.tested_at.lock();
+        if tested_at.is_some_and(|at| at.elapsed() < interval) {
+            return;
+        }
+        *tested_at = Some(Instant::now());
+        let connecting = self.connections.connect_once();
+        let limit = self.limit.clone();
+        tokio::spawn(async move {
+            if let Ok(Err(error)) = timeout(TIMEOUT, connecting).await {
+                limit.note(&error);
+            }
+        });
+    }
+
+    async fn reuse_or_open<T, F: Future<Output = sqlx::Result<T>>>(
+        &self,
+        need: Need,
+        acquire: impl Fn() -> F,
+    ) -> sqlx::Result<T> {
+        loop {
+            if self.limit.is_reached() || need == Need::Upkeep && !self.connections.is_exhausted() {
+                let _ = timeout(PATIENCE, self.until_idle_or_empty()).await;
+            }
+            let result = tokio::select! {
+                biased;
+                result = acquire() => result,
+                () = self.until_refused_and_idle() => continue,
+            };
+            // The driver of MySQL returns a refusal at once.
+            let is_refused = result.as_ref().is_err_and(|error| self.limit.note(error));
+            if !is_refused || self.connections.usage().open == 0 {
+                return result;
+            }
+        }
+    }
+
+    /// Resolves if a pending connect is futile, and an idle connection can take its place.
+    async fn until_refused_and_idle(&self) {
+        loop {
+            sleep(PATIENCE).await;
+            self.test_limit();
+            if self.limit.is_reached() && timeout(PATIENCE, self.until_idle_or_empty()).await.is_ok() {
+                return;
+            }
+        }
+    }
+
+    async fn until_idle_or_empty(&self) {
+        loop {
+            let usage = self.connections.usage();
+            if usage.idle > 0 || usage.open == 0 {
+                return;
+            }
+            sleep(IDLE_POLL_INTERVAL).await;
+        }
+    }
+
+    fn close_surplus(&self) {
+        let in_upkeep = u32::try_from(Arc::strong_count(&self.upkeep) - 1).unwrap_or(u32::MAX);
+        let surplus = self.surplus.lock().sample(self.connections.usage(), in_upkeep, Instant::now());
+        self.connections.take_idle(surplus).into_iter().for_each(Pooled::close);
+    }
+}

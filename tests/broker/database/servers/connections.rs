@@ -1,0 +1,66 @@
+//! The connections that a process takes, keeps and is refused.
+
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use queuey::{CheckState, prelude::*};
+use queuey_broker_tests::{Running, captured, until};
+use queuey_sqlx::Relay;
+use sqlx::pool::PoolOptions;
+
+use crate::{
+    DB,
+    all::stores::Application,
+    jobs::{MOMENT, Order, memory},
+    test_database::Store,
+};
+
+#[tokio::test]
+async fn polls_let_a_pool_shrink_as_far_as_its_settings_allow() {
+    let database = Store::<DB>::shared().await;
+    let mut pools = Vec::new();
+    let mut relays = Vec::new();
+    for (idle_timeout, min_connections) in [(None, 0), (Some(2), 6), (Some(2), 0)] {
+        let options = PoolOptions::<DB>::new().min_connections(min_connections);
+        let pool =
+            options.idle_timeout(idle_timeout.map(Duration::from_secs)).connect(&database.url).await.unwrap();
+        relays.push(Relay::new(pool.clone(), memory().await).poll_interval(MOMENT * 5).spawn());
+        try_join_all((0..10).map(|_| pool.acquire())).await.unwrap();
+        pools.push(pool);
+    }
+    until("the pools shrink", || pools[1].size() == 6 && pools[2].size() <= 3).await;
+    assert_eq!(pools[0].size(), 10);
+    for relay in relays {
+        relay.stop().await;
+    }
+
+    let own = Application::<DB>::open_pool_with_size(&database.url, 3).await.unwrap();
+    assert_eq!(own.options().get_max_connections(), 3);
+    assert!(own.options().get_idle_timeout().is_some_and(|timeout| timeout < Duration::from_mins(1)));
+    let refused = Application::<DB>::open_pool_with_size(&database.url, 0).await.unwrap_err();
+    assert!(refused.to_string().contains("at least 1"), "{refused}");
+}
+
+/// Runs jobs in a process whose server allows fewer connections than its pool. `refusal` is the server's text.
+pub(crate) async fn check_work_at_the_limit(url: &str, refusal: &str) {
+    let (log, _guard) = captured();
+    let store = Application::<DB>::connect(url, memory().await).await.unwrap();
+    let worker =
+        Running::start(store.worker().handler(FnHandler::<Order, _>::new(async |_, _| Ok(())))).await;
+    let in_transaction = async |order| {
+        let mut tx = store.begin().await?;
+        store.on(&mut tx).enqueue(&Order(order)).await?;
+        tx.commit().await?;
+        store.enqueue(&Order(order)).await
+    };
+    try_join_all((0..20).map(in_transaction)).await.unwrap();
+    worker.until_ended(40).await;
+    assert_eq!(worker.stats().succeeded, 40);
+
+    let check =
+        || worker.handle.health().checks.into_iter().find(|check| check.name == "database connections");
+    until("health names the limit", || check().is_some_and(|check| check.detail.contains(refusal))).await;
+    assert_eq!(check().unwrap().state, CheckState::Degraded);
+    assert!(log.lines_with(&["WARN", refusal, "sizing.md"]) > 0, "{}", log.text());
+    store.stop().await;
+}
