@@ -5,7 +5,7 @@ use serde_json::json;
 
 use crate::{Context, Exit, Failure, Result};
 
-const LATEST_VERSION: u8 = 4;
+const LATEST_VERSION: u8 = 5;
 
 /// The script of each version and that of the state index, for each [`Kind`]. Empty in a build without a driver.
 const SCRIPTS: &[(Kind, [&str; LATEST_VERSION as usize], &str)] = {
@@ -15,17 +15,35 @@ const SCRIPTS: &[(Kind, [&str; LATEST_VERSION as usize], &str)] = {
         &[
             (
                 Kind::Postgres,
-                [Schema::postgres(), Schema::postgres_v2(), Schema::postgres_v3(), Schema::postgres_v4()],
+                [
+                    Schema::postgres(),
+                    Schema::postgres_v2(),
+                    Schema::postgres_v3(),
+                    Schema::postgres_v4(),
+                    Schema::postgres_v5(),
+                ],
                 Schema::postgres_state_index(),
             ),
             (
                 Kind::Mysql,
-                [Schema::mysql(), Schema::mysql_v2(), Schema::mysql_v3(), Schema::mysql_v4()],
+                [
+                    Schema::mysql(),
+                    Schema::mysql_v2(),
+                    Schema::mysql_v3(),
+                    Schema::mysql_v4(),
+                    Schema::mysql_v5(),
+                ],
                 Schema::mysql_state_index(),
             ),
             (
                 Kind::Sqlite,
-                [Schema::sqlite(), Schema::sqlite_v2(), Schema::sqlite_v3(), Schema::sqlite_v4()],
+                [
+                    Schema::sqlite(),
+                    Schema::sqlite_v2(),
+                    Schema::sqlite_v3(),
+                    Schema::sqlite_v4(),
+                    Schema::sqlite_v5(),
+                ],
                 Schema::sqlite_state_index(),
             ),
         ]

@@ -40,7 +40,7 @@ const LOCK_PAUSE: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 ///
-/// [`Error::MigrationDenied`] if the database user may not change the tables. For tables of version 3, the call only
+/// [`Error::MigrationDenied`] if the database user may not change the tables. For tables of version 3 or 4, the call only
 /// logs a warning then. [`Error::Database`] if the database is unreachable, the user may not create the tables, or
 /// the wait ends. [`Error::MixedSchemas`] if the search path leads to tables of several schemas that form no set.
 pub async fn migrate<DB: Database>(pool: &sqlx::Pool<DB>) -> Result<()> {
@@ -82,7 +82,10 @@ async fn migrate_tables(pool: &Pool) -> Result<()> {
     }
     migration.restore_records(&[1, 2, 3]).await?;
     match migration.run_updates(&migration.scripts.v4).await {
-        Ok(()) if migration.has(Version::V4).await? => migration.restore_records(&[4]).await?,
+        Ok(()) if migration.has(Version::V4).await? => {
+            migration.restore_records(&[4]).await?;
+            migration.update_to_version_5().await?;
+        }
         Ok(()) | Err(Error::MigrationDenied(_)) => {
             warn!(
                 "{}; until then, jobs can't have a concurrency or be listed by tag, and scopes share statuses",
@@ -137,6 +140,21 @@ impl<'a> Migration<'a> {
             return Ok(());
         }
         self.run_script(self.scripts.v3).await.map_err(explain_denial)
+    }
+
+    /// Only warns if the server refuses the update, as a standby does, because every feature works without it.
+    async fn update_to_version_5(&self) -> Result<()> {
+        match self.run_updates(&[(Version::V5, self.scripts.v5)]).await {
+            Ok(()) if self.has(Version::V5).await? => return self.restore_records(&[5]).await,
+            Ok(()) | Err(Error::MigrationDenied(_)) => {}
+            Err(error) if error.is_refusal() => {}
+            Err(error) => return Err(error),
+        }
+        warn!(
+            "queuey's tables lack version 5: run `queuey outbox migrate` as their owner, and grant access to \
+             `queuey_leaders`; until then, each relay repeats the work of all others"
+        );
+        Ok(())
     }
 
     /// Runs each script whose version is missing.
@@ -226,6 +244,7 @@ struct Scripts {
     v2: Vec<(Version, &'static str)>,
     v3: &'static str,
     v4: Vec<(Version, &'static str)>,
+    v5: &'static str,
 }
 
 impl Scripts {
@@ -242,6 +261,7 @@ impl Scripts {
                 ],
                 v3: Schema::postgres_v3(),
                 v4: vec![(Version::V4, Schema::postgres_v4())],
+                v5: Schema::postgres_v5(),
             },
             Dialect::MySql => Scripts {
                 v1: Schema::mysql(),
@@ -254,12 +274,14 @@ impl Scripts {
                     (Version::V4Jobs, include_str!("schema/mysql_4_jobs.sql")),
                     (Version::V4, include_str!("schema/mysql_4_tags.sql")),
                 ],
+                v5: Schema::mysql_v5(),
             },
             Dialect::Sqlite => Scripts {
                 v1: Schema::sqlite(),
                 v2: vec![(Version::V2, Schema::sqlite_v2())],
                 v3: Schema::sqlite_v3(),
                 v4: vec![(Version::V4, Schema::sqlite_v4())],
+                v5: Schema::sqlite_v5(),
             },
         }
     }

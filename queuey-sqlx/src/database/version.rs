@@ -20,11 +20,13 @@ pub(crate) enum Version {
     V4Jobs,
     /// The tables of tags and limits exist, and this user may use them.
     V4,
+    /// The table of leaders exists beside the outbox, and this user may use it.
+    V5,
 }
 
 /// The versions that one database is known to have. Its clones share that knowledge.
 #[derive(Clone, Default)]
-pub(crate) struct SchemaCache(Arc<[AtomicBool; Version::V4 as usize + 1]>);
+pub(crate) struct SchemaCache(Arc<[AtomicBool; Version::V5 as usize + 1]>);
 
 impl Version {
     /// Returns a query for the time, which has no row or [fails](Self::is_refuted_by) unless the tables have this version.
@@ -39,11 +41,17 @@ impl Version {
             Version::V3 => ("queuey_cursors", "id"),
             Version::V4Jobs => ("queuey_jobs", "successor"),
             Version::V4 => ("queuey_tags, queuey_limits", "tag"),
+            Version::V5 => ("queuey_leaders", "relay"),
         };
         // On PostgreSQL, a failed statement would abort the caller's transaction.
         match (dialect, self) {
             (Dialect::Postgres, Version::V4) => "has_table_privilege(to_regclass('queuey_tags'), 'insert') \
                  and has_table_privilege(to_regclass('queuey_limits'), 'insert')"
+                .to_owned(),
+            // The search path of a tenant may lead to the leaders of another set of tables.
+            (Dialect::Postgres, Version::V5) => "exists (select from pg_class leaders join pg_class outbox using (relnamespace) \
+                 where leaders.oid = to_regclass('queuey_leaders') and outbox.oid = to_regclass('queuey_outbox') \
+                 and has_table_privilege(leaders.oid, 'insert'))"
                 .to_owned(),
             (Dialect::Postgres, _) => format!(
                 "exists (select from pg_attribute where attrelid = to_regclass('{table}') and attname = '{column}')"
@@ -57,7 +65,7 @@ impl Version {
         match self {
             Version::V2Outbox | Version::V2 | Version::V4Jobs => failure == Failure::MissingColumn,
             Version::V3 => failure == Failure::MissingTable,
-            Version::V4 => matches!(failure, Failure::MissingTable | Failure::Denied),
+            Version::V4 | Version::V5 => matches!(failure, Failure::MissingTable | Failure::Denied),
         }
     }
 }

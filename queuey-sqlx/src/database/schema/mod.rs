@@ -7,15 +7,16 @@
 /// that table has its rows.
 ///
 /// The tables are `queuey_outbox`, `queuey_once` and `queuey_schema`. Version 3 adds `queuey_jobs`, `queuey_groups`
-/// and `queuey_cursors`, and version 4 adds `queuey_tags` and `queuey_limits`.
+/// and `queuey_cursors`, and version 4 adds `queuey_tags` and `queuey_limits`. Version 5 adds `queuey_leaders`, with which
+/// relays share their work.
 ///
 /// # Examples
 ///
 /// ```
 #[doc = include_str!("../../../doc/setup.md")]
-/// let scripts = [Schema::postgres(), Schema::postgres_v2(), Schema::postgres_v3(), Schema::postgres_v4()];
+/// let scripts = [Schema::postgres, Schema::postgres_v2, Schema::postgres_v3, Schema::postgres_v4, Schema::postgres_v5];
 /// for (version, script) in (1..).zip(scripts) {
-///     std::fs::write(format!("migrations/{version}_queuey.sql"), script)?;
+///     std::fs::write(format!("migrations/{version}_queuey.sql"), script())?;
 /// }
 /// # Ok(()) }
 /// ```
@@ -87,6 +88,21 @@ impl Schema {
     /// a busy database.
     pub const fn mysql_v4() -> &'static str {
         concat!(include_str!("mysql_4_jobs.sql"), include_str!("mysql_4_tags.sql"))
+    }
+
+    /// Returns the script from version 4 to version 5 for PostgreSQL.
+    pub const fn postgres_v5() -> &'static str {
+        include_str!("postgres_5.sql")
+    }
+
+    /// Returns the script from version 4 to version 5 for SQLite.
+    pub const fn sqlite_v5() -> &'static str {
+        include_str!("sqlite_5.sql")
+    }
+
+    /// Returns the script from version 4 to version 5 for MySQL and MariaDB.
+    pub const fn mysql_v5() -> &'static str {
+        include_str!("mysql_5.sql")
     }
 
     /// Returns the statement of [`add_state_index`](crate::add_state_index) for PostgreSQL. It must run outside a transaction.

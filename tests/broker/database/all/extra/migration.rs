@@ -32,7 +32,7 @@ const MYSQL: &str = include_str!("../../../../wire/golden/tables_1_mysql.sql");
 const WRITTEN_AT: i64 = 1_798_276_986_507;
 
 /// Returns the script of version 1 as users have it, and the present scripts of all versions.
-pub(crate) fn scripts() -> [&'static str; 5] {
+pub(crate) fn scripts() -> [&'static str; 6] {
     match DB::KIND {
         "postgres" => [
             POSTGRES,
@@ -40,9 +40,24 @@ pub(crate) fn scripts() -> [&'static str; 5] {
             Schema::postgres_v2(),
             Schema::postgres_v3(),
             Schema::postgres_v4(),
+            Schema::postgres_v5(),
         ],
-        "sqlite" => [SQLITE, Schema::sqlite(), Schema::sqlite_v2(), Schema::sqlite_v3(), Schema::sqlite_v4()],
-        _ => [MYSQL, Schema::mysql(), Schema::mysql_v2(), Schema::mysql_v3(), Schema::mysql_v4()],
+        "sqlite" => [
+            SQLITE,
+            Schema::sqlite(),
+            Schema::sqlite_v2(),
+            Schema::sqlite_v3(),
+            Schema::sqlite_v4(),
+            Schema::sqlite_v5(),
+        ],
+        _ => [
+            MYSQL,
+            Schema::mysql(),
+            Schema::mysql_v2(),
+            Schema::mysql_v3(),
+            Schema::mysql_v4(),
+            Schema::mysql_v5(),
+        ],
     }
 }
 
@@ -157,7 +172,7 @@ pub(crate) async fn check_migrated(store: &Store<DB>) {
     Group::of(&[Order(0)]).enqueue(&Outbox::new(), &mut tx).await.unwrap();
     tx.rollback().await.unwrap();
     let versions = store.sql("select concat(version, '') from queuey_schema order by version").await;
-    assert_eq!(versions, ["1", "2", "3", "4"]);
+    assert_eq!(versions, ["1", "2", "3", "4", "5"]);
 }
 
 #[tokio::test]
@@ -180,12 +195,12 @@ async fn concurrent_and_repeated_migrations_keep_all_rows_keys_and_marks() {
 #[tokio::test]
 async fn the_scripts_keep_all_rows_keys_and_marks() {
     let store = Store::<DB>::without_tables().await;
-    let [released, first, second, third, fourth] = scripts();
+    let [released, first, second, third, fourth, fifth] = scripts();
     assert_eq!(first, released, "migration tools compare checksums");
     restore(&store).await;
     let before = dump(&store).await;
     // An earlier release runs its script at each start.
-    for script in [first, second, third, fourth, released] {
+    for script in [first, second, third, fourth, fifth, released] {
         store.sql(&format!("begin;\n{script}commit")).await;
     }
     check_migrated(&store).await;

@@ -23,7 +23,7 @@ use crate::{
 #[tokio::test]
 async fn concurrent_migrations_from_version_2_keep_all_data_and_repeat_safely() {
     let store = Store::<DB>::without_tables().await;
-    let ([_, _, second, third, _], site) = (scripts(), Site::new(store).await);
+    let ([_, _, second, third, ..], site) = (scripts(), Site::new(store).await);
     restore(&site).await;
     site.sql(second).await;
     let (before, other) = (dump(&site).await, connect::<DB>(&site.url));
@@ -151,7 +151,7 @@ async fn writers_pass_a_migration_that_waits_for_an_open_status() {
 }
 
 #[test]
-fn the_scripts_of_versions_3_and_4_never_change() {
+fn the_scripts_of_versions_3_to_5_never_change() {
     use queuey_sqlx::Schema;
     for (script, released) in [
         (Schema::postgres_v3(), include_str!("../../../../wire/golden/tables_3_postgres.sql")),
@@ -160,6 +160,9 @@ fn the_scripts_of_versions_3_and_4_never_change() {
         (Schema::postgres_v4(), include_str!("../../../../wire/golden/tables_4_postgres.sql")),
         (Schema::sqlite_v4(), include_str!("../../../../wire/golden/tables_4_sqlite.sql")),
         (Schema::mysql_v4(), include_str!("../../../../wire/golden/tables_4_mysql.sql")),
+        (Schema::postgres_v5(), include_str!("../../../../wire/golden/tables_5_postgres.sql")),
+        (Schema::sqlite_v5(), include_str!("../../../../wire/golden/tables_5_sqlite.sql")),
+        (Schema::mysql_v5(), include_str!("../../../../wire/golden/tables_5_mysql.sql")),
     ] {
         assert_eq!(script, released);
     }

@@ -59,7 +59,7 @@ async fn the_first_tables_are_created_in_the_current_schema() {
     let mut store = with_version(0).await;
     add_schema(&mut store).await;
     check_start(&store, store.pool.clone()).await;
-    assert_eq!(count_tables(&store, "app").await, 8);
+    assert_eq!(count_tables(&store, "app").await, 9);
     assert_eq!(count_tables(&store, "public").await, 0);
 }
 
@@ -70,7 +70,7 @@ async fn the_tables_of_a_later_schema_are_used_and_updated_there() {
         add_schema(&mut store).await;
         try_join_all([&store.pool; 3].map(migrate)).await.unwrap();
         assert_eq!(count_tables(&store, "app").await, 0);
-        assert_eq!(count_tables(&store, "public").await, 8);
+        assert_eq!(count_tables(&store, "public").await, 9);
         assert_eq!(store.sql("show search_path").await, ["app,public"]);
         check_migrated(&store).await;
         check_start(&store, store.pool.clone()).await;
@@ -81,7 +81,9 @@ async fn the_tables_of_a_later_schema_are_used_and_updated_there() {
 async fn a_role_without_ddl_rights_starts_on_the_tables_of_a_later_schema() {
     let mut store = with_version(4).await;
     add_schema(&mut store).await;
+    let (log, _guard) = captured();
     check_start(&store, connect_limited(&store).await).await;
+    assert_eq!(log.lines_with(&["WARN", "lack version 5"]), 1, "{}", log.text());
 }
 
 #[tokio::test]
@@ -89,7 +91,7 @@ async fn a_tenant_gets_its_own_tables_from_a_path_with_only_its_schema() {
     let mut store = with_version(4).await;
     store.sql(r#"create schema "A, b?""#).await;
     migrate(&connect_with(&store.url, r#"set search_path = "A, b?""#)).await.unwrap();
-    assert_eq!(count_tables(&store, "A, b?").await, 8);
+    assert_eq!(count_tables(&store, "A, b?").await, 9);
     store.pool = connect_with(&store.url, r#"set search_path = "A, b?", public"#);
     let (log, _guard) = captured();
     check_start(&store, store.pool.clone()).await;
@@ -136,7 +138,7 @@ async fn a_mixture_that_is_no_set_is_refused_with_both_schemas() {
 
 #[tokio::test]
 async fn split_tables_keep_working_with_a_warning() {
-    for (version, tables) in [(3, 5), (4, 3)] {
+    for (version, tables) in [(3, 6), (4, 4)] {
         let mut store = with_version(version).await;
         split(&mut store).await;
         let (log, _guard) = captured();
@@ -146,7 +148,7 @@ async fn split_tables_keep_working_with_a_warning() {
         assert!(names_the_split(&log.text()), "{}", log.text());
 
         store.sql(&repair_script()).await;
-        assert_eq!(count_tables(&store, "public").await, 8);
+        assert_eq!(count_tables(&store, "public").await, 9);
         check_start(&store, store.pool.clone()).await;
         assert_eq!(count_tables(&store, "app").await, 0);
     }
@@ -216,7 +218,7 @@ async fn the_repair_in_the_manual_keeps_the_held_jobs_and_the_keys_of_both_schem
 
 #[tokio::test]
 async fn a_role_without_ddl_rights_starts_on_tables_without_recorded_versions() {
-    let store = with_version(4).await;
+    let store = with_version(5).await;
     store.sql("delete from queuey_schema").await;
     let limited = connect_limited(&store).await;
     check_start(&store, limited.clone()).await;
