@@ -36,6 +36,7 @@ use crate::{
     table::{
         groups,
         key_id::KeyId,
+        leaders::DelayedRows,
         limits::ScopedKey,
         once,
         once::{
@@ -229,7 +230,7 @@ impl<DB: Database> OutboxTables for Tables<DB> {
 
 async fn survey_with_waits(tx: &mut Transaction<'_>, scope: Option<&str>) -> Result<OutboxSurvey> {
     tx.set_time_limit(SURVEY_TIMEOUT);
-    let mut survey = survey_tables(tx, scope).await?;
+    let mut survey = survey_tables(tx, scope, None).await?;
     if !survey.keys.is_empty() {
         add_waits(tx, &mut survey.keys).await?;
     }
@@ -281,15 +282,24 @@ async fn hasten_statuses(
     apply_changes(tx, &requests, Terms::OUTSIDE_WORKER).await.map(drop)
 }
 
-/// Surveys one scope, or all scopes with `None`.
-pub(crate) async fn survey_tables(tx: &mut Transaction<'_>, scope: Option<&str>) -> Result<OutboxSurvey> {
+/// Surveys one scope, or all scopes with `None`. If the `delayed` rows of that scope are known, it doesn't read them.
+pub(crate) async fn survey_tables(
+    tx: &mut Transaction<'_>,
+    scope: Option<&str>,
+    delayed: Option<DelayedRows>,
+) -> Result<OutboxSurvey> {
     let selection = Selection::of_scope(tx, scope).await?;
     let mut survey = OutboxSurvey::default();
     survey.split = describe_split(tx).await?;
     survey.needs_migration = !once::has_details(tx).await?;
     survey.is_contested = relays::is_contested(tx, scope).await?;
     tx.set_time_limit(SURVEY_TIMEOUT);
-    survey.queues = survey::count_by_queue(tx, &selection).await?;
+    survey.queues = match delayed {
+        Some(delayed) => {
+            delayed.add_to(scope.unwrap_or_default(), survey::count_undelayed(tx, &selection).await?)
+        }
+        None => survey::count_by_queue(tx, &selection).await?,
+    };
     let has_held = survey.queues.iter().any(|rows| rows.held > 0);
     survey.keys = fullest_keys(tx, scope, has_held).await?;
     Ok(survey)

@@ -257,19 +257,6 @@ pub(crate) fn array<'a>(values: impl IntoIterator<Item: Into<Value<'a>>>) -> Val
     Value::from(array + "}")
 }
 
-/// Returns a literal of PostgreSQL for a name that the program declares. Text from jobs belongs in a parameter.
-pub(crate) fn constant(name: &str) -> String {
-    let mut literal = String::from("e'");
-    for character in name.chars() {
-        match character {
-            'a'..='z' | '0'..='9' | '.' | '_' | '\u{80}'.. => literal.push(character),
-            // Capitals too, because they could spell a placeholder.
-            _ => _ = write!(literal, "\\x{:02x}", u32::from(character)),
-        }
-    }
-    literal + "'"
-}
-
 /// Separates items with commas.
 pub(crate) fn join(items: impl IntoIterator<Item: Display>) -> String {
     let mut joined = String::new();

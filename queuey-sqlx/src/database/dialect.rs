@@ -4,6 +4,8 @@ use std::{borrow::Cow, fmt::Write};
 
 use queuey_core::store::paused_now_ms;
 
+use crate::database::connection::Value;
+
 /// The kind of a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Dialect {
@@ -21,6 +23,9 @@ pub(crate) enum Mode {
     /// Reads that need no common lock. Only PostgreSQL begins a transaction for them, because a pooler could otherwise send
     /// a statement and its values to different sessions.
     Read,
+    /// A read that each process repeats for as long as it runs. On PostgreSQL, each query is a script with its values as
+    /// literals, which needs no `begin` and `commit`. So the values must be numbers, ids or names that the program declares.
+    Check,
     /// Statements that follow the order of an index, such as those of a relay.
     Scan,
     /// Changes of rows by their primary keys, for which running jobs may wait.
@@ -137,7 +142,7 @@ impl Dialect {
                  select set_config('transaction_timeout', '0', true) \
                  where current_setting('transaction_timeout', true) is not null"
                 .to_owned(),
-            (Dialect::MySql | Dialect::Sqlite, Mode::Read) => String::new(),
+            (_, Mode::Check) | (Dialect::MySql | Dialect::Sqlite, Mode::Read) => String::new(),
             (Dialect::MySql, Mode::Scan) => begin_on_mysql(LockWait::Full, IDLE_SCAN_SECONDS),
             (Dialect::MySql, Mode::Write(wait)) => begin_on_mysql(wait, IDLE_WRITE_SECONDS),
             (Dialect::MySql, Mode::Enqueue(wait)) => begin_on_mysql(wait, IDLE_ENQUEUE_SECONDS),
@@ -164,7 +169,7 @@ impl Dialect {
     /// Returns the script that ends a transaction with `commit` or `rollback`, and restores the session's settings.
     pub(super) fn end(self, mode: Mode, verb: &str) -> String {
         match (self, mode) {
-            (Dialect::MySql | Dialect::Sqlite, Mode::Read) => String::new(),
+            (_, Mode::Check) | (Dialect::MySql | Dialect::Sqlite, Mode::Read) => String::new(),
             (Dialect::MySql, Mode::Migration) => {
                 format!(
                     "{verb}; set lock_wait_timeout = @queuey_table_wait \
@@ -208,6 +213,37 @@ impl Dialect {
             },
         }
     }
+}
+
+/// Returns the script of a [check](Mode::Check) on PostgreSQL, whose statements form one transaction. At a stricter isolation
+/// level, the query could abort a transaction of the application.
+pub(super) fn check_on_postgres(sql: &str, values: &[Value<'_>]) -> String {
+    let wait = LockWait::Second.on_postgres();
+    let mut script =
+        format!("set transaction isolation level read committed; set local lock_timeout = '{wait}'; ");
+    let mut values = values.iter();
+    for part in sql.split('?') {
+        script += part;
+        match values.next() {
+            Some(Value::Integer(integer)) => _ = write!(script, "({integer})"),
+            Some(Value::Text(text)) => script += &constant(text),
+            None => {}
+        }
+    }
+    script
+}
+
+/// Returns a literal of PostgreSQL for a name that the program declares. Text from jobs belongs in a parameter.
+pub(crate) fn constant(name: &str) -> String {
+    let mut literal = String::from("e'");
+    for character in name.chars() {
+        match character {
+            'a'..='z' | '0'..='9' | '.' | '_' | '\u{80}'.. => literal.push(character),
+            // Capitals too, because they could spell a placeholder.
+            _ => _ = write!(literal, "\\x{:02x}", u32::from(character)),
+        }
+    }
+    literal + "'"
 }
 
 fn begin_on_postgres(wait: LockWait, idle_seconds: u64, turned_off: &[&str]) -> String {

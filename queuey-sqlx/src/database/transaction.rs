@@ -9,7 +9,7 @@ use crate::{
     Error, Result,
     database::{
         connection::{Connection, Rows, Statement, Value},
-        dialect::{Dialect, IDLE_SCAN_SECONDS, LockWait, Mode},
+        dialect::{Dialect, IDLE_SCAN_SECONDS, LockWait, Mode, check_on_postgres},
         driver::Database,
         failure::Failure,
         missing_tables::explain,
@@ -249,6 +249,14 @@ impl<'a> Transaction<'a> {
         values: &'f [Value<'_>],
     ) -> BoxFuture<'f, Result<Box<dyn Rows>>> {
         Box::pin(async move {
+            if let Link::Own(own) = &mut self.link
+                && own.mode == Mode::Check
+                && self.dialect == Dialect::Postgres
+            {
+                return own
+                    .fetch_script(&self.dialect.translate(&check_on_postgres(sql, values)), false)
+                    .await;
+            }
             let sql = self.dialect.translate(sql);
             match &mut self.link {
                 Link::Own(own) if own.has_unsent() && values.is_empty() => {

@@ -8,6 +8,7 @@ pub(crate) mod owner;
 pub(crate) mod key_id;
 pub(crate) mod once;
 pub(crate) mod outbox;
+pub(crate) mod leaders;
 pub(crate) mod tags;
 pub(crate) mod cursors;
 pub(crate) mod limits;

@@ -14,11 +14,8 @@ use crate::{
 
 const INTERVAL: Duration = Duration::from_secs(2);
 
-/// Pause after a search for late rows, as a multiple of its duration. Beside a backup, it reads all deleted rows.
-const SEARCH_PAUSE_FACTOR: u32 = 100;
-
-/// Limit of that pause.
-const MAX_SEARCH_PAUSE: Duration = Duration::from_secs(10);
+/// Pause after a search that has found no late row. Beside a backup, it reads all deleted rows.
+const SEARCH_PAUSE: Duration = Duration::from_secs(10);
 
 /// Number of further checks that must find the same late row. The rows of a long transaction are late at its commit.
 const MIN_CHECKS: u64 = 2;
@@ -42,11 +39,11 @@ pub(super) async fn watch(pool: Pool, scope: String, health: ProblemReporter) {
         if began < next_search {
             continue;
         }
-        let reading = transact!(&pool, Mode::Scan, |tx| held::first_late_release(tx, &scope).await);
+        let reading = transact!(&pool, Mode::Check, |tx| held::first_late_release(tx, &scope).await);
         let Ok(late) = reading.await else { continue };
         // A late row is checked again soon.
         if late.is_none() {
-            next_search = began + (began.elapsed() * SEARCH_PAUSE_FACTOR).min(MAX_SEARCH_PAUSE);
+            next_search = began + SEARCH_PAUSE;
         }
         checks = if late.is_some() && late == stuck { checks + 1 } else { 0 };
         stuck = late;

@@ -27,6 +27,7 @@ pub(super) async fn listen(pool: &PgPool, commits: Commits<'_>) -> Result<()> {
             return Err(sqlx::Error::Io(io::ErrorKind::ConnectionAborted.into()).into());
         }
         commits.has_heard.store(true, Relaxed);
+        commits.hears.store(true, Relaxed);
         commits.wake.notify_one();
     }
 }

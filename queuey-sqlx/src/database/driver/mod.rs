@@ -58,6 +58,8 @@ pub struct Commits<'a> {
     pub(crate) wake: &'a Notify,
     /// Is set before a notification fires.
     pub(crate) has_heard: &'a AtomicBool,
+    /// Is set at each notification too, for a receiver that clears it only when the listener ends.
+    pub(crate) hears: &'a AtomicBool,
 }
 
 /// The calls that depend on the database's type.

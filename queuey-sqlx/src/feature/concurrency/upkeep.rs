@@ -91,7 +91,7 @@ pub(crate) async fn refill_after_cancellation(pool: &Pool, ids: &[KeyId]) -> Res
 
 /// Refills the keys whose places have expired, and deletes idle keys. Returns `true` if more may be due.
 pub(crate) async fn check_keys(pool: &Pool) -> Result<bool> {
-    let due = transact!(pool, Mode::Read, |tx| limits::due_for_check(tx).await).await?;
+    let due = transact!(pool, Mode::Check, |tx| limits::due_for_check(tx).await).await?;
     if due.is_empty() {
         return Ok(false);
     }

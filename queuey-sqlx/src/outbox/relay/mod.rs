@@ -16,7 +16,10 @@ use queuey_core::{
     Backend, QueueConfig, QueueSet, QueueSets,
     store::{CheckReporter, HealthCheck},
 };
-use tokio::{sync::Notify, task::JoinHandle};
+use tokio::{
+    sync::{Notify, watch::Sender},
+    task::JoinHandle,
+};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
@@ -26,6 +29,7 @@ use crate::{
     feature::{counters::describe, tracking::Statuses},
     outbox::stream::Stream,
     table::{
+        leaders::Candidate,
         outbox,
         outbox::{
             selection::{EVENT_LABEL, Selection, label},
@@ -41,6 +45,7 @@ mod judge;
 mod gate;
 mod position;
 mod batch;
+mod roles;
 mod watch;
 mod tasks;
 
@@ -52,6 +57,9 @@ const BATCH_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Interval of surveying the rows, deleting expired keys, and restoring a failed listener.
 const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(10);
+
+/// Time limit of each statement with which a relay that stops hands over to the others.
+const LAST_STATEMENT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Publishes the jobs of the [`Outbox`](crate::Outbox): at least once, under their ids, and in order per
 /// [key](queuey_core::Job::order_key).
@@ -81,6 +89,9 @@ const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(10);
 ///
 /// # Details
 ///
+/// - Of the relays with the same scope, queues, virtual host, `listen` and `poll_interval`, one *leads*: it listens, polls, counts the
+///   delayed rows and deletes old ones. The others check for due rows at least once a second, and help if they find some. They replace
+///   a leader that has vanished within 7 s, and one that has lost its broker within 3 s.
 /// - A relay that has lost its broker keeps its current rows until their publish times out, and leaves further rows to other relays.
 /// - A queue that stops confirming delays the other queues once, by the backend's `publish_timeout`, or by `blocked_timeout` in an alarm.
 /// - Millions of due rows of failing queues or other applications slow each relay.
@@ -115,21 +126,39 @@ pub struct Relay<DB: Database, B: Backend + ?Sized = dyn Backend> {
 /// State that the tasks of one running relay share.
 #[derive(Default)]
 struct State {
+    candidate: Candidate,
+    role: Sender<Role>,
     lanes: Mutex<Lanes>,
     gate: Mutex<Gate>,
     position: Mutex<Position>,
     /// True if a notification has arrived since the relay last published jobs with a concurrency.
     has_heard: AtomicBool,
+    /// True if the relay's present listener has had a notification.
+    hears: AtomicBool,
+    /// The same for the leader of a follower.
+    leader_hears: AtomicBool,
     /// Wakes the task of each [`Pace`] when it gets a lane, and the main task after a commit.
     wake: [Notify; 3],
     /// Brings the next survey forward.
-    failed: Notify,
+    survey_soon: Notify,
     /// The database's error in the last batch, if any.
     failure: Mutex<Option<String>>,
     /// The first failure of the last sweep, if any.
     sweep_failure: Mutex<Option<String>>,
     /// True if the relay of another virtual host takes the same rows.
     is_contested: AtomicBool,
+}
+
+/// The part of the shared work that a relay does.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+enum Role {
+    /// The relay listens, polls, counts and cleans up for all relays of its kind.
+    Leader,
+    /// The relay checks for due rows, and otherwise relies on a leader.
+    #[default]
+    Follower,
+    /// The relay does all that a leader does, because it can't use a lease.
+    Alone,
 }
 
 /// A running relay. Dropping the handle leaves the relay running.
@@ -209,7 +238,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         Relay { retry_pause, ..self }
     }
 
-    /// Sets whether a commit wakes the relay on PostgreSQL, which takes a connection of its own for `LISTEN`. Turn it off
+    /// Sets whether a commit wakes the relay on PostgreSQL, for which the leader takes a connection of its own. Turn it off
     /// behind a pooler such as PgBouncer, which delivers no notifications and logs a warning for each. Default: `true`.
     pub fn listen(self, listens: bool) -> Self {
         Relay { listens, ..self }
@@ -229,7 +258,9 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     ///
     /// Panics outside a tokio runtime.
     pub fn spawn(&self) -> RelayHandle {
-        let relay = Relay { state: Arc::default(), ..self.clone() };
+        let role = if self.pool.locks_rows() { Role::Follower } else { Role::Alone };
+        let state = State { candidate: self.new_candidate(), role: Sender::new(role), ..State::default() };
+        let relay = Relay { state: Arc::new(state), ..self.clone() };
         self.pool.report_limit_to(&self.backend);
         let stop = CancellationToken::new();
         let check = CheckReporter::new(&self.backend, format!("outbox {}", self.scope).trim_end().to_owned());
@@ -237,9 +268,17 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         let shown = check.check();
         let task = tokio::spawn(async move {
             let side = |pace| relay.run_side(pace, &stopped);
+            let working = async {
+                tokio::join!(
+                    relay.run_main(&stopped),
+                    side(Pace::Slow),
+                    side(Pace::Failing),
+                    relay.play_roles(&stopped)
+                )
+            };
             tokio::select! {
-                _ = async { tokio::join!(relay.run_main(&stopped), side(Pace::Slow), side(Pace::Failing)) } => {}
-                () = relay.wake_at_commits(), if relay.listens => {}
+                _ = working => {}
+                () = relay.listen_unless_following(), if relay.can_listen() => {}
                 () = relay.watch(check) => {}
                 () = relay.count_dead_rows(), if relay.pool.counts_dead_rows() => {}
                 () = relay.delete_expired_keys() => {}
@@ -314,8 +353,15 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     pub(crate) fn stream_of<Q: QueueSet>(&self, scope: &str) -> Option<Arc<Stream>> {
         let takes_queues =
             self.own_labels().is_none_or(|own| Q::all().iter().all(|it| own.contains(&label(it.name()))));
-        (self.listens && self.pool.has_notifications() && takes_queues && *self.scope == *scope)
-            .then(|| self.stream.clone())
+        (self.can_listen() && takes_queues && *self.scope == *scope).then(|| self.stream.clone())
+    }
+
+    fn can_listen(&self) -> bool {
+        self.listens && self.pool.has_notifications()
+    }
+
+    async fn has_broker(&self) -> bool {
+        !self.backend.health().await.publishes_wait
     }
 
     /// Selects the rows that belong to this relay.

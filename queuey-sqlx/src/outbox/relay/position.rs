@@ -21,6 +21,9 @@ const INTERVAL_PER_DEAD_ROW: Duration = Duration::from_micros(10);
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_INTERVAL: Duration = Duration::from_secs(10);
 
+/// Number of polls after which the dead rows are counted again, while they are few. They slow only a relay that polls often.
+const POLLS_PER_COUNT: u32 = 30;
+
 /// The position of a relay's main task.
 #[derive(Default)]
 pub(super) struct Position {
@@ -30,6 +33,7 @@ pub(super) struct Position {
     full_poll_at: Option<Instant>,
     /// True if a poll since the last full one may have missed rows.
     may_have_missed: bool,
+    polls_until_count: u32,
 }
 
 /// The result of a count that has found many dead rows.
@@ -42,10 +46,15 @@ struct Burden {
 }
 
 impl Position {
+    pub(super) fn needs_count(&self) -> bool {
+        self.burden.is_some() || self.polls_until_count == 0
+    }
+
     /// Notes a count. Returns `true` if the polls start at the position from now on.
     pub(super) fn on_count(&mut self, dead: &DeadRows, now: Instant) -> bool {
         let interval = INTERVAL_PER_DEAD_ROW.saturating_mul(dead.count.try_into().unwrap_or(u32::MAX));
         let interval = interval.clamp(MIN_INTERVAL, MAX_INTERVAL);
+        self.polls_until_count = POLLS_PER_COUNT;
         self.burden =
             (dead.count >= MANY).then_some(Burden { interval, database_time: dead.now, counted_at: now });
         self.burden.is_some()
@@ -60,6 +69,7 @@ impl Position {
     /// Notes a poll that has begun at `polled_at` and read `from` a due time, with the due time of its oldest row.
     pub(super) fn on_poll(&mut self, from: Option<i64>, oldest: Option<i64>, polled_at: Instant) {
         self.may_have_missed = from.is_some();
+        self.polls_until_count = self.polls_until_count.saturating_sub(1);
         if from.is_none() {
             self.full_poll_at = Some(polled_at);
         }
@@ -101,6 +111,11 @@ mod tests {
         position.on_count(&DeadRows { count: MANY - 1, now: 50_000 }, at(0));
         assert_eq!([poll(position, 0, None), poll(position, 10, None)], [None, None]);
         assert_eq!(position.pause(at(10)), Duration::MAX);
+        for _ in 2..POLLS_PER_COUNT {
+            assert!(!position.needs_count());
+            poll(position, 10, None);
+        }
+        assert!(position.needs_count());
 
         position.on_count(&DeadRows { count: 200_000, now: 50_100 }, at(100));
         assert_eq!(poll(position, 100, Some(7)), None);

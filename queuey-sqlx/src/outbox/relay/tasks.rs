@@ -10,7 +10,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, warn};
 
-use super::{BATCH_TIMEOUT, MAINTENANCE_INTERVAL};
+use super::{BATCH_TIMEOUT, LAST_STATEMENT_TIMEOUT, MAINTENANCE_INTERVAL, Role};
 use crate::{
     Error,
     database::{Commits, Database, Mode, TIMEOUT, failure::within, transact},
@@ -28,42 +28,50 @@ use crate::{
 /// Pause after a batch in which rows failed and none was confirmed. It limits the load from such a backlog.
 const FAILED_BATCH_PAUSE: Duration = Duration::from_millis(50);
 
-/// Interval of counting the dead rows while they are few. Counting many takes as long as a full poll.
+/// Shortest interval of counting the dead rows while they are few. Counting many takes as long as a full poll.
 const COUNT_INTERVAL: Duration = Duration::from_secs(2);
 
 const NO_BROKER: &str = "the relay has no connection to the broker, and leaves its rows to other relays";
 
-/// Time limit of the notification with which a relay that stops hands over to the others.
-const LAST_NOTIFY_TIMEOUT: Duration = Duration::from_secs(1);
-
 impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     pub(super) async fn run_main(&self, stop: &CancellationToken) {
         let [main, sides @ ..] = &self.state.wake;
-        let follower = self.stream.follow();
+        let poller = self.stream.add_poller();
         let mut search_limit = TIMEOUT;
         while !stop.is_cancelled() {
             let has_more = self.run_batch(&Task::Main, &mut search_limit, stop).await;
             sides.iter().for_each(Notify::notify_one);
             if !has_more {
-                let next = self.state.lanes.lock().next(Pace::Main);
-                let pause = next.map_or(Duration::MAX, |(_, until)| until - Instant::now());
-                let pause = pause.min(self.state.gate.lock().pause(self.state.has_heard.load(Relaxed)));
-                let pause = pause.min(self.state.position.lock().pause(Instant::now()));
                 let woken = async {
                     tokio::select! {
                         () = main.notified() => {}
                         () = self.stream.wake.notified() => {}
                     }
                 };
-                stop.run_until_cancelled(timeout(self.poll_interval.min(pause).min(follower.pause()), woken))
-                    .await;
+                stop.run_until_cancelled(timeout(self.pause().min(poller.pause()), woken)).await;
             }
         }
         // The other relays have not heard of the latest commits.
-        if follower.leave() {
+        if poller.leave() {
             let notifying = transact!(&self.pool, Mode::Scan, |tx| outbox::notify_relays(tx).await);
-            let _ = within(LAST_NOTIFY_TIMEOUT, notifying).await;
+            let _ = within(LAST_STATEMENT_TIMEOUT, notifying).await;
         }
+    }
+
+    /// Returns the longest pause of the main task. A follower's checks take the place of its regular polls.
+    fn pause(&self) -> Duration {
+        let now = Instant::now();
+        let follows = self.role() == Role::Follower;
+        let mut pause =
+            self.state.lanes.lock().next(Pace::Main).map_or(Duration::MAX, |(_, until)| until - now);
+        if !follows {
+            pause = pause.min(self.poll_interval).min(self.state.position.lock().pause(now));
+        }
+        // A leader that hears of the released jobs publishes them in place of its followers.
+        if !follows || !self.state.leader_hears.load(Relaxed) {
+            pause = pause.min(self.state.gate.lock().pause(self.state.has_heard.load(Relaxed)));
+        }
+        pause
     }
 
     pub(super) async fn run_side(&self, pace: Pace, stop: &CancellationToken) {
@@ -86,9 +94,9 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     /// Moves a batch, and pauses after a failure. Returns `true` if the next batch should follow at once.
     async fn run_batch(&self, task: &Task, search_limit: &mut Duration, stop: &CancellationToken) -> bool {
         // The batch would keep its rows from the other relays for the whole publish timeout.
-        if self.backend.health().await.publishes_wait && !self.pool.is_closed() {
+        if !self.has_broker().await && !self.pool.is_closed() {
             if self.state.failure.lock().replace(NO_BROKER.to_owned()).is_none() {
-                self.state.failed.notify_one();
+                self.state.survey_soon.notify_one();
             }
             stop.run_until_cancelled(sleep(FAILED_BATCH_PAUSE)).await;
             return true;
@@ -98,7 +106,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         *self.state.failure.lock() =
             moved.as_ref().err().map(|error| format!("the relay cannot use the outbox table: {error}"));
         if moved.as_ref().map_or(true, |batch| !batch.failed.is_empty()) {
-            self.state.failed.notify_one();
+            self.state.survey_soon.notify_one();
         }
         match moved {
             Ok(batch) => {
@@ -128,13 +136,28 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         true
     }
 
-    pub(super) async fn wake_at_commits(&self) {
-        let commits =
-            Commits { wake: &self.state.wake[Pace::Main as usize], has_heard: &self.state.has_heard };
+    pub(super) async fn listen_unless_following(&self) {
+        loop {
+            self.until_role(|role| role != Role::Follower).await;
+            tokio::select! {
+                () = self.wake_at_commits() => {}
+                () = self.until_role(|role| role == Role::Follower) => {}
+            }
+            self.state.hears.store(false, Relaxed);
+        }
+    }
+
+    async fn wake_at_commits(&self) {
+        let commits = Commits {
+            wake: &self.state.wake[Pace::Main as usize],
+            has_heard: &self.state.has_heard,
+            hears: &self.state.hears,
+        };
         loop {
             if let Err(error) = self.pool.listen(commits).await {
                 warn!(%error, "the relay cannot listen for commits; polling until it can");
             }
+            self.state.hears.store(false, Relaxed);
             sleep(MAINTENANCE_INTERVAL).await;
         }
     }
@@ -142,6 +165,9 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     /// Tells the main task whether its polls should skip the dead rows.
     pub(super) async fn count_dead_rows(&self) {
         loop {
+            while !self.state.position.lock().needs_count() {
+                sleep(COUNT_INTERVAL).await;
+            }
             let mut pause = MAINTENANCE_INTERVAL;
             match transact!(&self.upkeep, Mode::Scan, |tx| dead_rows::count(tx).await).await {
                 Ok(dead) if self.state.position.lock().on_count(&dead, Instant::now()) => {}
@@ -157,11 +183,12 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     pub(super) async fn sweep_statuses(&self) {
         loop {
             sleep(MAINTENANCE_INTERVAL.min(self.poll_interval.saturating_mul(10))).await;
+            self.until_role(|role| role != Role::Follower).await;
             if let Ok(true) = transact!(&self.upkeep, Mode::Read, |tx| jobs::is_usable(tx).await).await {
                 let failure =
                     self.statuses.sweep().await.err().map(|error| format!("{SWEEP_FAILED}: {error}"));
                 if std::mem::replace(&mut *self.state.sweep_failure.lock(), failure.clone()) != failure {
-                    self.state.failed.notify_one();
+                    self.state.survey_soon.notify_one();
                 }
             }
         }
@@ -169,6 +196,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
 
     pub(super) async fn delete_expired_keys(&self) {
         loop {
+            self.until_role(|role| role != Role::Follower).await;
             let deleting = transact!(&self.upkeep, Mode::Scan, |tx| {
                 once::shared_keys::release_knocked(tx).await?;
                 once::delete_expired(tx).await

@@ -16,24 +16,24 @@ use queuey_core::{
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, info, warn};
 
-use super::MAINTENANCE_INTERVAL;
+use super::{MAINTENANCE_INTERVAL, Role};
 use crate::{
     Result,
-    database::{Database, Mode, transact},
+    database::{Database, LockWait, Mode, transact},
     error::MIGRATION_HINT,
     feature::{
         concurrency::overview::add_waits,
         counters::{set_gauges, set_key_wait, set_rows},
     },
     outbox::relay::Relay,
-    table::{once::relays, outbox::selection::EVENT_LABEL},
+    table::{leaders, leaders::DelayedRows, once::relays, outbox::selection::EVENT_LABEL},
     tables::survey_tables,
 };
 
 /// Shortest interval between two surveys. A failed publish ends the rest of the interval.
 const MIN_SURVEY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Pause after a survey, as a multiple of its duration. A survey reads all rows.
+/// Pause after a survey, as a multiple of its duration. The survey of a leader reads all rows.
 const SURVEY_PAUSE_FACTOR: u32 = 20;
 
 /// Maximum number of queues that the check describes.
@@ -84,7 +84,8 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
                 }
             }
             sleep(MIN_SURVEY_INTERVAL).await;
-            let _ = timeout(MAINTENANCE_INTERVAL - MIN_SURVEY_INTERVAL, self.state.failed.notified()).await;
+            let _ =
+                timeout(MAINTENANCE_INTERVAL - MIN_SURVEY_INTERVAL, self.state.survey_soon.notified()).await;
         }
     }
 
@@ -104,17 +105,19 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         report(check, Condition { is_degraded: true, without_keys: detail.clone(), detail });
     }
 
-    /// Registers the relay, and surveys the tables if that is due.
+    /// Registers the relay's kind, and surveys the tables if that is due.
     async fn renew(&self, surveys: &mut Surveys) {
-        if let Err(error) = self.register().await {
+        let follows = self.role() == Role::Follower;
+        if !follows && let Err(error) = self.register().await {
             debug!(%error, "the relay cannot register in the database");
         }
         if Instant::now() < surveys.next_at {
             return;
         }
-        let surveying = transact!(&self.upkeep, Mode::Read, |tx| {
+        let surveying = transact!(&self.upkeep, if follows { Mode::Scan } else { Mode::Read }, |tx| {
             let started = Instant::now();
-            let mut survey = survey_tables(tx, Some(&self.scope)).await?;
+            let delayed = if follows { leaders::shared_count(tx, self.state.candidate).await? } else { None };
+            let mut survey = survey_tables(tx, Some(&self.scope), delayed).await?;
             if survey.keys.iter().any(|key| key.held > 0) {
                 add_waits(tx, &mut survey.keys).await?;
             }
@@ -126,11 +129,25 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         if survey.needs_migration && !mem::replace(&mut surveys.has_advised, true) {
             warn!("queuey's tables have version 1, in which queue sets share their keys: {MIGRATION_HINT}");
         }
+        let delayed = DelayedRows::of(&survey.queues);
         self.publish_survey(survey, &mut surveys.gauged_queues);
         let waits = longest_standstills(&survey.keys, now_ms());
         surveys.gauged_groups.extend(waits.keys().map(|group| (*group).to_owned()));
         for group in &surveys.gauged_groups {
             set_key_wait(&self.scope, group, waits.get(&**group).copied().unwrap_or_default());
+        }
+        // A relay that has taken over during its survey has only the count of its predecessor.
+        if !follows && self.role() == Role::Leader {
+            self.share(&delayed).await;
+        }
+    }
+
+    async fn share(&self, delayed: &DelayedRows) {
+        let sharing = transact!(&self.upkeep, Mode::Write(LockWait::Brief), |tx| {
+            leaders::share(tx, self.state.candidate, delayed).await
+        });
+        if let Err(error) = sharing.await {
+            debug!(%error, "the relay cannot share its count of the delayed rows");
         }
     }
 

@@ -11,12 +11,7 @@ use uuid::Uuid;
 
 use crate::{
     Result,
-    database::{
-        Transaction, Version,
-        batcher::Shortcut,
-        bulk::{constant, one_of},
-        record,
-    },
+    database::{Transaction, Version, batcher::Shortcut, bulk::one_of, constant, record},
     table::jobs::job_row::owner_column,
 };
 

@@ -7,7 +7,8 @@ use crate::{
     database::{
         Transaction, Version,
         batcher::Shortcut,
-        bulk::{constant, for_keys, join},
+        bulk::{for_keys, join},
+        constant,
     },
     table::once::{
         claims,

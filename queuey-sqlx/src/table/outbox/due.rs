@@ -146,6 +146,25 @@ pub(crate) async fn oldest(
     tx.query(&sql, &values).await
 }
 
+/// Returns a query for the first rows that are due `from` a time on, and appends its values. Each row has its `due_at`, and
+/// the same time as `selected_due_at` if the selection has the row. A filter would need the planner's settings of a scan.
+pub(crate) fn query_of_first<'a>(
+    dialect: Dialect,
+    selection: &'a Selection,
+    from: Option<i64>,
+    limit: u64,
+    values: &mut Vec<Value<'a>>,
+) -> String {
+    let conditions = selection.conditions(dialect, values);
+    values.extend(from.map(Value::from));
+    let start = if from.is_some() { " and due_at >= ?" } else { "" };
+    format!(
+        "select due_at, case when true{conditions} then due_at end as selected_due_at from {} \
+         where due_at <= NOW_MS{start} order by due_at, id limit {limit}",
+        by_due_time(dialect)
+    )
+}
+
 /// Makes rows due at a time of the database. An admitted row then needs a place again.
 pub(crate) async fn postpone(tx: &mut Transaction<'_>, rows: &[i64], due_at: i64) -> Result<()> {
     let statement = format!(

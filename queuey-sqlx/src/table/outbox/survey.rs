@@ -11,6 +11,7 @@ use queuey_core::{
     store::sql_millis as millis,
 };
 
+use super::by_due_time;
 use crate::{
     Result,
     database::{Dialect, Transaction, Version, bulk::join, record, values},
@@ -142,7 +143,7 @@ pub(crate) async fn count_by_queue(
 ) -> Result<Vec<QueueRows>> {
     let now = tx.now().await?;
     let scope = if tx.has(Version::V2Outbox).await? { "scope" } else { "trim(' ')" };
-    let mut queues = BTreeMap::<_, QueueRows>::new();
+    let mut queues = Tally::default();
     // With stale statistics, only an order makes PostgreSQL choose the primary key.
     let order = if tx.dialect == Dialect::Postgres { " order by id" } else { "" };
     let mut after = i64::MIN;
@@ -156,18 +157,49 @@ pub(crate) async fn count_by_queue(
             label_expression(tx.dialect),
             selection.conditions(tx.dialect, &mut values)
         );
-        for (scope, (queue, counts)) in tx.query::<(String, (String, Counts))>(&sql, &values).await? {
+        queues.add(tx.query(&sql, &values).await?, now);
+        after = last;
+    }
+    Ok(queues.0.into_values().collect())
+}
+
+/// Counts like [`count_by_queue`], but reads no delayed row. It needs the tables of version 2, and the settings of a scan.
+pub(crate) async fn count_undelayed(
+    tx: &mut Transaction<'_>,
+    selection: &Selection,
+) -> Result<Vec<QueueRows>> {
+    let now = tx.now().await?;
+    let mut values = Vec::new();
+    let queries = ["<= NOW_MS".to_owned(), format!(">= {HELD}"), "is null".to_owned()].map(|range| {
+        values.extend(values![now, now - millis(QueueRows::LATE_AFTER), HELD]);
+        format!(
+            "select scope, {}, COLUMNS from {} where due_at {range}{} group by 1, 2",
+            label_expression(tx.dialect),
+            by_due_time(tx.dialect),
+            selection.conditions(tx.dialect, &mut values)
+        )
+    });
+    let mut queues = Tally::default();
+    queues.add(tx.query(&queries.join(" union all "), &values).await?, now);
+    Ok(queues.0.into_values().collect())
+}
+
+/// The counts so far, by their scope and their queue.
+#[derive(Default)]
+struct Tally(BTreeMap<(String, String), QueueRows>);
+
+impl Tally {
+    fn add(&mut self, counted: Vec<(String, (String, Counts))>, now: i64) {
+        for (scope, (queue, counts)) in counted {
             let name = (scope.clone(), queue.clone());
-            if queues.len() < MAX_QUEUES || queues.contains_key(&name) {
-                let rows = queues.entry(name).or_default();
+            if self.0.len() < MAX_QUEUES || self.0.contains_key(&name) {
+                let rows = self.0.entry(name).or_default();
                 rows.scope = scope;
                 rows.queue = queue;
                 counts.add_to(rows, now);
             }
         }
-        after = last;
     }
-    Ok(queues.into_values().collect())
 }
 
 impl Counts {

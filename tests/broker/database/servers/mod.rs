@@ -2,6 +2,7 @@
 
 mod once_batches;
 mod relays;
+pub(crate) mod roles;
 pub(crate) mod connections;
 pub(crate) mod contention;
 pub(crate) mod round_trips;

@@ -99,6 +99,21 @@ async fn a_tenant_gets_its_own_tables_from_a_path_with_only_its_schema() {
 }
 
 #[tokio::test]
+async fn the_relay_of_a_tenant_follows_no_leader_of_other_tables() {
+    let mut store = with_version(5).await;
+    store.sql("create schema app").await;
+    let tenant = connect_with(&store.url, "set search_path = app");
+    sqlx::raw_sql(sqlx::AssertSqlSafe(scripts()[1..5].concat())).execute(&tenant).await.unwrap();
+    let _other = Relay::new(store.pool.clone(), memory().await).spawn();
+    eventually("the other relay leads", async || store.count("queuey_leaders").await == 1).await;
+
+    store.pool = connect_with(&store.url, "set search_path = app, public");
+    store.sql("insert into queuey_once (name, token, job_id, expires_at) values ('old', '', '', 1)").await;
+    let _own = Relay::new(store.pool.clone(), memory().await).spawn();
+    eventually("the tenant's old row is deleted", async || store.count("queuey_once").await == 0).await;
+}
+
+#[tokio::test]
 async fn an_enqueue_with_another_search_path_names_the_remedy_and_keeps_the_error_of_the_server() {
     let database = with_version(4).await;
     let store = queuey_sqlx::Store::<Work, Postgres>::without_relay(database.pool.clone(), memory().await);

@@ -1,0 +1,171 @@
+//! Shares the work among the relays of one *kind*: those with the same rows, virtual host and pace.
+//!
+//! The relay with the lease leads. A follower checks for due rows with one cheap read, and polls only if it finds some. A role
+//! affects only the pace, because the locks of the rows decide which relay publishes them.
+
+use std::{sync::atomic::Ordering::Relaxed, time::Duration};
+
+use queuey_core::{Backend, store::sql_millis as millis};
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+use tokio_util::sync::CancellationToken;
+use tracing::{debug, info};
+use uuid::Uuid;
+
+use super::{LAST_STATEMENT_TIMEOUT, MAINTENANCE_INTERVAL, Role};
+use crate::{
+    Error, Result,
+    database::{
+        Database, LockWait, Mode,
+        failure::{Failure, within},
+        transact,
+    },
+    outbox::relay::{Relay, lanes::Pace},
+    table::{
+        leaders,
+        leaders::{Abilities, Candidate, Claim, Outlook},
+    },
+};
+
+/// Time after which a leader that has vanished is replaced.
+const LEASE: Duration = Duration::from_secs(6);
+
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(2);
+
+/// Longest interval of a follower's checks. A leader that has vanished delays a job by no more than this.
+const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
+    /// Returns the identity of a new relay. A leader with another pace would change the latency that its followers have set.
+    pub(super) fn new_candidate(&self) -> Candidate {
+        let mut labels = self.own_labels().unwrap_or_default();
+        labels.sort_unstable();
+        let kind = json!([
+            &*self.scope,
+            labels,
+            self.backend.virtual_host(),
+            self.listens,
+            millis(self.poll_interval)
+        ]);
+        Candidate { kind: Uuid::new_v5(&Uuid::nil(), kind.to_string().as_bytes()), id: Uuid::now_v7() }
+    }
+
+    /// Leads or follows until the stop, and then frees the lease.
+    pub(super) async fn play_roles(&self, stop: &CancellationToken) {
+        if !self.pool.locks_rows() {
+            return;
+        }
+        let playing = async {
+            loop {
+                self.claim().await;
+                match self.role() {
+                    Role::Leader => sleep(RENEWAL_INTERVAL).await,
+                    Role::Follower => self.follow().await,
+                    Role::Alone => sleep(MAINTENANCE_INTERVAL).await,
+                }
+            }
+        };
+        stop.run_until_cancelled(playing).await;
+        if self.role() == Role::Leader {
+            let resigning = transact!(&self.pool, Mode::Write(LockWait::Brief), |tx| {
+                leaders::resign(tx, self.state.candidate).await
+            });
+            let _ = within(LAST_STATEMENT_TIMEOUT, resigning).await;
+        }
+    }
+
+    pub(super) fn role(&self) -> Role {
+        *self.state.role.borrow()
+    }
+
+    pub(super) async fn until_role(&self, is_awaited: impl Fn(Role) -> bool) {
+        // The sender outlives this call.
+        let _ = self.state.role.subscribe().wait_for(|role| is_awaited(*role)).await;
+    }
+
+    async fn claim(&self) {
+        let has_broker = self.has_broker().await;
+        let abilities = Abilities { has_broker, hears_commits: self.state.hears.load(Relaxed) };
+        let claiming = transact!(&self.upkeep, Mode::Write(LockWait::Brief), |tx| {
+            leaders::claim(tx, self.state.candidate, abilities, LEASE).await
+        });
+        let claim = claiming.await.inspect_err(|error| debug!(%error, "the relay cannot claim the lease"));
+        let role = role_after(self.role(), &claim);
+        if self.state.role.send_replace(role) == role {
+            return;
+        }
+        match role {
+            Role::Leader => info!("the relay leads the relays of its rows"),
+            Role::Follower => info!("the relay follows another relay"),
+            Role::Alone => info!(
+                "the relay cannot use the table `queuey_leaders`, and so shares no work with other relays"
+            ),
+        }
+        self.state.sweep_failure.lock().take();
+        self.state.survey_soon.notify_one();
+        self.wake_main();
+    }
+
+    /// Wakes the main task whenever rows are due, until the lease may be free.
+    async fn follow(&self) {
+        loop {
+            self.stream.until_next_check(self.poll_interval.min(MAX_CHECK_INTERVAL)).await;
+            let has_broker = self.has_broker().await;
+            let outlook = self.check(has_broker).await;
+            // The main task also reports a lost broker, and the failures of the database.
+            if !has_broker || !outlook.as_ref().is_ok_and(|outlook| outlook.first_due_at.is_none()) {
+                self.wake_main();
+            }
+            if !outlook.is_ok_and(|outlook| outlook.has_leader) {
+                return;
+            }
+        }
+    }
+
+    async fn check(&self, has_broker: bool) -> Result<Outlook> {
+        let began = Instant::now();
+        let from = self.state.position.lock().start(began);
+        let checking = transact!(&self.upkeep, Mode::Check, |tx| {
+            let selection = self.selection(tx).await?;
+            leaders::check(tx, self.state.candidate, has_broker, &selection, from).await
+        });
+        let outlook = checking.await?;
+        self.state.leader_hears.store(outlook.leader_hears_commits, Relaxed);
+        self.state.position.lock().on_poll(from, outlook.first_due_at, began);
+        Ok(outlook)
+    }
+
+    fn wake_main(&self) {
+        self.state.wake[Pace::Main as usize].notify_one();
+    }
+}
+
+/// Returns the role after a claim. An outage changes no role, or all relays would listen and count when it ends.
+fn role_after(role: Role, claim: &Result<Claim>) -> Role {
+    let may_last = |error: &Error| {
+        error.is_refusal() && !matches!(Failure::of(error), Failure::Locked | Failure::ConnectionLimit)
+    };
+    match claim {
+        Ok(Claim::Won) => Role::Leader,
+        Ok(Claim::Lost) => Role::Follower,
+        Ok(Claim::NoTable) => Role::Alone,
+        Err(error) if may_last(error) => Role::Alone,
+        Err(_) => role,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refused_claim_leaves_no_upkeep_undone_and_an_outage_changes_no_role() {
+        let refusal = |state: &str| Err(Error::of_library("refused", Some(state.to_owned())));
+        for role in [Role::Leader, Role::Follower, Role::Alone] {
+            assert_eq!(role_after(role, &refusal("42501")), Role::Alone);
+            assert_eq!(role_after(role, &refusal("55P03")), role);
+            assert_eq!(role_after(role, &refusal("53300")), role);
+            assert_eq!(role_after(role, &Err(sqlx::Error::PoolTimedOut.into())), role);
+        }
+    }
+}
