@@ -57,7 +57,7 @@ pub use {
     delayed::{DelayedGroup, DelayedMatches, RemovalMeans},
     fleet::job_search::{dead_job, parse_job_id},
     fleet::queue_workers::{describe_silent, paused_keys},
-    queue::{ensure_selectable, is_quorum, is_shard, refuse_delay_queue},
+    queue::{ensure_selectable, is_quorum, is_shard, peek_with_warning, refuse_delay_queue},
     selection::filter::{reason_group, reason_pattern},
     store::backlog::OutboxBacklog,
     store::moving::{OutboxMove, OutboxMovePlan},

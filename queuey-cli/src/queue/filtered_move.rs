@@ -112,12 +112,16 @@ fn print_report(
     outbox.explain();
     explain_shards(&args.from, report.in_shards);
     explain_failures(report);
-    if report.is_partial {
+    if report.is_partial && report.refused.is_none() {
         message!(
             "queuey: further jobs may match, because they arrived after the count or wait behind too many others: repeat the \
              move when workers have run the skipped jobs"
         );
-    } else if report.moved + report.held == 0 && report.skipped > 0 && !outbox.has_rows() {
+    } else if !report.is_partial
+        && report.moved + report.held == 0
+        && report.skipped > 0
+        && !outbox.has_rows()
+    {
         explain_no_match(&args.selection.filter());
     }
     let has_failed = report.is_partial || report.refused.is_some() || outbox.has_failed();

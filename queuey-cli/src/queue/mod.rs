@@ -34,7 +34,8 @@ pub(crate) enum QueueCommand {
     /// jobs
     ///
     /// Filters select some of the jobs, such as one type. The others may gain a delivery, and the move ends after skipping
-    /// 100,000. On a quorum queue, filters need RabbitMQ 4.1 or later, and the management API
+    /// 100,000. On a quorum queue, filters need RabbitMQ 4.0 or later, and the management API. Up to 4.2, the move
+    /// also ends at a skipped job that nears half of its redelivery limit
     Move(Box<move_steps::MoveArgs>),
     /// Deletes a queue after checking that it is no longer used
     ///

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use clap::{Args, value_parser};
 use queuey_core::operate::Operate;
-use queuey_ops::peek;
+use queuey_ops::peek_with_warning;
 use serde_json::json;
 
 use crate::{Context, Exit, Failure, Result, output::format_count, shards, time::format_time};
@@ -36,7 +36,12 @@ pub(crate) async fn run(args: &PeekArgs, context: &Context) -> Result<Exit> {
     let management = context.management()?;
     let mut columns = COLUMNS.to_vec();
     columns.extend(args.payload.then_some("payload"));
-    for letter in peek(&backend, Some(&management), &args.queue, args.limit).await? {
+    let (letters, warning) = peek_with_warning(&backend, Some(&management), &args.queue, args.limit).await?;
+    // Warn first, because the reader of the output may close it early.
+    if let Some(warning) = &warning {
+        message!("queuey: {warning}");
+    }
+    for letter in letters {
         let info = &letter.info;
         let mut object = json!({
             "id": info.id, "type": info.job_type, "attempt": letter.envelope.as_ref().map(|job| job.attempt),
@@ -54,5 +59,5 @@ pub(crate) async fn run(args: &PeekArgs, context: &Context) -> Result<Exit> {
             format_count(ready)
         );
     }
-    Ok(Exit::Done)
+    Ok(if warning.is_some() { Exit::PartlyDone } else { Exit::Done })
 }

@@ -16,10 +16,14 @@ use crate::{
         shards::{listed_or_recorded, total_ready},
         version::major_and_minor,
     },
+    queue::read_limit::ReadLimit,
 };
 
 /// Returns the first jobs of a queue that workers consume, at most `limit`. The jobs keep their positions in
 /// the queue, but each has one more delivery, which counts as a redelivery.
+///
+/// On a quorum queue of RabbitMQ 4.0 to 4.2, the result ends with the first job whose count nears half of its
+/// redelivery limit. The function then logs a warning, because each further call adds a redelivery to one job.
 ///
 /// # Errors
 ///
@@ -28,7 +32,7 @@ use crate::{
 /// - [`Error::InUse`] if another scan reads the queue.
 /// - [`Error::Backend`] if workers consume a classic queue and the management API can't be used. Only that
 ///   API can read such a queue.
-/// - [`Error::Backend`] for a quorum queue if the broker is older than 4.1, or its version is unknown. An
+/// - [`Error::Backend`] for a quorum queue if the broker is older than 4.0, or its version is unknown. An
 ///   older broker would requeue the jobs at the back of the queue, and drop them at the delivery limit.
 pub async fn peek(
     backend: &Arc<dyn Operate>,
@@ -36,23 +40,60 @@ pub async fn peek(
     queue: &str,
     limit: u64,
 ) -> Result<Vec<Letter>> {
+    let (letters, warning) = peek_with_warning(backend, management, queue, limit).await?;
+    if let Some(warning) = warning {
+        tracing::warn!("{warning}");
+    }
+    Ok(letters)
+}
+
+/// Reads like [`peek`], but returns the warning of an early stop instead of logging it.
+///
+/// # Errors
+///
+/// The errors of [`peek`].
+pub async fn peek_with_warning(
+    backend: &Arc<dyn Operate>,
+    management: Option<&Management>,
+    queue: &str,
+    limit: u64,
+) -> Result<(Vec<Letter>, Option<String>)> {
     if let Some(why) = harm_of_reading(&**backend, management, queue, "peeking").await? {
         return Err(Error::backend(why));
     }
+    let read_limit = read_limit(&**backend, management, queue).await?;
+    let is_classic = read_limit.is_none();
     let mut reading = match backend.read(queue).await {
-        Err(Error::InUse { .. }) if backend.level(queue).await?.consumers > 0 => {
-            return peek_via_management(management, queue, limit).await;
+        // Consumers don't block the read of a quorum queue, on which the API's reject would count as a delivery.
+        Err(Error::InUse { .. }) if is_classic && backend.level(queue).await?.consumers > 0 => {
+            return Ok((peek_via_management(management, queue, limit).await?, None));
         }
         reading => reading?,
     };
     let mut letters = Vec::new();
-    while (letters.len() as u64) < limit
+    let mut warning = None;
+    while warning.is_none()
+        && (letters.len() as u64) < limit
         && let Some(read) = reading.next().await?
     {
-        letters.push(Letter::from_message(read.message));
+        let letter = Letter::from_message(read.message);
+        warning = read_limit.and_then(|read_limit| read_limit.warning(queue, &letter));
+        letters.push(letter);
     }
     reading.end().await;
-    Ok(letters)
+    Ok((letters, warning))
+}
+
+/// Returns the limit of a quorum queue, and `None` for a classic queue.
+pub(super) async fn read_limit(
+    backend: &dyn Operate,
+    management: Option<&Management>,
+    queue: &str,
+) -> Result<Option<ReadLimit>> {
+    if !is_quorum(backend, management, queue).await? {
+        return Ok(None);
+    }
+    Ok(Some(ReadLimit::of(management, queue).await))
 }
 
 /// Returns the reason why the jobs of a queue must not be read and requeued, if there is one. `reading` names that action.
@@ -82,7 +123,7 @@ pub(super) async fn harm_of_reading(
     if is_quorum && !supports_quorum_peek(management).await {
         return Ok(Some(format!(
             "`{queue}` is a quorum queue, and {reading} counts towards the delivery limit at which the broker drops a job: \
-             {reading} needs RabbitMQ 4.1 or later, and the management API to check the version"
+             {reading} needs RabbitMQ 4.0 or later, and the management API to check the version"
         )));
     }
     Ok(None)
@@ -128,11 +169,11 @@ pub async fn is_quorum(
     Ok(kind.is_some_and(|kind| kind.found.as_deref() == Some("quorum")))
 }
 
-/// Returns `true` if the broker is known to be RabbitMQ 4.1 or later.
+/// Returns `true` if the broker is known to be RabbitMQ 4.0 or later.
 async fn supports_quorum_peek(management: Option<&Management>) -> bool {
     let Some(api) = management else { return false };
     let Ok(overview) = api.overview().await else { return false };
-    overview.rabbitmq_version.as_deref().and_then(major_and_minor) >= Some((4, 1))
+    overview.rabbitmq_version.as_deref().and_then(major_and_minor) >= Some((4, 0))
 }
 
 /// Returns `true` if `queue` has the name of a shard, and a state queue.

@@ -27,7 +27,10 @@ use crate::{
         rate::Throttle, sweep,
     },
     delayed_in_place, is_quorum, is_shard,
-    queue::peek::{count_ready, harm_of_reading, refuse_delay_queue},
+    queue::{
+        peek::{count_ready, harm_of_reading, read_limit, refuse_delay_queue},
+        read_limit::ReadLimit,
+    },
     topology::delay_queues_of,
 };
 
@@ -98,7 +101,8 @@ impl Move {
 
     /// Moves only the ready jobs that match, and ends after skipping 100,000 others, or fewer if the broker is short of memory.
     /// A skipped job keeps its attempts, but may gain a delivery.
-    /// For a quorum queue, `api` must show RabbitMQ 4.1 or later. Default: all jobs.
+    /// For a quorum queue, `api` must show RabbitMQ 4.0 or later. Up to 4.2, the move also ends at the first skipped job
+    /// whose count nears half of its redelivery limit, and [`MoveReport::refused`] says so. Default: all jobs.
     ///
     /// Such a move takes neither a rate nor delayed jobs. [`DelayedJobs::move_to`](crate::DelayedJobs::move_to) moves those.
     pub fn filter(self, filter: Filter, api: impl Into<Option<Management>>) -> Self {
@@ -138,7 +142,8 @@ pub struct MoveReport {
     /// They stay, and may be on the other queue as well. Includes messages without an id that equal a moved
     /// message after a broker error.
     pub unconfirmed: u64,
-    /// Error of the first publish that definitely failed, or else of counting `delayed_in_place`.
+    /// Error of the first publish that definitely failed, or else of counting `delayed_in_place`. If a move with a
+    /// filter has stopped at a job near its redelivery limit, the warning comes first.
     pub refused: Option<String>,
     /// Number of ready jobs that the [filter](Move::filter) has skipped. They count as `remaining` until a worker takes them.
     pub skipped: u64,
@@ -177,11 +182,13 @@ pub async fn relocate(
         )));
     }
     refuse_delay_queue(&**backend, &request.from).await?;
+    let mut skip_limit = None;
     if !request.filter.is_empty() {
         if holds.is_some() || request.rate.is_some() {
             return Err(Error::backend("a move with a filter takes neither a rate nor delayed jobs"));
         }
         ensure_selectable(&**backend, request.management.0.as_ref(), &request.from).await?;
+        skip_limit = read_limit(&**backend, request.management.0.as_ref(), &request.from).await?;
     }
     let mut to = request.to.clone();
     backend.level(&to.name).await?;
@@ -203,6 +210,8 @@ pub async fn relocate(
         selected: 0,
         skipped: 0,
         max_skipped,
+        read_limit: skip_limit,
+        warning: None,
         is_partial: false,
         unconfirmed: 0,
         unconfirmed_bodies: HashSet::new(),
@@ -243,7 +252,10 @@ pub async fn relocate(
         }
         let remaining = backend.level(&request.from).await?.ready;
         if mover.moved == before || remaining == 0 || request.is_restricted() || progress.is_stopped() {
-            let Mover { moved, held, unconfirmed, ambiguous, refused, skipped, is_partial, .. } = mover;
+            let Mover { moved, held, unconfirmed, ambiguous, refused, warning, skipped, is_partial, .. } =
+                mover;
+            let refused =
+                warning.into_iter().chain(refused).reduce(|first, second| format!("{first}; {second}"));
             let unconfirmed = unconfirmed + ambiguous;
             let mut report = MoveReport {
                 moved,
@@ -342,6 +354,10 @@ struct Mover<'a> {
     /// Number of jobs that the filter has skipped in this pass.
     skipped: u64,
     max_skipped: u64,
+    /// `None` without a filter, and for a classic queue.
+    read_limit: Option<ReadLimit>,
+    /// The reason for a stop at a job that nears the `read_limit`.
+    warning: Option<String>,
     is_partial: bool,
     unconfirmed: u64,
     /// Bodies of the jobs that were sent and not confirmed. Later passes skip them.
@@ -367,6 +383,17 @@ impl Mover<'_> {
                 Ok(left)
             }
         }
+    }
+
+    /// Leaves a job that doesn't match the filter, and decides if the move continues.
+    fn skip(&mut self, letter: &Letter) -> Selection {
+        self.warning = self.read_limit.and_then(|limit| limit.warning(&self.request.from, letter));
+        if self.warning.is_none() && self.skipped < self.max_skipped {
+            self.skipped += 1;
+            return Selection::Keep;
+        }
+        self.is_partial = true;
+        Selection::Stop
     }
 }
 
@@ -396,12 +423,7 @@ impl LetterProcessor for Mover<'_> {
             return Selection::Stop;
         }
         if !self.request.filter.matches_waiting(letter) {
-            if self.skipped == self.max_skipped {
-                self.is_partial = true;
-                return Selection::Stop;
-            }
-            self.skipped += 1;
-            return Selection::Keep;
+            return self.skip(letter);
         }
         if self.unconfirmed_bodies.contains(&letter.message.body) || self.request.is_too_new(letter) {
             self.is_partial |= self.reads_once();

@@ -3,7 +3,8 @@
 //! Only messages to remove are acked. Closing the channel requeues the rest in order, whereas a nack changes
 //! the order on RabbitMQ 3.10. A quorum queue treats the close as a consumer crash, and counts it towards its
 //! delivery limit. From 4.3 on, a nack keeps the order and isn't counted, so the scan nacks there (observed
-//! on 3.10, 4.0 and 4.3).
+//! on 3.10, 4.0 and 4.3). On 4.0 to 4.2, a scan of jobs therefore starts with small windows, and reports each
+//! job's count, so that its caller can stop in time.
 //!
 //! Scanned messages stay unacknowledged. A fixed prefetch would therefore stop the scan, and an unlimited
 //! prefetch would load the whole queue at once. So the scan uses *windows*: when a consumer's prefetch is
@@ -35,7 +36,7 @@ use tokio::time::Instant;
 use super::{
     message::from_amqp,
     queue_level::{level, operator_error},
-    windows::{FIRST_WINDOW_SIZE, MAX_WINDOWS, next_window_size},
+    windows::{CAUTIOUS_WINDOW_SIZES, FIRST_WINDOW_SIZE, MAX_WINDOWS, next_window_size},
 };
 use crate::{
     amqp::{
@@ -64,6 +65,9 @@ pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Time without a delivery after which the scan checks whether another client has emptied the queue.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Property in which a cautious scan reports the earlier deliveries of a job, if it has any. A publish ignores it.
+const DELIVERY_COUNT_PROPERTY: &str = "delivery-count";
+
 /// One scan of a queue from its head. Messages stay in the queue unless they are removed.
 pub(crate) struct QueueBrowser {
     live: Arc<LiveConnection>,
@@ -83,6 +87,8 @@ pub(crate) struct QueueBrowser {
     first: Option<Read>,
     /// True if a nack doesn't count towards the delivery limit. Detected by [`HEADER_ACQUIRED_COUNT`].
     nack_is_uncounted: bool,
+    /// True for a queue of jobs on RabbitMQ 4.0 to 4.2, where each prefetched job gains a redelivery.
+    is_cautious: bool,
     /// Channel of [`probe_waiting`](Self::probe_waiting), because a refusal closes its channel.
     probes: Option<Channel>,
     /// False once a probe has failed, for example for lack of permission.
@@ -101,18 +107,21 @@ struct Window {
 }
 
 impl QueueBrowser {
-    /// Connects, locks the queue and starts a scan.
+    /// Connects, locks the queue and starts a scan. `has_jobs` is `false` for a dead-letter queue.
     ///
     /// # Errors
     ///
     /// [`Error::NoQueue`], [`Error::InUse`], or a permission or connection error.
-    pub(crate) async fn open(dialler: &Dialler, queue: &str) -> Result<Self> {
+    pub(crate) async fn open(dialler: &Dialler, queue: &str, has_jobs: bool) -> Result<Self> {
         let queue = short_name(queue)?;
         let live = dialler.dial().await?;
+        let is_cautious = has_jobs && matches!(live.node_version(), Some((4, 0..=2)));
         let until = Instant::now() + LOCK_TIMEOUT;
         let mut has_waited = false;
         let browser = loop {
-            match unless_lost(&live, Self::open_on(live.clone(), queue.clone(), has_waited)).await {
+            match unless_lost(&live, Self::open_on(live.clone(), queue.clone(), has_waited, is_cautious))
+                .await
+            {
                 Err(Error::InUse { .. }) if Instant::now() < until => {
                     // This fails if another scan already waits, which has the same effect.
                     live.while_connected(lock_queue(&live, &queue, Auxiliary::NextScan)).await;
@@ -129,7 +138,12 @@ impl QueueBrowser {
     }
 
     /// Locks the queue and starts a scan on an existing connection.
-    async fn open_on(live: Arc<LiveConnection>, queue: ShortString, has_waited: bool) -> Result<Self> {
+    async fn open_on(
+        live: Arc<LiveConnection>,
+        queue: ShortString,
+        has_waited: bool,
+        is_cautious: bool,
+    ) -> Result<Self> {
         lock_queue(&live, &queue, Auxiliary::Scan).await?;
         let mut ready = level(&live, &queue).await?.ready;
         // The broker may still be requeuing the messages of the previous scan.
@@ -144,9 +158,10 @@ impl QueueBrowser {
         }
         let mut arguments = FieldTable::default();
         arguments.insert(ARG_CONSUMER_TIMEOUT.into(), AMQPValue::LongLongInt(CONSUMER_TIMEOUT_MS));
+        let size = if is_cautious { CAUTIOUS_WINDOW_SIZES[0] } else { FIRST_WINDOW_SIZE };
         let open = async |arguments: &FieldTable| {
             let channel = live.channel().await?;
-            let window = Window::open(&channel, &queue, 0, FIRST_WINDOW_SIZE, arguments).await?;
+            let window = Window::open(&channel, &queue, 0, size, arguments).await?;
             Ok((channel, window))
         };
         let mut opened = open(&arguments).await;
@@ -168,6 +183,7 @@ impl QueueBrowser {
             arguments,
             first: None,
             nack_is_uncounted: false,
+            is_cautious,
             probes: None,
             may_probe: true,
         })
@@ -205,7 +221,10 @@ impl QueueBrowser {
                     self.nack_is_uncounted |=
                         headers.is_some_and(|headers| headers.contains_key(HEADER_ACQUIRED_COUNT));
                     let count = ReceivedHeaders::of(&delivery.properties).delivery_count.unwrap_or(0);
-                    let message = from_amqp(&delivery.properties, delivery.data);
+                    let mut message = from_amqp(&delivery.properties, delivery.data);
+                    if self.is_cautious && count > 0 {
+                        message.properties.insert(DELIVERY_COUNT_PROPERTY.to_owned(), count.into());
+                    }
                     return Ok(Some((Read::new(delivery.delivery_tag, message), count)));
                 }
                 Ok(Some(Err(error))) => return Err(operator_error(&error, &self.queue)),
@@ -225,8 +244,14 @@ impl QueueBrowser {
         let tag = self.window.consumer.tag();
         let cancelled = self.channel.basic_cancel(tag, BasicCancelOptions::default()).await;
         cancelled.map_err(|error| operator_error(&error, &self.queue))?;
-        let size =
-            next_window_size(self.windows, self.ready - self.delivered, self.bytes / self.delivered.max(1));
+        let size = match CAUTIOUS_WINDOW_SIZES.get(self.windows) {
+            Some(&size) if self.is_cautious => size,
+            _ => next_window_size(
+                self.windows,
+                self.ready - self.delivered,
+                self.bytes / self.delivered.max(1),
+            ),
+        };
         let opening = Window::open(&self.channel, &self.queue, self.windows, size, &self.arguments);
         self.window = opening.await.map_err(|error| consume_error(&error, &self.queue))?;
         self.window.first = self.delivered + 1;

@@ -6,6 +6,10 @@ pub(super) const MAX_WINDOWS: usize = 30;
 /// Prefetch of a scan's first consumer: enough for most queues, and small enough for large messages.
 pub(super) const FIRST_WINDOW_SIZE: u16 = 1_000;
 
+/// Prefetch of the first consumers if each prefetched job gains a redelivery. A scan that stops at its first job then
+/// spares all others.
+pub(super) const CAUTIOUS_WINDOW_SIZES: [u16; 5] = [1, 9, 40, 200, FIRST_WINDOW_SIZE];
+
 /// Target for the memory of the messages that each consumer after the first prefetches.
 pub(crate) const MAX_WINDOW_BYTES: u64 = 32 * 1024 * 1024;
 

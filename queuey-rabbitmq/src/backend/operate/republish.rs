@@ -1,6 +1,6 @@
 //! Republishes dead letters that were read often, to reset their delivery count.
 //!
-//! On RabbitMQ 3.10 and 4.0, every read of a quorum queue counts towards its delivery limit. On 4.3, only a
+//! Up to RabbitMQ 4.2, every read of a quorum queue counts towards its delivery limit. On 4.3, only a
 //! read whose process is killed counts. Since 4.0, a queue without an explicit limit drops a message after 20
 //! redeliveries. queuey declares an unreachable limit, but an operator may have created the queue, or lowered
 //! the limit with a policy that AMQP doesn't show.
@@ -34,9 +34,10 @@ impl RabbitMqBackend {
     /// Opens a browser on a queue. Republishes dead letters first if the oldest has a high delivery count.
     pub(super) async fn open_browser(&self, queue: &str) -> Result<QueueBrowser> {
         let dialler = self.0.dialler.named("scan");
-        let mut browser = QueueBrowser::open(&dialler, queue).await?;
+        let has_jobs = !self.0.context.topology.is_dead_queue(queue);
+        let mut browser = QueueBrowser::open(&dialler, queue, has_jobs).await?;
         let returns = browser.first_delivery_count().await?;
-        if returns < REPUBLISH_AT_DELIVERY_COUNT || !self.0.context.topology.is_dead_queue(queue) {
+        if returns < REPUBLISH_AT_DELIVERY_COUNT || has_jobs {
             return Ok(browser);
         }
         let renewed = self.republish_all(&mut browser, queue).await;
@@ -53,7 +54,7 @@ impl RabbitMqBackend {
             }
             Err(error) => return Err(scan_refusal(queue, returns, &error)),
         }
-        QueueBrowser::open(&dialler, queue).await
+        QueueBrowser::open(&dialler, queue, has_jobs).await
     }
 
     /// Resets the delivery counts in `queue`, which `browser` reads. Republishes all messages in order to the

@@ -239,3 +239,41 @@ async fn pause_and_resume_report_that_the_broker_blocks_publishers() {
         assert!(ran.code == 6 && ran.talk.contains("blocks publishers"), "{}: {}", ran.code, ran.talk);
     }
 }
+
+mod each_version {
+    use queuey_broker_tests::{Admin, broker_version};
+
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn repeated_peeks_and_filtered_moves_stop_at_the_first_endangered_job() {
+        let node = Node::options().management().start().await;
+        let (url, api) = (node.url(), node.management_url());
+        let backend = queuey::RabbitMqBackend::connect(url).await.unwrap();
+        for (queue, command, refusal) in [
+            ("peeked", "queue peek peeked --count-a-delivery", 1),
+            ("moved", "queue move moved moved.parked --type other --yes", 5),
+        ] {
+            backend.declare(&[QueueConfig::production(queue).redelivery_limit(8)]).await.unwrap();
+            let jobs = Vec::from_iter((0..8).map(|_| Envelope::raw("job", queue, Default::default())));
+            assert!(backend.publish_many(&jobs).await.iter().all(Result::is_ok));
+            let (codes, redeliveries) = match broker_version(url) {
+                (..4, _) => ([refusal; 4], 0..=0),
+                // Two commands read all jobs, and each further one reads a single job.
+                (4, ..3) => ([0, 0, 4, 4], 18..=18),
+                _ => ([0; 4], 0..=8),
+            };
+            let admin = Admin::new(url);
+            for code in codes {
+                let ran = run(url, &Vec::from_iter(command.split(' ').chain(["--mgmt-url", &api]))).await;
+                assert_eq!((ran.code, ran.talk.contains("don't repeat")), (code, code == 4), "{}", ran.talk);
+                eventually("the jobs are back", async || admin.ready(queue).await == 8).await;
+            }
+            let count = |job: &queuey_broker_tests::Message| {
+                job.properties.headers().as_ref()?.inner().get("x-delivery-count")?.as_long_long_int()
+            };
+            let counts = Vec::from_iter(admin.take_all(queue).await.iter().filter_map(count));
+            assert!(redeliveries.contains(&counts.iter().sum::<i64>()), "{queue}: {counts:?}");
+        }
+    }
+}

@@ -32,7 +32,7 @@ impl Broker {
     async fn start() -> Self {
         let node = Node::options().management().start().await;
         let backend = queuey::connect(node.url()).await.unwrap();
-        let queues = [QueueConfig::new("quorum").kind(QueueKind::Quorum), QueueConfig::new("classic")];
+        let queues = [quorum_queue(), QueueConfig::new("classic")];
         backend.declare(&queues).await.unwrap();
         let cli = Cli { broker: Some(node.url().to_owned()), ..Cli::without_database() };
         let broker = Broker { admin: Admin::new(node.url()), node, backend, cli };
@@ -105,6 +105,11 @@ impl Broker {
             .await;
         self.take(level).await
     }
+}
+
+fn quorum_queue() -> QueueConfig {
+    // Before RabbitMQ 4.3, a move that is often killed and repeated would stop near the default limit.
+    QueueConfig::new("quorum").kind(QueueKind::Quorum).redelivery_limit(100)
 }
 
 fn job(queue: &str) -> Envelope {
@@ -225,7 +230,7 @@ async fn a_killed_move_with_a_filter_loses_no_job_and_leaves_the_others() {
         let parked = format!("{queue}.parked");
         let api = broker.node.management_url();
         let park = format!("queue move {queue} {parked} --type wrong --yes --mgmt-url {api}");
-        if queue == "quorum" && broker_version(broker.node.url()) < (4, 1) {
+        if queue == "quorum" && broker_version(broker.node.url()) < (4, 0) {
             assert_has(&broker.cli.run(&park, 5).await.err, &["without a filter"]);
             assert_eq!(broker.take(queue).await.len(), jobs.len());
             continue;
@@ -284,7 +289,7 @@ async fn a_job_that_crashed_readers_push_out_of_its_level_does_not_arrive_early(
     for is_in_place in [false, true] {
         let options = RabbitMqOptions::default().retry_in_place(is_in_place);
         let backend = RabbitMqBackend::with_options(broker.node.url(), options).await.unwrap();
-        let queue = QueueConfig::new("quorum").kind(QueueKind::Quorum);
+        let queue = quorum_queue();
         backend.declare(std::slice::from_ref(&queue)).await.unwrap();
         let due_ms = now_ms() + 3_000;
         backend.publish(&job("quorum"), Some(Duration::from_secs(3))).await.unwrap();
