@@ -13,6 +13,9 @@ use tracing::{info, warn};
 
 use super::Shared;
 
+/// Part of the product's name in the greeting of a supported broker.
+const PRODUCT: &str = "RabbitMQ";
+
 /// First version of RabbitMQ whose quorum queues deliver strictly by priority.
 const STRICT_PRIORITIES: (u32, u32) = (4, 3);
 
@@ -29,13 +32,16 @@ const CONSUMER_ACK_TIMEOUTS: (u32, u32) = (4, 3);
 pub(super) struct Server {
     /// Major and minor version. `None` for another product, and if the greeting was unreadable.
     version: OnceLock<Option<(u32, u32)>>,
+    /// True once the broker's product has been checked.
+    is_product_checked: AtomicBool,
     /// True from the greeting of an older broker until the warning.
     must_warn_of_priorities: AtomicBool,
 }
 
 impl Shared {
-    /// Logs the broker's product and version once, if one of `queues` depends on them.
+    /// Warns once of another product than RabbitMQ. Logs the version once, if one of `queues` depends on it.
     pub(super) fn identify_server(&self, queues: &[QueueConfig]) {
+        self.warn_of_other_product();
         let is_needed = queues.iter().any(|queue| queue.production || queue.ack_timeout.is_some());
         if is_needed
             && self.server.version.get().is_none()
@@ -47,6 +53,23 @@ impl Shared {
                     "`ack_timeout` needs RabbitMQ 3.12 or later: 3.10 and 3.11 use the node's `consumer_timeout`"
                 );
             }
+        }
+    }
+
+    fn warn_of_other_product(&self) {
+        let Some(live) = self.services.connection.state().live else { return };
+        // An unreadable greeting says nothing about the product.
+        if live.intercepted.greeting.get().is_none() || self.server.is_product_checked.swap(true, Relaxed) {
+            return;
+        }
+        let product = live.node_property("product").unwrap_or("");
+        let version = live.node_property("version").unwrap_or("");
+        if !product.contains(PRODUCT) {
+            warn!(
+                ?product,
+                ?version,
+                "the broker is not RabbitMQ; queuey is untested with it, and may lose jobs"
+            );
         }
     }
 
@@ -69,18 +92,10 @@ impl Shared {
         }
         let live = self.services.connection.state().live?;
         let identify = || {
-            // An unreadable greeting says nothing about the product.
-            live.intercepted.greeting.get()?;
-            let product = live.node_property("product").unwrap_or("");
-            let version = live.node_property("version").unwrap_or("");
-            if !product.contains("RabbitMQ") {
-                warn!(
-                    ?product,
-                    ?version,
-                    "the broker is not RabbitMQ; queuey is untested with it, and may lose jobs"
-                );
+            if !live.node_property("product")?.contains(PRODUCT) {
                 return None;
             }
+            let version = live.node_property("version").unwrap_or("");
             info!(version, "the broker is RabbitMQ");
             let version = live.node_version().unwrap_or_default();
             self.server.must_warn_of_priorities.store(version < STRICT_PRIORITIES, Relaxed);

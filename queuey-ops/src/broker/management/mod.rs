@@ -309,7 +309,8 @@ impl Management {
     pub(crate) async fn messages(&self, queue: &str, limit: u64) -> Result<Vec<Message>, ManagementError> {
         let name = utf8_percent_encode(queue, NON_ALPHANUMERIC);
         let path = format!("queues/{}/{name}/get", self.encoded_vhost());
-        let body = json!({ "count": limit, "ackmode": "ack_requeue_true", "encoding": "base64" });
+        // LavinMQ removes the messages with `ack_requeue_true`. On a classic queue of RabbitMQ, both modes act alike.
+        let body = json!({ "count": limit, "ackmode": "reject_requeue_true", "encoding": "base64" });
         let fetched: Vec<FetchedMessage> =
             self.request(&path, "the messages of the queue", Some(body)).await?;
         Ok(fetched.into_iter().filter_map(FetchedMessage::into_message).collect())

@@ -1,6 +1,6 @@
-//! Warnings of `build()` that depend on the state of the broker.
+//! Warnings of a start that depend on the state of the broker.
 
-use queuey::prelude::*;
+use queuey::{Backend, QueueConfig, RabbitMqBackend, prelude::*};
 use queuey_broker_tests::{Node, captured_at};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
@@ -36,4 +36,18 @@ async fn a_worker_with_a_daily_quota_is_built_during_an_alarm() {
     node.memory_alarm(true).await;
     assert!(build(&node).await.contains("whole quota"));
     node.memory_alarm(false).await;
+}
+
+#[tokio::test]
+async fn a_start_on_another_product_warns_once_without_the_production_defaults() {
+    let node = Node::options().start().await;
+    let set = |properties| format!("application:set_env(rabbit, server_properties, {properties}).");
+    node.ctl(&["eval", &set(r#"[{product, "OtherMQ"}]"#)]).await;
+    let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
+    node.ctl(&["eval", &set("[]")]).await;
+    let (log, _guard) = captured_at("queuey_rabbitmq=warn");
+    for queue in ["first", "second"] {
+        backend.declare(&[QueueConfig::new(queue)]).await.unwrap();
+    }
+    assert_eq!(log.lines_with(&["is not RabbitMQ", "OtherMQ"]), 1, "{}", log.text());
 }
