@@ -70,7 +70,8 @@ pub(crate) async fn log_for_queue(
         Some(log) => Some(log.clone()),
         None => Fleet::log_of(&**backend, queue).await?,
     };
-    let why = "it has no control log: its workers need `WorkerBuilder::control(true)`, and must have been started once";
+    let why = "it has no control log: its workers need `WorkerBuilder::control(true)`, and must have been started once; \
+               workers with `pause_by_markers()` follow only `queue pause` and `queue resume` with `--marker`";
     log.ok_or_else(|| Failure::new(Exit::Failed, format!("{queue}: {why}")))
 }
 

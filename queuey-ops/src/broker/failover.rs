@@ -5,9 +5,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use queuey_core::backend::shard_owner;
 use queuey_syntax::auxiliary::{Auxiliary, SHARD_PATTERN, SINGLE_CONSUMER_PATTERN};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::broker::{
     management::{Policy, QueueSeen},
@@ -24,6 +25,9 @@ const POLICY_NAME: &str = "queuey-failover";
 
 /// Maximum number of queue names in a warning.
 const MAX_NAMES: usize = 3;
+
+/// Characters that are percent-encoded in a path of the management API.
+const ENCODED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-');
 
 /// The queues and policies of a virtual host.
 pub(crate) struct Host<'a> {
@@ -67,7 +71,7 @@ pub(crate) fn warnings(host: &Host<'_>, planned: &[String]) -> Vec<String> {
             true => exact_pattern(affected.iter().chain(covered).copied()),
             false => SINGLE_CONSUMER_PATTERN.to_owned(),
         };
-        describe(affected, &command(host.name, name, &pattern, *current, (KEY, RECOMMENDED_TIMEOUT_MS)))
+        describe(affected, &remedy(host.name, name, &pattern, *current, (KEY, RECOMMENDED_TIMEOUT_MS)))
     });
     described.collect()
 }
@@ -91,8 +95,9 @@ fn exact_pattern<'a>(queues: impl Iterator<Item = &'a str>) -> String {
     format!("^({})$", Vec::from_iter(patterns.collect::<BTreeSet<_>>()).join("|"))
 }
 
-/// Builds the command for a policy that outranks `current`, and adds one key to its keys.
-pub(super) fn command(
+/// Says how to set a policy that outranks `current`, and adds one key to its keys. A hosted broker has no `rabbitmqctl`,
+/// so the text also has the request for the management API.
+pub(super) fn remedy(
     vhost: &str,
     name: &str,
     pattern: &str,
@@ -102,17 +107,22 @@ pub(super) fn command(
     let mut definition = current.map(|policy| policy.definition.clone()).unwrap_or_default();
     definition.insert(key.to_owned(), value.into());
     let priority = current.map_or(0, |policy| policy.priority.saturating_add(1).max(0));
+    let body = json!({ "pattern": pattern, "definition": definition, "apply-to": "quorum_queues", "priority": priority });
+    let path = [vhost, name].map(|part| utf8_percent_encode(part, ENCODED).to_string()).join("/");
     let words = [vhost, name, pattern, &Value::Object(definition).to_string()].map(shell_word).join(" ");
-    format!("rabbitmqctl set_policy -p {words} --apply-to quorum_queues --priority {priority}")
+    format!(
+        "run `rabbitmqctl set_policy -p {words} --apply-to quorum_queues --priority {priority}`, or send \
+         `PUT /api/policies/{path}` with `{body}` to the management API"
+    )
 }
 
-fn describe(queues: &[&str], command: &str) -> String {
+fn describe(queues: &[&str], remedy: &str) -> String {
     let shown: Vec<_> = queues.iter().take(MAX_NAMES).map(|name| format!("`{name}`")).collect();
     let more = match queues.len() - shown.len() {
         0 => String::new(),
         more => format!(" and {more} more"),
     };
-    format!("the failure of a node can stop {}{more} for over a minute: run `{command}`", shown.join(", "))
+    format!("the failure of a node can stop {}{more} for over a minute: {remedy}", shown.join(", "))
 }
 
 /// Quotes `word` for a POSIX shell, if necessary.
@@ -153,10 +163,15 @@ mod tests {
             [queue("q.cron", "quorum", None), queue("c.cron", "classic", None), queue("x", "quorum", None)];
         let found = warnings(&Host { name: "/", queues: &queues, policies: &[] }, &["q.s1.0".to_owned()]);
         let command = r#"rabbitmqctl set_policy -p / queuey-failover '\.(rate-permits|cron|s\d+\.\d+|intake\..+)$' '{"consumer-disconnected-timeout":2000}' --apply-to quorum_queues --priority 0"#;
-        assert_eq!(
-            found,
-            [format!("the failure of a node can stop `q.cron`, `q.s1.0` for over a minute: run `{command}`")]
-        );
+        let [found] = &found[..] else { panic!("{found:?}") };
+        let start =
+            format!("the failure of a node can stop `q.cron`, `q.s1.0` for over a minute: run `{command}`");
+        let request = Vec::from_iter(found.strip_prefix(&start).expect(found).split('`'));
+        assert_eq!(request[1], "PUT /api/policies/%2F/queuey-failover");
+        let body = json!({
+            "pattern": SINGLE_CONSUMER_PATTERN, "definition": { KEY: 2_000 }, "apply-to": "quorum_queues", "priority": 0,
+        });
+        assert_eq!(serde_json::from_str::<Value>(request[3]).unwrap(), body);
     }
 
     #[test]

@@ -6,7 +6,7 @@ use queuey_syntax::auxiliary::{Auxiliary, LEVEL_INFIX};
 use regex::Regex;
 
 use super::{
-    failover::{Host, command},
+    failover::{Host, remedy},
     management::Policy,
     policy_scope::PolicyScope,
     version::major_and_minor,
@@ -87,7 +87,7 @@ impl<'a> Levels<'a> {
             }
             None => format!("no policy lifts the `{KEY}` of the delay levels"),
         };
-        format!("{cause}: run `{}`", command(self.vhost, &name, &pattern, current, (KEY, RECOMMENDED_LIMIT)))
+        format!("{cause}: {}", remedy(self.vhost, &name, &pattern, current, (KEY, RECOMMENDED_LIMIT)))
     }
 }
 

@@ -32,7 +32,7 @@ fn check_replicas(queue: &QueueSeen, nodes: &[Node], vhost: &str) -> Vec<Finding
     let findings = lacking.map(|node| {
         let words = [vhost, name, node].map(shell_word).join(" ");
         let detail = format!(
-            "workers on node {node} can't read `{name}`, because the node has no replica: run `rabbitmq-streams add_replica -p {words}`"
+            "workers on node {node} can't read `{name}`, because the node has no replica: run `rabbitmq-streams add_replica -p {words}`, or ask the broker's provider to run it"
         );
         finding(Severity::Warning, "streams", detail)
     });
@@ -75,7 +75,7 @@ mod tests {
             stream("events", json!(["a"])),
         ]));
         let [found] = &found[..] else { panic!("{found:?}") };
-        assert!(found.ends_with("run `rabbitmq-streams add_replica -p / app.control.cancel b`"), "{found}");
+        assert!(found.contains("run `rabbitmq-streams add_replica -p / app.control.cancel b`"), "{found}");
     }
 
     #[test]

@@ -57,8 +57,10 @@ pub(super) fn check(
         lacking.extend(refused.map(|(name, _)| format!("`{right}` on `{name}`")));
     }
     if !lacking.is_empty() {
-        let detail =
-            format!("`{user}` lacks {}: grant it with `rabbitmqctl set_permissions`", lacking.join(", "));
+        let detail = format!(
+            "`{user}` lacks {}: grant it under Admin in the management UI, or with `rabbitmqctl set_permissions`",
+            lacking.join(", ")
+        );
         return vec![finding(Severity::Problem, "permissions", detail)];
     }
     if unseen.is_empty() {

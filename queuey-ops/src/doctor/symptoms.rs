@@ -127,9 +127,15 @@ fn check_coverage(survey: &Survey) -> Option<Finding> {
     }
     let partial =
         survey.queues.iter().filter(|(_, queue)| queue.activity.older_workers + queue.workers.silent > 0);
+    // Workers with markers leave no trace on the broker, and their broker may not support the streams of a control log.
+    let may_use_markers =
+        partial.clone().all(|(_, queue)| queue.log == Log::Missing && queue.activity.older_workers == 0);
     let facts = format!("{FACTS} in some or all workers of {}", quoted(partial.map(|(name, _)| &**name))?);
-    let advice =
-        "upgrade the workers, and build them with `control(true)`; `queuey workers` lists those that answer";
+    let advice = if may_use_markers {
+        "they have no control log, which is normal with `pause_by_markers()`; watch their metrics and health checks instead"
+    } else {
+        "upgrade the workers, and build them with `control(true)`; `queuey workers` lists those that answer"
+    };
     Some(advised(Unseen, ABOUT, &facts, advice.to_owned()))
 }
 
