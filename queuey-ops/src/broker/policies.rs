@@ -1,11 +1,11 @@
 //! Finds broker policies that drop jobs or release them early.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use queuey_core::cancel::CANCEL_RETENTION;
 use queuey_syntax::auxiliary::Auxiliary;
 use regex::Regex;
-use serde_json::Value;
+use serde_json::{Map, Value};
 
 use crate::broker::{
     management::Policy, policy_scope::PolicyScope, queue_role::QueuesByRole, version::major_and_minor,
@@ -85,6 +85,30 @@ const HARMFUL_ON_CANCEL_STREAMS: [(&str, &str); 2] =
 /// Size that the message of a state queue is assumed to stay below.
 const MAX_STATE_BYTES: u64 = 1 << 20;
 
+/// Keys of length limits, each with the lowest value that only guards the broker against a runaway backlog.
+const AMPLE_LENGTHS: [(&str, u64); 2] = [("max-length", 100_000), ("max-length-bytes", 100_000_000)];
+
+/// Returns `true` if a policy rejects publishes to a full queue, and none of its length limits is low. Such a policy is
+/// harmless on every queue. Providers set it by default.
+fn is_ample_limit(definition: &Map<String, Value>) -> bool {
+    let is_ample =
+        |(key, ample): (&str, u64)| definition.get(key).is_none_or(|limit| limit.as_u64() >= Some(ample));
+    definition.get("overflow").is_some_and(|overflow| overflow == "reject-publish")
+        && AMPLE_LENGTHS.into_iter().all(is_ample)
+}
+
+/// Returns `true` if a full `queue` loses nothing with this `overflow`, because its publishers repeat what it refuses.
+fn refuses_safely(overflow: &str, kind: &str, queue: &str) -> bool {
+    match Auxiliary::parse(queue) {
+        // Delay levels keep a job until the next queue accepts it, unlike classic hold queues.
+        Some((_, Auxiliary::Level(_) | Auxiliary::KeyedLevel)) => overflow == "reject-publish",
+        _ => {
+            overflow.starts_with("reject-publish")
+                && !["delay queues", "permit queues", "intake queues"].contains(&kind)
+        }
+    }
+}
+
 /// Returns `true` if a potentially harmful policy `key` does harm `queue` when set to `value`.
 fn is_harmful(key: &str, value: &Value, queue: &str) -> bool {
     let kind = Auxiliary::parse(queue).map(|(_, kind)| kind);
@@ -141,9 +165,15 @@ pub(crate) fn harmful_policies(
     };
     let (on_work, on_dead) =
         (on_this_version(HARMFUL_ON_WORK_QUEUES), on_this_version(HARMFUL_ON_DEAD_LETTER_QUEUES));
+    let is_never_created = |name: &String| {
+        let is_of_quorum_queue =
+            matches!(Auxiliary::parse(name), Some((owner, Auxiliary::Hold(_))) if scope.is_quorum(owner));
+        is_of_quorum_queue && queues.future.contains(name)
+    };
+    let delay_queues = Vec::from_iter(queues.hold.iter().filter(|name| !is_never_created(name)).cloned());
     let groups: [QueueGroup<'_>; 8] = [
         ("work queues", &queues.work, &on_work),
-        ("hold queues", &queues.hold, &HARMFUL_ON_DELAY_QUEUES),
+        ("delay queues", &delay_queues, &HARMFUL_ON_DELAY_QUEUES),
         ("dead-letter queues", &queues.dead, &on_dead),
         ("shards", &queues.shards, &HARMFUL_ON_SHARDS),
         ("intake queues", &queues.intakes, &HARMFUL_ON_INTAKE_QUEUES),
@@ -151,29 +181,24 @@ pub(crate) fn harmful_policies(
         ("permit queues", &queues.permits, &HARMFUL_TO_RECORDS.map(|key| (key, LOSES_PERMITS))),
         ("cancel streams", &queues.cancel_streams, &HARMFUL_ON_CANCEL_STREAMS),
     ];
-    let mut harms: Vec<_> = groups.into_iter().flat_map(|group| find_harms(scope, group)).collect();
+    let mut harms: Vec<_> =
+        groups.into_iter().flat_map(|group| find_harms(scope, group, &queues.future)).collect();
     harms.sort_by(|one, other| one.0.cmp(&other.0));
     harms
 }
 
-/// Describes each harmful key of the policies that apply to one group of queues.
-fn find_harms(scope: &PolicyScope<'_>, (kind, queues, harmful): QueueGroup<'_>) -> Vec<HarmfulPolicy> {
+/// Describes each harmful key of the policies that apply to one group of queues. The `future` queues aren't counted.
+fn find_harms(
+    scope: &PolicyScope<'_>,
+    (kind, queues, harmful): QueueGroup<'_>,
+    future: &BTreeSet<String>,
+) -> Vec<HarmfulPolicy> {
     // Map from a policy's name and a harm to the number of affected queues.
     let mut affected = BTreeMap::<_, usize>::new();
     for queue in queues {
         for Policy { name, pattern, definition, .. } in scope.applying(queue) {
-            // A full queue that refuses jobs loses none.
             let overflow = definition.get("overflow").and_then(Value::as_str).unwrap_or_default();
-            // Delay levels keep a job until the next queue accepts it, unlike classic hold queues.
-            let is_level =
-                matches!(Auxiliary::parse(queue), Some((_, Auxiliary::Level(_) | Auxiliary::KeyedLevel)));
-            let refuses = match is_level {
-                true => overflow == "reject-publish",
-                false => {
-                    overflow.starts_with("reject-publish")
-                        && !["hold queues", "permit queues", "intake queues"].contains(&kind)
-                }
-            };
+            let refuses = is_ample_limit(definition) || refuses_safely(overflow, kind, queue);
             let delays = definition.contains_key("delayed-retry-min") && !scope.is_classic(queue);
             for (index, &(key, harm)) in harmful.iter().enumerate() {
                 let is_inert = refuses && (key.starts_with("max-length") || key == "overflow")
@@ -182,12 +207,14 @@ fn find_harms(scope: &PolicyScope<'_>, (kind, queues, harmful): QueueGroup<'_>) 
                     definition.get(key).filter(|value| !is_inert && is_harmful(key, value, queue))
                 {
                     let setting = format!("({pattern}) sets {key} {value}");
-                    *affected.entry((name, index, setting, harm)).or_default() += 1;
+                    *affected.entry((name, index, setting, harm)).or_default() +=
+                        usize::from(!future.contains(queue));
                 }
             }
         }
     }
     let described = affected.into_iter().map(|((name, _, setting, harm), count)| {
+        let count = if count == 0 { "future".to_owned() } else { count.to_string() };
         (name.clone(), format!("{setting} on {count} {kind}: {harm}; narrow its pattern"))
     });
     described.collect()
@@ -214,7 +241,8 @@ pub(crate) fn harmful_in_place(policies: &[Policy], queue: &str) -> Vec<String> 
     let applying = matching.iter().filter(|policy| !matching.iter().any(|other| other.outranks(policy)));
     for Policy { name, definition, .. } in applying {
         harms.extend(HARMFUL_IN_PLACE.iter().filter_map(|(key, harm)| {
-            let value = definition.get(*key)?;
+            let is_inert = key.starts_with("max-length") && is_ample_limit(definition);
+            let value = definition.get(*key).filter(|_| !is_inert)?;
             Some(format!("policy `{name}` sets {key} {value} on `{queue}`: {harm}; narrow its pattern"))
         }));
     }

@@ -61,6 +61,11 @@ impl<'a> PolicyScope<'a> {
         self.kind(queue) == Some(Kind::Classic)
     }
 
+    /// Returns `true` if `queue` is a quorum queue, or will be created as one.
+    pub(crate) fn is_quorum(&self, queue: &str) -> bool {
+        self.kind(queue) == Some(Kind::Quorum)
+    }
+
     /// Returns the type of `queue`. `None` for a missing queue whose name doesn't determine the type.
     fn kind(&self, queue: &str) -> Option<Kind> {
         match self.listed.get(queue) {

@@ -15,9 +15,10 @@ pub(crate) fn delay_queue_owner(name: &str) -> Option<&str> {
 pub(crate) struct QueuesByRole {
     /// Work queues, recognized by having a dead-letter queue.
     pub(crate) work: Vec<String>,
-    /// Existing delay queues, plus sample names for each work queue, because delay queues are created on
-    /// demand.
+    /// Existing delay queues, and those in `future`.
     pub(crate) hold: Vec<String>,
+    /// Sample names of missing delay queues for each work queue, because delay queues are created on demand.
+    pub(crate) future: BTreeSet<String>,
     pub(crate) dead: Vec<String>,
     /// Shards of ordered queues. They are also in `work`.
     pub(crate) shards: Vec<String>,
@@ -63,7 +64,9 @@ impl QueuesByRole {
             group.push(name.clone());
         }
         let expected = roles.work.iter().flat_map(|name| [Hold(1_000), Level(0)].map(|kind| kind.name(name)));
-        roles.hold.splice(0..0, expected.filter(|name| !existing.contains(&**name)));
+        let future = Vec::from_iter(expected.filter(|name| !existing.contains(&**name)));
+        roles.future.extend(future.iter().cloned());
+        roles.hold.splice(0..0, future);
         roles
     }
 }

@@ -348,6 +348,10 @@ mod tests {
             ("permits", json!({ "message-ttl": 1_000 }), true),
             ("permits", json!({ "expires": 86_400_000 }), false),
             ("permits", json!({ "max-length": 9, "overflow": "reject-publish" }), true),
+            (".*", json!({ "max-length": 500_000, "overflow": "reject-publish" }), false),
+            (".*", json!({ "overflow": "reject-publish" }), false),
+            (".*", json!({ "max-length": 500_000 }), true),
+            (r"0\.deferred", json!({ "message-ttl": 1_000 }), false),
             ("permits", retry("all"), true),
             ("state", retry("returned"), true),
             ("0$", retry("all"), true),
@@ -374,6 +378,8 @@ mod tests {
             (json!({ "expires": 1_000 }), true),
             (json!({ "max-length-bytes": 1_000 }), true),
             (json!({ "max-length": 9, "overflow": "reject-publish" }), true),
+            (json!({ "max-length": 500_000, "overflow": "reject-publish" }), false),
+            (json!({ "max-length-bytes": 9, "overflow": "reject-publish" }), true),
             (json!({ "delivery-limit": 5 }), true),
             (json!({ "delayed-retry-type": "all", "delayed-retry-min": 1_000 }), true),
             (json!({ "consumer-disconnected-timeout": 2_000 }), false),
@@ -415,8 +421,9 @@ mod tests {
         let [early] = &look(r"^app\..*\.deferred", "message-ttl")[..] else { panic!("one finding") };
         assert_eq!(
             early.detail,
-            r"policy `all` (^app\..*\.deferred) sets message-ttl 60000 on 2 hold queues: releases jobs early; narrow its pattern"
+            r"policy `all` (^app\..*\.deferred) sets message-ttl 60000 on 1 delay queues: releases jobs early; narrow its pattern"
         );
+        assert!(look(r"\.delay\.", "message-ttl")[0].detail.contains("on future delay queues"));
         assert_eq!(look(".*", "message-ttl").len(), 3, "jobs and dead letters as well");
         for (pattern, key) in [("^other$", "message-ttl"), (".*", "ha-mode")] {
             assert_eq!(look(pattern, key)[0].severity, Severity::Fine, "{pattern} {key}");

@@ -90,7 +90,7 @@ async fn a_user_who_may_not_declare_runs_retries_and_delays_on_shards() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_marker_pauses_and_resumes_a_queue_without_any_stream() {
+async fn a_queue_without_any_stream_passes_the_doctor_and_is_paused_by_a_marker() {
     let node = Node::options().management().start().await;
     let (admin, queue) = (Admin::new(node.url()), Plain::Mails.name());
     let backend = queuey::connect(node.url()).await.unwrap();
@@ -99,6 +99,12 @@ async fn a_marker_pauses_and_resumes_a_queue_without_any_stream() {
     let producer = Producer::<Plain>::new(backend).await.unwrap();
     producer.enqueue(&Mail).await.unwrap();
     worker.until_ended(1).await;
+    // The default policy of a cluster on Amazon MQ.
+    let limit = r#"{"max-length": 500000, "overflow": "reject-publish"}"#;
+    node.ctl(&["set_policy", "default", ".*", limit, "--apply-to", "queues"]).await;
+    let ran = run_for(&node, &[Plain::Mails.config()], &["doctor"]).await;
+    assert!(ran.code == 0 && !ran.data.contains("control(true)"), "{}{}", ran.data, ran.talk);
+    assert!(ran.data.contains("pause_by_markers") && !ran.data.contains("untested"), "{}", ran.data);
     let command = async |verb| {
         run_for(&node, &[Plain::Mails.config()], &["queue", verb, queue, "--marker", "--yes"]).await
     };
