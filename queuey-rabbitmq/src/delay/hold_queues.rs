@@ -197,6 +197,7 @@ impl HoldQueues {
             return Ok(lease);
         }
         let _name_guard = self.declarer.lock_name(&spec.name).await;
+        let mut was_late = false;
         loop {
             // Another caller may have declared it in the meantime.
             if let Some(lease) = self.fresh_lease(&spec.name) {
@@ -214,7 +215,11 @@ impl HoldQueues {
                 Ok(Ok(lease)) => {
                     self.store_lease(&spec.name, lease.clone());
                     self.observe(HoldLease::Renewed);
-                    return Ok(lease);
+                    if was_late || has_lived(lease.age(), ttl_ms) {
+                        return Ok(lease);
+                    }
+                    // The queue may have expired before the reply, so a message would have to be published twice.
+                    was_late = true;
                 }
                 Ok(Err(DeclareError::Refused { error, .. })) => return Err(error),
                 // The connection broke; wait for the next one.
