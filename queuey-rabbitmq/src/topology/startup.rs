@@ -23,6 +23,9 @@ use crate::{
 /// takes a minute if the queue's node has crashed.
 const QUEUE_TIMEOUT_DIVISOR: u32 = 3;
 
+/// Maximum number of times that the declares start again on a new connection after a loss.
+const MAX_RESTARTS: u32 = 3;
+
 /// The queues of a program that starts, and the connection over which they are declared.
 pub(crate) struct StartupDeclare<'a> {
     pub(crate) connection: &'a ConnectionHandle,
@@ -111,7 +114,7 @@ impl StartupDeclare<'_> {
         .await
     }
 
-    /// Runs `declare` for all queues, and starts again if the channels are exhausted
+    /// Runs `declare` for all queues, and starts again if the channels are exhausted or the connection is lost
     /// meanwhile. Also returns the last connection.
     async fn declare_across_connections<T, F>(
         &self,
@@ -123,11 +126,17 @@ impl StartupDeclare<'_> {
     {
         let mut first = Some(self.connection.declare_turn.read().await);
         let mut _alone = None;
+        let mut restarts_left = if self.topology.options.reconnect.is_some() { MAX_RESTARTS } else { 0 };
         loop {
             let live = self.connection.ready().await?;
             match self.declare_each(&live, &declare).await {
                 // Other declares may have used the channels. A second failure shows that the limit is too low.
                 Err(DeclareError::Lost(error)) if first.is_some() && is_channel_limit(&error) => {}
+                // The broker closes the connection of a consumer whose quorum queue is still being created.
+                Err(DeclareError::Lost(_)) if restarts_left > 0 && !live.is_connected() => {
+                    restarts_left -= 1;
+                    continue;
+                }
                 declared => return Ok((live, declared)),
             }
             if let Some(shared) = first.take() {

@@ -4,3 +4,4 @@ mod broker_restarts;
 mod documented_losses;
 mod killed_processes;
 mod production_defaults;
+mod starts;
