@@ -1,6 +1,7 @@
 //! Items for the expansions of queuey-macros and for the other crates of this project. They may change in any
 //! release.
 
+pub use crate::backend::resize::{Resize, Resizes};
 pub use crate::backend::spill::{BodyPlace, Spill};
 pub use core::{
     assert,

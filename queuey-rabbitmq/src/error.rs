@@ -25,6 +25,10 @@ pub(crate) fn failure(what: impl Into<String>) -> Error {
 pub(crate) fn describe(error: &lapin::Error) -> String {
     match error.kind() {
         ErrorKind::IOError(error) => format_error_chain(&**error),
+        ErrorKind::ProtocolError(refusal) if is_refused_channel(error) => format!(
+            "{}; raise the user's `max-channels` or the broker's `channel_max_per_node`, or run fewer processes",
+            refusal.get_message()
+        ),
         ErrorKind::ProtocolError(error) => error.get_message().to_string(),
         ErrorKind::InvalidConnectionState(_) => "the connection is closed".to_owned(),
         ErrorKind::InvalidChannelState(..) => "the channel is closed".to_owned(),
@@ -35,6 +39,12 @@ pub(crate) fn describe(error: &lapin::Error) -> String {
 /// Returns `true` if the broker closed the channel or the connection with this reply code.
 pub(crate) fn has_code(error: &lapin::Error, code: u16) -> bool {
     Refusal::of(error).is_some_and(|refusal| refusal.code == code)
+}
+
+/// Returns `true` if the broker closed the connection because its user or its node may open no further channel.
+pub(crate) fn is_refused_channel(error: &lapin::Error) -> bool {
+    Refusal::of(error)
+        .is_some_and(|refusal| refusal.code == NOT_ALLOWED && refusal.text.contains("number of channels"))
 }
 
 /// Reply code and text with which the broker closed a channel or a connection.

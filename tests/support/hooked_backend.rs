@@ -54,6 +54,17 @@ macro_rules! hooks {
                 self.0.$method($($name),*)
             })+
 
+            // The worker then replaces its subscription, so the hook of `consume_until` sees each change of the prefetch.
+            fn consume_resizable<'a>(
+                &'a self,
+                queue: &'a QueueConfig,
+                stop: BoxFuture<'static, ()>,
+                resizes: queuey::__private::Resizes,
+            ) -> BoxFuture<'a, Result<DeliveryStream>> {
+                drop(resizes);
+                self.0.consume_until(queue, stop)
+            }
+
             fn operator(self: Arc<Self>) -> Option<Box<dyn Any>> {
                 self.0.operator()
             }

@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use crate::{
     Backend, BoxFuture, DeliveryStream, Envelope, Health, QueueConfig, Result,
-    backend::{Inbox, IntakeTransport, Lock, ShardTransport},
+    backend::{Inbox, IntakeTransport, Lock, ShardTransport, resize::Resizes},
     cancel::CancelStreams,
     control::Joining,
     permits::PermitTransport,
@@ -76,6 +76,8 @@ impl<B: Backend + ?Sized> Backend for Erased<B> {
         fn consume_old<'a>(&'a self, queue: &'a QueueConfig, old: &'a str, stop: BoxFuture<'static, ()>)
             -> BoxFuture<'a, Result<DeliveryStream>>;
         fn consume_until<'a>(&'a self, queue: &'a QueueConfig, stop: BoxFuture<'static, ()>)
+            -> BoxFuture<'a, Result<DeliveryStream>>;
+        fn consume_resizable<'a>(&'a self, queue: &'a QueueConfig, stop: BoxFuture<'static, ()>, resizes: Resizes)
             -> BoxFuture<'a, Result<DeliveryStream>>;
         fn announce_pause(&self, queue: &str) -> ();
         fn flush<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<()>>;

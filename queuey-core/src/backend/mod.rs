@@ -36,6 +36,7 @@ pub(crate) mod intake;
 pub(crate) mod spill;
 mod lock;
 mod erased;
+pub(crate) mod resize;
 mod retry_pause;
 mod shards;
 
@@ -174,6 +175,19 @@ pub trait Backend: Send + Sync + 'static {
         stop: BoxFuture<'static, ()>,
     ) -> BoxFuture<'a, Result<DeliveryStream>> {
         Box::pin(async move { Ok(Box::pin(self.consume(queue).await?.take_until(stop)) as DeliveryStream) })
+    }
+
+    /// Subscribes like [`consume_until`](Self::consume_until), and applies `resizes` to the subscription. The default
+    /// drops `resizes`, and the worker then replaces the subscription for each change.
+    #[doc(hidden)]
+    fn consume_resizable<'a>(
+        &'a self,
+        queue: &'a QueueConfig,
+        stop: BoxFuture<'static, ()>,
+        resizes: resize::Resizes,
+    ) -> BoxFuture<'a, Result<DeliveryStream>> {
+        drop(resizes);
+        self.consume_until(queue, stop)
     }
 
     /// Says that an operator has paused a queue, whose consumers the worker stops. The backend may then show tools that the
@@ -428,6 +442,8 @@ pub struct Health {
     pub held_up: Vec<(String, String)>,
     /// The consumed queues whose delayed jobs the broker has recently released late, each with the cause and the remedy.
     pub late_delays: Vec<(String, String)>,
+    /// The broker's limit of channels, with the remedy. `None` unless the broker has recently refused a channel.
+    pub channel_limit: Option<String>,
 }
 
 /// Progress of reconnecting after a lost connection.

@@ -14,8 +14,12 @@ use std::{
 };
 
 use parking_lot::Mutex;
+use tokio::sync::mpsc;
 
-use crate::worker::{prefetch_window::MAX_RESERVE_JOBS, settings::ConsumedQueue};
+use crate::{
+    backend::resize::Resize,
+    worker::{prefetch_window::MAX_RESERVE_JOBS, settings::ConsumedQueue},
+};
 
 /// Maximum number of unsettled deliveries of a queue, as a multiple of its prefetch.
 const MAX_UNSETTLED_FACTOR: usize = 4;
@@ -26,6 +30,8 @@ pub(crate) struct Prefetch {
     pub(crate) limit: usize,
     /// Prefetch of the next subscription. It differs from `limit` only on a queue with an automatic prefetch.
     pub(crate) window: AtomicU16,
+    /// Sender to the latest subscription. It is `None` or closed unless the backend can resize that subscription.
+    pub(crate) resizes: Mutex<Option<mpsc::Sender<Resize>>>,
     /// Number of deliveries that wait or run.
     active: AtomicUsize,
     /// Number of deliveries that wait, run or settle.

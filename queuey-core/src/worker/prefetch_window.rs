@@ -101,7 +101,7 @@ pub(crate) struct Sample {
 /// Result of a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Action {
-    /// Replaces the subscription with one that has this prefetch.
+    /// Replaces the consumer with one that has this prefetch.
     Resize(u16),
     /// Returns the jobs that may leave, except the newest `keep`. Former subscriptions have left these jobs behind.
     ReturnSurplus { keep: usize },

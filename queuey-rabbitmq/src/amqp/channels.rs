@@ -30,6 +30,7 @@ use tokio::{
 
 use super::{
     barrier::{Barrier, MAX_PENDING_COMMANDS},
+    channel_limit::{ChannelGate, ChannelLimit},
     message::Message,
     sendable::fits_frame,
 };
@@ -48,6 +49,7 @@ const RESERVED_CHANNELS: u16 = 64;
 /// A connection, and the channels on it.
 pub(crate) struct Channels {
     pub(crate) connection: Connection,
+    gate: ChannelGate,
     /// Wakes the supervisor after each new channel.
     opened: Notify,
     /// Channels to close before the connection.
@@ -77,8 +79,13 @@ struct OpenChannel {
 }
 
 impl Channels {
-    pub(crate) fn new(connection: Connection) -> Self {
-        Channels { connection, opened: Notify::new(), open: Mutex::default(), spare: Mutex::default() }
+    pub(crate) fn new(connection: Connection, gate: ChannelGate) -> Self {
+        Channels { connection, gate, opened: Notify::new(), open: Mutex::default(), spare: Mutex::default() }
+    }
+
+    /// Returns the backend's knowledge of the limit on the channels of its user or its node.
+    pub(crate) fn shared_limit(&self) -> &ChannelLimit {
+        &self.gate.limit
     }
 
     /// Takes a spare channel for the declares of one queue. `None` if there is none.
@@ -103,8 +110,12 @@ impl Channels {
     }
 
     /// Returns how many declares may run at the same time, each on a channel of its own: at most `limit`, and
-    /// at most a quarter of the channels that are left. The other channels are needed afterwards.
+    /// at most a quarter of the channels that are left. The other channels are needed afterwards. Returns 1 after
+    /// the broker has refused a channel.
     pub(crate) fn declare_concurrency(&self, limit: usize) -> usize {
+        if self.shared_limit().is_near() {
+            return 1;
+        }
         (self.left() / 4).clamp(1, limit)
     }
 
@@ -146,8 +157,14 @@ impl Channels {
     ///
     /// # Errors
     ///
-    /// Fails if the connection is broken or has no channel left.
+    /// Fails if the connection is broken, or if the connection, its user or its node has no channel left.
     pub(crate) async fn open(&self) -> lapin::Result<Channel> {
+        let _turn = Box::pin(self.gate.pass()).await?;
+        self.open_without_trial().await.inspect_err(|error| self.shared_limit().note(error))
+    }
+
+    /// Opens a channel like [`open`](Self::open), although a refusal may close the connection.
+    pub(crate) async fn open_without_trial(&self) -> lapin::Result<Channel> {
         let channel = self.connection.create_channel().await?;
         let frame_max = self.connection.configuration().frame_max() as usize;
         let new = Arc::new(OpenChannel {
@@ -256,6 +273,11 @@ impl Channel {
     /// Sets the request that protects the last acks before the close. A new channel has none.
     pub(crate) fn set_barrier(&self, barrier: Option<Barrier>) {
         *self.0.0.barrier.lock() = barrier;
+    }
+
+    /// Removes the barrier if it cancels the consumer with this tag. The barrier of a later consumer stays.
+    pub(crate) fn remove_barrier_of(&self, tag: &ShortString) {
+        self.0.0.barrier.lock().take_if(|barrier| matches!(barrier, Barrier::Cancel(own) if own == tag));
     }
 
     /// Closes the channel for all clones.

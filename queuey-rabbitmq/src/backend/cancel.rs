@@ -98,8 +98,8 @@ impl CancelStreams for Streams {
         Box::pin(async move {
             let failed = |error| stream_error(queue, &error);
             let declaring = async {
-                let channel =
-                    self.0.0.consume_connection().await?.live().await?.channel().await.map_err(failed)?;
+                let live = self.0.0.consume_connection().await?.live().await?;
+                let channel = live.query_channel().await.map_err(failed)?;
                 declare_queue(&channel, &announcement_spec(queue, time)?)
                     .await
                     .map_err(|error| error.into_error(failed))

@@ -1,6 +1,6 @@
 //! Opens a backend: its addresses, its first connection and its shared state.
 
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use parking_lot::Mutex;
 #[cfg(doc)]
@@ -16,9 +16,12 @@ use tracing::info;
 use super::{RabbitMqBackend, Shared, server};
 use crate::{
     address::Address,
-    amqp::connection::{
-        ConnectionHandle, Dialler, EventReporter, FailedAddresses, LastAddress, OpenConnections,
-        SideConnection, Unresponsive,
+    amqp::{
+        channel_limit::ChannelLimit,
+        connection::{
+            ConnectionHandle, Dialler, EventReporter, FailedAddresses, LastAddress, OpenConnections,
+            SideConnection, Unresponsive,
+        },
     },
     context::BackendContext,
     delivery::SettleServices,
@@ -93,6 +96,7 @@ impl RabbitMqBackend {
             failed: FailedAddresses::default(),
             unresponsive: Unresponsive::default(),
             open: OpenConnections::default(),
+            channel_limit: ChannelLimit::default(),
             closers: Default::default(),
         };
         let options = Arc::new(options);
@@ -128,6 +132,7 @@ impl RabbitMqBackend {
             consuming: OnceCell::new(),
             consume_connect_failure: Mutex::default(),
             consumers: Arc::default(),
+            reserving: Once::new(),
             shard_counts: Default::default(),
             found_queues: Default::default(),
             locks: Arc::default(),

@@ -29,6 +29,7 @@ impl Shared {
         health.suspended.extend(self.context.topology.suspended_queues());
         health.held_up = self.services.blocked_settlements.all();
         health.late_delays = self.services.late_delays.all();
+        health.channel_limit = self.dialler.channel_limit.report();
         health.suspended.sort_unstable();
         health.suspended.dedup_by(|one, other| one.0 == other.0);
         health

@@ -3,12 +3,13 @@
 use std::{
     any::Any,
     fmt,
-    sync::Arc,
+    sync::{Arc, Once},
     time::{Duration, SystemTime},
 };
 
 use parking_lot::Mutex;
 use queuey_core::{
+    __private::Resizes,
     Backend, BoxFuture, DeliveryStream, Envelope, Error, Health, QueueConfig, Reconnecting, Result,
     backend::{Inbox, IntakeTransport, Lock, ShardTransport},
     cancel::CancelStreams,
@@ -36,6 +37,7 @@ mod permits;
 mod probes;
 mod server;
 mod rare_queues;
+mod reserve;
 mod shard_counts;
 mod shards;
 
@@ -44,7 +46,7 @@ use crate::{
         connection::{ConnectionHandle, Dialler, SideConnection},
         message::{Message, short_name},
     },
-    consumer::Consumers,
+    consumer::{Consumers, Controls},
     context::BackendContext,
     control::{join_control, prepare_control},
     delay::DelayRequest,
@@ -94,6 +96,8 @@ struct Shared {
     /// Failed attempts to open the consume connection. `None` before the first attempt and after a success.
     consume_connect_failure: Mutex<Option<Reconnecting>>,
     consumers: Arc<Consumers>,
+    /// Starts the reservation of channels on the publish connection.
+    reserving: Once,
     /// Connection for the permit queues.
     rates: SideConnection,
     /// Connection for streams that have no replica on the node of the consume connection.
@@ -210,20 +214,21 @@ impl Shared {
         self.context.topology.declared_config(queue).ok_or_else(|| Error::UnknownQueue(queue.to_owned()))
     }
 
-    /// Subscribes to a declared queue, or to its former name `old`, until `stop` resolves.
+    /// Subscribes to a declared queue, or to its former name `old`.
     async fn consume(
         &self,
         config: &QueueConfig,
         old: Option<&str>,
-        stop: BoxFuture<'static, ()>,
+        controls: Controls,
     ) -> Result<DeliveryStream> {
         self.ensure_open()?;
         self.declared_config(&config.name)?;
         let connection = self.consume_connection().await?;
         self.watch_for_partitions(config, connection);
+        self.reserve_publish_channels();
         let target =
             ConsumeTarget { config: Arc::new(config.clone()), old_queue: old.map(short_name).transpose()? };
-        self.consumers.open(&self.services, connection, target, stop).await
+        self.consumers.open(&self.services, connection, target, controls).await
     }
 }
 
@@ -266,7 +271,7 @@ impl Backend for RabbitMqBackend {
     }
 
     fn consume<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<DeliveryStream>> {
-        Box::pin(self.0.consume(queue, None, Box::pin(std::future::pending())))
+        Box::pin(self.0.consume(queue, None, Controls::until(Box::pin(std::future::pending()))))
     }
 
     fn consume_until<'a>(
@@ -274,7 +279,18 @@ impl Backend for RabbitMqBackend {
         queue: &'a QueueConfig,
         stop: BoxFuture<'static, ()>,
     ) -> BoxFuture<'a, Result<DeliveryStream>> {
-        Box::pin(self.0.consume(queue, None, stop))
+        Box::pin(self.0.consume(queue, None, Controls::until(stop)))
+    }
+
+    fn consume_resizable<'a>(
+        &'a self,
+        queue: &'a QueueConfig,
+        stop: BoxFuture<'static, ()>,
+        resizes: Resizes,
+    ) -> BoxFuture<'a, Result<DeliveryStream>> {
+        // A link of AMQP 1.0 needs no channel, so the worker may replace it.
+        let resizes = if self.0.context.options.retries_in_place(queue) { None } else { Some(resizes) };
+        Box::pin(self.0.consume(queue, None, Controls { stop, resizes }))
     }
 
     fn announce_pause(&self, queue: &str) {
@@ -287,7 +303,7 @@ impl Backend for RabbitMqBackend {
         old: &'a str,
         stop: BoxFuture<'static, ()>,
     ) -> BoxFuture<'a, Result<DeliveryStream>> {
-        Box::pin(self.0.consume(queue, Some(old), stop))
+        Box::pin(self.0.consume(queue, Some(old), Controls::until(stop)))
     }
 
     fn flush<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<()>> {

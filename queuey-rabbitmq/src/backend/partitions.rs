@@ -13,7 +13,6 @@ use tracing::warn;
 use super::Shared;
 use crate::{
     amqp::{
-        channels::Channel,
         connection::{ConnectionHandle, MajorityProbes},
         message::short_name,
     },
@@ -110,7 +109,6 @@ async fn watch_leaders(
     blocked: BlockedSettlements,
 ) {
     let why = "the connected node does not reach the queue's leader, and may be cut off from its cluster";
-    let mut channel = None;
     let mut misses = BTreeMap::new();
     loop {
         tokio::time::sleep(if misses.is_empty() { PROBE_INTERVAL } else { MISS_PAUSE }).await;
@@ -118,7 +116,7 @@ async fn watch_leaders(
         for queue in consumers.consuming() {
             let is_watched = queues.lock().contains(&queue);
             // The broker reports no consumers if the leader doesn't reply within 250 ms.
-            if is_watched && count_consumers(&connection, &mut channel, &queue).await == Some(0) {
+            if is_watched && count_consumers(&connection, &queue).await == Some(0) {
                 let (count, mut guard) = earlier.remove(&queue).unwrap_or((0_u32, None));
                 let count = count.saturating_add(1);
                 if count >= MAX_LEADER_MISSES && guard.is_none() {
@@ -131,14 +129,9 @@ async fn watch_leaders(
 }
 
 /// Returns the number of a queue's consumers, or `None` if the request fails or channels are scarce.
-async fn count_consumers(
-    connection: &ConnectionHandle,
-    channel: &mut Option<Channel>,
-    queue: &str,
-) -> Option<u32> {
+async fn count_consumers(connection: &ConnectionHandle, queue: &str) -> Option<u32> {
     let live = connection.state().live.filter(|live| !live.channels.has_low_limit())?;
-    let opened = live.reuse_channel(channel.take()).await.ok()?;
-    let channel = channel.insert(opened);
+    let channel = live.query_channel().await.ok()?;
     let declared = live.lost.run_until_cancelled(channel.declare_passive(short_name(queue).ok()?)).await?;
     Some(declared.ok()?.consumer_count())
 }

@@ -1,4 +1,4 @@
-//! Opens, drains and cancels one AMQP consumer on its own channel.
+//! Opens, drains and cancels one AMQP consumer. It shares its channel only with the consumers that it replaces.
 
 use std::{
     sync::{
@@ -16,9 +16,10 @@ use super::protocol::{Consumer, Started};
 use crate::{
     amqp::{
         acks::{ChannelSignals, Stopping},
-        connection::LiveConnection,
+        barrier::Barrier,
+        connection::{LiveConnection, not_connected},
     },
-    delivery::{AckHandle, ConsumeTarget, DeliverySource, SettleServices},
+    delivery::{AckHandle, Acks, ConsumeTarget, DeliverySource, SettleServices},
     message::{Received, truncate},
     topology::DeclareError,
 };
@@ -75,6 +76,43 @@ impl ConsumerChannel {
             cancelling,
             consumer_stopped,
         })
+    }
+
+    /// Returns a future that starts a consumer with the prefetch of `target` on the same channel, because a new
+    /// prefetch applies only to new consumers. `None` for AMQP 1.0.
+    pub(super) fn start_successor(
+        &self,
+        target: ConsumeTarget,
+    ) -> Option<impl Future<Output = lapin::Result<Self>> + Send + use<>> {
+        let Consumer::Channel(channel, _, arguments) = &self.consumer else { return None };
+        let Acks::Channel(acks) = &self.source.acks else { return None };
+        let prefetch = target.config.prefetch;
+        acks.set_prefetch(prefetch);
+        let services = self.source.services.clone();
+        let tag = unique_tag(&services.context.options.connection_name, target.queue());
+        let acks = Acks::Channel(acks.clone());
+        let source = DeliverySource::new(services, &target, acks, &self.live, self.source.lost.clone());
+        let channel = channel.clone();
+        let arguments = arguments.clone();
+        let live = self.live.clone();
+        let ended = self.ended.clone();
+        let cancelling = self.cancelling.clone();
+        let consumer_stopped = self.consumer_stopped.clone();
+        Some(async move {
+            let consuming = channel.consume(target.queue(), tag.as_str(), prefetch, arguments.clone());
+            let consumer = source.lost.run_until_cancelled(consuming).await.ok_or_else(not_connected)??;
+            channel.set_barrier(Some(Barrier::Cancel(tag)));
+            let consumer = Consumer::Channel(channel, consumer, arguments);
+            let source = Arc::new(source);
+            Ok(Self { live, consumer, source, ended, fallback_until: None, cancelling, consumer_stopped })
+        })
+    }
+
+    /// Puts `successor` in the place of this consumer, and returns this consumer. Only the cancel of a channel's
+    /// latest consumer changes how its acks are written.
+    pub(super) fn replace(&mut self, successor: Self) -> Self {
+        let former = std::mem::replace(self, successor);
+        Self { cancelling: CancellationToken::new(), consumer_stopped: CancellationToken::new(), ..former }
     }
 
     /// Cancels the consumer and requeues its buffered messages. Forwarded deliveries can still be settled, unless the

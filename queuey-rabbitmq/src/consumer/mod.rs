@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use queuey_core::{BoxFuture, DeliveryStream, Result};
+use queuey_core::{DeliveryStream, Result};
 use tokio_util::sync::CancellationToken;
 
 mod protocol;
@@ -15,6 +15,7 @@ mod shards;
 pub(crate) mod intake;
 
 pub(crate) use shards::{ShardSubscription, read_latest_state};
+pub(crate) use subscription::Controls;
 
 use crate::{
     amqp::connection::ConnectionHandle,
@@ -27,15 +28,15 @@ use subscription::Subscription;
 pub(crate) struct Consumers(Mutex<Vec<Arc<Subscription>>>);
 
 impl Consumers {
-    /// Subscribes to a queue, until `stop` resolves.
+    /// Subscribes to a queue.
     pub(crate) async fn open(
         &self,
         services: &Arc<SettleServices>,
         connection: &ConnectionHandle,
         target: ConsumeTarget,
-        stop: BoxFuture<'static, ()>,
+        controls: Controls,
     ) -> Result<DeliveryStream> {
-        let deliveries = Subscription::open(services, connection, target, stop).await?;
+        let deliveries = Subscription::open(services, connection, target, controls).await?;
         let mut all = self.0.lock();
         all.retain(|subscription| !subscription.is_finished());
         all.push(deliveries.subscription.clone());

@@ -26,8 +26,8 @@ use crate::{
 
 /// A consumer on the broker.
 pub(super) enum Consumer {
-    /// AMQP 0-9-1.
-    Channel(Channel, lapin::Consumer),
+    /// AMQP 0-9-1, with the arguments that the queue has accepted.
+    Channel(Channel, lapin::Consumer, FieldTable),
     /// AMQP 1.0, for retries in place.
     Link(LinkReceiver),
 }
@@ -86,7 +86,7 @@ impl Consumer {
     /// Returns the next message or the consumer's error. `None` if the consumer has ended. Cancel safe.
     pub(super) async fn next(&mut self) -> Option<Result<Received, String>> {
         match self {
-            Consumer::Channel(_, consumer) => {
+            Consumer::Channel(_, consumer, _) => {
                 Some(consumer.next().await?.map(Received::from).map_err(|error| describe(&error)))
             }
             Consumer::Link(link) => link.messages.recv().await,
@@ -96,8 +96,8 @@ impl Consumer {
     /// Stops the deliveries. [`next`](Self::next) still returns those in transit. Returns false on failure.
     pub(super) async fn cancel(&self) -> bool {
         match self {
-            Consumer::Channel(channel, consumer) => {
-                channel.set_barrier(None);
+            Consumer::Channel(channel, consumer, _) => {
+                channel.remove_barrier_of(&consumer.tag());
                 channel.basic_cancel(consumer.tag(), BasicCancelOptions::default()).await.is_ok()
             }
             Consumer::Link(link) => {
@@ -110,14 +110,14 @@ impl Consumer {
     /// Returns `true` if deliveries can still be settled.
     pub(super) fn is_open(&self) -> bool {
         match self {
-            Consumer::Channel(channel, _) => channel.status().connected(),
+            Consumer::Channel(channel, ..) => channel.status().connected(),
             Consumer::Link(link) => !link.ended.is_cancelled(),
         }
     }
 
     /// Closes the channel. A link closes by itself when it is marked as lost.
     pub(super) async fn close(self) {
-        if let Consumer::Channel(channel, _) = &self {
+        if let Consumer::Channel(channel, ..) = &self {
             channel.close().await;
         }
     }
@@ -149,13 +149,15 @@ async fn start_on_channel(
 ) -> lapin::Result<Started> {
     let arguments = job_consumer_arguments(&target.config);
     let is_plain = arguments.inner().is_empty();
-    let subscribe = async |arguments| {
+    let subscribe = async |arguments: FieldTable| {
         let channel = signals.live.channel().await?;
+        // Before the first delivery, the refusal of a channel repeats no job.
+        signals.live.open_kept_channels().await;
         let consumer =
-            channel.consume(target.queue(), tag.as_str(), target.config.prefetch, arguments).await?;
-        Ok((channel, consumer))
+            channel.consume(target.queue(), tag.as_str(), target.config.prefetch, arguments.clone()).await?;
+        Ok((channel, consumer, arguments))
     };
-    let (channel, consumer) = match subscribe(arguments).await {
+    let (channel, consumer, arguments) = match subscribe(arguments).await {
         // The queue is classic: it was created by others, or it is the old queue of `drains`. RabbitMQ 4.3
         // refuses the timeout on classic queues.
         Err(error) if !is_plain && has_code(&error, PRECONDITION_FAILED) => {
@@ -166,7 +168,7 @@ async fn start_on_channel(
     channel.set_barrier(Some(Barrier::Cancel(tag.clone())));
     let (acks, ended) = AckSender::start(channel.clone(), target.config.prefetch, signals);
     Ok(Started {
-        consumer: Consumer::Channel(channel, consumer),
+        consumer: Consumer::Channel(channel, consumer, arguments),
         acks: Acks::Channel(acks),
         ended,
         fallback_until: None,

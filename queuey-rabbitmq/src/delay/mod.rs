@@ -69,6 +69,11 @@ impl DelayQueues {
         }
     }
 
+    /// Opens a channel ahead of the first declare, unless an idle one is open.
+    pub(crate) async fn reserve_channel(&self) {
+        let _ = self.declarer.declare("", async |_, _| {}).await;
+    }
+
     /// Returns the most by which a delay on this queue is rounded up.
     pub(crate) fn step(&self, queue: &QueueConfig) -> Duration {
         if has_levels(queue, &self.options) && !self.forbidden_levels.contains(&queue.name) {

@@ -41,7 +41,7 @@ impl ConsumeTarget {
     }
 }
 
-/// State shared by all deliveries of one consumer channel. The channel closes after this is dropped.
+/// State shared by all deliveries of one consumer. A channel closes after all its sources are dropped.
 pub(crate) struct DeliverySource {
     /// Configuration of the queue that the jobs belong to.
     pub(crate) config: Arc<QueueConfig>,

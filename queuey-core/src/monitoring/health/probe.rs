@@ -47,6 +47,7 @@ pub struct BackendProbe {
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Problem {
     Blocked,
+    ChannelLimit,
     /// An outage with its start, because another outage may begin between two checks.
     Outage(SystemTime),
     GivenUp,
@@ -100,10 +101,12 @@ impl BackendProbe {
             now.saturating_duration_since(start)
         };
         let blocked = health.and_then(|health| health.blocked.clone());
+        let channel_limit = health.and_then(|health| health.channel_limit.clone());
         let facts = HealthFacts {
             worker: worker(health, lasted),
             connection: connection_status(health, lasted),
             blocked: blocked.map(|why| (lasted(Problem::Blocked), why)),
+            channel_limit: channel_limit.map(|why| (lasted(Problem::ChannelLimit), why)),
         };
         // A check may call a layer, which is code of the application.
         drop(first_seen);

@@ -12,11 +12,13 @@ use futures_util::{
     FutureExt, Stream, StreamExt, TryFutureExt, TryStreamExt,
     stream::{self, ReadyChunks, SelectAll},
 };
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use crate::{
     Backend, BoxFuture, Delivery, DeliveryStream, Error, QueueConfig, Result,
+    backend::resize::Resize,
     error::format_error_chain,
     worker::{
         order::{forward::forward_to_shards, sequencer::consume_shards},
@@ -55,11 +57,13 @@ pub(crate) struct Consumers {
     stops: Vec<StopTokens>,
 }
 
-/// Tokens that cancel the latest subscription to a queue, and the one before it.
+/// Tokens of the latest subscription to a queue.
 #[derive(Clone)]
 struct StopTokens {
+    /// Cancels the subscription.
     latest: CancellationToken,
-    former: Option<CancellationToken>,
+    /// Fires when the latest change of the prefetch has ended. `None` before the first change.
+    resized: Option<CancellationToken>,
 }
 
 /// Item of a consumer's stream.
@@ -95,7 +99,7 @@ impl Consumers {
         // A paused queue has no subscription to cancel.
         let unused = CancellationToken::new();
         unused.cancel();
-        let mut stops = vec![StopTokens { latest: unused, former: None }; prefetches.len()];
+        let mut stops = vec![StopTokens { latest: unused, resized: None }; prefetches.len()];
         for consumer in &opened {
             stops[consumer.queue].latest = consumer.stop.clone();
         }
@@ -175,8 +179,8 @@ impl Consumers {
         self.push(queue, once_subscribed(subscribing, closed), stop);
     }
 
-    /// Replaces the subscription to a queue with one that has the prefetch `window`. The former subscription is
-    /// cancelled only then, so the queue always has a consumer. Its deliveries stay valid.
+    /// Changes the prefetch of a queue to `window`. If the backend can't do that, replaces the subscription. The
+    /// former subscription is cancelled only then, so the queue always has a consumer. Its deliveries stay valid.
     pub(crate) fn resize(
         &mut self,
         backend: &Arc<dyn Backend>,
@@ -184,18 +188,32 @@ impl Consumers {
         queue: usize,
         window: u16,
     ) {
+        self.prefetches[queue].window.store(window, SeqCst);
+        if self.request_resize(queue, window) {
+            return;
+        }
         let backend = backend.clone();
         let shared = shared.clone();
         let stop = CancellationToken::new();
         let closed = closed_by_shutdown(&shared, &stop);
         let former = self.stops[queue].latest.clone();
         let target = Target { queue, prefetch: self.prefetches[queue].clone(), stop: stop.clone() };
-        target.prefetch.window.store(window, SeqCst);
         let subscribing = async move {
             let _cancels_former = former.drop_guard();
             subscribe(backend, shared, target, SubscribeReason::Resume).await
         };
         self.push(queue, once_subscribed(subscribing, closed), stop);
+    }
+
+    /// Asks the backend to resize the latest subscription. Returns `false` if it takes no such request.
+    fn request_resize(&mut self, queue: usize, prefetch: u16) -> bool {
+        if self.stops[queue].latest.is_cancelled() {
+            return false;
+        }
+        let Some(resizes) = self.prefetches[queue].resizes.lock().clone() else { return false };
+        let resized = CancellationToken::new();
+        self.stops[queue].resized = Some(resized.clone());
+        resizes.try_send(Resize { prefetch, _ended: resized.drop_guard() }).is_ok()
     }
 
     /// Cancels the subscription to a queue ahead of its [`resize`](Self::resize), whose reply would wait behind the
@@ -206,13 +224,14 @@ impl Consumers {
 
     /// Returns `true` while a [`resize`](Self::resize) has yet to subscribe.
     pub(crate) fn is_resizing(&self, queue: usize) -> bool {
-        self.stops[queue].former.as_ref().is_some_and(|former| !former.is_cancelled())
+        self.stops[queue].resized.as_ref().is_some_and(|resized| !resized.is_cancelled())
     }
 
     /// Adds the latest subscription to the queue itself.
     fn push(&mut self, queue: usize, stream: DeliveryStream, stop: CancellationToken) {
         let former = std::mem::replace(&mut self.stops[queue].latest, stop.clone());
-        self.stops[queue].former = Some(former);
+        self.stops[queue].resized = Some(former);
+        *self.prefetches[queue].resizes.lock() = None;
         let consumer = Consumer::new(queue, stream, self.prefetches[queue].clone(), stop);
         self.streams.push(consumer.ready_chunks(MAX_BATCH_PER_QUEUE));
     }
@@ -259,11 +278,18 @@ async fn subscribe(
 ) -> Result<DeliveryStream> {
     let Target { queue: index, prefetch, stop } = target;
     let queue = &shared.settings.queues[index];
-    let prefetch = if queue.auto.is_some() { prefetch.window.load(SeqCst) } else { queue.config.prefetch };
-    let config = QueueConfig { prefetch, ..queue.config.clone() };
+    let window = if queue.auto.is_some() { prefetch.window.load(SeqCst) } else { queue.config.prefetch };
+    let config = QueueConfig { prefetch: window, ..queue.config.clone() };
     let mut tries = Resubscribe::new(&shared.outages, Topic::Queue, queue.name);
     loop {
-        let error = match backend.consume_until(&config, Box::pin(stop.clone().cancelled_owned())).await {
+        let stopped = Box::pin(stop.clone().cancelled_owned());
+        let (requests, resizes) = mpsc::channel(1);
+        let subscribed = if queue.auto.is_some() {
+            backend.consume_resizable(&config, stopped, resizes).await
+        } else {
+            backend.consume_until(&config, stopped).await
+        };
+        let error = match subscribed {
             Err(
                 error @ (Error::NotConnected
                 | Error::Blocked { .. }
@@ -275,7 +301,13 @@ async fn subscribe(
             {
                 error
             }
-            result => return Ok(forward_to_shards(&backend, &shared, index, result?)),
+            result => {
+                // A subscription that was replaced meanwhile must not get the requests for its successor.
+                if !stop.is_cancelled() {
+                    *prefetch.resizes.lock() = Some(requests);
+                }
+                return Ok(forward_to_shards(&backend, &shared, index, result?));
+            }
         };
         tries.pause().await;
         let health = backend.health().await;

@@ -1,7 +1,14 @@
 //! Acks, nacks and rejects of a consumer channel. One task writes them all, and joins consecutive acks into
 //! one frame.
 
-use std::{collections::VecDeque, sync::Arc, time::Duration};
+use std::{
+    collections::VecDeque,
+    sync::{
+        Arc,
+        atomic::{AtomicU16, Ordering::SeqCst},
+    },
+    time::Duration,
+};
 
 use futures_util::{
     FutureExt,
@@ -36,27 +43,38 @@ const MIN_BATCH_TO_LINGER: usize = 4;
 /// Interval for checking that the channel is still open after its consumer has stopped.
 const CHANNEL_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Capacity of the queue of commands, which is allocated on demand. Each delivery is settled once, and a worker
+/// holds far fewer deliveries of a channel, even with those of replaced consumers.
+const MAX_COMMANDS: usize = 1 << 20;
+
 /// Handle for settling the deliveries of one channel. Each delivery must be settled only once.
+#[derive(Clone)]
 pub(crate) struct AckSender {
     commands: mpsc::Sender<Command>,
     /// Allows one flush at a time, so that `commands` always has capacity for settlements.
     flush_lock: Arc<Mutex<()>>,
+    /// Prefetch of the channel's latest consumer.
+    prefetch: Arc<AtomicU16>,
 }
 
 impl AckSender {
-    /// Spawns the writer of a channel. The returned token fires when the writer exits: after the sender was
+    /// Spawns the writer of a channel. The returned token fires when the writer exits: after all senders were
     /// dropped and all settlements were flushed.
     pub(crate) fn start(
         channel: Channel,
         prefetch: u16,
         signals: ChannelSignals,
     ) -> (Self, CancellationToken) {
-        // The queue never overflows: at most `prefetch` deliveries are unsettled, each is settled once, and a
-        // flush takes one more slot.
-        let (commands, received) = mpsc::channel(usize::from(prefetch) + 1);
+        let (commands, received) = mpsc::channel(MAX_COMMANDS);
+        let prefetch = Arc::new(AtomicU16::new(prefetch));
         let finished = CancellationToken::new();
-        tokio::spawn(AckWriter::new(channel, prefetch, signals, &finished).run(received));
-        (AckSender { commands, flush_lock: Arc::default() }, finished)
+        tokio::spawn(AckWriter::new(channel, prefetch.clone(), signals, &finished).run(received));
+        (AckSender { commands, flush_lock: Arc::default(), prefetch }, finished)
+    }
+
+    /// Notes the prefetch of the channel's next consumer.
+    pub(crate) fn set_prefetch(&self, prefetch: u16) {
+        self.prefetch.store(prefetch, SeqCst);
     }
 
     /// Settles a delivery and waits until the frame is written. Returns false if the channel is closed; the
@@ -141,7 +159,7 @@ pub(crate) struct ChannelSignals {
 /// Task that writes all acks, nacks and rejects of one channel.
 struct AckWriter {
     channel: Channel,
-    prefetch: u16,
+    prefetch: Arc<AtomicU16>,
     signals: ChannelSignals,
     outstanding: Outstanding,
     after_cancel: AfterCancel,
@@ -152,7 +170,12 @@ struct AckWriter {
 
 impl AckWriter {
     /// Creates a writer that cancels `finished` when the writer is dropped.
-    fn new(channel: Channel, prefetch: u16, signals: ChannelSignals, finished: &CancellationToken) -> Self {
+    fn new(
+        channel: Channel,
+        prefetch: Arc<AtomicU16>,
+        signals: ChannelSignals,
+        finished: &CancellationToken,
+    ) -> Self {
         AckWriter {
             channel,
             prefetch,
@@ -166,10 +189,10 @@ impl AckWriter {
 
     /// Executes commands in batches until the [`AckSender`] is dropped, then flushes.
     async fn run(mut self, mut commands: mpsc::Receiver<Command>) {
-        // Larger batches would use up the prefetch and stall deliveries.
-        let max = usize::from(self.prefetch / 4).max(1);
-        let mut batch = Vec::with_capacity(max);
+        let mut batch = Vec::new();
         loop {
+            // Larger batches would use up the prefetch and stall deliveries.
+            let max = usize::from(self.prefetch.load(SeqCst) / 4).max(1);
             let due = self.dropped_deliveries.front().map(|(_, due)| *due);
             let postponed = self.outstanding.has_postponed().then(|| Instant::now() + BATCH_LINGER);
             tokio::select! {
@@ -236,7 +259,7 @@ impl AckWriter {
             return self.commit().await;
         }
         // Setting the same prefetch has no effect, and the broker replies only after all earlier frames.
-        let asking = self.channel.basic_qos(self.prefetch, BasicQosOptions::default());
+        let asking = self.channel.basic_qos(self.prefetch.load(SeqCst), BasicQosOptions::default());
         tokio::select! {
             _ = asking => {}
             () = self.signals.lost.cancelled() => {}

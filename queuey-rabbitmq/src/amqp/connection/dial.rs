@@ -26,6 +26,7 @@ use super::{
 };
 use crate::{
     address::Address,
+    amqp::channel_limit::ChannelLimit,
     credentials::{Credentials, CredentialsSource},
     error::{combine_dial_errors, dial_error, failure, format_error_chain, tls_dial_error},
 };
@@ -46,6 +47,7 @@ pub(crate) struct Dialler {
     pub(crate) failed: FailedAddresses,
     pub(crate) unresponsive: Unresponsive,
     pub(crate) open: OpenConnections,
+    pub(crate) channel_limit: ChannelLimit,
     /// The tasks that close connections without a supervisor. They end soon after the backend is closed.
     pub(crate) closers: TaskTracker,
 }
@@ -259,8 +261,9 @@ impl Dialler {
             Ok(Ok(connection)) => {
                 let peer = Peer { address: address.clone(), socket_address };
                 Ok(LiveConnection {
+                    pace,
                     intercepted,
-                    ..LiveConnection::new(connection, guard.disarm(), peer, pace)
+                    ..LiveConnection::new(connection, guard.disarm(), peer, self)
                 })
             }
             Ok(Err(error)) if address.uses_tls() => Err(tls_dial_error(&address.display_host(), &error)),
@@ -359,6 +362,7 @@ mod tests {
             failed: FailedAddresses::default(),
             unresponsive: Unresponsive::default(),
             open: OpenConnections::default(),
+            channel_limit: ChannelLimit::default(),
         };
         let error = dialler.dial_all(&address, all, Instant::now()).await.err().expect("no answer");
         assert!(error.to_string().contains("several:5672: no answer within"), "{error}");

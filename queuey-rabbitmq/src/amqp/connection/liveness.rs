@@ -11,7 +11,6 @@ use lapin::options::BasicQosOptions;
 use tracing::{info, warn};
 
 use super::{ConnectionHandle, Dialler, LiveConnection};
-use crate::amqp::channels::Channel;
 
 /// Pause between two checks whether the broker answers.
 const PROBE_INTERVAL: Duration = Duration::from_secs(5);
@@ -26,14 +25,13 @@ impl ConnectionHandle {
     /// Probes the broker periodically. Returns the reason once the broker is unresponsive and another node
     /// can be tried. Without another node, reports the outage to `health()` and the log, and keeps waiting.
     pub(super) async fn detect_unresponsive(&self, live: &LiveConnection) -> String {
-        let mut channel = None;
         loop {
             tokio::time::sleep(PROBE_INTERVAL).await;
             // A broker that blocks publishers reads nothing from a connection that publishes.
             if self.is_blocked() || live.is_busy() || live.channels.has_low_limit() {
                 continue;
             }
-            let mut answer = pin!(probe(live, &mut channel));
+            let mut answer = pin!(probe(live));
             let mut steps = 0;
             loop {
                 tokio::select! {
@@ -82,11 +80,10 @@ impl Dialler {
     }
 
     async fn watch(self, live: Weak<LiveConnection>) {
-        let mut channel = None;
         loop {
             tokio::time::sleep(PROBE_INTERVAL / 2).await;
             let Some(live) = live.upgrade().filter(|live| live.is_connected()) else { return };
-            let mut answer = pin!(probe(&live, &mut channel));
+            let mut answer = pin!(probe(&live));
             let mut steps = 0;
             while tokio::time::timeout(PROBE_TIMEOUT_STEP, &mut answer).await.is_err() {
                 steps = if live.is_busy() { 0 } else { steps + 1 };
@@ -104,10 +101,8 @@ impl Dialler {
 
 /// Sends a request and waits for its answer. Returns as well if the request fails, because the connection or
 /// its channel is then closed.
-async fn probe(live: &LiveConnection, channel: &mut Option<Channel>) {
-    if let Ok(opened) = live.reuse_channel(channel.take()).await
-        && opened.basic_qos(0, BasicQosOptions::default()).await.is_ok()
-    {
-        *channel = Some(opened);
+async fn probe(live: &LiveConnection) {
+    if let Ok(channel) = live.ping_channel().await {
+        let _ = channel.basic_qos(0, BasicQosOptions::default()).await;
     }
 }

@@ -27,6 +27,8 @@ mod greeting;
 mod outage;
 mod password_renewal;
 mod side;
+mod kept;
+mod trial;
 mod liveness;
 mod open;
 mod majority;
@@ -40,7 +42,10 @@ pub(crate) use side::{Side, SideConnection};
 pub(crate) use supervise::MIN_HEALTHY_UPTIME;
 
 use crate::{
-    amqp::channels::{Channel, Channels},
+    amqp::{
+        channel_limit::ChannelGate,
+        channels::{Channel, Channels},
+    },
     credentials::ExpiringLogin,
     error::{failure, format_error_chain, is_unreachable},
     event::ConnectionEvent,
@@ -140,6 +145,7 @@ pub(crate) struct LiveConnection {
     pub(crate) intercepted: Arc<repair::Intercepted>,
     /// The channel that all probes for missing queues share. `None` before the first.
     existence_channel: tokio::sync::Mutex<Option<Channel>>,
+    kept: kept::KeptChannels,
     socket: Socket,
     since: Instant,
     closed: OnceCell<()>,
@@ -150,17 +156,20 @@ pub(crate) struct LiveConnection {
 }
 
 impl LiveConnection {
-    fn new(connection: lapin::Connection, socket: Socket, peer: peer::Peer, pace: Arc<pace::Pace>) -> Self {
+    fn new(connection: lapin::Connection, socket: Socket, peer: peer::Peer, dialler: &Dialler) -> Self {
+        let trials = trial::NodeTrials { dialler: dialler.clone(), peer: peer.clone() };
+        let gate = ChannelGate::new(dialler.channel_limit.clone(), Box::new(trials));
         LiveConnection {
-            channels: Channels::new(connection),
+            channels: Channels::new(connection, gate),
             lost: CancellationToken::new(),
             replaced: CancellationToken::new(),
             in_flight: Arc::default(),
             large_publishes: Arc::default(),
             peer,
-            pace,
+            pace: Arc::default(),
             intercepted: Arc::default(),
             existence_channel: Default::default(),
+            kept: kept::KeptChannels::default(),
             socket,
             since: Instant::now(),
             closed: OnceCell::new(),
@@ -414,6 +423,11 @@ impl ConnectionHandle {
                 () = tokio::time::sleep(STATUS_POLL_INTERVAL) => {}
             }
         }
+    }
+
+    /// Returns true if the broker has just refused a channel to the backend.
+    pub(crate) fn is_near_channel_limit(&self) -> bool {
+        self.dialler.channel_limit.is_near()
     }
 
     /// Returns true if the broker blocks publishers.

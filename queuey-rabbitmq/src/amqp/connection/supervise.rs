@@ -159,7 +159,10 @@ impl ConnectionHandle {
                 event = events.next() => match event {
                     Some(Event::ConnectionBlocked(reason)) => self.on_blocked(reason),
                     Some(Event::ConnectionUnblocked) => self.on_unblocked(),
-                    Some(Event::Error(error)) => reason = describe(&error),
+                    Some(Event::Error(error)) => {
+                        self.dialler.channel_limit.note(&error);
+                        reason = describe(&error);
+                    }
                     Some(_) => {}
                     None => return WatchOutcome::Lost(reason),
                 },

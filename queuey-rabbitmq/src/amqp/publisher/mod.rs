@@ -123,6 +123,11 @@ impl Publisher {
         results
     }
 
+    /// Opens a channel ahead of the first publish, unless one is open.
+    pub(crate) async fn reserve_channel(&self) {
+        self.pool.reserve().await;
+    }
+
     /// Returns the request queue of a writer for the message's queue. Spawns the writer if necessary.
     fn route(&self, message: &Message) -> Arc<RequestQueue> {
         self.routes.choose(message, |requests| {

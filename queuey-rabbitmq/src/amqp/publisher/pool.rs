@@ -70,9 +70,10 @@ impl ChannelPool {
     }
 
     /// Waits for a permit, and for a channel on a connection that accepts publishes. An `exclusive` lease takes
-    /// all permits. Fails only if the connection is permanently closed.
+    /// all permits, and so does each lease near the broker's channel limit, so that the queues take turns on one channel.
+    /// Fails only if the connection is permanently closed.
     pub(super) async fn lease(&self, exclusive: bool) -> Result<ChannelLease<'_>> {
-        let count = if exclusive { self.size.into() } else { 1 };
+        let count = if exclusive || self.connection.is_near_channel_limit() { self.size.into() } else { 1 };
         let permit = Some(self.permits.acquire_many(count).await.map_err(|_| Error::ShutDown)?);
         loop {
             let live = self.connection.ready().await?;
@@ -84,12 +85,21 @@ impl ChannelPool {
                     return Ok(ChannelLease { channel, live, permit, opened_at: Instant::now() });
                 }
                 Ok(_) => {}
-                // The connection probably broke; wait for the next connection.
+                // The connection broke, or the broker has no free channel.
                 Err(error) => {
                     debug!(error = describe(&error), "cannot open a channel for publishing; retrying");
                     tokio::time::sleep(Duration::from_millis(100)).await;
                 }
             }
+        }
+    }
+
+    /// Makes sure that the pool has a channel.
+    pub(super) async fn reserve(&self) {
+        if self.permits.available_permits() == usize::from(self.size)
+            && let Ok(lease) = self.lease(false).await
+        {
+            self.release(lease, false);
         }
     }
 

@@ -2,10 +2,11 @@
 //! worker.
 
 use std::{
+    ops::ControlFlow::{self, Break, Continue},
     pin::{Pin, pin},
     sync::{
-        Arc, Weak,
-        atomic::{AtomicBool, Ordering::SeqCst},
+        Arc,
+        atomic::{AtomicBool, AtomicU16, Ordering::SeqCst},
     },
     task::{Context, Poll, ready},
     time::Duration,
@@ -13,11 +14,16 @@ use std::{
 
 use futures_util::{FutureExt, Stream};
 use parking_lot::Mutex;
-use queuey_core::{BoxFuture, Delivery, Error, QueueKind, Result};
+use queuey_core::{
+    __private::{Resize, Resizes},
+    BoxFuture, Delivery, Error, QueueKind, Result,
+};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
+mod resize;
+mod sources;
 mod supervise;
 
 use super::{
@@ -38,6 +44,7 @@ use crate::{
     message::Received,
     topology::DeclareError,
 };
+use sources::Sources;
 
 /// Maximum number of channels with unsettled deliveries per subscription. A channel is added when slow
 /// settlements occupy half of the current channel's prefetch. Each channel has the full prefetch.
@@ -51,9 +58,25 @@ const MAX_FORWARD_BATCH: usize = 32;
 /// A delivery or an error on its way to the [`SubscriptionStream`].
 type Item = Result<RabbitMqDelivery>;
 
+/// The caller's means to stop and to resize a subscription.
+pub(crate) struct Controls {
+    pub(crate) stop: BoxFuture<'static, ()>,
+    /// `None` if the prefetch is fixed.
+    pub(crate) resizes: Option<Resizes>,
+}
+
+impl Controls {
+    /// Returns the controls of a subscription with a fixed prefetch, which ends when `stop` resolves.
+    pub(crate) fn until(stop: BoxFuture<'static, ()>) -> Self {
+        Controls { stop, resizes: None }
+    }
+}
+
 /// A subscription to a queue. It ends when its stream is dropped.
 pub(crate) struct Subscription {
     pub(super) target: ConsumeTarget,
+    /// The latest prefetch. `target` has the first one.
+    prefetch: AtomicU16,
     services: Arc<SettleServices>,
     connection: ConnectionHandle,
     /// True while the subscription has a consumer on the broker.
@@ -62,8 +85,7 @@ pub(crate) struct Subscription {
     has_stand_ins: AtomicBool,
     /// Reason that the queue can't be consumed. A lost connection doesn't set it.
     suspended: Mutex<Option<String>>,
-    /// The current channel and earlier ones that may have unsettled deliveries, each with its `ended` token.
-    sources: Mutex<Vec<(Weak<DeliverySource>, CancellationToken)>>,
+    sources: Mutex<Sources>,
     /// Fires when the stream is dropped.
     dropped: CancellationToken,
     stopping: Stopping,
@@ -81,11 +103,12 @@ impl Subscription {
         services: &Arc<SettleServices>,
         connection: &ConnectionHandle,
         target: ConsumeTarget,
-        stop: BoxFuture<'static, ()>,
+        Controls { stop, resizes }: Controls,
     ) -> Result<SubscriptionStream> {
         let dropped = CancellationToken::new();
         let stopping = dropped.clone().run_until_cancelled_owned(stop).map(drop).boxed().shared();
         let subscription = Arc::new(Subscription {
+            prefetch: AtomicU16::new(target.config.prefetch),
             target,
             services: services.clone(),
             connection: connection.clone(),
@@ -107,17 +130,17 @@ impl Subscription {
             Ok(active) => active?,
             Err(_) => return Err(subscription.subscribe_error("the broker did not answer in time")),
         };
+        let max_prefetch = if resizes.is_some() { u16::MAX } else { subscription.target.config.prefetch };
         // A malformed message holds a permit until it is dead-lettered, so each channel needs its own share
         // of the capacity.
-        let (items, received) =
-            mpsc::channel(usize::from(subscription.target.config.prefetch) * MAX_CHANNELS);
+        let (items, received) = mpsc::channel(usize::from(max_prefetch) * MAX_CHANNELS);
         if subscription.target.old_queue.is_none() {
             // This subscription may replace one that was suspended.
             services.context.topology.resume(&subscription.target.config.name);
         }
         // Set before the task starts, so that `health` lists the queue as soon as this call returns.
         subscription.active.store(true, SeqCst);
-        tokio::spawn(subscription.clone().run(first, items));
+        tokio::spawn(subscription.clone().run(first, items, resizes));
         Ok(SubscriptionStream { subscription, received })
     }
 
@@ -138,22 +161,28 @@ impl Subscription {
         failure(format!("could not subscribe to queue `{}`: {why}", self.target.queue()))
     }
 
-    /// Forwards the consumer's messages to `items` until an [`EndReason`] occurs.
-    async fn forward_until_end(&self, active: &mut ConsumerChannel, items: &mpsc::Sender<Item>) -> EndReason {
+    /// Forwards the consumer's messages to `items` until an [`EndReason`] occurs, or the caller asks for a resize.
+    async fn forward_until_end(
+        &self,
+        active: &mut ConsumerChannel,
+        items: &mpsc::Sender<Item>,
+        resizes: &mut Option<Resizes>,
+    ) -> ControlFlow<EndReason, Resize> {
         let mut stop = self.stopping.clone();
         let mut publisher_closed = pin!(self.services.connection.closed());
         let mut fallback_over = pin!(sleep_until(active.fallback_until));
         loop {
             let received = tokio::select! {
                 biased;
-                () = self.dropped.cancelled() => return EndReason::StreamDropped,
-                () = &mut stop => return EndReason::Stopped,
-                () = self.services.context.closed.cancelled() => return EndReason::BackendClosed,
-                () = publisher_closed.as_mut() => return EndReason::PublisherClosed,
-                () = active.live.lost.cancelled() => return EndReason::ConnectionLost,
-                () = active.source.lost.cancelled() => return end_reason_after_failed_ack(active).await,
-                () = self.needs_extra_channel(&active.source) => return EndReason::SlowSettlements,
-                () = fallback_over.as_mut() => return EndReason::FallbackOver,
+                () = self.dropped.cancelled() => return Break(EndReason::StreamDropped),
+                () = &mut stop => return Break(EndReason::Stopped),
+                () = self.services.context.closed.cancelled() => return Break(EndReason::BackendClosed),
+                () = publisher_closed.as_mut() => return Break(EndReason::PublisherClosed),
+                () = active.live.lost.cancelled() => return Break(EndReason::ConnectionLost),
+                () = active.source.lost.cancelled() => return Break(end_reason_after_failed_ack(active).await),
+                () = self.needs_extra_channel(&active.source) => return Break(EndReason::SlowSettlements),
+                () = fallback_over.as_mut() => return Break(EndReason::FallbackOver),
+                Some(resize) = next_resize(resizes) => return Continue(resize),
                 received = active.consumer.next() => received,
             };
             // Forward buffered messages in a batch: the `select!` costs more than forwarding one.
@@ -162,7 +191,7 @@ impl Subscription {
             while let Some(received) = next {
                 match received {
                     Some(Ok(received)) => self.forward(&active.source, received, items).await,
-                    ended => return end_reason(active, ended.and_then(Result::err)),
+                    ended => return Break(end_reason(active, ended.and_then(Result::err))),
                 }
                 left -= 1;
                 next = if left > 0 { active.consumer.next().now_or_never() } else { None };
@@ -261,13 +290,6 @@ impl Subscription {
         }
     }
 
-    /// Adds a channel to the list that [`Self::flush`] waits for, and removes the channels that have ended.
-    fn track_channel(&self, active: &ConsumerChannel) {
-        let mut sources = self.sources.lock();
-        sources.retain(|(_, ended)| !ended.is_cancelled());
-        sources.push((Arc::downgrade(&active.source), active.ended.clone()));
-    }
-
     fn report(&self, event: ConnectionEvent, reason: &str) {
         self.services.context.reporter.report("consumer", event, reason);
     }
@@ -283,18 +305,12 @@ impl Subscription {
 
     /// Returns the `ended` token of each channel that has yet to end.
     fn open_channels(&self) -> Vec<CancellationToken> {
-        self.sources
-            .lock()
-            .iter()
-            .map(|(_, ended)| ended)
-            .filter(|ended| !ended.is_cancelled())
-            .cloned()
-            .collect()
+        self.sources.lock().open_channels()
     }
 
     /// Counts the stopped consumers that the broker still counts.
     pub(super) fn stopped_consumers(&self) -> usize {
-        let open = if self.counts_stopped_consumers() { self.open_channels().len() } else { 0 };
+        let open = if self.counts_stopped_consumers() { self.sources.lock().count_in_use() } else { 0 };
         open.saturating_sub(self.is_consuming().into())
     }
 
@@ -312,7 +328,7 @@ impl Subscription {
 
     /// Returns `true` if the task and all channels of the subscription have ended.
     pub(super) fn is_finished(&self) -> bool {
-        self.ended.is_cancelled() && self.sources.lock().iter().all(|(_, ended)| ended.is_cancelled())
+        self.ended.is_cancelled() && self.open_channels().is_empty()
     }
 
     /// Waits until all settlements have reached the broker, or their channel is lost.
@@ -321,14 +337,14 @@ impl Subscription {
             self.ended.cancelled().await;
         }
         let sources = self.sources.lock().clone();
-        for (source, ended) in sources {
-            match source.upgrade() {
-                Some(source) => source.flush().await,
-                None => ended.cancelled().await,
-            }
-        }
+        sources.flush().await;
         debug!(queue = self.target.queue(), "flushed all acknowledgements");
     }
+}
+
+/// Waits for the next request to change the prefetch. `None` if no further request can arrive. Cancel safe.
+async fn next_resize(resizes: &mut Option<Resizes>) -> Option<Resize> {
+    resizes.as_mut()?.recv().await
 }
 
 /// Stream of deliveries. Dropping it requeues the buffered ones and ends the subscription.

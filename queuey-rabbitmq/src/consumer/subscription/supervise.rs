@@ -1,12 +1,13 @@
 //! The task of a subscription: resubscribes after a lost consumer, until the reconnect policy gives up.
 
 use std::{
+    ops::ControlFlow,
     sync::{Arc, atomic::Ordering::SeqCst},
     time::{Duration, Instant},
 };
 
 use futures_util::FutureExt;
-use queuey_core::observe::Observation;
+use queuey_core::{__private::Resizes, observe::Observation};
 use tokio::sync::mpsc;
 use tracing::{debug, error};
 
@@ -15,7 +16,7 @@ use crate::{
     amqp::connection::{ConnectionHandle, LiveConnection, MIN_HEALTHY_UPTIME},
     consumer::{
         channel::ConsumerChannel,
-        end_reason::{EndReason, ResubscribeError},
+        end_reason::{EndReason, ResubscribeError, end_reason},
     },
     error::{RefusalDuration, describe, format_error_chain},
     event::ConnectionEvent,
@@ -28,14 +29,19 @@ const REFUSAL_GRACE: Duration = Duration::from_millis(500);
 
 impl Subscription {
     /// Forwards deliveries until the subscription ends, and resubscribes whenever its consumer is lost.
-    pub(super) async fn run(self: Arc<Self>, first: ConsumerChannel, items: mpsc::Sender<Item>) {
+    pub(super) async fn run(
+        self: Arc<Self>,
+        first: ConsumerChannel,
+        items: mpsc::Sender<Item>,
+        mut resizes: Option<Resizes>,
+    ) {
         let _ended = self.ended.clone().drop_guard();
         let mut active = first;
         let mut failures = 0;
         loop {
-            self.track_channel(&active);
+            self.sources.lock().add(&active);
             let since = Instant::now();
-            let end_reason = self.forward_until_end(&mut active, &items).await;
+            let end_reason = self.forward_and_resize(&mut active, &items, &mut resizes).await;
             self.active.store(false, SeqCst);
             if since.elapsed() >= MIN_HEALTHY_UPTIME {
                 failures = 0;
@@ -96,6 +102,24 @@ impl Subscription {
                     }
                     return;
                 }
+            }
+        }
+    }
+
+    /// Forwards deliveries and changes the prefetch until the use of the channel ends.
+    async fn forward_and_resize(
+        self: &Arc<Self>,
+        active: &mut ConsumerChannel,
+        items: &mpsc::Sender<Item>,
+        resizes: &mut Option<Resizes>,
+    ) -> EndReason {
+        loop {
+            let resize = match self.forward_until_end(active, items, resizes).await {
+                ControlFlow::Continue(resize) => resize,
+                ControlFlow::Break(reason) => return reason,
+            };
+            if let Err(error) = self.resize(active, resize.prefetch, items).await {
+                return end_reason(active, Some(describe(&error)));
             }
         }
     }
@@ -228,7 +252,8 @@ impl Subscription {
     async fn open_extra_channel(&self) -> Result<ConsumerChannel, String> {
         let attaching = async {
             let live = self.connection.live().await.map_err(|error| format_error_chain(&error))?;
-            let active = ConsumerChannel::open(&self.services, &self.target, live, &self.stopping).await;
+            let active =
+                ConsumerChannel::open(&self.services, &self.current_target(), live, &self.stopping).await;
             active.map_err(|refused| refused.why())
         };
         let in_time = tokio::time::timeout(self.services.context.options.publish_timeout, attaching).await;
@@ -240,7 +265,7 @@ impl Subscription {
         live: Arc<LiveConnection>,
     ) -> Result<ConsumerChannel, DeclareError> {
         self.services.context.topology.redeclare_for_consumer(&mut None, &live, &self.target.config).await?;
-        ConsumerChannel::open(&self.services, &self.target, live, &self.stopping).await
+        ConsumerChannel::open(&self.services, &self.current_target(), live, &self.stopping).await
     }
 
     /// Converts a refused declare or subscribe, and records the refusal if its reason is new.

@@ -7,5 +7,6 @@ mod refusals_and_outages;
 
 mod extra {
     mod auto_prefetch;
+    mod channel_limit;
     mod turns;
 }

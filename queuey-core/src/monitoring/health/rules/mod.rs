@@ -41,6 +41,8 @@ pub(crate) struct HealthFacts {
     pub(crate) connection: ConnectionStatus,
     /// Duration and reason, if the broker blocks publishers.
     pub(crate) blocked: Option<(Duration, String)>,
+    /// Duration and reason, if the broker has recently refused a channel.
+    pub(crate) channel_limit: Option<(Duration, String)>,
 }
 
 /// State of the backend's connection.
@@ -185,6 +187,9 @@ pub(crate) fn evaluate(facts: &HealthFacts, now: SystemTime) -> WorkerHealth {
     }
     add("connection", check_connection(&facts.connection));
     add(ALARM_CHECK, check_alarm(facts.blocked.as_ref()));
+    if let Some((since, why)) = &facts.channel_limit {
+        add("channels", problem(Degraded, *since, why));
+    }
     if let Some(worker) = &facts.worker {
         add("slots", check_slots(worker.slots));
         if let Some((since, why)) = &worker.overdue_threads {
