@@ -70,8 +70,9 @@ impl Watchdog {
         self.patience = MAX_PATIENCE.min(2 * self.patience);
         if self.outage.is_none() {
             let Watchdog { queue, watched, symptom, .. } = &*self;
-            let text =
-                format!("{symptom}: check the replicas with `rabbitmq-queues quorum_status {watched}`");
+            let text = format!(
+                "{symptom}: check the replicas in the management UI, or with `rabbitmq-queues quorum_status {watched}`"
+            );
             warn!(queue, "{text}");
             self.outage = Some(self.outages.begin(Topic::Stall, (queue, watched), text));
         }

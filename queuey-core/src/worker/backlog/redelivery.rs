@@ -14,7 +14,7 @@
 //! count. On a queue without a limit, jobs are neither copied nor isolated, except that the jobs of a batch
 //! handler are copied. Their count decides whether they stay in their batch.
 //!
-//! A quorum queue counts by itself, so step 1 is skipped. Up to RabbitMQ 4.0 it counts every delivery that
+//! A quorum queue counts by itself, so step 1 is skipped. Up to RabbitMQ 4.2 it counts every delivery that
 //! returns to the queue. RabbitMQ 4.3 and the memory backend leave out explicit requeues.
 
 use std::collections::{HashSet, VecDeque};

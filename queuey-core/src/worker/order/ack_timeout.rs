@@ -16,7 +16,7 @@ pub(super) fn timed_out(queue: &ConsumedQueue) -> Option<Instant> {
 }
 
 /// Hands over the shards with a job that has exceeded the ack timeout, or that has waited for a quarter of it.
-/// Up to version 4.0, RabbitMQ applies the timeout too, and counts from the delivery.
+/// Up to version 4.2, RabbitMQ applies the timeout too, and counts from the delivery.
 ///
 /// Returns `false` if the worker must hand over all shards instead.
 pub(super) fn hand_over_old_jobs(

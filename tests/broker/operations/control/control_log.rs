@@ -157,7 +157,7 @@ async fn however_often_a_busy_queue_is_paused_no_job_counts_as_redelivered() {
     place.clear::<Busy>().await;
 }
 
-/// Up to 4.0 a quorum queue counts every requeue. This queue dead-letters a job on its third redelivery.
+/// Up to 4.2 a quorum queue counts every requeue. This queue dead-letters a job on its third redelivery.
 #[tokio::test(flavor = "multi_thread")]
 async fn redelivered_jobs_survive_any_number_of_pauses() {
     queue_set!(Counting { Work: |queue| queue.kind(QueueKind::Quorum).prefetch(20).redelivery_limit(2) });

@@ -112,7 +112,7 @@ mod run {
     #[job(queue = Paused::Work)]
     struct Fails;
 
-    /// Up to 4.0 the broker closes the channel, which the paused worker no longer reads.
+    /// Up to 4.2 the broker closes the channel, which the paused worker no longer reads.
     #[tokio::test(flavor = "multi_thread")]
     async fn a_job_that_the_broker_requeues_during_a_pause_is_not_also_retried() {
         let node = impatient().await;
