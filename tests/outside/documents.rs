@@ -63,6 +63,9 @@ mod runbook {}
 #[doc = include_str!("../../docs/operating/security.md")]
 mod security {}
 
+#[doc = include_str!("../../docs/operating/sizing.md")]
+mod sizing {}
+
 #[doc = include_str!("../../docs/operating/troubleshooting.md")]
 mod troubleshooting {}
 
