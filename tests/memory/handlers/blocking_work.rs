@@ -56,7 +56,7 @@ fn thread_check(worker: &Running) -> Option<queuey::Check> {
 async fn assert_slot_is_kept(builder: WorkerBuilder<Set>, gate: &Gate) {
     let (log, _guard) = captured();
     let worker = Running::start(builder).await;
-    until("the log names the thread", || log.lines_with(&["WARN", "ctx.blocking", "render"]) > 0).await;
+    until("the log names the thread", || log.lines_with(&["WARN", "has outlived", "render"]) > 0).await;
     let check = thread_check(&worker).unwrap();
     assert!(check.state == CheckState::Degraded && check.detail.contains("`render`"), "{check:?}");
     assert_eq!((gate.entered.load(SeqCst), worker.stats().retried, worker.ended()), (1, 0, 0));
