@@ -5,6 +5,8 @@ use queuey_tests::eventually;
 
 use super::*;
 
+const DELAY: Duration = Duration::from_secs(1);
+
 pub(crate) fn ordered(case: &str, shards: u16) -> QueueConfig {
     queue(case).kind(QueueKind::Quorum).shards(shards)
 }
@@ -16,18 +18,19 @@ pub(crate) fn keyed(config: &QueueConfig, key: &str, label: &str) -> Envelope {
     Envelope::from_bytes(fields.to_string().as_bytes()).unwrap()
 }
 
-/// Waits until the queue itself and the key's shard in each of `configs` have these numbers of ready jobs.
-async fn until_ready(world: &World, configs: [&QueueConfig; 2], expected: [u64; 3]) {
+/// Counts the ready jobs of the queue itself, and of the key's shard in each of `configs`.
+async fn ready(world: &World, configs: [&QueueConfig; 2]) -> [u64; 3] {
     let [one, other] = configs.map(|config| keyed(config, "k", "").shard().unwrap());
-    let ready = async |name: &str| world.operable.level(name).await.unwrap().ready;
-    eventually(&format!("{expected:?} jobs are ready"), async || {
-        [ready(&configs[0].name).await, ready(&one).await, ready(&other).await] == expected
-    })
-    .await;
+    let count = async |name: &str| world.operable.level(name).await.unwrap().ready;
+    [count(&configs[0].name).await, count(&one).await, count(&other).await]
+}
+
+async fn until_ready(world: &World, configs: [&QueueConfig; 2], expected: [u64; 3]) {
+    eventually(&format!("{expected:?} jobs are ready"), async || ready(world, configs).await == expected)
+        .await;
 }
 
 pub(crate) async fn a_due_job_enters_only_the_shards_of_the_last_declare(world: World) {
-    const DELAY: Duration = Duration::from_secs(1);
     let old = ordered("recounted", 1);
     let new = old.clone().shards(2);
     declared(&world, &old).await;
@@ -38,11 +41,22 @@ pub(crate) async fn a_due_job_enters_only_the_shards_of_the_last_declare(world: 
     })
     .await;
     declared(&world, &new).await;
-    world.backend.publish(&keyed(&old, "k", "b"), Some(DELAY)).await.unwrap();
-    until_ready(&world, [&old, &new], [1, 1, 0]).await;
+    until_due_jobs_add(&world, [&old, &new], [1, 0, 0]).await;
     declared(&world, &old).await;
-    world.backend.publish(&keyed(&old, "k", "c"), Some(DELAY)).await.unwrap();
-    until_ready(&world, [&old, &new], [1, 2, 0]).await;
+    until_due_jobs_add(&world, [&old, &new], [0, 1, 0]).await;
+}
+
+/// Delays jobs for the first of `configs`, until one of them raises the numbers of [`ready`] by `expected`.
+///
+/// On a busy RabbitMQ, a declare returns before the routes have changed, so the first jobs may take the former route.
+async fn until_due_jobs_add(world: &World, configs: [&QueueConfig; 2], expected: [u64; 3]) {
+    eventually(&format!("a due job adds {expected:?} ready jobs"), async || {
+        let before = ready(world, configs).await;
+        world.backend.publish(&keyed(configs[0], "k", ""), Some(DELAY)).await.unwrap();
+        eventually("the job is due", async || ready(world, configs).await != before).await;
+        ready(world, configs).await == std::array::from_fn(|place| before[place] + expected[place])
+    })
+    .await;
 }
 
 pub(crate) async fn a_scheduled_run_with_a_key_goes_straight_to_its_shard(world: World) {
