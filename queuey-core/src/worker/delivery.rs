@@ -84,7 +84,7 @@ pub(crate) struct Pending {
 
 /// Channel that closes once the worker has republished the suspects whose count a crash would raise. For
 /// a redelivered job of a batch handler, the channel closes once the handler's previous call is settled.
-pub(crate) type IsolationGate = oneshot::Receiver<()>;
+pub(crate) type IsolationBarrier = oneshot::Receiver<()>;
 
 /// Current attempt of a runner, shared between its task, the `JobContext` and the executor.
 ///

@@ -15,7 +15,7 @@ use crate::{
     worker::{
         cancel::{groups::CancelledGroups, state::Cancellations},
         control::{control_log::ControlLog, state::Control},
-        delivery::IsolationGate,
+        delivery::IsolationBarrier,
         handlers::warned::Warned,
         health::monitor::HealthMonitor,
         inquiry::Inquiries,
@@ -27,8 +27,8 @@ use crate::{
     },
 };
 
-/// Maximum time that a possible poison job waits for its [`IsolationGate`].
-const GATE_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum time that a possible poison job waits for its [`IsolationBarrier`].
+const BARRIER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum time that such a job then waits for earlier settlements to reach the broker.
 const GATE_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -163,9 +163,9 @@ impl WorkerShared {
         })
     }
 
-    /// Prepares for a crash by a possible poison job: waits for its gate, and flushes earlier settlements.
-    pub(crate) async fn pass_gate(&self, gate: IsolationGate) {
-        let _ = timeout(GATE_TIMEOUT, gate).await;
+    /// Prepares for a crash by a possible poison job: waits for its barrier, and flushes earlier settlements.
+    pub(crate) async fn pass_barrier(&self, barrier: IsolationBarrier) {
+        let _ = timeout(BARRIER_TIMEOUT, barrier).await;
         self.prepare_for_crash().await;
     }
 

@@ -63,7 +63,7 @@ pub(crate) trait Trials: Send + Sync {
 }
 
 /// The check that precedes each new channel of one connection.
-pub(crate) struct ChannelGate {
+pub(crate) struct ChannelCheck {
     pub(crate) limit: ChannelLimit,
     trials: Box<dyn Trials>,
     connected_at: Instant,
@@ -80,9 +80,9 @@ enum Step {
     Refuse,
 }
 
-impl ChannelGate {
+impl ChannelCheck {
     pub(crate) fn new(limit: ChannelLimit, trials: Box<dyn Trials>) -> Self {
-        ChannelGate { limit, trials, connected_at: Instant::now() }
+        ChannelCheck { limit, trials, connected_at: Instant::now() }
     }
 
     /// Makes the trials that a new channel needs. Keep any returned guard until that channel is open.

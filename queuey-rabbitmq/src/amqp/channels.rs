@@ -30,7 +30,7 @@ use tokio::{
 
 use super::{
     barrier::{Barrier, MAX_PENDING_COMMANDS},
-    channel_limit::{ChannelGate, ChannelLimit},
+    channel_limit::{ChannelCheck, ChannelLimit},
     message::Message,
     sendable::fits_frame,
 };
@@ -49,7 +49,7 @@ const RESERVED_CHANNELS: u16 = 64;
 /// A connection, and the channels on it.
 pub(crate) struct Channels {
     pub(crate) connection: Connection,
-    gate: ChannelGate,
+    check: ChannelCheck,
     /// Wakes the supervisor after each new channel.
     opened: Notify,
     /// Channels to close before the connection.
@@ -79,13 +79,13 @@ struct OpenChannel {
 }
 
 impl Channels {
-    pub(crate) fn new(connection: Connection, gate: ChannelGate) -> Self {
-        Channels { connection, gate, opened: Notify::new(), open: Mutex::default(), spare: Mutex::default() }
+    pub(crate) fn new(connection: Connection, check: ChannelCheck) -> Self {
+        Channels { connection, check, opened: Notify::new(), open: Mutex::default(), spare: Mutex::default() }
     }
 
     /// Returns the backend's knowledge of the limit on the channels of its user or its node.
     pub(crate) fn shared_limit(&self) -> &ChannelLimit {
-        &self.gate.limit
+        &self.check.limit
     }
 
     /// Takes a spare channel for the declares of one queue. `None` if there is none.
@@ -159,7 +159,7 @@ impl Channels {
     ///
     /// Fails if the connection is broken, or if the connection, its user or its node has no channel left.
     pub(crate) async fn open(&self) -> lapin::Result<Channel> {
-        let _turn = Box::pin(self.gate.pass()).await?;
+        let _turn = Box::pin(self.check.pass()).await?;
         self.open_without_trial().await.inspect_err(|error| self.shared_limit().note(error))
     }
 

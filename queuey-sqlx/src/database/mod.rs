@@ -10,7 +10,7 @@ mod missing_tables;
 mod dialect;
 pub(crate) mod connection;
 pub(crate) mod records;
-mod surplus;
+mod demand;
 mod driver;
 pub(crate) mod open_transaction;
 mod server_limit;

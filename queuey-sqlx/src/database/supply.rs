@@ -9,11 +9,11 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::database::{
+    demand::Demand,
     dialect::Dialect,
     driver::{AnyPool, Pooled},
     failure::TIMEOUT,
     server_limit::ServerLimit,
-    surplus::Surplus,
 };
 
 /// Longest wait for an open connection before the pool may open another. Also the time after which a connect counts as slow.
@@ -42,7 +42,7 @@ pub(super) struct Supply {
     pub(super) connections: Arc<dyn AnyPool>,
     pub(super) limit: Arc<ServerLimit>,
     tested_at: Mutex<Option<Instant>>,
-    surplus: Mutex<Surplus>,
+    demand: Mutex<Demand>,
     /// Reference count of the connections in upkeep. Each holds a clone until it is back in the pool.
     upkeep: Arc<()>,
     /// Reference count of the workers that have found all connections held by the application.
@@ -55,7 +55,7 @@ impl Supply {
             connections,
             limit,
             tested_at: Mutex::default(),
-            surplus: Mutex::default(),
+            demand: Mutex::default(),
             upkeep: Arc::default(),
             held: Arc::default(),
         })
@@ -78,7 +78,7 @@ impl Supply {
         let time_limit = self.connections.acquire_timeout().saturating_add(PATIENCE);
         let acquiring = timeout(time_limit, self.reuse_or_open(need, acquire));
         let connection = acquiring.await.map_err(|_| sqlx::Error::PoolTimedOut)??;
-        self.close_surplus();
+        self.close_unneeded();
         Ok(connection)
     }
 
@@ -143,9 +143,9 @@ impl Supply {
         }
     }
 
-    fn close_surplus(&self) {
+    fn close_unneeded(&self) {
         let in_upkeep = u32::try_from(Arc::strong_count(&self.upkeep) - 1).unwrap_or(u32::MAX);
-        let surplus = self.surplus.lock().sample(self.connections.usage(), in_upkeep, Instant::now());
-        self.connections.take_idle(surplus).into_iter().for_each(Pooled::close);
+        let unneeded = self.demand.lock().sample(self.connections.usage(), in_upkeep, Instant::now());
+        self.connections.take_idle(unneeded).into_iter().for_each(Pooled::close);
     }
 }

@@ -38,8 +38,8 @@ impl Journal {
         Some((record.tag, record.grants))
     }
 
-    /// Removes expired, old and surplus small records. Returns the grants to republish, and the tags to
-    /// acknowledge afterwards.
+    /// Removes expired and old records, and small ones if there are too many. Returns the grants to
+    /// republish, and the tags to acknowledge afterwards.
     pub(super) fn compact(&mut self, now: Now) -> (Vec<Grant>, Vec<u64>) {
         self.0.iter_mut().for_each(|record| record.grants.retain(|grant| grant.until_ms > now.ms));
         let is_small = |record: &Record| (1..MAX_RECORD_GRANTS / 2).contains(&record.grants.len());

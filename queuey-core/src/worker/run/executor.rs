@@ -155,7 +155,7 @@ impl Executor {
             Progress::Settling => job.permit.begin_settling(),
             Progress::Pausing => {
                 job.permit.begin_settling();
-                // A share of a batch call would keep the gate of the next call closed.
+                // A share of a batch call would keep the barrier of the next call closed.
                 job.slot = None;
             }
             Progress::Done(disposition) => {
@@ -187,7 +187,7 @@ impl Executor {
             let key = self.runners.vacant_key();
             self.runners.insert(Runner::spawn(self.shared.clone(), key, self.progress.clone()))
         });
-        let gate = match &mut slot {
+        let barrier = match &mut slot {
             HeldSlot::Own(slot) => {
                 self.warn_unless_isolated(&execution, slot.mode);
                 None
@@ -197,7 +197,7 @@ impl Executor {
                 if let Some((handler, joining)) = execution.handler.zip(share.joining.take()) {
                     self.side_tasks.spawn(run_calls(self.shared.clone(), handler, joining));
                 }
-                share.gate.take()
+                share.barrier.take()
             }
         };
         let runner = &mut self.runners[runner];
@@ -212,7 +212,7 @@ impl Executor {
             question: if skip.is_none() { question } else { None },
             trace_span,
         });
-        runner.mailbox.send(Assignment { execution, skip, gate, span });
+        runner.mailbox.send(Assignment { execution, skip, barrier, span });
     }
 
     /// Warns if a suspect runs without isolation.

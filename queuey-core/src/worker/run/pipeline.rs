@@ -16,7 +16,7 @@ use crate::{
     observe::JobOutcome,
     worker::{
         backlog::redelivery::{Admission, redelivery_count},
-        delivery::{Execution, InFlight, IsolationGate},
+        delivery::{Execution, InFlight, IsolationBarrier},
         handlers::registry::RegisteredHandler,
         run::{
             attempt::{Attempt, Guards, run_attempt},
@@ -97,18 +97,18 @@ struct Admitted<'a> {
 
 impl Pipeline {
     /// Takes one delivery from its start to its settlement. `skip` is the starter's decision. Only
-    /// a redelivered job of a batch handler has a `gate`.
+    /// a redelivered job of a batch handler has a `barrier`.
     pub(super) async fn execute(
         &self,
         job: Execution,
         skip: Option<Skip>,
-        gate: Option<IsolationGate>,
+        barrier: Option<IsolationBarrier>,
     ) -> Disposition {
         let shared = &*self.shared;
 
         // 1. Prepare for a crash by a suspected poison job, which would lose unflushed settlements.
-        if let Some(gate) = gate {
-            Box::pin(shared.pass_gate(gate)).await;
+        if let Some(barrier) = barrier {
+            Box::pin(shared.pass_barrier(barrier)).await;
         }
 
         // 2. Decide again, because a shutdown or a cancellation may have come in between.

@@ -180,7 +180,7 @@ impl PauseReconciler {
         }
         for (queue, consumed) in self.shared.settings.queues.iter().enumerate() {
             // The isolated job's own queue may have suspects in transit.
-            let is_own = executor.starter.isolation_gate.as_ref().is_some_and(|(own, _)| *own == queue);
+            let is_own = executor.starter.isolation_barrier.as_ref().is_some_and(|(own, _)| *own == queue);
             let is_at_risk = is_own || executor.starter.scheduler.backlog.suspect_count(queue) > 0;
             if is_at_risk
                 && consumed.config.kind == QueueKind::Quorum
@@ -194,7 +194,7 @@ impl PauseReconciler {
             }
         }
         if executor.requeue_tasks.is_empty() {
-            executor.starter.isolation_gate = None;
+            executor.starter.isolation_barrier = None;
         }
         Ok(())
     }

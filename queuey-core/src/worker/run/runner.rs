@@ -14,7 +14,7 @@ use uuid::Uuid;
 
 use crate::worker::{
     answer_times::Question,
-    delivery::{Execution, InFlight, IsolationGate},
+    delivery::{Execution, InFlight, IsolationBarrier},
     prefetch::PrefetchPermit,
     run::{
         mailbox::Mailbox,
@@ -38,7 +38,7 @@ pub(super) struct Runner {
 pub(super) struct Assignment {
     pub(super) execution: Execution,
     pub(super) skip: Option<Skip>,
-    pub(super) gate: Option<IsolationGate>,
+    pub(super) barrier: Option<IsolationBarrier>,
     pub(super) span: Span,
 }
 
@@ -96,14 +96,14 @@ impl Runner {
 
 async fn run_jobs(pipeline: Pipeline, mailbox: Arc<Mailbox<Assignment>>) {
     loop {
-        let Assignment { execution, skip, gate, span } = mailbox.wait_for(Vec::pop).await;
+        let Assignment { execution, skip, barrier, span } = mailbox.wait_for(Vec::pop).await;
         // The executor must learn of a job's end only after the delivery and the span were dropped.
         let mut end = EndGuard { pipeline: &pipeline, progress: Progress::Died };
         // Instrumenting copies the whole future.
         let disposition = if span.is_disabled() {
-            pipeline.execute(execution, skip, gate).await
+            pipeline.execute(execution, skip, barrier).await
         } else {
-            pipeline.execute(execution, skip, gate).instrument(span).await
+            pipeline.execute(execution, skip, barrier).instrument(span).await
         };
         end.finish(disposition);
     }

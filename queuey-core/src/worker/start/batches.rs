@@ -16,7 +16,7 @@ use crate::{
             redelivery::PoisonRisk,
             scheduler::Slot,
         },
-        delivery::IsolationGate,
+        delivery::IsolationBarrier,
         handlers::{
             batch::{BatchMember, BatchPermit},
             registry::RegisteredHandler,
@@ -75,9 +75,9 @@ impl Arrival {
     }
 }
 
-/// Gate that opens when the latest call of a batch handler is settled, by handler index.
+/// Barrier that opens when the latest call of a batch handler is settled, by handler index.
 #[derive(Default)]
-pub(super) struct BatchCalls(BTreeMap<usize, IsolationGate>);
+pub(super) struct BatchCalls(BTreeMap<usize, IsolationBarrier>);
 
 /// One job's part in a call of a batch handler.
 pub(crate) struct CallShare {
@@ -89,9 +89,9 @@ pub(crate) struct CallShare {
     pub(crate) permit: Option<BatchPermit>,
     /// Receiver for the task that makes the call. Only the first job of a batch has it.
     pub(crate) joining: Option<mpsc::Receiver<BatchMember>>,
-    /// Gate of the previous call, for a job that runs by itself. Such a job may crash the process, so the acks
+    /// Barrier of the previous call, for a job that runs by itself. Such a job may crash the process, so the acks
     /// of that call must reach the broker first.
-    pub(crate) gate: Option<IsolationGate>,
+    pub(crate) barrier: Option<IsolationBarrier>,
 }
 
 impl BatchCalls {
@@ -103,9 +103,9 @@ impl BatchCalls {
         jobs: usize,
     ) -> impl Iterator<Item = CallShare> + use<> {
         let is_batch = !matches!(slot.batch_role, Some(BatchRole::Single { .. }));
-        let (settled, gate) = oneshot::channel();
-        let former_gate = self.0.insert(handler, gate);
-        let mut gate = if is_batch { None } else { former_gate };
+        let (settled, barrier) = oneshot::channel();
+        let former_barrier = self.0.insert(handler, barrier);
+        let mut barrier = if is_batch { None } else { former_barrier };
         let (call, mut joining) = is_batch.then(|| mpsc::channel(jobs)).unzip();
         let slot = Arc::new(slot);
         let settled = Arc::new(settled);
@@ -114,7 +114,7 @@ impl BatchCalls {
             _settled: settled.clone(),
             permit: call.clone().map(|call| BatchPermit { position, call }),
             joining: joining.take(),
-            gate: gate.take(),
+            barrier: barrier.take(),
         })
     }
 }

@@ -50,12 +50,12 @@ pub(crate) struct Starter {
     pub(crate) answer_times: AnswerTimes,
     /// Jobs that start together, such as the rest of a batch. The executor takes them all before it waits.
     ready: VecDeque<Start>,
-    /// Suspects that wait in their slots for a lease, or for the gate.
+    /// Suspects that wait in their slots for a lease, or for the barrier.
     pub(super) suspects: Vec<(Entry<Pending>, Slot)>,
-    /// Queue of an isolated job that has yet to run, and the sender whose drop opens the job's gate.
-    pub(crate) isolation_gate: Option<(usize, oneshot::Sender<()>)>,
+    /// Queue of an isolated job that has yet to run, and the sender whose drop opens the job's barrier.
+    pub(crate) isolation_barrier: Option<(usize, oneshot::Sender<()>)>,
     /// Wait of that job. It precedes the job's permit, which would otherwise be used late.
-    passing_gate: Option<BoxFuture<'static, ()>>,
+    passing_barrier: Option<BoxFuture<'static, ()>>,
     /// Replies with permits that wait for a lease, by queue index. No queue requests permits meanwhile.
     held_replies: Vec<(usize, Reply)>,
     /// Guard of each blocked queue that has jobs, by queue index.
@@ -81,7 +81,7 @@ pub(crate) enum HeldSlot {
 
 /// The event that has ended [`Starter::wait_for_change`].
 pub(crate) enum Wakeup {
-    /// A reply, a request's timeout, a lease or a gate, which the starter has applied.
+    /// A reply, a request's timeout, a lease or a barrier, which the starter has applied.
     Change,
     /// A deadline of the scheduler, of a lease's renewal or of a share of a rate.
     Deadline,
@@ -104,8 +104,8 @@ impl Starter {
             answer_times: AnswerTimes::default(),
             ready: VecDeque::new(),
             suspects: Vec::new(),
-            isolation_gate: None,
-            passing_gate: None,
+            isolation_barrier: None,
+            passing_barrier: None,
             held_replies: Vec::new(),
             waits: BTreeMap::new(),
             awaited: Vec::new(),
@@ -191,7 +191,7 @@ impl Starter {
         self.rates.record_start(queue, &mut self.scheduler.backlog.blocks, now);
     }
 
-    /// Waits for a leader's reply, a lease or a gate, and applies it. Also returns at the next deadline.
+    /// Waits for a leader's reply, a lease or a barrier, and applies it. Also returns at the next deadline.
     pub(crate) async fn wait_for_change(&mut self) -> Wakeup {
         let deadlines = [self.scheduler.deadline(), self.renew_ahead(), self.rates.claims.deadline()];
         let deadline = deadlines.into_iter().flatten().min();
@@ -203,7 +203,7 @@ impl Starter {
                 None => self.rates.on_timeout(queue, &mut self.scheduler),
             },
             _ = renewed, if !self.awaited.is_empty() => self.on_lease(),
-            Some(()) = OptionFuture::from(self.passing_gate.as_mut()) => self.on_gate(),
+            Some(()) = OptionFuture::from(self.passing_barrier.as_mut()) => self.on_barrier(),
             () = self.timer.sleep_until(deadline) => return Wakeup::Deadline,
         }
         Wakeup::Change
@@ -211,8 +211,8 @@ impl Starter {
 
     /// Removes all unstarted deliveries. Returns one group per queue.
     pub(crate) fn clear(&mut self) -> Vec<Vec<Pending>> {
-        self.isolation_gate = None;
-        self.passing_gate = None;
+        self.isolation_barrier = None;
+        self.passing_barrier = None;
         self.rates.withdraw_claims(&mut self.scheduler);
         for (entry, slot) in self.suspects.drain(..) {
             self.scheduler.withdraw(entry, slot);
@@ -234,14 +234,14 @@ impl Starter {
         }
     }
 
-    /// Applies the decision on a job that has a slot. Returns `None` if the job waits for its gate, a lease
+    /// Applies the decision on a job that has a slot. Returns `None` if the job waits for its barrier, a lease
     /// or a permit.
     #[inline]
     fn admit(&mut self, mut entry: Entry<Pending>, slot: Slot, now: Instant) -> Option<Start> {
         let queue = entry.arrival.queue;
         if slot.is_gated {
             self.record_suspect(&entry.item.job);
-            self.hold_at_gate(entry, slot);
+            self.hold_at_barrier(entry, slot);
             return None;
         }
         let decision = match self.decide(&mut entry.item, now) {
@@ -322,16 +322,16 @@ impl Starter {
     }
 
     /// Keeps an isolated job in its slot until a crash would harm no other job.
-    fn hold_at_gate(&mut self, entry: Entry<Pending>, slot: Slot) {
-        let (sender, gate) = oneshot::channel();
+    fn hold_at_barrier(&mut self, entry: Entry<Pending>, slot: Slot) {
+        let (sender, barrier) = oneshot::channel();
         let shared = self.shared.clone();
-        self.isolation_gate = Some((entry.arrival.queue, sender));
-        self.passing_gate = Some(Box::pin(async move { shared.pass_gate(gate).await }));
+        self.isolation_barrier = Some((entry.arrival.queue, sender));
+        self.passing_barrier = Some(Box::pin(async move { shared.pass_barrier(barrier).await }));
         self.suspects.push((entry, slot));
     }
 
-    fn on_gate(&mut self) {
-        self.passing_gate = None;
+    fn on_barrier(&mut self) {
+        self.passing_barrier = None;
         for (_, slot) in &mut self.suspects {
             slot.is_gated = false;
         }

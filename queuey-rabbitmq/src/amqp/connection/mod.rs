@@ -43,7 +43,7 @@ pub(crate) use supervise::MIN_HEALTHY_UPTIME;
 
 use crate::{
     amqp::{
-        channel_limit::ChannelGate,
+        channel_limit::ChannelCheck,
         channels::{Channel, Channels},
     },
     credentials::ExpiringLogin,
@@ -158,9 +158,9 @@ pub(crate) struct LiveConnection {
 impl LiveConnection {
     fn new(connection: lapin::Connection, socket: Socket, peer: peer::Peer, dialler: &Dialler) -> Self {
         let trials = trial::NodeTrials { dialler: dialler.clone(), peer: peer.clone() };
-        let gate = ChannelGate::new(dialler.channel_limit.clone(), Box::new(trials));
+        let check = ChannelCheck::new(dialler.channel_limit.clone(), Box::new(trials));
         LiveConnection {
-            channels: Channels::new(connection, gate),
+            channels: Channels::new(connection, check),
             lost: CancellationToken::new(),
             replaced: CancellationToken::new(),
             in_flight: Arc::default(),

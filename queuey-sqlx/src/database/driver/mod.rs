@@ -14,8 +14,8 @@ use crate::{
     Result,
     database::{
         connection::{Connection, Rows, Statement},
+        demand::Usage,
         dialect::Dialect,
-        surplus::Usage,
     },
 };
 

@@ -30,7 +30,7 @@ pub(crate) struct LockedRows<'a> {
     /// The requests that have a row, by their positions, each with the id of that row.
     pub(crate) located: BTreeMap<usize, (&'a StatusRequest, Uuid)>,
     /// Further rows of the same jobs, with which nothing has happened.
-    surplus: Vec<Uuid>,
+    duplicates: Vec<Uuid>,
 }
 
 /// A request whose row has yet to be found.
@@ -79,8 +79,8 @@ impl<'a> LockedRows<'a> {
             // Another worker may have created the same rows, so the rules apply only to rows that were read with a lock.
             add_statuses(tx, mem::take(&mut new), None).await?;
         }
-        rows.surplus.retain(|id| rows.located.values().all(|(_, used)| used != id));
-        jobs::delete(tx, &rows.surplus).await?;
+        rows.duplicates.retain(|id| rows.located.values().all(|(_, used)| used != id));
+        jobs::delete(tx, &rows.duplicates).await?;
         Ok(rows)
     }
 
@@ -105,7 +105,7 @@ impl<'a> LockedRows<'a> {
             Target::Job(job) => {
                 let owned = Vec::from_iter(rows.filter(|row| job.owns(row)));
                 let best = owned.iter().copied().min_by_key(|row| precedence(row))?;
-                self.surplus.extend(
+                self.duplicates.extend(
                     owned.iter().filter(|row| row.id != best.id && row.is_untouched()).map(|row| row.id),
                 );
                 best

@@ -2,7 +2,7 @@
 //!
 //! The job with the most attempts *leads*. It is retried as usual, so a key that fails for good leaves a dead letter. No
 //! other job relies on that retry, because the database can't see whether it is still on the broker. The others share one
-//! *stand-in*: a job with a new id that waits in the outbox.
+//! *substitute*: a job with a new id that waits in the outbox.
 
 use std::{slice, time::Duration};
 
@@ -42,7 +42,7 @@ pub(crate) struct Retry<'a> {
 }
 
 impl Retry<'_> {
-    /// Returns the stand-in that is retried in place of the job, or `None` if the job leads.
+    /// Returns the substitute that is retried in place of the job, or `None` if the job leads.
     pub(crate) async fn lead_or_yield(&self, tx: &mut Transaction<'_>) -> Result<Option<Uuid>> {
         let level = self.job.attempt.try_into().unwrap_or(u8::MAX);
         let lead =
@@ -52,28 +52,28 @@ impl Retry<'_> {
             lead.take_from(tx, leader.job_id).await?;
             return Ok(None);
         }
-        self.yield_to_stand_in(tx).await.map(Some)
+        self.yield_to_substitute(tx).await.map(Some)
     }
 
-    async fn yield_to_stand_in(&self, tx: &mut Transaction<'_>) -> Result<Uuid> {
+    async fn yield_to_substitute(&self, tx: &mut Transaction<'_>) -> Result<Uuid> {
         let new_id = Uuid::now_v7();
-        let key = Key::new(self.name.with_purpose(Purpose::StandIn), new_id, self.delay);
+        let key = Key::new(self.name.with_purpose(Purpose::Substitute), new_id, self.delay);
         if let Some(holder) = key.acquire(tx).await? {
-            if self.renew_stand_in(tx, &holder).await? {
+            if self.renew_substitute(tx, &holder).await? {
                 return Ok(holder.job_id);
             }
             key.take_from(tx, holder.job_id).await?;
         }
-        let stand_in = self.stand_in(new_id);
-        let row = OutboxRow::from_envelope(&stand_in, self.delay, usize::MAX)?;
+        let substitute = self.substitute(new_id);
+        let row = OutboxRow::from_envelope(&substitute, self.delay, usize::MAX)?;
         outbox::insert(tx, &[row], self.scope, false).await?;
-        add_status(tx, stand_in, self.delay).await?;
+        add_status(tx, substitute, self.delay).await?;
         Ok(new_id)
     }
 
-    /// Lets a waiting stand-in count as enqueued with this job, because a tag may have been cancelled in between. Returns
+    /// Lets a waiting substitute count as enqueued with this job, because a tag may have been cancelled in between. Returns
     /// `false` if it has left the outbox.
-    async fn renew_stand_in(&self, tx: &mut Transaction<'_>, holder: &Holder) -> Result<bool> {
+    async fn renew_substitute(&self, tx: &mut Transaction<'_>, holder: &Holder) -> Result<bool> {
         let now = tx.now().await?;
         let due_at = now + holder.left_ms;
         let earliest = (due_at - DUE_MARGIN_MS).max(now + 1);
@@ -85,24 +85,24 @@ impl Retry<'_> {
             return Ok(false);
         };
         if stored.enqueued_at_ms < self.job.enqueued_at_ms {
-            let stand_in = self.stand_in(holder.job_id);
-            outbox::replace_job(tx, row, &stand_in).await?;
-            add_status(tx, stand_in, duration_of(holder.left_ms)).await?;
+            let substitute = self.substitute(holder.job_id);
+            outbox::replace_job(tx, row, &substitute).await?;
+            add_status(tx, substitute, duration_of(holder.left_ms)).await?;
         }
         Ok(true)
     }
 
-    fn stand_in(&self, id: Uuid) -> Envelope {
-        let mut stand_in = self.job.next_attempt();
-        stand_in.job_id = id;
-        stand_in.priority = held_priority(self.job);
-        stand_in.metadata.remove(DEBOUNCED_METADATA);
-        stand_in
+    fn substitute(&self, id: Uuid) -> Envelope {
+        let mut substitute = self.job.next_attempt();
+        substitute.job_id = id;
+        substitute.priority = held_priority(self.job);
+        substitute.metadata.remove(DEBOUNCED_METADATA);
+        substitute
     }
 }
 
-/// Records a tracked stand-in. Only its status has the due time, because the message keeps the age of the failed job.
-async fn add_status(tx: &mut Transaction<'_>, mut stand_in: Envelope, delay: Duration) -> Result<()> {
-    stand_in.due_at_ms = Some(now_ms().saturating_add_signed(millis(delay)));
-    record_enqueued(tx, slice::from_ref(&stand_in), None).await
+/// Records a tracked substitute. Only its status has the due time, because the message keeps the age of the failed job.
+async fn add_status(tx: &mut Transaction<'_>, mut substitute: Envelope, delay: Duration) -> Result<()> {
+    substitute.due_at_ms = Some(now_ms().saturating_add_signed(millis(delay)));
+    record_enqueued(tx, slice::from_ref(&substitute), None).await
 }

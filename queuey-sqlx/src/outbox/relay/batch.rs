@@ -169,7 +169,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         if let Task::Side(lane) = task {
             selection = selection.within(routes.labels(lane));
         }
-        let end = self.state.gate.lock().take_end(task);
+        let end = self.state.admission.lock().take_end(task);
         if end == End::Newest {
             selection.except.extend(routes.ordered_labels());
         }
@@ -232,9 +232,9 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             outcomes.has_gated = withdrawing.await.is_ok();
         }
         if !outcomes.applicants.is_empty() {
-            let held = self.pass_gate(take(&mut outcomes.applicants)).await?;
+            let held = self.admit_applicants(take(&mut outcomes.applicants)).await?;
             if held > 0 && outcomes.has_backlog && *task != Task::Once {
-                self.state.gate.lock().turned.push(task.clone());
+                self.state.admission.lock().turned.push(task.clone());
             }
             outcomes.has_gated = true;
         }

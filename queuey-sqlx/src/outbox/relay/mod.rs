@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use gate::Gate;
+use admission::Admission;
 use lanes::{Lanes, Pace, Task};
 use parking_lot::Mutex;
 use position::Position;
@@ -42,7 +42,7 @@ use crate::{
 mod routes;
 mod lanes;
 mod judge;
-mod gate;
+mod admission;
 mod position;
 mod batch;
 mod roles;
@@ -129,7 +129,7 @@ struct State {
     candidate: Candidate,
     role: Sender<Role>,
     lanes: Mutex<Lanes>,
-    gate: Mutex<Gate>,
+    admission: Mutex<Admission>,
     position: Mutex<Position>,
     /// True if a notification has arrived since the relay last published jobs with a concurrency.
     has_heard: AtomicBool,

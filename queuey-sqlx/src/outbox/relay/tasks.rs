@@ -69,7 +69,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         }
         // A leader that hears of the released jobs publishes them in place of its followers.
         if !follows || !self.state.leader_hears.load(Relaxed) {
-            pause = pause.min(self.state.gate.lock().pause(self.state.has_heard.load(Relaxed)));
+            pause = pause.min(self.state.admission.lock().pause(self.state.has_heard.load(Relaxed)));
         }
         pause
     }
@@ -115,7 +115,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
                 } else if batch.confirmed.len() > 1
                     && !batch.flows.has_more
                     && *task == Task::Main
-                    && self.state.gate.lock().published_at < Some(began)
+                    && self.state.admission.lock().published_at < Some(began)
                 {
                     // Under a stream of commits, fewer batches leave the database more time. The places of a key would stay empty.
                     sleep(STREAM_INTERVAL).await;

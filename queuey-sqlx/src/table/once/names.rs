@@ -51,7 +51,7 @@ pub(crate) enum Purpose {
     /// A job has the most attempts among the equal jobs that wait for a retry.
     Leader,
     /// A job is retried in place of equal jobs.
-    StandIn,
+    Substitute,
     /// A newer version has cancelled the retries of a job.
     Outdated,
 }
@@ -87,7 +87,7 @@ impl Purpose {
         Self::Newest,
         Self::HeldRun,
         Self::Leader,
-        Self::StandIn,
+        Self::Substitute,
         Self::Outdated,
     ];
 
@@ -106,7 +106,7 @@ impl Purpose {
             Purpose::Newest => "newest",
             Purpose::HeldRun => "run",
             Purpose::Leader => "leader",
-            Purpose::StandIn => "standin",
+            Purpose::Substitute => "standin",
             Purpose::Outdated => "outdated",
         }
     }

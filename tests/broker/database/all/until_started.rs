@@ -85,7 +85,7 @@ async fn a_failed_job_is_retried_whatever_became_of_the_equal_ones() {
         site.publish().await;
         for run in worker.take::<2>().await {
             assert_eq!((run.number, run.ctx.attempt), (number, 2));
-            assert_eq!(run.ctx.priority, PRIORITY, "a stand-in keeps the priority: {fate}");
+            assert_eq!(run.ctx.priority, PRIORITY, "a substitute keeps the priority: {fate}");
             worker.end(run, Ok(())).await;
         }
     }

@@ -94,7 +94,7 @@ pub(crate) struct QueueProperties {
 pub(crate) struct Slot {
     pub(crate) job_id: Uuid,
     pub(crate) mode: StartMode,
-    /// True while an isolated job has yet to pass its gate.
+    /// True while an isolated job has yet to pass its barrier.
     pub(crate) is_gated: bool,
     /// `None` for a suspect, and for a job without a batch handler.
     pub(crate) batch_role: Option<BatchRole>,

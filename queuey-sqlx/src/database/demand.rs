@@ -21,13 +21,13 @@ pub(super) struct Usage {
 
 /// The demand for connections during the current period.
 #[derive(Default)]
-pub(super) struct Surplus {
+pub(super) struct Demand {
     /// `None` before the first sample.
     since: Option<Instant>,
     peak: u32,
 }
 
-impl Surplus {
+impl Demand {
     /// Notes a sample, and returns the number of connections to close. `in_upkeep` of the busy connections don't count as
     /// demand, because upkeep can wait for its turn.
     pub(super) fn sample(&mut self, usage: Usage, in_upkeep: u32, now: Instant) -> u32 {
@@ -49,11 +49,11 @@ mod tests {
     #[test]
     fn a_pool_keeps_the_peak_of_a_period_without_its_upkeep() {
         let began = Instant::now();
-        let mut surplus = Surplus::default();
+        let mut demand = Demand::default();
         let mut sample = |seconds, open, busy, in_upkeep| {
             let idle_timeout = Some(Duration::from_secs(30));
             let usage = Usage { open, idle: open - busy, min_connections: 0, idle_timeout };
-            surplus.sample(usage, in_upkeep, began + Duration::from_secs(seconds))
+            demand.sample(usage, in_upkeep, began + Duration::from_secs(seconds))
         };
         assert_eq!([sample(0, 10, 1, 0), sample(10, 10, 7, 1), sample(29, 10, 1, 1)], [0; 3]);
         assert_eq!(sample(30, 10, 1, 1), 4);

@@ -1,4 +1,4 @@
-//! Keeps the surplus of each key off the broker.
+//! Keeps the jobs that exceed the concurrency of their key off the broker.
 //!
 //! A batch leaves out the jobs that need a place. A transaction of their own then admits or holds them, so that no key
 //! stays locked while the relay waits for the broker. The next batch publishes the admitted jobs.
@@ -42,7 +42,7 @@ const PAUSES_PER_RUN: u32 = 20;
 
 /// The state of a relay's jobs with a concurrency.
 #[derive(Default)]
-pub(super) struct Gate {
+pub(super) struct Admission {
     /// The tasks whose next batch begins at the newest row. While the relay holds a backlog, every second batch takes
     /// the newest rows, which would otherwise wait for all of it.
     pub(super) turned: Vec<Task>,
@@ -51,7 +51,7 @@ pub(super) struct Gate {
     was_announced: bool,
 }
 
-impl Gate {
+impl Admission {
     /// Returns the end at which a batch of this task begins.
     pub(super) fn take_end(&mut self, task: &Task) -> End {
         if self.turned.extract_if(.., |it| it == task).count() > 0 { End::Newest } else { End::Oldest }
@@ -91,13 +91,13 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
 
     /// Notes that a batch publishes jobs with a concurrency.
     pub(super) fn note_admitted(&self) {
-        let mut gate = self.state.gate.lock();
-        gate.published_at = Some(Instant::now());
-        gate.was_announced = self.state.has_heard.swap(false, Relaxed);
+        let mut admission = self.state.admission.lock();
+        admission.published_at = Some(Instant::now());
+        admission.was_announced = self.state.has_heard.swap(false, Relaxed);
     }
 
     /// Admits or holds rows, and returns the number of held rows. A failure postpones only the rows of its key.
-    pub(super) async fn pass_gate(&self, applicants: Vec<Applicant>) -> Result<usize> {
+    pub(super) async fn admit_applicants(&self, applicants: Vec<Applicant>) -> Result<usize> {
         let mut parts = vec![applicants];
         let mut wait = LockWait::Brief;
         let mut held = 0;
