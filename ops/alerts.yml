@@ -115,7 +115,10 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has no connection to the broker'
           runbook: docs/operating/runbook.md#queueynotconnected
-      # A queue belongs to queuey if a worker or a producer has reported it within a day, or if it has auxiliary queues.
+      # Covers these queues, with their shards and intake queues:
+      # - queues that a worker or a producer has reported in its metrics within a day;
+      # - queues that have one of queuey's auxiliary queues, such as `{queue}.dead` or a delay level;
+      # - sources from which a worker of the last week has moved a message with a timestamp.
       - alert: QueueyNobodyConsumes
         expr: |
           label_replace(

@@ -90,6 +90,12 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Worker(WorkerCommand),
     /// Shows job counts, consumers and rates for each queue
+    ///
+    /// LATENCY MS is the wait of the job that started last. An unknown number appears as a dash.
+    ///
+    /// `--types` prints a row for each job type, over the last five minutes. RUN MS and WAIT MS are averages, and SLOT
+    /// PERCENT is the type's share of the time that its queue's jobs have spent in slots. JSON adds the maxima,
+    /// `failing_since_ms`, and `missing_workers` for the workers without figures.
     Stats(StatsArgs),
     /// Prints, checks and creates the queues that a program declares
     #[command(subcommand)]

@@ -51,6 +51,11 @@ pub fn dashboard<B: Operable + ?Sized, S: Clone + Send + Sync + 'static>(backend
 /// error code. A page lists the 200 largest groups of errors, and the 200 most frequent values of a field.
 /// With the newest first, dead letters appear only after the whole queue is read. The pages Groups and Outbox
 /// list up to 100 groups, set-aside rows and unique keys.
+///
+/// Counts are usually exact up to 10,000 different errors or values. `≥` marks a count that may be too low. With a
+/// database, the list of queues adds the jobs in the outbox. Those counts can be half a minute old. Quorum queues don't
+/// report their oldest job, so the page estimates an upper bound from the job that started last. A payload of more than
+/// 32,768 characters is shortened, and can't be edited.
 #[must_use]
 pub struct Dashboard {
     backend: Result<Arc<dyn Operate>, Failure>,
@@ -131,6 +136,10 @@ impl Dashboard {
     ///
     /// A filter on a hidden field is refused, or matches nothing. An export is named `….redacted.jsonl`. Each
     /// replay or deletion reads the queue twice.
+    ///
+    /// A hidden value reads `"[hidden]"`. Stored answers lose the same fields. An order key is shown only if a visible
+    /// field has its value. Tags, the keys of unique jobs, rates and limits, the errors in statuses, and undecodable
+    /// messages with their errors are hidden entirely.
     pub fn hide_fields(mut self, fields: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
         fields.into_iter().for_each(|field| self.hidden.add(field.as_ref()));
         self
@@ -148,6 +157,34 @@ impl Dashboard {
     /// Requests from other sites are refused, except links. Without TLS, another site can also send a `GET`,
     /// but can't read the response. Text from jobs is escaped, and the content security policy forbids frames
     /// and other hosts.
+    ///
+    /// # JSON routes
+    ///
+    /// | Route under `/api` | Parameters |
+    /// |---|---|
+    /// | `GET /queues`, `/workers`, `/running`, `/jobs/counts`, `/groups`, `/schedules`, `/health`, `/operations` | none |
+    /// | `GET /job`, `/group` | `id`; repeat the request while `is_searching` is set |
+    /// | `GET /jobs` | `tag`, `type`, `queue`, `group`, `state`, `limit`; `after` is the `next` of the previous page |
+    /// | `GET /delayed` | `queue`, `kind`, filters; `read_after`, a time in Unix milliseconds, starts a scan unless a later one exists |
+    /// | `POST /delayed/run`, `/delayed/stop` | `queue`; for a run also the `scan`, a `kind` or an `id`, and optionally a `rate` |
+    /// | `POST /delayed/rm` | `queue`, `scan`, and a `kind`, an `id` or `cancelled=true` |
+    /// | `POST /rate-keys/resume` | `queue` and `name` of a listed key |
+    /// | `GET /dead` | `queue`, filters, `page`, `order=newest`; repeat the request until `finished_ms` is set |
+    /// | `GET /export`, `POST /delete` | `queue`, `limit`, filters |
+    /// | `POST /replay` | `queue`, `limit`, filters, `rate`; `new_payload` or `new_order_key` with `id` and `limit=1` |
+    /// | `POST /cancel` | `id`, and the `log` of a listed job |
+    /// | `POST /waive` | `id` of a member |
+    /// | `POST /stop`, `/drain` | `id` of the operation or worker |
+    /// | `POST /pause`, `/resume` | `queue`; for a pause also `minutes` and `why` |
+    /// | `GET /outbox` | `key`, to search for a unique key |
+    /// | `POST /outbox/put-back`, `/outbox/delete` | `row`, which must be set aside |
+    /// | `POST /outbox/limit` | `name` of a listed key, and `limit`; without it, the limit of the job type applies again |
+    /// | `POST /outbox/release` | `name` and `id` of a listed unique key |
+    ///
+    /// An export, a deletion and a replay require `limit`. The filters are `id`, `type`, `tag`, `cause`, `reason`,
+    /// `like` (a group of errors), `after`, `before`, `enqueued_after`, `enqueued_before`, `attempts` and `payload`. To
+    /// act only on listed dead letters, add the `snapshot` from `GET /dead`. A `POST` takes a form and needs the header
+    /// `X-Queuey-Dashboard: 1`.
     pub fn router<S: Clone + Send + Sync + 'static>(self) -> Router<S> {
         let origin = self.origin.clone();
         match self.into_shared() {

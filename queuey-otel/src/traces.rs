@@ -32,6 +32,22 @@ use crate::{
 ///
 /// `enqueue_many` has one span with a job count. The worker's log lines for an attempt become events of its
 /// span. They carry the job's fields themselves, because your log may omit this span.
+///
+/// # Spans
+///
+/// | Span | Covers |
+/// |---|---|
+/// | `enqueue {queue}` | one call, until the broker confirms it |
+/// | `process {queue}` | one attempt, until the job is settled |
+/// | `retry {queue}`, `dead_letter {queue}` and others | a publish after an attempt, if you turn on `Traces::settlement_spans` |
+///
+/// The `process` span has the attributes `queuey.outcome`, `queuey.cause`, `queuey.queue_seconds` and `error.type`. Its
+/// status is an error if the outcome is `retried`, `dead` or `lost`. In the log, this span is called `job` and has the
+/// field `trace_id`. Spans contain no payloads, and jobs carry no baggage.
+///
+/// The first attempt of an undelayed job is a child of the `enqueue` span if it starts within 60 s. Every other attempt
+/// starts a new trace with a link, because tail sampling would lose a late child span. `Traces::relation` changes this
+/// rule.
 #[derive(Clone)]
 pub struct Traces {
     relation: Relation,

@@ -259,6 +259,42 @@ impl RabbitMqOptions {
     /// the broker's limit of sessions. If the broker delivers a job up to 250 ms too soon, the worker waits
     /// itself. If more time remains, it uses the delay queues. With [`DeadLetterMode::Reject`], the worker adds
     /// the cause, the reason, the attempts and the time to a rejected job.
+    ///
+    /// # Exceptions
+    ///
+    /// The worker consumes over AMQP 1.0, and logs `retrying in place`. If that connection fails, the broker redelivers
+    /// its running jobs. The worker logs `AMQP 1.0 has failed`, and works without the option for five minutes. Known
+    /// causes are:
+    ///
+    /// - A message has a decimal header. Each worker that receives the message counts a redelivery.
+    /// - An OAuth 2 token is larger than 8 kB, or expires during an alarm.
+    ///
+    /// The worker still publishes a copy in these cases, so a crash can leave a duplicate:
+    ///
+    /// - The delay exceeds five minutes, or the message has an `expiration`.
+    /// - A handler returns `JobError::requeue()`.
+    /// - The job's envelope changes in more than its counters and errors.
+    /// - The broker's delivery count has reached `redelivery_limit`.
+    /// - The job becomes a dead letter. A malformed message then loses headers that are tables or lists.
+    ///
+    /// With `DeadLetterMode::Reject`, the broker routes dead letters instead. Create the dead-letter queue, and set a
+    /// policy that routes at least once:
+    ///
+    /// ```sh
+    /// rabbitmqctl set_policy orders '^shop\.orders$' --apply-to quorum_queues \
+    ///   '{"dead-letter-exchange": "", "dead-letter-routing-key": "shop.orders.dead",
+    ///     "dead-letter-strategy": "at-least-once", "overflow": "reject-publish"}'
+    /// ```
+    ///
+    /// # Commands
+    ///
+    /// | Command | Jobs that wait inside the queue |
+    /// |---|---|
+    /// | `stats` | appear under `DELAYED` |
+    /// | `queue wait --empty` | keep the command waiting; without the management API, it warns and ignores them |
+    /// | `queue retire` | prevent the deletion; **without that API, `--blind` deletes them** |
+    /// | `queue move --holds` | stay, and the command exits with 4 |
+    /// | `queue peek` | are invisible until they are due |
     #[must_use]
     pub fn retry_in_place(self, enabled: bool) -> Self {
         Self { retry_in_place: enabled, ..self }

@@ -28,6 +28,8 @@ const NANOS_PER_SECOND: u64 = 1_000_000_000;
 /// Names that start with `messaging_` follow OpenTelemetry's semantic conventions 1.42, which are still in
 /// development.
 ///
+/// If a process has several backends, the connection gauges show the latest change in any backend.
+///
 /// ```
 /// use queuey::{metrics::Metrics, prelude::*};
 ///

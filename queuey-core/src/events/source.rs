@@ -13,6 +13,13 @@ use crate::{BoxError, Job, QueueSet, backend::IntakeOwner, job::uniqueness::NotU
 /// A job keeps the priority of its message, up to the highest priority of its queue. The payload of an
 /// unreadable message has its `source`, `exchange`, `routing_key`, properties and headers, and `body` or
 /// `body_base64`.
+///
+/// A JSON body may be UTF-8, UTF-16 or ISO-8859-1, with the `content-encoding` `gzip` or `deflate`. An empty body
+/// counts as `null`. Unknown fields are ignored, with one warning for each. A binary property arrives in hexadecimal
+/// digits.
+///
+/// `queuey stats` counts an intake queue with the queue of its job, and also a source while a worker with
+/// `control(true)` runs.
 #[must_use = "a source does nothing until it is passed to a worker"]
 pub struct Source<Q>(pub(crate) ErasedSource, PhantomData<fn() -> Q>);
 

@@ -53,6 +53,11 @@ impl Binding {
 
     /// Lets the job run for every routing key that reaches its intake queue, such as through `BCC` or an operator's binding.
     /// Default: `false`, so an event with another key waits for a release that binds it. A source always accepts every key.
+    ///
+    /// The broker hides which binding has matched, so an event runs if it matches any routing key of the job.
+    ///
+    /// The events of a fanout exchange run whatever their key. With `key = ""`, a worker needn't ask the broker for the
+    /// kind of the exchange. Otherwise it needs the configure permission on it, unless the events have the empty key.
     #[must_use]
     pub const fn any_key(mut self, accepts: bool) -> Self {
         self.any_key = accepts;

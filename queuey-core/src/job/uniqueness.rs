@@ -10,6 +10,8 @@ use crate::Job;
 ///
 /// Only a store can obey the rule: call `store.enqueue(&job)`, `store.on(transaction).enqueue(&job)` or one of their
 /// variants. A producer, a chain, a group, a schedule or a source with such a job fails to build.
+///
+/// The build's error shows your call in the note "while instantiating", for one call of each job type at a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Uniqueness {

@@ -56,6 +56,8 @@ use queue::{MemoryQueue, Message, check_size};
 /// redelivery counts, dead letters and errors.
 ///
 /// Delays are exact, whereas RabbitMQ's are rounded up. They use tokio's clock, so tests can pause time.
+/// A deferral of zero waits one second, as on RabbitMQ.
+///
 /// Clones share their queues. All waiting jobs stay in your process, without a limit.
 ///
 /// Inspection methods such as [`pending`](Self::pending) return a snapshot. They take a variant of a queue

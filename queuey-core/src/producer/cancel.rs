@@ -31,6 +31,9 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     /// [`Error::CannotCancel`](crate::Error::CannotCancel) if no worker was ever built with `control(true)`,
     /// or if the job is due in more than 390 days. Otherwise an error of the broker or the connection.
     ///
+    /// The call reads the due time from the id, so it can't check an id that you chose. Such a job, or one that a pause
+    /// or a chain delays, runs if it still waits when its cancellation ends.
+    ///
     /// # Cancel safety
     ///
     /// After a dropped future or a connection error, the job may be cancelled. Repeating the call is safe.

@@ -17,6 +17,12 @@ impl QueueConfig {
     /// handover by up to a minute. A worker that loses its connection starts no job after a second, and other
     /// workers continue a second after the broker notices. If returned jobs fill the prefetch at a takeover,
     /// the worker uses the largest prefetch that the queue has had.
+    ///
+    /// Behind a busy key, an automatic prefetch grows in up to three steps, each of which waits for the shard's running
+    /// jobs. Payloads beyond 128 MiB wait in a nameless file in `TMPDIR`. Health reports that, and also a failure to
+    /// write the file.
+    ///
+    /// An automatic prefetch of a shard begins with its part of the queue's slots, and at least 16.
     #[must_use]
     pub fn shards(self, shards: u16) -> Self {
         Self { shards: Some(shards), ..self }

@@ -177,7 +177,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {
     /// With a database, call `store.run_until_signal(worker)` instead, which also stops the store.
     ///
     /// If the program is process 1, as in a container, a signal counts from its first connect to RabbitMQ or to a
-    /// store's database server. The worker then returns without starting a job.
+    /// store's database server. The worker then returns without starting a job. Any other process ends at a signal before this call.
     ///
     /// From this call on, those signals no longer end the process, even after the worker has ended. So don't leave the
     /// call to a spawned task, and end the rest of the program with the worker:

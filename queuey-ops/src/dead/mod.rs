@@ -41,6 +41,9 @@ use crate::{Filter, Letter, OperationProgress};
 
 /// Handle to the dead letters of one queue. Clones share the [`OperationProgress`].
 ///
+/// A read of a quorum queue can count as a delivery. After ten deliveries, queuey resets the count by republishing the
+/// dead letters. If that keeps failing, queuey refuses to read the queue after 16 deliveries.
+///
 /// ```
 /// # mod queuey { pub use queuey_core::*; pub use queuey_ops as ops; }
 /// use std::sync::Arc;
@@ -217,6 +220,9 @@ impl DeadLetters {
     ///
     /// The calling task writes and syncs, because `writer` may be borrowed. To export to a file beside other tasks, run this
     /// future with `Handle::block_on` in `spawn_blocking`.
+    ///
+    /// Programs such as jq 1.6 round integers above 2^53. The export therefore copies a line with such an integer
+    /// into its field `original`, from which the import restores the numbers.
     ///
     /// # Errors
     ///

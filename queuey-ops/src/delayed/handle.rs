@@ -95,6 +95,10 @@ impl DelayedJobs {
     /// Calls `visit` once for each job, in no particular order, and returns what the scan has left out.
     ///
     /// A job that becomes due waits until its delay queue is read, so `visit` must not block.
+    ///
+    /// The scan leaves out a delay queue that may exceed the broker's free memory. It learns that from the management
+    /// API if the user has the tag `monitoring`, and otherwise assumes about 160 MiB. Without the API, it also assumes
+    /// jobs of 10 kB, which allows 10,000 of them.
     pub async fn scan(&self, mut visit: impl FnMut(DelayedJob)) -> Vec<Gap> {
         let cancellations = Cancellations::read(&*self.backend, self.tables.as_deref(), &self.queue).await;
         let places = self.places().await;

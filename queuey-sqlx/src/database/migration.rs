@@ -38,6 +38,9 @@ const LOCK_PAUSE: Duration = Duration::from_secs(1);
 /// index of `queuey_once` is built. If that table exceeds 256 MiB, a warning names the index for you to
 /// create instead.
 ///
+/// A set is split if the outbox is in one schema, and the tables of version 3 or 4 are in another. Any other mixture is
+/// an error, such as `queuey_outbox` and `queuey_once` in different schemas.
+///
 /// # Errors
 ///
 /// [`Error::MigrationDenied`] if the database user may not change the tables. For tables of version 3 or 4, the call only
@@ -52,6 +55,9 @@ pub async fn migrate<DB: Database>(pool: &sqlx::Pool<DB>) -> Result<()> {
 /// With the index, a list by state is complete however many jobs have succeeded, and the dashboard counts the states.
 /// Programs of every version work with and without it. Only on SQLite do writers wait while it is built. The
 /// time limits of the session don't apply.
+///
+/// On PostgreSQL, the build drops the invalid index of an interrupted one. It lifts the time limits of its session,
+/// which needs a connection without a pooler.
 ///
 /// # Errors
 ///

@@ -112,6 +112,10 @@ pub struct Store<Q, DB: Database> {
 impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     /// Migrates the tables, declares the queues, and starts a relay for their rows.
     ///
+    /// A pool that you open keeps its settings. It shrinks after its own `idle_timeout`, which is ten minutes by
+    /// default, although queuey keeps polling on it. It keeps its `min_connections`, and two connections while a relay
+    /// runs.
+    ///
     /// # Errors
     ///
     /// The errors of [`migrate`] and of [`Producer::new`].
@@ -131,6 +135,10 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     /// Opens the pool of [`connect`](Self::connect), for a [`builder`](Self::builder). It has up to ten connections. It closes
     /// those that it has not needed for 30 s, and replaces those that a failover has left silent. TLS needs the feature `tls`. With `?mode=rwc`, a missing SQLite file is
     /// created. An empty file gets a write-ahead log.
+    ///
+    /// For `channel_binding=require`, queuey checks the host instead, because sqlx has no channel binding. The common
+    /// TLS spellings of other drivers work too, and an empty parameter counts as missing. An unknown TLS parameter or a
+    /// contradiction is refused.
     ///
     /// # Errors
     ///

@@ -253,6 +253,9 @@ impl<DB: Database> Tracker<DB> {
     /// If the group is deleted while members are still on the broker, they keep their status for up to 90 days after
     /// their due time, so that they don't run.
     ///
+    /// A worker needs to see one member to learn of the cancellation, and then skips the others without using their
+    /// rate.
+    ///
     /// # Cancel safety
     ///
     /// After a dropped future or an error, the group may be cancelled. A relay then cancels the remaining members.

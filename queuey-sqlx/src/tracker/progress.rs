@@ -98,6 +98,9 @@ impl Progress {
     /// Reads the cursor from the database, so that a run can continue after a rollback. Later calls of
     /// [`cursor`](Self::cursor) return the same value.
     ///
+    /// Suppose the cursor is 700, and you roll back a transaction that wrote 800. `cursor` still returns 800, and this
+    /// call returns 700.
+    ///
     /// # Errors
     ///
     /// [`Error::Database`], or [`Error::Json`] if the cursor doesn't fit `T`.

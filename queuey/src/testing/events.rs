@@ -9,6 +9,43 @@ use crate::{Event, MemoryBackend, events::Message};
 /// # Panics
 ///
 /// Panics if no queue gets the event.
+///
+/// # Examples
+///
+/// ```
+/// use queuey::{Event, prelude::*, testing};
+///
+/// #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+/// #[queues(prefix = "shop", defaults = "production")]
+/// enum Shop { Mails }
+///
+/// #[derive(Serialize, Deserialize, Job)]
+/// #[job(queue = Shop::Mails, name = "welcome", on(exchange = "events", key = "user.created"))]
+/// struct Welcome { user: u64 }
+///
+/// #[derive(Debug, PartialEq, Serialize, Deserialize, Event)]
+/// #[event(exchange = "events", key = "user.welcomed")]
+/// struct Welcomed { user: u64 }
+///
+/// #[handler]
+/// async fn welcome(job: Welcome, ctx: JobContext, State(producer): State<Producer<Shop>>) -> JobResult {
+///     producer.publish_with(&Welcomed { user: job.user }, EnqueueOptions::now().caused_by(&ctx)).await?;
+///     Ok(())
+/// }
+///
+/// #[tokio::main(flavor = "current_thread", start_paused = true)]
+/// async fn main() -> queuey::Result<()> {
+///     let backend = Arc::new(MemoryBackend::new());
+///     backend.add_subscriber("events", "user.welcomed"); // also creates the exchange
+///     let producer = Producer::<Shop>::new(backend.clone()).await?;
+///     let worker = Worker::<Shop>::builder(backend.clone()).discover_handlers().state(producer).build().await?;
+///
+///     testing::inject(&backend, "events", "user.created", &Welcome { user: 7 });
+///     testing::drain(&backend, worker).await?;
+///     assert_eq!(testing::published::<Welcomed>(&backend), [Welcomed { user: 7 }]);
+///     Ok(())
+/// }
+/// ```
 #[track_caller]
 pub fn inject(backend: &MemoryBackend, exchange: &str, key: &str, body: &impl Serialize) {
     let body = match serde_json::to_vec(body) {

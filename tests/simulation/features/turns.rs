@@ -2,7 +2,7 @@
 //!
 //! A *turn* is the wait of a job for one run. During a turn, later jobs of the same priority and all jobs of a lower one
 //! start only as far as the workers' prefetch allows. [`turns_of`] has the deliberate exceptions that can occur here, and
-//! `docs/reference/priorities.md` lists all of them.
+//! `queuey-core/ARCHITECTURE.md` lists all of them.
 
 use queuey::ops::{DeadLetters, Filter, Replay};
 use queuey_tests::{Hooked, Running};

@@ -15,7 +15,8 @@ use crate::{BuildError, Place};
 ///
 /// A wrapper with `#[error(transparent)]` hides the type of its error, so classify the wrapper. An error of anyhow or
 /// eyre that you box yourself hides the type of its outermost error, so convert it with
-/// [`JobError::from_any`](crate::JobError::from_any).
+/// [`JobError::from_any`](crate::JobError::from_any). In a `From<AppError> for BoxError`, replace `into()` with
+/// anyhow's `reallocate_into_boxed_dyn_error_without_backtrace()`.
 ///
 /// ```
 /// # extern crate queuey_core as queuey;

@@ -207,6 +207,9 @@ impl JobError {
     ///
     /// If one message shows errors of differing kinds side by side, a fatal one wins, and otherwise the job is retried.
     ///
+    /// A nested error counts only if it asks for more than a retry. If errors side by side differ only in their delays,
+    /// the longest applies.
+    ///
     /// ```
     /// # extern crate queuey_core as queuey;
     /// use std::time::Duration;

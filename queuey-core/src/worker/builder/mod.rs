@@ -135,6 +135,9 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     /// Restricts the queues that the worker declares and consumes. Default: all queues of the set.
     ///
     /// With the production defaults, the worker leaves a queue to other workers if it has no handler for the queue.
+    /// If jobs wait on that queue without a consumer, the worker forwards those whose type has moved to one of its
+    /// own queues. Forwarding stops at a job of any other type, which stays in the queue and degrades the worker's
+    /// health.
     pub fn queues(mut self, queues: &[Q]) -> Self {
         self.queues = Some(queues.to_vec());
         self
@@ -286,6 +289,9 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     ///
     /// After `limit`, jobs start unless the worker already knows their cancellation, and health reports that. A job
     /// may then start although its `cancel` has returned. A worker that has never read the log keeps waiting.
+    ///
+    /// Regardless of this option, a worker continues after ten seconds if it can't miss anything: no job was ever
+    /// cancelled, and the broker is reachable but can't write to the log.
     pub fn wait_for_cancel_log(mut self, limit: Duration) -> Self {
         self.options.cancel_log_wait = Some(limit.max(Duration::from_secs(1)));
         self
@@ -307,6 +313,9 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     /// The job is deferred with growing delays, which uses up neither attempts nor deferrals. After `limit`
     /// it becomes a dead letter. A zero limit makes it a dead letter at once, and so does a queue without
     /// the production defaults for which this worker has no handler at all. Default: 15 minutes.
+    ///
+    /// Health names the type after about 80 seconds. A worker sees such a job only when it returns, so its check can
+    /// lag by six minutes after a restart, or after you remove the job.
     pub fn wait_for_handler(mut self, limit: Duration) -> Self {
         self.options.handler_wait = Some(limit);
         self

@@ -90,8 +90,10 @@ const LAST_STATEMENT_TIMEOUT: Duration = Duration::from_secs(1);
 /// # Details
 ///
 /// - Of the relays with the same scope, queues, virtual host, `listen` and `poll_interval`, one *leads*: it listens, polls, counts the
-///   delayed rows and deletes old ones. The others check for due rows at least once a second, and help if it leaves some. They replace
-///   a leader that has vanished within 7 s, and one that has lost its broker within 3 s.
+///   delayed rows, applies the deadlines of groups and deletes old rows. The others check for due rows at least once a second and
+///   within 100 ms of an enqueue of their own store, and help if the leader leaves some. Their count of the delayed rows comes
+///   from the leader, so it can be twice as old as their other gauges.
+/// - Another relay leads within 1 s of the leader's stop, within 3 s if it has lost its broker, and within 7 s if it has vanished.
 /// - A relay that has lost its broker keeps its current rows until their publish times out, and leaves further rows to other relays.
 /// - A queue that stops confirming delays the other queues once, by the backend's `publish_timeout`, or by `blocked_timeout` in an alarm.
 /// - Millions of due rows of failing queues or other applications slow each relay.
@@ -101,6 +103,8 @@ const LAST_STATEMENT_TIMEOUT: Duration = Duration::from_secs(1);
 /// - If the `LISTEN` connection is quiet for 10 s, the relay tests it, and replaces it if the test fails.
 /// - `NOTIFY` serializes the commits of PostgreSQL, so a store with a relay leaves it out if enqueues are less than 2 ms apart. Such
 ///   a job waits after its commit for 10 ms, or for as long as its transaction has stayed open, up to the poll interval.
+/// - With the default `retry_pause`, the longest wait of a failing row is 256 s. The waits of a job with an order key
+///   don't grow, and it is set aside after 512 tries.
 #[must_use = "a relay is started by `spawn()`"]
 #[derive_where::derive_where(Clone)]
 pub struct Relay<DB: Database, B: Backend + ?Sized = dyn Backend> {
