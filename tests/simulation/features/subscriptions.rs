@@ -220,9 +220,12 @@ impl Subscriptions {
         // A job that may have started never expires.
         let is_fresh = |run: &&SideRun| run.redeliveries == 0 && job.first_outcome(&["requeued"]) > run.start;
         let Some(run) = own_run(job).filter(is_fresh).filter(|_| self.expires) else { return };
+        let had_fault = view.faults.iter().any(|(_, time, _)| time.start < run.start && job.due <= time.end);
+        // An alarm keeps a worker from recording that its handover of a shard was orderly.
+        let had_unsaved_shard = self.is_ordered && view.has_alarm_in(job.due..run.start);
         // A deferral clears the count of the redeliveries.
-        let may_have_returned = job.first_outcome(&["deferred"]) < run.start
-            && view.faults.iter().any(|(_, time, _)| time.start < run.start && job.due <= time.end);
+        let may_have_returned =
+            job.first_outcome(&["deferred"]) < run.start && (had_fault || had_unsaved_shard);
         if run.start > job.due + LIMIT_MS + AGE_PRECISION_MS && !may_have_returned {
             view.report(FRESH, &[job]);
         }

@@ -29,6 +29,7 @@ pub(crate) struct View<'a> {
     workers: Vec<WorkerLine>,
     /// Each fault with its worker and its time.
     pub(crate) faults: Vec<(WorkerId, Range<u64>, Fault)>,
+    alarms: Vec<Range<u64>>,
     /// Times in which any job may have to wait.
     disturbances: Vec<Range<u64>>,
     violations: RefCell<Vec<Violation>>,
@@ -45,8 +46,8 @@ struct WorkerLine {
 
 impl<'a> View<'a> {
     pub(crate) fn new(scenario: &'a Scenario, history: &History, jobs: &'a [SideJob]) -> Self {
-        let (workers, faults, disturbances, violations) = Default::default();
-        let mut view = View { scenario, jobs, workers, faults, disturbances, violations };
+        let (workers, faults, alarms, disturbances, violations) = Default::default();
+        let mut view = View { scenario, jobs, workers, faults, alarms, disturbances, violations };
         history.events.iter().for_each(|(at, event)| view.add(*at, event));
         view.disturbances.extend(jobs.iter().filter_map(|job| Some(job.due..job.note(DISTURBS_UNTIL)?)));
         for job in jobs.iter().filter(|job| job.started() + history.tolerance.clock_ms < job.due) {
@@ -64,7 +65,10 @@ impl<'a> View<'a> {
             }
             Event::Stopping { worker } => self.workers[worker].serving.end = at,
             Event::Left { worker, .. } => disturb(self.workers[worker].serving.end.min(at), at),
-            Event::Alarm { ms } => disturb(at, at + ms),
+            Event::Alarm { ms } => {
+                disturb(at, at + ms);
+                self.alarms.push(at..at + ms);
+            }
             Event::Fault { worker, fault } => {
                 let ms = if let Fault::HalfOpen { ms } | Fault::Freeze { ms } = fault { ms } else { 0 };
                 disturb(at, at + ms);
@@ -93,6 +97,11 @@ impl<'a> View<'a> {
     /// Returns the release of a worker. The second application has only the first release.
     pub(crate) fn release(&self, worker: WorkerId) -> Release {
         if worker == OTHER_WORKER { self.scenario.release } else { self.workers[worker].release }
+    }
+
+    /// Returns `true` if an alarm has lasted into `time`.
+    pub(crate) fn has_alarm_in(&self, time: Range<u64>) -> bool {
+        self.alarms.iter().any(|alarm| alarm.start < time.end && time.start <= alarm.end)
     }
 
     pub(crate) fn longest_round_trip(&self) -> u64 {
