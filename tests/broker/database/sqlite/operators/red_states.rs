@@ -110,6 +110,8 @@ impl Scene {
         let former = Running::start(reporter().await.schedule(every_second("removed").job(|_| Report))).await;
         until("the schedules run", || sweeps.count() > 0 && self.reports.count() > 0).await;
         tokio::join!(sweeper.stop(), former.stop());
+        // The stop may leave a run behind. With this job, the queue always lacks a worker.
+        self.producer.enqueue(&Sweep).await.unwrap();
         Running::start(reporter().await).await
     }
 
@@ -214,7 +216,7 @@ fn look_at_pages(scene: &Scene) {
     let browser = Browser::start();
     browser.open(&format!("{url}groups"));
     for (page, number) in [
-        ("queues", "3"),
+        ("queues", "4"),
         ("dead", "1"),
         ("workers", "1"),
         ("schedules", "2"),
