@@ -239,7 +239,7 @@ impl Starter {
     #[inline]
     fn admit(&mut self, mut entry: Entry<Pending>, slot: Slot, now: Instant) -> Option<Start> {
         let queue = entry.arrival.queue;
-        if slot.is_gated {
+        if slot.awaits_barrier {
             self.record_suspect(&entry.item.job);
             self.hold_at_barrier(entry, slot);
             return None;
@@ -333,7 +333,7 @@ impl Starter {
     fn on_barrier(&mut self) {
         self.passing_barrier = None;
         for (_, slot) in &mut self.suspects {
-            slot.is_gated = false;
+            slot.awaits_barrier = false;
         }
         self.admit_suspects();
     }
@@ -365,7 +365,7 @@ impl Starter {
     }
 
     fn admit_suspects(&mut self) {
-        for (entry, slot) in Vec::from_iter(self.suspects.extract_if(.., |(_, slot)| !slot.is_gated)) {
+        for (entry, slot) in Vec::from_iter(self.suspects.extract_if(.., |(_, slot)| !slot.awaits_barrier)) {
             if self.scheduler.backlog.is_paused(entry.arrival.queue) || entry.item.job.delivery.is_lost() {
                 self.scheduler.withdraw(entry, slot);
             } else if let Some(start) = self.admit(entry, slot, Instant::now()) {

@@ -73,7 +73,7 @@ pub(super) struct Outcomes {
     has_backlog: bool,
     pub(super) flows: Flows,
     /// True if rows have been admitted or held instead of being published.
-    pub(super) has_gated: bool,
+    pub(super) has_decided_places: bool,
     /// The error of a backend that will never publish again.
     closed: Option<QueueError>,
 }
@@ -229,16 +229,16 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
                 transact!(&self.pool, Mode::Write(LockWait::Brief), |tx| withdraw(tx, &outcomes.withdrawn)
                     .await);
             // After a failure, the reservations expire.
-            outcomes.has_gated = withdrawing.await.is_ok();
+            outcomes.has_decided_places = withdrawing.await.is_ok();
         }
         if !outcomes.applicants.is_empty() {
             let held = self.admit_applicants(take(&mut outcomes.applicants)).await?;
             if held > 0 && outcomes.has_backlog && *task != Task::Once {
                 self.state.admission.lock().turned.push(task.clone());
             }
-            outcomes.has_gated = true;
+            outcomes.has_decided_places = true;
         }
-        outcomes.flows.has_more |= outcomes.has_gated;
+        outcomes.flows.has_more |= outcomes.has_decided_places;
         Ok(())
     }
 

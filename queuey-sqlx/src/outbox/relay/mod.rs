@@ -306,7 +306,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         loop {
             let mut search_limit = BATCH_TIMEOUT;
             let batch = self.move_batch(&Task::Once, &mut search_limit).await?;
-            if !batch.has_gated || !batch.confirmed.is_empty() {
+            if !batch.has_decided_places || !batch.confirmed.is_empty() {
                 return Ok(batch.confirmed.len());
             }
         }

@@ -95,7 +95,7 @@ pub(crate) struct Slot {
     pub(crate) job_id: Uuid,
     pub(crate) mode: StartMode,
     /// True while an isolated job has yet to pass its barrier.
-    pub(crate) is_gated: bool,
+    pub(crate) awaits_barrier: bool,
     /// `None` for a suspect, and for a job without a batch handler.
     pub(crate) batch_role: Option<BatchRole>,
     queue: usize,
@@ -383,11 +383,11 @@ impl<T> Scheduler<T> {
                     .insert(job.job_id, ExpectedCopy { queue: job.queue, is_suspect, deadline: None });
             }
         }
-        let is_gated = mode == StartMode::Isolated;
+        let awaits_barrier = mode == StartMode::Isolated;
         Slot {
             job_id: job.job_id,
             mode,
-            is_gated,
+            awaits_barrier,
             batch_role: job.batch_role(),
             queue: job.queue,
             limit_index: job.limit_index,
