@@ -10,7 +10,7 @@ use std::{
 use futures_util::FutureExt;
 use parking_lot::Mutex;
 use tokio::{runtime::Handle, sync::oneshot};
-use tracing::{Dispatch, Span, dispatcher};
+use tracing::{Dispatch, Span, dispatcher, subscriber::NoSubscriber};
 
 use crate::{Cancelled, JobContext, JobError, JobResult, clock};
 
@@ -86,7 +86,9 @@ impl JobContext {
         let span = Span::current();
         let run = move || {
             let _runtime = runtime.enter();
-            let _subscriber = dispatcher::set_default(&subscriber);
+            // Once any default has been set, tracing passes no further record of the process to the crate `log`.
+            let has_subscriber = !subscriber.is::<NoSubscriber>();
+            let _subscriber = has_subscriber.then(|| dispatcher::set_default(&subscriber));
             let span = span.entered();
             let result = catch_unwind(AssertUnwindSafe(|| work(&stop)));
             // A handler that has the result must find the thread ended.

@@ -10,7 +10,6 @@ use std::{
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
-use tracing::info;
 
 use crate::{
     Delivery, clock,
@@ -20,6 +19,7 @@ use crate::{
     worker::{
         backlog::redelivery::redelivery_count,
         delivery::{InFlight, RunningAttempt},
+        log::log,
         order::has_followed_its_key,
         run::repeated,
         settle::{context::DeliveryContext, judge::Outcome},
@@ -140,7 +140,7 @@ impl PendingReport {
 
 impl Start {
     fn report(self, counters: &Counters, observers: &Observers) {
-        info!(target: "queuey_core::worker::run::attempt", "job started");
+        log!(info, target: "queuey_core::worker::run::attempt", self.job, "job started");
         repeated::report_start(self.job, self.redeliveries, observers);
         let observation = Observation::Started { job: self.job, waited: self.waited };
         counters.observe(&observation);

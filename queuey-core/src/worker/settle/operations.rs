@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tracing::{error, info};
+use tracing::error;
 
 use crate::{
     BoxFuture, DeadLetterCause, Delivery, Envelope, Error, Malformed, SettleError, Settlement, Settling,
@@ -44,7 +44,7 @@ pub(crate) async fn acknowledge(context: &DeliveryContext<'_>, delivery: Box<dyn
     if !check_not_lost(context, &*delivery) {
         return;
     }
-    info!("job succeeded");
+    log!(info, context.job, "job succeeded");
     let settling = context.begin_settling(&*delivery, JobOutcome::Succeeded, None);
     let acknowledged = delivery.settle(Settlement::Ack).await;
     settling.finish(&acknowledged);
@@ -372,11 +372,11 @@ fn log_verdict(subject: Subject<'_>, Verdict { settlement, reason }: &Verdict, o
     let reason = truncate_for_log(reason);
     let reason = Some(&*reason).filter(|reason| !reason.is_empty());
     match settlement {
-        Settlement::Ack => info!("job succeeded"),
-        Settlement::Continue(next) if next.is_move() => info!(reason, "job requeued"),
-        Settlement::Continue(chain) => info!(next_job_id = %chain.next.job_id, "job succeeded"),
-        Settlement::Discard if outcome == JobOutcome::Requeued => info!(reason, "job requeued"),
-        Settlement::Discard => info!(reason, "job discarded"),
+        Settlement::Ack => log!(info, subject, "job succeeded"),
+        Settlement::Continue(next) if next.is_move() => log!(info, subject, reason, "job requeued"),
+        Settlement::Continue(chain) => log!(info, subject, next_job_id = %chain.next.job_id, "job succeeded"),
+        Settlement::Discard if outcome == JobOutcome::Requeued => log!(info, subject, reason, "job requeued"),
+        Settlement::Discard => log!(info, subject, reason, "job discarded"),
         Settlement::Retry { delay, .. } => {
             log!(warn, subject, reason, ?delay, "attempt failed, job will be retried");
         }
@@ -386,7 +386,7 @@ fn log_verdict(subject: Subject<'_>, Verdict { settlement, reason }: &Verdict, o
             log!(warn, subject, reason, ?delay, deferrals = next.deferrals, "job deferred many times");
         }
         Settlement::Defer { next, delay } => {
-            info!(reason, ?delay, deferrals = next.deferrals, "job deferred");
+            log!(info, subject, reason, ?delay, deferrals = next.deferrals, "job deferred");
         }
         Settlement::DeadLetter { cause, .. } => {
             // An error tracker may get the event without its span.
@@ -394,7 +394,7 @@ fn log_verdict(subject: Subject<'_>, Verdict { settlement, reason }: &Verdict, o
             error!(%job_id, job_type, queue, attempt, %cause, reason, "job given up on: dead letter");
         }
         Settlement::Redeliver { .. } | Settlement::Rejoin { .. } | Settlement::Requeue => {
-            info!(reason, "job requeued");
+            log!(info, subject, reason, "job requeued");
         }
     }
 }

@@ -1,7 +1,6 @@
 //! Publishes the outcome of a question to its asker.
 
 use serde_json::value::RawValue;
-use tracing::info;
 
 use crate::{
     Envelope, Error, Result, Settlement,
@@ -57,7 +56,7 @@ pub(super) async fn reply_to(context: &DeliveryContext<'_>, asker: &Asker, reply
     let outcome = match published {
         Ok(true) => QuestionOutcome::Replied,
         Ok(false) => {
-            info!("answer dropped, because the asker has stopped waiting");
+            log!(info, context.job, "answer dropped, because the asker has stopped waiting");
             QuestionOutcome::Dropped
         }
         Err(error) => {

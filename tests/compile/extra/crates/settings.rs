@@ -26,7 +26,11 @@ struct Amount {
 
 #[derive(Serialize, Deserialize, Job)]
 #[job(queue = Set::Work, name = "charge")]
-struct Charge;
+enum Charge {
+    Paid,
+    Free,
+    Refused,
+}
 
 #[derive(Serialize, Deserialize, Job)]
 #[job(queue = Set::Work, name = "refund")]
@@ -58,7 +62,7 @@ impl log::Log for Printer {
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> queuey::Result<()> {
     log::set_logger(&Printer).unwrap();
-    log::set_max_level(log::LevelFilter::Warn);
+    log::set_max_level(log::LevelFilter::Info);
 
     let policy = r#"{"jitter": 0.2}"#;
     println!("plain {:?}", serde_json::from_str::<RetryPolicy>(policy).map(|policy| policy.jitter));
@@ -68,9 +72,17 @@ async fn main() -> queuey::Result<()> {
     let producer = Producer::<Set>::new(backend.clone()).await?;
     println!("refused {}", producer.enqueue(&Refund { amount: Amount { euros: 0.5 } }).await.unwrap_err());
 
-    producer.enqueue(&Charge).await?;
-    let handler = FnHandler::<Charge, _>::new(async |_, _| Err(JobError::fatal_msg("no card")));
-    let worker = Worker::<Set>::builder(backend).handler(handler).allow_missing_handlers().build().await?;
+    for job in [Charge::Paid, Charge::Free, Charge::Refused] {
+        producer.enqueue(&job).await?;
+    }
+    // The records of all outcomes follow a call of `blocking`.
+    let handler = FnHandler::<Charge, _>::new(async |job, ctx: JobContext| match ctx.blocking(|_| job).await {
+        Charge::Paid => Ok(()),
+        Charge::Free => Err(JobError::discard_msg("no amount")),
+        Charge::Refused => Err(JobError::fatal_msg("no card")),
+    });
+    let builder = Worker::<Set>::builder(backend).handler(handler).concurrency(1);
+    let worker = builder.allow_missing_handlers().build().await?;
     let handle = worker.handle();
     let is_dead = async {
         while handle.stats().dead.is_empty() {
@@ -88,6 +100,8 @@ fn a_program_with_log_aborting_panics_and_exact_numbers_gets_its_records_and_adv
     let printed = tiny.cargo(&["run", "--quiet"]).clean();
     let expected = [
         &["ERROR", "no card", "job_id="][..],
+        &["INFO", "job succeeded", "job_id=", "job_type="],
+        &["INFO", "job discarded", "no amount", "job_id="],
         &["WARN", r#"`panic = "abort"`"#],
         &["plain Ok(Proportional(0.2))"],
         &["flattened Ok(Proportional(0.2))"],
@@ -95,5 +109,6 @@ fn a_program_with_log_aborting_panics_and_exact_numbers_gets_its_records_and_adv
     ];
     let count =
         |words: &[&str]| printed.lines().filter(|line| words.iter().all(|it| line.contains(it))).count();
-    assert_eq!(expected.map(count), [1; 5], "{printed}");
+    assert_eq!(expected.map(count), [1; 7], "{printed}");
+    assert_eq!(count(&["job started", "job_id="]), 3, "{printed}");
 }
