@@ -7,7 +7,8 @@
 //! `worker ADDRESS QUEUE chain CHAINS` enqueues chains of five jobs.
 //!
 //! With `IN_PLACE_LIMIT` in the environment, the program uses `retry_in_place` and a quorum queue with that
-//! redelivery limit. With `WAIT_FOR_BROKER`, it uses `retry_first_connect`.
+//! redelivery limit. With `PRODUCTION_LIMIT`, it uses the production defaults with that limit, and waits only a moment
+//! for a batch to fill. With `WAIT_FOR_BROKER`, it uses `retry_first_connect`.
 
 use std::{
     env,
@@ -25,8 +26,8 @@ enum Mine {
 }
 
 static NAME: LazyLock<String> = LazyLock::new(|| argument(2));
-static IN_PLACE_LIMIT: LazyLock<Option<u32>> =
-    LazyLock::new(|| env::var("IN_PLACE_LIMIT").ok().map(|limit| limit.parse().expect("a number")));
+static IN_PLACE_LIMIT: LazyLock<Option<u32>> = LazyLock::new(|| number_in("IN_PLACE_LIMIT"));
+static PRODUCTION_LIMIT: LazyLock<Option<u32>> = LazyLock::new(|| number_in("PRODUCTION_LIMIT"));
 
 impl QueueSet for Mine {
     fn all() -> &'static [Self] {
@@ -38,6 +39,9 @@ impl QueueSet for Mine {
     }
 
     fn config(&self) -> QueueConfig {
+        if let Some(limit) = *PRODUCTION_LIMIT {
+            return QueueConfig::production(self.name()).redelivery_limit(limit);
+        }
         let config = QueueConfig::new(self.name()).prefetch(20);
         match *IN_PLACE_LIMIT {
             Some(limit) => config.kind(QueueKind::Quorum).redelivery_limit(limit),
@@ -66,6 +70,10 @@ enum Task {
 
 fn argument(at: usize) -> String {
     env::args().nth(at).unwrap_or_else(|| panic!("argument {at} is missing"))
+}
+
+fn number_in(variable: &str) -> Option<u32> {
+    env::var(variable).ok().map(|number| number.parse().expect("a number"))
 }
 
 #[tokio::main]
@@ -116,7 +124,8 @@ async fn batch(backend: Arc<dyn Backend>, size: usize) -> queuey::Result<()> {
         print("finished");
         Ok(())
     });
-    let worker = Worker::<Mine>::builder(backend).batch_handler(handler.within(Duration::from_secs(60)));
+    let within = Duration::from_millis(if PRODUCTION_LIMIT.is_some() { 200 } else { 60_000 });
+    let worker = Worker::<Mine>::builder(backend).batch_handler(handler.within(within));
     worker.build().await?.run_until_signal().await.map(drop)
 }
 

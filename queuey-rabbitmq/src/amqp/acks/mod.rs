@@ -55,6 +55,7 @@ pub(crate) struct AckSender {
     flush_lock: Arc<Mutex<()>>,
     /// Prefetch of the channel's latest consumer.
     prefetch: Arc<AtomicU16>,
+    signals: Arc<ChannelSignals>,
 }
 
 impl AckSender {
@@ -68,8 +69,12 @@ impl AckSender {
         let (commands, received) = mpsc::channel(MAX_COMMANDS);
         let prefetch = Arc::new(AtomicU16::new(prefetch));
         let finished = CancellationToken::new();
-        tokio::spawn(AckWriter::new(channel, prefetch.clone(), signals, &finished).run(received));
-        (AckSender { commands, flush_lock: Arc::default(), prefetch }, finished)
+        tokio::spawn(AckWriter::new(channel, prefetch.clone(), signals.clone(), &finished).run(received));
+        (AckSender { commands, flush_lock: Arc::default(), prefetch, signals: Arc::new(signals) }, finished)
+    }
+
+    pub(crate) fn signals(&self) -> &ChannelSignals {
+        &self.signals
     }
 
     /// Notes the prefetch of the channel's next consumer.
@@ -154,6 +159,21 @@ pub(crate) struct ChannelSignals {
     pub(crate) consumer_stopped: CancellationToken,
     /// Keeps a replaced connection open until all settlements are written.
     pub(crate) live: Arc<LiveConnection>,
+}
+
+impl ChannelSignals {
+    /// Waits for the cancel of a consumer that is told to stop. Returns at once for any other consumer.
+    ///
+    /// Until the cancel, the broker would deliver a requeued message or a copy to this consumer. A quorum queue requeues
+    /// the deliveries that are on their way at a cancel, which counts as a redelivery before RabbitMQ 4.3.
+    pub(crate) async fn wait_if_stopping(&self) {
+        if self.stopping.clone().now_or_never().is_some() {
+            tokio::select! {
+                () = self.consumer_stopped.cancelled() => {}
+                () = self.lost.cancelled() => {}
+            }
+        }
+    }
 }
 
 /// Task that writes all acks, nacks and rejects of one channel.
@@ -295,13 +315,8 @@ impl AckWriter {
 
     /// Writes the frames. Returns false if the channel is lost.
     async fn write(&mut self, frames: &[Frame]) -> bool {
-        let requeues = frames.iter().any(|frame| frame.method.requeues());
-        if requeues && self.signals.stopping.clone().now_or_never().is_some() {
-            // Until the consumer has stopped, the broker would redeliver to it and count one more delivery.
-            tokio::select! {
-                () = self.signals.consumer_stopped.cancelled() => {}
-                () = self.signals.lost.cancelled() => {}
-            }
+        if frames.iter().any(|frame| frame.method.requeues()) {
+            self.signals.wait_if_stopping().await;
         }
         if self.signals.cancelling.is_cancelled() {
             // After a failure, the frames fail too.

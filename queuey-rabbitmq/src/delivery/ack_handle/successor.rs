@@ -12,7 +12,11 @@ use tracing::{Instrument, debug, info};
 use super::{AckHandle, SettleFailure};
 use crate::{
     amqp::acks::{AckMethod, sleep_until},
-    delivery::{services::Successor, source::DeliverySource, transience::Transience},
+    delivery::{
+        services::Successor,
+        source::{Acks, DeliverySource},
+        transience::Transience,
+    },
     error::format_error_chain,
     message::warn_about_message,
     topology::DEFAULT_ACK_TIMEOUT,
@@ -54,6 +58,7 @@ impl AckHandle {
         successor: Successor,
         abandoned: CancellationToken,
     ) -> Result<(), SettleFailure> {
+        self.wait_for_cancel(&successor).await;
         if self.is_lost() {
             return Err(self.0.lost_error());
         }
@@ -77,6 +82,7 @@ impl AckHandle {
         let services = &self.0.source.services;
         let publishing = async {
             services.probe_for_alarm().await;
+            self.wait_for_cancel(&successor).await;
             if self.is_lost() {
                 // The broker redelivers the message, so a copy would be a duplicate.
                 return Err(Error::NotConnected);
@@ -90,6 +96,13 @@ impl AckHandle {
             () = abandoned_after_grace(abandoned) => return Err(self.0.lost_error()),
         };
         self.after_publish(published).await
+    }
+
+    /// Keeps a successor without a delay from reaching a consumer that is being cancelled.
+    async fn wait_for_cancel(&self, successor: &Successor) {
+        if let (Successor::Immediate(_), Acks::Channel(acks)) = (successor, &self.0.source.acks) {
+            acks.signals().wait_if_stopping().await;
+        }
     }
 
     /// Acks the delivery if the publish of its replacement succeeded. Otherwise fails with `Lost` if the

@@ -43,6 +43,7 @@ impl Process {
     fn start(scene: &Scene, arguments: &[&str], ledger: &Arc<Ledger>) -> Self {
         let mut program = Command::new(env!("CARGO_BIN_EXE_worker"));
         program.envs(scene.in_place_limit.map(|limit| ("IN_PLACE_LIMIT", limit.to_string())));
+        program.envs(scene.production_limit.map(|limit| ("PRODUCTION_LIMIT", limit.to_string())));
         let mut child = program
             .args([&scene.url, &scene.queue])
             .args(arguments)
@@ -94,6 +95,8 @@ struct Scene {
     ledger: Arc<Ledger>,
     /// Redelivery limit of a quorum queue with `retry_in_place`. `None` for a classic queue.
     in_place_limit: Option<u32>,
+    /// Redelivery limit of a queue with the production defaults. `None` for any other queue.
+    production_limit: Option<u32>,
 }
 
 impl Scene {
@@ -114,7 +117,17 @@ impl Scene {
             None => QueueConfig::new(&queue),
         };
         backend.declare(&[config]).await.unwrap();
-        Scene { url: url.to_owned(), queue, backend, ledger: Arc::default(), in_place_limit }
+        let ledger = Arc::default();
+        Scene { url: url.to_owned(), queue, backend, ledger, in_place_limit, production_limit: None }
+    }
+
+    async fn production(name: &str, limit: u32) -> Self {
+        let url = shared_broker();
+        let queue = unique("processes", name);
+        let backend = RabbitMqBackend::connect(&url).await.unwrap();
+        backend.declare(&[QueueConfig::production(&queue).redelivery_limit(limit)]).await.unwrap();
+        let ledger = Arc::default();
+        Scene { url, queue, backend, ledger, in_place_limit: None, production_limit: Some(limit) }
     }
 
     fn start(&self) -> Process {
@@ -149,7 +162,7 @@ impl Scene {
         assert_eq!(admin.ready(&self.queue).await, 0);
         self.backend.close().await.unwrap();
         admin.delete_all(&self.queue, &[Duration::from_secs(1)]).await;
-        if self.in_place_limit.is_some() {
+        if self.in_place_limit.or(self.production_limit).is_some() {
             admin.delete_levels(&self.queue, 0).await;
         }
         self.ledger.assert_balanced(&[])
@@ -342,9 +355,9 @@ async fn restart_until_poison_is_dead(scene: &Scene, arguments: &[&str]) {
         crashes += 1;
         assert!(crashes < 20, "it is never given up on");
     }
-    // One crash for the first run, and one for each allowed redelivery.
-    assert_eq!(crashes, 5);
     assert_eq!(admin.ready(&dead).await, 1, "none of its neighbours is a dead letter");
+    // One crash for the first run, and one for each allowed redelivery.
+    assert_eq!(crashes, 1 + scene.production_limit.unwrap_or(4));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -426,6 +439,18 @@ async fn held_by_each(node: &Node) -> Vec<usize> {
                 <- rabbit_channel:info_all([consumer_count, messages_unacknowledged]), Consumers > 0],
         ok."#;
     node.ctl(&["eval", list]).await.lines().filter_map(|held| held.parse().ok()).collect()
+}
+
+mod each_version {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn the_isolation_of_a_batch_spends_no_redeliveries_of_its_healthy_jobs() {
+        let scene = Scene::production("isolated-batch", 3).await;
+        scene.enqueue(150, |number| if number == 25 { "Aborts" } else { "Succeeds" }.into()).await;
+        restart_until_poison_is_dead(&scene, &["batch", "50"]).await;
+        scene.end().await;
+    }
 }
 
 mod extra {
