@@ -129,6 +129,19 @@ pub trait Backend: Send + Sync + 'static {
         0
     }
 
+    /// Returns `true` if [`Settlement::Requeue`] raises a [`delivery_count`](Delivery::delivery_count). A worker that shuts down
+    /// then returns copies instead, as far as they keep the turn of their jobs. The default returns `false`.
+    fn counts_requeues(&self) -> bool {
+        false
+    }
+
+    /// Returns `true` if, on a queue that counts requeues, the copy of a [`Settlement::Redeliver`] passes the ready jobs of this
+    /// priority. The default returns `false`.
+    fn copy_passes(&self, priority: u8) -> bool {
+        let _ = priority;
+        false
+    }
+
     /// Returns the time for which the broker lets a delivery of this queue stay unacknowledged, or `None` if it has no
     /// limit. A worker warns of jobs that may take longer. The default is the queue's `ack_timeout`, or 30 minutes.
     fn ack_timeout<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Option<Duration>> {

@@ -7,7 +7,10 @@ use std::{
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
-use tokio::time::{Instant, timeout};
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, timeout},
+};
 
 use crate::{
     Backend, BackendProbe, BoxFuture, Envelope, QueueConfig, RunReport,
@@ -32,6 +35,9 @@ const BARRIER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum time that such a job then waits for earlier settlements to reach the broker.
 const GATE_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Maximum number of unconfirmed copies in a shutdown. Each becomes a duplicate if the shutdown ends before its confirm.
+const MAX_STOP_COPIES: usize = 64;
 
 /// Settings and shutdown signals of a worker, and the state of each subsystem.
 ///
@@ -63,6 +69,8 @@ pub(crate) struct WorkerShared {
     pub(crate) report: OnceLock<RunReport>,
     /// The time at which a shutdown that has begun aborts the jobs.
     pub(crate) shutdown_deadline: OnceLock<Instant>,
+    /// Permits for the copies that replace deliveries in a shutdown.
+    pub(crate) stop_copies: Semaphore,
     /// Work of a store between the drain and the closing of the backend.
     pub(crate) after_drain: Mutex<Option<BoxFuture<'static, ()>>>,
 }
@@ -138,6 +146,7 @@ impl WorkerShared {
             stop_now: Signal::default(),
             report: OnceLock::new(),
             shutdown_deadline: OnceLock::new(),
+            stop_copies: Semaphore::new(MAX_STOP_COPIES),
             after_drain: Mutex::new(None),
         }
     }

@@ -415,6 +415,14 @@ impl Backend for RabbitMqBackend {
         self.0.highest_strict_priority(queue)
     }
 
+    fn counts_requeues(&self) -> bool {
+        self.0.counts_requeues()
+    }
+
+    fn copy_passes(&self, priority: u8) -> bool {
+        self.0.copy_passes(priority)
+    }
+
     fn ack_timeout<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Option<Duration>> {
         Box::pin(async { self.0.ack_timeout(queue) })
     }

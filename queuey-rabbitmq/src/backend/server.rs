@@ -22,6 +22,15 @@ const STRICT_PRIORITIES: (u32, u32) = (4, 3);
 /// Highest priority of a quorum queue from that version on.
 const MAX_QUORUM_PRIORITY: u8 = 31;
 
+/// First version whose quorum queues have two classes of priority.
+const PRIORITY_CLASSES: (u32, u32) = (4, 0);
+
+/// Lowest priority of the higher class.
+const MIN_HIGH_PRIORITY: u8 = 5;
+
+/// First version whose quorum queues count no requeue as a delivery.
+const FREE_REQUEUES: (u32, u32) = (4, 3);
+
 /// First version that applies a queue's `ack_timeout`.
 const OWN_ACK_TIMEOUTS: (u32, u32) = (3, 12);
 
@@ -84,6 +93,15 @@ impl Shared {
             QueueKind::Quorum if self.version() >= Some(STRICT_PRIORITIES) => MAX_QUORUM_PRIORITY,
             _ => queue.max_priority_argument().unwrap_or(0),
         }
+    }
+
+    pub(super) fn counts_requeues(&self) -> bool {
+        self.version().is_some_and(|version| version < FREE_REQUEUES)
+    }
+
+    /// Returns `true` if a message with the top priority passes those with `priority`, on a broker that counts requeues.
+    pub(super) fn copy_passes(&self, priority: u8) -> bool {
+        self.version() >= Some(PRIORITY_CLASSES) && priority < MIN_HIGH_PRIORITY
     }
 
     fn version(&self) -> Option<(u32, u32)> {

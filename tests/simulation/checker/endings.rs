@@ -94,14 +94,16 @@ fn had_handler(timeline: &Timeline<'_>, job: &JobLine) -> bool {
         && able.any(|worker| worker.joined + passing_ms < died.ms && died.ms < worker.leaving)
 }
 
-/// Returns the number of events until `ms` that may count as a redelivery. An orderly handover of shards must not.
+/// Returns the number of events until `ms` that may count as a redelivery. An orderly stop or handover must not.
 fn returns_until(timeline: &Timeline<'_>, ms: u64) -> u32 {
     let counts = |event: &Event| match event {
         Event::Fault { .. } => true,
         Event::Alarm { .. } => timeline.scenario.is_ordered(),
         Event::Stopping { .. } => {
-            timeline.may_have_lost_state(ms)
-                || timeline.scenario.releases().any(|release| release.shards.is_none())
+            // During an alarm, the broker confirms no copy.
+            let may_requeue = timeline.alarms.iter().any(|alarm| alarm.start <= ms)
+                && timeline.scenario.releases().any(|release| release.shards.is_none());
+            may_requeue || timeline.may_have_lost_state(ms)
         }
         Event::Settled { outcome, .. } => *outcome == "aborted",
         _ => false,

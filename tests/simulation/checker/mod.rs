@@ -28,7 +28,7 @@ pub(crate) enum Rule {
     Order,
     /// Every duplicate has a documented cause.
     Duplicate,
-    /// Only a fault or a shutdown counts as a redelivery.
+    /// Only a fault, or a shutdown that the broker doesn't confirm, counts as a redelivery.
     Redeliveries,
     /// From its second redelivery on, a job shares no call of a batch handler.
     Batch,

@@ -10,7 +10,7 @@
 //!    scheduler isolates it, because a crash also raises the count of the worker's other deliveries.
 //! 3. Above the limit, the job becomes a dead letter with the cause `redelivered`.
 //!
-//! A delivery that a shutdown requeued is flagged too, and counts once. A retry or a deferral resets the
+//! A requeue flags a delivery too, so a shutdown returns copies instead. A retry or a deferral resets the
 //! count. On a queue without a limit, jobs are neither copied nor isolated, except that the jobs of a batch
 //! handler are copied. Their count decides whether they stay in their batch.
 //!

@@ -10,10 +10,11 @@ use crate::{
     RunReport,
     observe::JobOutcome,
     worker::{
+        backlog::redelivery::Admission,
         delivery::{Execution, RunningAttempt},
         receive::Consumers,
         run::{executor::Executor, pipeline::Progress, reconciler::cancel_consumers},
-        settle::{context::DeliveryContext, operations::requeue},
+        settle::{context::DeliveryContext, stop::return_at_stop},
         shared::WorkerShared,
     },
 };
@@ -61,9 +62,10 @@ impl Executor {
 
     /// Aborts the running jobs and requeues their deliveries.
     ///
-    /// Waits up to `timeout` for the aborted tasks and for settlements in progress, then up to `timeout` for
-    /// the requeues. A handler that blocks its thread keeps running.
+    /// Waits up to `timeout` for the aborted tasks and for settlements in progress, and up to twice that time in
+    /// all. A handler that blocks its thread keeps running.
     pub(crate) async fn abort(&mut self, timeout: Duration) {
+        let deadline = Instant::now() + 2 * timeout;
         // Jobs that have already finished must not be reported as aborted.
         self.process_progress(Instant::now());
         let aborted = self.abort_running();
@@ -83,7 +85,7 @@ impl Executor {
         for (_, returned) in aborted {
             self.side_tasks.spawn(returned);
         }
-        let _ = tokio::time::timeout(timeout, self.wait_until_idle()).await;
+        let _ = tokio::time::timeout_at(deadline.max(Instant::now() + timeout), self.wait_until_idle()).await;
     }
 
     /// Takes the deliveries of all running jobs and aborts their tasks. Returns each job's id with a future
@@ -114,7 +116,7 @@ async fn requeue_aborted(shared: Arc<WorkerShared>, queue: usize, attempt: Runni
     let mut context = DeliveryContext::for_job_type(&shared, queue, &job_type, &*attempt.delivery);
     context.has_run = true;
     context.ran = attempt.started_at.map(|started_at| started_at.elapsed());
-    requeue(&context, attempt.delivery, JobOutcome::Aborted).await;
+    return_at_stop(&context, attempt.delivery, Admission::Run, JobOutcome::Aborted).await;
 }
 
 impl Drop for Executor {

@@ -8,7 +8,7 @@ use crate::{
 /// Redelivery count from which a run is logged. One killed worker redelivers its jobs once.
 const MIN_LOGGED: u32 = 2;
 
-/// The same count for the observers, which raise an alert. A deploy can interrupt a long job twice.
+/// The same count for the observers, which raise an alert. Lost connections can interrupt a long job twice.
 const MIN_OBSERVED: u32 = 3;
 
 #[inline]

@@ -8,11 +8,17 @@ use tokio::{task::JoinSet, time::timeout};
 
 use crate::{
     Delivery, DeliveryStream, Envelope, Result,
+    observe::JobOutcome,
     worker::{
+        backlog::redelivery::Admission,
         delivery::{Execution, Pending},
         settle::{
-            operations::{republish_received, republish_unstarted, requeue_unstarted, return_surplus},
+            context::DeliveryContext,
+            operations::{
+                admit_late, republish_received, republish_unstarted, requeue_unstarted, return_surplus,
+            },
             started::{can_lapse, needs_copy},
+            stop::return_at_stop,
         },
         shared::WorkerShared,
     },
@@ -26,8 +32,23 @@ pub(super) async fn hand_back(shared: &WorkerShared, job: Execution) {
     if needs_copy(shared, &job) {
         republish_unstarted(shared, job.queue, job.delivery, job.admission).await;
     } else {
-        requeue_unstarted(shared, job.queue, job.delivery).await;
+        return_unstarted(shared, job.queue, job.delivery, job.admission).await;
     }
+}
+
+/// Requeues an unstarted delivery. In a shutdown, a copy may replace it instead.
+async fn return_unstarted(
+    shared: &WorkerShared,
+    queue: usize,
+    delivery: Box<dyn Delivery>,
+    admission: Admission,
+) {
+    if !shared.shutdown.is_cancelled() {
+        return requeue_unstarted(shared, queue, delivery).await;
+    }
+    let job_type = delivery.envelope().job_type.clone();
+    let context = DeliveryContext::for_job_type(shared, queue, &job_type, &*delivery);
+    return_at_stop(&context, delivery, admission, JobOutcome::Requeued).await;
 }
 
 /// Running tasks that each requeue or republish a group of deliveries.
@@ -89,9 +110,16 @@ impl RequeueTasks {
             let shared = &*shared;
             let settle = |received: Result<Box<dyn Delivery>>| async move {
                 match received {
+                    Ok(delivery) if copies(shared, &*delivery) => {
+                        republish_received(shared, queue, Ok(delivery)).await;
+                    }
+                    Ok(delivery) if shared.shutdown.is_cancelled() => {
+                        let admission = admit_late(shared, queue, &*delivery);
+                        return_unstarted(shared, queue, delivery, admission).await;
+                    }
                     // After a failure, the broker requeues the message with its channel.
-                    Ok(delivery) if !copies(shared, &*delivery) => _ = delivery.requeue().await,
-                    received => republish_received(shared, queue, received).await,
+                    Ok(delivery) => _ = delivery.requeue().await,
+                    failure => republish_received(shared, queue, failure).await,
                 }
             };
             // After a timeout, the broker requeues the rest and counts them as redelivered.

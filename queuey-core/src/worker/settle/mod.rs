@@ -8,3 +8,4 @@ pub(crate) mod reply;
 pub(crate) mod hooks;
 pub(crate) mod operations;
 pub(crate) mod cancel;
+pub(crate) mod stop;

@@ -164,7 +164,7 @@ pub(crate) async fn republish_unstarted(
     admission: Admission,
 ) {
     let reason = if shared.shutdown.is_cancelled() { "the worker shuts down" } else { "its queue is paused" };
-    let Some(next) = copy_of_unstarted(&*delivery, admission) else {
+    let Some(next) = copy_of(&*delivery, admission) else {
         return requeue_unstarted(shared, queue, delivery).await;
     };
     let job_type = next.job_type.clone();
@@ -177,7 +177,7 @@ pub(crate) async fn republish_unstarted(
 /// `keeps_place`, it goes ahead of the ready jobs of its priority.
 pub(crate) async fn return_surplus(shared: &WorkerShared, job: Execution, keeps_place: bool) {
     let Execution { queue, delivery, admission, .. } = job;
-    let Some(next) = copy_of_unstarted(&*delivery, admission) else {
+    let Some(next) = copy_of(&*delivery, admission) else {
         return requeue_unstarted(shared, queue, delivery).await;
     };
     let job_type = next.job_type.clone();
@@ -187,8 +187,8 @@ pub(crate) async fn return_surplus(shared: &WorkerShared, job: Execution, keeps_
     apply_verdict(&context, delivery, Verdict { settlement: Settlement::Rejoin { next }, reason }).await;
 }
 
-/// Returns the copy that replaces an unstarted delivery, or `None` for a job above its redelivery limit.
-fn copy_of_unstarted(delivery: &dyn Delivery, admission: Admission) -> Option<Envelope> {
+/// Returns the copy that replaces a delivery with its count so far, or `None` for a job above its redelivery limit.
+pub(super) fn copy_of(delivery: &dyn Delivery, admission: Admission) -> Option<Envelope> {
     match admission {
         Admission::Run => {
             let mut next = delivery.envelope().clone();
@@ -208,9 +208,7 @@ pub(crate) async fn republish_received(
 ) {
     match received {
         Ok(delivery) => {
-            shared.settings.queues[queue].notify_delivered(&*delivery);
-            let limit = shared.settings.queues[queue].config.redelivery_limit;
-            let admission = RedeliveryDecision::new(&*delivery, limit, false).admission;
+            let admission = admit_late(shared, queue, &*delivery);
             republish_unstarted(shared, queue, delivery, admission).await;
         }
         Err(Error::Malformed { queue: name, reason, body }) => {
@@ -219,6 +217,13 @@ pub(crate) async fn republish_received(
         // The consumer is already cancelled, so its error doesn't matter.
         Err(_) => {}
     }
+}
+
+/// Reports a delivery that has arrived after the cancel of its consumer, and judges its redeliveries.
+pub(crate) fn admit_late(shared: &WorkerShared, queue: usize, delivery: &dyn Delivery) -> Admission {
+    let queue = &shared.settings.queues[queue];
+    queue.notify_delivered(delivery);
+    RedeliveryDecision::new(delivery, queue.config.redelivery_limit, false).admission
 }
 
 /// Requeues a delivery unchanged, and reports `outcome`. If the requeue fails, reports the delivery as lost.
@@ -313,7 +318,7 @@ fn on_refusal<'a>(
 }
 
 /// Passes a settlement to the backend, with the mark of a job that may have started.
-async fn settle(
+pub(super) async fn settle(
     context: &DeliveryContext<'_>,
     mut delivery: Box<dyn Delivery>,
     mut settlement: Settlement,

@@ -6,7 +6,10 @@ use std::sync::{
 };
 
 use parking_lot::Mutex;
-use tokio::{sync::watch, time::Instant};
+use tokio::{
+    sync::{OnceCell, watch},
+    time::Instant,
+};
 
 use super::{missing_handlers::MissingHandlers, unhandled_job::UnhandledJob};
 use crate::{
@@ -53,6 +56,8 @@ pub(crate) struct QueueState {
     pub(crate) unhandled_job: Mutex<UnhandledJob>,
     /// True once the worker knows that the queue has no shards, and never had any.
     pub(crate) never_had_shards: AtomicBool,
+    /// Empty until a shutdown has asked the broker whether the queue has a backlog.
+    pub(crate) has_backlog_at_stop: OnceCell<bool>,
     /// Channel with one receiver for each task of an ordered queue that a shutdown must wait for.
     pub(crate) order_tasks: watch::Sender<()>,
 }

@@ -3,3 +3,7 @@
 mod permanent_failures;
 mod unresponsive_broker;
 mod early_signals;
+
+mod each_version {
+    mod rolling_deploys;
+}
