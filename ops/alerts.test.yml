@@ -148,7 +148,7 @@ tests:
         exp_alerts:
           - exp_labels: { severity: critical, queue: app.mails, job_type: import }
             exp_annotations:
-              summary: 'A job of the type import on app.mails keeps being redelivered, and may be killing its workers: search their logs for "redelivered run"'
+              summary: 'A job of the type import on app.mails keeps being redelivered, and may be killing its workers: run queuey doctor, or search their logs for "redelivered run"'
               runbook: docs/operating/runbook.md#queueyjobkillsworkers
     promql_expr_test:
       - { eval_time: 13m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }

@@ -82,7 +82,7 @@ groups:
         expr: max by (queue, job_type) (max_over_time(queuey_jobs_running_redelivered[10m])) > 0
         labels: { severity: critical }
         annotations:
-          summary: 'A job of the type {{ $labels.job_type }} on {{ $labels.queue }} keeps being redelivered, and may be killing its workers: search their logs for "redelivered run"'
+          summary: 'A job of the type {{ $labels.job_type }} on {{ $labels.queue }} keeps being redelivered, and may be killing its workers: run queuey doctor, or search their logs for "redelivered run"'
           runbook: docs/operating/runbook.md#queueyjobkillsworkers
       - alert: QueueyJobsExpire
         expr: |

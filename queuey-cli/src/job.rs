@@ -292,7 +292,7 @@ fn whereabouts_to_json(found: &Whereabouts) -> Value {
     let time = |ms: Option<u64>| format_epoch_ms(ms?);
     json!({
         "type": found.job_type, "queue": found.queue, "state": found.state, "attempt": found.attempt, "key": found.key,
-        "worker": found.worker, "since": time(found.since_ms), "due": time(found.due_ms),
+        "redeliveries": found.redeliveries, "worker": found.worker, "since": time(found.since_ms), "due": time(found.due_ms),
         "cancelled_at": time(found.cancelled_ms), "error": found.error,
         "earlier_errors": errors_to_json(&found.earlier_errors),
     })

@@ -28,9 +28,10 @@ use uuid::Uuid;
 pub use crate::fleet::control_log::{
     ActivityReport, Answers, BlockedKey, Change, ControlState, Entry, Heard, JobQuery, JobReport, JobStage,
     JobsReport, Joined, Joining, LatestJobs, Line, Message, Minute, PausedKey, Problem, ProblemKind,
-    ProblemReport, QueueReport, Request, RunTotals, TypeReport, WorkerReport, control_name, control_names,
+    ProblemReport, QueueReport, Request, RunNote, RunTotals, TypeReport, WorkerReport, control_name,
+    control_names,
 };
-use crate::{Backend, Error, Result, clock};
+use crate::{Backend, Error, Result, clock, fleet::control_log::UnendedRuns};
 
 /// Time limit for reading a log to its end, and for publishing a change and reading it back.
 const CONTROL_LOG_TIMEOUT: Duration = Duration::from_secs(10);
@@ -55,6 +56,7 @@ pub struct Member {
     /// Worker ids of the drain requests found while catching up. They are reported as events, because the
     /// worker may have been disconnected when they were sent.
     pending_drains: Vec<String>,
+    runs: UnendedRuns,
 }
 
 /// A state change or request that a [`Member`] received.
@@ -81,8 +83,14 @@ impl Member {
     /// reading takes more than 10 seconds.
     pub async fn join(backend: &(impl Backend + ?Sized), name: &str, known: ControlState) -> Result<Self> {
         let (publisher, entries) = backend.join_control(name).await?;
-        let mut member =
-            Member { name: name.to_owned(), publisher, entries, state: known, pending_drains: Vec::new() };
+        let mut member = Member {
+            name: name.to_owned(),
+            publisher,
+            entries,
+            state: known,
+            pending_drains: Vec::new(),
+            runs: UnendedRuns::default(),
+        };
         match timeout(CONTROL_LOG_TIMEOUT, member.catch_up()).await {
             Ok(CatchUpOutcome::ReachedBarrier) => {}
             // The broker blocks publishers, so the state can't be republished now.
@@ -130,8 +138,10 @@ impl Member {
                 return CatchUpOutcome::ReachedBarrier;
             }
             message.state.map(|state| self.state.hear(state));
-            if let Some(Request::Drain(id)) = message.request {
-                self.pending_drains.push(id);
+            match message.request {
+                Some(Request::Drain(id)) => self.pending_drains.push(id),
+                Some(Request::Run(note)) => self.runs.hear(note),
+                _ => {}
             }
         }
     }
@@ -144,6 +154,11 @@ impl Member {
     /// Returns the latest state read from the log.
     pub fn state(&self) -> &ControlState {
         &self.state
+    }
+
+    /// Returns the latest starts of the jobs that may be killing their workers, the likeliest first.
+    pub fn crash_suspects(&self) -> Vec<RunNote> {
+        self.runs.suspects(clock::now_ms())
     }
 
     /// Leaves the log and returns the state to pass to the next [`join`](Self::join).
@@ -170,6 +185,7 @@ impl Member {
             }
             match request {
                 None | Some(Request::Barrier(_) | Request::Unknown) => {}
+                Some(Request::Run(note)) => self.runs.hear(note),
                 Some(request) => return Some(Event::Asked(request, entry.reply_to)),
             }
         }
@@ -226,6 +242,16 @@ impl Member {
     /// Fails if the publish fails.
     pub async fn request(&mut self, request: Request) -> Result<()> {
         self.publisher.tell(&Message::of(self.state.clone()).with(request)).await
+    }
+
+    /// Publishes a note on a run, unless the log already says the same.
+    pub(crate) async fn note_run(&mut self, note: RunNote) -> Result<()> {
+        if self.runs.is_news(&note) {
+            self.request(Request::Run(note.clone())).await?;
+            // The run may end before this member has read its own note.
+            self.runs.hear(note);
+        }
+        Ok(())
     }
 
     /// Requests a [`WorkerReport`] from every worker and returns the replies.

@@ -12,9 +12,9 @@ use tokio::{
 };
 
 use crate::{
-    Envelope, clock,
+    Delivery, clock,
     control::{BlockedKey, JobQuery, JobReport, JobStage},
-    worker::cancel::state::Cancellations,
+    worker::{backlog::redelivery::redelivery_count, cancel::state::Cancellations},
 };
 
 /// Maximum time to wait for a task's findings. Operators wait 800 ms for a worker.
@@ -110,7 +110,8 @@ impl Inquiries {
 
 impl Inquiry {
     /// Adds a job of `queue` to the findings if the query selects it.
-    pub(crate) fn show(&mut self, job: &Envelope, queue: &str, position: Position<'_>) {
+    pub(crate) fn show(&mut self, delivery: &dyn Delivery, queue: &str, position: Position<'_>) {
+        let job = delivery.envelope();
         let tags = self.query.tags_of(job);
         let is_running = position.stage == JobStage::Running;
         if !(self.selects_id(job.job_id) || !tags.is_empty() || (is_running && self.query.activity)) {
@@ -122,6 +123,7 @@ impl Inquiry {
         }
         let (reason, detail) = position.reason;
         self.findings.jobs.push(JobReport {
+            redeliveries: redelivery_count(delivery),
             reason: reason.to_owned(),
             detail: detail.to_owned(),
             since_ms: Some(clock::now_ms().saturating_sub(clock::millis(position.since.elapsed()))),

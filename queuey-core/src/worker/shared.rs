@@ -17,7 +17,11 @@ use crate::{
     signal::Signal,
     worker::{
         cancel::{groups::CancelledGroups, state::Cancellations},
-        control::{control_log::ControlLog, state::Control},
+        control::{
+            control_log::ControlLog,
+            run_notes::{MIN_NOTED_REDELIVERIES, RunNotes},
+            state::Control,
+        },
         delivery::IsolationBarrier,
         handlers::warned::Warned,
         health::monitor::HealthMonitor,
@@ -119,6 +123,7 @@ impl WorkerShared {
         let control = control_log.map(|log| {
             Arc::new(Control {
                 log,
+                run_notes: RunNotes::new(),
                 settings: settings.clone(),
                 states: states.clone(),
                 pauses: pauses.clone(),
@@ -149,6 +154,15 @@ impl WorkerShared {
             stop_copies: Semaphore::new(MAX_STOP_COPIES),
             after_drain: Mutex::new(None),
         }
+    }
+
+    /// Returns the notes for the runs of a job with this count. `None` if the count is low, or the worker has no control log.
+    #[inline]
+    pub(crate) fn run_notes(&self, redeliveries: u32) -> Option<&RunNotes> {
+        if redeliveries < MIN_NOTED_REDELIVERIES {
+            return None;
+        }
+        self.control.as_ref().filter(|control| control.log.name.is_some()).map(|control| &control.run_notes)
     }
 
     /// Returns the backend, or `None` if it was dropped.

@@ -13,6 +13,7 @@ use uuid::Uuid;
 mod finding;
 mod parking;
 mod cluster;
+mod crashes;
 mod in_place;
 mod intakes;
 mod outbox;
@@ -132,6 +133,7 @@ async fn check_queues(sources: Sources<'_>, survey: &Survey, has_late_rows: bool
     }
     let now_ms = now_ms();
     let mut findings = Vec::from_iter(gaps.iter().map(|why| finding(Severity::Unseen, "workers", &**why)));
+    findings.extend(survey.logs.crash_suspects.values().flat_map(|jobs| crashes::judge(jobs, now_ms)));
     findings.extend(workers::judge(&survey.queues, now_ms));
     let uncovered = reported.iter().filter(|it| !reports::is_covered(it, survey, &schedules, has_late_rows));
     findings.extend(uncovered.map(reports::judge));

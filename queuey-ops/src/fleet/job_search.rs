@@ -62,6 +62,9 @@ pub struct Whereabouts {
     pub queue: Option<String>,
     /// Number of the current or last attempt, if known.
     pub attempt: Option<u32>,
+    /// Number of redeliveries, if the job is in a worker and has any.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub redeliveries: Option<u32>,
     /// Order key, if known.
     pub key: Option<String>,
     /// Payload as JSON text, if the search has read it.
@@ -296,6 +299,11 @@ impl Whereabouts {
             }
             _ => (Place::Settling, format!("has ended on {worker}, which has yet to settle it")),
         };
+        let summary = match job.redeliveries {
+            0 => summary,
+            1 => format!("{summary}; it was redelivered once"),
+            count => format!("{summary}; it was redelivered {count} times"),
+        };
         Whereabouts { state: place.as_str(), summary, ..self.seen_by(seen) }
     }
 
@@ -363,6 +371,7 @@ impl Whereabouts {
             job_type: Some(job.job_type.clone()).filter(|name| !name.is_empty()),
             queue: Some(job.queue.clone()),
             attempt: Some(job.attempt).filter(|attempt| *attempt > 0),
+            redeliveries: Some(job.redeliveries).filter(|count| *count > 0),
             key: job.key.clone(),
             payload: job.payload.clone(),
             since_ms: job.since_ms,

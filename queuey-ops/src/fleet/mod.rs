@@ -7,8 +7,8 @@ use queuey_core::{
     Backend, Envelope, Error, Pause, Result,
     backend::now_ms,
     control::{
-        Answers, Change, ControlState, JobQuery, JobsReport, Member, PausedKey, Request, WorkerReport,
-        control_names,
+        Answers, Change, ControlState, JobQuery, JobsReport, Member, PausedKey, Request, RunNote,
+        WorkerReport, control_names,
     },
     operate::Operate,
 };
@@ -113,6 +113,10 @@ impl Fleet {
 
     pub(crate) fn state(&self) -> &ControlState {
         self.member.state()
+    }
+
+    pub(crate) fn crash_suspects(&self) -> Vec<RunNote> {
+        self.member.crash_suspects()
     }
 
     /// Reads the control messages that have arrived, which updates [`paused`](Self::paused). Returns `false` if

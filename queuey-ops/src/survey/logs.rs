@@ -8,7 +8,7 @@ use std::{
 use futures_util::{StreamExt, future::join_all, stream::SelectAll};
 use queuey_core::{
     backend::format_error_chain,
-    control::{Answers, ControlState, JobQuery, WorkerReport, control_names},
+    control::{Answers, ControlState, JobQuery, RunNote, WorkerReport, control_names},
 };
 use queuey_syntax::auxiliary::Auxiliary;
 use tokio::time::timeout;
@@ -38,6 +38,8 @@ pub struct Logs {
     pub of_workers: BTreeMap<String, String>,
     /// The state of each log that was read.
     pub read: BTreeMap<String, ControlState>,
+    /// The jobs that may be killing their workers, for each log that was read.
+    pub crash_suspects: BTreeMap<String, Vec<RunNote>>,
     /// The other logs, each with the reason.
     pub unread: BTreeMap<String, String>,
 }
@@ -155,6 +157,7 @@ impl<'a> Inquiry<'a> {
             reports.sort_by_cached_key(|worker| (worker.host.clone(), worker.pid, worker.id.clone()));
             logs.of_workers.extend(reports.iter().map(|worker| (worker.id.clone(), log.clone())));
             logs.reports.extend(reports);
+            logs.crash_suspects.insert(log.clone(), question.fleet.crash_suspects());
             logs.read.insert(log.clone(), question.fleet.state().clone());
         }
         logs

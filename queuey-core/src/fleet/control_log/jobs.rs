@@ -59,6 +59,9 @@ pub struct JobReport {
     pub queue: String,
     /// Number of the attempt, starting at 1.
     pub attempt: u32,
+    /// Number of redeliveries. Zero for a settled job, and from an earlier version.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub redeliveries: u32,
     /// The order key. `None` if the job has none, and for a job that succeeded at once.
     pub key: Option<String>,
     /// The job's step in the worker.
@@ -81,6 +84,10 @@ pub struct JobReport {
     /// The payload as JSON text, if the query [asks](JobQuery::with_payloads) for it and it has at most 32 KiB.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub payload: Option<String>,
+}
+
+fn is_zero(number: &u32) -> bool {
+    *number == 0
 }
 
 /// Step of a job in a worker.

@@ -6,7 +6,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use serde_json::Value;
 use uuid::Uuid;
 
-use super::{activity::ActivityReport, jobs::JobQuery, problem::Problem, state::ControlState};
+use super::{activity::ActivityReport, jobs::JobQuery, problem::Problem, runs::RunNote, state::ControlState};
 use crate::Pause;
 
 /// One message of a control log.
@@ -53,6 +53,8 @@ pub enum Request {
         /// The pause.
         pause: PausedKey,
     },
+    /// Tells the tools of a run that may crash its worker. Workers do nothing on it.
+    Run(RunNote),
 }
 
 /// Deserializes a request. Falls back to `Unknown`, so that the state in the same message stays readable.

@@ -5,6 +5,7 @@ mod state;
 mod jobs;
 mod activity;
 mod problem;
+mod runs;
 mod message;
 mod transport;
 
@@ -13,5 +14,7 @@ pub use activity::{ActivityReport, LatestJobs, RunTotals, TypeReport};
 pub use jobs::{JobQuery, JobReport, JobStage, JobsReport, Minute};
 pub use message::{BlockedKey, Message, PausedKey, ProblemReport, QueueReport, Request, WorkerReport};
 pub use problem::{Problem, ProblemKind, shell_word};
+pub use runs::RunNote;
+pub(crate) use runs::UnendedRuns;
 pub use state::{Change, ControlState, control_name, control_names};
 pub use transport::{Answers, Entry, Heard, Joined, Joining, Line};

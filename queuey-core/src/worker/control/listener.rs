@@ -1,4 +1,4 @@
-//! The task that applies control messages to this worker and publishes its rate limits.
+//! The task that applies control messages to this worker and publishes its rate limits and its notes on runs.
 //!
 //! The listener reads the current pauses before the worker consumes. It keeps the last known state when it
 //! rejoins, so that a deleted log can be restored. [`crate::control`] implements the protocol.
@@ -155,6 +155,12 @@ impl ControlListener<'_> {
                     Some(event) => self.on_event(event).await,
                     None => return self.member.into_state(),
                 },
+                Some((note, _guard)) = self.control.run_notes.next() => {
+                    // The log has the same facts, and health reports the trouble of the broker.
+                    if self.member.note_run(note).await.is_err() {
+                        self.control.run_notes.clear().await;
+                    }
+                }
             }
         }
     }

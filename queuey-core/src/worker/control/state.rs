@@ -11,7 +11,7 @@ use crate::{
     signal::Signal,
     worker::{
         cancel::state::Cancellations,
-        control::control_log::ControlLog,
+        control::{control_log::ControlLog, run_notes::RunNotes},
         health::monitor::HealthMonitor,
         inquiry::{Findings, Inquiries},
         pause::state::Pauses,
@@ -24,6 +24,7 @@ use crate::{
 /// Control log of a worker, and the state that its messages act on.
 pub(crate) struct Control {
     pub(crate) log: ControlLog,
+    pub(crate) run_notes: RunNotes,
     pub(crate) settings: Arc<Settings>,
     pub(crate) states: Arc<[QueueState]>,
     pub(crate) pauses: Arc<Pauses>,

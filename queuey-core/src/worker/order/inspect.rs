@@ -29,7 +29,7 @@ pub(super) fn answer<'a>(
     for Keyed { key, job, .. } in lanes.delayed_with_keys() {
         let position =
             Position { due_ms: job.not_before_ms, ..Position::waiting(job.received_at, delay_of(job)) };
-        inquiry.show(job.delivery.envelope(), queue.name, position);
+        inquiry.show(&*job.delivery, queue.name, position);
         waiting.delayed += 1;
         if queue.config.on_retry == OnRetry::Wait {
             delayed_owners.insert(key, job);
@@ -44,11 +44,7 @@ pub(super) fn answer<'a>(
             None => "an earlier job of its key is unfinished".to_owned(),
         };
         for Keyed { job, .. } in followers {
-            inquiry.show(
-                job.delivery.envelope(),
-                queue.name,
-                Position::waiting(job.received_at, ("key", &detail)),
-            );
+            inquiry.show(&*job.delivery, queue.name, Position::waiting(job.received_at, ("key", &detail)));
         }
         let due_ms = followers.iter().map(|keyed| first_due_ms(keyed.job.delivery.envelope()));
         waiting.oldest_due_ms = due_ms.chain(waiting.oldest_due_ms).min();
@@ -66,7 +62,7 @@ pub(super) fn answer<'a>(
             None => ("slot", "other keys of its shard run first"),
         };
         for Keyed { job, .. } in &shard.held {
-            inquiry.show(job.delivery.envelope(), queue.name, Position::waiting(job.received_at, reason));
+            inquiry.show(&*job.delivery, queue.name, Position::waiting(job.received_at, reason));
         }
     }
     inquiry.findings.queues.insert(queue.name, waiting);

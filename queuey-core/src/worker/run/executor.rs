@@ -31,7 +31,7 @@ use crate::{
             mailbox::Mailbox,
             pipeline::{Disposition, Progress},
             requeue::RequeueTasks,
-            runner::{AssignedJob, Assignment, Runner},
+            runner::{AssignedJob, Assignment, Runner, Step},
         },
         settle::{hooks::report_malformed, operations::notify_if_lost, started::needs_copy},
         shared::WorkerShared,
@@ -140,7 +140,7 @@ impl Executor {
                 // The permit is unused if the job ended before its layers, for example with an undecodable payload.
                 *in_flight.batch_permit() = None;
             }
-            job.is_settling = true;
+            job.step = if matches!(progress, Progress::Pausing) { Step::Pausing } else { Step::Settling };
             self.starter.release(job.queue, &mut job.slot);
             if let Some(question) = job.question.take() {
                 self.starter.answer_times.record(*question, now);
@@ -204,9 +204,10 @@ impl Executor {
         runner.job = Some(AssignedJob {
             job_id: envelope.job_id,
             attempt: envelope.attempt,
+            redeliveries: redelivery_count(&*execution.delivery),
             queue,
             handler: execution.handler,
-            is_settling: false,
+            step: Step::Starting,
             slot: Some(slot),
             permit,
             question: if skip.is_none() { question } else { None },

@@ -4,7 +4,10 @@ use crate::{
     control::{JobReport, JobStage},
     worker::{
         inquiry::{Inquiry, Position},
-        run::{executor::Executor, runner::AssignedJob},
+        run::{
+            executor::Executor,
+            runner::{AssignedJob, Step},
+        },
     },
 };
 
@@ -29,7 +32,7 @@ impl Executor {
             {
                 inquiry.findings.longest_run.get_or_insert(since.elapsed());
                 let queue = self.shared.settings.queues[job.queue].name;
-                inquiry.show(attempt.delivery.envelope(), queue, Position::running(since));
+                inquiry.show(&*attempt.delivery, queue, Position::running(since));
             } else if inquiry.selects_id(job.job_id) {
                 inquiry.findings.jobs.push(self.describe(job));
             }
@@ -46,16 +49,16 @@ impl Executor {
             job_type: job.handler.map_or("", |handler| settings.registry.get(handler).job).to_owned(),
             queue: settings.queues[job.queue].name.to_owned(),
             attempt: job.attempt,
+            redeliveries: job.redeliveries,
             ..JobReport::default()
         };
-        if job.is_settling {
-            return JobReport { stage: JobStage::Settling, ..report };
-        }
-        JobReport {
-            stage: JobStage::Waiting,
-            reason: "start".to_owned(),
-            detail: "it has a slot, and waits for the broker before its start".to_owned(),
-            ..report
-        }
+        let (reason, detail) = match job.step {
+            Step::Starting => ("start", "it has a slot, and waits for the broker before its start"),
+            Step::Pausing => {
+                ("layer", "its store can't start it yet, as when an earlier run still has its claim")
+            }
+            Step::Settling => return JobReport { stage: JobStage::Settling, ..report },
+        };
+        JobReport { stage: JobStage::Waiting, reason: reason.to_owned(), detail: detail.to_owned(), ..report }
     }
 }

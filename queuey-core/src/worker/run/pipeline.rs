@@ -13,7 +13,7 @@ use crate::{
     backend::Lock,
     clock,
     handler::job_error::CancelledWith,
-    observe::JobOutcome,
+    observe::{JobOutcome, Subject},
     worker::{
         backlog::redelivery::{Admission, redelivery_count},
         delivery::{Execution, InFlight, IsolationBarrier},
@@ -106,9 +106,18 @@ impl Pipeline {
     ) -> Disposition {
         let shared = &*self.shared;
 
-        // 1. Prepare for a crash by a suspected poison job, which would lose unflushed settlements.
+        // 1. Prepare for a crash by a suspected poison job, which would lose unflushed settlements, and leave no trace.
         if let Some(barrier) = barrier {
             Box::pin(shared.pass_barrier(barrier)).await;
+        }
+        let redeliveries = redelivery_count(&*job.delivery);
+        if let Some(notes) = shared.run_notes(redeliveries)
+            && let (None, Some(handler)) = (skip, job.handler)
+        {
+            let job_type = shared.settings.registry.get(handler).job;
+            let subject =
+                Subject::new(job.delivery.envelope(), job_type, shared.settings.queues[job.queue].name);
+            Box::pin(notes.note_start(subject, redeliveries)).await;
         }
 
         // 2. Decide again, because a shutdown or a cancellation may have come in between.

@@ -2,18 +2,15 @@
 
 use crate::{
     observe::{Observation, Observers, Subject},
-    worker::log::log,
+    worker::{control::run_notes::MIN_NOTED_REDELIVERIES, log::log},
 };
 
-/// Redelivery count from which a run is logged. One killed worker redelivers its jobs once.
-const MIN_LOGGED: u32 = 2;
-
-/// The same count for the observers, which raise an alert. Lost connections can interrupt a long job twice.
+/// Redelivery count from which the observers learn of a run, and raise an alert. Lost connections can interrupt a long job twice.
 const MIN_OBSERVED: u32 = 3;
 
 #[inline]
 pub(super) fn report_start(job: Subject<'_>, redeliveries: u32, observers: &Observers) {
-    if redeliveries >= MIN_LOGGED {
+    if redeliveries >= MIN_NOTED_REDELIVERIES {
         log!(
             warn,
             job,
@@ -28,7 +25,7 @@ pub(super) fn report_start(job: Subject<'_>, redeliveries: u32, observers: &Obse
 
 #[inline]
 pub(super) fn report_end(job: Subject<'_>, redeliveries: u32, observers: &Observers) {
-    if redeliveries >= MIN_LOGGED {
+    if redeliveries >= MIN_NOTED_REDELIVERIES {
         log!(warn, job, redeliveries, "redelivered run has ended");
     }
     if redeliveries >= MIN_OBSERVED {

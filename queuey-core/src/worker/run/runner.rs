@@ -46,11 +46,11 @@ pub(super) struct Assignment {
 pub(super) struct AssignedJob {
     pub(super) job_id: Uuid,
     pub(super) attempt: u32,
+    pub(super) redeliveries: u32,
     pub(super) queue: usize,
     /// `None` if this worker has no handler for the job.
     pub(super) handler: Option<usize>,
-    /// True once the job has run, or is skipped.
-    pub(super) is_settling: bool,
+    pub(super) step: Step,
     /// `None` once a job with its own slot settles.
     pub(super) slot: Option<HeldSlot>,
     pub(super) permit: PrefetchPermit,
@@ -58,6 +58,16 @@ pub(super) struct AssignedJob {
     pub(super) question: Option<Box<Question>>,
     /// Span that the settlement of an aborted job is recorded in; `Span::none()` without a propagator.
     pub(super) trace_span: Span,
+}
+
+/// Step of a job in a runner, while its layers and its handler aren't running.
+#[derive(Clone, Copy)]
+pub(super) enum Step {
+    Starting,
+    /// A store has kept the job from running, and returns it after a pause.
+    Pausing,
+    /// The job has run, or is skipped.
+    Settling,
 }
 
 /// Guard that reports the end of a job on drop, also after an abort or a panic.

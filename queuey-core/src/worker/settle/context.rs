@@ -17,8 +17,8 @@ use crate::{
     handler::tracking::Tracking,
     observe::{Failure, JobOutcome, Observation, Observers, Operation, Subject},
     worker::{
-        handlers::registry::RegisteredHandler, settings::ConsumedQueue, shared::WorkerShared,
-        state::queue::QueueState,
+        backlog::redelivery::redelivery_count, handlers::registry::RegisteredHandler,
+        settings::ConsumedQueue, shared::WorkerShared, state::queue::QueueState,
     },
 };
 
@@ -34,6 +34,7 @@ pub(crate) struct DeliveryContext<'a> {
     /// Attempt limit of the job's retry policy, for the dead-letter hook.
     pub(crate) max_attempts: u32,
     pub(crate) observers: &'a Observers,
+    redeliveries: u32,
     /// True once this delivery's attempt has begun.
     pub(crate) has_run: bool,
     /// True if the copy of a [`Settlement::Rejoin`] goes ahead of the ready jobs of its priority.
@@ -94,6 +95,7 @@ impl<'a> DeliveryContext<'a> {
             max_attempts: registered
                 .map_or(queue.config.retry.max_attempts, |job| job.policy.max_attempts.max(1)),
             observers: own.map_or(&queue.observers, |registered| &registered.observers),
+            redeliveries: redelivery_count(delivery),
             has_run: false,
             keeps_place: false,
             ran: None,
@@ -197,6 +199,12 @@ impl<'a> DeliveryContext<'a> {
     fn notify_settled(&self, outcome: JobOutcome, took: Duration, age: Duration, delay: Option<Duration>) {
         let DeliveryContext { job, ran, failure, .. } = *self;
         self.notify(&Observation::Settled { job, outcome, ran, failure, took, age, delay });
+        // A job that a store returns without a run may still be the culprit.
+        if let Some(notes) = self.shared.run_notes(self.redeliveries)
+            && (self.has_run || outcome.is_final() || self.shared.shutdown.is_cancelled())
+        {
+            notes.note_end(job, self.redeliveries);
+        }
     }
 }
 

@@ -18,7 +18,7 @@ impl Starter {
         for (entry, reason) in backlog.chain(suspects).chain(claims) {
             let queue = &self.shared.settings.queues[entry.arrival.queue];
             let since = entry.arrival.overdue_at - queue.max_pending_time();
-            inquiry.show(entry.item.job.delivery.envelope(), queue.name, Position::waiting(since, reason));
+            inquiry.show(&*entry.item.job.delivery, queue.name, Position::waiting(since, reason));
         }
     }
 
