@@ -89,6 +89,15 @@ impl RedeliveryDecision {
     }
 }
 
+/// Returns the count for the copy of a job that leaves a worker for the isolation of another, if the broker counts requeues.
+///
+/// Isolating workers keep cancelling their consumers, and the broker requeues the deliveries that are then on their way.
+/// Those requeues must not take a job beyond the threshold. A poison job can lose counted crashes that way, but only while
+/// other suspects are left.
+pub(crate) fn count_after_isolation(recorded: u32, total: u32, limit: u32) -> u32 {
+    total.min(isolation_threshold(limit)).max(recorded)
+}
+
 /// Returns the redelivery count from which a job is isolated: half of the limit, and at least two.
 fn isolation_threshold(limit: u32) -> u32 {
     limit.div_ceil(2).max(MIN_ISOLATION_THRESHOLD)
@@ -191,6 +200,12 @@ mod tests {
             let decision = RedeliveryDecision::new(&delivery, limit, false);
             assert_eq!((decision.admission, decision.poison_risk), (admission, poison_risk), "{said}");
         }
+    }
+
+    #[test]
+    fn an_isolation_takes_no_other_job_beyond_the_threshold() {
+        let counts = [(0, 2), (0, 5), (3, 4), (4, 5)];
+        assert_eq!(counts.map(|(recorded, total)| count_after_isolation(recorded, total, 5)), [2, 3, 3, 4]);
     }
 
     #[test]

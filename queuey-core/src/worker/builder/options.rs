@@ -35,7 +35,9 @@ use crate::{
             prefetches::{apply_overrides, resolve_auto, resolve_slots},
             prepare::prepare_broker,
             sources::{collect_sources, prepare_sources},
-            warnings::{warn_of_lowered_attempts, warn_of_risky_settings, warn_of_timeouts},
+            warnings::{
+                warn_of_low_limits, warn_of_lowered_attempts, warn_of_risky_settings, warn_of_timeouts,
+            },
         },
         cancel::follower::prepare_cancellations,
         control::control_log::ControlLog,
@@ -178,6 +180,7 @@ impl WorkerOptions {
 
             self.warn_of_settings(&settings, set.id);
             warn_of_timeouts(&settings, &*backend).await;
+            warn_of_low_limits(&settings, &*backend);
             // The default time limit is no sign of long jobs, so the warnings ignore it.
             apply_default_timeouts(&mut settings);
             // The default concurrency and the warnings count slots, so they use the declared prefetch.

@@ -17,6 +17,9 @@ use crate::{
     },
 };
 
+/// Lowest `redelivery_limit` at which the healthy jobs of a batch outlast a poison job, if the broker counts requeues.
+const MIN_BATCH_LIMIT: u32 = 5;
+
 /// Logs all warnings that follow from the settings. `overrides` has the retry overrides by queue name.
 pub(crate) fn warn_of_risky_settings(settings: &Settings, overrides: &HashMap<&'static str, RetryPolicy>) {
     warn_of_aborting_panics();
@@ -99,6 +102,25 @@ pub(crate) async fn warn_of_timeouts(settings: &Settings, backend: &dyn Backend)
                 "job `{job}` may run for {}{after_wait}, but the broker redelivers it after {}: lower its timeout, or raise the acknowledgement timeout",
                 format_short(timeout),
                 format_short(limit)
+            );
+        }
+    }
+}
+
+/// Warns of each quorum queue with a batch handler whose jobs can use up their redeliveries while workers isolate one of them.
+pub(crate) fn warn_of_low_limits(settings: &Settings, backend: &dyn Backend) {
+    for queue in &settings.queues {
+        let config = &queue.config;
+        if handlers(settings, queue).any(|handler| handler.batch.is_some())
+            && config.kind == QueueKind::Quorum
+            && config.shards.is_none()
+            && let Some(limit) = config.redelivery_limit.filter(|limit| *limit < MIN_BATCH_LIMIT)
+            && backend.counts_requeues()
+        {
+            warn!(
+                queue = queue.name,
+                limit,
+                "this broker counts requeues, so a job that crashes its workers can make the rest of its batch dead letters: use a `redelivery_limit` of at least {MIN_BATCH_LIMIT}, or RabbitMQ 4.3"
             );
         }
     }

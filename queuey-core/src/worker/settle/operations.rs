@@ -1,6 +1,6 @@
 //! Applies a verdict: logs it, calls the hooks, settles the delivery, and reports the outcome.
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
 use tracing::error;
 
@@ -11,7 +11,7 @@ use crate::{
     handler::context::RunOutput,
     observe::{JobOutcome, Observation, Operation, Subject},
     worker::{
-        backlog::redelivery::{Admission, RedeliveryDecision, redelivery_count},
+        backlog::redelivery::{Admission, RedeliveryDecision, count_after_isolation, redelivery_count},
         delivery::Execution,
         log::log,
         settle::{
@@ -163,10 +163,21 @@ pub(crate) async fn republish_unstarted(
     delivery: Box<dyn Delivery>,
     admission: Admission,
 ) {
-    let reason = if shared.shutdown.is_cancelled() { "the worker shuts down" } else { "its queue is paused" };
-    let Some(next) = copy_of(&*delivery, admission) else {
+    let is_isolating = shared.states[queue].is_suspended.load(Relaxed);
+    let reason = match (shared.shutdown.is_cancelled(), is_isolating) {
+        (true, _) => "the worker shuts down",
+        (false, true) => "the worker isolates another job",
+        (false, false) => "its queue is paused",
+    };
+    let Some(mut next) = copy_of(&*delivery, admission) else {
         return requeue_unstarted(shared, queue, delivery).await;
     };
+    if is_isolating
+        && let Some(limit) = shared.settings.queues[queue].config.redelivery_limit
+        && shared.backend().is_some_and(|backend| backend.counts_requeues())
+    {
+        next.redeliveries = count_after_isolation(delivery.envelope().redeliveries, next.redeliveries, limit);
+    }
     let job_type = next.job_type.clone();
     let context = DeliveryContext::for_job_type(shared, queue, &job_type, &*delivery);
     let verdict = Verdict { settlement: Settlement::Redeliver { next }, reason: reason.to_owned() };

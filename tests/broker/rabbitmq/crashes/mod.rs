@@ -5,3 +5,7 @@ mod documented_losses;
 mod killed_processes;
 mod production_defaults;
 mod starts;
+
+mod each_version {
+    mod isolation;
+}
