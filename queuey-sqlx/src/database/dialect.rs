@@ -120,6 +120,12 @@ impl Dialect {
         if self == Dialect::MySql { "force index (primary)" } else { "" }
     }
 
+    /// Returns a text expression in the form that equals only the same bytes. The collations of MySQL ignore trailing spaces,
+    /// and its default one also case and accents. The result can use no index.
+    pub(crate) fn exact(self, text: &str) -> String {
+        if self == Dialect::MySql { format!("cast({text} as binary)") } else { text.to_owned() }
+    }
+
     /// Returns the number of rows that an update or a delete may name. With a list, MariaDB 10.11 also waits for rows outside
     /// the list, even with an index hint.
     pub(crate) fn max_changed_rows(self) -> usize {

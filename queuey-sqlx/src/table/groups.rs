@@ -259,7 +259,8 @@ pub(crate) async fn newest(
     scope: Option<&str>,
     limit: u32,
 ) -> Result<Vec<GroupStatus>> {
-    let in_scope = if scope.is_some() { "scope = ?" } else { "1 = 1" };
+    let in_scope =
+        if scope.is_some() { format!("{} = ?", tx.dialect.exact("scope")) } else { "1 = 1".to_owned() };
     let values = Vec::from_iter(scope.map(Value::from));
     let end = end_of_timed_ids(tx.now().await?);
     let sql = format!(

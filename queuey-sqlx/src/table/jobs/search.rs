@@ -88,13 +88,14 @@ impl Search {
             values: Vec::new(),
             states: Vec::new(),
         };
-        search.allow("job_type", &filter.job_types);
-        search.allow("queue", &filter.queues);
+        search.allow(&tx.dialect.exact("job_type"), &filter.job_types);
+        search.allow(&tx.dialect.exact("queue"), &filter.queues);
         if has_version_4 && filter.group.is_none() {
+            let owner = tx.dialect.exact("owner");
             match scope {
                 // A row without an owner was enqueued without a scope.
-                Some("") => search.allow("owner", &[owner_column(scope), owner_column(None)]),
-                Some(_) => search.allow("owner", &[owner_column(scope)]),
+                Some("") => search.allow(&owner, &[owner_column(scope), owner_column(None)]),
+                Some(_) => search.allow(&owner, &[owner_column(scope)]),
                 None => {}
             }
         }

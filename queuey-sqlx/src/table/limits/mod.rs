@@ -131,7 +131,8 @@ pub(crate) async fn with_own_limit(
     scope: Option<&str>,
     limit: usize,
 ) -> Result<Vec<KeyId>> {
-    let in_scope = if scope.is_some() { "and scope = ?" } else { "" };
+    let in_scope =
+        if scope.is_some() { format!("and {} = ?", tx.dialect.exact("scope")) } else { String::new() };
     find(
         tx,
         &format!("own_limit >= 0 {in_scope} order by id limit {limit}"),

@@ -7,7 +7,7 @@ use uuid::Uuid;
 
 use crate::{
     Error, Result,
-    database::{Transaction, Value, Version, bulk, record, text::storable},
+    database::{Dialect, Transaction, Value, Version, bulk, record, text::storable},
     table::once::{
         keys::MAX_KEY_CHARACTERS,
         names::{Purpose, Subject, UNIQUE_NAMES},
@@ -44,7 +44,7 @@ pub(crate) async fn list(
     match scope {
         Some(scope) if has_details => {
             values.push(scope.into());
-            conditions += " and scope = ?";
+            conditions += &format!(" and {} = ?", tx.dialect.exact("scope"));
         }
         None | Some("") => {}
         Some(_) => return Err(Error::NotMigrated { feature: "a scope" }),
@@ -54,7 +54,8 @@ pub(crate) async fn list(
     }
     if filter.job_type.is_some() || filter.key.is_some() {
         let names = bulk::list(&mut values, &names);
-        let details = if has_details { test_of_details(filter, &mut values) } else { "1 = 0".to_owned() };
+        let details =
+            if has_details { test_of_details(tx.dialect, filter, &mut values) } else { "1 = 0".to_owned() };
         conditions += &format!(" and (name in {names} or ({details}))");
     }
     let sql = format!(
@@ -75,11 +76,11 @@ pub(crate) async fn find_mark(tx: &mut Transaction<'_>, id: Uuid) -> Result<Opti
     }))
 }
 
-fn test_of_details(filter: &KeyFilter, values: &mut Vec<Value<'_>>) -> String {
+fn test_of_details(dialect: Dialect, filter: &KeyFilter, values: &mut Vec<Value<'_>>) -> String {
     let mut tests = Vec::new();
-    for (test, text) in [("job_type = ?", &filter.job_type), ("key_text = ?", &filter.key)] {
+    for (column, text) in [("job_type", &filter.job_type), ("key_text", &filter.key)] {
         if let Some(text) = text {
-            tests.push(test);
+            tests.push(format!("{} = ?", dialect.exact(column)));
             values.push(storable(text, MAX_KEY_CHARACTERS).into());
         }
     }

@@ -195,10 +195,11 @@ pub(crate) async fn lock_unadmitted(tx: &mut Transaction<'_>, ids: &[i64]) -> Re
 pub(crate) async fn first_late_release(tx: &mut Transaction<'_>, scope: &str) -> Result<Option<i64>> {
     let sql = format!(
         "select id from (select id, scope, substr(envelope, 1, 200) head from {} where due_at <= NOW_MS - {} \
-         order by due_at, id limit {MAX_ROWS}) oldest where scope = ? and head like '%tracked:limited:%' \
+         order by due_at, id limit {MAX_ROWS}) oldest where {} = ? and head like '%tracked:limited:%' \
          and head not like '%{PARKED_SUFFIX}\",%' order by id limit 1",
         by_due_time(tx.dialect),
-        millis(QueueRows::LATE_AFTER)
+        millis(QueueRows::LATE_AFTER),
+        tx.dialect.exact("scope")
     );
     tx.query_optional(&sql, &values![scope]).await
 }

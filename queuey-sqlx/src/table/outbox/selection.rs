@@ -43,11 +43,11 @@ impl Selection {
 
     /// Appends the selection's values, and returns its conditions, each after an `and`.
     pub(super) fn conditions<'a>(&'a self, dialect: Dialect, values: &mut Vec<Value<'a>>) -> String {
-        let label = label_expression(dialect);
+        let label = dialect.exact(label_expression(dialect));
         let mut sql = String::new();
         if let Some(scope) = &self.scope {
             values.push(scope.into());
-            sql += " and scope = ?";
+            sql += &format!(" and {} = ?", dialect.exact("scope"));
         }
         if let Some(only) = &self.only {
             let events =

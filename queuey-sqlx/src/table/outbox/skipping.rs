@@ -30,6 +30,9 @@ pub(crate) async fn advance(
         &values,
     )
     .await?;
-    let sql = "update queuey_once set due_at = due_at - ?, latest_at = latest_at - ? where scope = ? and due_at > NOW_MS";
-    tx.execute(sql, &values![by, by, scope]).await.map(drop)
+    let sql = format!(
+        "update queuey_once set due_at = due_at - ?, latest_at = latest_at - ? where {} = ? and due_at > NOW_MS",
+        tx.dialect.exact("scope")
+    );
+    tx.execute(&sql, &values![by, by, scope]).await.map(drop)
 }

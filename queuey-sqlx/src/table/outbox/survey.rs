@@ -153,9 +153,10 @@ pub(crate) async fn count_by_queue(
         let mut values = values![now, now - millis(QueueRows::LATE_AFTER), HELD, after, last].to_vec();
         let sql = format!(
             "select {scope}, {}, COLUMNS from (select * from queuey_outbox where id > ? and id <= ?{}{order}) queuey_outbox \
-             group by 1, 2",
+             group by {}",
             label_expression(tx.dialect),
-            selection.conditions(tx.dialect, &mut values)
+            selection.conditions(tx.dialect, &mut values),
+            grouping(tx.dialect, scope)
         );
         queues.add(tx.query(&sql, &values).await?, now);
         after = last;
@@ -173,15 +174,24 @@ pub(crate) async fn count_undelayed(
     let queries = ["<= NOW_MS".to_owned(), format!(">= {HELD}"), "is null".to_owned()].map(|range| {
         values.extend(values![now, now - millis(QueueRows::LATE_AFTER), HELD]);
         format!(
-            "select scope, {}, COLUMNS from {} where due_at {range}{} group by 1, 2",
+            "select scope, {}, COLUMNS from {} where due_at {range}{} group by {}",
             label_expression(tx.dialect),
             by_due_time(tx.dialect),
-            selection.conditions(tx.dialect, &mut values)
+            selection.conditions(tx.dialect, &mut values),
+            grouping(tx.dialect, "scope")
         )
     });
     let mut queues = Tally::default();
     queues.add(tx.query(&queries.join(" union all "), &values).await?, now);
     Ok(queues.0.into_values().collect())
+}
+
+/// Returns the `group by` of a query whose first columns are `scope` and the label.
+fn grouping(dialect: Dialect, scope: &str) -> String {
+    if dialect != Dialect::MySql {
+        return "1, 2".to_owned();
+    }
+    format!("1, 2, {}, {}", dialect.exact(scope), dialect.exact(label_expression(dialect)))
 }
 
 /// The counts so far, by their scope and their queue.

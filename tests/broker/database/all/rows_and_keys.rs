@@ -1,10 +1,10 @@
 //! The operator's access to rows and keys.
 
 use queuey::{
-    outbox::{KeyFilter, KeyMode, OutboxTables, QueueRows, RowFilter, RowState},
+    outbox::{KeyFilter, KeyMode, LimitedKey, OutboxTables, QueueRows, RowFilter, RowState},
     prelude::*,
 };
-use queuey_sqlx::{Outbox, Relay, Tables, Unique, UniqueJob};
+use queuey_sqlx::{Group, JobFilter, Outbox, Relay, Tables, Unique, UniqueJob};
 
 use crate::{
     DB,
@@ -98,4 +98,49 @@ async fn keys_are_found_by_text_or_job_and_released_only_for_that_job() {
     assert_eq!((key.job_id, &key.key, tables.release(key).await.unwrap()), (first, &None, true));
     let second = enqueue().await;
     assert_eq!((tables.release(key).await.unwrap(), enqueue().await), (false, second));
+}
+
+#[tokio::test]
+async fn names_that_differ_in_case_or_trailing_spaces_stay_apart() {
+    const NAMES: [&str; 3] = ["ada", "Ada", "ada "];
+    let store = Store::<DB>::shared().await;
+    let all = Tables::new(store.pool.clone());
+    for name in NAMES {
+        let outbox = Outbox::<Gone>::new().scope(name);
+        let mut tx = store.pool.begin().await.unwrap();
+        outbox.enqueue_unique(&mut tx, &Lost(0, 0), Unique::key(name)).await.unwrap();
+        Group::of(&[Lost(0, 0)]).enqueue(&outbox, &mut tx).await.unwrap();
+        tx.commit().await.unwrap();
+        let mut key = LimitedKey::default();
+        name.clone_into(&mut key.scope);
+        all.set_concurrency(&key, Some(1)).await.unwrap();
+    }
+    assert!(all.put_back(1, Some("gone ")).await.unwrap());
+    assert_eq!(all.survey().await.unwrap().queues.len(), 4);
+
+    for name in NAMES {
+        let tables = all.clone().scope(name);
+        let mut by_text = KeyFilter::default();
+        by_text.key = Some(name.to_owned());
+        let counts = [
+            all.keys(&by_text).await.unwrap().len(),
+            tables.keys(&KeyFilter::default()).await.unwrap().len(),
+            tables.groups(9).await.unwrap().len(),
+            tables.jobs(&JobFilter::new()).await.unwrap().jobs.len(),
+            tables.survey().await.unwrap().keys.len(),
+            tables.rows(&RowFilter::default()).await.unwrap().len(),
+        ];
+        assert_eq!(counts, [1, 1, 1, 1, 1, 2], "{name:?}");
+    }
+    let mut by_type = KeyFilter::default();
+    by_type.job_type = Some(format!("{} ", Lost::NAME));
+    let mut by_queue = RowFilter::default();
+    by_queue.queue = Some("gone ".to_owned());
+    let counts = [
+        all.keys(&by_type).await.unwrap().len(),
+        all.jobs(&JobFilter::new().job_type(Lost::NAME.to_uppercase())).await.unwrap().jobs.len(),
+        all.jobs(&JobFilter::new().queue("Gone")).await.unwrap().jobs.len(),
+        all.rows(&by_queue).await.unwrap().len(),
+    ];
+    assert_eq!(counts, [0, 0, 0, 1]);
 }

@@ -112,7 +112,7 @@ async fn a_key_follows_its_job_to_another_queue() {
 #[tokio::test]
 async fn scopes_have_their_own_rows_and_keys() {
     let store = Store::<DB>::shared().await;
-    let scopes = ["", "eu", "EU", "it's ?"];
+    let scopes = ["", "eu", "EU", "eu ", "it's ?"];
     let mut ids = Vec::new();
     for scope in scopes {
         let mut tx = store.pool.begin().await.unwrap();
