@@ -82,7 +82,7 @@ impl Failure {
             "42000" if text.contains("command denied") => Failure::Denied,
             "25006" => Failure::ReadOnly,
             "53300" => Failure::ConnectionLimit,
-            "08P01" if text.contains("max_client_conn") => Failure::ConnectionLimit,
+            "08P01" | "XX000" if names_limit_of_pooler(text) => Failure::ConnectionLimit,
             "55P03" | "40P01" => Failure::Locked,
             "42P01" | "42S02" => Failure::MissingTable,
             "42703" | "42S22" => Failure::MissingColumn,
@@ -101,6 +101,19 @@ impl Failure {
     }
 }
 
+/// Returns `true` for the texts with which `PgBouncer` and Supavisor refuse a client. They have one code for all errors.
+fn names_limit_of_pooler(text: &str) -> bool {
+    let text = text.to_ascii_lowercase();
+    [
+        "max_client_conn",
+        "client connections exceeded",
+        "max clients reached",
+        "max client connections reached",
+    ]
+    .iter()
+    .any(|limit| text.contains(limit))
+}
+
 /// Runs `work` with a time limit, because sqlx waits forever for a server that has vanished.
 pub(crate) async fn within<T>(limit: Duration, work: impl Future<Output = Result<T>>) -> Result<T> {
     timeout(limit, work).await.unwrap_or_else(|_| {
@@ -113,4 +126,27 @@ pub(crate) async fn within<T>(limit: Duration, work: impl Future<Output = Result
 /// Returns `true` if MySQL has rolled back the whole transaction to end a deadlock.
 pub(crate) fn is_deadlock(error: &Error) -> bool {
     matches!(error, Error::Database(sqlx::Error::Database(refusal)) if refusal.code().as_deref() == Some("40001"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_limits_of_poolers_differ_from_their_other_errors() {
+        for (state, text, is_limit) in [
+            ("08P01", "no more connections allowed (max_client_conn)", true),
+            ("08P01", "client connections exceeded (max_db_client_connections)", true),
+            ("08P01", "client connections exceeded (max_user_client_connections)", true),
+            ("XX000", "(EMAXCONN) max client connections reached, limit: 200", true),
+            ("XX000", "(EMAXCONNSESSION) max clients reached in session mode - max clients are", true),
+            ("XX000", "Max client connections reached", true),
+            ("XX000", "MaxClientsInSessionMode: max clients reached - in Session mode", true),
+            ("08P01", "query_wait_timeout", false),
+            ("XX000", "Tenant or user not found", false),
+            ("P0001", "max clients reached", false),
+        ] {
+            assert_eq!(Failure::of_state(state, text) == Failure::ConnectionLimit, is_limit, "{text}");
+        }
+    }
 }
