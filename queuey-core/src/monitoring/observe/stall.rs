@@ -61,7 +61,8 @@ impl StallReason {
             Self::Layer => ("layer", "a layer keeps the jobs from their handler"),
             Self::Pool => (
                 "pool",
-                "handlers or other code hold all connections of this process's database pool; if they have leaked them, a restart helps",
+                "handlers or other code hold all connections of this process's database pool; enlarge the pool if they need that many, \
+                 and restart the process if they have leaked them",
             ),
             Self::Shard => {
                 ("shard", "busy or waiting keys fill the prefetch of a shard and block its other keys")

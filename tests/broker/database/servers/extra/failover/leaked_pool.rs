@@ -96,6 +96,7 @@ async fn a_worker_with_a_leaked_pool_leaves_its_jobs_to_the_other_until_it_has_a
         health_says(&sick, "hold all connections of this process's database pool")
     })
     .await;
+    assert!(health_says(&sick, "enlarge the pool"));
     until("the other worker has run all jobs", || well.stats().succeeded == 20).await;
     until("the jobs that ran during the leak have ended", || sick.stats().succeeded == 2).await;
     let returned = sick.stats().requeued;
