@@ -76,9 +76,14 @@ impl Pool {
         self.supply.connections.is_closed()
     }
 
-    /// Returns `true` if all connections are in use.
+    /// Returns `true` if all connections are in use or being opened.
     pub(crate) fn is_exhausted(&self) -> bool {
         self.supply.connections.is_exhausted()
+    }
+
+    /// Returns `true` if the pool is exhausted although the database answers. In an outage, pending connects fill the pool.
+    pub(crate) fn is_exhausted_by_use(&self) -> bool {
+        self.is_exhausted() && (self.dialect() == Dialect::Sqlite || self.supply.is_server_up())
     }
 
     /// Records that the application holds all connections, until the guard is dropped.

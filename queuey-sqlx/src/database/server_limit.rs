@@ -53,7 +53,7 @@ impl ServerLimit {
     /// Notes the error of a connect. Returns `true` if the limit has caused it.
     pub(super) fn note(self: &Arc<Self>, error: &sqlx::Error) -> bool {
         let sqlx::Error::Database(refusal) = error else { return false };
-        if Failure::of_refusal(&**refusal) != Failure::ConnectionLimit {
+        if !is_at_limit(error) {
             return false;
         }
         let facts = format!("the database is at its limit of connections ({})", refusal.message());
@@ -94,6 +94,11 @@ impl ServerLimit {
         latest.take_if(|refusal| refusal.forgotten_at <= Instant::now());
         latest.as_ref().map(|refusal| refusal.forgotten_at)
     }
+}
+
+/// Returns `true` if the server's limit has caused the error of a connect.
+pub(super) fn is_at_limit(error: &sqlx::Error) -> bool {
+    error.as_database_error().is_some_and(|refusal| Failure::of_refusal(refusal) == Failure::ConnectionLimit)
 }
 
 impl<B: Backend + ?Sized> WeakBackend for Weak<B> {

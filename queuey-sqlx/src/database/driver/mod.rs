@@ -87,7 +87,7 @@ pub(super) trait AnyPool: Send + Sync {
 
     fn is_closed(&self) -> bool;
 
-    /// Returns `true` if all connections are in use.
+    /// Returns `true` if all connections are in use or being opened.
     fn is_exhausted(&self) -> bool;
 
     fn usage(&self) -> Usage;
@@ -100,7 +100,7 @@ pub(super) trait AnyPool: Send + Sync {
     /// Takes up to `limit` idle connections without testing them.
     fn take_idle(&self, limit: u32) -> Vec<Box<dyn Pooled>>;
 
-    /// Makes one attempt to connect outside the pool, and closes that connection.
+    /// Makes one attempt to connect outside the pool, and pings and closes that connection.
     fn connect_once(&self) -> BoxFuture<'static, sqlx::Result<()>>;
 
     /// Returns a further pool of one connection, with the same hooks.
@@ -179,7 +179,12 @@ impl<DB: Database> AnyPool for sqlx::Pool<DB> {
 
     fn connect_once(&self) -> BoxFuture<'static, sqlx::Result<()>> {
         let options = self.connect_options();
-        Box::pin(async move { sqlx::Connection::close(options.connect().await?).await })
+        Box::pin(async move {
+            let mut connection = options.connect().await?;
+            // A pooler accepts a connect without its database.
+            sqlx::Connection::ping(&mut connection).await?;
+            sqlx::Connection::close(connection).await
+        })
     }
 
     fn spare(&self) -> Arc<dyn AnyPool> {

@@ -43,7 +43,8 @@ const MAX_DESCRIBED_QUEUES: usize = 10;
 /// Number of the fullest keys that the check describes.
 const MAX_DESCRIBED_KEYS: usize = 3;
 
-const EXHAUSTED_ADVICE: &str = "handlers or other code may hold them; if that lasts, restart the process, and see \"Your own statements\" in docs/operating/database.md";
+const EXHAUSTED_ADVICE: &str = "enlarge the pool if handlers or other code need that many, and restart the process if they have leaked them; \
+     see \"Your own statements\" in docs/operating/database.md";
 
 const CONTESTED: &str =
     "relays of several virtual hosts take the same rows, so jobs may run in the wrong application";
@@ -102,7 +103,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
 
     fn report_failure(&self, check: &CheckReporter, failure: &str) {
         let mut problem = Problem::new(ProblemKind::Database, failure);
-        if self.pool.is_exhausted() {
+        if self.pool.is_exhausted_by_use() {
             problem = problem
                 .map_facts(|facts| format!("{facts}; all connections of the pool are in use"))
                 .hence(EXHAUSTED_ADVICE);

@@ -1,13 +1,16 @@
 //! Several processes on one server: their listeners, and the limit of their connections.
 
+use futures_util::future::try_join_all;
 use queuey::prelude::*;
-use queuey_broker_tests::{Admin, DatabaseProxy, Proxy, eventually, shared_broker, until};
+use queuey_broker_tests::{Admin, DatabaseProxy, Proxy, captured, eventually, shared_broker, until};
 use queuey_sqlx::Relay;
 use sqlx::Postgres;
+use tokio::time::sleep;
 use uuid::Uuid;
 
 use crate::{
-    jobs::{Order, Work, rabbit},
+    all::stores::Application,
+    jobs::{MOMENT, Order, Work, memory, rabbit},
     servers::{connections::check_work_at_the_limit, roles::Member},
     test_database::{Store, connect},
 };
@@ -66,15 +69,40 @@ async fn a_leader_without_its_broker_yields_to_a_relay_that_has_one() {
     Admin::new(&url).delete_all(Work.name(), &[]).await;
 }
 
+/// Returns the URL of a new role that may have this number of connections.
+async fn limited_url(database: &Store<Postgres>, limit: u32) -> String {
+    let user = format!("user_{}", Uuid::now_v7().simple());
+    database.sql(&format!("create role {user} login connection limit {limit}")).await;
+    database.sql(&format!("grant all on all tables in schema public to {user}")).await;
+    database.url.replace("postgres@", &format!("{user}@"))
+}
+
 #[tokio::test]
 async fn a_process_at_the_limit_of_the_server_continues_on_its_connections() {
     let database = Store::<Postgres>::shared().await;
-    let user = format!("user_{}", Uuid::now_v7().simple());
-    database
-        .sql(&format!(
-            "create role {user} login connection limit 3; grant all on all tables in schema public to {user}"
-        ))
-        .await;
-    let url = database.url.replace("postgres@", &format!("{user}@"));
-    check_work_at_the_limit(&url, "too many connections for role").await;
+    check_work_at_the_limit(&limited_url(&database, 3).await, "too many connections for role").await;
+}
+
+#[tokio::test]
+async fn a_full_pool_that_fits_the_limit_reports_it_only_after_a_long_wait() {
+    let database = Store::<Postgres>::shared().await;
+    let (log, _guard) = captured();
+    let pool =
+        Application::<Postgres>::open_pool_with_size(&limited_url(&database, 2).await, 2).await.unwrap();
+    let store = Application::without_relay(pool, memory().await).await.unwrap();
+    let is_reported = || log.lines_with(&["WARN", "limit of connections"]) > 0;
+    let request = async |_| {
+        let tx = store.begin().await?;
+        sleep(MOMENT * 20).await;
+        tx.commit().await
+    };
+    try_join_all((0..10).map(request)).await.unwrap();
+    assert!(!is_reported(), "{}", log.text());
+
+    // A caller that has waited for its turn may then have to connect.
+    let _held = try_join_all((0..2).map(|_| store.begin())).await.unwrap();
+    tokio::select! {
+        result = store.begin() => panic!("the wait has ended: {result:?}"),
+        () = until("the log names the limit", is_reported) => {}
+    }
 }

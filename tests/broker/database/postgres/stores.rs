@@ -2,13 +2,13 @@
 
 use futures_util::future::try_join_all;
 use queuey::prelude::*;
-use queuey_broker_tests::{Running, eventually, until};
-use queuey_sqlx::{JobFilter, Relay, Unique};
+use queuey_broker_tests::{Running, until};
+use queuey_sqlx::{JobFilter, Unique};
 use sqlx::{Postgres, postgres::PgListener};
 
 use crate::{
     all::stores::Application,
-    jobs::{HOUR, MOMENT, Order, memory, worker},
+    jobs::{HOUR, MOMENT, Order, memory},
     test_database::{Db, Store, connect},
     tracked_application::{Export, Plain, Shop, broker, link},
 };
@@ -102,18 +102,4 @@ async fn a_transaction_under_a_role_without_access_to_tags_can_enqueue() {
         tx.commit().await.unwrap();
     }
     assert_eq!(database.count("queuey_outbox").await, 2);
-}
-
-#[tokio::test]
-async fn health_says_that_the_application_holds_the_whole_pool() {
-    let database = Store::<Postgres>::shared().await;
-    let options = sqlx::postgres::PgPoolOptions::new().max_connections(1).acquire_timeout(MOMENT * 300);
-    let pool = options.connect_lazy(&database.url).unwrap();
-    let _connection = pool.acquire().await.unwrap();
-    let backend = memory().await;
-    let _relay = Relay::new(pool, backend.clone()).spawn();
-    let running = Running::start(worker(backend, |_, _| async { Ok(()) })).await;
-    let is_reported =
-        async || format!("{:?}", running.handle.health()).contains("all connections of the pool are in use");
-    eventually("health names the pool", is_reported).await;
 }

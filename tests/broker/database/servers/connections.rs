@@ -11,7 +11,7 @@ use sqlx::pool::PoolOptions;
 use crate::{
     DB,
     all::stores::Application,
-    jobs::{MOMENT, Order, memory},
+    jobs::{MOMENT, Order, memory, worker},
     test_database::Store,
 };
 
@@ -39,6 +39,40 @@ async fn polls_let_a_pool_shrink_as_far_as_its_settings_allow() {
     assert!(own.options().get_idle_timeout().is_some_and(|timeout| timeout < Duration::from_mins(1)));
     let refused = Application::<DB>::open_pool_with_size(&database.url, 0).await.unwrap_err();
     assert!(refused.to_string().contains("at least 1"), "{refused}");
+}
+
+#[tokio::test]
+async fn health_blames_the_application_for_a_full_pool_only_while_the_database_answers() {
+    let database = Store::<DB>::dedicated().await;
+    let options = PoolOptions::<DB>::new().max_connections(1).acquire_timeout(MOMENT * 100);
+    let pool = options.connect_lazy(&database.url).unwrap();
+    let backend = memory().await;
+    let running = Running::start(worker(backend.clone(), async |_, _| Ok(()))).await;
+    let health_says = |text| running.handle.health().checks.iter().any(|check| check.detail.contains(text));
+    let server = database.server.as_ref().unwrap();
+    server.kill();
+    // Each refused connect takes the place of a connection while sqlx repeats it.
+    let relay = Relay::new(pool.clone(), backend.clone()).spawn();
+    let requests = async {
+        loop {
+            pool.acquire().await.unwrap_err();
+        }
+    };
+    tokio::select! {
+        () = requests => {}
+        () = until("health names the outage", || health_says("timed out")) => {}
+    }
+    assert!(!health_says("handlers"), "{:?}", running.handle.health());
+    relay.stop().await;
+
+    server.crash();
+    let _held = loop {
+        if let Ok(connection) = pool.acquire().await {
+            break connection;
+        }
+    };
+    let _relay = Relay::new(pool, backend).spawn();
+    until("health names the pool", || health_says("of the pool are in use: enlarge the pool")).await;
 }
 
 /// Runs jobs in a process whose server allows fewer connections than its pool. `refusal` is the server's text.
