@@ -22,6 +22,9 @@ const MIN_PAUSE_MS: u64 = 300_000;
 /// Number of recent failures from which a failing queue is a problem. One bad job causes fewer.
 const MIN_FAILURES: u64 = 20;
 
+/// Parts of the errors of statements that have waited in vain.
+const DATABASE_WAITS: [&str; 2] = ["Lock wait timeout", "has not replied"];
+
 /// A problem with all workers that have it.
 pub(super) struct Reported {
     /// Id of the first such worker.
@@ -137,6 +140,10 @@ fn default_advice(check: &str, problem: &Problem) -> &'static str {
         ProblemKind::RunsFail { .. } => {
             "this covers up to two minutes; run `queuey stats --types`, and check the dead letters and the delayed jobs"
         }
+        // With a full disk, MySQL reports no error. Its commits wait, and keep their locks.
+        ProblemKind::Database if DATABASE_WAITS.iter().any(|text| problem.facts.contains(text)) => {
+            "check that the database runs, that its disk isn't full, and that no long transaction keeps locks"
+        }
         _ if check == "outbox" => "run `queuey outbox`",
         _ => "check its log",
     }
@@ -187,6 +194,18 @@ mod tests {
         let severities = |problems| Vec::from_iter(judged([&problems; 2]).iter().map(|found| found.severity));
         assert_eq!(severities(json!([fails])), [Severity::Problem]);
         assert_eq!(severities(json!([refused, refused, fails])), [Severity::Warning; 3]);
+    }
+
+    #[test]
+    fn only_a_database_that_keeps_statements_waiting_may_have_a_full_disk() {
+        for (facts, names_disk) in [
+            ("1205 (HY000): Lock wait timeout exceeded; try restarting transaction", true),
+            ("jobs wait for the database: the database has not replied in time", true),
+            ("permission denied for table queuey_outbox", false),
+        ] {
+            let findings = judged([&json!([{ "kind": "database", "facts": facts }]); 2]);
+            assert_eq!(findings[0].detail.contains("its disk"), names_disk, "{findings:?}");
+        }
     }
 
     #[test]
