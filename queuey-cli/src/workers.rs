@@ -6,7 +6,11 @@ use std::{
 };
 
 use clap::{Args, Subcommand};
-use queuey_core::{backend::now_ms, control::WorkerReport};
+use queuey_core::{
+    backend::now_ms,
+    control::{QueueReport, WorkerReport},
+    observe::StallReason,
+};
 use serde_json::{Value, json};
 
 use crate::{
@@ -64,7 +68,12 @@ pub(crate) async fn list(args: &WorkersArgs, context: &Context) -> Result<Exit> 
             let pauses = worker.queues.iter().filter_map(|(name, queue)| {
                 Some(format!("{name} is {}", queue.paused.as_ref()?.told(now_ms())))
             });
-            object["queues"] = [names].into_iter().chain(pauses).collect::<Vec<_>>().join("; ").into();
+            let stalls = worker
+                .queues
+                .iter()
+                .filter_map(|(name, queue)| Some(format!("{name} stands still ({})", stall_reason(queue)?)));
+            object["queues"] =
+                [names].into_iter().chain(pauses).chain(stalls).collect::<Vec<_>>().join("; ").into();
         })?;
     }
     context.output.finish_table(&COLUMNS)?;
@@ -81,6 +90,7 @@ fn worker_to_json(worker: &WorkerReport) -> Value {
             "name": name, "running": queue.running, "succeeded": queue.succeeded, "failed": queue.failed,
             "latency_ms": queue.latency_ms, "paused": pause.is_some(),
             "paused_by": pause.map(|pause| &pause.by), "paused_why": pause.map(|pause| &pause.why),
+            "stall_reason": stall_reason(queue),
         })
     });
     json!({
@@ -88,6 +98,11 @@ fn worker_to_json(worker: &WorkerReport) -> Value {
         "running": worker.running, "oldest_ms": worker.oldest_ms, "drains": worker.drains,
         "queues": queues.collect::<Vec<_>>(),
     })
+}
+
+/// Returns the label of the reason why a queue stands still. `None` if it moves, or if only its rate holds jobs back.
+fn stall_reason(queue: &QueueReport) -> Option<&str> {
+    queue.stall.as_deref().filter(|reason| *reason != StallReason::Rate.as_str())
 }
 
 pub(crate) async fn run(command: WorkerCommand, context: &Context) -> Result<Exit> {

@@ -21,7 +21,8 @@ pub(super) fn judge(queues: &BTreeMap<String, SurveyedQueue>, now_ms: u64) -> Ve
             // The dashboard shows findings to users from whom it may hide keys.
             let blocked = workers.describe_blocked(false, now_ms).map(|text| format!(", and {text}"));
             let mut problem = Problem::from(format!(
-                "`{name}` stands still in a worker: {stall}{}",
+                "`{name}` stands still in {}: {stall}{}",
+                name_workers(&workers.stalled),
                 blocked.unwrap_or_default()
             ));
             problem.advice = workers.stall_reason.as_deref().and_then(remedy).map(str::to_owned);
@@ -44,6 +45,14 @@ pub(super) fn judge(queues: &BTreeMap<String, SurveyedQueue>, now_ms: u64) -> Ve
     findings
 }
 
+fn name_workers(ids: &[String]) -> String {
+    match ids {
+        [] => "a worker".to_owned(),
+        [id] => format!("worker {id}"),
+        [id, others @ ..] => format!("worker {id} and {} more", others.len()),
+    }
+}
+
 /// Returns the action for the label of a stall, or `None` if the worker's text has one.
 fn remedy(reason: &str) -> Option<&'static str> {
     Some(match reason {
@@ -61,16 +70,31 @@ fn remedy(reason: &str) -> Option<&'static str> {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{from_value, json};
+
     use super::*;
     use crate::QueueWorkers;
 
     #[test]
-    fn a_stall_ends_with_its_remedy() {
-        let (stall, stall_reason) = (Some("it waits".to_owned()), Some("shard_lease".to_owned()));
-        let workers = QueueWorkers { stall, stall_reason, ..QueueWorkers::default() };
-        let queue =
-            SurveyedQueue { workers, log: Log::Read("control".to_owned()), ..SurveyedQueue::default() };
-        let findings = judge(&[("mails".to_owned(), queue)].into(), 0);
-        assert_eq!(findings[0].detail, "`mails` stands still in a worker: it waits; check the network");
+    fn a_stall_names_its_workers_and_ends_with_its_remedy() {
+        let lease = Some("shard_lease");
+        let stalls = [("a", None), ("b", Some("rate")), ("c", lease), ("d", Some("pool")), ("e", lease)];
+        let reports = stalls.map(|(id, stall)| {
+            let queue = json!({ "running": 0, "stall": stall, "stall_detail": stall.map(|_| "it waits") });
+            let worker = json!({
+                "id": id, "host": "h", "pid": 1, "version": "0", "slots": 1, "running": 0, "queues": { "mails": queue },
+            });
+            from_value(worker).unwrap()
+        });
+        for (count, named) in [(4, "worker c"), (5, "worker c and 1 more")] {
+            let workers = QueueWorkers::of("mails", &reports[..count], 0);
+            let queue =
+                SurveyedQueue { workers, log: Log::Read("control".to_owned()), ..SurveyedQueue::default() };
+            let findings = judge(&[("mails".to_owned(), queue)].into(), 0);
+            assert_eq!(
+                findings[0].detail,
+                format!("`mails` stands still in {named}: it waits; check the network")
+            );
+        }
     }
 }

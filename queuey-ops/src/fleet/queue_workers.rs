@@ -35,6 +35,8 @@ pub struct QueueWorkers {
     pub stall: Option<String>,
     /// The metric label of that reason.
     pub stall_reason: Option<String>,
+    /// The ids of the workers that have that reason.
+    pub(crate) stalled: Vec<String>,
     /// The key with the most jobs behind a delayed job.
     pub blocked: Option<BlockedKey>,
 }
@@ -51,6 +53,11 @@ impl QueueWorkers {
         };
         let stopped: u64 = own().filter_map(|report| report.stopped_consumers).sum();
         let is_at_rate = |report: &QueueReport| report.stall.as_deref() == Some(StallReason::Rate.as_str());
+        let stall_reason = own().filter(|report| !is_at_rate(report)).find_map(|report| report.stall.clone());
+        let has_that_stall = |worker: &&WorkerReport| {
+            stall_reason.is_some()
+                && worker.queues.get(queue).is_some_and(|report| report.stall == stall_reason)
+        };
         QueueWorkers {
             answered: own().count() as u64,
             silent: consumers.saturating_sub(reports.iter().filter(consumes).count() as u64 + stopped),
@@ -59,7 +66,8 @@ impl QueueWorkers {
             delayed: own().filter_map(|report| report.delayed).sum(),
             latency_ms: own().filter_map(|report| report.latency_ms).max(),
             last_started_age_ms: own().filter_map(|report| report.last_started_age_ms).min(),
-            stall_reason: own().filter(|report| !is_at_rate(report)).find_map(|report| report.stall.clone()),
+            stalled: reports.iter().filter(has_that_stall).map(|worker| worker.id.clone()).collect(),
+            stall_reason,
             oldest_waiting_ms: own().filter_map(|report| report.oldest_waiting_ms).max(),
             is_at_rate: own().any(is_at_rate),
             stall: own().filter(|report| !is_at_rate(report)).find_map(|report| report.stall_detail.clone()),

@@ -53,7 +53,7 @@ const RED_STATES: [(&str, &str, &str, [&str; 2]); 10] = [
     ("queues", ".bad", "Paused on 0 of 1", ["`shop.deaf` is paused on only 0 of 1", "control(true)"]),
     ("queues", ".failed", "1 silent", ["`shop.deaf`", "workers"]),
     ("queues", "td a.bad", "1", ["1 dead letter waits", "`shop.mails`"]),
-    ("workers", ".failed", "no job starts", ["`shop.blocked`", "in a worker"]),
+    ("workers", ".failed", "no job starts", ["`shop.blocked`", "in worker "]),
     ("outbox", "[data-label=Late] .bad", "1", ["`shop.rows`", "late"]),
     ("outbox", "[data-label='Set aside'] .bad", "1", ["`shop.rows`", "set aside"]),
     ("health", ".bad", "Problem", ["problem", "`shop.blocked`"]),
@@ -181,6 +181,11 @@ async fn the_doctor_reports_each_red_state_and_its_advice_ends_the_silent_ones()
         expected.iter().all(|parts| has_line(&findings, *parts))
     })
     .await;
+    let workers = scene.cli.run(&scene.with_api("workers"), 0).await.out;
+    let stalled = Vec::from_iter(workers.lines().filter(|row| row.contains("stands still")));
+    let [row] = stalled[..] else { panic!("{workers}") };
+    assert_has(row, &["shop.blocked stands still (layer)"]);
+    assert_has(&scene.findings(), &[&format!("stands still in worker {}:", row.split('\t').next().unwrap())]);
     let logged = scene.node.log().await.len();
     look_at_pages(&scene);
     let log = scene.node.log().await.split_off(logged);
