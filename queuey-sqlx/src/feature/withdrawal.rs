@@ -36,7 +36,10 @@ pub(crate) async fn withdraw(pool: &Pool, scope: Option<&str>, jobs: &[Delayed])
             && let Err(error) =
                 Statuses::new(pool.clone()).change_group(group, |it| it.finish(follow_up)).await
         {
-            warn!(%error, %group, "cannot record the end of a follow-up; its group is kept for 90 days");
+            warn!(
+                job_id = %job.job_id, job_type = job.job_type, %error, %group,
+                "cannot record the end of a follow-up; its group is kept for 90 days"
+            );
         }
     }
     Ok(ended)

@@ -199,7 +199,10 @@ impl<DB: Database> Once<DB> {
             Ok(None) => Err(self.releaser.await_commit()),
             Err(error) => {
                 self.failures.add(ctx.job_type, &error);
-                warn!(error, "cannot claim the job in the database; requeuing the job without running it");
+                warn!(
+                    job_id = %ctx.job_id, job_type = ctx.job_type, error,
+                    "cannot claim the job in the database; requeuing the job without running it"
+                );
                 Err(requeue_after(self.pause()))
             }
         };
@@ -303,7 +306,10 @@ impl<DB: Database> Once<DB> {
                 (Ok(_), _) => return result,
                 (Err(error), _) => {
                     self.failures.add(ctx.job_type, &error);
-                    warn!(error, "cannot record that the job is done; retrying");
+                    warn!(
+                        job_id = %ctx.job_id, job_type = ctx.job_type, error,
+                        "cannot record that the job is done; retrying"
+                    );
                 }
             }
             if timeout(self.pause(), ctx.cancelled()).await.is_ok() {
@@ -321,7 +327,10 @@ impl<DB: Database> Once<DB> {
         let Some(job) = read_envelope(ctx, Envelope::clone) else { return false };
         let stored = self.releaser.release_later(release, job).await;
         if let Err(error) = &stored {
-            warn!(error, "cannot store a copy of the job, which would release its locked key; retrying");
+            warn!(
+                job_id = %ctx.job_id, job_type = ctx.job_type, error,
+                "cannot store a copy of the job, which would release its locked key; retrying"
+            );
         }
         stored.is_ok()
     }
@@ -366,7 +375,10 @@ fn skip_duplicate(ctx: &JobContext, finished: Uuid) -> JobResult {
         if finished == ctx.job_id {
             return Ok(());
         }
-        warn!(%finished, "another job with the same key has finished, so the rest of this chain is discarded");
+        warn!(
+            job_id = %ctx.job_id, job_type = ctx.job_type, %finished,
+            "another job with the same key has finished, so the rest of this chain is discarded"
+        );
     }
     Err(JobError::discard_msg("duplicate of a finished job"))
 }

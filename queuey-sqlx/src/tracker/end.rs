@@ -67,7 +67,10 @@ impl<DB: Database> Tracker<DB> {
             && let Some(follow_up) = FollowUp::of(group, job.job_id)
             && let Err(error) = Box::pin(self.statuses.change_group(group, |it| it.finish(follow_up))).await
         {
-            warn!(%error, %group, "cannot record the end of a follow-up; its group is kept for 90 days");
+            warn!(
+                job_id = %job.job_id, job_type = job.job_type, %error, %group,
+                "cannot record the end of a follow-up; its group is kept for 90 days"
+            );
         }
     }
 

@@ -82,7 +82,10 @@ impl<DB: Database> Starter<'_, DB> {
             let run = ScheduledRun { job: &job, limited, lock: &lock, message: &message };
             let asking = transact!(&tracker.statuses.pool, Mode::WRITE, |tx| run.may_be_held(tx).await);
             if !asking.await.map_err(|error| error.to_string())? {
-                warn!("run skipped, because an earlier run of its schedule still waits for a place");
+                warn!(
+                    job_id = %ctx.job_id, job_type = ctx.job_type,
+                    "run skipped, because an earlier run of its schedule still waits for a place"
+                );
                 return Ok(Err(JobError::discard_msg(
                     "an earlier run of its schedule still waits for a place",
                 )));

@@ -98,6 +98,8 @@ impl<DB: Database> Tracker<DB> {
         };
         outcome.unwrap_or_else(|error| {
             warn!(
+                job_id = %ctx.job_id,
+                job_type = ctx.job_type,
                 error,
                 "cannot record the job's start or its cursor; requeuing it without using up an attempt"
             );
@@ -119,7 +121,10 @@ impl<DB: Database> Tracker<DB> {
                 result = &mut handler => return result,
                 () = run.displaced.notified() => tracking.mark_displaced(),
             }
-            warn!("the job's lease has expired, and another run has taken its place");
+            warn!(
+                job_id = %run.job.job_id, job_type = run.job.job_type,
+                "the job's lease has expired, and another run has taken its place"
+            );
         }
         handler.await
     }

@@ -110,7 +110,10 @@ impl Run {
             return Ok(result);
         }
         if self.is_misled(&result).await.map_err(|error| error.to_string())? {
-            warn!("{}; call `committed_cursor` after a rollback", Error::RolledBack);
+            warn!(
+                job_id = %ctx.job_id, job_type = ctx.job_type,
+                "{}; call `committed_cursor` after a rollback", Error::RolledBack
+            );
             return Ok(Err(JobError::deferred_msg(MAX_PAUSE, Error::RolledBack.to_string())));
         }
         if let Err(error) = result {

@@ -100,7 +100,10 @@ impl<'a> Claim<'a> {
             };
             self.needs_release = false;
             if let Err(error) = released {
-                warn!(error, "cannot release the job's claim; its next run may wait until the lease expires");
+                warn!(
+                    job_id = %self.renewed.contender.job_id, job_type = self.renewed.job_type, error,
+                    "cannot release the job's claim; its next run may wait until the lease expires"
+                );
             }
         }
     }
@@ -141,10 +144,18 @@ impl LeaseHolder<ClaimRequest> for Renewed {
             Ok(_) => {
                 if self.lease.end() && !self.is_ending.load(Relaxed) {
                     count_once(self.job_type, "lease_lost");
-                    warn!("the job's lease has expired, so a duplicate may run too: raise `Once::lease`");
+                    warn!(
+                        job_id = %self.contender.job_id, job_type = self.job_type,
+                        "the job's lease has expired, so a duplicate may run too: raise `Once::lease`"
+                    );
                 }
             }
-            Err(error) => warn!(error, "cannot renew the job's lease; retrying"),
+            Err(error) => {
+                warn!(
+                    job_id = %self.contender.job_id, job_type = self.job_type, error,
+                    "cannot renew the job's lease; retrying"
+                );
+            }
         }
     }
 }

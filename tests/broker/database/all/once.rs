@@ -197,6 +197,10 @@ async fn a_failing_store_neither_runs_nor_loses_a_job() {
     store.hide_keys(true).await;
     gate.open();
     until("the mark fails", || log.text().contains("cannot record that the job is done")).await;
+    // The crate `log` gets only the fields of an event, which follow its message.
+    for end in ["without running it", "until the lease expires", "is done; retrying"] {
+        assert!(log.text().contains(&format!("{end} job_id=")), "{}", log.text());
+    }
     store.hide_keys(false).await;
     running.until_ended(1).await;
     assert_eq!((store.count("queuey_once where name like 'done:%'").await, running.stats().requeued), (2, 0));

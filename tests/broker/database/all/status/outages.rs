@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuey::{Chain, prelude::*};
-use queuey_broker_tests::until;
+use queuey_broker_tests::{captured, until};
 use queuey_sqlx::{JobState::*, Tracker};
 
 use crate::{
@@ -18,8 +18,10 @@ async fn a_job_that_cannot_record_its_start_waits_and_uses_no_attempt() {
     site.tracker = site.tracker.lease(Duration::from_millis(200));
     let id = site.export(0).await.job_id;
     site.hide_jobs(true).await;
+    let (log, _guard) = captured();
     let mut worker = site.worker().await;
     until("the job is requeued", || worker.running.stats().requeued > 3).await;
+    assert!(log.text().contains(&format!("using up an attempt job_id={id}")), "{}", log.text());
     assert!(worker.is_quiet());
     assert!(worker.problem().unwrap().starts_with("degraded: tracked jobs wait for the database"));
     site.hide_jobs(false).await;
