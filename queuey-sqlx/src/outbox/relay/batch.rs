@@ -328,12 +328,19 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     }
 }
 
-/// Describes a failed publish. The usual text for a missing queue advises another enqueue, which would add a duplicate.
+/// Describes a failed publish. The usual texts advise another enqueue, which would add a duplicate of the row.
 fn describe(error: &QueueError) -> String {
     match error {
         QueueError::Unroutable { queue, .. } if !queue.starts_with(EVENT_LABEL) => {
             format!("there is no queue `{queue}`; declare it (`Producer::new`)")
         }
+        QueueError::Refused { queue } if !queue.starts_with(EVENT_LABEL) => {
+            format!("the broker refused a message for queue `{queue}`: it is full, or its node is down")
+        }
+        QueueError::Unconfirmed { job_id } => format!("the broker has not confirmed job {job_id}"),
+        QueueError::NotConnected => "not connected to the broker".to_owned(),
+        QueueError::Blocked { reason } => format!("the broker blocks publishers ({reason})"),
+        QueueError::Unavailable { queue, why } => format!("queue `{queue}` is unavailable: {why}"),
         error => format_error_chain(error),
     }
 }

@@ -71,6 +71,7 @@ async fn a_full_queue_keeps_its_order_and_holds_up_no_other_queue() {
         store.count("queuey_outbox where error is not null").await > 0
     })
     .await;
+    assert_eq!(store.count("queuey_outbox where error like '%again%'").await, 0);
 
     let mut longest = Duration::ZERO;
     for jobs in 1..=5 {

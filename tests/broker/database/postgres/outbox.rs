@@ -79,6 +79,7 @@ async fn an_alarm_of_the_broker_costs_no_try() {
     proxy.set_alarm(true);
     eventually("the row names the alarm", async || {
         assert_eq!(relay.run_once().await.unwrap(), 0);
+        assert_eq!(store.sql("select error from queuey_outbox where error like '%again%'").await, [""; 0]);
         store.count("queuey_outbox where error like '%the broker blocks publishers (%'").await == 1
     })
     .await;
