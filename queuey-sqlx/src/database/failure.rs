@@ -128,6 +128,17 @@ pub(crate) fn is_deadlock(error: &Error) -> bool {
     matches!(error, Error::Database(sqlx::Error::Database(refusal)) if refusal.code().as_deref() == Some("40001"))
 }
 
+/// Returns `true` if the server is starting or stopping, or if its pooler can't reach it.
+pub(crate) fn is_outage(error: &Error) -> bool {
+    let state = match error {
+        Error::Database(sqlx::Error::Database(refusal)) => refusal.code(),
+        Error::Library(error) => error.state().map(Into::into),
+        _ => None,
+    };
+    // PgBouncer has 08P01 for all its own errors.
+    state.is_some_and(|state| state.starts_with("08") || state.starts_with("57P"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

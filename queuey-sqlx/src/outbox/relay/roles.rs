@@ -17,7 +17,7 @@ use crate::{
     Error, Result,
     database::{
         Database, LockWait, Mode,
-        failure::{Failure, within},
+        failure::{Failure, is_outage, within},
         transact,
     },
     outbox::relay::{Relay, lanes::Pace},
@@ -160,7 +160,9 @@ fn needs_help(outlook: &Outlook) -> bool {
 /// Returns the role after a claim. An outage changes no role, or all relays would listen and count when it ends.
 fn role_after(role: Role, claim: &Result<Claim>) -> Role {
     let may_last = |error: &Error| {
-        error.is_refusal() && !matches!(Failure::of(error), Failure::Locked | Failure::ConnectionLimit)
+        error.is_refusal()
+            && !is_outage(error)
+            && !matches!(Failure::of(error), Failure::Locked | Failure::ConnectionLimit)
     };
     match claim {
         Ok(Claim::Won) => Role::Leader,
@@ -190,8 +192,9 @@ mod tests {
         let refusal = |state: &str| Err(Error::of_library("refused", Some(state.to_owned())));
         for role in [Role::Leader, Role::Follower, Role::Alone] {
             assert_eq!(role_after(role, &refusal("42501")), Role::Alone);
-            assert_eq!(role_after(role, &refusal("55P03")), role);
-            assert_eq!(role_after(role, &refusal("53300")), role);
+            for state in ["55P03", "53300", "08P01", "08S01", "57P01", "57P03"] {
+                assert_eq!(role_after(role, &refusal(state)), role, "{state}");
+            }
             assert_eq!(role_after(role, &Err(sqlx::Error::PoolTimedOut.into())), role);
         }
     }

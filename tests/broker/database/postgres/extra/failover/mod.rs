@@ -4,3 +4,4 @@ mod read_only;
 mod silence;
 mod listener;
 mod members;
+mod pooler;
