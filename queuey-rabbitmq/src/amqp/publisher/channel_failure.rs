@@ -47,18 +47,8 @@ fn fail_causes(left: UnconfirmedPublishes, alone: bool) -> Attribution {
     };
     let of_channel = error.is_amqp_soft_error();
     let is_forbidden = refusal.code == ACCESS_REFUSED;
-    let is_of_topic = is_forbidden && refusal.text.contains("access to topic '");
     // An error that names an exchange, or one routing key of it, affects only those messages.
-    let is_named = |request: &PublishRequest| {
-        let exchange = &request.message.exchange;
-        let key = &request.message.key;
-        let name = if is_of_topic {
-            format!("topic '{key}' in exchange '{exchange}'")
-        } else {
-            format!("'{exchange}'")
-        };
-        !exchange.as_str().is_empty() && refusal.text.contains(&name)
-    };
+    let is_named = |request: &PublishRequest| names(&refusal, request);
     if of_channel && (refusal.is_missing() || is_forbidden && to_republish.iter().any(is_named)) {
         for request in to_republish.iter_mut().filter(|request| is_named(request)) {
             let why = if is_forbidden { refusal.access_refused() } else { request.message.unroutable() };
@@ -68,7 +58,7 @@ fn fail_causes(left: UnconfirmedPublishes, alone: bool) -> Attribution {
         return Attribution { to_republish, forbidden: None };
     }
     // The broker shortens a long text, so only isolation finds the message of such a key.
-    if of_channel && is_forbidden && !is_of_topic {
+    if of_channel && is_forbidden && !is_of_topic(&refusal) {
         // The default exchange is forbidden, so all requests fail.
         for request in &mut to_republish {
             request.refuse(refusal.access_refused());
@@ -94,6 +84,22 @@ fn fail_causes(left: UnconfirmedPublishes, alone: bool) -> Attribution {
     }
     to_republish.retain(|request| !request.is_finished());
     Attribution { to_republish, forbidden: None }
+}
+
+/// Returns true if a refusal on the request's channel names its exchange, and its routing key if it names any.
+pub(super) fn names(refusal: &Refusal, request: &PublishRequest) -> bool {
+    let exchange = &request.message.exchange;
+    let key = &request.message.key;
+    let name = if is_of_topic(refusal) {
+        format!("topic '{key}' in exchange '{exchange}'")
+    } else {
+        format!("'{exchange}'")
+    };
+    !exchange.as_str().is_empty() && refusal.text.contains(&name)
+}
+
+fn is_of_topic(refusal: &Refusal) -> bool {
+    refusal.is_forbidden() && refusal.text.contains("access to topic '")
 }
 
 /// Fails the only request, which lapin can't send. Returns several requests marked for isolation.

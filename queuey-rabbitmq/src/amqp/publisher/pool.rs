@@ -5,6 +5,7 @@
 //! releases its permit.
 
 use std::{
+    collections::HashMap,
     sync::{Arc, Weak},
     time::{Duration, Instant},
 };
@@ -39,8 +40,9 @@ pub(super) struct ChannelPool {
     size: u16,
     permits: Semaphore,
     idle: Mutex<Vec<IdleChannel>>,
-    /// Time and content of the broker's last refusal to let this user publish, if any.
-    forbidden: Mutex<Option<(Instant, Refusal)>>,
+    /// Time and content of the broker's recent refusals to let this user publish, by the exchange of the refused events.
+    /// The empty name stands for all other messages.
+    forbidden: Mutex<HashMap<String, (Instant, Refusal)>>,
 }
 
 /// A writer's sole use of a channel in confirm mode. Dropping the lease closes the channel.
@@ -137,15 +139,17 @@ impl ChannelPool {
         }
     }
 
-    /// Records that this user may not publish.
-    pub(super) fn forbid(&self, refusal: Refusal) {
-        *self.forbidden.lock() = Some((Instant::now(), refusal));
+    /// Records that this user may not publish to an exchange, or with one of its routing keys.
+    pub(super) fn forbid(&self, exchange: &str, refusal: Refusal) {
+        let mut forbidden = self.forbidden.lock();
+        forbidden.retain(|_, (at, _)| at.elapsed() < ACCESS_REFUSED_PAUSE);
+        forbidden.insert(exchange.to_owned(), (Instant::now(), refusal));
     }
 
     /// Returns the refusal from [`Self::forbid`]. `None` after [`ACCESS_REFUSED_PAUSE`].
-    pub(super) fn recent_refusal(&self) -> Option<Refusal> {
+    pub(super) fn recent_refusal(&self, exchange: &str) -> Option<Refusal> {
         let forbidden = self.forbidden.lock();
-        let (at, refusal) = forbidden.as_ref()?;
+        let (at, refusal) = forbidden.get(exchange)?;
         (at.elapsed() < ACCESS_REFUSED_PAUSE).then(|| refusal.clone())
     }
 }

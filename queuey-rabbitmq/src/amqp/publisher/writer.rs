@@ -16,7 +16,7 @@ use tokio::{
 use tracing::warn;
 
 use super::{
-    channel_failure::{Attribution, attribute_failure},
+    channel_failure::{Attribution, attribute_failure, names},
     pool::{ChannelLease, ChannelPool},
     request::{Isolation, PublishRequest},
     request_queue::{RequestQueue, Routes},
@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{
     amqp::message::{Purpose, job_id},
-    error::clone_reason,
+    error::{Refusal, clone_reason},
 };
 
 /// Interval for checking request timeouts and late confirms.
@@ -87,9 +87,14 @@ impl Writer {
 
     /// Publishes on one channel until no confirm is pending, or the confirms count as lost.
     async fn publish_on(&mut self, mut lease: ChannelLease<'_>) {
-        match self.pool.recent_refusal() {
-            Some(refusal) => self.fail_waiting(|| refusal.access_refused()),
-            None => self.fill_window(&lease),
+        let first = self.waiting.front().map(|first| first.message.clone());
+        let event = first.filter(|first| matches!(first.purpose, Purpose::Event | Purpose::OptionalEvent));
+        let exchange = event.as_ref().map_or("", |event| event.exchange.as_str());
+        if let Some(refusal) = self.pool.recent_refusal(exchange) {
+            self.fail_forbidden(exchange, &refusal);
+        }
+        if !self.waiting.is_empty() {
+            self.fill_window(&lease);
         }
         while self.window.has_pending() {
             tokio::select! {
@@ -111,7 +116,7 @@ impl Writer {
                 self.fill_window(&lease);
             }
         }
-        self.end_lease(lease);
+        self.end_lease(lease, exchange);
     }
 
     /// Publishes waiting requests while they fit into the window.
@@ -160,13 +165,19 @@ impl Writer {
     }
 
     /// Releases the channel if all its publishes were confirmed. Otherwise closes the channel,
-    /// and fails the unconfirmed requests or queues them again.
-    fn end_lease(&mut self, lease: ChannelLease<'_>) {
+    /// and fails the unconfirmed requests or queues them again. `exchange` is empty unless they are events.
+    fn end_lease(&mut self, lease: ChannelLease<'_>, exchange: &str) {
         let nacked = self.window.has_nack();
         let Some(unconfirmed) = self.window.finish() else {
             self.pool.release(lease, nacked);
             return;
         };
+        if !exchange.is_empty()
+            && let Some(refusal) =
+                unconfirmed.error.as_ref().and_then(Refusal::of).filter(Refusal::is_forbidden)
+        {
+            self.pool.forbid(exchange, refusal);
+        }
         let Attribution { to_republish, forbidden } = attribute_failure(unconfirmed, lease.is_exclusive());
         for request in to_republish.into_iter().rev() {
             self.waiting.push_front(request);
@@ -174,7 +185,7 @@ impl Writer {
         if let Some(refusal) = forbidden {
             warn!(said = refusal.text, "this user may not publish; check its write permission on the broker");
             self.fail_waiting(|| refusal.access_refused());
-            self.pool.forbid(refusal);
+            self.pool.forbid("", refusal);
         }
     }
 
@@ -196,6 +207,16 @@ impl Writer {
                 request.complete(Err(Error::Unconfirmed { job_id: request.message.id }));
             }
         }
+    }
+
+    /// Fails the waiting requests that a recent refusal covers. An empty `exchange` covers all.
+    fn fail_forbidden(&mut self, exchange: &str, refusal: &Refusal) {
+        self.waiting.retain_mut(|request| {
+            if exchange.is_empty() || names(refusal, request) {
+                request.fail(refusal.access_refused());
+            }
+            !request.is_finished()
+        });
     }
 
     fn fail_waiting(&mut self, error: impl Fn() -> Error) {
