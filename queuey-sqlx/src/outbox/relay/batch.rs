@@ -305,7 +305,8 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
                 }
                 outcomes.worsen(&lane, Flow::Slow);
                 let is_event = lane.starts_with(EVENT_LABEL);
-                outcomes.fail(&lane, error, Case { is_event, ..self.case(&row, key.is_some()) });
+                let age = Duration::from_millis(now_ms().saturating_sub(job.enqueued_at_ms));
+                outcomes.fail(&lane, error, Case { is_event, age, ..self.case(&row, key.is_some()) });
             }
         }
         for entry in entries {
@@ -322,6 +323,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             row,
             has_key,
             is_event: false,
+            age: Duration::ZERO,
             is_contested: self.state.is_contested.load(Relaxed),
             retry_pause: self.retry_pause,
         }
@@ -412,10 +414,14 @@ async fn record(tx: &mut Transaction<'_>, outcomes: &Outcomes) -> Result<()> {
     for (row, due_at) in &outcomes.postponed {
         due::postpone(tx, &[*row], *due_at).await?;
     }
-    for (row, error, penalty) in &outcomes.failed {
-        due::record_failure(tx, &[*row], error, *penalty).await?;
+    for alike in outcomes.failed.chunk_by(|one, next| one.1 == next.1 && one.2 == next.2) {
+        let (_, error, penalty) = &alike[0];
+        let rows = Vec::from_iter(alike.iter().map(|(row, ..)| *row));
+        due::record_failure(tx, &rows, error, *penalty).await?;
         if *penalty == Penalty::SetAside {
-            error!(row, error, "outbox row set aside: fix the cause and run `queuey outbox put-back`");
+            for row in rows {
+                error!(row, error, "outbox row set aside: fix the cause and run `queuey outbox put-back`");
+            }
         }
     }
     Ok(())

@@ -18,6 +18,9 @@ const MAX_TRIES_IN_PLACE: i64 = 1 << (MAX_TRIES - 1);
 /// Number of steps in which the pause of an unconfirmed event grows.
 const MAX_UNCONFIRMED_STEPS: i64 = 5;
 
+/// Longest pause of a forbidden event, in seconds.
+const MAX_FORBIDDEN_SECONDS: u64 = 30;
+
 /// Returns `true` if one subscriber has refused an event that the others may have.
 pub(super) fn is_partly_delivered(error: &Error) -> bool {
     matches!(error, Error::Refused { queue } if queue.starts_with(EVENT_LABEL))
@@ -29,6 +32,8 @@ pub(super) struct Case<'a> {
     pub(super) row: &'a DueRow,
     pub(super) has_key: bool,
     pub(super) is_event: bool,
+    /// Time since the enqueue.
+    pub(super) age: Duration,
     /// True if the relay of another virtual host may have the row's queue.
     pub(super) is_contested: bool,
     pub(super) retry_pause: Duration,
@@ -37,7 +42,7 @@ pub(super) struct Case<'a> {
 /// Returns the penalty for an error, or for a malformed row with `None`.
 pub(super) fn judge(
     error: Option<&Error>,
-    Case { row, has_key, is_event, is_contested, retry_pause }: Case<'_>,
+    Case { row, has_key, is_event, age, is_contested, retry_pause }: Case<'_>,
 ) -> Penalty {
     let failures = row.tries.failures().saturating_add(1);
     // Each try of an event repeats it for the healthy subscribers, so its pauses grow faster.
@@ -48,8 +53,15 @@ pub(super) fn judge(
         Some(error) if is_partly_delivered(error) => return event_pause(MAX_TRIES),
         // One subscriber may have no leader, or the connection may have failed before any delivery.
         Some(Error::Unconfirmed { .. }) if is_event && !has_key => return event_pause(MAX_UNCONFIRMED_STEPS),
+        // Such events of all exchanges share a lane, so a forbidden one must let the others pass. Its pause doubles
+        // with its age. Whole seconds let the rows of a batch share a statement.
+        Some(Error::AccessRefused { .. }) if is_event && !has_key => {
+            let pause = Duration::from_secs(age.as_secs().min(MAX_FORBIDDEN_SECONDS));
+            return Penalty::Wait(pause.max(retry_pause));
+        }
         Some(
             Error::NotConnected
+            | Error::AccessRefused { .. }
             | Error::Blocked { .. }
             | Error::Unconfirmed { .. }
             | Error::Refused { .. }
@@ -70,13 +82,32 @@ pub(super) fn judge(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::table::outbox::due::Tries;
+
+    fn row(tries: i64) -> DueRow {
+        DueRow { id: 1, tries: Tries::Failed(tries), due_at: 0 }
+    }
+
+    fn case(row: &DueRow, has_key: bool) -> Case<'_> {
+        let retry_pause = Duration::from_secs(1);
+        Case { row, has_key, is_event: false, age: Duration::ZERO, is_contested: false, retry_pause }
+    }
 
     fn penalty(error: &Error, tries: i64, has_key: bool) -> Penalty {
-        let row = &DueRow { id: 1, tries: crate::table::outbox::due::Tries::Failed(tries), due_at: 0 };
-        judge(
-            Some(error),
-            Case { row, has_key, is_event: false, is_contested: false, retry_pause: Duration::from_secs(1) },
-        )
+        judge(Some(error), case(&row(tries), has_key))
+    }
+
+    #[test]
+    fn a_forbidden_row_uses_no_try_and_only_an_event_without_an_order_leaves_its_place() {
+        let forbidden = Error::AccessRefused { what: String::new() };
+        assert_eq!([false, true].map(|has_key| penalty(&forbidden, 999, has_key)), [Penalty::None; 2]);
+        let of_event = |has_key, seconds| {
+            let age = Duration::from_secs(seconds);
+            judge(Some(&forbidden), Case { is_event: true, age, ..case(&row(999), has_key) })
+        };
+        let waits = [1, 4, 30].map(|seconds| Penalty::Wait(Duration::from_secs(seconds)));
+        assert_eq!([0, 4, 86_400].map(|age| of_event(false, age)), waits);
+        assert_eq!(of_event(true, 4), Penalty::None);
     }
 
     #[test]

@@ -96,6 +96,7 @@ const LAST_STATEMENT_TIMEOUT: Duration = Duration::from_secs(1);
 /// - Another relay leads within 1 s of the leader's stop, within 3 s if it has lost its broker, and within 7 s if it has vanished.
 /// - A relay that has lost its broker keeps its current rows until their publish times out, and leaves further rows to other relays.
 /// - A queue that stops confirming delays the other queues once, by the backend's `publish_timeout`, or by `blocked_timeout` in an alarm.
+/// - Events without an order wait for each other. Forbidden ones are retried every 30 s, and delay the others if that round takes longer.
 /// - Millions of due rows of failing queues or other applications slow each relay.
 /// - While an old snapshot of PostgreSQL keeps thousands of deleted rows, most polls skip those. The jobs of a transaction that
 ///   has stayed open for over a second then wait for a full poll. That comes every 1 to 10 s, depending on the number of rows.

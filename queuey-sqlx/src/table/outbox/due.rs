@@ -80,6 +80,8 @@ pub(crate) struct Search {
 pub(crate) enum Penalty {
     /// The row keeps its place and its tries.
     None,
+    /// The row keeps its tries, and is due after this pause.
+    Wait(Duration),
     /// The row uses up a try, and keeps its place.
     Try,
     /// The row uses up a try, and is due after this pause.
@@ -183,6 +185,7 @@ pub(crate) async fn record_failure(
     let tries = format!(", tries = case when tries <= {ADMITTED} then 1 else tries + 1 end");
     let changes = match penalty {
         Penalty::None => String::new(),
+        Penalty::Wait(pause) => format!(", due_at = NOW_MS + {}", millis(pause)),
         Penalty::Try => tries,
         Penalty::Pause(pause) => format!("{tries}, due_at = NOW_MS + {}", millis(pause)),
         Penalty::SetAside => format!("{tries}, due_at = null"),

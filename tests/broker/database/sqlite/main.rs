@@ -9,6 +9,7 @@ mod fixtures;
 mod all;
 
 mod status;
+mod relays;
 pub(crate) mod operators;
 mod addresses;
 
