@@ -9,6 +9,7 @@ pub(crate) mod key_id;
 pub(crate) mod once;
 pub(crate) mod outbox;
 pub(crate) mod leaders;
+pub(crate) mod relay_files;
 pub(crate) mod tags;
 pub(crate) mod cursors;
 pub(crate) mod limits;

@@ -64,7 +64,7 @@ const LAST_STATEMENT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Publishes the jobs of the [`Outbox`](crate::Outbox): at least once, under their ids, and in order per
 /// [key](queuey_core::Job::order_key).
 ///
-/// Run any number of relays on PostgreSQL and MySQL. On SQLite, a second relay causes duplicates. A relay
+/// Run any number of relays on PostgreSQL and MySQL. On SQLite, a second relay causes duplicates, and warns. A relay
 /// declares no queues. It follows the renames and shards of the queues that are declared on its backend.
 ///
 /// # Examples

@@ -3,13 +3,13 @@
 //! The relay with the lease leads. A follower checks for due rows with one cheap read, and polls only if the leader leaves some. A role
 //! affects only the pace, because the locks of the rows decide which relay publishes them.
 
-use std::{sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{fs::TryLockError, future::pending, sync::atomic::Ordering::Relaxed, time::Duration};
 
 use queuey_core::{Backend, store::sql_millis as millis};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
-use tracing::{debug, info};
+use tracing::{debug, info, warn};
 use uuid::Uuid;
 
 use super::{LAST_STATEMENT_TIMEOUT, MAINTENANCE_INTERVAL, Role};
@@ -24,6 +24,7 @@ use crate::{
     table::{
         leaders,
         leaders::{Abilities, Candidate, Claim, Outlook},
+        relay_files,
     },
 };
 
@@ -45,6 +46,9 @@ const FIRST_CHECK_OF_HEARD: Duration = Duration::from_millis(100);
 /// the polls of all followers would take one row each.
 const HEAD_START: Duration = Duration::from_millis(50);
 
+const SECOND_RELAY: &str = "another relay takes the same rows of this SQLite file, so jobs may be published twice or out of \
+    order: start all stores except one with `Store::without_relay`";
+
 impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     /// Returns the identity of a new relay. A leader with another pace would change the latency that its followers have set.
     pub(super) fn new_candidate(&self) -> Candidate {
@@ -63,6 +67,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     /// Leads or follows until the stop, and then frees the lease.
     pub(super) async fn play_roles(&self, stop: &CancellationToken) {
         if !self.pool.locks_rows() {
+            stop.run_until_cancelled(self.warn_unless_only_relay()).await;
             return;
         }
         let playing = async {
@@ -91,6 +96,33 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     pub(super) async fn until_role(&self, is_awaited: impl Fn(Role) -> bool) {
         // The sender outlives this call.
         let _ = self.state.role.subscribe().wait_for(|role| is_awaited(*role)).await;
+    }
+
+    /// Warns once if another relay takes the same rows of SQLite. Keeps the locks of those rows as soon as they are free.
+    async fn warn_unless_only_relay(&self) {
+        let reading = transact!(&self.upkeep, Mode::Read, |tx| relay_files::database_path(tx).await);
+        let database = match reading.await {
+            Ok(database) if !database.is_empty() => database,
+            // The batches report an outage.
+            _ => return,
+        };
+        let sets = self.sets.iter().filter_map(|set| set.iter().map(|queue| &*queue.name).min()).collect();
+        let mut has_warned = false;
+        let _locked = loop {
+            match relay_files::lock(&database, &self.scope, &sets) {
+                Ok(files) => break files,
+                Err(TryLockError::WouldBlock) if has_warned => {}
+                Err(TryLockError::WouldBlock) => warn!(database, "{SECOND_RELAY}"),
+                Err(TryLockError::Error(error)) => {
+                    debug!(%error, database, "the relay cannot check for other relays");
+                    return;
+                }
+            }
+            has_warned = true;
+            sleep(MAINTENANCE_INTERVAL).await;
+        };
+        debug!(database, "the relay is the only relay of its rows");
+        pending::<()>().await;
     }
 
     async fn claim(&self) {

@@ -1,19 +1,54 @@
-//! A relay without its permission to publish.
+//! A relay beside a second one, and without its permission to publish.
 
 use lapin::types::FieldTable;
 use queuey::{BackendProbe, Event, prelude::*};
-use queuey_broker_tests::{Admin, Node, eventually, until};
+use queuey_broker_tests::{Admin, Node, captured_at, eventually, shared_broker, until};
 use queuey_sqlx::{Outbox, Relay};
 use sqlx::Sqlite;
 
 use crate::{
-    jobs::{MOMENT, Order, Work},
-    test_database::Store,
+    jobs::{MOMENT, Order, Work, memory},
+    process::Process,
+    test_database::{Store, connect},
+    tracked_application::Shop,
 };
 
 #[derive(Serialize, Event)]
 #[event(exchange = "amq.topic", key = "sent")]
 struct Sent;
+
+#[tokio::test]
+async fn only_a_second_relay_of_the_same_rows_warns() {
+    let database = Store::<Sqlite>::shared().await;
+    let url = shared_broker();
+    database.enqueue(&Order(0), EnqueueOptions::now()).await;
+    // The relay of a killed process counts in none of the cases.
+    Process::start(&database.url, &url, "committed").reached().await;
+    Admin::new(&url).delete_all(Work.name(), &[]).await;
+
+    let all = Relay::new(connect::<Sqlite>(&database.url), memory().await);
+    let work = all.clone().queues::<Work>();
+    for (first, second, warnings) in [
+        (&work, &work, 1),
+        (&work, &all, 1),
+        (&all, &work, 1),
+        (&work, &all.clone().queues::<Shop>(), 0),
+        (&all, &all.clone().scope("eu"), 0),
+    ] {
+        let (log, _guard) = captured_at("queuey_sqlx=debug");
+        let warned = || log.lines_with(&["WARN", "without_relay"]);
+        let mut running = Vec::new();
+        for relay in [first, second] {
+            running.push(relay.spawn());
+            let checked = || log.lines_with(&["the only relay"]) + warned();
+            until("the relay has checked for others", || checked() == running.len()).await;
+        }
+        assert_eq!(warned(), warnings, "{}", log.text());
+        for relay in running {
+            relay.stop().await;
+        }
+    }
+}
 
 #[tokio::test]
 async fn forbidden_rows_use_no_try_block_no_other_and_resume_by_themselves() {
