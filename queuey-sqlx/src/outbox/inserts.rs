@@ -3,6 +3,7 @@
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
     slice,
+    sync::atomic::Ordering::Relaxed,
     time::Duration,
 };
 
@@ -102,6 +103,9 @@ impl<Q: QueueSet> Outbox<Q> {
 
     /// Counts an insert, and returns `true` if a relay of this process polls for it.
     fn is_polled(&self) -> bool {
+        if let Some(has_enqueued) = &self.has_enqueued {
+            has_enqueued.store(true, Relaxed);
+        }
         self.stream.as_ref().is_some_and(|stream| stream.join())
     }
 

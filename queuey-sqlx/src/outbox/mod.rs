@@ -1,6 +1,12 @@
 //! Enqueuing inside a transaction.
 
-use std::{fmt, marker::PhantomData, slice, sync::Arc, time::Duration};
+use std::{
+    fmt,
+    marker::PhantomData,
+    slice,
+    sync::{Arc, atomic::AtomicBool},
+    time::Duration,
+};
 
 use queuey_core::{
     BoxError, Chain, EnqueueOptions, Envelope, Job, NewJob, QueueSet, SameSet,
@@ -67,6 +73,8 @@ pub struct Outbox<Q> {
     pub(crate) workers: LayerRequirement,
     /// `None` unless a relay of this process may poll for the rows.
     pub(crate) stream: Option<Arc<stream::Stream>>,
+    /// True after the first insert. `None` outside a store.
+    pub(crate) has_enqueued: Option<Arc<AtomicBool>>,
     /// `None` outside a store.
     pub(crate) cancellations: Option<OwnCancellations>,
     /// `None` outside a store, where each call may come with another database.
@@ -84,6 +92,7 @@ impl<Q: QueueSet> Outbox<Q> {
             max_job_size: OutboxRow::MAX_JOB_SIZE,
             workers: LayerRequirement::ALL_WORKERS,
             stream: None,
+            has_enqueued: None,
             cancellations: None,
             schema: None,
             set: PhantomData,

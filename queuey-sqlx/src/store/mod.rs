@@ -2,7 +2,10 @@
 
 use std::{
     fmt,
-    sync::{Arc, atomic::AtomicBool},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
@@ -225,7 +228,8 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
         check.into_iter().fold(builder, WorkerBuilder::health_check).state(self.clone())
     }
 
-    /// Stops the relay, if one runs, and waits until its current batch is finished.
+    /// Stops the relay, if one runs, and waits until its current batch is finished. If this store has enqueued, the relay then
+    /// publishes the due rows for up to a second. Any rest waits for another relay.
     ///
     /// [`run_until_signal`](Self::run_until_signal) calls it, so only a process without a worker needs it.
     /// It waits up to a second until the database knows of the jobs that the
@@ -233,15 +237,18 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     pub async fn stop(&self) {
         self.declaring.lock().abort_all();
         let relay = self.relay.lock().take();
+        let has_enqueued = self.outbox.has_enqueued.as_ref().is_some_and(|it| it.load(Relaxed));
         let stopping = async {
-            if let Some(relay) = relay {
-                relay.stop().await;
+            match relay {
+                Some(relay) if has_enqueued => relay.publish_and_stop().await,
+                Some(relay) => relay.stop().await,
+                None => {}
             }
         };
         let flushing = timeout(FLUSH_TIMEOUT, async {
             tokio::join!(self.tracker.flush(), self.once.flush(), self.once.releaser.hand_over())
         });
-        // The relay stops first, or it would begin a batch with the jobs that the freed places release.
+        // The relay stops first, or it would begin a batch without a time limit for the jobs that the freed places release.
         let _ = tokio::join!(stopping, flushing);
     }
 }
@@ -346,6 +353,7 @@ impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
         tracker.releaser.share_patience_with(&once.releaser);
         let producer = producer.with_tracker(tracker.clone());
         let declaring = Arc::new(Mutex::new(declaring));
+        outbox.has_enqueued = Some(Arc::default());
         outbox.schema = Some(tracker.statuses.pool.schema.clone());
         outbox.cancellations = Some(tracker.own_cancellations.clone());
         if let Some(relay) = &mut relay {

@@ -28,6 +28,8 @@ pub(super) enum Pace {
 pub(super) enum Task {
     /// A single call, which serves all lanes that have no pause.
     Once,
+    /// A relay that stops. It serves the same lanes as a single call, within the time of a running relay's batch.
+    Last,
     Main,
     /// A side task, with the lane that it serves.
     Side(String),
@@ -72,7 +74,7 @@ impl Lanes {
     /// Returns the lanes that `task` must leave out.
     pub(super) fn closed_to(&self, task: &Task, now: Instant) -> Vec<String> {
         let is_closed = |lane: &Lane| match task {
-            Task::Once => lane.paused_until > now,
+            Task::Once | Task::Last => lane.paused_until > now,
             Task::Main => lane.paused_until > now || lane.pace != Pace::Main,
             Task::Side(_) => false,
         };

@@ -4,7 +4,10 @@ use std::{
     fmt,
     marker::PhantomData,
     panic::AssertUnwindSafe,
-    sync::{Arc, atomic::AtomicBool},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::SeqCst},
+    },
     time::Duration,
 };
 
@@ -170,6 +173,8 @@ enum Role {
 #[derive(Debug)]
 pub struct RelayHandle {
     stop: CancellationToken,
+    /// True if the relay publishes the due rows after its stop.
+    publishes_last: Arc<AtomicBool>,
     task: JoinHandle<()>,
     /// A panic can't leave a check half written.
     check: AssertUnwindSafe<HealthCheck>,
@@ -270,17 +275,18 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         let stop = CancellationToken::new();
         let check = CheckReporter::new(&self.backend, format!("outbox {}", self.scope).trim_end().to_owned());
         let stopped = stop.clone();
+        let publishes_last = Arc::new(AtomicBool::new(false));
+        let is_last_wanted = publishes_last.clone();
         let shown = check.check();
         let task = tokio::spawn(async move {
             let side = |pace| relay.run_side(pace, &stopped);
-            let working = async {
-                tokio::join!(
-                    relay.run_main(&stopped),
-                    side(Pace::Slow),
-                    side(Pace::Failing),
-                    relay.play_roles(&stopped)
-                )
+            let publishing = async {
+                tokio::join!(relay.run_main(&stopped), side(Pace::Slow), side(Pace::Failing));
+                if is_last_wanted.load(SeqCst) {
+                    relay.run_last_batches().await;
+                }
             };
+            let working = async { tokio::join!(publishing, relay.play_roles(&stopped)) };
             tokio::select! {
                 _ = working => {}
                 () = relay.listen_unless_following(), if relay.can_listen() => {}
@@ -292,6 +298,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         });
         RelayHandle {
             stop,
+            publishes_last,
             task,
             check: AssertUnwindSafe(shown),
             stream: AssertUnwindSafe(self.stream.clone()),
@@ -400,6 +407,12 @@ impl RelayHandle {
     /// Returns `true` if the relay has ended, for example because its pool or its backend is closed.
     pub fn is_finished(&self) -> bool {
         self.task.is_finished()
+    }
+
+    /// Stops the relay like [`stop`](Self::stop), after a brief last try to publish the due rows.
+    pub(crate) async fn publish_and_stop(self) {
+        self.publishes_last.store(true, SeqCst);
+        self.stop().await;
     }
 
     /// Makes an idle relay poll now.

@@ -31,6 +31,9 @@ const FAILED_BATCH_PAUSE: Duration = Duration::from_millis(50);
 /// Shortest interval of counting the dead rows while they are few. Counting many takes as long as a full poll.
 const COUNT_INTERVAL: Duration = Duration::from_secs(2);
 
+/// Time limit of the last batches of a relay that stops.
+const LAST_BATCHES_TIMEOUT: Duration = Duration::from_secs(1);
+
 const NO_BROKER: &str = "the relay has no connection to the broker, and leaves its rows to other relays";
 
 impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
@@ -88,6 +91,24 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
                     stop.run_until_cancelled(timeout(pause, self.state.wake[pace as usize].notified())).await;
                 }
             }
+        }
+    }
+
+    /// Publishes the due rows for a moment. Call it after all tasks have ended, because SQLite locks no rows.
+    pub(super) async fn run_last_batches(&self) {
+        let began = Instant::now();
+        let moving = async {
+            let mut search_limit = TIMEOUT;
+            let mut has_more = self.has_broker().await;
+            while has_more {
+                let batch = self.move_batch(&Task::Last, &mut search_limit).await?;
+                // The rows of a batch that runs out of time are published twice.
+                has_more = batch.flows.has_more && began.elapsed() < LAST_BATCHES_TIMEOUT / 2;
+            }
+            Ok(())
+        };
+        if let Err(error) = within(LAST_BATCHES_TIMEOUT, moving).await {
+            debug!(%error, "the relay's last batch has failed; its jobs wait for another relay");
         }
     }
 

@@ -6,7 +6,7 @@ use queuey_sqlx::{Error, JobFilter, Relay, Result, Unique, UniqueJob};
 
 use crate::{
     DB,
-    jobs::{MOMENT, Order, Work, memory, worker},
+    jobs::{HOUR, MOMENT, Order, Work, memory, worker},
     test_database::Store,
     tracked_application::{Export, Shop, broker, link},
 };
@@ -20,6 +20,26 @@ fn outbox_checks(worker: &WorkerHandle) -> Vec<CheckState> {
 async fn enqueue(store: &Application<DB>) -> Result<UniqueJob> {
     let mut tx = store.pool.begin().await?;
     store.outbox.enqueue_unique(&mut tx, &Order(1), Unique::key(1)).await
+}
+
+/// Starts a store whose relay takes two rows at once, has finished its first batch, and then neither polls nor listens.
+pub(crate) async fn start_idle(database: &Store<DB>, backend: Arc<dyn Backend>) -> Application<DB> {
+    database.enqueue(&Order(0), EnqueueOptions::now()).await;
+    let builder = Application::builder(database.pool.clone(), backend);
+    let store = builder.relay(|relay| relay.batch_size(2).poll_interval(HOUR).listen(false)).start().await;
+    eventually("the first batch ends", async || database.count("queuey_outbox").await == 0).await;
+    store.unwrap()
+}
+
+#[tokio::test]
+async fn a_stop_publishes_the_jobs_that_its_store_has_enqueued() {
+    let database = Store::<DB>::shared().await;
+    let store = start_idle(&database, memory().await).await;
+    let mut tx = store.begin().await.unwrap();
+    store.on(&mut tx).enqueue_many(&[1, 2, 3].map(Order)).await.unwrap();
+    tx.commit().await.unwrap();
+    store.stop().await;
+    assert_eq!(database.count("queuey_outbox").await, 0);
 }
 
 #[tokio::test]

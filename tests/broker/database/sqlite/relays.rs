@@ -1,13 +1,15 @@
-//! A relay beside a second one, and without its permission to publish.
+//! A relay beside a second one, at its stop, and without its permission to publish.
 
 use lapin::types::FieldTable;
 use queuey::{BackendProbe, Event, prelude::*};
-use queuey_broker_tests::{Admin, Node, captured_at, eventually, shared_broker, until};
+use queuey_broker_tests::{Admin, Node, Proxy, captured_at, eventually, shared_broker, until};
 use queuey_sqlx::{Outbox, Relay};
 use sqlx::Sqlite;
+use tokio::time::timeout;
 
 use crate::{
-    jobs::{MOMENT, Order, Work, memory},
+    all::stores::start_idle,
+    jobs::{HOUR, MOMENT, Order, Work, memory},
     process::Process,
     test_database::{Store, connect},
     tracked_application::Shop,
@@ -48,6 +50,35 @@ async fn only_a_second_relay_of_the_same_rows_warns() {
             relay.stop().await;
         }
     }
+}
+
+#[tokio::test]
+async fn a_store_that_has_not_enqueued_stops_without_a_batch() {
+    let database = Store::<Sqlite>::shared().await;
+    let store = start_idle(&database, memory().await).await;
+    database.enqueue(&Order(1), EnqueueOptions::now()).await;
+    store.stop().await;
+    assert_eq!(database.count("queuey_outbox").await, 1);
+}
+
+#[tokio::test]
+async fn a_stop_gives_up_its_last_batch_if_the_broker_is_blocked_or_silent() {
+    let url = shared_broker();
+    for fault in [|proxy: &Proxy| proxy.set_alarm(true), Proxy::stall] {
+        let database = Store::<Sqlite>::shared().await;
+        let proxy = Proxy::start(&url).await;
+        let options = RabbitMqOptions::default().publish_timeout(HOUR).blocked_timeout(HOUR);
+        let backend = RabbitMqBackend::with_options(proxy.url(), options).await.unwrap();
+        let store = start_idle(&database, Arc::new(backend)).await;
+        fault(&proxy);
+        let mut tx = store.begin().await.unwrap();
+        store.on(&mut tx).enqueue(&Order(1)).await.unwrap();
+        tx.commit().await.unwrap();
+        timeout(HOUR / 60, store.stop()).await.unwrap();
+        assert_eq!(database.count("queuey_outbox where tries = 0").await, 1);
+        proxy.cut();
+    }
+    Admin::new(&url).delete_all(Work.name(), &[]).await;
 }
 
 #[tokio::test]
