@@ -243,6 +243,9 @@ mod from_c9ca557 {}
 #[doc = include_str!("../../docs/upgrading/from-ee69f2d.md")]
 mod from_ee69f2d {}
 
+#[doc = include_str!("../../docs/upgrading/from-8b7a314.md")]
+mod from_8b7a314 {}
+
 #[doc = include_str!("../../docs/operating/late-and-failing-jobs.md")]
 mod late_and_failing_jobs {}
 
