@@ -1,6 +1,6 @@
 //! Processes of both releases share events, tracked jobs and a schedule through deploys and rollbacks.
 
-use std::{cell::Cell, env, fs, io::Write, path::PathBuf, sync::LazyLock, time::Duration};
+use std::{cell::Cell, env, fs, io::Write, time::Duration};
 
 use lapin::{BasicProperties, Confirmation, options::BasicPublishOptions};
 use queuey_broker_tests::{Admin, DatabaseServer, eventually, shared_broker, until};
@@ -9,23 +9,17 @@ use tokio::time::sleep;
 use crate::{
     Fleet, JOBS_PER_STEP, Process, Program,
     Release::{self, New, Old},
-    earlier::build_against,
     feature_program::{self, DELAY, EVENTS, KEYED_EVENTS, SCHEDULED, TRACKED},
     program::KEYS,
     sql_program::Db,
     with_fleet_of,
 };
 
-/// A commit with broker format 3, and the SQL schemas 2 and 3.
-const OLD_COMMIT: &str = "6cfd29f9";
-
 /// The program of the earlier release, with the module that it imports.
 const CODE: &str =
     concat!(include_str!("feature_program.rs"), "mod program {\n", include_str!("program.rs"), "}");
 
-static OLD_PROGRAM: LazyLock<PathBuf> = LazyLock::new(|| build_against(OLD_COMMIT, "feature_program", CODE));
-
-static PROGRAM: Program = Program { commit: OLD_COMMIT, old: &OLD_PROGRAM, test: "features::child_process" };
+static PROGRAM: Program = Program::new("6cfd29f9", "feature_program", CODE, "features::child_process");
 
 /// The workers of each stage. Each release replaces the other side by side, and after a stage without workers.
 const STAGES: [&[Release]; 9] = [&[Old], &[Old, New], &[New], &[], &[Old], &[], &[New], &[New, Old], &[Old]];

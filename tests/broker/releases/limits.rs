@@ -1,13 +1,12 @@
 //! Each release takes over the held jobs, the own limits, the tags and the replaced jobs of the other.
 
-use std::{env, path::PathBuf, sync::LazyLock};
+use std::env;
 
 use queuey_broker_tests::{eventually, until};
 
 use crate::{
-    FORMAT_4_COMMIT, FORMAT_5_COMMIT, Fleet, LAST_COMMIT, Process, Program,
+    Fleet, LAST_COMMIT, Process, Program,
     Release::{self, New, Old},
-    earlier::build_against,
     features::{command, create_database, lines},
     limits_program,
     sql_program::Db,
@@ -18,19 +17,11 @@ use crate::{
 const CODE: &str =
     concat!(include_str!("limits_program.rs"), "mod program {\n", include_str!("program.rs"), "}");
 
-static FORMAT_4_BUILD: LazyLock<PathBuf> =
-    LazyLock::new(|| build_against(FORMAT_4_COMMIT, "limits_program", CODE));
+static PROGRAMS: [Program; 3] = [program_of("6f2723ef"), program_of("19ec9117"), program_of(LAST_COMMIT)];
 
-static FORMAT_5_BUILD: LazyLock<PathBuf> =
-    LazyLock::new(|| build_against(FORMAT_5_COMMIT, "limits_program", CODE));
-
-static LAST_BUILD: LazyLock<PathBuf> = LazyLock::new(|| build_against(LAST_COMMIT, "limits_program", CODE));
-
-static PROGRAMS: [Program; 3] = [
-    Program { commit: FORMAT_4_COMMIT, old: &FORMAT_4_BUILD, test: "limits::child_process" },
-    Program { commit: FORMAT_5_COMMIT, old: &FORMAT_5_BUILD, test: "limits::child_process" },
-    Program { commit: LAST_COMMIT, old: &LAST_BUILD, test: "limits::child_process" },
-];
+const fn program_of(commit: &'static str) -> Program {
+    Program::new(commit, "limits_program", CODE, "limits::child_process")
+}
 
 /// Runs the program of this checkout. Does nothing unless [`Fleet::spawn`] started the process.
 #[test]

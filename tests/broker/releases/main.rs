@@ -22,9 +22,9 @@ use std::{
     io::Write,
     mem,
     panic::{AssertUnwindSafe, resume_unwind},
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::{Child, Command, Stdio},
-    sync::LazyLock,
+    sync::OnceLock,
     time::Duration,
 };
 
@@ -36,25 +36,11 @@ use crate::ledger::Ledger;
 
 const OLD_COMMIT: &str = "c9ca557";
 
-/// The release with broker format 4 and SQL schema 4.
-const FORMAT_4_COMMIT: &str = "6f2723ef";
-
-/// The release with broker format 5, and further kinds of row in SQL schema 4.
-const FORMAT_5_COMMIT: &str = "19ec9117";
-
-/// The last release, with broker format 6. Its unique keys also have due times, and knocks of ended jobs.
 const LAST_COMMIT: &str = "ee69f2d7";
 
-/// The program of the earlier release.
-static OLD_PROGRAM: LazyLock<PathBuf> =
-    LazyLock::new(|| earlier::build_against(OLD_COMMIT, "program", include_str!("program.rs")));
+static PROGRAM: Program = program_of(OLD_COMMIT);
 
-static PROGRAM: Program = Program { commit: OLD_COMMIT, old: &OLD_PROGRAM, test: "child_process" };
-
-static LAST_BUILD: LazyLock<PathBuf> =
-    LazyLock::new(|| earlier::build_against(LAST_COMMIT, "program", include_str!("program.rs")));
-
-static LAST_PROGRAM: Program = Program { commit: LAST_COMMIT, old: &LAST_BUILD, test: "child_process" };
+static LAST_PROGRAM: Program = program_of(LAST_COMMIT);
 
 const WORKERS: usize = 3;
 
@@ -70,10 +56,28 @@ enum Release {
 /// A program in both releases.
 struct Program {
     commit: &'static str,
-    /// The build against that commit.
-    old: &'static LazyLock<PathBuf>,
+    /// Name of the program's file.
+    name: &'static str,
+    /// The source for the earlier release.
+    code: &'static str,
     /// Name of the test that runs the program of this checkout.
     test: &'static str,
+    old: OnceLock<PathBuf>,
+}
+
+impl Program {
+    const fn new(commit: &'static str, name: &'static str, code: &'static str, test: &'static str) -> Self {
+        Program { commit, name, code, test, old: OnceLock::new() }
+    }
+
+    /// Returns the build against the commit, which the first call makes.
+    fn old(&self) -> &Path {
+        self.old.get_or_init(|| earlier::build_against(self.commit, self.name, self.code))
+    }
+}
+
+const fn program_of(commit: &'static str) -> Program {
+    Program::new(commit, "program", include_str!("program.rs"), "child_process")
 }
 
 /// Runs the program of this checkout. Does nothing unless [`Fleet::spawn`] started the process.
@@ -96,19 +100,15 @@ async fn a_deploy_and_a_rollback_that_kill_workers_keep_the_order() {
 }
 
 #[tokio::test]
-async fn a_deploy_and_a_rollback_to_broker_format_4_keep_the_order() {
-    static OLD: LazyLock<PathBuf> =
-        LazyLock::new(|| earlier::build_against(FORMAT_4_COMMIT, "program", include_str!("program.rs")));
-    static PROGRAM: Program = Program { commit: FORMAT_4_COMMIT, old: &OLD, test: "child_process" };
-    with_fleet_of(&PROGRAM, "format-4", async |fleet| deploy_and_roll_back(fleet, false).await).await;
+async fn a_deploy_and_a_rollback_to_6f2723ef_keep_the_order() {
+    static PROGRAM: Program = program_of("6f2723ef");
+    with_fleet_of(&PROGRAM, "6f2723ef", async |fleet| deploy_and_roll_back(fleet, false).await).await;
 }
 
 #[tokio::test]
-async fn a_deploy_and_a_rollback_to_broker_format_5_keep_the_order() {
-    static OLD: LazyLock<PathBuf> =
-        LazyLock::new(|| earlier::build_against(FORMAT_5_COMMIT, "program", include_str!("program.rs")));
-    static PROGRAM: Program = Program { commit: FORMAT_5_COMMIT, old: &OLD, test: "child_process" };
-    with_fleet_of(&PROGRAM, "format-5", async |fleet| deploy_and_roll_back(fleet, false).await).await;
+async fn a_deploy_and_a_rollback_to_19ec9117_keep_the_order() {
+    static PROGRAM: Program = program_of("19ec9117");
+    with_fleet_of(&PROGRAM, "19ec9117", async |fleet| deploy_and_roll_back(fleet, false).await).await;
 }
 
 #[tokio::test]
@@ -258,7 +258,7 @@ async fn with_fleet(name: &str, test: impl AsyncFnOnce(&Fleet)) {
 async fn with_fleet_of(program: &'static Program, name: &str, test: impl AsyncFnOnce(&Fleet)) {
     let url = shared_broker();
     earlier::require_commit(program.commit);
-    LazyLock::force(program.old);
+    program.old();
     // Queues with one prefix share a cancel log, which a test deletes at its end.
     let queue = unique(&format!("releases.{name}"), name);
     let folder = env::temp_dir().join(&queue);
@@ -324,7 +324,7 @@ impl Fleet {
     fn spawn(&self, release: Release, first_job: Option<usize>) -> Process {
         let name = format!("{release:?}-{}", self.processes.replace(self.processes.get() + 1));
         let mut command = Command::new(match release {
-            Release::Old => PathBuf::clone(self.program.old),
+            Release::Old => self.program.old().to_owned(),
             Release::New => env::current_exe().unwrap(),
         });
         // The old program ignores its arguments.

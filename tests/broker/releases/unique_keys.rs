@@ -1,14 +1,13 @@
 //! Each release obeys the rows that the other has stored for unique keys, their retries, deferrals and held runs.
 
-use std::{env, path::PathBuf, sync::LazyLock};
+use std::env;
 
 use queuey_broker_tests::{Admin, eventually, shared_broker, until};
 use sqlx::Pool;
 
 use crate::{
-    FORMAT_5_COMMIT, Fleet, LAST_COMMIT, Process, Program,
+    Fleet, LAST_COMMIT, Process, Program,
     Release::{self, New, Old},
-    earlier::build_against,
     features::{command, create_database, lines},
     sql_program::Db,
     unique_keys_program::{self, DELAY_LEVEL},
@@ -19,16 +18,11 @@ use crate::{
 const CODE: &str =
     concat!(include_str!("unique_keys_program.rs"), "mod program {\n", include_str!("program.rs"), "}");
 
-static FORMAT_5_BUILD: LazyLock<PathBuf> =
-    LazyLock::new(|| build_against(FORMAT_5_COMMIT, "unique_keys_program", CODE));
+static PROGRAMS: [Program; 2] = [program_of("19ec9117"), program_of(LAST_COMMIT)];
 
-static LAST_BUILD: LazyLock<PathBuf> =
-    LazyLock::new(|| build_against(LAST_COMMIT, "unique_keys_program", CODE));
-
-static PROGRAMS: [Program; 2] = [
-    Program { commit: FORMAT_5_COMMIT, old: &FORMAT_5_BUILD, test: "unique_keys::child_process" },
-    Program { commit: LAST_COMMIT, old: &LAST_BUILD, test: "unique_keys::child_process" },
-];
+const fn program_of(commit: &'static str) -> Program {
+    Program::new(commit, "unique_keys_program", CODE, "unique_keys::child_process")
+}
 
 /// Runs the program of this checkout. Does nothing unless [`Fleet::spawn`] started the process.
 #[test]

@@ -1,7 +1,7 @@
 //! The copy of an ended job whose key an open transaction has locked.
 //!
 //! The worker acknowledges the job, and releases the key later. If the worker stops first, only the job's knock says that the key
-//! is free, and releases before broker format 6 ignore that row. So a *fallback copy* of the job waits in the outbox. The worker keeps
+//! is free, and releases before commit ee69f2d7 ignore that row. So a *fallback copy* of the job waits in the outbox. The worker keeps
 //! postponing the copy, and deletes it after the release. Otherwise the copy is published, and a worker of any release finds the
 //! job's mark, discards the copy and releases the key.
 
