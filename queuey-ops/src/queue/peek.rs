@@ -24,6 +24,7 @@ use crate::{
 ///
 /// On a quorum queue of RabbitMQ 4.0 to 4.2, the result ends with the first job whose count nears half of its
 /// redelivery limit. The function then logs a warning, because each further call adds a redelivery to one job.
+/// It also warns if the management API, which reads a classic queue with consumers, has left out ready jobs.
 ///
 /// # Errors
 ///
@@ -66,7 +67,7 @@ pub async fn peek_with_warning(
     let mut reading = match backend.read(queue).await {
         // Consumers don't block the read of a quorum queue, on which the API's reject would count as a delivery.
         Err(Error::InUse { .. }) if is_classic && backend.level(queue).await?.consumers > 0 => {
-            return Ok((peek_via_management(management, queue, limit).await?, None));
+            return peek_via_management(&**backend, management, queue, limit).await;
         }
         reading => reading?,
     };
@@ -131,15 +132,30 @@ pub(crate) async fn harm_of_reading(
 
 /// Reads a queue that has consumers over the management API, because an exclusive consumer is refused.
 async fn peek_via_management(
+    backend: &dyn Operate,
     management: Option<&Management>,
     queue: &str,
     limit: u64,
-) -> Result<Vec<Letter>> {
+) -> Result<(Vec<Letter>, Option<String>)> {
     let request = async { management.ok_or(ManagementError::NotAsked)?.messages(queue, limit).await };
-    let messages = request.await.map_err(|error| {
+    let (messages, has_more) = request.await.map_err(|error| {
         Error::backend(format!("`{queue}` has consumers, so only the management API can read it: {error}"))
     })?;
-    Ok(messages.into_iter().map(Letter::from_message).collect())
+    let shown = messages.len() as u64;
+    // Workers may have taken the further jobs during the read, so only those that are still ready count.
+    let ready = if has_more { count_ready(backend, queue).await? } else { shown };
+    let letters = messages.into_iter().map(Letter::from_message).collect();
+    Ok((letters, describe_shortfall(queue, shown, ready.min(limit))))
+}
+
+/// Returns a warning if the API has shown fewer jobs than expected. From RabbitMQ 4.4.1 on, it caps their number and size.
+fn describe_shortfall(queue: &str, shown: u64, expected: u64) -> Option<String> {
+    (shown < expected).then(|| {
+        format!(
+            "the management API has returned only {shown} of the first {expected} jobs of `{queue}`, because the broker limits \
+             its responses; the API isn't needed while the queue has no consumers"
+        )
+    })
 }
 
 /// Returns `true` for a quorum queue, detected by comparing it with a classic declaration. Falls back to the
@@ -201,5 +217,17 @@ pub(crate) async fn count_ready(backend: &(impl Operate + ?Sized), queue: &str) 
     match backend.level(queue).await {
         Err(Error::NoQueue(_)) => Ok(0),
         level => Ok(level?.ready),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_response_that_lacks_ready_jobs_causes_a_warning() {
+        let warning = describe_shortfall("mails", 4, 10).unwrap();
+        assert!(warning.contains("only 4 of the first 10 jobs of `mails`"), "{warning}");
+        assert_eq!([4, 0].map(|expected| describe_shortfall("mails", 4, expected)), [None, None]);
     }
 }

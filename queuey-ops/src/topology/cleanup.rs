@@ -240,7 +240,7 @@ async fn remove_schedules(
         return Ok(false);
     }
     if let Some(api) = management
-        && let Ok(messages) = api.messages(queue, MAX_SCHEDULE_MESSAGES).await
+        && let Ok((messages, _)) = api.messages(queue, MAX_SCHEDULE_MESSAGES).await
     {
         let has_only_state = messages.len() as u64 == level.ready && messages.iter().all(is_schedule_state);
         if has_only_state {

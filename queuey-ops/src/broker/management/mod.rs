@@ -329,15 +329,20 @@ impl Management {
     }
 
     /// Returns the first messages of a queue, at most `limit`. The broker requeues them at their old
-    /// position, and counts one delivery for each.
-    pub(crate) async fn messages(&self, queue: &str, limit: u64) -> Result<Vec<Message>, ManagementError> {
+    /// position, and counts one delivery for each. Also returns `true` if further messages were ready behind the last one.
+    pub(crate) async fn messages(
+        &self,
+        queue: &str,
+        limit: u64,
+    ) -> Result<(Vec<Message>, bool), ManagementError> {
         let name = utf8_percent_encode(queue, NON_ALPHANUMERIC);
         let path = format!("queues/{}/{name}/get", self.encoded_vhost());
         // LavinMQ removes the messages with `ack_requeue_true`. On a classic queue of RabbitMQ, both modes act alike.
         let body = json!({ "count": limit, "ackmode": "reject_requeue_true", "encoding": "base64" });
         let fetched: Vec<FetchedMessage> =
             self.request(&path, "the messages of the queue", Some(body)).await?;
-        Ok(fetched.into_iter().filter_map(FetchedMessage::into_message).collect())
+        let has_more = fetched.last().is_some_and(|last| last.message_count > 0);
+        Ok((fetched.into_iter().filter_map(FetchedMessage::into_message).collect(), has_more))
     }
 
     /// Returns a client that repeats no refused request, because the broker logs a warning for each.

@@ -118,6 +118,9 @@ pub(super) struct FetchedMessage {
     /// An object, or an empty list if the message has no properties.
     #[serde(default)]
     properties: Value,
+    /// Number of the ready messages behind this one when it was read.
+    #[serde(default)]
+    pub(super) message_count: u64,
 }
 
 impl FetchedMessage {
