@@ -98,6 +98,26 @@ tests:
     promql_expr_test:
       - { eval_time: 21m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
 
+  - name: a delay level falls behind while its jobs arrive late, and another is stuck while other jobs arrive on time
+    interval: 1m
+    input_series:
+      - { series: 'rabbitmq_detailed_queue_messages{vhost="/", queue="app.slow.delay.00"}', values: 100+100x20 }
+      - { series: 'rabbitmq_detailed_queue_messages_ready{vhost="/", queue="app.slow.delay.00"}', values: 0x20 }
+      - { series: 'rabbitmq_detailed_queue_messages_unacked{vhost="/", queue="app.slow.delay.00"}', values: 0x20 }
+      - { series: 'queuey_job_hold_late_seconds_bucket{queue="app.slow", kind="retry", le="30"}', values: 0x20 }
+      - { series: 'queuey_job_hold_late_seconds_bucket{queue="app.slow", kind="retry", le="+Inf"}', values: 0+500x20 }
+      - { series: 'rabbitmq_detailed_queue_messages{vhost="/", queue="app.stuck.delay.00"}', values: 100+100x20 }
+      - { series: 'rabbitmq_detailed_queue_messages_ready{vhost="/", queue="app.stuck.delay.00"}', values: 0x20 }
+      - { series: 'rabbitmq_detailed_queue_messages_unacked{vhost="/", queue="app.stuck.delay.00"}', values: 0x20 }
+      - { series: 'queuey_job_hold_late_seconds_bucket{queue="app.stuck", kind="retry", le="1"}', values: 0+500x20 }
+      - { series: 'queuey_job_hold_late_seconds_bucket{queue="app.stuck", kind="retry", le="+Inf"}', values: 0+500x20 }
+    promql_expr_test:
+      - eval_time: 15m
+        expr: count by (alertname, queue) (ALERTS{alertstate="firing"})
+        exp_samples:
+          - { labels: '{alertname="QueueyWaitsAreLate", queue="app.slow"}', value: 1 }
+          - { labels: '{alertname="QueueyDelaysStuck", queue="app.stuck.delay.00"}', value: 1 }
+
   - name: a release lacks a schedule, and later no worker leads the schedules
     interval: 1m
     input_series:

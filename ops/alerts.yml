@@ -167,6 +167,7 @@ groups:
           summary: 'Delayed jobs of {{ $labels.queue }} ({{ $labels.kind }}) are delivered {{ $value | humanizeDuration }} late'
           runbook: docs/operating/runbook.md#queueywaitsarelate
       # A level's due jobs are neither ready nor unacknowledged. `resets` counts how often their number has fallen.
+      # If the queue's delayed jobs arrive late, its levels are only slow, which `QueueyWaitsAreLate` reports.
       - alert: QueueyDelaysStuck
         expr: |
           (
@@ -175,6 +176,12 @@ groups:
           unless resets((
             rabbitmq_detailed_queue_messages{queue=~".*\\.delay\\..*"} - rabbitmq_detailed_queue_messages_ready - rabbitmq_detailed_queue_messages_unacked
           )[5m:30s]) > 0
+          unless ignoring (owner) (
+            label_replace(rabbitmq_detailed_queue_messages{queue=~".*\\.delay\\..*"}, "owner", "$1", "queue", "(.*)\\.delay\\..*")
+            and on (owner) label_replace(
+              histogram_quantile(0.95, sum by (queue, le) (rate(queuey_job_hold_late_seconds_bucket[5m]))) > 10, "owner", "$1", "queue", "(.*)"
+            )
+          )
         for: 5m
         labels: { severity: critical }
         annotations:

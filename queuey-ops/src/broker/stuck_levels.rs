@@ -6,7 +6,7 @@ use futures_util::{StreamExt, stream};
 use queuey_core::{backend::shell_word, control::Problem};
 use queuey_syntax::auxiliary::Auxiliary;
 
-use super::management::{Management, QueueSeen};
+use super::management::{LevelSample, Management, QueueSeen};
 
 /// Number of the latest samples, five seconds apart, in which a level must have kept its due jobs.
 const STUCK_SAMPLES: usize = 7;
@@ -38,7 +38,7 @@ pub(crate) async fn find_stuck_levels(
             suspects.push((queue, level));
         }
     }
-    let requests = Vec::from_iter(suspects.iter().map(|(_, level)| api.unforwarded(&level.name)));
+    let requests = Vec::from_iter(suspects.iter().map(|(_, level)| api.level_samples(&level.name)));
     let histories: Vec<_> = stream::iter(requests).buffered(MAX_CONCURRENT_REQUESTS).collect().await;
     let mut found: Vec<StuckLevels> = Vec::new();
     for ((queue, level), history) in suspects.into_iter().zip(histories) {
@@ -63,10 +63,15 @@ pub(crate) async fn find_stuck_levels(
     found
 }
 
-/// Returns the latest number of due jobs, if it has been positive in all late samples, and has never fallen.
-fn count_stuck(oldest_first: &[u64]) -> Option<u64> {
+/// Returns the latest number of due jobs, if it has been positive in all late samples, and has never fallen. Returns `None`
+/// for a level that keeps forwarding jobs, but more slowly than they become due.
+fn count_stuck(oldest_first: &[LevelSample]) -> Option<u64> {
     let late = oldest_first.last_chunk::<STUCK_SAMPLES>()?;
-    (late[0] > 0 && late.is_sorted()).then(|| late[STUCK_SAMPLES - 1])
+    let [earlier @ .., latest] = late;
+    let keeps_due_jobs = late[0].due > 0 && late.is_sorted_by_key(|sample| sample.due);
+    // The broker samples publishes and lengths seconds apart, so one rise proves nothing. The latest sample may lack either.
+    let is_forwarding = earlier.is_sorted_by(|one, next| one.departed < next.departed);
+    (keeps_due_jobs && !is_forwarding).then_some(latest.due)
 }
 
 impl StuckLevels {
@@ -104,7 +109,23 @@ mod tests {
             (vec![5, 5, 8, 3, 6, 6, 9], None),
             (vec![5, 5], None),
         ] {
+            let samples = Vec::from_iter(samples.into_iter().map(|due| LevelSample { due, departed: 0 }));
             assert_eq!(count_stuck(&samples), stuck, "{samples:?}");
+        }
+    }
+
+    #[test]
+    fn a_level_that_falls_behind_is_not_stuck() {
+        for (case, departed, stuck) in [
+            ("a slow level", [33, 50, 62, 69, 89, 96, 96], None),
+            ("a slow level without publishes", [-900, -880, -850, -840, -810, -790, -790], None),
+            ("the latest length is late", [-39, -39, -39, -39, -39, -39, 60], Some(70)),
+            ("the publishes come in bursts", [0, 40, 0, 10, 80, 90, 95], Some(70)),
+            ("another level forwards jobs", [-10, -20, -30, -40, -50, -60, -70], Some(70)),
+        ] {
+            let samples =
+                (1..).zip(departed).map(|(step, departed)| LevelSample { due: step * 10, departed });
+            assert_eq!(count_stuck(&Vec::from_iter(samples)), stuck, "{case}");
         }
     }
 }

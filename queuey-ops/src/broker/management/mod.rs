@@ -27,7 +27,7 @@ pub use activity::Activity;
 use client::build_client;
 pub use error::ManagementError;
 use responses::{BindingSeen, FetchedMessage, Page, QueueStats, merge_queue_lists};
-pub(crate) use responses::{Node, Overview, Permissions, Policy, VirtualHost};
+pub(crate) use responses::{LevelSample, Node, Overview, Permissions, Policy, VirtualHost};
 pub use responses::{QueueSeen, Rates};
 
 /// Queues on a page. The broker returns at most 500.
@@ -242,9 +242,9 @@ impl Management {
         Ok(stats.messages.as_u64().zip(stats.message_bytes.as_u64()).unwrap_or_default())
     }
 
-    /// Returns the numbers of a delay level's due jobs in the last ten minutes, in five-second samples, oldest first.
-    pub(crate) async fn unforwarded(&self, level: &str) -> Result<Vec<u64>, ManagementError> {
-        Ok(self.stats(level).await?.unforwarded())
+    /// Returns the five-second samples of a delay level in the last ten minutes, oldest first.
+    pub(crate) async fn level_samples(&self, level: &str) -> Result<Vec<LevelSample>, ManagementError> {
+        Ok(self.stats(level).await?.level_samples())
     }
 
     /// Returns the numbers of a queue's ready messages in the last hour, one for each minute, oldest first.

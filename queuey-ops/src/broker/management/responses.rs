@@ -190,6 +190,15 @@ pub(super) struct QueueStats {
     pub(super) head_message_timestamp: Value,
 }
 
+/// The state of a delay level at one time.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct LevelSample {
+    /// Number of the jobs that are neither ready nor unacknowledged.
+    pub(crate) due: u64,
+    /// The publishes less the level's length. It rises with each job that leaves, and falls with each that another level forwards.
+    pub(crate) departed: i128,
+}
+
 /// Number of initial samples whose acks are ignored when arrivals are counted. The broker updates the ack
 /// counter and the queue length up to this many samples apart.
 const MAX_LAG_SAMPLES: usize = 3;
@@ -200,14 +209,19 @@ impl QueueStats {
         self.messages_ready_details.values().collect()
     }
 
-    /// Returns the numbers of messages that were neither ready nor unacknowledged, oldest first.
-    pub(super) fn unforwarded(&self) -> Vec<u64> {
-        let visible = self.messages_ready_details.values().zip(self.messages_unacknowledged_details.values());
-        self.messages_details
-            .values()
-            .zip(visible)
-            .map(|(all, (ready, held))| all.saturating_sub(ready + held))
-            .collect()
+    /// Returns the samples of a delay level, oldest first.
+    pub(super) fn level_samples(&self) -> Vec<LevelSample> {
+        let ready = self.messages_ready_details.values().rev();
+        let visible = ready.zip(self.messages_unacknowledged_details.values().rev());
+        // A level has no such counter until a client publishes to it.
+        let mut published = self.message_stats.publish_details.values().rev();
+        let sample = |(all, (ready, held)): (u64, (u64, u64))| LevelSample {
+            due: all.saturating_sub(ready + held),
+            departed: i128::from(published.next().unwrap_or_default()) - i128::from(all),
+        };
+        let mut samples = Vec::from_iter(self.messages_details.values().rev().zip(visible).map(sample));
+        samples.reverse();
+        samples
     }
 
     /// Returns the number of messages that arrived in the sampled period. The broker doesn't count messages
