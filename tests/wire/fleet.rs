@@ -1,5 +1,10 @@
-//! The formats that workers of different versions share. They are private, so the suite compiles their sources.
+//! The formats that workers of different versions share. Some are private, so the suite compiles their sources.
 
+use queuey::{
+    control::{self, Problem, WorkerReport},
+    recurring::Listing,
+};
+use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
 use super::golden;
@@ -48,5 +53,31 @@ fn a_slow_link_has_the_golden_name_and_times() {
         (&golden["arguments"]["x-expires"], cancel::ANNOUNCEMENT_TIME),
     ] {
         assert_eq!(millis.as_u64().map(u128::from), Some(time.as_millis()));
+    }
+}
+
+#[test]
+fn reports_listings_and_requests_keep_their_fields() {
+    assert_is_kept::<WorkerReport>(include_str!("golden/worker_report.json"));
+    assert_is_kept::<Listing>(include_str!("golden/schedule_listing.json"));
+    assert_is_kept::<control::Message>(include_str!("golden/control_resume_breaker.json"));
+    include_str!("golden/problem_kinds.jsonl").lines().for_each(assert_is_kept::<Problem>);
+}
+
+/// Reads a message, and checks that it is written with all its values. Later versions may add fields.
+fn assert_is_kept<T: Serialize + DeserializeOwned>(text: &str) {
+    let written = serde_json::to_value(serde_json::from_str::<T>(text).unwrap()).unwrap();
+    assert!(is_part_of(&serde_json::from_str(text).unwrap(), &written), "{text} has become {written}");
+}
+
+fn is_part_of(part: &Value, whole: &Value) -> bool {
+    match (part, whole) {
+        (Value::Object(part), Value::Object(whole)) => {
+            part.iter().all(|(name, value)| whole.get(name).is_some_and(|other| is_part_of(value, other)))
+        }
+        (Value::Array(part), Value::Array(whole)) => {
+            part.len() == whole.len() && part.iter().zip(whole).all(|(value, other)| is_part_of(value, other))
+        }
+        _ => part == whole,
     }
 }

@@ -36,9 +36,13 @@ use crate::ledger::Ledger;
 
 const OLD_COMMIT: &str = "c9ca557";
 
-const LAST_COMMIT: &str = "ee69f2d7";
+/// The last release, with SQL schema 5, and the last of version 0.1.0.
+const LAST_COMMIT: &str = "8b7a3141";
 
 static PROGRAM: Program = program_of(OLD_COMMIT);
+
+/// The program of the last release without breakers and leaders of relays.
+static EE69F2D7_PROGRAM: Program = program_of("ee69f2d7");
 
 static LAST_PROGRAM: Program = program_of(LAST_COMMIT);
 
@@ -112,14 +116,20 @@ async fn a_deploy_and_a_rollback_to_19ec9117_keep_the_order() {
 }
 
 #[tokio::test]
+async fn a_deploy_and_a_rollback_to_ee69f2d7_keep_the_order() {
+    with_fleet_of(&EE69F2D7_PROGRAM, "ee69f2d7", async |fleet| deploy_and_roll_back(fleet, false).await)
+        .await;
+}
+
+#[tokio::test]
 async fn a_deploy_and_a_rollback_to_the_last_release_keep_the_order() {
     with_fleet_of(&LAST_PROGRAM, "last", async |fleet| deploy_and_roll_back(fleet, false).await).await;
 }
 
 #[tokio::test]
-async fn a_worker_of_the_last_release_reports_its_activity_and_the_time_of_a_pause() {
+async fn a_worker_of_ee69f2d7_reports_its_activity_and_the_time_of_a_pause() {
     let name = format!("activity-{}", program::LIMITED);
-    with_fleet_of(&LAST_PROGRAM, &name, async |fleet| read_the_activity(fleet).await).await;
+    with_fleet_of(&EE69F2D7_PROGRAM, &name, async |fleet| read_the_activity(fleet).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

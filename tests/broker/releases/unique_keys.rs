@@ -1,6 +1,7 @@
-//! Each release obeys the rows that the other has stored for unique keys, their retries, deferrals and held runs.
+//! Each release obeys the rows that the other has stored for unique keys, their retries, deferrals and held runs, and for
+//! the leader of the relays.
 
-use std::env;
+use std::{env, fs};
 
 use queuey_broker_tests::{Admin, eventually, shared_broker, until};
 use sqlx::Pool;
@@ -18,7 +19,7 @@ use crate::{
 const CODE: &str =
     concat!(include_str!("unique_keys_program.rs"), "mod program {\n", include_str!("program.rs"), "}");
 
-static PROGRAMS: [Program; 2] = [program_of("19ec9117"), program_of(LAST_COMMIT)];
+static PROGRAMS: [Program; 3] = [program_of("19ec9117"), program_of("ee69f2d7"), program_of(LAST_COMMIT)];
 
 const fn program_of(commit: &'static str) -> Program {
     Program::new(commit, "unique_keys_program", CODE, "unique_keys::child_process")
@@ -65,7 +66,7 @@ async fn deploy_and_roll_back<DB: Db>(program: &'static Program, kind: &str) {
                 next: Client::start(fleet, next).await,
             };
             change.keep_the_priority_of_a_key().await;
-            if program.commit == LAST_COMMIT {
+            if program.commit != "19ec9117" {
                 change.keep_the_due_time_of_a_key().await;
             }
             // An open transaction locks all of SQLite.
@@ -74,6 +75,10 @@ async fn deploy_and_roll_back<DB: Db>(program: &'static Program, kind: &str) {
                 change.free_the_keys_of_ended_jobs().await;
             }
             change.take_over_waiting_jobs().await;
+            // The relays of SQLite have no leader.
+            if program.commit == LAST_COMMIT && kind != "sqlite" {
+                change.pass_on_the_lead().await;
+            }
             Admin::new(&shared_broker()).delete_levels(&fleet.queue, DELAY_LEVEL).await;
         })
         .await;
@@ -177,6 +182,29 @@ impl<DB: Db> Change<'_, DB> {
         self.next.run("replace slow").await;
         fleet.record(&self.next.process, "open slow");
         self.next.expect("list slow", "cancelled succeeded").await;
+    }
+
+    /// Lets the relay of the next release follow that of the first, and then count the delayed digest and substitute.
+    async fn pass_on_the_lead(&self) {
+        let fleet = self.first.fleet;
+        let has_logged = |worker: &Process, text: &str| {
+            fs::read_to_string(fleet.folder.join(format!("{}.log", worker.name))).unwrap().contains(text)
+        };
+        let leader = self.first.start_worker();
+        until("the first relay leads", || has_logged(&leader, "the relay leads")).await;
+        let follower = self.next.start_worker();
+        until("the next worker runs", || has_logged(&follower, "worker runs")).await;
+        fleet.stop(leader).await;
+
+        let sql = async |sql| DB::run(&mut self.pool.acquire().await.unwrap(), sql).await.unwrap();
+        sql("update queuey_leaders set delayed_rows = ''").await;
+        let golden = include_str!("../../wire/golden/leader_delayed_rows.json");
+        let expected = [golden.trim_end().replace("shop.mails", &fleet.queue)];
+        eventually("the next relay has taken over the only row", async || {
+            sql("select concat(delayed_rows, '') from queuey_leaders").await == expected
+        })
+        .await;
+        fleet.stop(follower).await;
     }
 
     async fn count_sweeps(&self, state: &str) -> usize {
