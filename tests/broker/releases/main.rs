@@ -14,6 +14,7 @@ mod limits;
 mod unique_keys_program;
 mod unique_keys;
 mod breakers;
+mod versions;
 
 use std::{
     cell::{Cell, RefCell},
