@@ -25,7 +25,7 @@ import rust_notation as rust
 from rust_notation import RENAMED, Json
 
 # The last release. It has passed this check itself, so it stands for the releases before it.
-RELEASE = "ee69f2d7"
+RELEASE = "8b7a3141"
 
 CHECKOUT = Path(__file__).resolve().parent.parent
 RECORDS = CHECKOUT / "tests" / "interface"
