@@ -19,6 +19,9 @@ use crate::{
 const CODE: &str =
     concat!(include_str!("unique_keys_program.rs"), "mod program {\n", include_str!("program.rs"), "}");
 
+/// The lowest `due_at` of a held outbox row.
+const FIRST_HELD_DUE_AT: i64 = 1 << 62;
+
 static PROGRAMS: [Program; 3] = [program_of("19ec9117"), program_of("ee69f2d7"), program_of(LAST_COMMIT)];
 
 const fn program_of(commit: &'static str) -> Program {
@@ -166,12 +169,12 @@ impl<DB: Db> Change<'_, DB> {
         self.wait_for_rows(&["leader", "standin", "newest", "outdated", "run"]).await;
         fleet.stop(worker).await;
 
-        let skipped = self.count_sweeps("discarded").await;
+        let skipped = self.count_skipped_runs().await;
         let worker = self.next.start_worker();
         self.next.run("change failing 0").await;
         self.next.expect("list failing", "discarded discarded retrying waiting").await;
-        eventually("runs are skipped", async || self.count_sweeps("discarded").await > skipped + 1).await;
-        assert_eq!(self.count_sweeps("held").await, 1);
+        eventually("runs are skipped", async || self.count_skipped_runs().await > skipped + 1).await;
+        eventually("one run is held", async || self.count_unstarted_held_runs().await == 1).await;
         fleet.stop(worker).await;
     }
 
@@ -207,8 +210,17 @@ impl<DB: Db> Change<'_, DB> {
         fleet.stop(follower).await;
     }
 
-    async fn count_sweeps(&self, state: &str) -> usize {
-        self.next.run(&format!("sweeps {state}")).await.matches(state).count()
+    async fn count_skipped_runs(&self) -> usize {
+        self.next.run("sweeps discarded").await.matches("discarded").count()
+    }
+
+    /// Reads the outbox, because a skipped run has the state `held` until its discard. Leaves out a run that a stop has
+    /// redelivered, which may have started, and so is held beside the unstarted one.
+    async fn count_unstarted_held_runs(&self) -> usize {
+        let query = format!(
+            "select 'row' from queuey_outbox where due_at >= {FIRST_HELD_DUE_AT} and envelope not like '%\"started\"%'"
+        );
+        DB::run(&mut self.pool.acquire().await.unwrap(), &query).await.unwrap().len()
     }
 
     /// Waits until `queuey_once` has a row of each kind.
