@@ -91,6 +91,39 @@ async fn a_crash_loop_is_named_even_without_a_living_worker_until_its_job_is_can
 }
 
 #[tokio::test(start_paused = true)]
+async fn cancelling_the_culprit_clears_the_jobs_that_shared_its_crashes() {
+    for is_running in [false, true] {
+        let scene = Scene::new().await;
+        let culprit = scene.enqueue(&Import(None), 3).await;
+        scene.enqueue(&Import(Some(600)), 0).await;
+        scene.crash(4).await;
+        assert_eq!(scene.accusations().await.len(), 1);
+
+        let producer = Producer::<Set>::new(scene.0.clone()).await.unwrap();
+        if !is_running {
+            producer.cancel(culprit).await.unwrap();
+        }
+        let obey = async |ctx: JobContext, next: Next| {
+            tokio::select! {
+                _ = ctx.cancelled() => Err(JobError::retryable_msg("stopped")),
+                result = next.run(ctx.clone()) => result,
+            }
+        };
+        let worker = Running::start(scene.builder().layer(obey)).await;
+        sleep(SECOND).await;
+        producer.cancel(culprit).await.unwrap();
+        worker.until_ended(1).await;
+        sleep(SECOND).await;
+        assert_eq!(scene.accusations().await, [""; 0], "{is_running}");
+
+        // The other job is named if the crashes go on.
+        worker.cut_off().await;
+        scene.crash(2).await;
+        assert_eq!(scene.accusations().await.len(), 1, "{is_running}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn stops_name_no_job_however_high_its_count_is() {
     let scene = Scene::new().await;
     scene.enqueue(&Import(None), 3).await;

@@ -32,6 +32,8 @@ pub struct RunNote {
     pub at_ms: u64,
     /// `false` before the run, and `true` once a worker has outlived the run, or has ended the job without one.
     pub has_ended: bool,
+    /// `true` if the job has ended because it was cancelled, or as a dead letter.
+    pub is_removed: bool,
 }
 
 /// The jobs whose latest note is a start.
@@ -41,8 +43,17 @@ pub(crate) struct UnendedRuns(BTreeMap<Uuid, Unended>);
 #[derive(Debug)]
 struct Unended {
     start: RunNote,
-    /// True if an earlier run has no end either.
-    follows_crash: bool,
+    standing: Standing,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Standing {
+    /// No crash is known.
+    Started,
+    /// An earlier run has no end either.
+    Suspected,
+    /// A suspect was removed during this run, and explains it if the run has no end.
+    Cleared,
 }
 
 impl UnendedRuns {
@@ -58,7 +69,10 @@ impl UnendedRuns {
         if !self.is_news(&note) {
             return;
         }
-        let earlier = self.0.remove(&note.id);
+        let earlier = self.0.remove(&note.id).map(|run| run.standing);
+        if note.is_removed && earlier == Some(Standing::Suspected) {
+            self.0.values_mut().for_each(|run| run.standing = Standing::Cleared);
+        }
         if note.has_ended {
             return;
         }
@@ -67,13 +81,17 @@ impl UnendedRuns {
         {
             self.0.remove(&oldest);
         }
-        self.0.insert(note.id, Unended { start: note, follows_crash: earlier.is_some() });
+        let standing = match earlier {
+            None | Some(Standing::Cleared) => Standing::Started,
+            Some(Standing::Started | Standing::Suspected) => Standing::Suspected,
+        };
+        self.0.insert(note.id, Unended { start: note, standing });
     }
 
     /// Returns the latest starts of the jobs that were in a worker at the most crashes, the highest count first.
     pub(crate) fn suspects(&self, now_ms: u64) -> Vec<RunNote> {
         let is_recent = |run: &&Unended| now_ms.saturating_sub(run.start.at_ms) < SUSPICION_MS;
-        let crashed = self.0.values().filter(|run| run.follows_crash).filter(is_recent);
+        let crashed = self.0.values().filter(|run| run.standing == Standing::Suspected).filter(is_recent);
         let mut starts = Vec::from_iter(crashed.map(|run| run.start.clone()));
         starts.sort_by_key(|start| Reverse(start.redeliveries));
         // The culprit may have yet to start after the latest crash.

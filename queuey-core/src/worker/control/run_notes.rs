@@ -10,7 +10,7 @@ use tokio::{
 use crate::{
     clock,
     control::{JobReport, RunNote},
-    observe::Subject,
+    observe::{JobOutcome, Subject},
 };
 
 /// Redelivery count from which a run is noted and logged. One killed worker redelivers its jobs once.
@@ -39,11 +39,11 @@ impl RunNotes {
 
     /// Notes that a job is about to run, and waits until the note would survive a crash.
     pub(crate) async fn note_start(&self, job: Subject<'_>, redeliveries: u32) {
-        let _ = timeout(CONFIRM_TIMEOUT, self.send(job, redeliveries, false)).await;
+        let _ = timeout(CONFIRM_TIMEOUT, self.send(job, redeliveries, None)).await;
     }
 
-    pub(crate) fn note_end(&self, job: Subject<'_>, redeliveries: u32) {
-        self.send(job, redeliveries, true);
+    pub(crate) fn note_end(&self, job: Subject<'_>, redeliveries: u32, outcome: JobOutcome) {
+        self.send(job, redeliveries, Some(outcome));
     }
 
     /// Waits for the next note. Cancel safe.
@@ -57,14 +57,15 @@ impl RunNotes {
         while receiver.try_recv().is_ok() {}
     }
 
-    fn send(&self, job: Subject<'_>, redeliveries: u32, has_ended: bool) -> oneshot::Receiver<()> {
+    fn send(&self, job: Subject<'_>, redeliveries: u32, end: Option<JobOutcome>) -> oneshot::Receiver<()> {
         let note = RunNote {
             id: job.job_id,
             job_type: JobReport::shorten(job.job_type),
             queue: job.queue.to_owned(),
             redeliveries,
             at_ms: clock::now_ms(),
-            has_ended,
+            has_ended: end.is_some(),
+            is_removed: matches!(end, Some(JobOutcome::Cancelled | JobOutcome::Dead(_))),
         };
         let (guard, published) = oneshot::channel();
         let _ = self.sender.try_send((note, guard));

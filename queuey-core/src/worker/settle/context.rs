@@ -203,7 +203,7 @@ impl<'a> DeliveryContext<'a> {
         if let Some(notes) = self.shared.run_notes(self.redeliveries)
             && (self.has_run || outcome.is_final() || self.shared.shutdown.is_cancelled())
         {
-            notes.note_end(job, self.redeliveries);
+            notes.note_end(job, self.redeliveries, outcome);
         }
     }
 }
