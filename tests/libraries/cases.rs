@@ -176,7 +176,7 @@ async fn a_locked_key_gives_a_further_job<DB: Db>(app: App<DB>) {
     let open = enqueue(1).await;
     // On SQLite, an open transaction blocks all writers.
     if DB::KIND != "sqlite" {
-        enqueue(0).await.end(true).await;
+        enqueue(1).await.end(true).await;
     }
     open.end(DB::KIND == "sqlite").await;
     assert_eq!(app.run().await, ["a", "a"]);

@@ -1,6 +1,6 @@
 //! The time limit of a statement, and the kinds of errors.
 
-use std::{io, time::Duration};
+use std::{borrow::Cow, io, time::Duration};
 
 use sqlx::error::{DatabaseError, ErrorKind};
 use tokio::time::timeout;
@@ -130,13 +130,21 @@ pub(crate) fn is_deadlock(error: &Error) -> bool {
 
 /// Returns `true` if the server is starting or stopping, or if its pooler can't reach it.
 pub(crate) fn is_outage(error: &Error) -> bool {
-    let state = match error {
+    // PgBouncer has 08P01 for all its own errors.
+    state_of(error).is_some_and(|state| state.starts_with("08") || state.starts_with("57P"))
+}
+
+/// Returns `true` if PostgreSQL refuses to lock a row that has changed since the transaction's snapshot.
+pub(crate) fn is_outdated_snapshot(error: &Error) -> bool {
+    state_of(error).is_some_and(|state| state == "40001")
+}
+
+fn state_of(error: &Error) -> Option<Cow<'_, str>> {
+    match error {
         Error::Database(sqlx::Error::Database(refusal)) => refusal.code(),
         Error::Library(error) => error.state().map(Into::into),
         _ => None,
-    };
-    // PgBouncer has 08P01 for all its own errors.
-    state.is_some_and(|state| state.starts_with("08") || state.starts_with("57P"))
+    }
 }
 
 #[cfg(test)]

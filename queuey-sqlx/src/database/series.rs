@@ -17,35 +17,18 @@ pub(crate) struct Insert {
     pub(crate) rows: usize,
 }
 
-/// The condition of an insert, with its one parameter.
-pub(crate) struct Condition {
-    pub(crate) sql: String,
-    pub(crate) value: Value<'static>,
-}
-
 /// Runs inserts in their order, and returns the number of rows that they have written. No two may write the same row.
 pub(crate) async fn run(tx: &mut Transaction<'_>, comment: &str, inserts: Vec<Insert>) -> Result<usize> {
-    run_if(tx, comment, None, inserts).await
-}
-
-/// Runs inserts like [`run`], but none unless the condition holds.
-pub(crate) async fn run_if(
-    tx: &mut Transaction<'_>,
-    comment: &str,
-    mut condition: Option<Condition>,
-    inserts: Vec<Insert>,
-) -> Result<usize> {
     let mut steps = Vec::new();
     let mut counts = Vec::new();
     let mut values = Vec::new();
+    let mut rows_before = None;
     for (step, insert) in inserts.into_iter().enumerate() {
-        let test = condition.as_ref().map(|condition| format!("where {}", condition.sql)).unwrap_or_default();
+        let test = counts.last().map(|count| format!("where {count} = ?")).unwrap_or_default();
         steps.push(format!("step_{step} as ({} {test} {} returning 1)", insert.start, insert.on_conflict));
         values.extend(insert.values);
-        values.extend(condition.map(|condition| condition.value));
-        let count = format!("(select count(*) from step_{step})");
-        condition = Some(Condition { sql: format!("{count} = ?"), value: Value::from(insert.rows as u64) });
-        counts.push(count);
+        values.extend(rows_before.replace(Value::from(insert.rows as u64)));
+        counts.push(format!("(select count(*) from step_{step})"));
     }
     let sql = format!("{comment}with {} select {}", steps.join(", "), counts.join(" + "));
     Ok(tx.query_one::<u64>(&sql, &values).await? as usize)

@@ -2,8 +2,9 @@
 
 pub(crate) mod counters;
 pub(crate) mod cancellations;
-pub(crate) mod duplicates;
 pub(crate) mod status;
+pub(crate) mod merging;
+pub(crate) mod duplicates;
 pub(crate) mod concurrency;
 pub(crate) mod group;
 pub(crate) mod tracking;

@@ -108,7 +108,8 @@ async fn end_statuses(tx: &mut Transaction<'_>, scope: Option<&str>, jobs: Vec<&
     for later in
         ended.iter().flat_map(|job| job.rest_of_chain().unwrap_or_default()).filter(Envelope::is_tracked)
     {
-        lapses.push(request(&later, Change::Lapse { state: JobState::Cancelled, reason: CHAIN_ENDED }));
+        lapses
+            .push(request(&later, Change::Lapse { state: JobState::Cancelled, reason: CHAIN_ENDED.into() }));
     }
     for lapses in lapses.chunks(MAX_ROWS) {
         apply_changes(tx, lapses, terms).await?;

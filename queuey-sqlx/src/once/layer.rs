@@ -33,7 +33,7 @@ use crate::{
     table::{
         once::{
             names::{Purpose, RowName, Subject, sorted_names},
-            unique_keys::{KeyChange, KeyEffect},
+            unique_keys::KeyChange,
         },
         owner::Owner,
     },
@@ -246,12 +246,16 @@ impl<DB: Database> Once<DB> {
             && let Some(change) = key_change
         {
             // Only a start that releases its key depends on that change.
-            if change.effect != KeyEffect::Release {
-                self.releaser.change_now_or_later(ctx.job_type, change).await;
-            } else if self.releaser.try_change_for(ctx.job_type, change).await != KeyOutcome::Done {
+            let (waiting, rest) = change.split_at_lock();
+            if !change.effect.ends_key() {
+                self.releaser.change_now_or_later(ctx.job_type, waiting).await;
+            } else if self.releaser.try_change_for(ctx.job_type, waiting).await != KeyOutcome::Done {
                 return Ok(None);
             }
-            reply = claim.take(None, reads()).await?;
+            reply = claim.take(rest, reads()).await?;
+            if reply.is_key_locked {
+                return Ok(None);
+            }
         }
         let mut facts = Facts {
             job_id: ctx.job_id,

@@ -54,10 +54,9 @@ impl<Q: QueueSet> Outbox<Q> {
         job: &Envelope,
         enqueue: &mut UniqueEnqueue<'_>,
     ) -> Result<bool> {
-        let Some(FreeKey { now, names, mut inserts, condition }) = enqueue.find_free_key(tx).await? else {
+        let Some(FreeKey { now, name, names, mut inserts }) = enqueue.find_free_key(tx).await? else {
             return Ok(false);
         };
-        let name = enqueue.key_name();
         let mut job = job.clone();
         enqueue.store_key_in(&mut job, name);
         let span = self.trace(slice::from_mut(&mut job));
@@ -69,7 +68,7 @@ impl<Q: QueueSet> Outbox<Q> {
 
         let wanted = inserts.iter().map(|insert| insert.rows).sum();
         let comment = outbox::comment(self.is_polled());
-        let written = series::run_if(tx, comment, condition, inserts).instrument(span).await?;
+        let written = series::run(tx, comment, inserts).instrument(span).await?;
         if written < wanted {
             for name in names.iter().take(written) {
                 KeyChange::release(*name, job.job_id).apply(tx).await?;

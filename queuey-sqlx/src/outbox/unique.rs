@@ -13,11 +13,10 @@ use crate::{
     feature::{
         status::{adding::record_enqueued, identity::Identity},
         unique::{
-            enqueue::Acquired,
             job_key::DEBOUNCED_METADATA,
             many_keys::acquire_all,
             options::{Unique, UniqueJob, WithoutOwnKey},
-            request::UniqueEnqueue,
+            request::{Acquired, UniqueEnqueue},
             sharing,
         },
     },
@@ -42,19 +41,14 @@ impl<Q: QueueSet> Outbox<Q> {
     /// | The key is held | Its job | Another enqueue of the key |
     /// |---|---|---|
     /// | until the job ends | runs and ends, and the key is free after your transaction | waits |
-    /// | until the job starts | starts after your transaction | goes on, if its only option is `until_started` |
-    /// | until the job starts, and the other enqueue has a delay | starts after your transaction | waits if you have enqueued the key's job, and otherwise goes on |
-    ///
-    /// An enqueue that goes on can still wait for one with other options, for `release_unique` and for an earlier
-    /// version of queuey, and on MySQL also if the key is free or the isolation is strict.
+    /// | until the job starts | starts after your transaction | goes on if its only option is `until_started`, and otherwise can wait |
     ///
     /// A job that waits for your transaction uses up no attempt. It starts within about a second of the commit, or
     /// within 32 s among many such jobs. It keeps its place in an ordered queue and in a key with a concurrency, so the
     /// jobs behind it there wait too.
     ///
     /// Each such job delays the other jobs of its queue by a few milliseconds, so let an import of many thousand keys
-    /// commit in parts. While a large import is open on PostgreSQL, other `until_started` jobs without a delay can have
-    /// more extra runs, because the keys of a schema share 1,024 locks.
+    /// commit in parts.
     pub async fn enqueue_unique<J: Job<Queue: SameSet<Q>>>(
         &self,
         tx: &mut sqlx::Transaction<'_, impl Database>,
@@ -177,6 +171,7 @@ impl<Q: QueueSet> Outbox<Q> {
         for ((mut job, enqueue), key) in jobs.into_iter().zip(keys) {
             match key {
                 Acquired::Repeat => results.push(UniqueJob::Exists(job.job_id)),
+                Acquired::Shared(holder) => results.push(UniqueJob::Exists(holder)),
                 Acquired::Held(name, holder) => {
                     enqueue.yield_to(tx, name, holder).await?;
                     enqueue.show_due_time(tx, name).await?;

@@ -27,7 +27,7 @@ use crate::{
             release::{KeyOutcome, Releaser},
         },
     },
-    table::{limits::ScopedKey, once::unique_keys::KeyEffect, owner::Owner},
+    table::{limits::ScopedKey, owner::Owner},
 };
 
 mod run;
@@ -318,12 +318,14 @@ impl<DB: Database> Tracker<DB> {
         if verdict != Some(Verdict::KeyLocked) {
             return Ok(verdict);
         }
-        let without_key = StatusRequest { key_change: None, ..request.clone() };
-        if matches!(request.change, Change::Start(_)) && key_change.effect == KeyEffect::Release {
-            let is_released = self.releaser.try_change_for(job_type, key_change).await == KeyOutcome::Done;
-            return if is_released { self.batches.request(without_key).await } else { Ok(verdict) };
+        if matches!(request.change, Change::Start(_)) && key_change.effect.ends_key() {
+            let (waiting, key_change) = key_change.split_at_lock();
+            if self.releaser.try_change_for(job_type, waiting).await != KeyOutcome::Done {
+                return Ok(verdict);
+            }
+            return self.batches.request(StatusRequest { key_change, ..request }).await;
         }
-        let verdict = self.batches.request(without_key).await?;
+        let verdict = self.batches.request(StatusRequest { key_change: None, ..request.clone() }).await?;
         if let Some(change) = request.key_change_after(verdict.as_ref()) {
             self.releaser.change_now_or_later(job_type, change).await;
         }

@@ -59,7 +59,7 @@ pub(super) fn own_change(settling: &Settling<'_>, tracking: &Tracking, run: Opti
         (JobOutcome::Discarded, _) => end(JobState::Discarded),
         (JobOutcome::Cancelled, _) => end(JobState::Cancelled),
         (JobOutcome::Expired, _) => {
-            Change::Lapse { state: JobState::Cancelled, reason: "the job expired before it started" }
+            Change::Lapse { state: JobState::Cancelled, reason: "the job expired before it started".into() }
         }
         // The transaction for which a postponed job waits may have locked the status too.
         (JobOutcome::Requeued, _) if by.is_none() => return None,
@@ -82,7 +82,7 @@ pub(super) fn later_changes(settling: &Settling<'_>) -> Vec<StatusRequest> {
     let request = |job: &Envelope, change| {
         StatusRequest::of_job(Identity::in_worker(job, settling.application, None), change)
     };
-    let lapse = |state| Change::Lapse { state, reason: CHAIN_ENDED };
+    let lapse = |state| Change::Lapse { state, reason: CHAIN_ENDED.into() };
     let mut requests = Vec::new();
     let mut last_changed = settling.job;
     let change = match (settling.outcome, settling.settlement) {

@@ -157,7 +157,10 @@ impl<DB: Database> Starter<'_, DB> {
             }
             StartVerdict::Ended(state, _) => self.discard(state),
             StartVerdict::AwaitCommit => Err(self.tracker.releaser.await_commit()),
-            StartVerdict::Replaced => Err(cancelled(CancelledWith::Nothing)),
+            StartVerdict::Replaced(by) => {
+                Box::pin(self.record_merge(job, by)).await?;
+                Err(cancelled(CancelledWith::Nothing))
+            }
             StartVerdict::Full { trip_ms } => Box::pin(self.hold(job, HoldCause::Full { trip_ms })).await?,
             // Copies that waited in the worker would fill its prefetch, and hold up the other keys.
             StartVerdict::Busy if job.limit.is_some() && !self.tracking.is_redelivery() => {
@@ -166,6 +169,16 @@ impl<DB: Database> Starter<'_, DB> {
             StartVerdict::Busy => self.requeue(),
         };
         Ok(Break(result))
+    }
+
+    /// Names the survivor in the status of a merged job. An enqueue that replaces a job has ended its status itself.
+    async fn record_merge(&self, job: Arc<Identity>, survivor: Uuid) -> Result<(), String> {
+        if JobKey::of_running(self.ctx).is_some_and(|key| key.merge_delay.is_some()) {
+            let reason = format!("it was merged into job {survivor}").into();
+            let lapse = Change::Lapse { state: JobState::Cancelled, reason };
+            self.tracker.batches.request(StatusRequest::of_job(job, lapse)).await?;
+        }
+        Ok(())
     }
 
     async fn resume(&self, run: Arc<Run>) -> Step<Arc<Run>> {

@@ -77,6 +77,9 @@ async fn deploy_and_roll_back<DB: Db>(program: &'static Program, kind: &str) {
                 change.share_a_key().await;
                 change.free_the_keys_of_ended_jobs().await;
             }
+            if kind != "sqlite" && program.commit != "19ec9117" && matches!(first, Old) {
+                change.merge_an_extra_job().await;
+            }
             change.take_over_waiting_jobs().await;
             // The relays of SQLite have no leader.
             if program.commit == LAST_COMMIT && kind != "sqlite" {
@@ -96,17 +99,48 @@ struct Change<'a, DB: Db> {
 }
 
 impl<DB: Db> Change<'_, DB> {
+    /// Returns the client that takes a key, and the one that finds it. On a server, an earlier release misses the rows of this one.
+    fn taker_and_finder(&self) -> [&Client<'_>; 2] {
+        let is_missed = DB::NAME != "SQLite" && matches!(self.first.release, New);
+        if is_missed { [&self.next, &self.first] } else { [&self.first, &self.next] }
+    }
+
     async fn keep_the_priority_of_a_key(&self) {
-        assert_eq!(self.first.run("change ranked 5").await, "enqueued");
-        assert_eq!(self.next.run("change ranked 5").await, "exists");
-        assert_eq!(self.next.run("change ranked 9").await, "enqueued");
-        assert_eq!(self.first.run("change ranked 9").await, "exists");
+        let [taker, finder] = self.taker_and_finder();
+        assert_eq!(taker.run("change ranked 5").await, "enqueued");
+        assert_eq!(finder.run("change ranked 5").await, "exists");
+        assert_eq!(finder.run("change ranked 9").await, "enqueued");
+        assert_eq!(
+            taker.run("change ranked 9").await,
+            if DB::NAME == "SQLite" { "exists" } else { "enqueued" }
+        );
     }
 
     async fn keep_the_due_time_of_a_key(&self) {
-        assert_eq!(self.first.run("collect digest").await, "enqueued");
-        assert_eq!(self.next.run("collect digest").await, "exists");
-        assert_eq!(self.next.run("change digest 0").await, "enqueued");
+        let [taker, finder] = self.taker_and_finder();
+        assert_eq!(taker.run("collect digest").await, "enqueued");
+        assert_eq!(finder.run("collect digest").await, "exists");
+        assert_eq!(finder.run("change digest 0").await, "enqueued");
+    }
+
+    /// Lets a worker of this release merge the extra job of an earlier one, whose worker then drops it.
+    async fn merge_an_extra_job(&self) {
+        let [old, new] = self.taker_and_finder();
+        let set_due = async |time: i64| {
+            let sql = format!(
+                "update queuey_outbox set due_at = {time} where envelope like '%merged%' and envelope not like '%unique-delay%'"
+            );
+            DB::run(&mut self.pool.acquire().await.unwrap(), &sql).await.unwrap();
+        };
+        assert_eq!([new.run("soon merged").await, old.run("soon merged").await], ["enqueued"; 2]);
+        for (client, due_at, states) in
+            [(new, FIRST_HELD_DUE_AT / 1_024, "succeeded waiting"), (old, 1, "cancelled succeeded")]
+        {
+            set_due(due_at).await;
+            let worker = client.start_worker();
+            client.expect("list merged", states).await;
+            client.fleet.stop(worker).await;
+        }
     }
 
     /// Lets two jobs end while an import has locked their keys, and replaces their worker before the commit.
@@ -140,12 +174,12 @@ impl<DB: Db> Change<'_, DB> {
     /// Lets the holder of a key arrive while a transaction of the next release relies on it.
     async fn share_a_key(&self) {
         let fleet = self.first.fleet;
-        assert_eq!(self.first.run("change shared 0").await, "enqueued");
+        assert_eq!(self.taker_and_finder()[0].run("change shared 0").await, "enqueued");
         self.next.run("begin").await;
         assert_eq!(self.next.run("change shared 0").await, "exists");
         let worker = self.first.start_worker();
-        self.wait_for_rows(&["knock", "gate"]).await;
-        // Each release uses a side key, instead of waiting for the transaction.
+        self.wait_for_rows(&["knock"]).await;
+        // Each release adds a job, instead of waiting for the transaction.
         assert_eq!(self.first.run("change shared 0").await, "enqueued");
         self.first.expect("list shared", "succeeded waiting").await;
         self.next.run("commit").await;

@@ -102,9 +102,10 @@ impl<DB: Database> Client<DB> {
                 let options = EnqueueOptions::now().priority(priority.parse()?);
                 return self.enqueue(key, Unique::key(key).until_started(), options).await;
             }
-            ["collect", key] => {
+            [verb @ ("collect" | "soon"), key] => {
+                let delay = if verb == "soon" { Duration::from_millis(1) } else { DELAY };
                 return self
-                    .enqueue(key, Unique::key(key).until_started(), EnqueueOptions::after(DELAY))
+                    .enqueue(key, Unique::key(key).until_started(), EnqueueOptions::after(delay))
                     .await;
             }
             ["replace", key] => {

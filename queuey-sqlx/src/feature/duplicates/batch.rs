@@ -12,6 +12,7 @@ use crate::{
         batcher::{RUNS, Request, STARTS, Shortcut, Storage, Written},
         records::malformed,
     },
+    feature::merging::Merges,
     table::once::{
         claim_script::{ClaimScript, SHORTCUT},
         claims,
@@ -126,7 +127,7 @@ async fn apply_script(
 async fn apply(tx: &mut Transaction<'_>, requests: &[ClaimRequest]) -> Result<Vec<ClaimReply>> {
     // 1. Lock the unique keys that are free.
     let key_changes = requests.iter().filter_map(|request| request.key_change).collect();
-    let keys = KeyLocks::take(tx, key_changes).await?;
+    let (mut keys, merges) = Merges::lock(tx, key_changes).await?;
     let claims_to = |action| {
         let unblocked = requests.iter().filter(|request| !keys.blocks(request.key_change));
         Vec::from_iter(unblocked.flat_map(|request| request.claims(action)))
@@ -143,8 +144,13 @@ async fn apply(tx: &mut Transaction<'_>, requests: &[ClaimRequest]) -> Result<Ve
     // 3. Change the own rows.
     claims::renew(tx, renewed).await?;
     claims::release(tx, &claims_to(Action::Release)).await?;
+    let replies = Vec::from_iter(requests.iter().map(|request| found.reply_to(request, &keys)));
+    // A mark or a replacement may keep a claimed job from running.
+    let started =
+        requests.iter().zip(&replies).filter(|(_, reply)| reply.has_claim && reply.holders.is_empty());
+    merges.take_over(tx, &mut keys, started.filter_map(|(request, _)| request.key_change).collect()).await?;
     keys.apply(tx).await?;
-    Ok(requests.iter().map(|request| found.reply_to(request, &keys)).collect())
+    Ok(replies)
 }
 
 /// Inserts the rows that are free or have expired, and then reads rows.

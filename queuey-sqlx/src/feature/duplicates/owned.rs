@@ -11,6 +11,7 @@ use crate::{
     table::{
         once,
         once::{
+            glance::Span,
             keys::{Details, Holder, Key},
             names::{Purpose, RowName, Subject, sorted_names},
         },
@@ -81,7 +82,7 @@ impl<'a> OwnedKey<'a> {
     }
 
     /// Locks only the spare row, and takes it unless a job holds it.
-    pub(crate) async fn acquire_spare(self, tx: &mut Transaction<'_>) -> Result<LockedKey> {
+    async fn acquire_spare(self, tx: &mut Transaction<'_>) -> Result<LockedKey> {
         let spare = self.spare_row();
         Ok(LockedKey::of(&spare, spare.acquire(tx).await?.as_ref()))
     }
@@ -131,6 +132,29 @@ impl<'a> OwnedKey<'a> {
             rows.extend([key.first_row(), key.spare_probe()]);
         }
         rows
+    }
+
+    /// Returns the spans that have all rows of the key, under each name of its type.
+    pub(crate) fn spans(self, aliases: &[&'a str]) -> Vec<Span> {
+        self.main_names(aliases).flat_map(|[first, spare]| [first.siblings(), spare..=spare]).collect()
+    }
+
+    /// Returns `true` if a row in those spans belongs to one job.
+    pub(crate) fn is_sibling(self, name: RowName, aliases: &[&'a str]) -> bool {
+        self.main_names(aliases).all(|main| !main.contains(&name))
+    }
+
+    /// Returns a row of the key whose name no other transaction uses.
+    pub(crate) fn new_sibling(self) -> Key<'a> {
+        self.row(self.details.subject.name(self.purpose).sibling(Uuid::now_v7()))
+    }
+
+    /// Returns the first and the spare row for each name of the type.
+    fn main_names(self, aliases: &[&'a str]) -> impl Iterator<Item = [RowName; 2]> {
+        let Details { subject, owner, .. } = self.details;
+        let subjects = sorted_names(subject.job_type, aliases).into_iter();
+        let subjects = subjects.map(move |job_type| Subject { job_type, ..subject });
+        subjects.map(move |it| [it.name(self.purpose), it.spare_name(self.purpose, owner)])
     }
 
     fn spare_probe(self) -> Key<'a> {

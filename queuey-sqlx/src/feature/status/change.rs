@@ -1,6 +1,6 @@
 //! The requests to change the row of a tracked job.
 
-use std::sync::Arc;
+use std::{borrow::Cow, sync::Arc};
 
 use queuey_core::{
     Envelope,
@@ -41,7 +41,7 @@ pub(crate) enum Change {
     /// A delivery has another final outcome.
     End(Ending),
     /// A job that never started has expired, was replaced, or has lost the earlier job of its chain.
-    Lapse { state: JobState, reason: &'static str },
+    Lapse { state: JobState, reason: Cow<'static, str> },
     /// An earlier job of the chain has expired. If this job is already due, that was a duplicate.
     ExpireChain,
     /// An operator has deleted the job's outbox row.

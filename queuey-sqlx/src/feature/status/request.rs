@@ -96,7 +96,7 @@ impl StatusRequest {
             (Change::Start(start), KeyEffect::Keep(_)) if is_full => {
                 (start.is_redelivery || self.job()?.has_run).then_some(change)
             }
-            (Change::Start(_), KeyEffect::Release) if is_full => None,
+            (Change::Start(_), _) if is_full => None,
             // The key belongs to the run that continues.
             (Change::End(_), _) if is_superseded => None,
             _ => Some(change),

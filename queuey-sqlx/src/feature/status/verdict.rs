@@ -4,6 +4,7 @@
 //! [`StartVerdict`] or an [`EndVerdict`].
 
 use queuey_core::status::JobState;
+use uuid::Uuid;
 
 use crate::table::cursors::RunId;
 
@@ -33,8 +34,8 @@ pub(crate) enum StartVerdict {
     Busy,
     /// The job must wait for the transaction that has locked its unique key. A batch reports [`Verdict::KeyLocked`].
     AwaitCommit,
-    /// A newer job has taken over the job's unique key.
-    Replaced,
+    /// The job with this id has taken over the job's unique key.
+    Replaced(Uuid),
     /// The job must be held. `trip_ms` is `None` unless it has had its turn.
     Full { trip_ms: Option<i64> },
     /// The job has succeeded in this row, whose newest run has this number.

@@ -157,7 +157,8 @@ impl Statuses {
             let mut requests = Vec::new();
             for StoredJob { row, job } in page {
                 let Some(job) = job.filter(|job| is_member(job, group)) else { continue };
-                let lapse = Change::Lapse { state: JobState::Cancelled, reason: "the job was cancelled" };
+                let lapse =
+                    Change::Lapse { state: JobState::Cancelled, reason: "the job was cancelled".into() };
                 rows.push(row);
                 requests.push(StatusRequest::of_row(job.job_id, lapse));
             }

@@ -54,6 +54,7 @@ impl OwnCancellations {
     pub(crate) async fn may_cover(
         &self,
         tx: &mut Transaction<'_>,
+        queue: &str,
         holders: &[Uuid],
     ) -> Result<BTreeSet<Uuid>> {
         let mut keys = Vec::from_iter(holders.iter().map(|holder| (*holder, (*holder, 0))));
@@ -61,7 +62,7 @@ impl OwnCancellations {
             keys.extend(tags::of_ids(tx, holders).await?);
         }
         let mut latest = BTreeMap::new();
-        for (_, it) in &*self.0.lock() {
+        for (_, it) in self.0.lock().iter().filter(|(queues, _)| queues.covers(queue)) {
             latest.entry(it.key).and_modify(|at_ms| *at_ms = it.at_ms.max(*at_ms)).or_insert(it.at_ms);
         }
         keys.retain(|(_, (key, since_ms))| latest.get(key) >= Some(since_ms));

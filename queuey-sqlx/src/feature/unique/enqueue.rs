@@ -20,18 +20,21 @@ use crate::{
         tracking::changes::{Terms, apply_changes},
         unique::{
             job_key::{JobKey, REPLACES_RETRIES_METADATA},
-            request::{DUE_MARGIN_MS, UniqueEnqueue},
-            sharing::Access,
+            request::{Acquired, UniqueEnqueue},
+            sharing,
         },
     },
     table::{
         once,
         once::{
+            glance::{Glance, Isolation},
             keys,
             keys::{Holder, Key, holder_of},
+            knocks,
+            locks::{Lock, try_lock},
             names::{Purpose, RowName, Subject},
             unique_keys,
-            unique_keys::{DueTime, KeyChange, KeyTimes},
+            unique_keys::{DUE_MARGIN_MS, DueTime, KeyChange, KeyTimes},
         },
         outbox,
         tags::{Mark, NewTags},
@@ -44,25 +47,20 @@ tokio::task_local! {
     pub(crate) static RUNNING_JOB: Uuid;
 }
 
-/// The result of asking for a key.
-#[derive(Clone, Copy)]
-pub(crate) enum Acquired {
-    /// The job is enqueued. It holds the key with this name.
-    New(RowName),
-    /// This job holds the key, and the transaction has locked that.
-    Held(RowName, Uuid),
-    /// The call repeats a job that a worker would drop.
-    Repeat,
-}
-
 impl UniqueEnqueue<'_> {
     /// Locks the key, and takes it unless its holder stays.
     pub(crate) async fn acquire(&mut self, tx: &mut Transaction<'_>) -> Result<Acquired> {
         tx.prepare_to_write().await?;
-        let seen = match &self.seen {
+        let seen = &match self.seen.take() {
             Some(seen) => seen,
-            None => &self.glance(tx).await?,
+            None if self.unique.ends_at_start => sharing::glance_at(tx, &[self]).await?,
+            None => Glance::default(),
         };
+        if self.is_plain()
+            && let Some(results) = sharing::share_or_add(tx, &[self], seen).await?
+        {
+            return Ok(results[0]);
+        }
         if (self.unique.replaces || self.unique.debounce.is_some()) && !once::has_details(tx).await? {
             return Err(Error::NotMigrated {
                 feature: if self.unique.replaces { "`replace`" } else { "a debounce" },
@@ -74,17 +72,23 @@ impl UniqueEnqueue<'_> {
         {
             return Ok(Acquired::Repeat);
         }
-        let LockedKey { name, holder } = match self.choose_access(tx, seen).await? {
-            Access::Shared(name, holder) => return Ok(Acquired::Held(name, holder)),
-            Access::Busy(name) => self.acquire_side_key(tx, name).await?,
-            access @ (Access::Exclusive | Access::Spare) => self.displace_holders(tx, &access).await?,
-        };
+        if self.unique.ends_at_start
+            && !self.is_plain()
+            && !self.unique.replaces
+            && let [Some(holder)] = sharing::share(tx, &[self], seen).await?[..]
+        {
+            return Ok(Acquired::Shared(holder));
+        }
+        let LockedKey { name, holder } = self.displace_holders(tx, seen).await?;
         if let Some(holder) = holder {
             return Ok(Acquired::Held(name, holder.job_id));
         }
         if self.is_replaced(tx, name).await? {
             KeyChange::release(name, self.job_id).apply(tx).await?;
             return Ok(Acquired::Repeat);
+        }
+        if self.unique.replaces {
+            self.replace_siblings(tx, seen).await?;
         }
         Ok(Acquired::New(name))
     }
@@ -111,6 +115,7 @@ impl UniqueEnqueue<'_> {
                 ends_at_start: self.unique.ends_at_start,
                 retry,
                 lifetime,
+                merge_delay: Some(self.own_delay).filter(|delay| self.is_plain() && !delay.is_zero()),
                 may_be_outdated: false,
             }
             .store_in(job);
@@ -168,13 +173,12 @@ impl UniqueEnqueue<'_> {
     }
 
     /// Asks for the key until it is free, or has a holder that stays.
-    async fn displace_holders(&mut self, tx: &mut Transaction<'_>, access: &Access) -> Result<LockedKey> {
+    async fn displace_holders(&mut self, tx: &mut Transaction<'_>, seen: &Glance) -> Result<LockedKey> {
         let mut displaced = None;
         loop {
-            let key = match access {
-                Access::Spare => self.request().acquire_spare(tx).await?,
-                _ if displaced.is_none() => self.lock_key(tx).await?,
-                _ => self.request().acquire_after(tx, self.aliases).await?,
+            let key = match displaced {
+                None => self.lock_key(tx, seen).await?,
+                Some(_) => self.request().acquire_after(tx, self.aliases).await?,
             };
             let Some(holder) = &key.holder else {
                 if self.unique.replaces_retries {
@@ -184,7 +188,7 @@ impl UniqueEnqueue<'_> {
             };
             if self.unique.replaces && holder.job_id != self.job_id {
                 self.replace(tx, key.name, holder.job_id).await?;
-            } else if self.leaves_key_to(tx, key.name, holder).await? {
+            } else if self.leaves_key_to(tx, key.name, holder, seen).await? {
                 return Ok(key);
             }
             displaced = Some(holder.job_id);
@@ -197,10 +201,10 @@ impl UniqueEnqueue<'_> {
     }
 
     /// Locks the key, and takes it if it is free. A key that was seen with a holder needs no insert.
-    async fn lock_key(&self, tx: &mut Transaction<'_>) -> Result<LockedKey> {
+    async fn lock_key(&self, tx: &mut Transaction<'_>, seen: &Glance) -> Result<LockedKey> {
         let name = self.key_name();
-        let is_held = self.seen.as_ref().is_some_and(|seen| seen.contains_key(&name));
-        if is_held
+        if seen.isolation == Isolation::Lenient
+            && seen.holder(name).is_some()
             && self.aliases.is_empty()
             && let Some(holder) = keys::lock(tx, name).await?
             && holder.is_live()
@@ -209,6 +213,42 @@ impl UniqueEnqueue<'_> {
             return Ok(LockedKey { name, holder: Some(holder) });
         }
         self.request().acquire_after(tx, self.aliases).await
+    }
+
+    /// Returns `true` if the holder of an exclusively locked key does the work of this job.
+    async fn leaves_key_to(
+        &self,
+        tx: &mut Transaction<'_>,
+        name: RowName,
+        holder: &Holder,
+        seen: &Glance,
+    ) -> Result<bool> {
+        if self.is_stale(tx, name, holder.job_id).await? {
+            return Ok(false);
+        }
+        let knock = name.with_purpose(Purpose::Knock);
+        if self.unique.ends_at_start {
+            return Ok(holder.job_id == self.job_id
+                || self.is_served_by(holder) && holder_of(tx, knock).await? != Some(holder.job_id));
+        }
+        // A holder that has knocked has ended.
+        let knock = match seen.holder(name) {
+            Some(_) => seen.holder(knock).cloned(),
+            None if self.unique.period.is_some() => None,
+            None => knocks::read_knock(tx, name).await?,
+        };
+        Ok(!knock.is_some_and(|knock| knock.is_knock_of(holder)))
+    }
+
+    /// Cancels the siblings of the key, except those on which another open transaction relies.
+    async fn replace_siblings(&mut self, tx: &mut Transaction<'_>, seen: &Glance) -> Result<()> {
+        let siblings = self.request().siblings(self.aliases, seen);
+        let locked = try_lock(tx, &siblings, Lock::Exclusive, seen.isolation).await?;
+        for (name, holder) in siblings.into_iter().filter(|(name, _)| locked.contains(name)) {
+            self.replace(tx, name, holder.job_id).await?;
+            KeyChange::release(name, holder.job_id).apply(tx).await?;
+        }
+        Ok(())
     }
 
     /// Records the job as the newest version, and cancels the previous one. The `unstarted` holder only loses its retries.
@@ -268,7 +308,8 @@ impl UniqueEnqueue<'_> {
             Key::new(name.replacement_of(holder), self.job_id, lifetime).insert(tx).await?;
         }
         if let Some(job) = &self.tracked {
-            let lapse = Change::Lapse { state: JobState::Cancelled, reason: "a newer job has replaced it" };
+            let lapse =
+                Change::Lapse { state: JobState::Cancelled, reason: "a newer job has replaced it".into() };
             change_status(tx, job.with_id(holder), lapse).await?;
         }
         if let Some((debounce, left)) = self.unique.debounce.as_mut().zip(left) {

@@ -4,53 +4,55 @@ use std::time::Duration;
 
 use crate::{
     Result,
-    database::{
-        Transaction,
-        series::{Condition, Insert},
-    },
+    database::{Transaction, series::Insert},
     feature::unique::request::UniqueEnqueue,
     table::once::{
-        buckets,
-        keys::{Holder, Key},
+        glance,
+        glance::Reach,
+        keys::Key,
         names::{Purpose, RowName},
-        shared_keys,
     },
 };
 
 pub(crate) struct FreeKey {
     pub(crate) now: i64,
+    /// The row that the job releases.
+    pub(crate) name: RowName,
     /// The rows in the order of their locks. The job may have the key if all are written.
     pub(crate) names: Vec<RowName>,
     pub(crate) inserts: Vec<Insert>,
-    /// The try to lock the key's bucket, for an enqueue that may share its key.
-    pub(crate) condition: Option<Condition>,
 }
 
 impl UniqueEnqueue<'_> {
     /// Returns `None` if the key has a holder or a history, or if the database has no series.
     pub(crate) async fn find_free_key(&mut self, tx: &mut Transaction<'_>) -> Result<Option<FreeKey>> {
-        if !shared_keys::has_series(tx) {
+        if !glance::has_series(tx) {
             return Ok(None);
         }
         let asked_text = self.asked_text();
-        let rows = self.rows_if_free(&asked_text);
+        let request = self.request();
+        let rows = if self.is_plain() { vec![request.new_sibling()] } else { self.rows_if_free(&asked_text) };
         let names = Vec::from_iter(rows.iter().map(|row| row.name));
-        let [knock, gate] =
-            [Purpose::Knock, Purpose::Gate].map(|purpose| self.key_name().with_purpose(purpose));
-        let glance = shared_keys::glance(tx, &[&names[..], &[knock, gate]].concat()).await?;
+        let name = if self.is_plain() { names[0] } else { self.key_name() };
+        let knock = self.key_name().with_purpose(Purpose::Knock);
+        let mut spans =
+            if self.unique.ends_at_start { request.spans(self.aliases) } else { vec![knock..=knock] };
+        let others =
+            Vec::from_iter(names.iter().filter(|name| !spans.iter().any(|span| span.contains(name))));
+        spans.extend(others.into_iter().map(|name| *name..=*name));
 
-        let is_used = |name| glance.rows.get(name).is_some_and(Holder::is_in_use);
-        let is_gated = self.may_share() && glance.rows.contains_key(&gate);
+        let glance = glance::read(tx, &spans, Reach::UnlessStrict).await?;
         if let Some(now) = glance.now
-            && !is_gated
-            && !names.iter().any(is_used)
+            && glance.rows.keys().all(|name| *name == knock)
         {
-            let inserts = rows.iter().map(Key::to_insert).collect();
-            let condition =
-                self.may_share().then(|| buckets::condition(self.key_name(), self.needs_bucket()));
-            return Ok(Some(FreeKey { now, names, inserts, condition }));
+            return Ok(Some(FreeKey {
+                now,
+                name,
+                names,
+                inserts: rows.iter().map(Key::to_insert).collect(),
+            }));
         }
-        self.seen = Some(glance.rows);
+        self.seen = Some(glance);
         Ok(None)
     }
 

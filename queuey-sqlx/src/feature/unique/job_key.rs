@@ -29,6 +29,9 @@ pub(crate) const DEBOUNCED_METADATA: &str = "queuey.debounced";
 /// milliseconds.
 const KEY_LIFETIME_METADATA: &str = "queuey.key-lifetime";
 
+/// Metadata entry of a job that takes over its siblings, with its delay in milliseconds.
+const MERGE_METADATA: &str = "queuey.unique-delay";
+
 /// The key that a worker releases for a job.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct JobKey {
@@ -40,6 +43,8 @@ pub(crate) struct JobKey {
     pub(crate) retry: Option<RowName>,
     /// The key's lifetime from the job's start, if the key lapses with an unstarted job.
     pub(super) lifetime: Option<Duration>,
+    /// The job's delay, if its start [takes over](crate::feature::merging) its siblings.
+    pub(crate) merge_delay: Option<Duration>,
     /// True for a retry or a deferral that a newer version cancels.
     pub(super) may_be_outdated: bool,
 }
@@ -59,7 +64,11 @@ impl JobKey {
 
     /// Returns what the start of the job does: it releases the key, or keeps it from lapsing.
     pub(crate) fn change_at_start(self) -> Option<KeyChange> {
-        let effect = if self.ends_at_start { KeyEffect::Release } else { KeyEffect::Keep(self.lifetime?) };
+        let effect = match self.merge_delay {
+            _ if !self.ends_at_start => KeyEffect::Keep(self.lifetime?),
+            Some(delay) => KeyEffect::Merge(delay),
+            None => KeyEffect::Release,
+        };
         Some(KeyChange { effect, ..self.release() })
     }
 
@@ -76,6 +85,9 @@ impl JobKey {
 
     pub(super) fn store_in(self, job: &mut Envelope) {
         job.metadata.insert(UNIQUE_METADATA.to_owned(), self.name.to_string());
+        if let Some(delay) = self.merge_delay {
+            job.metadata.insert(MERGE_METADATA.to_owned(), millis(delay).to_string());
+        }
         if self.ends_at_start {
             job.metadata.insert(
                 UNTIL_STARTED_METADATA.to_owned(),
@@ -93,6 +105,7 @@ impl JobKey {
             ends_at_start: entry(UNTIL_STARTED_METADATA).is_some(),
             retry: entry(UNTIL_STARTED_METADATA).and_then(|name| RowName::of_unique_key(name)),
             lifetime: entry(KEY_LIFETIME_METADATA).and_then(|ms| ms.parse().ok()).map(duration_of),
+            merge_delay: entry(MERGE_METADATA).and_then(|ms| ms.parse().ok()).map(duration_of),
             may_be_outdated: has_run && entry(REPLACES_RETRIES_METADATA).is_some(),
         })
     }

@@ -1,26 +1,25 @@
 //! Acquires the keys of many jobs that have the same type and options.
 //!
-//! On PostgreSQL, a few statements cover all keys that are free, or whose holders stay. Each other job then takes the steps
-//! of a single enqueue.
+//! A few statements cover the keys of plain enqueues, and on PostgreSQL all keys that are free or whose holders stay. Each other
+//! job then takes the steps of a single enqueue.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use crate::{
     Result,
     database::Transaction,
-    feature::{
-        status::copies,
-        unique::{enqueue::Acquired, request::UniqueEnqueue},
+    feature::unique::{
+        request::{Acquired, UniqueEnqueue},
+        sharing,
     },
     table::{
         once,
         once::{
-            buckets, claims,
+            claims,
             claims::Holders,
-            keys,
+            glance, keys,
             keys::{Holder, Key},
             names::{Purpose, RowName},
-            shared_keys,
             unique_keys::KeyChange,
         },
     },
@@ -34,7 +33,6 @@ struct Bid<'a> {
     /// Position of the job in the call.
     position: usize,
     job: &'a UniqueEnqueue<'a>,
-    /// The name of the key, or of its side key.
     name: RowName,
     /// The rows that the job writes if all are free.
     rows: Vec<Key<'a>>,
@@ -55,10 +53,10 @@ pub(crate) async fn acquire_all(
     let keys = Vec::from_iter(order.chunk_by(is_alike));
 
     let mut results = Results::new();
-    if jobs.len() > 1 && shared_keys::has_series(tx) && once::has_details(tx).await? {
+    if jobs.len() > 1 && tx.dialect.locks_rows() && once::has_details(tx).await? {
         for keys in keys.chunks(MAX_JOBS) {
-            let bids = keys.iter().map(|alike| Bid::new(alike[0], jobs[alike[0]])).collect();
-            acquire_in_bulk(tx, bids, &mut results).await?;
+            let firsts = Vec::from_iter(keys.iter().map(|alike| (alike[0], &*jobs[alike[0]])));
+            acquire_in_bulk(tx, &firsts, &mut results).await?;
         }
     }
     for alike in keys {
@@ -78,70 +76,35 @@ pub(crate) async fn acquire_all(
     Ok(results.into_values().collect())
 }
 
-/// Adds the results of the usual bids.
+/// Adds the results of the usual jobs, which have different keys.
 async fn acquire_in_bulk(
     tx: &mut Transaction<'_>,
-    mut bids: Vec<Bid<'_>>,
+    firsts: &[(usize, &UniqueEnqueue<'_>)],
     results: &mut Results,
 ) -> Result<()> {
-    if bids.iter().all(|bid| bid.job.may_share()) {
-        // 1. Share the keys that have a holder, and replace those that another transaction is writing.
-        let names = bids.iter().flat_map(|bid| [bid.names(), vec![bid.knock(), bid.gate()]].concat());
-        let seen = shared_keys::glance(tx, &Vec::from_iter(names)).await?.rows;
-        share(tx, &bids, &seen, results).await?;
-        bids.retain(|bid| !results.contains_key(&bid.position));
-        // The single steps lock a used key without a wait. A bid that may wait stays, so that all waits follow the sorted order.
-        let is_used =
-            |bid: &Bid<'_>| bid.names().iter().any(|name| seen.get(name).is_some_and(Holder::is_in_use));
-        bids.retain(|bid| !(bid.job.needs_bucket() && is_used(bid)));
-        avoid_busy_keys(tx, &mut bids, &seen).await?;
+    let (positions, jobs): (Vec<_>, Vec<_>) = firsts.iter().copied().unzip();
+    if jobs.iter().all(|job| job.is_plain()) {
+        let glance = sharing::glance_at(tx, &jobs).await?;
+        if let Some(acquired) = sharing::share_or_add(tx, &jobs, &glance).await? {
+            results.extend(positions.into_iter().zip(acquired));
+            return Ok(());
+        }
+    } else if jobs.iter().any(|job| job.unique.ends_at_start) {
+        return Ok(());
+    }
+    if !glance::has_series(tx) {
+        return Ok(());
     }
 
-    // 2. Take the free keys, which also locks all others.
+    // Take the free keys, which also locks all others, and leave those to their holders.
+    let bids = firsts.iter().map(|&(position, job)| Bid::new(position, job)).collect();
     let held = take_free(tx, bids, results).await?;
-
-    // 3. Leave those to their holders.
     let names = held.iter().flat_map(|bid| [bid.name, bid.knock()]);
     let rows = claims::read(tx, &Vec::from_iter(names)).await?;
-    for (bid, holder) in with_staying_holders(tx, &held, &rows).await? {
-        results.insert(bid.position, Acquired::Held(bid.name, holder.job_id));
-    }
-    Ok(())
-}
-
-async fn share(
-    tx: &mut Transaction<'_>,
-    bids: &[Bid<'_>],
-    seen: &Holders,
-    results: &mut Results,
-) -> Result<()> {
-    let mut served = with_staying_holders(tx, bids, seen).await?;
-    served.retain(|(_, holder)| holder.is_shareable());
-    let wanted = served.iter().map(|(bid, holder)| (bid.name, (*holder).clone())).collect();
-    let shared = shared_keys::try_share_all(tx, &wanted).await?;
-    for (bid, holder) in served.into_iter().filter(|(bid, _)| shared.contains(&bid.name)) {
-        results.insert(bid.position, Acquired::Held(bid.name, holder.job_id));
-    }
-    Ok(())
-}
-
-/// Locks the buckets and the gates of keys. A bid gets its side key if it lacks its gate, or a bucket that it needs.
-async fn avoid_busy_keys(tx: &mut Transaction<'_>, bids: &mut [Bid<'_>], seen: &Holders) -> Result<()> {
-    let with_bucket = buckets::try_lock(tx, &Vec::from_iter(bids.iter().map(|bid| bid.name))).await?;
-    let lacks_bucket = |bid: &Bid<'_>| bid.job.needs_bucket() && !with_bucket.contains(&bid.name);
-    let gates = bids.iter().filter(|bid| !lacks_bucket(bid)).map(Bid::gate);
-    let gates = Vec::from_iter(gates.filter(|gate| seen.contains_key(gate)));
-    let locked_gates = claims::lock_unlocked(tx, &gates).await?;
-    let is_busy = |bid: &Bid<'_>| {
-        lacks_bucket(bid) || seen.contains_key(&bid.gate()) && !locked_gates.contains_key(&bid.gate())
-    };
-    if bids.iter().any(is_busy) {
-        let connection = shared_keys::connection_id(tx).await?;
-        for bid in bids.iter_mut().filter(|bid| is_busy(bid)) {
-            let side_key = bid.job.side_key(bid.name, connection);
-            bid.name = side_key.name;
-            bid.rows = vec![side_key];
-        }
+    let served = Vec::from_iter(held.iter().filter_map(|bid| Some((bid, bid.serving_holder(&rows)?.job_id))));
+    let stale = jobs[0].find_stale(tx, &Vec::from_iter(served.iter().map(|(_, holder)| *holder))).await?;
+    for (bid, holder) in served.into_iter().filter(|(_, holder)| !stale.contains(holder)) {
+        results.insert(bid.position, Acquired::Held(bid.name, holder));
     }
     Ok(())
 }
@@ -167,26 +130,6 @@ async fn take_free<'a>(
     Ok(held)
 }
 
-/// Returns the bids whose work is certainly left to the holders of their keys. `rows` has the keys and their knocks.
-async fn with_staying_holders<'b, 'a>(
-    tx: &mut Transaction<'_>,
-    bids: &'b [Bid<'a>],
-    rows: &'b Holders,
-) -> Result<Vec<(&'b Bid<'a>, &'b Holder)>> {
-    let mut served = Vec::from_iter(bids.iter().filter_map(|bid| Some((bid, bid.serving_holder(rows)?))));
-    let Some(&(&Bid { job: first, .. }, _)) = served.first() else { return Ok(served) };
-    let tracked =
-        served.iter().filter_map(|(bid, holder)| Some(bid.job.tracked.as_ref()?.with_id(holder.job_id)));
-    let tracked = Vec::from_iter(tracked);
-    let mut stale: BTreeSet<_> = copies::find_spent(tx, &tracked, first.unique.ends_at_start).await?;
-    if let Some(known) = first.cancellations {
-        let holders = Vec::from_iter(served.iter().map(|(_, holder)| holder.job_id));
-        stale.extend(known.may_cover(tx, &holders).await?);
-    }
-    served.retain(|(_, holder)| !stale.contains(&holder.job_id));
-    Ok(served)
-}
-
 impl<'a> Bid<'a> {
     fn new(position: usize, job: &'a UniqueEnqueue<'a>) -> Self {
         Bid { position, job, name: job.key_name(), rows: job.request().rows_if_free(job.aliases) }
@@ -200,17 +143,13 @@ impl<'a> Bid<'a> {
         self.name.with_purpose(Purpose::Knock)
     }
 
-    fn gate(&self) -> RowName {
-        self.name.with_purpose(Purpose::Gate)
-    }
-
     /// Returns the holder of the key, unless its row or its knock shows that it can't do the job's work.
     fn serving_holder<'r>(&self, rows: &'r Holders) -> Option<&'r Holder> {
         let holder =
             rows.get(&self.name).filter(|holder| holder.is_live() && self.job.owner.owns(&holder.queues))?;
         let knock = rows.get(&self.knock());
         let serves = if self.job.unique.ends_at_start {
-            self.job.is_served_by(holder, knock.map(|knock| knock.job_id))
+            self.job.is_served_by(holder) && knock.is_none_or(|knock| knock.job_id != holder.job_id)
         } else {
             !knock.is_some_and(|knock| knock.is_knock_of(holder))
         };

@@ -118,9 +118,9 @@ impl Unique {
     /// If you choose job ids, use a new one for each job, also with [`replace`](Self::replace). A reused id can return `Exists`,
     /// although the earlier job was cancelled or replaced.
     ///
-    /// Open transactions wait only for the first job of a key that was quiet. They take turns if they choose their job's id,
-    /// under `serializable`, and under the `repeatable read` of PostgreSQL or of MariaDB's `innodb_snapshot_isolation`.
-    /// On MySQL, a transaction that shares the key with others and then replaces it adds a job, because they rely on the holder.
+    /// Without further options, the enqueue waits for no open transaction, and adds a job instead. Such jobs merge when the
+    /// first starts, if they have a delay. The others then end as cancelled. Enqueues take turns if they choose their job's id,
+    /// and under `serializable`.
     pub fn until_started(self) -> Self {
         Unique { period: None, ends_at_start: true, ..self }
     }

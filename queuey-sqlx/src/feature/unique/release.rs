@@ -37,7 +37,7 @@ use crate::{
         },
     },
     table::{
-        once::{shared_keys, unique_keys, unique_keys::KeyChange},
+        once::{knocks, unique_keys, unique_keys::KeyChange},
         tags,
         tags::MarkKind,
     },
@@ -330,7 +330,7 @@ impl Storage<KeyChange> for KeyStorage {
     ) -> BoxFuture<'a, Result<Vec<KeyOutcome>>> {
         Box::pin(async {
             let locks = unique_keys::change_unless_locked(tx, changes.to_vec()).await?;
-            shared_keys::knock(tx, &locks.blocked).await?;
+            knocks::knock(tx, &locks.blocked).await?;
             let outcome =
                 |change| if locks.blocked.contains(change) { KeyOutcome::Locked } else { KeyOutcome::Done };
             Ok(changes.iter().map(outcome).collect())

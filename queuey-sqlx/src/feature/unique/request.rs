@@ -13,14 +13,10 @@ use crate::{
         unique::{cancelled::OwnCancellations, options::Unique},
     },
     table::{
-        once::{claims::Holders, names::RowName},
+        once::{glance::Glance, names::RowName},
         owner::Owner,
     },
 };
-
-/// Largest difference between the due times of a key and of its job's row. No relay is publishing a row that is due
-/// later than this.
-pub(super) const DUE_MARGIN_MS: i64 = 2_000;
 
 /// A job that asks for a unique key.
 pub(crate) struct UniqueEnqueue<'a> {
@@ -43,7 +39,20 @@ pub(crate) struct UniqueEnqueue<'a> {
     /// `None` outside a store.
     pub(crate) cancellations: Option<&'a OwnCancellations>,
     /// The rows of the key, if the enqueue has just read them without a lock.
-    pub(crate) seen: Option<Holders>,
+    pub(crate) seen: Option<Glance>,
+}
+
+/// The result of asking for a key.
+#[derive(Clone, Copy)]
+pub(crate) enum Acquired {
+    /// The job is enqueued. It holds the key with this name.
+    New(RowName),
+    /// This job holds the key, and the transaction has locked that.
+    Held(RowName, Uuid),
+    /// This job holds the key, and starts after the transaction, which must not write to its row.
+    Shared(Uuid),
+    /// The call repeats a job that a worker would drop.
+    Repeat,
 }
 
 impl UniqueEnqueue<'_> {
@@ -69,7 +78,7 @@ impl UniqueEnqueue<'_> {
         let mut request = unique.lock_request(self.scope.unwrap_or_default(), self.job_type, self.owner);
         request.job_id = self.job_id;
         request.details.level = self.priority;
-        request.details.is_shareable = self.may_share();
+        request.details.is_shareable = self.is_plain();
         request.lifetime =
             unique.period.unwrap_or(latest.unwrap_or(delay).saturating_add(unique.expiry).min(lapses_after));
         if unique.replaces {
@@ -86,19 +95,13 @@ impl UniqueEnqueue<'_> {
         request
     }
 
-    /// A debounce and a replacement write to their key, and the copies of a chosen id must meet at one key.
-    pub(super) fn may_share(&self) -> bool {
+    /// Returns `true` if the job may have a row of its own. A debounce and a replacement write to their key, and the copies of
+    /// a chosen id must meet at one row.
+    pub(super) fn is_plain(&self) -> bool {
         self.unique.ends_at_start
             && !self.may_repeat
             && self.unique.debounce.is_none()
             && !self.unique.replaces
-    }
-
-    /// Returns `true` if the enqueue takes a side key unless it gets its bucket. A delayed enqueue waits for a writer of its own key
-    /// instead, because its job collects changes, and an extra run would be a second mail. It still tries the bucket, so that
-    /// immediate enqueues don't wait for it.
-    pub(super) fn needs_bucket(&self) -> bool {
-        self.may_share() && self.own_delay.is_zero()
     }
 
     /// Returns `true` for a holder that should have released its key already.

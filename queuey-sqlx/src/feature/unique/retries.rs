@@ -16,14 +16,12 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::Transaction,
-    feature::{
-        status::adding::record_enqueued,
-        unique::{job_key::DEBOUNCED_METADATA, request::DUE_MARGIN_MS},
-    },
+    feature::{status::adding::record_enqueued, unique::job_key::DEBOUNCED_METADATA},
     table::{
         once::{
             keys::{Holder, Key},
             names::{Purpose, RowName},
+            unique_keys::DUE_MARGIN_MS,
         },
         outbox,
         outbox::{StoredJob, selection::Selection},

@@ -219,7 +219,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         loop {
             self.until_role(|role| role != Role::Follower).await;
             let deleting = transact!(&self.upkeep, Mode::Scan, |tx| {
-                once::shared_keys::release_knocked(tx).await?;
+                once::knocks::release_knocked(tx).await?;
                 once::delete_expired(tx).await
             });
             match deleting.await {

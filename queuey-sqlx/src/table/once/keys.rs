@@ -8,7 +8,7 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::{
-        Dialect, Transaction, Value, Version,
+        Dialect, MAX_ROWS, Transaction, Value, Version,
         bulk::{array, join},
         columns, record,
         series::Insert,
@@ -90,11 +90,6 @@ impl Holder {
         self.left_ms > 0
     }
 
-    /// Returns `true` if a job holds the key, or if transactions may still share its row.
-    pub(crate) fn is_in_use(&self) -> bool {
-        self.is_live() || self.is_shareable()
-    }
-
     /// Returns `true` if this knock stems from the holder of a key, and not from an earlier enqueue of the same id.
     pub(crate) fn is_knock_of(&self, holder: &Holder) -> bool {
         self.is_live() && self.token == holder.token
@@ -159,16 +154,12 @@ impl<'a> Key<'a> {
         tx.execute(&sql, &values).await
     }
 
-    /// Returns that insert for a series. A key that may be shared waits for no lock, and so replaces no expired row.
+    /// Returns that insert for a series.
     pub(crate) fn to_insert(&self) -> Insert {
         let (names, places, values) = self.columns(true);
-        let on_conflict = match self.details {
-            Some(details) if details.is_shareable => "on conflict do nothing".to_owned(),
-            _ => replace_expired(Dialect::Postgres, &names[1..]),
-        };
         Insert {
             start: format!("insert into queuey_once ({}) select {places}", names.join(", ")),
-            on_conflict,
+            on_conflict: replace_expired(Dialect::Postgres, &names[1..]),
             values: values.into_iter().map(Value::into_owned).collect(),
             rows: 1,
         }
@@ -249,6 +240,22 @@ pub(crate) async fn insert_all(tx: &mut Transaction<'_>, rows: &[&Key<'_>]) -> R
         list = names.join(", "),
     );
     Ok(BTreeSet::from_iter(tx.query(&sql, &values).await?))
+}
+
+/// Inserts rows whose names no other transaction knows. The tables must have [details](super::has_details).
+pub(crate) async fn insert_new(tx: &mut Transaction<'_>, rows: &[Key<'_>]) -> Result<()> {
+    if tx.dialect == Dialect::Postgres {
+        return insert_all(tx, &Vec::from_iter(rows)).await.map(drop);
+    }
+    for rows in rows.chunks(MAX_ROWS) {
+        let rows = Vec::from_iter(rows.iter().map(|row| row.columns(true)));
+        let tuples = join(rows.iter().map(|(_, places, _)| format!("({places})")));
+        let sql = format!("insert into queuey_once ({}) values {tuples}", rows[0].0.join(", "));
+        let is_cached = rows.len().is_power_of_two();
+        let values = Vec::from_iter(rows.into_iter().flat_map(|(.., values)| values));
+        tx.execute_as(is_cached, &sql, &values).await?;
+    }
+    Ok(())
 }
 
 /// Locks a row, and returns its holder, which may have expired. A plain read on MySQL would return the transaction's snapshot.

@@ -7,11 +7,12 @@ use crate::{
 
 pub(crate) mod names;
 pub(crate) mod keys;
-pub(crate) mod buckets;
 pub(crate) mod claims;
 pub(crate) mod claim_script;
 pub(crate) mod unique_keys;
-pub(crate) mod shared_keys;
+pub(crate) mod glance;
+pub(crate) mod locks;
+pub(crate) mod knocks;
 pub(crate) mod held_keys;
 pub(crate) mod relays;
 

@@ -3,7 +3,7 @@
 //! Each [`Purpose`] has its own row. So a leftover claim can't be read as a success, and renewing a claim
 //! doesn't conflict with the handler's transaction. The rows of [relays](super::relays) have names of another form.
 
-use std::{collections::BTreeSet, fmt, fmt::Display};
+use std::{collections::BTreeSet, fmt, fmt::Display, ops::RangeInclusive};
 
 use queuey_core::Envelope;
 use uuid::Uuid;
@@ -20,6 +20,9 @@ use crate::{
 
 /// Condition for the rows of unique keys. It uses the primary key under every collation.
 pub(super) const UNIQUE_NAMES: &str = "name >= 'un' and name < 'uo'";
+
+/// The bits of a hash in which the siblings of a key differ.
+const TAIL: u128 = (1 << 48) - 1;
 
 /// The meaning of a row.
 #[derive(Debug, Clone, Copy)]
@@ -42,8 +45,8 @@ pub(crate) enum Purpose {
     Members,
     /// A job has found its unique key locked when it was to release it.
     Knock,
-    /// The row that an enqueue locks before it takes such a key.
-    Gate,
+    /// The row at which the starts of siblings take turns.
+    Turn,
     /// A job is the newest version under a unique key that also replaces retries.
     Newest,
     /// A run of a schedule without overlap is held.
@@ -83,7 +86,7 @@ impl Purpose {
         Self::Replaced,
         Self::Members,
         Self::Knock,
-        Self::Gate,
+        Self::Turn,
         Self::Newest,
         Self::HeldRun,
         Self::Leader,
@@ -102,7 +105,7 @@ impl Purpose {
             Purpose::Replaced => "replaced",
             Purpose::Members => "members",
             Purpose::Knock => "knock",
-            Purpose::Gate => "gate",
+            Purpose::Turn => "turn",
             Purpose::Newest => "newest",
             Purpose::HeldRun => "run",
             Purpose::Leader => "leader",
@@ -144,13 +147,14 @@ impl RowName {
         Self::new(Purpose::Unstarted, Uuid::new_v5(&self.hash, &work))
     }
 
-    /// Returns the name of the key that a connection uses while this one is locked.
-    pub(crate) fn side_key(self, connection: i64) -> Self {
-        Self::new(Purpose::Unstarted, Uuid::new_v5(&self.hash, &connection.to_be_bytes()))
+    /// Returns the name of the sibling whose tail is the end of a random id.
+    pub(crate) fn sibling(self, random: Uuid) -> Self {
+        RowName { hash: Uuid::from_u128(self.hash.as_u128() & !TAIL | random.as_u128() & TAIL), ..self }
     }
 
-    pub(super) fn hash(self) -> Uuid {
-        self.hash
+    /// Returns the range that has this row and all its siblings.
+    pub(crate) fn siblings(self) -> RangeInclusive<Self> {
+        self.sibling(Uuid::nil())..=self.sibling(Uuid::max())
     }
 
     pub(crate) fn has_purpose(self, purpose: Purpose) -> bool {
@@ -258,6 +262,10 @@ mod tests {
         assert_eq!(
             subject.spare_name(Purpose::Done, SHOP).to_string(),
             "done:4ccb8349-b72d-552d-a5cb-45fc53be626d"
+        );
+        assert_eq!(
+            subject.name(Purpose::Unstarted).sibling(Uuid::from_u128(u128::MAX << 4)).to_string(),
+            "unstarted:b158162a-995c-59c9-9d2b-fffffffffff0"
         );
     }
 

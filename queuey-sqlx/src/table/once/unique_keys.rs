@@ -19,6 +19,10 @@ use crate::{
     },
 };
 
+/// Largest difference between the due times of a key and of its job's row. No relay is publishing a row that is due
+/// later than this.
+pub(crate) const DUE_MARGIN_MS: i64 = 2_000;
+
 /// A change of a unique key. It applies only while its job holds the key, so a late duplicate or a replay leaves the key of a
 /// newer job alone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,6 +35,10 @@ pub(crate) struct KeyChange {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum KeyEffect {
     Release,
+    /// The start of a job with this delay releases the key, and takes over its siblings.
+    Merge(Duration),
+    /// The key stays as it is, once no other transaction has its lock.
+    Await,
     /// The key lasts for this time from now on.
     Keep(Duration),
 }
@@ -72,19 +80,44 @@ record! {
     }
 }
 
+impl KeyEffect {
+    /// Returns `true` if the job wants to give up its key.
+    pub(crate) fn ends_key(self) -> bool {
+        !matches!(self, KeyEffect::Keep(_))
+    }
+}
+
 impl KeyChange {
     pub(crate) fn release(name: RowName, job_id: Uuid) -> Self {
         KeyChange { name, job_id, effect: KeyEffect::Release }
     }
 
+    /// Splits the change of a start whose key is locked: one part waits for the lock, and the other goes with the next try.
+    pub(crate) fn split_at_lock(self) -> (Self, Option<Self>) {
+        match self.effect {
+            KeyEffect::Merge(_) => (KeyChange { effect: KeyEffect::Await, ..self }, Some(self)),
+            _ => (self, None),
+        }
+    }
+
     /// Applies the change, and waits for any open transaction that has locked the key.
     pub(crate) async fn apply(self, tx: &mut Transaction<'_>) -> Result<()> {
-        let KeyEffect::Keep(lifetime) = self.effect else {
-            let sql = "delete from queuey_once where name = ? and job_id = ?";
-            return tx.execute(sql, &values![self.name, self.job_id]).await.map(drop);
-        };
-        let sql = "update queuey_once set expires_at = NOW_MS + ? where name = ? and job_id = ?";
-        tx.execute(sql, &values![lifetime, self.name, self.job_id]).await.map(drop)
+        let own = "name = ? and job_id = ?";
+        let KeyChange { name, job_id, effect } = self;
+        match effect {
+            KeyEffect::Release | KeyEffect::Merge(_) => {
+                tx.execute(&format!("delete from queuey_once where {own}"), &values![name, job_id]).await?;
+            }
+            KeyEffect::Await => {
+                let sql = format!("select 1 from queuey_once where {own} {}", tx.dialect.for_update());
+                tx.exists(&sql, &values![name, job_id]).await?;
+            }
+            KeyEffect::Keep(lifetime) => {
+                let sql = format!("update queuey_once set expires_at = NOW_MS + ? where {own}");
+                tx.execute(&sql, &values![lifetime, name, job_id]).await?;
+            }
+        }
+        Ok(())
     }
 
     fn applies_to(&self, holders: &Holders) -> bool {
@@ -113,7 +146,8 @@ impl KeyLocks {
         let mut script = String::new();
         for KeyChange { name, effect, .. } in &self.own {
             match effect {
-                KeyEffect::Release => released.push(*name),
+                KeyEffect::Release | KeyEffect::Merge(_) => released.push(*name),
+                KeyEffect::Await => {}
                 KeyEffect::Keep(lifetime) => {
                     let ms = millis(*lifetime);
                     script +=

@@ -82,8 +82,8 @@ async fn keys_are_found_by_text_or_job_and_released_only_for_that_job() {
     let store = Store::<DB>::shared().await;
     let (tables, text) = (Tables::new(store.pool.clone()), format!("🦀'\0{}", "x".repeat(300)));
     let enqueue = async || store.enqueue_unique(&Order(1), Unique::key(&text).until_started()).await.id();
-    let (first, other) =
-        (enqueue().await, store.enqueue_unique(&Order(1), Unique::key("b").for_(HOUR)).await.id());
+    enqueue().await;
+    let other = store.enqueue_unique(&Order(1), Unique::key("b").for_(HOUR)).await.id();
     let (mut by_text, mut by_job) = (KeyFilter::default(), KeyFilter::default());
     (by_text.job_type, by_text.key, by_job.job_ids) = (Some("order".into()), Some(text.clone()), vec![other]);
     assert_eq!(tables.keys(&KeyFilter::default()).await.unwrap().len(), 2);
@@ -92,7 +92,9 @@ async fn keys_are_found_by_text_or_job_and_released_only_for_that_job() {
 
     assert_eq!(tables.keys(&by_text).await.unwrap()[0].mode, Some(KeyMode::UntilStarted));
 
-    // An earlier version stores only the name.
+    // An earlier version stores only the name, which a debounce has too.
+    store.sql("delete from queuey_once").await;
+    let first = store.enqueue_unique(&Order(1), Unique::key(&text).debounce(HOUR, HOUR)).await.id();
     store.sql("update queuey_once set job_type = null, key_text = null, key_mode = null").await;
     let [key] = &tables.keys(&by_text).await.unwrap()[..] else { panic!("not one key") };
     assert_eq!((key.job_id, &key.key, tables.release(key).await.unwrap()), (first, &None, true));

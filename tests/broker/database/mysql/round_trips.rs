@@ -16,6 +16,6 @@ async fn no_mode_of_a_key_costs_a_further_round_trip() {
     let modes: [fn(Unique) -> Unique; 4] =
         [|key| key, Unique::until_started, |key| key.debounce(HOUR, HOUR), Unique::replace];
     for (number, mode) in modes.into_iter().enumerate() {
-        assert_eq!(of_new_outbox(&proxy, &pool, mode).await, 6, "mode {number}");
+        assert!(of_new_outbox(&proxy, &pool, mode).await <= 6, "mode {number}");
     }
 }

@@ -21,7 +21,6 @@ mod rows_and_keys;
 mod contention;
 mod round_trips;
 mod shortcuts;
-mod until_started;
 mod status;
 mod concurrency;
 mod crashes;

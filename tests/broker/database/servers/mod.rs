@@ -7,6 +7,7 @@ pub(crate) mod connections;
 pub(crate) mod contention;
 pub(crate) mod round_trips;
 pub(crate) mod until_started;
+pub(crate) mod merges;
 mod status;
 pub(crate) mod concurrency;
 pub(crate) mod extra;

@@ -10,6 +10,7 @@ use crate::{
     DB,
     all::until_started::{key, worker},
     jobs::{HOUR, MOMENT},
+    servers::merges::{LEVELS, begin},
     test_database::{Db, Store},
     tracked_application::{PATIENCE, Plain, Shop, Site},
 };
@@ -30,7 +31,6 @@ async fn writers_that_mix_modes_on_a_key_replace_each_other_without_a_deadlock()
         site.enqueue_keyed(&Plain(0), key(), EnqueueOptions::now()).await;
         let begin = async || {
             let mut tx = site.pool.begin().await.unwrap();
-            DB::run(&mut *tx, "/*M!110602 set innodb_snapshot_isolation = off */").await.unwrap();
             if shares_first {
                 jobs.outbox.enqueue_unique(&mut tx, &Plain(0), key()).await.unwrap();
             }
@@ -44,25 +44,55 @@ async fn writers_that_mix_modes_on_a_key_replace_each_other_without_a_deadlock()
             let replaced = site.count("queuey_once where name like 'replaced%' and expires_at > 0").await;
             site.count("queuey_outbox").await - replaced
         };
-        // On MySQL, only the first holder waits for the bystander's commit.
-        assert_eq!(left().await, 1 + usize::from(shares_first && DB::KIND == "mysql"));
+        // The bystander relies on the first holder.
+        assert_eq!(left().await, 1 + usize::from(shares_first));
         replace(site.pool.begin().await.unwrap()).await;
         assert_eq!(left().await, 1);
     }
 }
 
 /// Returns an open transaction that relies on the holder of the key.
-pub(crate) async fn share(site: &Site<DB>) -> Transaction<'static, DB> {
+async fn share(site: &Site<DB>) -> Transaction<'static, DB> {
     let mut tx = site.pool.begin().await.unwrap();
-    DB::run(&mut *tx, "/*M!110602 set innodb_snapshot_isolation = off */").await.unwrap();
     let job = outbox(site).await.enqueue_unique(&mut tx, &Plain(0), key()).await.unwrap();
     assert!(matches!(job, UniqueJob::Exists(_)));
     tx
 }
 
-pub(crate) async fn outbox(site: &Site<DB>) -> Outbox<Shop> {
+async fn outbox(site: &Site<DB>) -> Outbox<Shop> {
     let store = queuey_sqlx::Store::<Shop, DB>::without_relay(site.pool.clone(), site.backend.clone());
     store.await.unwrap().outbox
+}
+
+#[tokio::test]
+async fn other_modes_find_a_plain_holder_and_wait_for_no_sharer_but_its_run_does() {
+    for mode in ["replace", "debounce", "chosen id", "release"] {
+        let site = Site::new(Store::<DB>::shared().await).await;
+        let holder = site.enqueue_keyed(&Plain(0), key(), EnqueueOptions::now()).await.id();
+        let sharer = share(&site).await;
+        let outbox = outbox(&site).await;
+        let mut tx = begin(&site.pool, LEVELS[1]).await;
+        if mode == "release" {
+            assert!(outbox.release_unique::<Plain, _>(&mut tx, key()).await.unwrap());
+            assert!(!outbox.release_unique::<Plain, _>(&mut tx, key()).await.unwrap());
+        } else {
+            let later = EnqueueOptions::after(HOUR);
+            let (key, options) = match mode {
+                "replace" => (key().replace(), later),
+                "debounce" => (key().debounce(HOUR, HOUR), later),
+                _ => (key(), later.job_id(uuid::Uuid::max())),
+            };
+            let job = outbox.enqueue_unique_with(&mut tx, &Plain(1), key, options).await.unwrap();
+            assert_eq!(job == UniqueJob::Exists(holder), mode != "replace", "{mode}");
+        }
+        tx.commit().await.unwrap();
+        site.publish().await;
+        let mut worker = worker(&site).await;
+        until("the job waits", || worker.running.stats().requeued > 0).await;
+        assert!(worker.is_quiet(), "{mode}");
+        sharer.commit().await.unwrap();
+        assert_eq!(worker.next().await.ctx.job_id, holder, "{mode}");
+    }
 }
 
 #[tokio::test]
@@ -78,7 +108,7 @@ async fn writers_that_share_a_key_release_it_without_a_deadlock() {
     };
     let [one, other] = [share(&site).await, share(&site).await];
     let (first, second) = tokio::join!(release(one), release(other));
-    assert_ne!(first, second);
+    assert!(first || second);
     let next = site.enqueue_keyed(&Plain(0), key(), EnqueueOptions::now()).await;
     assert!(matches!(next, UniqueJob::Enqueued(_)));
 }
@@ -90,20 +120,11 @@ async fn writers_wait_neither_for_each_other_nor_keep_the_job_from_starting() {
         queuey_sqlx::Store::<Shop, DB>::without_relay(site.pool.clone(), site.backend.clone()).await.unwrap();
     let write = async || -> (Transaction<'_, DB>, UniqueJob) {
         let mut tx = site.pool.begin().await.unwrap();
-        DB::run(&mut *tx, "/*M!110602 set innodb_snapshot_isolation = off */").await.unwrap();
         let job = timeout(PATIENCE, jobs.outbox.enqueue_unique(&mut tx, &Plain(0), key())).await;
         (tx, job.expect("the writer doesn't wait").unwrap())
     };
     let (tx, first) = write().await;
     tx.commit().await.unwrap();
-    // An earlier holder has knocked, and a transaction still has the right to take the key next.
-    site.sql("insert into queuey_once (name, token, job_id, expires_at) \
-              select replace(name, 'unstarted', 'gate'), token, token, expires_at from queuey_once where expires_at > 0").await;
-    let gate = site.sql("select name from queuey_once where name like 'gate%'").await.concat();
-    let mut taker = site.pool.begin().await.unwrap();
-    DB::run(&mut *taker, &format!("select name from queuey_once where name = '{gate}' for update"))
-        .await
-        .unwrap();
     let ahead = [write().await, write().await];
     site.publish().await;
     let mut worker = worker(&site).await;
@@ -119,7 +140,6 @@ async fn writers_wait_neither_for_each_other_nor_keep_the_job_from_starting() {
     }
     assert_eq!(worker.next().await.ctx.job_id, first.id());
 
-    taker.rollback().await.unwrap();
     // The key is free, and its next holder has yet to commit.
     let (holder, _) = write().await;
     let (beside, second) = write().await;
@@ -133,8 +153,7 @@ async fn writers_wait_neither_for_each_other_nor_keep_the_job_from_starting() {
 
     // The holder in the snapshot of a transaction has started.
     write().await.0.commit().await.unwrap();
-    let mut late = site.pool.begin().await.unwrap();
-    DB::run(&mut *late, "select fact from facts").await.unwrap();
+    let mut late = begin(&site.pool, LEVELS[1]).await;
     site.publish().await;
     worker.next().await;
     let job = jobs.outbox.enqueue_unique(&mut late, &Plain(0), key()).await.unwrap();

@@ -96,7 +96,7 @@ fn changes() -> Vec<Change> {
         Change::Remove,
         Change::Hasten { ago: 0 },
         Change::ExpireChain,
-        Change::Lapse { state: JobState::Cancelled, reason: "late" },
+        Change::Lapse { state: JobState::Cancelled, reason: "late".into() },
     ]);
     all
 }
@@ -261,7 +261,7 @@ fn a_copy_waits_for_the_lease_and_a_redelivery_takes_over() {
 
 #[test]
 fn an_end_that_may_concern_only_a_duplicate_stops_no_other_copy() {
-    let lapse = Change::Lapse { state: JobState::Cancelled, reason: "late" };
+    let lapse = Change::Lapse { state: JobState::Cancelled, reason: "late".into() };
     for change in [end(None, JobState::Discarded), lapse, Change::Cancel(Cause::Tag { enqueued_at_ms: 0 }, 0)]
     {
         let mut row = waiting();

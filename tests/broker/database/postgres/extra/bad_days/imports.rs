@@ -2,63 +2,22 @@
 
 use queuey::{BoxFuture, prelude::*};
 use queuey_sqlx::{
-    Store as Jobs, Unique,
+    Store as Jobs,
     connection::{Connection, Rows, Statement},
 };
 use sqlx::{Postgres, Transaction};
 
 use crate::{
     all::extra::bad_days::{Rebuild, Refresh, TrackedRebuild, TrackedRefresh, jobs, site_with_store},
+    servers::merges::assert_one_digest_beside_an_import,
     test_database::Store,
     tracked_application::Shop,
 };
 
 #[tokio::test]
-async fn enqueues_of_free_keys_in_opposite_orders_wait_for_no_lock() {
-    let (site, store) = site_with_store(Store::<Postgres>::shared().await).await;
-    let enqueue = async |tx: &mut Transaction<'_, Postgres>, numbers| {
-        store.outbox.enqueue_many(tx, &jobs(numbers, Refresh)).await.unwrap();
-    };
-    let mut first = 0;
-    for level in ["read committed", "repeatable read"] {
-        for (count, was_released) in [(1, false), (1, true), (3, false), (3, true)] {
-            let [one, other] = [first..first + count, first + count..first + 2 * count];
-            first = other.end;
-            if was_released {
-                let mut tx = site.pool.begin().await.unwrap();
-                for job in jobs(one.start..other.end, Refresh) {
-                    let key = Unique::of_job(&job).unwrap();
-                    store.outbox.release_unique::<Refresh, _>(&mut tx, key).await.unwrap();
-                }
-                tx.commit().await.unwrap();
-            }
-            let begin = format!("begin isolation level {level}; set local lock_timeout = '1s'");
-            let mut left = site.pool.begin_with(sqlx::AssertSqlSafe(begin.clone())).await.unwrap();
-            let mut right = site.pool.begin_with(sqlx::AssertSqlSafe(begin)).await.unwrap();
-            enqueue(&mut left, one.clone()).await;
-            enqueue(&mut right, other.clone()).await;
-            enqueue(&mut left, other).await;
-            enqueue(&mut right, one).await;
-            left.rollback().await.unwrap();
-            right.commit().await.unwrap();
-            assert_eq!(site.count("queuey_outbox").await as u64, first, "{level} {count} {was_released}");
-        }
-    }
-}
-
-#[tokio::test]
-async fn a_large_import_takes_a_bounded_number_of_locks_and_a_connection_beside_it_adds_one_job() {
-    let (site, store) = site_with_store(Store::<Postgres>::shared().await).await;
-    let mut import = site.pool.begin().await.unwrap();
-    store.outbox.enqueue_many(&mut import, &jobs(0..3_000, Refresh)).await.unwrap();
-    let locks = "pg_locks where locktype = 'advisory' \
-        and database = (select oid from pg_database where datname = current_database())";
-    assert!((1..=1_024).contains(&site.count(locks).await));
-
-    let mut request = site.pool.begin().await.unwrap();
-    let ids = store.outbox.enqueue_many(&mut request, &jobs(0..2, Refresh)).await.unwrap();
-    assert_eq!(store.outbox.enqueue_many(&mut request, &jobs(0..2, Refresh)).await.unwrap(), ids);
-    assert_eq!(store.outbox.enqueue(&mut request, &Refresh(0)).await.unwrap(), ids[0]);
+async fn each_user_gets_one_digest_beside_an_import_through_a_pooler() {
+    let (site, _) = site_with_store(Store::<Postgres>::shared().await).await;
+    assert_one_digest_beside_an_import(&site, &site.pooler_url()).await;
 }
 
 /// A transaction with the number of its statements.

@@ -1,5 +1,4 @@
 //! Long transactions and backups slow only what they touch.
 
 mod imports;
-mod delayed_keys;
 mod backups;

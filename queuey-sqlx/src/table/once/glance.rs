@@ -1,0 +1,180 @@
+//! Reads the live rows of unique keys without a lock.
+
+use std::{collections::BTreeMap, iter, ops::RangeInclusive};
+
+use uuid::Uuid;
+
+use crate::{
+    Result,
+    database::{
+        Dialect, MAX_ROWS, Transaction, Value, Version, bulk::array, failure::Failure, record, series, values,
+    },
+    table::once::{keys::Holder, names::RowName},
+};
+
+/// The rows from one name to another.
+pub(crate) type Span = RangeInclusive<RowName>;
+
+/// Number of rows that PostgreSQL reads in one span. Without a limit, it would expect so many that it compiles the query.
+const MAX_SPAN_ROWS: usize = 100;
+
+/// The column that counts the knocks of the row `held`.
+const KNOCKS: &str = "(select count(*) from queuey_once knock \
+    where knock.name = concat('knock', substr(held.name, 10)) and knock.job_id = held.job_id)";
+
+/// The condition that neither a read nor a refused lock harms a transaction of MySQL, and that the refusal can be recognized.
+/// Oracle MySQL runs the first comment, and MariaDB the second.
+const IS_LENIENT_ON_MYSQL: &str = "'SERIALIZABLE' <> /*!80000 @@transaction_isolation */ /*M! @@tx_isolation */ \
+    and not @@innodb_rollback_on_timeout and @@lc_messages like 'en%'";
+
+/// The result of [`read`].
+#[derive(Default)]
+pub(crate) struct Glance {
+    pub(crate) rows: BTreeMap<RowName, SeenKey>,
+    pub(crate) isolation: Isolation,
+    /// The time, if the database, its tables and the isolation level allow a [`series`].
+    pub(crate) now: Option<i64>,
+}
+
+pub(crate) struct SeenKey {
+    pub(crate) holder: Holder,
+    /// True if the key lasts until a start, and its holder has knocked.
+    pub(crate) is_knocked: bool,
+}
+
+/// The price of trying to lock a row that a transaction has read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(crate) enum Isolation {
+    /// The try is harmless.
+    Lenient,
+    /// The try needs a savepoint, because it fails if the row has changed since the transaction's snapshot.
+    Snapshot,
+    /// The read or the try could make the transaction fail, or the database locks no rows.
+    #[default]
+    Strict,
+}
+
+/// The transactions in which a glance finds rows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reach {
+    UnlessStrict,
+    Always,
+}
+
+record! {
+    /// A row of the result. The last has no name, and describes the transaction.
+    struct Found {
+        name: String,
+        job_id: Option<Uuid>,
+        token: Option<Uuid>,
+        left_ms: i64,
+        queues: String,
+        due_in_ms: Option<i64>,
+        knocks: i64,
+    }
+}
+
+/// Reads the live rows in the spans. A glance takes the place of the probe for the tables' version.
+pub(crate) async fn read(tx: &mut Transaction<'_>, spans: &[Span], reach: Reach) -> Result<Glance> {
+    match tx.dialect {
+        Dialect::Postgres => read_on_postgres(tx, spans, reach).await,
+        Dialect::MySql => read_on_mysql(tx, spans, reach).await,
+        Dialect::Sqlite => Ok(Glance::default()),
+    }
+}
+
+/// Returns `true` if a glance can lead to a series.
+pub(crate) fn has_series(tx: &Transaction<'_>) -> bool {
+    tx.dialect == Dialect::Postgres
+}
+
+async fn read_on_mysql(tx: &mut Transaction<'_>, spans: &[Span], reach: Reach) -> Result<Glance> {
+    let mut glance = Glance::default();
+    let is_assumed = tx.assume(Version::V2);
+    if !tx.has(Version::V2).await? {
+        return Ok(glance);
+    }
+    let may_read = if reach == Reach::Always { "true" } else { IS_LENIENT_ON_MYSQL };
+    for spans in spans.chunks(MAX_ROWS) {
+        // Each number of spans takes a place in the connection's cache of statements.
+        let count = spans.len().next_power_of_two();
+        let bounds = spans.iter().cycle().take(count).flat_map(|span| [*span.start(), *span.end()]);
+        let in_spans = Vec::from_iter(iter::repeat_n("name between ? and ?", count)).join(" or ");
+        let sql = format!(
+            "select name, job_id, token, expires_at - NOW_MS, queues, due_at - NOW_MS, {KNOCKS} \
+             from queuey_once held force index (primary) where ({in_spans}) and expires_at > NOW_MS and {may_read} \
+             union all select '', '', '', 0, '', null, 0 from dual where {IS_LENIENT_ON_MYSQL}"
+        );
+        match tx.query(&sql, &Vec::from_iter(bounds.map(Value::from))).await {
+            Err(error) if is_assumed && Failure::of(&error) == Failure::MissingColumn => {
+                tx.refute(Version::V2);
+                break;
+            }
+            found => {
+                if glance.add(found?).is_some() {
+                    glance.isolation = Isolation::Lenient;
+                }
+            }
+        }
+    }
+    Ok(glance)
+}
+
+async fn read_on_postgres(tx: &mut Transaction<'_>, spans: &[Span], reach: Reach) -> Result<Glance> {
+    let level = "current_setting('transaction_isolation')";
+    let may_read =
+        if reach == Reach::Always { "true".to_owned() } else { format!("{level} <> 'serializable'") };
+    // The subqueries hide the number of spans, for which the server would compile the query too. The sources of the last
+    // row seem large without their parameters, so the server replans each call. A plan that was cached for a small table
+    // would scan it for each key of a large transaction.
+    let sql = format!(
+        "select name, job_id, token, expires_at - NOW_MS, to_jsonb(held) ->> 'queues', \
+           (to_jsonb(held) ->> 'due_at')::bigint - NOW_MS, {KNOCKS} \
+         from unnest((select ?::text[]), (select ?::text[])) span (low, high), lateral ( \
+           select * from queuey_once where name between low and high and expires_at - NOW_MS > 0 \
+           order by name limit {MAX_SPAN_ROWS}) held \
+         where {may_read} \
+         union all select '', '', '', NOW_MS, {level}, case when {} then 1::bigint end, 0 \
+         from generate_series(1, ?::bigint) a, generate_series(1, ?::bigint) b",
+        tx.version_test(&series::VERSIONS)
+    );
+    let lows = array(spans.iter().map(|span| *span.start()));
+    let highs = array(spans.iter().map(|span| *span.end()));
+    let mut glance = Glance::default();
+    let last = glance.add(tx.query(&sql, &values![lows, highs, 1_i64, 1_i64]).await?);
+    let Some(Found { left_ms: now, queues: level, due_in_ms: has_versions, .. }) = last else {
+        return Ok(glance);
+    };
+    glance.isolation = match &*level {
+        "serializable" => Isolation::Strict,
+        "repeatable read" => Isolation::Snapshot,
+        _ => Isolation::Lenient,
+    };
+    if has_versions.is_some() {
+        series::learn_versions(tx);
+        glance.now = (glance.isolation == Isolation::Lenient).then_some(now);
+    }
+    Ok(glance)
+}
+
+impl Glance {
+    /// Returns the rows in some spans.
+    pub(crate) fn within(&self, spans: Vec<Span>) -> impl Iterator<Item = (RowName, &SeenKey)> {
+        spans.into_iter().flat_map(|span| self.rows.range(span)).map(|(name, seen)| (*name, seen))
+    }
+
+    pub(crate) fn holder(&self, name: RowName) -> Option<&Holder> {
+        self.rows.get(&name).map(|seen| &seen.holder)
+    }
+
+    /// Adds the rows of a result, and returns the one without a name.
+    fn add(&mut self, mut found: Vec<Found>) -> Option<Found> {
+        let last = found.extract_if(.., |row| row.name.is_empty()).last();
+        for Found { name, job_id, token, left_ms, queues, due_in_ms, knocks } in found {
+            let holder = Holder { job_id: job_id.unwrap_or_default(), token, left_ms, queues, due_in_ms };
+            let seen = SeenKey { holder, is_knocked: knocks > 0 };
+            self.rows.extend(RowName::of_text(&name).map(|name| (name, seen)));
+        }
+        last
+    }
+}

@@ -1,0 +1,70 @@
+//! The rows which say that no further enqueue may rely on the holder of a locked key.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use uuid::Uuid;
+
+use crate::{
+    Result,
+    database::{MAX_ROWS, Transaction},
+    table::{
+        once::{
+            claims,
+            claims::OwnRow,
+            keys::Holder,
+            names::{Purpose, RowName},
+            unique_keys::{KeyChange, change_unless_locked},
+        },
+        time::duration_of,
+    },
+};
+
+/// Lifetime of the knock of an unstarted job, which knocks again whenever it returns.
+const KNOCK_LIFETIME: Duration = Duration::from_secs(300);
+
+/// Records that jobs wait to release their keys. Leaves out the rows that are locked, or that say so already.
+pub(crate) async fn knock(tx: &mut Transaction<'_>, blocked: &[KeyChange]) -> Result<()> {
+    let releases = || blocked.iter().filter(|change| change.effect.ends_key());
+    let names = releases().flat_map(|change| [change.name, change.name.with_purpose(Purpose::Knock)]);
+    let existing = claims::read(tx, &Vec::from_iter(names)).await?;
+    let mut rows = BTreeMap::new();
+    for &KeyChange { name: key, job_id, .. } in releases() {
+        let Some(holder) = existing.get(&key).filter(|holder| holder.job_id == job_id) else { continue };
+        // An ended job doesn't return to knock again.
+        let lifetime =
+            if key.has_purpose(Purpose::Unique) { duration_of(holder.left_ms) } else { KNOCK_LIFETIME };
+        let token = holder.token.unwrap_or_default();
+        let name = key.with_purpose(Purpose::Knock);
+        if !existing.get(&name).is_some_and(|row| row.is_knock_of(holder)) {
+            rows.insert(name, OwnRow { name, token, job_id, lifetime, mark: None });
+        }
+    }
+    let unlocked = claims::lock_unlocked(tx, &Vec::from_iter(rows.keys().copied())).await?;
+    rows.retain(|name, _| unlocked.contains_key(name) || !existing.contains_key(name));
+    claims::overwrite(tx, &Vec::from_iter(rows.into_values())).await
+}
+
+/// Releases the keys that last until their jobs' end, and whose jobs have knocked. Earlier releases would take those for held.
+pub(crate) async fn release_knocked(tx: &mut Transaction<'_>) -> Result<()> {
+    if !tx.dialect.locks_rows() {
+        return Ok(());
+    }
+    let sql = format!(
+        "select name, job_id from queuey_once knock where name >= 'knock' and name < 'knocl' \
+         and token = (select token from queuey_once held where held.name = concat('unique', substr(knock.name, 6))) \
+         order by name limit {MAX_ROWS}"
+    );
+    let knocks: Vec<(RowName, Uuid)> = tx.query(&sql, &[]).await?;
+    let release =
+        |(knock, job_id): (RowName, Uuid)| KeyChange::release(knock.with_purpose(Purpose::Unique), job_id);
+    let releases = knocks.into_iter().map(release).collect();
+    change_unless_locked(tx, releases).await.map(drop)
+}
+
+/// Reads the knock of a key. A database that locks no rows has none.
+pub(crate) async fn read_knock(tx: &mut Transaction<'_>, key: RowName) -> Result<Option<Holder>> {
+    if !tx.dialect.locks_rows() {
+        return Ok(None);
+    }
+    Ok(claims::read(tx, &[key.with_purpose(Purpose::Knock)]).await?.into_values().next())
+}
