@@ -29,7 +29,7 @@ async fn start_read_only_server(primary: &Store<MySql>) -> DatabaseServer {
     let sql = if is_mariadb(&primary.pool).await {
         // MariaDB has no setting that binds a user with global privileges.
         let user = format!("create user root@localhost; grant all on {name}.* to root@localhost");
-        format!("{} {user}; set global read_only = on", mariadb_grant_tables())
+        format!("{} {user}; set global read_only = on", mariadb_grant_tables(&primary.pool).await)
     } else {
         "set global super_read_only = on".to_owned()
     };

@@ -18,7 +18,8 @@ async fn writers_pass_a_migration_that_waits() {
 #[tokio::test]
 async fn grants_on_the_tables_suffice_for_a_store() {
     let store = Store::<MySql>::dedicated().await;
-    let set_up = if is_mariadb(&store.pool).await { mariadb_grant_tables() } else { String::new() };
+    let set_up =
+        if is_mariadb(&store.pool).await { mariadb_grant_tables(&store.pool).await } else { String::new() };
     let database = &store.sql("select database()").await[0];
     let grants = String::from_iter(["outbox", "once", "schema", "jobs", "groups", "cursors"].map(|table| {
         format!("; grant select, insert, update, delete on {database}.queuey_{table} to app@localhost")

@@ -14,7 +14,8 @@ async fn a_denial_in_another_language_is_recognized() {
     let mut store = Store::<MySql>::dedicated().await;
     store.sql("delete from queuey_schema").await;
     let database = store.sql("select database()").await.remove(0);
-    let mut script = if is_mariadb(&store.pool).await { mariadb_grant_tables() } else { String::new() };
+    let mut script =
+        if is_mariadb(&store.pool).await { mariadb_grant_tables(&store.pool).await } else { String::new() };
     script += "create user app@localhost";
     for table in ["outbox", "once", "schema", "jobs", "groups", "cursors"] {
         script += &format!("; {USE_ROWS} on {database}.queuey_{table} to app@localhost");
