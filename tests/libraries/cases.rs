@@ -162,7 +162,6 @@ async fn each_mode_of_a_unique_key_holds<DB: Db>(app: App<DB>) {
 async fn a_locked_key_gives_a_further_job<DB: Db>(app: App<DB>) {
     let enqueue = async |priority| {
         let mut tx = app.begin().await;
-        tx.connection().script("/*M!110602 set innodb_snapshot_isolation = off */".to_owned()).await.unwrap();
         let options = EnqueueOptions::now().priority(priority);
         let job = app
             .store
@@ -180,6 +179,18 @@ async fn a_locked_key_gives_a_further_job<DB: Db>(app: App<DB>) {
     }
     open.end(DB::KIND == "sqlite").await;
     assert_eq!(app.run().await, ["a", "a"]);
+    if DB::KIND == "postgres" {
+        // The holder in the snapshot of a transaction has started.
+        enqueue(0).await.end(true).await;
+        let mut tx = app.begin().await;
+        let snapshot = "set transaction isolation level repeatable read; select from queuey_once";
+        tx.connection().script(snapshot.to_owned()).await.unwrap();
+        let runs = app.run().await;
+        let key = Unique::key(0).until_started();
+        app.store.on(&mut *tx.connection()).enqueue_unique(&note("b"), key).await.unwrap();
+        tx.end(true).await;
+        assert!([runs, app.run().await].concat().contains(&"b".to_owned()));
+    }
 }
 
 async fn a_refused_group_leaves_nothing_and_the_next_one_runs<DB: Db>(app: App<DB>) {

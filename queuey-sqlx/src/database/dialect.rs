@@ -65,6 +65,10 @@ const IDLE_ENQUEUE_SECONDS: u64 = 60;
 /// than the batch.
 const BY_INDEX: [&str; 4] = ["enable_seqscan", "enable_bitmapscan", "enable_sort", "jit"];
 
+/// The start of a statement that may lock rows which have changed since the transaction's snapshot. By default, MariaDB from
+/// 11.6.2 would roll the transaction back with error 1020. Other servers skip the comment.
+const PAST_SNAPSHOT: &str = "/*M!110602 set statement innodb_snapshot_isolation = off for */ ";
+
 impl Mode {
     pub(crate) const WRITE: Mode = Mode::Write(LockWait::Full);
 }
@@ -207,6 +211,20 @@ impl Dialect {
         numbered
     }
 
+    /// Adapts one statement to the application's transaction, whose own statements keep their isolation.
+    pub(super) fn as_guest(self, statement: String) -> String {
+        if self == Dialect::MySql { format!("{PAST_SNAPSHOT}{statement}") } else { statement }
+    }
+
+    /// Does the same for each statement of a script that reads or changes rows. Its literals must have no semicolon.
+    pub(super) fn script_as_guest(self, script: &str) -> String {
+        let adapt = |statement: &str| match statement.split_whitespace().next() {
+            Some("select" | "insert" | "update" | "delete") => self.as_guest(statement.to_owned()),
+            _ => statement.to_owned(),
+        };
+        script.split_inclusive(';').map(adapt).collect()
+    }
+
     /// Returns the expression for the milliseconds since the Unix epoch. It is constant within a statement.
     fn now_ms(self) -> Cow<'static, str> {
         match self {
@@ -272,4 +290,19 @@ fn begin_on_mysql(wait: LockWait, idle_seconds: u64) -> String {
          wait_timeout = {idle_seconds}, innodb_lock_wait_timeout = {wait}; \
          set transaction isolation level read committed; begin"
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_statements_on_rows_of_mysql_pass_the_snapshot() {
+        let script = "savepoint a; delete from b;update c set d = 1;";
+        assert_eq!(
+            Dialect::MySql.script_as_guest(script),
+            format!("savepoint a;{PAST_SNAPSHOT} delete from b;{PAST_SNAPSHOT}update c set d = 1;")
+        );
+        assert_eq!(Dialect::Postgres.script_as_guest(script), script);
+    }
 }

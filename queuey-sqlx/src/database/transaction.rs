@@ -145,7 +145,9 @@ impl<'a> Transaction<'a> {
             let sql = self.dialect.translate(sql);
             match &mut self.link {
                 Link::Own(own) => own.script(&sql).await,
-                Link::Application(connection) => connection.script(sql).await.map_err(explain),
+                Link::Application(connection) => {
+                    connection.script(self.dialect.script_as_guest(&sql)).await.map_err(explain)
+                }
             }
         })
     }
@@ -180,7 +182,7 @@ impl<'a> Transaction<'a> {
         values: &'f [Value<'_>],
     ) -> BoxFuture<'f, Result<u64>> {
         Box::pin(async move {
-            let sql = self.dialect.translate(sql);
+            let sql = self.statement(sql);
             self.call(values, |connection, values| connection.execute(Statement { sql, values, is_cached }))
                 .await
         })
@@ -257,7 +259,7 @@ impl<'a> Transaction<'a> {
                     .fetch_script(&self.dialect.translate(&check_on_postgres(sql, values)), false)
                     .await;
             }
-            let sql = self.dialect.translate(sql);
+            let sql = self.statement(sql);
             match &mut self.link {
                 Link::Own(own) if own.has_unsent() && values.is_empty() => {
                     own.fetch_script(&sql, false).await
@@ -270,6 +272,12 @@ impl<'a> Transaction<'a> {
                 }
             }
         })
+    }
+
+    /// Returns the text that the server gets for one statement.
+    fn statement(&self, sql: &str) -> String {
+        let sql = self.dialect.translate(sql);
+        if self.is_own() { sql } else { self.dialect.as_guest(sql) }
     }
 
     async fn call<T>(

@@ -22,6 +22,7 @@ mod failover;
 mod migration;
 mod schemas;
 mod addresses;
+mod snapshots;
 
 use fixtures::*;
 
