@@ -1,4 +1,4 @@
-//! Adds the remedy to the error of a statement whose table is missing.
+//! Adds the remedy to the error of a statement whose table is missing, or whose SQLite file is locked.
 
 use std::{borrow::Cow, error::Error as StdError, fmt};
 
@@ -9,11 +9,23 @@ use crate::{Error, database::failure::Failure};
 const STATUS_TABLES: [&str; 3] = ["queuey_jobs", "queuey_groups", "queuey_cursors"];
 const OUTBOX_TABLES: [&str; 2] = ["queuey_outbox", "queuey_once"];
 
-const ADVICE: &str = "connect to the database of the store, on PostgreSQL with the same search path, or run `queuey outbox migrate` \
-                      if queuey has no tables yet";
+const TABLE_ADVICE: &str = "connect to the database of the store, on PostgreSQL with the same search path, or run `queuey outbox migrate` \
+                            if queuey has no tables yet";
 
-/// Converts the error of a statement. For a missing table of the outbox, only the error's text changes.
+/// SQLite reports an expired busy timeout with the same code, so the advice names its condition.
+const LOCK_ADVICE: &str = "if the transaction reads before it writes, start it with `begin immediate`, as `store.begin()` does \
+                           with the store's option `immediate_transactions(true)`";
+
+/// Converts the error of a statement in the application's transaction. For a locked file, only the error's text changes.
 pub(super) fn explain(error: Error) -> Error {
+    if Failure::of(&error) == Failure::Locked && error.to_string().contains("database is locked") {
+        return advise(error, LOCK_ADVICE);
+    }
+    explain_missing_table(error)
+}
+
+/// Converts the error of any statement. For a missing table of the outbox, only the error's text changes.
+pub(super) fn explain_missing_table(error: Error) -> Error {
     if Failure::of(&error) != Failure::MissingTable {
         return error;
     }
@@ -24,22 +36,29 @@ pub(super) fn explain(error: Error) -> Error {
     if !OUTBOX_TABLES.iter().any(|table| text.contains(table)) {
         return error;
     }
+    advise(error, TABLE_ADVICE)
+}
+
+fn advise(error: Error, advice: &'static str) -> Error {
     match error {
         Error::Database(sqlx::Error::Database(refusal)) => {
-            sqlx::Error::Database(Box::new(Advised(refusal))).into()
+            sqlx::Error::Database(Box::new(Advised { refusal, advice })).into()
         }
-        Error::Library(error) => Error::Library(error.with_advice(ADVICE)),
+        Error::Library(error) => Error::Library(error.with_advice(advice)),
         other => other,
     }
 }
 
-/// The server's refusal, which prints with the [`ADVICE`]. A downcast still finds the type of the driver.
+/// The server's refusal, which prints with a remedy. A downcast still finds the type of the driver.
 #[derive(Debug)]
-struct Advised(Box<dyn DatabaseError>);
+struct Advised {
+    refusal: Box<dyn DatabaseError>,
+    advice: &'static str,
+}
 
 impl fmt::Display for Advised {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {ADVICE}", self.0)
+        write!(f, "{}: {}", self.refusal, self.advice)
     }
 }
 
@@ -47,26 +66,26 @@ impl StdError for Advised {}
 
 impl DatabaseError for Advised {
     fn message(&self) -> &str {
-        self.0.message()
+        self.refusal.message()
     }
 
     fn code(&self) -> Option<Cow<'_, str>> {
-        self.0.code()
+        self.refusal.code()
     }
 
     fn kind(&self) -> ErrorKind {
-        self.0.kind()
+        self.refusal.kind()
     }
 
     fn as_error(&self) -> &(dyn StdError + Send + Sync + 'static) {
-        self.0.as_error()
+        self.refusal.as_error()
     }
 
     fn as_error_mut(&mut self) -> &mut (dyn StdError + Send + Sync + 'static) {
-        self.0.as_error_mut()
+        self.refusal.as_error_mut()
     }
 
     fn into_error(self: Box<Self>) -> Box<dyn StdError + Send + Sync + 'static> {
-        self.0.into_error()
+        self.refusal.into_error()
     }
 }

@@ -15,7 +15,7 @@ use crate::{
         dialect::{Dialect, Mode},
         driver::Pooled,
         failure::{Failure, TIMEOUT, within},
-        missing_tables::explain,
+        missing_tables::explain_missing_table,
         pool::Pool,
     },
 };
@@ -112,7 +112,7 @@ impl<'a> OwnLink<'a> {
             );
         };
         let reply = send(&mut **pooled, values);
-        let result = within(self.time_limit, async { reply.await.map_err(explain) }).await;
+        let result = within(self.time_limit, async { reply.await.map_err(explain_missing_table) }).await;
         if let Err(error) = &result
             && matches!(Failure::of(error), Failure::Timeout | Failure::ReadOnly)
         {

@@ -63,13 +63,15 @@ impl Pool {
         self.supply.limit.report_to(backend);
     }
 
-    /// Begins a transaction of the application on `pool`, which this handle wraps.
+    /// Begins a transaction of the application on `pool`, which this handle wraps. Only SQLite has immediate transactions.
     pub(crate) async fn begin_on<DB: Database>(
         &self,
         pool: &sqlx::Pool<DB>,
+        is_immediate: bool,
     ) -> sqlx::Result<sqlx::Transaction<'static, DB>> {
         let connection = self.supply.acquire_with(self.need, || Box::pin(pool.acquire())).await?;
-        sqlx::Transaction::begin(connection, None).await
+        let statement = (is_immediate && self.dialect() == Dialect::Sqlite).then_some("begin immediate");
+        sqlx::Transaction::begin(connection, statement.map(sqlx::SqlStr::from_static)).await
     }
 
     pub(crate) fn is_closed(&self) -> bool {

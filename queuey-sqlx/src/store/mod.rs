@@ -110,6 +110,7 @@ pub struct Store<Q, DB: Database> {
     declaring: Arc<Mutex<JoinSet<()>>>,
     /// True once the log has named a connection of SQLite that has no busy timeout.
     has_advised: Arc<AtomicBool>,
+    begins_immediately: bool,
 }
 
 impl<Q: QueueSet, DB: Database> Store<Q, DB> {
@@ -177,6 +178,7 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
             relay: Some(Relay::on(shared, backend).queues::<Q>()),
             pool,
             waits_for_broker: true,
+            begins_immediately: false,
         }
     }
 
@@ -198,6 +200,8 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
 
     /// Begins a transaction on the pool. If the server refuses a further connection, it takes the next one that becomes idle.
     ///
+    /// On SQLite, a transaction that reads before it writes needs [`immediate_transactions`](StoreBuilder::immediate_transactions).
+    ///
     /// # Errors
     ///
     /// The errors of `sqlx::Pool::begin`.
@@ -209,7 +213,8 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     pub async fn begin(&self) -> sqlx::Result<sqlx::Transaction<'static, DB>> {
         let pool = self.pool.clone();
         let shared = self.tracker.statuses.pool.clone();
-        tokio::spawn(async move { shared.begin_on(&pool).await })
+        let is_immediate = self.begins_immediately;
+        tokio::spawn(async move { shared.begin_on(&pool, is_immediate).await })
             .await
             .map_err(|_| sqlx::Error::WorkerCrashed)?
     }
@@ -275,6 +280,7 @@ pub struct StoreBuilder<Q, DB: Database> {
     tracker: Tracker<DB>,
     relay: Option<Relay<DB>>,
     waits_for_broker: bool,
+    begins_immediately: bool,
 }
 
 impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
@@ -328,14 +334,33 @@ impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
         StoreBuilder { waits_for_broker, ..self }
     }
 
+    /// Sets whether [`Store::begin`] runs `begin immediate` on SQLite. Other databases ignore it. Default: `false`.
+    ///
+    /// Without it, a transaction that reads before it writes fails with "database is locked" if a relay, a worker or another
+    /// request writes in between. With it, each transaction waits for the other writers at its start, up to the busy timeout.
+    ///
+    /// Such a transaction blocks all writers until it ends, even if it only reads. Begin a long read with
+    /// `store.pool.begin()`, which stays deferred.
+    pub fn immediate_transactions(self, begins_immediately: bool) -> Self {
+        StoreBuilder { begins_immediately, ..self }
+    }
+
     /// Migrates the tables, declares the queues, and starts the relay.
     ///
     /// # Errors
     ///
     /// The errors of [`migrate`] and of [`Producer::new`], and [`Error::ScopeTooLong`].
     pub async fn start(self) -> Result<Store<Q, DB>> {
-        let StoreBuilder { pool, mut outbox, producer, once, mut tracker, mut relay, waits_for_broker } =
-            self;
+        let StoreBuilder {
+            pool,
+            mut outbox,
+            producer,
+            once,
+            mut tracker,
+            mut relay,
+            waits_for_broker,
+            begins_immediately,
+        } = self;
         if outbox.scope_name().chars().count() > MAX_SCOPE_CHARACTERS {
             return Err(Error::ScopeTooLong);
         }
@@ -361,7 +386,17 @@ impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
         }
         outbox.stream = relay.as_ref().and_then(|relay| relay.stream_of::<Q>(outbox.scope_name()));
         let relay = Arc::new(Mutex::new(relay.as_ref().map(Relay::spawn)));
-        Ok(Store { pool, outbox, producer, once, tracker, relay, declaring, has_advised: Arc::default() })
+        Ok(Store {
+            pool,
+            outbox,
+            producer,
+            once,
+            tracker,
+            relay,
+            declaring,
+            has_advised: Arc::default(),
+            begins_immediately,
+        })
     }
 }
 

@@ -10,6 +10,7 @@ mod all;
 
 mod status;
 mod relays;
+mod transactions;
 pub(crate) mod operators;
 mod addresses;
 
