@@ -44,7 +44,7 @@ impl<Q: QueueSet> Outbox<Q> {
     ) -> Result<()> {
         let span = self.trace(jobs);
         let rows = rows_of(jobs, delay, max_size)?;
-        outbox::insert(tx, &rows, self.scope_name(), self.is_polled()).instrument(span).await
+        outbox::insert(tx, &rows, self.scope_name(), self.is_polled(delay)).instrument(span).await
     }
 
     /// Adds a unique job if its key and its id are free. After `false`, it has at most locked the key.
@@ -67,7 +67,7 @@ impl<Q: QueueSet> Outbox<Q> {
         inserts.extend(outbox::insert_of(&[row], self.scope_name()));
 
         let wanted = inserts.iter().map(|insert| insert.rows).sum();
-        let comment = outbox::comment(self.is_polled());
+        let comment = outbox::comment(self.is_polled(enqueue.delay()));
         let written = series::run(tx, comment, inserts).instrument(span).await?;
         if written < wanted {
             for name in names.iter().take(written) {
@@ -86,7 +86,7 @@ impl<Q: QueueSet> Outbox<Q> {
         let span = self.trace(&mut jobs);
         let rows = rows_of(&jobs, delay, self.max_job_size)?;
         let Some(now) = outbox::time_for_series(tx, &rows).await? else {
-            outbox::insert(tx, &rows, self.scope_name(), self.is_polled()).instrument(span).await?;
+            outbox::insert(tx, &rows, self.scope_name(), self.is_polled(delay)).instrument(span).await?;
             return record_enqueued(tx, &jobs, None).await;
         };
         let statuses = Enqueued::of(&jobs);
@@ -94,18 +94,18 @@ impl<Q: QueueSet> Outbox<Q> {
         inserts.extend(statuses.inserts_if_free(now, NewTags::default()));
 
         let wanted = inserts.iter().map(|insert| insert.rows).sum();
-        if series::run(tx, outbox::comment(self.is_polled()), inserts).instrument(span).await? < wanted {
+        if series::run(tx, outbox::comment(self.is_polled(delay)), inserts).instrument(span).await? < wanted {
             statuses.complete(tx, now).await?;
         }
         Ok(())
     }
 
     /// Counts an insert, and returns `true` if a relay of this process polls for it.
-    fn is_polled(&self) -> bool {
+    fn is_polled(&self, delay: Duration) -> bool {
         if let Some(has_enqueued) = &self.has_enqueued {
             has_enqueued.store(true, Relaxed);
         }
-        self.stream.as_ref().is_some_and(|stream| stream.join())
+        self.stream.as_ref().is_some_and(|stream| stream.join(delay))
     }
 
     /// Stores the caller's trace context in jobs, and returns the span of their enqueue.

@@ -166,7 +166,10 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     /// Ends the transaction, and wakes the store's relay unless the database does.
     async fn finish_enqueue<T>(&self, tx: Transaction<'_>, result: Result<T>) -> Result<T> {
         let added = tx.finish(result).await?;
-        if self.outbox.stream.is_none()
+        if let Some(stream) = &self.outbox.stream {
+            stream.on_commit();
+        }
+        if self.outbox.stream.as_ref().is_none_or(|stream| !stream.has_poller())
             && let Some(relay) = &*self.relay.lock()
         {
             relay.wake();

@@ -193,8 +193,12 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
 
     /// Starts `relay` for a store that has none, for example on a connection of its own.
     #[must_use]
-    pub fn with_relay<B: Backend + ?Sized>(self, relay: &Relay<DB, B>) -> Self {
-        self.relay.lock().get_or_insert_with(|| relay.spawn());
+    pub fn with_relay<B: Backend + ?Sized>(mut self, relay: &Relay<DB, B>) -> Self {
+        self.relay.lock().get_or_insert_with(|| {
+            let relay = relay.with_own_stream();
+            self.outbox.stream = relay.stream_of::<Q>(self.outbox.scope_name());
+            relay.spawn()
+        });
         self
     }
 

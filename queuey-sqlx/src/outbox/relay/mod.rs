@@ -94,8 +94,10 @@ const LAST_STATEMENT_TIMEOUT: Duration = Duration::from_secs(1);
 ///
 /// - Of the relays with the same scope, queues, virtual host, `listen` and `poll_interval`, one *leads*: it listens, polls, counts the
 ///   delayed rows, applies the deadlines of groups and deletes old rows. The others check for due rows at least once a second and
-///   within 100 ms of an enqueue of their own store, and help if the leader leaves some. Their count of the delayed rows comes
+///   soon after an enqueue of their own store, and help if the leader leaves some. Their count of the delayed rows comes
 ///   from the leader, so it can be twice as old as their other gauges.
+/// - Without notifications, a relay polls 20, 80 and 320 ms after an enqueue of its own store, and so on up to the poll interval.
+///   After eight empty polls in a row, as during an import, the first pause is 250 ms until a poll finds a row.
 /// - Another relay leads within 1 s of the leader's stop, within 3 s if it has lost its broker, and within 7 s if it has vanished.
 /// - A relay that has lost its broker keeps its current rows until their publish times out, and leaves further rows to other relays.
 /// - A queue that stops confirming delays the other queues once, by the backend's `publish_timeout`, or by `blocked_timeout` in an alarm.
@@ -107,6 +109,7 @@ const LAST_STATEMENT_TIMEOUT: Duration = Duration::from_secs(1);
 /// - If the `LISTEN` connection is quiet for 10 s, the relay tests it, and replaces it if the test fails.
 /// - `NOTIFY` serializes the commits of PostgreSQL, so a store with a relay leaves it out if enqueues are less than 2 ms apart. Such
 ///   a job waits after its commit for 10 ms, or for as long as its transaction has stayed open, up to the poll interval.
+///   After eight empty polls in a row, the enqueues notify again.
 /// - With the default `retry_pause`, the longest wait of a failing row is 256 s. The waits of a job with an order key
 ///   don't grow, and it is set aside after 512 tries.
 #[must_use = "a relay is started by `spawn()`"]
@@ -365,7 +368,12 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     pub(crate) fn stream_of<Q: QueueSet>(&self, scope: &str) -> Option<Arc<Stream>> {
         let takes_queues =
             self.own_labels().is_none_or(|own| Q::all().iter().all(|it| own.contains(&label(it.name()))));
-        (self.can_listen() && takes_queues && *self.scope == *scope).then(|| self.stream.clone())
+        (takes_queues && *self.scope == *scope).then(|| self.stream.clone())
+    }
+
+    /// Returns a clone that shares its stream with no other relay.
+    pub(crate) fn with_own_stream(&self) -> Self {
+        Relay { stream: Arc::default(), ..self.clone() }
     }
 
     fn can_listen(&self) -> bool {

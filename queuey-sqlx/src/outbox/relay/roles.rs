@@ -20,7 +20,10 @@ use crate::{
         failure::{Failure, is_outage, within},
         transact,
     },
-    outbox::relay::{Relay, lanes::Pace},
+    outbox::{
+        relay::{Relay, lanes::Pace},
+        stream::FIRST_CHECK,
+    },
     table::{
         leaders,
         leaders::{Abilities, Candidate, Claim, Outlook},
@@ -36,10 +39,7 @@ const RENEWAL_INTERVAL: Duration = Duration::from_secs(2);
 /// Longest interval of a follower's checks. A leader that has vanished delays a job by no more than this.
 const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Time from an enqueue to the first check of a follower. Most transactions have committed by then.
-const FIRST_CHECK: Duration = Duration::from_millis(20);
-
-/// The same time if the leader hears of the commit, and has usually published the job.
+/// Time from an enqueue to the first check of a follower if the leader hears of the commit, and has usually published the job.
 const FIRST_CHECK_OF_HEARD: Duration = Duration::from_millis(100);
 
 /// Time for which a follower leaves a due row to a leader that hears of commits. Under load, some row is always due, and
@@ -174,6 +174,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             leaders::check(tx, self.state.candidate, has_broker, &selection, from).await
         });
         let outlook = checking.await?;
+        self.stream.on_poll(outlook.longest_wait.is_some());
         self.state.leader_hears.store(outlook.leader_hears_commits, Relaxed);
         self.state.position.lock().on_poll(from, outlook.first_due_at, began);
         Ok(outlook)

@@ -20,7 +20,7 @@ use crate::{
             Relay,
             lanes::{Pace, Task},
         },
-        stream::STREAM_INTERVAL,
+        stream::{FIRST_CHECK, Poller, STREAM_INTERVAL},
     },
     table::{jobs, once, outbox, outbox::dead_rows},
 };
@@ -39,23 +39,27 @@ const NO_BROKER: &str = "the relay has no connection to the broker, and leaves i
 impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     pub(super) async fn run_main(&self, stop: &CancellationToken) {
         let [main, sides @ ..] = &self.state.wake;
-        let poller = self.stream.add_poller();
+        let poller = self.can_listen().then(|| self.stream.add_poller());
         let mut search_limit = TIMEOUT;
         while !stop.is_cancelled() {
             let has_more = self.run_batch(&Task::Main, &mut search_limit, stop).await;
             sides.iter().for_each(Notify::notify_one);
             if !has_more {
+                // A follower's checks have their own task.
+                let checks = self.role() != Role::Follower && !self.state.hears.load(Relaxed);
                 let woken = async {
                     tokio::select! {
                         () = main.notified() => {}
                         () = self.stream.wake.notified() => {}
+                        () = self.stream.until_next_check(self.poll_interval, FIRST_CHECK), if checks => {}
                     }
                 };
-                stop.run_until_cancelled(timeout(self.pause().min(poller.pause()), woken)).await;
+                let pause = self.pause().min(poller.as_ref().map_or(Duration::MAX, Poller::pause));
+                stop.run_until_cancelled(timeout(pause, woken)).await;
             }
         }
         // The other relays have not heard of the latest commits.
-        if poller.leave() {
+        if poller.is_some_and(Poller::leave) {
             let notifying = transact!(&self.pool, Mode::Scan, |tx| outbox::notify_relays(tx).await);
             let _ = within(LAST_STATEMENT_TIMEOUT, notifying).await;
         }
@@ -131,6 +135,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         }
         match moved {
             Ok(batch) => {
+                self.stream.on_poll(!batch.confirmed.is_empty() || batch.has_decided_places);
                 if batch.confirmed.is_empty() && !batch.failed.is_empty() {
                     sleep(FAILED_BATCH_PAUSE).await;
                 } else if batch.confirmed.len() > 1

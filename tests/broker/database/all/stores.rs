@@ -2,7 +2,7 @@
 
 use queuey::{BuildError, CheckState, WorkerHandle, prelude::*};
 use queuey_broker_tests::{Admin, Proxy, Running, eventually, shared_broker, until};
-use queuey_sqlx::{Error, JobFilter, Relay, Result, Unique, UniqueJob};
+use queuey_sqlx::{Error, JobFilter, Outbox, Relay, Result, Unique, UniqueJob};
 
 use crate::{
     DB,
@@ -22,7 +22,7 @@ async fn enqueue(store: &Application<DB>) -> Result<UniqueJob> {
     store.outbox.enqueue_unique(&mut tx, &Order(1), Unique::key(1)).await
 }
 
-/// Starts a store whose relay takes two rows at once, has finished its first batch, and then neither polls nor listens.
+/// Starts a store whose relay takes two rows at once, has finished its first batch, and then polls only after an enqueue.
 pub(crate) async fn start_idle(database: &Store<DB>, backend: Arc<dyn Backend>) -> Application<DB> {
     database.enqueue(&Order(0), EnqueueOptions::now()).await;
     let builder = Application::builder(database.pool.clone(), backend);
@@ -32,15 +32,46 @@ pub(crate) async fn start_idle(database: &Store<DB>, backend: Arc<dyn Backend>) 
     store.unwrap()
 }
 
+/// Returns the store's outbox, after whose enqueues the relay stays idle.
+pub(crate) fn unwatched(store: &Application<DB>) -> Outbox<Work> {
+    store.outbox.clone().scope("")
+}
+
 #[tokio::test]
 async fn a_stop_publishes_the_jobs_that_its_store_has_enqueued() {
     let database = Store::<DB>::shared().await;
     let store = start_idle(&database, memory().await).await;
     let mut tx = store.begin().await.unwrap();
-    store.on(&mut tx).enqueue_many(&[1, 2, 3].map(Order)).await.unwrap();
+    unwatched(&store).enqueue_many(&mut tx, &[1, 2, 3].map(Order)).await.unwrap();
     tx.commit().await.unwrap();
     store.stop().await;
     assert_eq!(database.count("queuey_outbox").await, 0);
+}
+
+#[tokio::test]
+async fn a_relay_polls_after_an_enqueue_in_a_transaction_of_its_store() {
+    for is_added in [false, true] {
+        let database = Store::<DB>::shared().await;
+        let backend = memory().await;
+        let store = if is_added {
+            let relay = Relay::new(database.pool.clone(), backend.clone()).poll_interval(HOUR).listen(false);
+            Application::without_relay(database.pool.clone(), backend.clone())
+                .await
+                .unwrap()
+                .with_relay(&relay)
+        } else {
+            start_idle(&database, backend.clone()).await
+        };
+        // The polls of the relay's start may find the first jobs.
+        for _ in 0..3 {
+            let published = backend.pending(Work).len();
+            let mut tx = store.begin().await.unwrap();
+            store.on(&mut tx).enqueue(&Order(1)).await.unwrap();
+            tx.commit().await.unwrap();
+            until("the job is published", || backend.pending(Work).len() > published).await;
+        }
+        store.stop().await;
+    }
 }
 
 #[tokio::test]

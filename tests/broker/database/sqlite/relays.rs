@@ -8,7 +8,7 @@ use sqlx::Sqlite;
 use tokio::time::timeout;
 
 use crate::{
-    all::stores::start_idle,
+    all::stores::{start_idle, unwatched},
     jobs::{HOUR, MOMENT, Order, Work, memory},
     process::Process,
     test_database::{Store, connect},
@@ -72,7 +72,7 @@ async fn a_stop_gives_up_its_last_batch_if_the_broker_is_blocked_or_silent() {
         let store = start_idle(&database, Arc::new(backend)).await;
         fault(&proxy);
         let mut tx = store.begin().await.unwrap();
-        store.on(&mut tx).enqueue(&Order(1)).await.unwrap();
+        unwatched(&store).enqueue(&mut tx, &Order(1)).await.unwrap();
         tx.commit().await.unwrap();
         timeout(HOUR / 60, store.stop()).await.unwrap();
         assert_eq!(database.count("queuey_outbox where tries = 0").await, 1);
