@@ -6,7 +6,7 @@
 pub(crate) mod text;
 pub(crate) mod schema;
 pub(crate) mod failure;
-mod missing_tables;
+mod advice;
 mod dialect;
 pub(crate) mod connection;
 pub(crate) mod records;

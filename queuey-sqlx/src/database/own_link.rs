@@ -11,11 +11,11 @@ use tokio::runtime::Handle;
 use crate::{
     Result,
     database::{
+        advice::explain_missing_table,
         connection::{Rows, Value},
         dialect::{Dialect, Mode},
         driver::Pooled,
         failure::{Failure, TIMEOUT, within},
-        missing_tables::explain_missing_table,
         pool::Pool,
     },
 };

@@ -8,11 +8,11 @@ use tokio::{sync::Notify, time::timeout};
 use crate::{
     Error, Result,
     database::{
+        advice::explain,
         connection::{Connection, Rows, Statement, Value},
         dialect::{Dialect, IDLE_SCAN_SECONDS, LockWait, Mode, check_on_postgres},
         driver::Database,
         failure::Failure,
-        missing_tables::explain,
         own_link::OwnLink,
         pool::Pool,
         records::{Record, read_all},
