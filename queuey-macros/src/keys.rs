@@ -424,7 +424,7 @@ fn owning_attribute(word: &str) -> Option<&'static str> {
         "batch" | "within" => "`#[handler(…)]`",
         "queue" | "alias" | "expires_after" | "overlap" | "every" | "cron" | "zone" | "missed"
         | "catch_up" | "schedule" | "rate_by" | "concurrency_by" | "concurrency_group" | "on" | "tracked"
-        | "unique" | "unique_by" => "`#[job(…)]`",
+        | "unique" | "unique_by" | "breaker_by" => "`#[job(…)]`",
         "exchange" => "`#[job(on(…))]` or `#[event(…)]`",
         "declare" | "any_key" => "`#[job(on(…))]`",
         "allow_no_subscriber" => "`#[event(…)]`",

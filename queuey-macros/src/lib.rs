@@ -163,6 +163,7 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 /// | `max_deferrals = 10` | the queue's | maximum deferrals before the job is dead-lettered |
 /// | `rate = "10/m"` | no limit | limit on starts of this job type, over all workers |
 /// | `rate_by = customer` | none | field with `Display`; `rate` applies to each of its values |
+/// | `breaker_by = customer` | the `rate_by` | field with `Display`; each of its values has its own circuit breaker |
 /// | `concurrency = 2` | no limit | jobs of this type that run at once over all workers, 1 to 10000; implies `tracked` |
 /// | `concurrency_by = customer` | none | field with `Display`; `concurrency` applies to each of its values |
 /// | `concurrency_group = "account"` | the job's name | job types with the same group share their keys |
@@ -179,7 +180,7 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 ///
 /// # Keys of several fields
 ///
-/// `unique_by`, `concurrency_by`, `rate_by`, `key` and `id` also take a tuple, as in `unique_by = (shop, day)`. The key is
+/// `unique_by`, `concurrency_by`, `rate_by`, `breaker_by`, `key` and `id` also take a tuple, as in `unique_by = (shop, day)`. The key is
 /// the texts of these fields, joined with `:`. A `:` or `\` inside a field gets a `\` before it.
 ///
 /// # Several queues
@@ -295,7 +296,7 @@ pub fn derive_event(item: TokenStream) -> TokenStream {
 /// | `timeout = "30s"` | the job's, then the worker's | time limit of one attempt |
 /// | `batch = 200` | single jobs | maximum number of jobs in one call, 1 to 32767: a number or a `usize` constant |
 /// | `within = "2s"` | 500 ms | maximum time that a job waits for its batch to fill; needs `batch` |
-/// | `breaker`, `breaker(failures = 3, max_pause = "5m")` | none | circuit breaker, which pauses the job type while its jobs keep failing |
+/// | `breaker`, `breaker(failures = 3, max_pause = "5m", at_once)` | none | circuit breaker, which pauses the job type while its jobs keep failing |
 /// | `crate = "path"` | found in `Cargo.toml` | path to queuey for the generated code |
 ///
 /// See [`Queues`] for the syntax of durations and for details of the generated code.

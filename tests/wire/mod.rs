@@ -94,6 +94,12 @@ fn the_reason_of_a_deferral_counts_only_for_its_attempt() {
 }
 
 #[test]
+fn the_wait_behind_a_breaker_is_kept() {
+    let text = golden(include_str!("golden/envelope_behind_breaker.json"));
+    assert_eq!(Envelope::from_bytes(text.as_bytes()).unwrap().to_bytes(), text.as_bytes());
+}
+
+#[test]
 fn the_mark_of_an_import_outlasts_a_replay() {
     let text = golden(include_str!("golden/envelope_imported.json"));
     let envelope = Envelope::from_bytes(text.as_bytes()).unwrap();

@@ -21,6 +21,7 @@ pub(crate) mod key_limit;
 pub(crate) mod tags;
 pub(crate) mod attempt_errors;
 pub(crate) mod deferral;
+mod breaker_wait;
 pub(crate) mod import;
 
 pub(crate) use link::{Asker, ChainStep};

@@ -4,27 +4,29 @@ use std::time::Duration;
 
 /// A circuit breaker, which pauses a job type while its jobs keep failing. `#[handler(breaker)]` sets the defaults.
 ///
-/// The breaker *opens* when several jobs in a row fail their first attempt with a retryable error, a panic or a timeout. The
-/// type's jobs then wait on the broker, and use up no attempt. After a pause, one job tries. Its success closes the breaker,
-/// and its failure doubles the pause.
+/// After several jobs in a row have failed their first attempt with a retryable error, a panic or a timeout, retries and last
+/// attempts wait on the broker. If the failures last for 30 s, the breaker *opens*, and all jobs of the type wait. The wait uses
+/// up no attempt. After each pause, one job tries, and its failure doubles the pause. Any success closes the breaker.
 ///
-/// Each worker has its own breaker for each queue of the type. With `rate_by`, each rate key has one.
+/// Each worker has its own breaker for each queue of the type. If the job has a `breaker_by` or a `rate_by`, each key has one,
+/// which opens at once.
 ///
-/// [`build()`](crate::WorkerBuilder::build) refuses a breaker for an ordered job, and for a job that shares its concurrency
-/// group with another type.
+/// [`build()`](crate::WorkerBuilder::build) refuses a breaker for a batch, for an ordered job, and for a job that shares its
+/// concurrency group with another type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Breaker {
     pub(crate) failures: u16,
     pub(crate) max_pause: Duration,
+    pub(crate) opens_at_once: bool,
 }
 
 impl Breaker {
     /// Creates a breaker with the default settings.
     pub const fn new() -> Self {
-        Breaker { failures: 5, max_pause: Duration::from_secs(50) }
+        Breaker { failures: 5, max_pause: Duration::from_secs(50), opens_at_once: false }
     }
 
-    /// Sets the number of failed jobs in a row that opens the breaker. It must be at least two. Default: 5.
+    /// Sets the number of failed jobs in a row from which jobs wait. It must be at least two. Default: 5.
     #[must_use]
     pub const fn failures(self, jobs: u16) -> Self {
         Breaker { failures: jobs, ..self }
@@ -34,6 +36,13 @@ impl Breaker {
     #[must_use]
     pub const fn max_pause(self, pause: Duration) -> Self {
         Breaker { max_pause: pause, ..self }
+    }
+
+    /// Opens the breaker of the whole type without the 30 s in which new jobs still run. That spares a failing service
+    /// those calls, but a burst of broken jobs then stops the healthy ones too. Default: `false`.
+    #[must_use]
+    pub const fn at_once(self, opens_at_once: bool) -> Self {
+        Breaker { opens_at_once, ..self }
     }
 }
 

@@ -121,6 +121,10 @@ pub trait Job: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// [`IS_TRACKED`](Self::IS_TRACKED) says. Default: `None`, no limit.
     const JOB_CONCURRENCY: Option<Concurrency> = None;
 
+    /// The function that returns the key of a job's [`Breaker`](crate::Breaker), such as its customer. Each key then has its own
+    /// breaker, with the default settings unless the handler has others. Default: `None`, the [rate key](Self::job_rate_key).
+    const JOB_BREAKER_KEY: Option<fn(&Self) -> Option<String>> = None;
+
     /// The priority of a job whose enqueue sets none. Default: `None`, the [priority of its queue](QueueSet::default_job_priority).
     const JOB_PRIORITY: Option<u8> = None;
 

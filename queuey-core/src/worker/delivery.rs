@@ -1,8 +1,11 @@
 //! A delivery on its way to a runner, and its place while the job runs.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicU64, Ordering::SeqCst},
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering::SeqCst},
+    },
+    time::Duration,
 };
 
 use futures_util::future::OptionFuture;
@@ -13,7 +16,7 @@ use tokio::{
 };
 
 use crate::{
-    BoxFuture, Cancelled, Delivery,
+    BoxFuture, Cancelled, Delivery, clock,
     handler::context::{CancelSignals, CancelSource, OutputAccess, RunOutput, ThreadGuard},
     observe::Subject,
     permits::guard::CallGuard,
@@ -232,4 +235,20 @@ impl CancelSource for InFlight {
             }
         })
     }
+}
+
+/// Returns the time that a job has waited since its delay ended, or since its first attempt was due. The delays of a
+/// whole type's breaker count as a wait.
+///
+/// Returns `None` if that time is unknown, and for a redelivery, whose wait includes time in another worker.
+pub(crate) fn start_latency(delivery: &dyn Delivery) -> Option<Duration> {
+    let envelope = delivery.envelope();
+    if delivery.redelivered() || envelope.redeliveries > 0 {
+        return None;
+    }
+    if let Some(wait) = envelope.breaker_wait().filter(|wait| !wait.is_of_key) {
+        return Some(Duration::from_millis(clock::now_ms().saturating_sub(wait.since_ms)));
+    }
+    let is_first = envelope.attempt == 1 && envelope.deferrals == 0;
+    delivery.overdue().or_else(|| is_first.then(|| envelope.age()))
 }

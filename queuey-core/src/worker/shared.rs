@@ -29,7 +29,9 @@ use crate::{
         pause::state::Pauses,
         schedules::table::{QueueSchedules, Schedules},
         settings::{ConsumedQueue, Settings},
-        state::{activity::Activity, queue::QueueState, recent::RecentJobs},
+        state::{
+            activity::Activity, breakers::Breakers, circuits::Circuits, queue::QueueState, recent::RecentJobs,
+        },
         subscription::Outages,
     },
 };
@@ -106,6 +108,7 @@ impl WorkerShared {
                 queue.config.start_within,
                 settings.registry.batch_sizes(queue.name),
             ))),
+            breakers: breakers_of(queue, &settings),
             is_left_alone: queue.is_handlerless.into(),
             ..QueueState::default()
         };
@@ -196,4 +199,15 @@ impl WorkerShared {
     pub(crate) async fn prepare_for_crash(&self) {
         let _ = timeout(GATE_FLUSH_TIMEOUT, self.flush()).await;
     }
+}
+
+/// Creates the closed breakers of a queue's handlers.
+fn breakers_of(queue: &ConsumedQueue, settings: &Settings) -> Breakers {
+    let slots = settings.concurrency.min(queue.slots.max);
+    let handlers = settings.registry.iter().filter(|handler| handler.queue == queue.name);
+    let circuits = handlers.filter_map(|handler| {
+        let own_slots = handler.concurrency.map_or(slots, |limit| limit.min(slots));
+        Some((handler.job, Circuits::new(handler.breaker?, own_slots)))
+    });
+    Breakers::new(circuits.collect())
 }

@@ -81,7 +81,8 @@ impl Handler {
         let breaker = self.breaker.value().map(|breaker| {
             let failures = breaker.failures.value().map(|jobs| quote!(.failures(#jobs)));
             let max_pause = rt.duration_call("max_pause", &breaker.max_pause);
-            quote!(.breaker(#rt::Breaker::new() #failures #max_pause))
+            let at_once = breaker.at_once.value().map(|at_once| quote!(.at_once(#at_once)));
+            quote!(.breaker(#rt::Breaker::new() #failures #max_pause #at_once))
         });
         quote!(#timeout #concurrency #within #breaker)
     }

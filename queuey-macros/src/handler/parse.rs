@@ -32,6 +32,7 @@ pub(super) struct Handler {
 pub(super) struct Breaker {
     pub(super) failures: Key<u16>,
     pub(super) max_pause: Key<Millis>,
+    pub(super) at_once: Key<bool>,
 }
 
 impl Handler {
@@ -77,8 +78,9 @@ impl Breaker {
         let mut keys = Keys::from_list(list, errors);
         let failures = keys.take("failures", |value| value.integer_in(2..=u16::MAX));
         let max_pause = keys.take("max_pause", duration::read);
+        let at_once = keys.take("at_once", |value| value.flag());
         keys.finish();
-        Breaker { failures, max_pause }
+        Breaker { failures, max_pause, at_once }
     }
 }
 

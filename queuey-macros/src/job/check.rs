@@ -25,6 +25,7 @@ impl Job<'_> {
         if self.rate.is_absent() && !self.unknown.may_be_misspelled("rate") {
             errors.push_if(self.rate_by.span_if(|_| true), "`rate_by` needs a rate: add `rate = \"10/m\"`");
         }
+        self.check_field("breaker_by", &self.breaker_by, errors);
         self.check_concurrency(errors);
         self.check_unique(errors);
         errors.push_if(

@@ -186,7 +186,7 @@ impl Job<'_> {
         methods
     }
 
-    /// Generates the items of `Job` that read the order key, the rate key and the id of an event from fields.
+    /// Generates the items of `Job` that read the order key, the rate key, the breaker's key and the id of an event from fields.
     fn expand_keys(&self, rt: &RuntimePath) -> TokenStream {
         let mut items = TokenStream::new();
         if let Some(fields) = self.key.given() {
@@ -199,6 +199,13 @@ impl Job<'_> {
         if let Some(fields) = self.rate_by.given() {
             let key = expand_key(fields, rt);
             items.extend(quote!(fn job_rate_key(__job: &Self) -> #rt::Option<#rt::String> { #key }));
+        }
+        if let Some(fields) = self.breaker_by.given() {
+            let key = expand_key(fields, rt);
+            items.extend(quote! {
+                const JOB_BREAKER_KEY: #rt::Option<fn(&Self) -> #rt::Option<#rt::String>> =
+                    #rt::Option::Some(|__job| #key);
+            });
         }
         if let Some(fields) = self.bindings.iter().find_map(|on| on.id.given()) {
             let key = expand_key(fields, rt);

@@ -62,6 +62,7 @@ fn each_mistake_is_one_error() {
         ("#[job] struct J;", "job `J` has no queue"),
         ("#[job(queue = Q::A, rate = 5)] struct J;", "a rate such as"),
         ("#[job(queue = Q::A, rate_by = a)] struct J { a: u8 }", "`rate_by` needs a rate"),
+        ("#[job(queue = Q::A, breaker_by = b)] struct J { a: u8 }", "has no such field"),
         ("#[job(queue = Q::A, rate = \"1/s\", rate_by = b)] struct J { a: u8 }", "has no such field"),
         ("#[job(queue = Q::A, concurrency = 0)] struct J;", "from 1 to 10000"),
         ("#[job(queue = Q::A, concurrency = 10001)] struct J;", "from 1 to 10000"),

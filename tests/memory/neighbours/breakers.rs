@@ -3,7 +3,8 @@
 use std::collections::HashMap;
 
 use queuey::{
-    BuildError, Error,
+    BuildError, Error, FnBatchHandler,
+    control::QueueReport,
     job_handling::Breaker,
     ops::{Fleet, Severity, examine_with},
 };
@@ -18,7 +19,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 #[queues(prefix = "outage", defaults = "production")]
 enum Shop {
-    #[queue(max_deferrals = 1)]
+    #[queue(max_deferrals = 1, start_within = "45s")]
     Work,
 }
 
@@ -31,6 +32,16 @@ struct Synchronize {
 #[derive(Serialize, Deserialize, Job)]
 #[job(queue = Shop::Work, name = "hook", rate = "50/s", rate_by = 0)]
 struct Hook(String);
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Work, name = "export", breaker_by = customer)]
+struct Export {
+    customer: u32,
+}
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Work, name = "charge")]
+struct Charge;
 
 #[derive(Serialize, Deserialize, Job)]
 #[job(queue = Shop::Work, name = "mail")]
@@ -66,6 +77,16 @@ async fn sync(job: Synchronize, State(world): State<World>) -> JobResult {
 async fn hook(Hook(host): Hook, State(world): State<World>) -> JobResult {
     note(&world.hooks, host.clone());
     if host.starts_with("down") { Err(JobError::retryable_msg("status 502")) } else { Ok(()) }
+}
+
+#[handler]
+async fn export(job: Export) -> JobResult {
+    if job.customer == 0 { Err(JobError::retryable_msg("status 500")) } else { Ok(()) }
+}
+
+#[handler(concurrency = 1, breaker(at_once))]
+async fn charge(_: Charge) -> JobResult {
+    Err(JobError::retryable_msg("status 503"))
 }
 
 #[handler]
@@ -108,6 +129,10 @@ impl Site {
         Fleet::join(&self.fixture.backend, "outage.control", "ana").await.unwrap()
     }
 
+    async fn report(&self) -> QueueReport {
+        self.fleet().await.workers().await.unwrap()[0].queues[Shop::Work.name()].clone()
+    }
+
     fn has_check(&self, name: &str) -> bool {
         self.worker.handle.health().checks.iter().any(|check| check.name == name)
     }
@@ -122,11 +147,9 @@ async fn a_service_that_hangs_holds_up_no_other_type_and_its_backlog_follows_its
     site.run_with(Fault::Hangs, MINUTE).await;
     assert!(details(&site.worker).contains("its breaker is open"), "{}", details(&site.worker));
     site.run_with(Fault::Hangs, 29 * MINUTE).await;
-    let findings = site.findings().await;
-    assert!(
-        matches!(&findings[..], [only] if only.contains("`sync`") && only.contains("breaker is open")),
-        "{findings:?}"
-    );
+    let [behind, failing] = &site.findings().await[..] else { panic!("{:?}", site.findings().await) };
+    assert!(behind.contains("its jobs wait 29m") && behind.contains("breaker of `sync`"), "{behind}");
+    assert!(failing.contains("`sync`") && failing.contains("breaker is open"), "{failing}");
 
     *site.world.fault.lock().unwrap() = Fault::None;
     let before = site.worker.stats().succeeded;
@@ -152,10 +175,16 @@ async fn a_service_that_hangs_holds_up_no_other_type_and_its_backlog_follows_its
 #[tokio::test(start_paused = true)]
 async fn a_service_that_refuses_gets_few_calls_and_an_operator_can_close_its_breaker() {
     let site = Site::start().await;
-    site.run_with(Fault::Refuses, 10 * MINUTE).await;
+    site.run_with(Fault::Refuses, 30 * MINUTE).await;
     let calls = noted(&site.world.calls).len();
-    assert!((10..40).contains(&calls), "{calls}");
+    assert!((40..=200).contains(&calls), "{calls}");
+    *site.world.fault.lock().unwrap() = Fault::None;
+    sleep(2 * MINUTE).await;
+    assert!(site.worker.stats().succeeded > 30 * 60 + 100);
+    sleep(MINUTE).await;
+    assert_eq!(site.worker.stats().succeeded, 2 * 30 * 60);
 
+    site.run_with(Fault::Refuses, 2 * MINUTE).await;
     *site.world.fault.lock().unwrap() = Fault::None;
     let mut fleet = site.fleet().await;
     let pause = fleet.workers().await.unwrap()[0].queues[Shop::Work.name()].paused_keys[0].clone();
@@ -215,6 +244,60 @@ async fn an_open_key_pauses_only_itself_and_only_several_make_their_type_fail() 
     assert!(site.has_check("job hook"), "{}", details(&site.worker));
 }
 
+#[tokio::test(start_paused = true)]
+async fn the_wait_behind_the_breaker_of_a_type_counts_while_it_is_open_and_afterwards() {
+    let site = Site::start().await;
+    site.run_with(Fault::Refuses, 40 * SECOND).await;
+    site.fixture.enqueue((0..300).map(|_| Synchronize { is_broken: false })).await;
+    sleep(MINUTE).await;
+    // Between the returns of the burst, no job arrives for a while.
+    for _ in 0..24 {
+        let wait_ms = site.report().await.activity.unwrap().wait_ms;
+        assert!(wait_ms > 45_000, "{wait_ms}");
+        sleep(5 * SECOND).await;
+    }
+    assert!(site.findings().await[0].contains("is behind"), "{:?}", site.findings().await);
+    let report = site.report().await;
+    assert!(report.paused_keys[0].wait_ms > Some(170_000), "{:?}", report.paused_keys);
+    let totals = report.activity.unwrap().types["sync"].totals;
+    assert!(totals.wait_ms / totals.waits > 170_000, "{totals:?}");
+
+    *site.world.fault.lock().unwrap() = Fault::None;
+    let mut latency = None;
+    while site.worker.stats().succeeded < 40 + 340 {
+        sleep(SECOND / 10).await;
+        latency = latency.max(site.worker.stats().latency);
+    }
+    assert!(latency > Some(3 * MINUTE), "{latency:?}");
+    sleep(2 * MINUTE).await;
+    assert_eq!(site.findings().await, [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_customer_has_its_own_breaker_without_a_rate_and_only_its_row_shows_its_wait() {
+    let site = Site::start().await;
+    site.fixture.enqueue((0..500).map(|_| Export { customer: 0 })).await;
+    sleep(3 * MINUTE).await;
+    site.fixture.enqueue((1..=20).map(|customer| Export { customer })).await;
+    sleep(SECOND).await;
+    let stats = site.worker.stats();
+    assert!(stats.succeeded == 20 && stats.retried < 40, "{stats:?}");
+    let report = site.report().await;
+    let [pause] = &report.paused_keys[..] else { panic!("{:?}", report.paused_keys) };
+    assert!(pause.key == "0" && pause.wait_ms > Some(170_000), "{pause:?}");
+    assert!(report.activity.unwrap().types["export"].totals.longest_wait_ms < 1_000);
+    assert_eq!(site.findings().await, [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_option_opens_the_breaker_of_a_type_at_once() {
+    let site = Site::start().await;
+    site.fixture.enqueue((0..50).map(|_| Charge)).await;
+    sleep(SECOND).await;
+    assert_eq!(site.worker.stats().started, 5);
+    assert_eq!(site.report().await.paused_keys[0].job_type, "charge");
+}
+
 #[tokio::test]
 async fn a_breaker_that_cannot_work_is_refused() {
     queuey_tests::queue_set!(Set { Plain: production, Ordered: |queue| production(queue).shards(2) });
@@ -230,6 +313,9 @@ async fn a_breaker_that_cannot_work_is_refused() {
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Plain, concurrency = 1, concurrency_group = "api")]
     struct Export;
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Plain, breaker_by = 0)]
+    struct Index(u32);
 
     async fn refusal<J: Job<Queue = Set>>(breaker: Breaker) -> String {
         let handler = FnHandler::<J, _>::new(async |_, _| Ok(())).breaker(breaker);
@@ -249,4 +335,8 @@ async fn a_breaker_that_cannot_work_is_refused() {
     assert!(refusal::<Call>(Breaker::new().failures(1)).await.contains("`failures`"));
     assert!(refusal::<Call>(Breaker::new().max_pause(Duration::ZERO)).await.contains("`max_pause`"));
     assert_eq!(refusal::<Call>(Breaker::new()).await, "");
+
+    let batches = FnBatchHandler::<Index, _>::new(10, async |_| Ok(()));
+    let built = Fixture::<Set>::new().await.builder().batch_handler(batches).build().await;
+    assert!(built.is_err_and(|error| error.to_string().contains("`breaker_by`")));
 }

@@ -3,6 +3,7 @@
 mod breakers;
 mod limited_keys;
 mod order_keys;
+mod partial_outages;
 mod queues;
 mod rate_backlogs;
 

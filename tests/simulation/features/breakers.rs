@@ -7,7 +7,8 @@ use queuey::{Rate, job_handling::Breaker};
 use super::prelude::*;
 use crate::{history::Ending, side::SideRun};
 
-const PAUSED: &str = "a worker starts no job in the first pause of its breaker";
+const PAUSED: &str =
+    "in the first pause of its breaker, a worker starts at most the first attempts of a whole type";
 const FREE: &str = "the wait for a breaker uses up no attempt";
 const ROLE: &str = "job behind a breaker";
 
@@ -20,7 +21,15 @@ const LAYERS_MS: u64 = 500;
 #[derive(Debug, Clone, Copy)]
 struct Breakers {
     at_ms: u64,
-    has_key: bool,
+    kind: Kind,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Type,
+    TypeAtOnce,
+    RateKey,
+    OwnKey,
 }
 
 side_job!(Guarded<const HAS_KEY: bool> in Queue {
@@ -36,8 +45,16 @@ side_job!(Guarded<const HAS_KEY: bool> in Queue {
     }
 });
 
+side_job!(Keyed in Queue {
+    const NAME: &'static str = "guarded";
+    const QUEUE: Queue = Queue::Left;
+    const JOB_BREAKER_KEY: Option<fn(&Self) -> Option<String>> = Some(|_| Some("customer".to_owned()));
+});
+
 pub(super) fn generate(random: &mut Rng, _: &Scenario) -> Rc<dyn Feature> {
-    Rc::new(Breakers { at_ms: start_time(random), has_key: random.bool() })
+    let at_ms = start_time(random);
+    let kinds = [Kind::Type, Kind::TypeAtOnce, Kind::RateKey, Kind::OwnKey];
+    Rc::new(Breakers { at_ms, kind: kinds[random.usize(..kinds.len())] })
 }
 
 impl Feature for Breakers {
@@ -48,10 +65,13 @@ impl Feature for Breakers {
     fn equip(&self, builder: WorkerBuilder<Queue>, host: &Host) -> WorkerBuilder<Queue> {
         let breaker = Breaker::new().failures(FAILURES).max_pause(Duration::from_millis(PAUSE_MS));
         let run = |host: Host, job, ctx| Box::pin(async move { host.run(job, &ctx).await }) as _;
-        if self.has_key {
-            builder.handler(host.handler_with::<Guarded<true>, _>(run).breaker(breaker))
-        } else {
-            builder.handler(host.handler_with::<Guarded<false>, _>(run).breaker(breaker))
+        match self.kind {
+            Kind::Type | Kind::TypeAtOnce => {
+                let breaker = breaker.at_once(self.kind == Kind::TypeAtOnce);
+                builder.handler(host.handler_with::<Guarded<false>, _>(run).breaker(breaker))
+            }
+            Kind::RateKey => builder.handler(host.handler_with::<Guarded<true>, _>(run).breaker(breaker)),
+            Kind::OwnKey => builder.handler(host.handler_with::<Keyed, _>(run).breaker(breaker)),
         }
     }
 
@@ -83,30 +103,32 @@ impl Feature for Breakers {
                     pause.contains(&run.start) && !view.is_disturbed(failures.start..run.start)
                 })
             };
-            if job.runs.iter().any(is_early) {
+            if job.runs.iter().filter(|run| self.kind != Kind::Type || run.attempt > 1).any(is_early) {
                 view.report(PAUSED, &[job]);
             }
         }
     }
 }
 
-/// Returns the time of the first runs in the worker of `later`, if they have opened its breaker.
+/// Returns the time of the first runs in the worker of `later`, if they have begun a pause that no success has ended.
 fn opening(runs: &[&SideRun], later: &SideRun) -> Option<Range<u64>> {
     let mut own = Vec::from_iter(runs.iter().filter(|run| run.worker == later.worker));
     own.sort_by_key(|run| run.end);
     let first = own.get(..FAILURES.into())?;
     let at = first.last()?.end;
     let has_failed = first.iter().all(|run| run.ending == Ending::Failed && run.attempt == 1);
-    let is_refuted = own.iter().any(|run| run.ending == Ending::Succeeded && run.start < at + LAYERS_MS);
+    let is_refuted = own.iter().any(|run| run.ending == Ending::Succeeded && run.start < later.start);
     (has_failed && !is_refuted).then_some(first[0].start..at)
 }
 
 #[test]
 fn each_rule_can_fail() {
-    let broken = |start, attempt| {
+    let broken = |kind, start, attempt| {
         let failed = || forged::job(ROLE, 0).ran_as(10_000, |run| run.ending = Ending::Failed).excused();
         let last = forged::job(ROLE, 0).ran_as(start, |run| run.attempt = attempt);
-        forged::broken(&Breakers { at_ms: 0, has_key: false }, &[failed(), failed(), failed(), last])
+        forged::broken(&Breakers { at_ms: 0, kind }, &[failed(), failed(), failed(), last])
     };
-    assert_eq!([broken(12_000, 1), broken(16_000, 2), broken(16_000, 3)], [vec![PAUSED], vec![], vec![FREE]]);
+    assert_eq!([broken(Kind::OwnKey, 12_000, 1), broken(Kind::Type, 12_000, 2)], [[PAUSED]; 2]);
+    assert_eq!([broken(Kind::Type, 12_000, 1), broken(Kind::Type, 16_000, 2)], [[""; 0]; 2]);
+    assert_eq!(broken(Kind::Type, 16_000, 3), [FREE]);
 }

@@ -66,7 +66,7 @@ pub struct RunTotals {
     pub longest_run_ms: u64,
     /// Time in the slots, including that of running jobs, in milliseconds.
     pub slot_ms: u64,
-    /// Number of starts whose wait is known.
+    /// Number of starts whose wait is known. While jobs wait behind the breaker of the whole type, only the oldest of them counts.
     pub waits: u64,
     /// Sum of those waits, in milliseconds.
     pub wait_ms: u64,
@@ -99,13 +99,17 @@ pub struct LatestJobs {
 }
 
 impl ActivityReport {
-    /// Describes the wait and the target. If the slots are full, also names a job type that has used half of their time.
+    /// Describes the wait and the target. Also names a job type whose breaker is open, or that has used half of the time of
+    /// full slots.
     pub fn describe_wait(&self) -> String {
         let wait = format_short(Duration::from_secs(self.wait_ms.div_ceil(1_000)));
         let target = match self.start_within_ms {
             Some(ms) => format!("should start within {}", format_short(Duration::from_millis(ms))),
             None => "it has no `start_within`".to_owned(),
         };
+        if let Some((name, _)) = self.types.iter().find(|(_, report)| report.latest.has_open_breaker) {
+            return format!("its jobs wait {wait}, and {target}; the breaker of `{name}` is open");
+        }
         let cause = self
             .busiest_type()
             .filter(|(_, percent)| self.has_full_slots != Some(false) && *percent >= MIN_BLAMED_PERCENT)

@@ -165,9 +165,13 @@ pub struct PausedKey {
     pub until_ms: u64,
     /// The key as the rate leader knows it, for each name of the type. Empty for a type without a rate, and for a breaker.
     pub hashes: Vec<u64>,
-    /// True for an open breaker. At `until_ms`, one job tries whether the pause can end.
+    /// True for a breaker that is open, or for which jobs wait. At `until_ms`, one job tries whether the pause can end.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_breaker: bool,
+    /// Longest wait among the jobs that a breaker has turned away, in milliseconds. `None` if no such job is known, for another
+    /// kind of pause, and from an earlier version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wait_ms: Option<u64>,
 }
 
 impl PausedKey {

@@ -11,6 +11,8 @@ use crate::observe::StallReason;
 pub(crate) enum Block {
     /// The queue's rate is used up until this time.
     Rate(Instant),
+    /// An open breaker turns away each job of the queue, and the next one at this time.
+    Breaker(Instant),
     /// A whole burst of jobs waits for the leader's reply.
     Permits,
     /// The last request for permits has timed out.
@@ -19,18 +21,25 @@ pub(crate) enum Block {
     Lease(StallReason),
 }
 
+impl Block {
+    /// Returns `None` unless the block ends by itself.
+    fn end(self) -> Option<Instant> {
+        if let Block::Rate(until) | Block::Breaker(until) = self { Some(until) } else { None }
+    }
+}
+
 /// The latest block of each queue that has one, by queue index.
 #[derive(Default)]
 pub(crate) struct Blocks {
     by_queue: BTreeMap<usize, Block>,
-    /// Lower bound on the ends of all rate blocks.
+    /// Lower bound on the ends of all timed blocks.
     next_end: Option<Instant>,
 }
 
 impl Blocks {
     pub(crate) fn set(&mut self, queue: usize, block: Block) {
         self.by_queue.insert(queue, block);
-        if let Block::Rate(until) = block {
+        if let Some(until) = block.end() {
             self.next_end = Some(self.next_end.map_or(until, |end| end.min(until)));
         }
     }
@@ -49,16 +58,15 @@ impl Blocks {
         self.by_queue.retain(|_, own| *own != block);
     }
 
-    /// Removes the rate blocks that have ended.
+    /// Removes the timed blocks that have ended.
     pub(crate) fn expire(&mut self, now: Instant) {
         if self.next_end.take_if(|end| *end <= now).is_some() {
-            let end = |block: &Block| if let Block::Rate(until) = *block { Some(until) } else { None };
-            self.by_queue.retain(|_, block| end(block).is_none_or(|until| until > now));
-            self.next_end = self.by_queue.values().filter_map(end).min();
+            self.by_queue.retain(|_, block| block.end().is_none_or(|until| until > now));
+            self.next_end = self.by_queue.values().filter_map(|block| block.end()).min();
         }
     }
 
-    /// Returns a lower bound on the end of the first rate block, or `None` if no queue has one.
+    /// Returns a lower bound on the end of the first timed block, or `None` if no queue has one.
     pub(crate) fn next_end(&self) -> Option<Instant> {
         self.next_end
     }

@@ -23,11 +23,13 @@ pub(super) fn check_breakers(registry: &Registry, set: TypeId, errors: &mut Vec<
 }
 
 fn find_conflict(handler: &RegisteredHandler, registry: &Registry, set: TypeId) -> Option<String> {
-    let Breaker { failures, max_pause } = handler.breaker?;
+    let Breaker { failures, max_pause, .. } = handler.breaker?;
     let why = if failures < 2 {
         "one broken job would pause all others; set `failures` to 2 or more"
     } else if !MAX_PAUSES.contains(&max_pause) {
         "its `max_pause` must be from a second to ten minutes"
+    } else if handler.batch.is_some() {
+        "a breaker tries one job at a time, and a batch runs many; leave out `breaker_by` or the batch"
     } else if handler.has_order_key || handler.queues.iter().any(|(_, queue)| queue.shards.is_some()) {
         "its waiting jobs would block their shard; leave out the breaker, or use a queue without `shards`"
     } else {

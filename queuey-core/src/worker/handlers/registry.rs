@@ -71,6 +71,8 @@ pub(crate) struct RegisteredHandler {
     /// Index of `concurrency` in [`Registry::limits`].
     pub(crate) limit_index: Option<usize>,
     pub(crate) breaker: Option<Breaker>,
+    /// Decodes a payload, and returns its [`Job::JOB_BREAKER_KEY`]. `None` if the job type has no such key.
+    pub(super) read_breaker_key: Option<ReadRateKey>,
     pub(crate) handler: Arc<dyn ErasedHandler>,
     /// `None` for a handler of single jobs.
     pub(crate) batch: Option<RegisteredBatch>,
@@ -219,16 +221,17 @@ impl RegisteredHandler {
             read_order_key: |payload| H::Job::order_key(&read_payload(payload.get()).ok()?),
             concurrency: handler.concurrency(),
             limit_index: None,
-            breaker: handler.breaker(),
+            breaker: handler.breaker().or(H::Job::JOB_BREAKER_KEY.map(|_| Breaker::new())),
+            read_breaker_key: const { breaker_key_reader::<H::Job>() },
             batch: None,
             handler: Arc::new(TypedHandler { handler: Arc::new(handler), ignored_fields: Warned::default() }),
             observers: Observers::default(),
         }
     }
 
-    /// Returns the rate key of a job. `None` if the job has none, or if that can't be read.
-    pub(crate) fn rate_key(&self, job: &crate::Envelope) -> Option<String> {
-        let (_, read_key) = self.rate?;
+    /// Returns the key of a job's breaker, which is its rate key by default. `None` if the job has none, or if that can't be read.
+    pub(crate) fn breaker_key(&self, job: &crate::Envelope) -> Option<String> {
+        let read_key = self.read_breaker_key.or(self.rate.map(|(_, read_key)| read_key))?;
         catch_panic(|| read_key(&job.payload)).ok()?.ok()?
     }
 
@@ -236,6 +239,17 @@ impl RegisteredHandler {
         let (policy, max_deferrals) = (self.settings_on)(config);
         RegisteredHandler { queue, policy, max_deferrals, ..self.clone() }
     }
+}
+
+/// Returns the reader of a type's breaker keys. A type without such keys gets no code for it.
+const fn breaker_key_reader<J: Job>() -> Option<ReadRateKey> {
+    if J::JOB_BREAKER_KEY.is_none() {
+        return None;
+    }
+    Some(|payload| {
+        let job = read_payload(payload.get())?;
+        Ok(J::JOB_BREAKER_KEY.and_then(|key_of| key_of(&job)))
+    })
 }
 
 /// Type-erased [`JobHandler`].

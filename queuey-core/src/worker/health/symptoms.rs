@@ -45,8 +45,10 @@ pub(super) async fn watch(monitor: Arc<HealthMonitor>) {
     loop {
         let deadline = Instant::now() + POLL_INTERVAL;
         for (reported, pause) in queues.iter_mut().zip(monitor.pauses.current()) {
-            let QueueState { activity, backlog, .. } = &monitor.states[reported.queue];
+            let QueueState { activity, backlog, breakers, .. } = &monitor.states[reported.queue];
             activity.lock().lateness.record_backlog(backlog.load(Relaxed) > 0, clock::now_ms());
+            let breaker_waits_ms = breakers.waits_ms();
+            activity.lock().record_breaker_waits(&breaker_waits_ms);
             if pause.is_some() {
                 activity.lock().lateness.record_pause(clock::now_ms());
             } else if let Some(waiting) = find_waiting(&monitor, reported.queue, deadline).await {
@@ -55,7 +57,7 @@ pub(super) async fn watch(monitor: Arc<HealthMonitor>) {
             reported.report_wait();
             let has_full_slots = activity.lock().has_full_slots(clock::now_ms());
             reported.report_slots(has_full_slots);
-            reported.report_breakers(&monitor.states[reported.queue].breakers.sweep());
+            reported.report_breakers(&breakers.sweep());
             reported.report_failures();
         }
         sleep(clock::scale_for_paused_clock(POLL_INTERVAL)).await;

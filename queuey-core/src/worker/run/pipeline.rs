@@ -31,6 +31,7 @@ use crate::{
         },
         shared::WorkerShared,
         start::{
+            breaker::take_pass,
             decide::{Facts, Skip, StartDecision, decide},
             rates::pause_key,
             run_lock::take_run_lock,
@@ -197,29 +198,12 @@ impl Pipeline {
                     Err(reason) => skip = Some(reason),
                 }
             } else {
-                match self.pass_breaker(&job) {
+                match take_pass(&job, &self.shared) {
                     Ok(pass) => return Ok(Admitted { job, lock, pass }),
-                    Err(delay) => skip = Some(Skip::Breaker(delay)),
+                    Err(refusal) => skip = Some(Skip::Breaker(refusal)),
                 }
             }
         }
-    }
-
-    /// Returns `None` for a job without a breaker, and the job's delay as the error if another job has just begun to try.
-    #[inline]
-    fn pass_breaker(&self, job: &Execution) -> Result<Option<Box<Pass<'_>>>, Duration> {
-        let Some(handler) = job.handler.map(|index| self.shared.settings.registry.get(index)) else {
-            return Ok(None);
-        };
-        let Some(settings) = handler.breaker else { return Ok(None) };
-        let envelope = job.delivery.envelope();
-        let pass = self.shared.states[job.queue].breakers.begin(
-            handler.job,
-            settings,
-            envelope,
-            handler.rate_key(envelope),
-        )?;
-        Ok(Some(Box::new(pass)))
     }
 
     /// Returns the reason why a job must not run now, if there is one.
@@ -308,7 +292,7 @@ fn record_end(
     let mut job = context.job;
     if let Some(pass) = pass {
         let evidence = outcome.evidence();
-        // The failures of one rate key count as one job, so that one customer's outage is no outage of the type.
+        // The failures of one key count as one job, so that one customer's outage is no outage of the type.
         if let (Evidence::Fails(_), Some(key_id)) = (evidence, pass.key_id()) {
             job.job_id = key_id;
         }

@@ -18,7 +18,7 @@ use crate::{
     permits::guard::CallGuard,
     worker::{
         backlog::redelivery::redelivery_count,
-        delivery::{InFlight, RunningAttempt},
+        delivery::{InFlight, RunningAttempt, start_latency},
         log::log,
         order::has_followed_its_key,
         run::repeated,
@@ -158,18 +158,6 @@ impl Start {
 
 fn innermost_store(context: &DeliveryContext<'_>) -> Option<usize> {
     context.shared.settings.layers.iter().rposition(|layer| layer.store().is_some())
-}
-
-/// Returns the time that a job has waited since its delay ended, or since its first attempt was due.
-///
-/// Returns `None` if that time is unknown, and for a redelivery, whose wait includes time in another worker.
-fn start_latency(delivery: &dyn Delivery) -> Option<Duration> {
-    let envelope = delivery.envelope();
-    if delivery.redelivered() || envelope.redeliveries > 0 {
-        return None;
-    }
-    let is_first = envelope.attempt == 1 && envelope.deferrals == 0;
-    delivery.overdue().or_else(|| is_first.then(|| envelope.age()))
 }
 
 /// Removes the time for which a job's order key or concurrency has held it. Returns `None` if that time is unknown.

@@ -134,6 +134,7 @@ impl Verdict {
         let mut next = job.clone();
         next.redeliveries = redeliveries;
         next.unhandled_since_ms = None;
+        next.forget_breaker_wait();
         next.record_deferral(reason);
         Verdict { settlement: Settlement::Defer { next, delay }, reason: reason.to_owned() }
     }

@@ -11,7 +11,8 @@ use crate::{
         delivery::Execution,
         settle::started::may_have_started,
         shared::WorkerShared,
-        start::moved::must_move,
+        start::{breaker::find_refusal, moved::must_move},
+        state::circuits::Refusal,
     },
 };
 
@@ -52,8 +53,8 @@ pub(crate) enum Skip {
     OverRate(Duration),
     /// The job is deferred by this time, because a handler has paused its key or its type.
     Paused(Duration),
-    /// The job is deferred by this time, because the breaker of its type or key is open.
-    Breaker(Duration),
+    /// The job is deferred, because the breaker of its type or key refuses it.
+    Breaker(Refusal),
     /// An earlier run of the job's schedule is running.
     Overlap,
     /// The holder of the schedule's lock has long been silent.
@@ -86,8 +87,7 @@ pub(crate) struct Facts {
     must_move: bool,
     /// Delay of a job whose type is paused in this worker.
     type_delay: Option<Duration>,
-    /// Delay of a job whose breaker is open.
-    breaker_delay: Option<Duration>,
+    refusal: Option<Refusal>,
 }
 
 impl Facts {
@@ -113,7 +113,7 @@ impl Facts {
             type_delay: job
                 .handler
                 .and_then(|handler| shared.states[job.queue].key_pauses.delay_of_type(handler)),
-            breaker_delay: breaker_delay(job, shared),
+            refusal: find_refusal(job, shared),
         }
     }
 }
@@ -130,14 +130,6 @@ fn is_expired(job: &Execution, shared: &WorkerShared) -> bool {
     !may_have_started(delivery) && envelope.age() > limit.saturating_add(rounding)
 }
 
-#[inline]
-fn breaker_delay(job: &Execution, shared: &WorkerShared) -> Option<Duration> {
-    let handler = shared.settings.registry.get(job.handler?);
-    handler.breaker?;
-    let envelope = job.delivery.envelope();
-    shared.states[job.queue].breakers.delay(handler.job, envelope, || handler.rate_key(envelope))
-}
-
 /// Decides by the first rule that applies.
 #[inline]
 pub(crate) fn decide(facts: Facts) -> StartDecision {
@@ -152,7 +144,7 @@ pub(crate) fn decide(facts: Facts) -> StartDecision {
         Facts { admission: Admission::GiveUp { count }, .. } => Skip::GiveUp { count },
         Facts { must_move: true, .. } => Skip::Moved,
         Facts { type_delay: Some(delay), .. } => Skip::Paused(delay),
-        Facts { breaker_delay: Some(delay), .. } => Skip::Breaker(delay),
+        Facts { refusal: Some(refusal), .. } => Skip::Breaker(refusal),
         Facts { admission: Admission::Run, .. } => return StartDecision::Run,
     })
 }
@@ -160,6 +152,10 @@ pub(crate) fn decide(facts: Facts) -> StartDecision {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::worker::state::circuits::Cause;
+
+    const REFUSAL: Refusal =
+        Refusal { delay: Duration::MAX, cause: Cause::Open, is_of_key: false, stops_type: true };
 
     #[test]
     fn an_earlier_rule_precedes_all_later_rules() {
@@ -173,11 +169,11 @@ mod tests {
             admission: Admission::Run,
             must_move: false,
             type_delay: None,
-            breaker_delay: None,
+            refusal: None,
         };
         assert_eq!(decide(facts), StartDecision::Run);
         let rules: [(fn(&mut Facts), _); 9] = [
-            (|facts| facts.breaker_delay = Some(Duration::MAX), Skip::Breaker(Duration::MAX)),
+            (|facts| facts.refusal = Some(REFUSAL), Skip::Breaker(REFUSAL)),
             (|facts| facts.must_move = true, Skip::Moved),
             (|facts| facts.admission = Admission::Republish, Skip::CountRedelivery),
             (|facts| facts.admission = Admission::GiveUp { count: 9 }, Skip::GiveUp { count: 9 }),

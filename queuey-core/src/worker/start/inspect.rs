@@ -28,6 +28,7 @@ impl Starter {
         match scheduler.backlog.blocks.get(job.queue) {
             _ if scheduler.backlog.is_paused(job.queue) => ("pause", "its queue is paused"),
             Some(Block::Rate(_) | Block::Permits) => ("rate", "the rate of its queue is used up"),
+            Some(Block::Breaker(_)) => ("breaker", "its breaker is open"),
             Some(Block::NoLeader) => StallReason::NoLeader.label_and_detail(),
             Some(Block::Lease(reason)) => reason.label_and_detail(),
             None if job.poison_risk == PoisonRisk::Suspect => {

@@ -2,6 +2,7 @@
 //! jobs that the backlog chooses, and takes them through their [`rates`] and [`batches`].
 
 mod moved;
+pub(crate) mod breaker;
 pub(crate) mod decide;
 mod screen;
 mod unhandled;

@@ -18,6 +18,7 @@ use crate::{
             reply::report_question,
         },
         start::{
+            breaker::turn_away,
             decide::Skip,
             moved::move_job,
             unhandled::{judge_unhandled, learn_route},
@@ -92,7 +93,7 @@ pub(crate) async fn settle_skipped(
         }
         Skip::OverRate(delay) => postpone(&*delivery, delay, "its rate is used up"),
         Skip::Paused(delay) => postpone(&*delivery, delay, "it arrived while its rate key was paused"),
-        Skip::Breaker(delay) => postpone(&*delivery, delay, "its breaker is open"),
+        Skip::Breaker(refusal) => turn_away(&*delivery, refusal),
         Skip::Overlap => {
             log!(warn, context.job, "run skipped, because an earlier run of its schedule is still running");
             Verdict::discard("an earlier run of its schedule is still running")

@@ -31,6 +31,7 @@ use crate::{
         shared::WorkerShared,
         start::{
             batches::{BatchCalls, CallShare},
+            breaker::rest_after,
             decide::{Facts, Skip, StartDecision, decide},
             rates::{Permit, Rates},
             screen::{ask_for_place, screen},
@@ -252,7 +253,14 @@ impl Starter {
         };
         match decision {
             StartDecision::Wait(block) => self.block(entry, slot, block),
-            StartDecision::Skip(skip) => return self.start(entry.item, Some(skip), slot, now),
+            StartDecision::Skip(skip) => {
+                if let Skip::Breaker(refusal) = skip
+                    && let Some(rest) = rest_after(refusal, queue, &self.shared)
+                {
+                    self.scheduler.backlog.blocks.set(queue, Block::Breaker(now + rest));
+                }
+                return self.start(entry.item, Some(skip), slot, now);
+            }
             StartDecision::Hold => {
                 entry.item.job.lacks_permit = true;
                 return self.start(entry.item, None, slot, now);
@@ -453,6 +461,8 @@ impl Starter {
             _ if backlog.count(queue) == 0 => None,
             Some(Block::Rate(_)) => Some(StallReason::Rate),
             Some(Block::NoLeader) => Some(StallReason::NoLeader),
+            // The open breaker has its own reports.
+            Some(Block::Breaker(_)) => None,
             None => is_isolating.then_some(StallReason::Isolation),
         };
         if !self.waits.is_empty() {

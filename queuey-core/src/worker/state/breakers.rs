@@ -1,61 +1,64 @@
 //! The breakers of one queue's handlers, which the runs, the health task and the operator share.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::collections::BTreeMap;
 
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::info;
 use uuid::Uuid;
 
-use super::circuits::{Candidate, Change, Circuits, Evidence, Open};
+use super::circuits::{Attempt, Candidate, Change, Circuit, Circuits, Evidence, Failures, Refusal, Run};
 use crate::{
-    Breaker, Envelope, clock, control::PausedKey, envelope::attempt_errors::shorten, observe::Subject,
-    worker::log::log,
+    clock, control::PausedKey, envelope::attempt_errors::shorten, observe::Subject, worker::log::log,
 };
 
-/// The circuits by job type. A type has an entry from its first run on.
+/// The circuits of the job types that have a breaker.
 #[derive(Default)]
 pub(crate) struct Breakers(Mutex<BTreeMap<&'static str, Circuits>>);
+
+/// A job that wants to start.
+pub(crate) struct Applicant {
+    pub(crate) job_type: &'static str,
+    pub(crate) job_id: Uuid,
+    pub(crate) attempt: Attempt,
+    pub(crate) key: Option<String>,
+    pub(crate) since_ms: u64,
+}
 
 /// The permission for one run. If it is dropped without evidence, another job may try.
 pub(crate) struct Pass<'a> {
     breakers: &'a Breakers,
-    job_type: &'static str,
-    job_id: Uuid,
-    is_retry: bool,
-    key: Option<String>,
+    job: Applicant,
     /// `None` once the run has ended.
-    run: Option<u64>,
+    run: Option<Run>,
 }
 
 impl Breakers {
-    /// Returns the delay of a job that has to wait, or `None` if the job may start. Reads the key only if a circuit is open.
-    pub(crate) fn delay(
-        &self,
-        job_type: &str,
-        job: &Envelope,
-        key: impl FnOnce() -> Option<String>,
-    ) -> Option<Duration> {
-        self.0.lock().get(job_type)?.open().next()?;
-        let key = key();
-        let job = Candidate { job_id: job.job_id, is_retry: job.attempt > 1, key: key.as_deref() };
-        self.0.lock().get_mut(job_type)?.delay(job, Instant::now(), fastrand::bool())
+    pub(crate) fn new(circuits: BTreeMap<&'static str, Circuits>) -> Self {
+        Breakers(Mutex::new(circuits))
     }
 
-    /// Begins a run. Returns the delay of a job that has to wait as the error.
-    pub(crate) fn begin(
-        &self,
-        job_type: &'static str,
-        settings: Breaker,
-        job: &Envelope,
-        key: Option<String>,
-    ) -> Result<Pass<'_>, Duration> {
-        let mut pass =
-            Pass { breakers: self, job_type, job_id: job.job_id, is_retry: job.attempt > 1, key, run: None };
-        let mut all = self.0.lock();
-        let circuits = all.entry(job_type).or_insert_with(|| Circuits::new(settings));
-        pass.run = Some(circuits.begin(pass.candidate(), Instant::now(), fastrand::bool())?);
-        Ok(pass)
+    /// Returns `false` if each job of the type may start.
+    pub(crate) fn may_refuse(&self, job_type: &str) -> bool {
+        self.0.lock().get(job_type).is_some_and(Circuits::may_refuse)
+    }
+
+    /// Returns `true` if the type's breaker tells [`Attempt::Only`] from [`Attempt::First`].
+    pub(crate) fn is_wary(&self, job_type: &str) -> bool {
+        self.0.lock().get(job_type).and_then(Circuits::of_type).is_some_and(Circuit::is_wary)
+    }
+
+    /// Returns `None` if the job may start.
+    pub(crate) fn refuse(&self, job: &Applicant) -> Option<Refusal> {
+        self.0.lock().get_mut(job.job_type)?.refuse(job.candidate(), Instant::now(), fastrand::bool())
+    }
+
+    /// Begins a run, unless the job has to wait.
+    pub(crate) fn begin(&self, job: Applicant) -> Result<Pass<'_>, Refusal> {
+        let begin =
+            |circuits: &mut Circuits| circuits.begin(job.candidate(), Instant::now(), fastrand::bool());
+        let run = self.0.lock().get_mut(job.job_type).map(begin).transpose()?;
+        Ok(Pass { breakers: self, job, run })
     }
 
     /// Forgets the idle circuits, and returns the types with open ones. Each has the time at which the whole type was paused, in
@@ -64,19 +67,30 @@ impl Breakers {
         let mut open = BTreeMap::new();
         for (job_type, circuits) in &mut *self.0.lock() {
             circuits.sweep(Instant::now());
-            if circuits.open().next().is_some() {
-                let whole = circuits.open().find(|open| open.key.is_none());
-                open.insert(*job_type, whole.map(|open| epoch_ms(open.since)));
+            if circuits.has_open() {
+                let whole =
+                    circuits.of_type().filter(|circuit| circuit.is_open()).and_then(Circuit::failures);
+                open.insert(*job_type, whole.map(|failures| epoch_ms(failures.since)));
             }
         }
         open
     }
 
+    /// Returns each type with the longest wait behind the breaker of that whole type, in milliseconds.
+    pub(crate) fn waits_ms(&self) -> Vec<(&'static str, Option<u64>)> {
+        self.0
+            .lock()
+            .iter()
+            .map(|(job_type, circuits)| (*job_type, circuits.of_type().and_then(wait_ms)))
+            .collect()
+    }
+
     pub(crate) fn list(&self) -> Vec<PausedKey> {
         let all = self.0.lock();
-        let open =
-            all.iter().flat_map(|(job_type, circuits)| circuits.open().map(|open| describe(job_type, open)));
-        open.take(PausedKey::MAX_LISTED).collect()
+        let listed = all.iter().flat_map(|(job_type, circuits)| {
+            circuits.listed(Instant::now()).map(|(circuit, failures)| describe(job_type, circuit, failures))
+        });
+        listed.take(PausedKey::MAX_LISTED).collect()
     }
 
     /// Closes the breaker of a listed pause. Does nothing for another kind of pause.
@@ -87,15 +101,22 @@ impl Breakers {
     }
 }
 
+impl Applicant {
+    fn candidate(&self) -> Candidate<'_> {
+        let Applicant { job_id, attempt, since_ms, .. } = *self;
+        Candidate { job_id, attempt, key: self.key.as_deref(), since_ms }
+    }
+}
+
 impl Pass<'_> {
-    /// Returns an id that all jobs of the run's rate key share. `None` for a job without a key.
+    /// Returns an id that all jobs of the run's key share. `None` for a job without a key.
     pub(crate) fn key_id(&self) -> Option<Uuid> {
-        self.key.is_some().then(|| self.candidate().key_id())
+        self.job.key.is_some().then(|| self.job.candidate().key_id())
     }
 
     /// Ends the run, and logs a change of its breaker.
     pub(crate) fn end(mut self, job: Subject<'_>, evidence: Evidence<'_>) {
-        let scope = if self.key.is_some() { "rate key" } else { "type" };
+        let scope = if self.job.key.is_some() { "key" } else { "type" };
         match (self.record(evidence), evidence) {
             (Some(Change::Opened), Evidence::Fails(error)) => log!(
                 warn,
@@ -112,11 +133,8 @@ impl Pass<'_> {
 
     fn record(&mut self, evidence: Evidence<'_>) -> Option<Change> {
         let run = self.run.take()?;
-        self.breakers.0.lock().get_mut(self.job_type)?.end(self.candidate(), run, evidence, Instant::now())
-    }
-
-    fn candidate(&self) -> Candidate<'_> {
-        Candidate { job_id: self.job_id, is_retry: self.is_retry, key: self.key.as_deref() }
+        let mut all = self.breakers.0.lock();
+        all.get_mut(self.job.job_type)?.end(self.job.candidate(), run, evidence, Instant::now())
     }
 }
 
@@ -126,16 +144,22 @@ impl Drop for Pass<'_> {
     }
 }
 
-fn describe(job_type: &str, open: &Open) -> PausedKey {
+fn describe(job_type: &str, circuit: &Circuit, failures: &Failures) -> PausedKey {
+    let state = if circuit.is_open() { "is open" } else { "holds back some jobs" };
     PausedKey {
         job_type: job_type.to_owned(),
-        key: open.key.clone().unwrap_or_default(),
-        reason: shorten(&format!("the breaker is open: {}", open.error)),
-        since_ms: epoch_ms(open.since),
-        until_ms: clock::now_ms() + clock::millis(open.until.saturating_duration_since(Instant::now())),
+        key: failures.key.clone().unwrap_or_default(),
+        reason: shorten(&format!("the breaker {state}: {}", failures.error)),
+        since_ms: epoch_ms(failures.since),
+        until_ms: clock::now_ms() + clock::millis(circuit.pause_left(Instant::now())),
         hashes: Vec::new(),
         is_breaker: true,
+        wait_ms: wait_ms(circuit),
     }
+}
+
+fn wait_ms(circuit: &Circuit) -> Option<u64> {
+    Some(clock::now_ms().saturating_sub(circuit.oldest_since_ms(Instant::now())?))
 }
 
 fn epoch_ms(past: Instant) -> u64 {

@@ -56,6 +56,7 @@ pub(crate) fn new_pause(job_type: &str, key: &str, reason: &str, delay: Duration
         until_ms: since_ms + clock::millis(delay.min(MAX_PAUSE)),
         hashes: Vec::new(),
         is_breaker: false,
+        wait_ms: None,
     }
 }
 

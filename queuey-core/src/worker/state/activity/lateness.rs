@@ -1,4 +1,4 @@
-//! Estimates the wait of a queue's due jobs: from its starts, and from polls that find waiting jobs and no start.
+//! Estimates the wait of a queue's due jobs: from its starts, its breakers, and polls that find waiting jobs and no start.
 
 /// Number of polls for which a wait stays in the estimate. The starts of urgent jobs would otherwise hide a backlog.
 const KEPT_POLLS: usize = 4;
@@ -10,6 +10,8 @@ pub(crate) struct Lateness {
     /// The last such wait, for as long as further jobs wait.
     carried_ms: u64,
     standstill: Option<Standstill>,
+    /// Longest wait behind the breaker of a whole type.
+    pub(super) behind_breaker_ms: u64,
     /// Time since which each poll has found jobs in the worker's backlog.
     backlog_since_ms: Option<u64>,
     /// The results of the last polls.
@@ -65,7 +67,7 @@ impl Lateness {
         }
         let stood_ms = self.standstill.map_or(0, |standstill| now_ms.saturating_sub(standstill.since_ms));
         self.polled_ms.rotate_right(1);
-        self.polled_ms[0] = self.carried_ms.max(stood_ms);
+        self.polled_ms[0] = self.carried_ms.max(stood_ms).max(self.behind_breaker_ms);
     }
 
     /// Records a poll that has found the queue paused. Its jobs wait on purpose.

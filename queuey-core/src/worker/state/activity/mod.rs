@@ -37,6 +37,8 @@ pub(crate) struct Activity {
 struct JobType {
     totals: Totals,
     results: Results,
+    /// Longest wait behind the breaker of the whole type. `None` if no job waits there.
+    behind_breaker_ms: Option<u64>,
 }
 
 /// The meaning of a run's end for the health of its job type.
@@ -58,7 +60,7 @@ impl Activity {
         start_within: Option<Duration>,
         batch_sizes: impl Iterator<Item = (&'static str, usize)>,
     ) -> Self {
-        let with_size = |size| JobType { totals: Totals::of_batches(size), results: Results::default() };
+        let with_size = |size| JobType { totals: Totals::of_batches(size), ..JobType::default() };
         let types = batch_sizes.map(|(name, size)| (name, with_size(size))).collect();
         Activity { start_within, types, ..Activity::default() }
     }
@@ -68,6 +70,15 @@ impl Activity {
         let wait_ms = waited.map(clock::millis);
         self.lateness.record_start(wait_ms);
         self.types.entry(job_type).or_default().totals.record_start(wait_ms, now_ms);
+    }
+
+    /// Records the longest wait behind the breaker of each whole type, or `None` if no job waits there.
+    pub(crate) fn record_breaker_waits(&mut self, waits_ms: &[(&'static str, Option<u64>)]) {
+        for &(job_type, wait_ms) in waits_ms {
+            self.types.entry(job_type).or_default().behind_breaker_ms = wait_ms;
+        }
+        self.lateness.behind_breaker_ms =
+            waits_ms.iter().filter_map(|(_, wait_ms)| *wait_ms).max().unwrap_or(0);
     }
 
     /// Records that a started job has left its slot.
@@ -82,7 +93,7 @@ impl Activity {
         took: Duration,
         now_ms: u64,
     ) {
-        let JobType { totals, results } = self.types.entry(job_type).or_default();
+        let JobType { totals, results, .. } = self.types.entry(job_type).or_default();
         totals.record_run(took, matches!(end, RunEnd::Failure { .. }), now_ms);
         match end {
             RunEnd::Success => results.record_success(now_ms),
@@ -125,12 +136,18 @@ impl Activity {
 
     pub(crate) fn report(&mut self, now_ms: u64) -> ActivityReport {
         let mut types = BTreeMap::new();
-        for (name, JobType { totals, results }) in &mut self.types {
-            let report = TypeReport {
+        for (name, JobType { totals, results, behind_breaker_ms }) in &mut self.types {
+            let mut report = TypeReport {
                 running: totals.running,
                 totals: totals.sum(now_ms),
                 latest: results.latest(now_ms),
             };
+            // The few jobs that start say nothing about those that wait.
+            if let Some(wait_ms) = *behind_breaker_ms {
+                report.totals.waits = 1;
+                report.totals.wait_ms = wait_ms;
+                report.totals.longest_wait_ms = report.totals.longest_wait_ms.max(wait_ms);
+            }
             // An older success may end the failures that another worker still reports.
             if report.running + report.totals.runs + report.latest.count() > 0
                 || !report.latest.retried.is_empty()

@@ -1,17 +1,17 @@
-//! The state of one handler's [`Breaker`]: a circuit for the whole type, or for each rate key. Pure; time and randomness are
+//! The state of one handler's [`Breaker`]: a circuit for the whole type, or for each key. Pure; time and randomness are
 //! arguments.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::{collections::BTreeMap, time::Duration};
 
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use crate::{Breaker, envelope::attempt_errors::shorten};
+use crate::Breaker;
 
-const FIRST_PAUSE: Duration = Duration::from_secs(5);
+mod circuit;
+mod waiting;
+
+pub(crate) use circuit::{Circuit, Failures};
 
 /// Maximum number of circuits. The jobs of further keys run unguarded until a sweep makes room.
 const MAX_CIRCUITS: usize = 10_000;
@@ -19,61 +19,64 @@ const MAX_CIRCUITS: usize = 10_000;
 /// Time without any job after which a circuit is forgotten. It exceeds the longest pause and the longest delay.
 const IDLE_TTL: Duration = Duration::from_secs(15 * 60);
 
-/// Longest delay of a job in a small backlog, in seconds. It bounds the time from the end of a pause to the next try.
-const MAX_USUAL_DELAY: u64 = 32;
-
-/// Number of waiting jobs per second beyond which their delays grow, so that their returns don't crowd out other types.
-const RETURNS_PER_SECOND: u64 = 100;
-
-/// Longest delay of a job in a large backlog, in seconds.
-const MAX_DELAY: u64 = 256;
+/// Number of the handler's slots for each slot that the hanging keys may take together.
+const SLOTS_PER_HANGING_RUN: usize = 4;
 
 pub(crate) struct Circuits {
     settings: Breaker,
-    /// The circuits that are open, or that have failed or running jobs, by the hash of their key.
+    /// The circuits with jobs that have failed or begun since their last success, by the hash of their key.
     by_key: BTreeMap<Uuid, Circuit>,
     next_run: u64,
-}
-
-struct Circuit {
-    state: State,
-    /// Time at which a job last arrived or ended.
-    seen_at: Instant,
-}
-
-enum State {
-    Closed {
-        /// The first attempts that are running, and during which no job has succeeded.
-        unrefuted: BTreeSet<u64>,
-        /// The jobs whose first attempts have failed since the last success.
-        failed: BTreeSet<Uuid>,
-    },
-    Open(Box<Open>),
-}
-
-pub(crate) struct Open {
-    /// The start of the rate key. `None` for the whole type.
-    pub(crate) key: Option<String>,
-    pub(crate) error: String,
-    pub(crate) since: Instant,
-    /// Time from which a first attempt may try.
-    pub(crate) until: Instant,
-    /// The same time for a retry. A failed retry pauses only retries, because its job may be broken.
-    retries_until: Instant,
-    pause: Duration,
-    /// The run that tries now, if any.
-    trial: Option<u64>,
-    /// Number of the jobs that were turned away in this pause.
-    waiting: u64,
+    /// Number of further runs that the hanging keys may begin.
+    hanging_slots: usize,
+    /// True once a job with a key has run.
+    has_keys: bool,
 }
 
 /// A job that wants to start.
 #[derive(Clone, Copy)]
 pub(crate) struct Candidate<'a> {
     pub(crate) job_id: Uuid,
-    pub(crate) is_retry: bool,
-    /// `None` for a job without a rate key.
+    pub(crate) attempt: Attempt,
+    /// `None` for a job without a key.
     pub(crate) key: Option<&'a str>,
+    /// Time since which the attempt has waited, in milliseconds since the Unix epoch.
+    pub(crate) since_ms: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Attempt {
+    First,
+    /// A first attempt whose failure would make its job a dead letter.
+    Only,
+    Retry,
+}
+
+/// The decision that a job has to wait on the broker.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Refusal {
+    pub(crate) delay: Duration,
+    pub(crate) cause: Cause,
+    /// True if the job waits for its own key.
+    pub(crate) is_of_key: bool,
+    /// True if every other job of the type would have to wait too.
+    pub(crate) stops_type: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Cause {
+    Open,
+    Wary,
+    /// The hanging keys have taken their share of the slots.
+    HangingKeys,
+}
+
+/// A run that has begun.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Run {
+    number: u64,
+    began: Instant,
+    has_hanging_slot: bool,
 }
 
 /// The end of a run, as far as it tells about the service behind the handler.
@@ -99,43 +102,43 @@ impl Candidate<'_> {
 }
 
 impl Circuits {
-    pub(crate) fn new(settings: Breaker) -> Self {
-        Circuits { settings, by_key: BTreeMap::new(), next_run: 0 }
+    /// Creates the state of a handler that may take this number of slots.
+    pub(crate) fn new(settings: Breaker, slots: usize) -> Self {
+        let hanging_slots = (slots / SLOTS_PER_HANGING_RUN).max(1);
+        Circuits { settings, by_key: BTreeMap::new(), next_run: 0, hanging_slots, has_keys: false }
     }
 
-    /// Returns the delay of a job that has to wait, or `None` if the job may start. `coin` spreads the returns of a burst.
-    pub(crate) fn delay(&mut self, job: Candidate<'_>, now: Instant, coin: bool) -> Option<Duration> {
+    /// Returns `None` if the job may start. `coin` spreads the returns of a burst.
+    pub(crate) fn refuse(&mut self, job: Candidate<'_>, now: Instant, coin: bool) -> Option<Refusal> {
         let circuit = self.by_key.get_mut(&job.key_id())?;
         circuit.seen_at = now;
-        let State::Open(open) = &mut circuit.state else { return None };
-        let until = if job.is_retry { open.retries_until } else { open.until };
-        if open.trial.is_none() && until <= now {
-            return None;
-        }
-        open.waiting += 1;
-        let usual = open.pause.as_secs().min(MAX_USUAL_DELAY);
-        let seconds = usual.max(open.waiting / RETURNS_PER_SECOND).min(MAX_DELAY) >> u32::from(coin);
-        // Each delay may need a delay queue, so it is a power of two.
-        Some(Duration::from_secs(1 << seconds.max(1).ilog2()))
+        let lacks_slot = job.key.is_some() && circuit.hangs() && self.hanging_slots == 0;
+        let cause = circuit.pauses(job.attempt, now).or(lacks_slot.then_some(Cause::HangingKeys))?;
+        Some(Refusal {
+            delay: circuit.turn_away(job, now, coin),
+            cause,
+            is_of_key: job.key.is_some(),
+            stops_type: !self.has_keys && circuit.pauses(Attempt::First, now).is_some(),
+        })
     }
 
-    /// Begins a run, and returns its number for [`end`](Self::end). Returns the delay of a job that has to wait as the error.
-    pub(crate) fn begin(&mut self, job: Candidate<'_>, now: Instant, coin: bool) -> Result<u64, Duration> {
-        if let Some(delay) = self.delay(job, now, coin) {
-            return Err(delay);
+    /// Begins a run, unless the job has to wait.
+    pub(crate) fn begin(&mut self, job: Candidate<'_>, now: Instant, coin: bool) -> Result<Run, Refusal> {
+        if let Some(refusal) = self.refuse(job, now, coin) {
+            return Err(refusal);
         }
+        self.has_keys |= job.key.is_some();
         self.next_run += 1;
-        let run = self.next_run;
+        let mut run = Run { number: self.next_run, began: now, has_hanging_slot: false };
         let id = job.key_id();
-        if !job.is_retry && self.by_key.len() < MAX_CIRCUITS {
-            let state = State::Closed { unrefuted: BTreeSet::new(), failed: BTreeSet::new() };
-            self.by_key.entry(id).or_insert(Circuit { state, seen_at: now });
+        if self.by_key.len() < MAX_CIRCUITS {
+            self.by_key.entry(id).or_insert_with(|| Circuit::new(run));
         }
-        match self.by_key.get_mut(&id).map(|circuit| &mut circuit.state) {
-            Some(State::Open(open)) => open.trial = Some(run),
-            Some(State::Closed { unrefuted, .. }) if !job.is_retry => _ = unrefuted.insert(run),
-            _ => {}
+        if let Some(circuit) = self.by_key.get_mut(&id) {
+            run.has_hanging_slot = job.key.is_some() && circuit.hangs();
+            circuit.begin(job.attempt, run);
         }
+        self.hanging_slots -= usize::from(run.has_hanging_slot);
         Ok(run)
     }
 
@@ -143,46 +146,33 @@ impl Circuits {
     pub(crate) fn end(
         &mut self,
         job: Candidate<'_>,
-        run: u64,
+        run: Run,
         evidence: Evidence<'_>,
         now: Instant,
     ) -> Option<Change> {
+        self.hanging_slots += usize::from(run.has_hanging_slot);
         let id = job.key_id();
-        let circuit = self.by_key.get_mut(&id)?;
-        circuit.seen_at = now;
-        match (&mut circuit.state, evidence) {
-            (State::Open(open), _) if open.trial != Some(run) => {}
-            (State::Open(_), Evidence::Works) => {
-                self.by_key.remove(&id);
-                return Some(Change::Closed);
-            }
-            (State::Open(open), Evidence::Fails(error)) => {
-                open.prolong(job, error, self.settings.max_pause, now);
-            }
-            (State::Open(open), Evidence::Unknown) => open.trial = None,
-            (State::Closed { .. }, Evidence::Works) => _ = self.by_key.remove(&id),
-            (State::Closed { unrefuted, failed }, _) => {
-                if unrefuted.remove(&run)
-                    && let Evidence::Fails(error) = evidence
-                {
-                    failed.insert(job.job_id);
-                    if failed.len() >= self.settings.failures.into() {
-                        circuit.state =
-                            State::Open(Box::new(Open::new(job, error, self.settings.max_pause, now)));
-                        return Some(Change::Opened);
-                    }
-                } else if unrefuted.is_empty() && failed.is_empty() {
-                    self.by_key.remove(&id);
-                }
-            }
+        // Failures return sooner than successes, so the success of an earlier run counts too.
+        if let Evidence::Works = evidence {
+            return self.by_key.remove(&id)?.is_open().then_some(Change::Closed);
         }
-        None
+        // The timeouts of a few hanging jobs arrive in a row, so a failure counts only if no job has succeeded during its run.
+        let circuit = self.by_key.get_mut(&id).filter(|circuit| circuit.has_begun(run))?;
+        let change = match evidence {
+            Evidence::Fails(error) => circuit.fail(job, run, (error, now), self.settings),
+            _ => None,
+        };
+        circuit.end(run, now);
+        if circuit.is_blank() {
+            self.by_key.remove(&id);
+        }
+        change
     }
 
-    /// Closes the open circuit of a listed key, which is empty for the whole type.
+    /// Closes the circuit of a listed key, which is empty for the whole type.
     pub(crate) fn close(&mut self, key: &str) {
         self.by_key.retain(|_, circuit| {
-            circuit.as_open().is_none_or(|open| open.key.as_deref().unwrap_or("") != key)
+            circuit.failures().is_none_or(|failures| failures.key.as_deref().unwrap_or("") != key)
         });
     }
 
@@ -191,49 +181,28 @@ impl Circuits {
         let is_full = self.by_key.len() >= MAX_CIRCUITS;
         self.by_key.retain(|_, circuit| {
             let is_recent = now - circuit.seen_at < IDLE_TTL;
-            match &circuit.state {
-                State::Open(open) => is_recent || open.trial.is_some(),
-                State::Closed { unrefuted, .. } => is_recent && !is_full || !unrefuted.is_empty(),
-            }
+            circuit.has_runs() || is_recent && !(is_full && circuit.is_closed())
         });
     }
 
-    pub(crate) fn open(&self) -> impl Iterator<Item = &Open> {
-        self.by_key.values().filter_map(Circuit::as_open)
-    }
-}
-
-impl Circuit {
-    fn as_open(&self) -> Option<&Open> {
-        if let State::Open(open) = &self.state { Some(open) } else { None }
-    }
-}
-
-impl Open {
-    fn new(job: Candidate<'_>, error: &str, max_pause: Duration, now: Instant) -> Self {
-        let pause = FIRST_PAUSE.min(max_pause);
-        Open {
-            key: job.key.map(shorten),
-            error: shorten(error),
-            since: now,
-            until: now + pause,
-            retries_until: now + pause,
-            pause,
-            trial: None,
-            waiting: 0,
-        }
+    /// Returns `false` if each job may start.
+    pub(crate) fn may_refuse(&self) -> bool {
+        self.hanging_slots == 0 || self.by_key.values().any(|circuit| !circuit.is_closed())
     }
 
-    /// Begins a longer pause after a failed trial.
-    fn prolong(&mut self, job: Candidate<'_>, error: &str, max_pause: Duration, now: Instant) {
-        self.error = shorten(error);
-        self.pause = max_pause.min(2 * self.pause);
-        self.retries_until = now + self.pause;
-        if !job.is_retry {
-            self.until = self.retries_until;
-        }
-        self.trial = None;
-        self.waiting = 0;
+    /// Returns the circuit of the jobs without a key, if it has a state.
+    pub(crate) fn of_type(&self) -> Option<&Circuit> {
+        self.by_key.get(&Uuid::nil())
+    }
+
+    pub(crate) fn has_open(&self) -> bool {
+        self.by_key.values().any(Circuit::is_open)
+    }
+
+    /// Returns the circuits that are open, or for which jobs wait.
+    pub(crate) fn listed(&self, now: Instant) -> impl Iterator<Item = (&Circuit, &Failures)> {
+        let is_listed = move |circuit: &&Circuit| circuit.is_open() || circuit.oldest_since_ms(now).is_some();
+        self.by_key.values().filter(is_listed).filter_map(|circuit| Some((circuit, circuit.failures()?)))
     }
 }
 
