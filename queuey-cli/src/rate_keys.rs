@@ -15,7 +15,7 @@ use crate::{
     time::format_epoch_ms,
 };
 
-const COLUMNS: [&str; 6] = ["queue", "type", "key", "since", "until", "reason"];
+const COLUMNS: [&str; 7] = ["queue", "type", "key", "since", "until", "reason", "wait_ms"];
 
 #[derive(Debug, Args)]
 pub(crate) struct RateKeysArgs {
@@ -32,7 +32,7 @@ enum RateKeysCommand {
         /// The name of the job type. '' selects the keys that an earlier version has paused
         #[arg(value_name = "TYPE")]
         job_type: String,
-        /// The key. Leave it out for a job type without `rate_by`
+        /// The key. Leave it out for a job type without `rate_by` or `breaker_by`
         #[arg(default_value = "", hide_default_value = true, allow_negative_numbers = true)]
         key: String,
         #[command(flatten)]
@@ -114,5 +114,6 @@ fn to_json(queue: &str, pause: &PausedKey) -> Value {
     json!({
         "queue": queue, "type": pause.job_type, "key": pause.key, "reason": pause.reason,
         "since": format_epoch_ms(pause.since_ms), "until": format_epoch_ms(pause.until_ms),
+        "wait_ms": pause.wait_ms,
     })
 }

@@ -81,6 +81,9 @@ pub(crate) struct Queue {
     pub(crate) types_missing: Option<String>,
     #[serde(skip)]
     pub(crate) activity: QueueActivity,
+    /// The breakers of its types and keys that hold jobs back.
+    #[serde(skip)]
+    pub(crate) breakers: Vec<PausedKey>,
     pub(crate) log: Option<String>,
     #[serde(skip)]
     pub(crate) lacks_worker: bool,
@@ -101,6 +104,9 @@ pub(crate) struct RatePause {
     pub(crate) reason: String,
     pub(crate) since_ms: u64,
     pub(crate) until_ms: u64,
+    /// Longest wait behind a breaker.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) wait_ms: Option<u64>,
     #[serde(skip)]
     pub(crate) pause: PausedKey,
 }
@@ -127,15 +133,19 @@ pub(crate) async fn load(broker: &Broker, outbox: Option<&Outbox>, hidden: &Hidd
         missing.push(format!("The jobs in the outbox are missing: {why}."));
     }
     let has_failure = survey.uncounted.values().any(|error| !matches!(error, Error::NoQueue(_)));
-    let pauses = paused_keys(&survey.logs.reports).into_iter();
+    let pauses = paused_keys(&survey.logs.reports);
     Ok(Overview {
-        paused_keys: pauses.map(|(queue, pause)| RatePause::new(queue, pause, hidden)).collect(),
         missing,
         workers,
         is_complete: survey.listed.is_ok() && !has_failure,
         stuck_rows,
         scheduled_queues: survey.scheduled_queues(),
-        queues: survey.queues.into_iter().map(|(name, queue)| Queue::new(name, queue, hidden)).collect(),
+        queues: survey
+            .queues
+            .into_iter()
+            .map(|(name, queue)| Queue::new(name, queue, &pauses, hidden))
+            .collect(),
+        paused_keys: pauses.into_iter().map(|(queue, pause)| RatePause::new(queue, pause, hidden)).collect(),
     })
 }
 
@@ -191,13 +201,15 @@ impl Overview {
 }
 
 impl Queue {
-    fn new(name: String, mut queue: SurveyedQueue, hidden: &Hidden) -> Self {
+    fn new(name: String, mut queue: SurveyedQueue, pauses: &[(String, PausedKey)], hidden: &Hidden) -> Self {
         if let Some(blocked) = &mut queue.workers.blocked
             && !hidden.is_empty()
         {
             blocked.key.clear();
         }
+        let breakers = pauses.iter().filter(|(own, pause)| *own == name && pause.is_breaker);
         Queue {
+            breakers: breakers.map(|(_, pause)| pause.clone()).collect(),
             workers: queue.worker_count(),
             silent_workers: queue.silent_on_log(),
             lacks_worker: queue.lacks_worker(),
@@ -231,6 +243,15 @@ impl Queue {
         }
     }
 
+    /// Returns the longest wait behind the breaker of a whole type, if jobs wait there.
+    pub(crate) fn breaker_wait_ms(&self) -> Option<u64> {
+        self.breakers
+            .iter()
+            .filter(|breaker| breaker.key.is_empty())
+            .filter_map(|breaker| breaker.wait_ms)
+            .max()
+    }
+
     pub(crate) fn failing_types(&self) -> impl Iterator<Item = &TypeFigures> {
         self.types.iter().flatten().filter(|figures| figures.failing_since_ms.is_some())
     }
@@ -251,13 +272,20 @@ impl Queue {
 impl RatePause {
     fn new(queue: String, pause: PausedKey, hidden: &Hidden) -> Self {
         RatePause {
-            name: hidden.mask((&queue, &pause.job_type, &pause.hashes)),
+            // A breaker has no hashes.
+            name: hidden.mask((
+                &queue,
+                &pause.job_type,
+                &pause.hashes,
+                pause.is_breaker.then_some(&pause.key),
+            )),
             queue,
             job_type: pause.job_type.clone(),
             key: hidden.text(&pause.key),
             reason: hidden.text(&pause.reason),
             since_ms: pause.since_ms,
             until_ms: pause.until_ms,
+            wait_ms: pause.wait_ms,
             pause,
         }
     }

@@ -34,7 +34,7 @@ pub(super) fn pauses(keys: &[RatePause], access: Access) -> Markup {
     html! {
         section #paused-keys {
             @if !keys.is_empty() {
-                h2 { "Paused rate keys and open breakers" }
+                h2 { "Paused rate keys and breakers" }
                 (table(PAUSE_COLUMNS, keys.iter().take(MAX_PAUSES).map(|key| (key.name.clone(), pause(key, access)))))
                 @if keys.len() > MAX_PAUSES { small { code { "queuey rate-keys" } " lists more keys." } }
             }
@@ -87,7 +87,7 @@ fn pause(key: &RatePause, access: Access) -> [Markup; 6] {
         html! { strong { @if key.job_type.is_empty() { "unknown" } @else { (name_of(&key.key)) } } },
         html! { a href=(delayed_url(&deferred)) { (key.job_type) } small { (key.queue) } },
         key.reason.render(),
-        time(key.since_ms),
+        html! { (time(key.since_ms)) @if let Some(wait_ms) = key.wait_ms { small { "jobs have waited " (duration(wait_ms)) } } },
         html! { @if key.pause.is_breaker { "After a success" small { "next try " (time(key.until_ms)) } } @else { (time(key.until_ms)) } },
         html! { @if access == Access::Write { (resume) } },
     ]

@@ -31,6 +31,9 @@ const COLUMNS: [&str; 10] = [
     ">",
 ];
 
+/// The meaning of the broker's rate of acknowledgements.
+const TAKEN: &str = "Jobs that workers have taken from the queue. Those that retry or wait return to it.";
+
 pub(super) fn render(view: &Overview, access: Access) -> Markup {
     let advice = "Start a worker. Without the management API, name the queues: `queuey dashboard QUEUE…` or `Dashboard::queues`.";
     html! {
@@ -88,6 +91,9 @@ fn totals(queues: &[Queue]) -> Markup {
             div .card {
                 (total("Ready", "due, waiting in the queue", |queue| queue.figures.ready, 0))
                 (in_outbox(rows().map(|rows| rows.total() - rows.delayed).sum(), "in the outbox"))
+                @if queues.iter().any(|queue| queue.breaker_wait_ms().is_some()) {
+                    small .failed { "+ jobs behind a breaker, which count as delayed" }
+                }
             }
             div .card { (total("In flight", "delivered to a worker", |queue| queue.figures.in_flight, 0)) }
             div .card {
@@ -105,7 +111,8 @@ fn row(queue: &Queue, access: Access) -> [Markup; 10] {
     let rates = figures.in_per_s.last().zip(figures.out_per_s.last()).map(|(incoming, outgoing)| {
         html! {
             span class="rate in" { (format!("{incoming:.1} in")) }
-            span class="rate out" { (format!("{outgoing:.1} out")) }
+            span class="rate out" title=(TAKEN) { (format!("{outgoing:.1} taken")) }
+            @if !queue.breakers.is_empty() { small { "some return" } }
         }
     });
     [
@@ -213,6 +220,10 @@ fn dead_count(queue: &Queue) -> Markup {
 }
 
 fn oldest(queue: &Queue) -> Markup {
+    if let Some(wait_ms) = queue.breaker_wait_ms().filter(|wait_ms| Some(*wait_ms) > queue.figures.oldest_ms)
+    {
+        return html! { (duration(wait_ms)) small { "behind a breaker" } };
+    }
     match (queue.figures.oldest_ms, queue.last_started_age_ms) {
         _ if queue.figures.ready == Some(0) && queue.blocked.is_none() => muted("–"),
         (Some(age), _) => duration(age).render(),

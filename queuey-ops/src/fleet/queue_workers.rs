@@ -87,7 +87,7 @@ impl QueueWorkers {
     }
 }
 
-/// Returns each paused key once, with its queue. A type without a rate may be paused in several workers.
+/// Returns each paused key once, with its queue. A breaker, or a type without a rate, may be paused in several workers.
 pub fn paused_keys<'a>(reports: impl IntoIterator<Item = &'a WorkerReport>) -> Vec<(String, PausedKey)> {
     let mut all = Vec::new();
     for (queue, report) in reports.into_iter().flat_map(|worker| &worker.queues) {
@@ -97,7 +97,13 @@ pub fn paused_keys<'a>(reports: impl IntoIterator<Item = &'a WorkerReport>) -> V
         (queue.clone(), pause.job_type.clone(), pause.key.clone(), pause.hashes.clone())
     };
     all.sort_by_cached_key(|entry| (name(entry), Reverse(entry.1.until_ms)));
-    all.dedup_by_key(|entry| name(entry));
+    all.dedup_by(|other, kept| {
+        let is_same = name(other) == name(kept);
+        if is_same {
+            kept.1.wait_ms = kept.1.wait_ms.max(other.1.wait_ms);
+        }
+        is_same
+    });
     all
 }
 

@@ -2,7 +2,7 @@
 
 use std::{ffi::OsString, fs, process::ExitCode, sync::Arc, time::Duration};
 
-use queuey::{Envelope, prelude::*, status::JobState};
+use queuey::{Envelope, job_handling::Breaker, prelude::*, status::JobState};
 use queuey_broker_tests::{Admin, Browser, Proxy, Running, eventually, until};
 use serde_json::json;
 use tokio::sync::Notify;
@@ -99,6 +99,39 @@ async fn a_paused_key_is_listed_and_resumed_also_across_restarts() {
     browser.click("#confirm", "Resume");
     eventually("no key is paused", async || listed(0).await).await;
     desk.add(&hook(Does::Succeed), JobState::Succeeded).await;
+    worker.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_first_page_shows_the_waits_behind_breakers_and_tells_their_keys_apart() {
+    let desk = Desk::open().await;
+    let breaker = Breaker::new().failures(2).at_once(true);
+    let failure = || Err(JobError::retryable_msg("status 503"));
+    let worker = desk.store.worker().control(true).allow_missing_handlers();
+    let worker =
+        worker.handler(FnHandler::<Hook, _>::new(move |_, _| async move { failure() }).breaker(breaker));
+    let worker =
+        worker.handler(FnHandler::<Note, _>::new(move |_, _| async move { failure() }).breaker(breaker));
+    let worker = Running::start(worker).await;
+    for host in ["a.example", "b.example"].repeat(20) {
+        desk.store.producer.enqueue(&Hook { does: Does::Fail, host: host.to_owned() }).await.unwrap();
+        desk.store.producer.enqueue(&Note(Does::Fail)).await.unwrap();
+    }
+    let waiting = async || {
+        let rows = desk.json("rate-keys", 0).await;
+        rows.iter().filter(|row| row["wait_ms"].is_u64()).count()
+    };
+    eventually("jobs wait behind three breakers", async || waiting().await == 3).await;
+
+    let (_writer, url) = desk.dashboard(" --write");
+    let browser = Browser::start();
+    browser.open(&url);
+    browser.sees("[data-label='Oldest job']", "behind a breaker");
+    browser.sees("#paused-keys small", "jobs have waited");
+    let overview: serde_json::Value = serde_json::from_str(&get(&format!("{url}api/queues"))).unwrap();
+    let [first, second] = [0, 1].map(|row| overview["paused_keys"][row]["name"].as_str().unwrap());
+    assert_ne!(first, second, "the button of one key would close the breaker of another");
+    browser.assert_no_errors();
     worker.stop().await;
 }
 
