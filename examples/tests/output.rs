@@ -238,6 +238,12 @@ fn rates_let_another_customer_overtake() {
 }
 
 #[test]
+fn breakers_spare_only_the_service_that_fails() {
+    let calls = ["ada", "ada", "ada", "bob"].map(|customer| format!("calling the service of {customer}"));
+    assert_eq!(run("breakers"), calls);
+}
+
+#[test]
 fn recurring_goes_on_with_another_worker() {
     assert_eq!(
         run("recurring"),
