@@ -1,4 +1,6 @@
-//! Ends the delayed jobs that an operator removes, as a worker would end them after a cancellation.
+//! Ends the waiting jobs that an operator removes, as a worker would end them after a cancellation.
+
+use std::collections::HashMap;
 
 use queuey_core::{Envelope, status::JobState, store::group_of};
 use tracing::warn;
@@ -60,29 +62,21 @@ async fn end_jobs(tx: &mut Transaction<'_>, scope: Option<&str>, jobs: &[Delayed
 /// Returns `false` for each job whose row is locked, missing or changed.
 async fn lock_rows(tx: &mut Transaction<'_>, scope: Option<&str>, jobs: &[Delayed]) -> Result<Vec<bool>> {
     let selection = Selection::of_scope(tx, scope).await?;
-    let mut may_end = Vec::new();
-    for (job, row) in jobs {
-        may_end.push(match row {
-            Some(row) => {
-                outbox::try_lock(tx, &selection, *row).await?.is_some_and(|it| it.job.as_ref() == Some(job))
-            }
-            None => true,
-        });
-    }
-    Ok(may_end)
+    let rows = Vec::from_iter(jobs.iter().filter_map(|(_, row)| *row));
+    let locked = outbox::try_lock_all(tx, &selection, &rows).await?;
+    let locked = HashMap::<_, _>::from_iter(locked.into_iter().filter_map(|it| Some((it.row, it.job?))));
+    Ok(jobs.iter().map(|(job, row)| row.is_none_or(|row| locked.get(&row) == Some(job))).collect())
 }
 
 /// Frees the unique keys of the jobs that may end. A job whose key is locked may then no longer end.
 async fn release_keys(tx: &mut Transaction<'_>, jobs: &[Delayed], may_end: &mut [bool]) -> Result<()> {
-    let mut releases = Vec::new();
-    for (index, (job, _)) in jobs.iter().enumerate() {
-        if may_end[index]
-            && let Some(key) = JobKey::of(job)
-            && !tags::has_newer_holder(tx, key.name, key.job_id, job.enqueued_at_ms).await?
-        {
-            releases.push((index, key.release()));
-        }
-    }
+    let ending = jobs.iter().enumerate().filter(|(index, _)| may_end[*index]);
+    let mut releases =
+        Vec::from_iter(ending.filter_map(|(index, (job, _))| Some((index, JobKey::of(job)?.release()))));
+    let holders = Vec::from_iter(releases.iter().map(|(_, release)| (release.name, release.job_id)));
+    let mut taken_at = tags::times_of_holders(tx, &holders).await?.into_iter();
+    // A later copy may have taken the key.
+    releases.retain(|(index, _)| taken_at.next().flatten() <= Some(jobs[*index].0.enqueued_at_ms));
     let changes = releases.iter().map(|(_, release)| *release).collect();
     let locks = unique_keys::change_unless_locked(tx, changes).await?;
     for (index, release) in releases {

@@ -221,6 +221,20 @@ pub(crate) async fn has_newer_holder(
     Ok(is_usable(tx).await? && tx.exists(sql, &values![Mark::Key(name).tag(id), enqueued_at_ms]).await?)
 }
 
+/// Returns for each unique key and job the enqueue time of the latest copy that has taken the key, if that is recorded.
+pub(crate) async fn times_of_holders(
+    tx: &mut Transaction<'_>,
+    holders: &[(RowName, Uuid)],
+) -> Result<Vec<Option<u64>>> {
+    let marks = Vec::from_iter(holders.iter().map(|(name, id)| Mark::Key(*name).tag(*id)));
+    let mut times: Vec<(Uuid, u64)> = Vec::new();
+    if !marks.is_empty() && is_usable(tx).await? {
+        times = query_keys(tx, "select tag, tagged_at from queuey_tags where tag IN_KEYS", &marks).await?;
+    }
+    let latest = |mark: &Uuid| times.iter().filter(|(tag, _)| tag == mark).map(|(_, at)| *at).max();
+    Ok(marks.iter().map(latest).collect())
+}
+
 /// Returns the tags of the holder of a unique key, each with the time of its enqueue. Omits those of earlier copies.
 pub(crate) async fn of_holder(
     tx: &mut Transaction<'_>,

@@ -159,6 +159,24 @@ pub(crate) async fn try_lock(
         .await
 }
 
+/// Locks those of some rows that exist and are unlocked, and returns them.
+pub(crate) async fn try_lock_all(
+    tx: &mut Transaction<'_>,
+    selection: &Selection,
+    rows: &[i64],
+) -> Result<Vec<StoredJob>> {
+    let mut locked = Vec::new();
+    for rows in rows.chunks(MAX_ROWS) {
+        let mut values = Vec::new();
+        let conditions = selection.conditions(tx.dialect, &mut values);
+        let ids = with_ids(tx.dialect, &one_of_rows(tx.dialect, rows));
+        let sql =
+            format!("select COLUMNS from queuey_outbox where {ids}{conditions} {}", tx.dialect.skip_locked());
+        locked.extend(tx.query_uncached(&sql, &values).await?);
+    }
+    Ok(locked)
+}
+
 /// Returns all selected rows.
 pub(crate) async fn read_all(tx: &mut Transaction<'_>, selection: &Selection) -> Result<Vec<StoredJob>> {
     let mut values = Vec::new();
