@@ -38,6 +38,7 @@ mod schedules;
 mod history;
 mod delivery;
 mod delay_browser;
+mod job_browser;
 mod operate;
 mod exchanges;
 mod shard;

@@ -8,6 +8,7 @@ use super::{
     MemoryBackend, Shared,
     delay::deferral_delay,
     delay_browser::DelayBrowser,
+    job_browser::JobBrowser,
     queue::{self, MemoryQueue, check_size},
 };
 use crate::{
@@ -91,7 +92,7 @@ impl Shared {
             .map_or_else(|| Ok(ResolvedQueue::Jobs(self.shard(name)?.queue.clone())), Ok)
     }
 
-    /// Opens an exclusive cursor over a dead-letter queue. Fails for a job queue.
+    /// Opens an exclusive cursor over a dead-letter queue, or a pass over a job queue that has no consumer.
     fn read(&self, name: &str) -> Result<Box<dyn Reading>> {
         match self.find(name)? {
             ResolvedQueue::DeadLetters(queue) => match DeadLetterBrowser::begin(&queue) {
@@ -101,9 +102,10 @@ impl Shared {
                     Err(Error::InUse { queue: name.to_owned() })
                 }
             },
-            ResolvedQueue::Jobs(_) => Err(Error::backend(format!(
-                "cannot browse job queue `{name}` on the memory backend; use `MemoryBackend::pending`"
-            ))),
+            ResolvedQueue::Jobs(queue) if queue.consumers() > 0 => {
+                Err(Error::backend(format!("cannot read `{name}` while it has a consumer")))
+            }
+            ResolvedQueue::Jobs(queue) => Ok(Box::new(JobBrowser::begin(queue))),
         }
     }
 
@@ -141,8 +143,9 @@ impl Operate for MemoryBackend {
                 return self.0.ensure_open().map(|()| Level::default());
             }
             Ok(match self.0.find(queue)? {
-                ResolvedQueue::Jobs(queue) => {
-                    Level::new(queue.ready().len() as u64, queue.consumers() as u64)
+                ResolvedQueue::Jobs(found) => {
+                    let of_shard = self.0.shard(queue).map_or(0, |shard| shard.consumers());
+                    Level::new(found.ready().len() as u64, (found.consumers() + of_shard) as u64)
                 }
                 ResolvedQueue::DeadLetters(queue) => {
                     Level::new(queue.with_dead_letters(|dead| dead.len()) as u64, 0)

@@ -262,6 +262,22 @@ impl MemoryQueue {
         self.current_state().ready.values().flatten().filter_map(Message::envelope).cloned().collect()
     }
 
+    pub(super) fn count_ready(&self) -> usize {
+        self.current_state().ready.values().map(VecDeque::len).sum()
+    }
+
+    /// Takes the next ready message without delivering it.
+    pub(super) fn take_first(&self) -> Option<Message> {
+        self.current_state().ready.values_mut().find_map(VecDeque::pop_front)
+    }
+
+    /// Returns a message of [`take_first`](Self::take_first) to the front of its priority.
+    pub(super) fn put_first(&self, message: Message) {
+        let mut state = self.state.lock();
+        state.ready_at(message.meta.priority).push_front(message);
+        state.wake();
+    }
+
     pub(super) fn delayed(&self) -> Vec<(Position, Envelope)> {
         let state = self.current_state();
         state.delayed.iter().filter_map(|(at, message)| Some((*at, message.envelope()?.clone()))).collect()

@@ -38,6 +38,10 @@ impl Shard {
         }
     }
 
+    pub(super) fn consumers(&self) -> usize {
+        self.consumers.lock().len()
+    }
+
     pub(super) fn is_active(&self, consumer: &Arc<AtomicWaker>) -> bool {
         self.consumers.lock().first().is_some_and(|first| Arc::ptr_eq(first, consumer))
     }

@@ -405,7 +405,8 @@ mod tests {
         let backend = std::sync::Arc::new(MemoryBackend::new());
         backend.declare(&[QueueConfig::new("mails")]).await.unwrap();
         backend.publish(&Envelope::raw("job", "mails", Default::default()), None).await.unwrap();
-        // The memory backend fails each read of a work queue.
+        // The memory backend fails each read of a queue that has a consumer.
+        let _consumer = backend.consume(&QueueConfig::new("mails")).await.unwrap();
         let source = SourceQueue::new(backend, "mails".to_owned(), OperationProgress::default());
         let (start, delay) = (Instant::now(), RETRY_INTERVAL * 5 / 2);
         let stop = async {
