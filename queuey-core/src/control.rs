@@ -31,7 +31,7 @@ pub use crate::fleet::control_log::{
     ProblemReport, QueueReport, Request, RunNote, RunTotals, TypeReport, WorkerReport, control_name,
     control_names,
 };
-use crate::{Backend, Error, Result, clock, fleet::control_log::UnendedRuns};
+use crate::{Backend, Error, Result, clock, error::format_error_chain, fleet::control_log::UnendedRuns};
 
 /// Time limit for reading a log to its end, and for publishing a change and reading it back.
 const CONTROL_LOG_TIMEOUT: Duration = Duration::from_secs(10);
@@ -212,10 +212,10 @@ impl Member {
             loop {
                 let before = self.state.clone();
                 let wanted = before.changed(change, by, clock::now_ms());
-                self.publisher.tell(&Message::of(wanted.clone())).await?;
+                self.publisher.tell(&Message::of(wanted.clone())).await.map_err(may_be_stored)?;
                 while self.state.rev < wanted.rev {
                     if self.next().await.is_none() {
-                        return Err(log_lost_error(&self.name));
+                        return Err(may_be_stored(log_lost_error(&self.name)));
                     }
                 }
                 if self.state == wanted {
@@ -280,6 +280,17 @@ impl Member {
 
 fn log_lost_error(name: &str) -> Error {
     Error::backend(format!("the control log `{name}` was lost: it was deleted, or the connection broke"))
+}
+
+/// Adds to the error of a change that the broker may have stored it. The other variants have a meaning of their own.
+fn may_be_stored(error: Error) -> Error {
+    match error {
+        Error::Backend(_) => Error::backend(format!(
+            "{}; the change may have been stored, so check that",
+            format_error_chain(&error)
+        )),
+        other => other,
+    }
 }
 
 impl fmt::Debug for Member {
