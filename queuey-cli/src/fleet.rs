@@ -3,9 +3,9 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use clap::Args;
-use queuey_core::{Backend, control::WorkerReport, operate::Operate};
+use queuey_core::{Backend, control::WorkerReport};
 use queuey_ops::{
-    Fleet, QueueWorkers,
+    Fleet,
     survey::{REQUEST_TIMEOUT, listed_logs},
 };
 use queuey_rabbitmq::RabbitMqBackend;
@@ -116,19 +116,6 @@ pub(crate) async fn find_logs(
 async fn list_control_logs(context: &Context) -> Result<BTreeSet<String>> {
     let hint = "; name the control log: `--log myapp.control`, or give `--spec` or `--mgmt-url`";
     Ok(listed_logs(&context.list_queues(hint).await?))
-}
-
-/// Returns the highest number of consumers without a report on any of the queues.
-pub(crate) async fn count_silent(
-    backend: &dyn Operate,
-    queues: &[String],
-    reports: &[WorkerReport],
-) -> Result<u64> {
-    let mut most = 0;
-    for queue in queues {
-        most = most.max(QueueWorkers::of(queue, reports, backend.level(queue).await?.consumers).silent);
-    }
-    Ok(most)
 }
 
 /// Collects the status reports of all workers. Each [`Fleet`] is a group of workers that share a control log.

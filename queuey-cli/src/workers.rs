@@ -123,7 +123,7 @@ pub(crate) async fn run(command: WorkerCommand, context: &Context) -> Result<Exi
         }
         let queues = Vec::from_iter(worker.queues.keys().cloned());
         let silent =
-            async |reports: &[WorkerReport]| fleet::count_silent(&*backend, &queues, reports).await.ok();
+            async |reports: &[WorkerReport]| queuey_ops::count_silent(&*backend, &queues, reports).await.ok();
         let silent_before = silent(&reports).await;
         context.confirm(&format!("Shut down worker {description}?")).await?;
         fleet.drain(&id).await?;

@@ -38,6 +38,15 @@ pub trait Operate: Backend {
         None
     }
 
+    /// Returns the major and the minor version of RabbitMQ. Default: `None`, for another kind of broker.
+    ///
+    /// # Errors
+    ///
+    /// A connection error.
+    fn broker_version(&self) -> BoxFuture<'_, Result<Option<(u32, u32)>>> {
+        Box::pin(async { Ok(None) })
+    }
+
     /// Returns the numbers of ready messages and consumers of a queue.
     ///
     /// # Errors
@@ -94,6 +103,9 @@ pub trait Operate: Backend {
     fn put<'a>(&'a self, queue: &'a str, messages: &'a [Message]) -> BoxFuture<'a, Vec<Result<()>>>;
 
     /// Deletes all ready messages of a queue and returns their number.
+    ///
+    /// Delayed jobs and those in an outbox stay, and the deleted jobs keep their unique keys, statuses and places. To empty a
+    /// queue of jobs, call `clear` on its `queuey::ops::QueueHandle` instead.
     ///
     /// # Errors
     ///

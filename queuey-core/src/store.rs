@@ -33,6 +33,7 @@ pub use crate::{
     monitoring::health::{CheckReporter, HealthCheck},
     outbox::{
         OutboxRow, OutboxTables,
+        queue_parts::{QueueOwner, QueueParts, with_tables},
         row::{readdress, sql_millis},
     },
     producer::Hooks,
@@ -44,6 +45,9 @@ pub use crate::{
 
 /// Metadata entry with the name of the unique key that a job releases.
 pub const UNIQUE_METADATA: &str = "queuey.unique";
+
+/// Metadata entry with the scope of a job's outbox. A worker may know no scope.
+pub const SCOPE_METADATA: &str = "queuey.scope";
 
 /// Returns the state of a tracked job's delivery, or `None` for another job and in a unit test.
 pub fn tracking(ctx: &JobContext) -> Option<&Tracking> {

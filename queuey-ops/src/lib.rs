@@ -1,9 +1,7 @@
 //! Operations tools for queuey: manage dead letters, queues and workers, and check a broker for problems.
 //!
-//! The crate works with queue names and needs none of your job types. The `queuey` command line is built on
-//! it.
-//!
-//! [`DeadLetters`] has an example.
+//! An application begins with a [`QueueHandle`]. The other items work with queue names, and need none of your job types. The
+//! `queuey` command line is built on them.
 
 mod time;
 mod audit;
@@ -19,6 +17,7 @@ mod doctor;
 mod queue;
 mod delayed;
 mod relocate;
+mod handle;
 
 pub use audit::AUDIT_TARGET;
 pub use broker::management::{Activity, Management, ManagementError, QueueSeen, Rates};
@@ -36,6 +35,7 @@ pub use fleet::activity::{QueueActivity, TypeFigures};
 pub use fleet::job_search::{JobSearch, Sighting, Whereabouts};
 pub use fleet::queue_workers::QueueWorkers;
 pub use fleet::{Fleet, Reached};
+pub use handle::{Clear, ClearReport, QueueAccess, QueueCounts, QueueError, QueueHandle};
 pub use queue::{Retired, peek, retire};
 pub use queuey_core::Rate;
 pub use relocate::{Move, MoveReport, relocate};
@@ -59,6 +59,7 @@ pub use {
     broker::shards::{find_shards, recorded_shards, total_ready},
     dead::encoding::{other_format, without_mark},
     delayed::{DelayedGroup, DelayedMatches, RemovalMeans},
+    fleet::count_silent,
     fleet::job_search::{dead_job, parse_job_id},
     fleet::place::Place,
     fleet::problems::{WorkerProblem, problems_of},

@@ -96,6 +96,7 @@ pub use queuey_core::store::{
 // The items that only `queuey-sqlx` needs. They belong to the stable interface.
 #[doc(hidden)]
 pub use queuey_core::store::{
-    NotUnique, StorePool, add_tag, follow_up_column, has_asker, has_fixed_time, has_own_id, held_priority,
-    lock_of_unstarted_run, mark_started, remove_tags, shorten_delay, watch_early_signals,
+    NotUnique, QueueOwner, QueueParts, SCOPE_METADATA, StorePool, add_tag, follow_up_column, has_asker,
+    has_fixed_time, has_own_id, held_priority, lock_of_unstarted_run, mark_started, remove_tags,
+    shorten_delay, watch_early_signals, with_tables,
 };

@@ -16,16 +16,11 @@ use serde_json::json;
 use super::markers;
 use crate::{
     Context, Exit, Failure, Result,
-    fleet::{self, ControlLogArg, count_silent, operator_name},
+    fleet::{self, ControlLogArg, operator_name},
     signal::shutdown_signal,
     time::{format_time, parse_duration},
 };
 
-/// Time limit for workers to apply a pause or resume.
-const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// Maximum number of polls for consumers that remain on a paused queue.
-const MAX_CONSUMER_POLLS: u32 = 3;
 #[derive(Debug, Args)]
 pub(crate) struct PauseArgs {
     #[command(flatten)]
@@ -187,7 +182,7 @@ async fn ensure_unblocked(backend: &impl Backend, outcome: &str) -> Result<()> {
     Err(Failure::new(Exit::NoAccess, why))
 }
 
-/// Waits up to [`APPLY_TIMEOUT`] per fleet for its workers to apply the change, and sums the results.
+/// Waits for the workers of each fleet to apply the change, and sums the results.
 async fn wait_until_applied(
     targets: &mut [(Fleet, Vec<String>)],
     is_pause: bool,
@@ -195,28 +190,12 @@ async fn wait_until_applied(
 ) -> Result<Reached> {
     let mut reached = Reached::default();
     for (fleet, queues) in targets {
-        let of_fleet = fleet.until(queues, is_pause, APPLY_TIMEOUT).await?;
-        if is_pause {
-            // A hung worker sends no report, but the broker still counts its consumer.
-            reached.workers += silent_workers(backend, fleet, queues).await? as usize;
-        }
+        let of_fleet = fleet.await_change(backend, queues, is_pause).await?;
         reached.workers += of_fleet.workers;
         reached.done += of_fleet.done;
         reached.running += of_fleet.running;
     }
     Ok(reached)
-}
-
-/// Returns the number of workers that still consume the paused `queues`, and don't reply.
-async fn silent_workers(backend: &dyn Operate, fleet: &mut Fleet, queues: &[String]) -> Result<u64> {
-    let mut silent = count_silent(backend, queues, &[]).await?;
-    // The broker still counts a cancelled consumer for a moment.
-    for _ in 0..MAX_CONSUMER_POLLS {
-        if silent > 0 {
-            silent = count_silent(backend, queues, &fleet.workers().await?).await?;
-        }
-    }
-    Ok(silent)
 }
 
 /// Groups the selected queues by control log, and joins each log.

@@ -5,6 +5,7 @@
 
 pub(crate) mod row;
 mod tables;
+pub(crate) mod queue_parts;
 
 pub use row::OutboxRow;
 pub use tables::{

@@ -1,6 +1,12 @@
 //! The producer, which wraps jobs in envelopes and publishes them to a backend.
 
-use std::{any::TypeId, fmt, marker::PhantomData, sync::Arc, time::Duration};
+use std::{
+    any::{Any, TypeId},
+    fmt,
+    marker::PhantomData,
+    sync::Arc,
+    time::Duration,
+};
 
 use uuid::Uuid;
 
@@ -346,6 +352,21 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     /// Returns the producer's backend.
     pub fn backend(&self) -> &Arc<B> {
         &self.backend
+    }
+}
+
+impl<Q, B: Backend + ?Sized> Producer<Q, B> {
+    /// Attaches a value of the producer's store.
+    pub(crate) fn attach(&mut self, value: Arc<dyn Any + Send + Sync>) {
+        Arc::make_mut(&mut self.publisher).attached = Some(value);
+    }
+
+    pub(crate) fn attached<T: Any>(&self) -> Option<&T> {
+        self.publisher.attached.as_ref()?.downcast_ref()
+    }
+
+    pub(crate) fn erased_backend(&self) -> Arc<dyn Backend> {
+        self.publisher.backend.clone()
     }
 }
 

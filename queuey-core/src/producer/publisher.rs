@@ -38,6 +38,8 @@ pub(super) struct Publisher {
     pub(super) observers: BTreeMap<&'static str, Observers>,
     pub(super) hooks: Hooks,
     pub(super) tracker: Option<Arc<dyn Track>>,
+    /// A value of the producer's store. Its type belongs to `outbox`, which builds on the producer.
+    pub(super) attached: Option<Arc<dyn std::any::Any + Send + Sync>>,
     propagation: Propagation,
     /// Time of the latest refusal of a job with a key, by queue.
     refused_at: Arc<Mutex<BTreeMap<String, Instant>>>,
@@ -50,6 +52,7 @@ impl Publisher {
             observers: BTreeMap::new(),
             hooks: Hooks::new(),
             tracker: None,
+            attached: None,
             propagation: Propagation::default(),
             refused_at: Arc::default(),
         })

@@ -97,9 +97,7 @@ impl DelayedJob {
             source: Source::Broker(Fingerprint::of(&letter)),
             job: Enqueued::of(job),
             has_generated_id: has_generated_id(job),
-            needs_database: job.needs_tracker()
-                || job.metadata.contains_key(UNIQUE_METADATA)
-                || group_of(job).is_some(),
+            needs_database: needs_database(job),
         };
         let (kind, reason) = DelayKind::of(job);
         letter.info.reason = reason;
@@ -125,6 +123,11 @@ impl DelayedJob {
             ..job
         })
     }
+}
+
+/// Returns `true` if a job has a status, a unique key or a group.
+pub(crate) fn needs_database(job: &Envelope) -> bool {
+    job.needs_tracker() || job.metadata.contains_key(UNIQUE_METADATA) || group_of(job).is_some()
 }
 
 /// Returns `true` for an id of the kind that a producer generates, with the time of the enqueue.

@@ -39,7 +39,7 @@ pub struct Gap {
 }
 
 /// The broker's places for the delayed jobs of one queue.
-pub(super) struct Places<'a> {
+pub(crate) struct Places<'a> {
     backend: &'a dyn Operate,
     management: Option<&'a Management>,
     queue: &'a str,
@@ -49,17 +49,17 @@ pub(super) struct Places<'a> {
 }
 
 impl Gap {
-    pub(super) fn new(text: String) -> Self {
+    pub(crate) fn new(text: String) -> Self {
         Gap { text, misses_jobs: true }
     }
 
-    pub(super) fn of_queue(name: &str, error: &Error) -> Self {
+    pub(crate) fn of_queue(name: &str, error: &Error) -> Self {
         Gap::new(format!("jobs in `{name}` are left out: {}", format_error_chain(error)))
     }
 }
 
 impl<'a> Places<'a> {
-    pub(super) async fn find(
+    pub(crate) async fn find(
         backend: &'a dyn Operate,
         management: Option<&'a Management>,
         queue: &'a str,
@@ -72,7 +72,7 @@ impl<'a> Places<'a> {
     }
 
     /// Returns the delay queues in the order in which jobs pass them, so that a scan misses no job that moves on.
-    pub(super) fn names(&self) -> Vec<String> {
+    pub(crate) fn names(&self) -> Vec<String> {
         match &self.listed {
             Ok(listed) => delay_queues_of(listed, self.queue),
             Err(_) => self.backend.delay_queues(self.queue),
@@ -97,7 +97,7 @@ impl<'a> Places<'a> {
     }
 
     /// Starts a pass over a delay queue. Returns `None` if that is empty or missing, and after a stop.
-    pub(super) async fn open(
+    pub(crate) async fn open(
         &self,
         name: &str,
         progress: &OperationProgress,
@@ -154,7 +154,7 @@ impl<'a> Places<'a> {
     }
 
     /// Names the delayed jobs that wait outside the delay queues, or in unknown ones.
-    pub(super) async fn unreachable(&self) -> Vec<Gap> {
+    pub(crate) async fn unreachable(&self) -> Vec<Gap> {
         let mut gaps = Vec::new();
         match &self.listed {
             Ok(listed) => {

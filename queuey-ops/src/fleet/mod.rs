@@ -21,7 +21,7 @@ pub(crate) mod place;
 pub(crate) mod problems;
 pub(crate) mod job_search;
 
-use crate::JobSearch;
+use crate::{JobSearch, QueueWorkers};
 
 /// Time without a reply after which all workers are assumed to have replied. A busy worker needs half a
 /// second.
@@ -33,8 +33,14 @@ const LOG_IDLE_TIMEOUT: Duration = Duration::from_millis(50);
 /// Time limit for the first answer of a worker.
 const FIRST_REPLY_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// Time limit for workers to apply a pause or its end.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Maximum number of polls for consumers that have no report.
+const MAX_CONSUMER_POLLS: u32 = 3;
+
 /// Handle to the workers that enable [`control`](queuey_core::WorkerBuilder::control) and share a control
-/// log.
+/// log. It takes names, and checks none of them, whereas a [`QueueHandle`](crate::QueueHandle) checks that a pause is obeyed.
 ///
 /// ```
 /// # mod queuey { pub use {queuey_core::*, queuey_ops as ops}; }
@@ -134,7 +140,8 @@ impl Fleet {
     ///
     /// # Errors
     ///
-    /// [`Error::Overtaken`] if a concurrent change came first, or a connection error.
+    /// [`Error::Overtaken`] if a concurrent change came first, or a connection error. The change may be stored despite such
+    /// an error.
     pub async fn pause(&mut self, queues: Vec<String>, pause: Pause) -> Result<()> {
         self.member.change(&Change::Pause(queues, pause), &self.by).await
     }
@@ -199,6 +206,33 @@ impl Fleet {
                 return Ok(reached);
             }
         }
+    }
+
+    /// Waits a few seconds for the workers, as [`until`](Self::until) does. After a pause, it also counts the silent workers.
+    #[doc(hidden)]
+    pub async fn await_change(
+        &mut self,
+        backend: &dyn Operate,
+        queues: &[String],
+        is_pause: bool,
+    ) -> Result<Reached> {
+        let mut reached = self.until(queues, is_pause, APPLY_TIMEOUT).await?;
+        if is_pause {
+            reached.workers += self.count_silent(backend, queues).await? as usize;
+        }
+        Ok(reached)
+    }
+
+    /// Returns the number of workers that consume one of `queues`, and don't reply. They are frozen, or follow no control log.
+    pub(crate) async fn count_silent(&mut self, backend: &dyn Operate, queues: &[String]) -> Result<u64> {
+        let mut silent = count_silent(backend, queues, &[]).await?;
+        // The broker still counts a cancelled consumer for a moment.
+        for _ in 0..MAX_CONSUMER_POLLS {
+            if silent > 0 {
+                silent = count_silent(backend, queues, &self.workers().await?).await?;
+            }
+        }
+        Ok(silent)
     }
 
     /// Returns the job that a schedule would enqueue now, or `None` if no worker has the schedule. Enqueues
@@ -269,6 +303,15 @@ impl Fleet {
     pub async fn drain(&mut self, id: &str) -> Result<()> {
         self.member.request(Request::Drain(id.to_owned())).await
     }
+}
+
+/// Returns the highest number of consumers without a report on any of the queues.
+pub async fn count_silent(backend: &dyn Operate, queues: &[String], reports: &[WorkerReport]) -> Result<u64> {
+    let mut most = 0;
+    for queue in queues {
+        most = most.max(QueueWorkers::of(queue, reports, backend.level(queue).await?.consumers).silent);
+    }
+    Ok(most)
 }
 
 /// Parses replies until none has arrived for [`REPLY_IDLE_TIMEOUT`].

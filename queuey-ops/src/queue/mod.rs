@@ -1,12 +1,14 @@
 //! Inspects and deletes work queues.
 
 mod read_limit;
+mod clear_pause;
 mod peek;
 mod retire;
 
 pub use peek::{is_quorum, is_shard, peek, peek_with_warning, refuse_delay_queue};
 pub use retire::{Retired, retire};
 pub(crate) use {
+    clear_pause::{ClearPause, cut_off_option},
     peek::{count_ready, harm_of_reading, read_limit},
     read_limit::ReadLimit,
 };

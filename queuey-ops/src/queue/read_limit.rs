@@ -36,6 +36,11 @@ impl ReadLimit {
         Self::lowest(argument, applying.into_iter().filter_map(limit_of))
     }
 
+    /// Lowers the limit to the queue's own `redelivery_limit`, if that is known.
+    pub(crate) fn at_most(self, limit: Option<u32>) -> Self {
+        ReadLimit(limit.map_or(self.0, |limit| self.0.min(limit.into())))
+    }
+
     /// Combines the queue's argument, which is twice its `redelivery_limit`, with its policies. A negative value is no limit.
     fn lowest(argument: Option<i64>, policies: impl IntoIterator<Item = i64>) -> Self {
         let unsigned = |limit| u64::try_from(limit).unwrap_or(u64::MAX);

@@ -13,6 +13,7 @@ use queuey_core::{
     events::Event,
     outbox::OutboxRow,
     propagator::Propagator,
+    store::SCOPE_METADATA,
     store::{Hooks, LayerRequirement},
 };
 use uuid::Uuid;
@@ -20,7 +21,7 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::{Database, Transaction, version::SchemaCache},
-    feature::{status::identity::SCOPE_METADATA, unique::cancelled::OwnCancellations},
+    feature::unique::cancelled::OwnCancellations,
     table::outbox::selection::EVENT_LABEL,
 };
 

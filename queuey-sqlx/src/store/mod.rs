@@ -10,7 +10,10 @@ use std::{
 };
 
 use parking_lot::Mutex;
-use queuey_core::{Backend, Producer, QueueSet, Worker, WorkerBuilder, store::LayerRequirement};
+use queuey_core::{
+    Backend, Producer, QueueSet, Worker, WorkerBuilder,
+    store::{LayerRequirement, QueueOwner, QueueParts, with_tables},
+};
 use tokio::{
     task::JoinSet,
     time::{sleep, timeout},
@@ -18,7 +21,7 @@ use tokio::{
 use tracing::warn;
 
 use crate::{
-    Error, Result,
+    Error, Result, Tables,
     database::{DEFAULT_POOL_SIZE, Database, Pool, migration::migrate, open_pool},
     once::Once,
     outbox::{
@@ -380,7 +383,8 @@ impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
             declaring.spawn(declare::<Q>(backend));
         }
         tracker.releaser.share_patience_with(&once.releaser);
-        let producer = producer.with_tracker(tracker.clone());
+        let tables = Tables::new(pool.clone()).scope(outbox.scope_name());
+        let producer = with_tables(producer.with_tracker(tracker.clone()), tables, outbox.scope_name());
         let declaring = Arc::new(Mutex::new(declaring));
         outbox.has_enqueued = Some(Arc::default());
         outbox.schema = Some(tracker.statuses.pool.schema.clone());
@@ -432,6 +436,14 @@ async fn try_declare<Q: QueueSet>(backend: &Arc<dyn Backend>) -> queuey_core::Re
         biased;
         declared = Producer::<Q>::new(backend.clone()) => declared.map(drop),
         error = outage => Err(error),
+    }
+}
+
+impl<Q: QueueSet, DB: Database> QueueOwner for Store<Q, DB> {
+    type Queues = Q;
+
+    fn queue_parts(&self) -> QueueParts {
+        self.producer.queue_parts()
     }
 }
 

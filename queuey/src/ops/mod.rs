@@ -38,6 +38,11 @@
 //! # }
 //! ```
 //!
+//! # One queue
+//!
+//! Feature `ops`: with the trait `QueueAccess`, `store.queue(Shop::Mails)` and `producer.queue(Shop::Mails)` return a
+//! `QueueHandle`. It counts, pauses and clears the queue.
+//!
 //! # Dead letters and delayed jobs
 //!
 //! Feature `ops`: `DeadLetters` lists, replays, exports and removes dead letters, on RabbitMQ and on the
@@ -83,13 +88,13 @@ pub use probes::Probed;
 pub use queuey_dashboard::{Access, Dashboard, Operator, Server as DashboardServer};
 #[cfg(feature = "ops")]
 pub use queuey_ops::{
-    Activity, CleanUp, DeadLetterInfo, DeadLetters, DelayKind, DelayedJob, DelayedJobs, Durable, Edit,
-    EditWarning, Filter, Finding, Fingerprint, Fleet, Gap, Import, ImportReport, JobSearch, Letter,
-    Management, ManagementError, Move, MoveReport, OperationProgress, Plan, Planned, QueueActivity,
-    QueueSeen, QueueWorkers, Rate, Rates, Reached, ReleaseReport, RemovalReport, Replay, ReplayReport,
-    Retired, Scan, Search, Severity, Sighting, Standing, SweepReport, Ticket, TypeFigures, Whereabouts,
-    check_edit, clean_up, declare, declare_with_jobs, examine, examine_all, examine_outbox, examine_with,
-    import, peek, plan, plan_with_jobs, relocate, retire,
+    Activity, CleanUp, Clear, ClearReport, DeadLetterInfo, DeadLetters, DelayKind, DelayedJob, DelayedJobs,
+    Durable, Edit, EditWarning, Filter, Finding, Fingerprint, Fleet, Gap, Import, ImportReport, JobSearch,
+    Letter, Management, ManagementError, Move, MoveReport, OperationProgress, Plan, Planned, QueueAccess,
+    QueueActivity, QueueCounts, QueueError, QueueHandle, QueueSeen, QueueWorkers, Rate, Rates, Reached,
+    ReleaseReport, RemovalReport, Replay, ReplayReport, Retired, Scan, Search, Severity, Sighting, Standing,
+    SweepReport, Ticket, TypeFigures, Whereabouts, check_edit, clean_up, declare, declare_with_jobs, examine,
+    examine_all, examine_outbox, examine_with, import, peek, plan, plan_with_jobs, relocate, retire,
 };
 #[cfg(feature = "ops")]
 #[allow(deprecated, reason = "programs may still use the former names")]

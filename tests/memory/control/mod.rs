@@ -1,5 +1,6 @@
 //! Pauses, cancellations and other messages to running workers.
 
+mod handle;
 mod cancel_log_lease;
 mod job_search;
 mod pausing;

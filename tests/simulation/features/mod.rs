@@ -17,6 +17,7 @@ use crate::{
 mod blocking;
 mod breakers;
 mod channel_limit;
+mod clears;
 mod concurrency;
 mod cursors;
 mod exceptions;
@@ -45,7 +46,7 @@ mod unique_keys;
 /// Function that chooses the plan of a feature.
 pub(crate) type Generator = fn(&mut Rng, &Scenario) -> Rc<dyn Feature>;
 
-pub(crate) const GENERATORS: [Generator; 27] = [
+pub(crate) const GENERATORS: [Generator; 28] = [
     cursors::generate,
     exceptions::generate,
     expiry::generate,
@@ -73,6 +74,7 @@ pub(crate) const GENERATORS: [Generator; 27] = [
     blocking::generate,
     channel_limit::generate,
     breakers::generate,
+    clears::generate,
 ];
 
 /// Name of each plan that needs the worker of the second application.

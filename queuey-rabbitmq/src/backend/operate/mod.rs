@@ -42,6 +42,14 @@ impl Operate for RabbitMqBackend {
         Some(format!("RabbitMQ at {hosts}, virtual host {}", addresses.first()?.vhost))
     }
 
+    fn broker_version(&self) -> BoxFuture<'_, Result<Option<(u32, u32)>>> {
+        Box::pin(
+            self.with_timeout(
+                async move { Ok(self.0.consume_connection().await?.live().await?.node_version()) },
+            ),
+        )
+    }
+
     fn level<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Level>> {
         // During a broker alarm the publish connection is blocked for queries too.
         Box::pin(self.with_timeout(async move {

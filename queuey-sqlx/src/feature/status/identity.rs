@@ -4,6 +4,7 @@ use std::sync::OnceLock;
 
 use queuey_core::{
     Envelope, Job, QueueSet,
+    store::SCOPE_METADATA,
     store::{Application, KeyLimit, QueueNames, Tracking, group_of, held_priority},
 };
 use uuid::Uuid;
@@ -22,9 +23,6 @@ use crate::{
         time::orders_by_time,
     },
 };
-
-/// Metadata entry with the scope of the outbox of a job that is tracked or may yield its retry. A worker may know no scope.
-pub(crate) const SCOPE_METADATA: &str = "queuey.scope";
 
 const MAX_NAME_CHARACTERS: usize = 1_000;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use queuey_core::{Envelope, status::JobState, store::sql_millis as millis};
+use queuey_core::{Envelope, status::JobState, store::SCOPE_METADATA, store::sql_millis as millis};
 use tracing::warn;
 use uuid::Uuid;
 
@@ -11,12 +11,7 @@ use crate::{
     database::Transaction,
     feature::{
         duplicates::owned::{LockedKey, OwnedKey},
-        status::{
-            DEFAULT_RETENTION,
-            change::Change,
-            identity::{Identity, SCOPE_METADATA},
-            request::StatusRequest,
-        },
+        status::{DEFAULT_RETENTION, change::Change, identity::Identity, request::StatusRequest},
         tracking::changes::{Terms, apply_changes},
         unique::{
             job_key::{JobKey, REPLACES_RETRIES_METADATA},

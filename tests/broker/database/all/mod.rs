@@ -8,6 +8,7 @@ mod unique;
 mod unique_endings;
 mod reused_ids;
 mod scopes;
+mod clearing;
 pub(crate) mod stores;
 pub(crate) mod services;
 pub(crate) mod relays;

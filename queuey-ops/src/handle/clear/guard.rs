@@ -1,0 +1,143 @@
+//! Keeps the workers from a queue during its clear.
+
+use queuey_core::{Pause, Result, backend::now_ms, operate::Operate};
+
+use super::{checks::refusal, outage::Outage, request::Choice};
+use crate::{
+    Fleet,
+    handle::{error::QueueError, pausing, target::Target},
+    queue::ClearPause,
+};
+
+pub(super) struct PauseGuard<'a> {
+    backend: &'a dyn Operate,
+    target: &'a Target,
+    state: State,
+}
+
+enum State {
+    /// The queue has neither a control log nor a consumer.
+    NoWorkers,
+    /// Someone else has paused the queue without an end.
+    OtherPause,
+    /// `earlier` is that of an unfinished clear, or a pause with an end, during which workers may keep their prefetched jobs.
+    OwnPause { pause: Pause, earlier: Option<Pause> },
+}
+
+impl<'a> PauseGuard<'a> {
+    pub(super) async fn begin(
+        backend: &'a dyn Operate,
+        target: &'a Target,
+        choice: &Choice,
+    ) -> Result<Self, QueueError> {
+        let mut guard = PauseGuard { backend, target, state: State::NoWorkers };
+        if !target.has_log(backend).await? {
+            return if guard.is_in_force().await? { Ok(guard) } else { Err(guard.refuse_workers()) };
+        }
+        let mut fleet = pausing::join(backend, target).await?;
+        if fleet.count_silent(backend, &[target.name().to_owned()]).await? > 0 {
+            return Err(guard.refuse_workers());
+        }
+        fleet.catch_up().await;
+        guard.state = State::choose(guard.stored(&fleet), target, choice, now_ms())?;
+        match guard.pause_despite_outages(fleet).await {
+            Err(QueueError::NotObeyed { .. }) => {
+                guard.give_up().await.map_err(|source| pausing::unconfirmed(target, source))?;
+                Err(guard.refuse_workers())
+            }
+            paused => paused.map(|()| guard),
+        }
+    }
+
+    /// Returns `false` if a worker may take jobs again.
+    pub(super) async fn is_in_force(&self) -> Result<bool> {
+        match self.state {
+            State::NoWorkers => Ok(self.backend.level(self.target.name()).await?.consumers == 0),
+            _ => Ok(self.stored(&pausing::join(self.backend, self.target).await?).is_some()),
+        }
+    }
+
+    /// Ends the pause after a finished clear, which also finishes an earlier one.
+    pub(super) async fn end(&self) -> Result<()> {
+        self.restore(|earlier| ClearPause::read(earlier).is_none()).await
+    }
+
+    /// Restores the earlier pause, even that of an unfinished clear.
+    pub(super) async fn give_up(&self) -> Result<()> {
+        self.restore(|_| true).await
+    }
+
+    async fn pause_despite_outages(&self, mut fleet: Fleet) -> Result<(), QueueError> {
+        let mut outage = Outage::default();
+        let mut result = self.pause(&mut fleet).await;
+        while let Err(QueueError::Unconfirmed { source, .. }) = result {
+            outage.wait(source).await.map_err(|source| pausing::unconfirmed(self.target, source))?;
+            result = match pausing::join(self.backend, self.target).await {
+                Ok(mut fleet) => self.pause(&mut fleet).await,
+                Err(source) => Err(pausing::unconfirmed(self.target, source)),
+            };
+        }
+        result
+    }
+
+    async fn pause(&self, fleet: &mut Fleet) -> Result<(), QueueError> {
+        if let State::OwnPause { pause, .. } = &self.state {
+            pausing::store(fleet, self.target, Some(pause.clone())).await?;
+        }
+        pausing::await_workers(self.backend, fleet, self.target).await
+    }
+
+    /// Replaces the own pause by the earlier one if that `is_wanted`, and otherwise resumes the queue. Leaves a pause that
+    /// someone has changed meanwhile.
+    async fn restore(&self, is_wanted: fn(&Pause) -> bool) -> Result<()> {
+        let State::OwnPause { pause, earlier } = &self.state else { return Ok(()) };
+        let earlier = earlier.clone().filter(is_wanted);
+        let mut outage = Outage::default();
+        while let Err(error) = self.replace(pause, earlier.clone()).await {
+            outage.wait(error).await?;
+        }
+        Ok(())
+    }
+
+    async fn replace(&self, own: &Pause, next: Option<Pause>) -> Result<()> {
+        let mut fleet = pausing::join(self.backend, self.target).await?;
+        if self.stored(&fleet) != Some(own) {
+            return Ok(());
+        }
+        pausing::change(&mut fleet, self.target, next.filter(|pause| pause.lasts(now_ms()))).await
+    }
+
+    fn stored<'f>(&self, fleet: &'f Fleet) -> Option<&'f Pause> {
+        fleet.paused().get(self.target.name()).filter(|pause| pause.lasts(now_ms()))
+    }
+
+    fn refuse_workers(&self) -> QueueError {
+        refusal(
+            self.target,
+            "some of its workers would not pause: build them with `control(true)`, or stop them",
+        )
+    }
+}
+
+impl State {
+    /// Decides by the pause that the queue has. A clear takes over the pause of a clear that it finishes.
+    fn choose(
+        stored: Option<&Pause>,
+        target: &Target,
+        choice: &Choice,
+        now_ms: u64,
+    ) -> Result<Self, QueueError> {
+        match (stored, stored.and_then(ClearPause::read)) {
+            (_, Some(other)) if !choice.finishes(&other, now_ms) => {
+                let why = format!("another clear has paused it; if its process has ended, {}", other.advice);
+                Err(refusal(target, why))
+            }
+            (Some(pause), None) if pause.until_ms.is_none() => Ok(State::OtherPause),
+            _ => {
+                let pause =
+                    ClearPause { began_ms: now_ms, advice: choice.advice(target) }.to_pause(&target.by);
+                Ok(State::OwnPause { pause, earlier: stored.cloned() })
+            }
+        }
+    }
+}

@@ -1,0 +1,58 @@
+//! Stores the pause of a queue, and checks that its workers follow it.
+
+use queuey_core::{Error, Pause, Result, operate::Operate};
+
+use super::{error::QueueError, target::Target};
+use crate::Fleet;
+
+/// Joins the control log of a queue that exists. Each change joins again, so that no subscription has to outlast an outage.
+pub(super) async fn join_existing(backend: &dyn Operate, target: &Target) -> Result<Fleet, QueueError> {
+    backend.level(target.name()).await?;
+    if !target.has_log(backend).await? {
+        return Err(QueueError::NoControlLog { queue: target.name().to_owned(), log: target.log.clone() });
+    }
+    Ok(join(backend, target).await?)
+}
+
+pub(super) async fn join(backend: &dyn Operate, target: &Target) -> Result<Fleet> {
+    Fleet::join_borrowed(backend, &target.log, &target.by).await
+}
+
+/// Waits until the workers follow a stored pause.
+pub(super) async fn await_workers(
+    backend: &dyn Operate,
+    fleet: &mut Fleet,
+    target: &Target,
+) -> Result<(), QueueError> {
+    let queue = target.name().to_owned();
+    match fleet.await_change(backend, std::slice::from_ref(&queue), true).await {
+        Ok(reached) if reached.done == reached.workers => Ok(()),
+        Ok(reached) => Err(QueueError::NotObeyed { queue, workers: (reached.workers - reached.done) as u64 }),
+        Err(source) => Err(unconfirmed(target, source)),
+    }
+}
+
+/// Stores a pause, or its end for `None`.
+pub(super) async fn store(
+    fleet: &mut Fleet,
+    target: &Target,
+    pause: Option<Pause>,
+) -> Result<(), QueueError> {
+    match change(fleet, target, pause).await {
+        Ok(()) => Ok(()),
+        Err(error @ Error::Overtaken { .. }) => Err(QueueError::Unchanged(error)),
+        Err(source) => Err(unconfirmed(target, source)),
+    }
+}
+
+pub(super) async fn change(fleet: &mut Fleet, target: &Target, pause: Option<Pause>) -> Result<()> {
+    let queues = vec![target.name().to_owned()];
+    match pause {
+        Some(pause) => fleet.pause(queues, pause).await,
+        None => fleet.resume(queues).await,
+    }
+}
+
+pub(super) fn unconfirmed(target: &Target, source: Error) -> QueueError {
+    QueueError::Unconfirmed { queue: target.name().to_owned(), source }
+}

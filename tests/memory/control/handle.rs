@@ -1,0 +1,251 @@
+//! The handle of a queue: its counts, its pause and its clear.
+
+use std::time::Duration;
+
+use queuey::{
+    Pause,
+    backend::now_ms,
+    ops::{Clear, Filter, Fleet, QueueAccess, QueueError, QueueHandle, Severity, examine_with},
+};
+use queuey_tests::Running;
+use tokio::time::{sleep, timeout};
+
+use crate::fixtures::*;
+
+const SECOND: Duration = Duration::from_secs(1);
+const HOUR: Duration = Duration::from_secs(3_600);
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[queues(prefix = "admin", defaults = "production")]
+enum Shop {
+    Mails,
+    Other,
+    #[queue(shards = 2)]
+    Ledger,
+}
+
+/// A job that runs for this number of seconds.
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Mails, name = "mail")]
+struct Mail(u64);
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Mails, name = "empty")]
+struct Empty;
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Other, name = "other")]
+struct Other;
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Ledger, name = "book", key = account)]
+struct Book {
+    account: u32,
+    seconds: u64,
+}
+
+struct Site {
+    backend: Arc<MemoryBackend>,
+    producer: Producer<Shop, MemoryBackend>,
+    mails: QueueHandle,
+    /// The seconds of each job that has finished.
+    finished: Log<u64>,
+}
+
+impl Site {
+    async fn new() -> Self {
+        let backend = Arc::new(MemoryBackend::new());
+        let producer = Producer::new(backend.clone()).await.unwrap();
+        Site { mails: producer.queue(Shop::Mails), backend, producer, finished: Log::default() }
+    }
+
+    async fn worker(&self, has_control: bool) -> Running {
+        let run = async |finished: Log<u64>, seconds| {
+            sleep(Duration::from_secs(seconds)).await;
+            note(&finished, seconds);
+            Ok(())
+        };
+        let clear = async |mails: QueueHandle, _, _| Ok(mails.clear().await.map(drop)?);
+        let builder = Worker::<Shop>::builder(self.backend.clone())
+            .queues(&[Shop::Mails, Shop::Ledger])
+            .concurrency(1)
+            .control(has_control)
+            .handler(FnHandler::<Mail, _>::with(self.finished.clone(), move |log, job, _| run(log, job.0)))
+            .handler(FnHandler::<Book, _>::with(self.finished.clone(), move |log, job, _| {
+                run(log, job.seconds)
+            }))
+            .handler(FnHandler::<Empty, _>::with(self.mails.clone(), clear));
+        let worker = Running::start(builder).await;
+        sleep(SECOND).await;
+        worker
+    }
+
+    /// Starts a mail of a minute, behind which mails of a second wait.
+    async fn block_with(&self, waiting: usize) {
+        self.producer.enqueue(&Mail(60)).await.unwrap();
+        self.producer.try_enqueue_many(&Vec::from_iter((0..waiting).map(|_| Mail(1)))).await.unwrap();
+        sleep(SECOND).await;
+    }
+
+    async fn fleet(&self) -> Fleet {
+        Fleet::join(&self.backend, "admin.control", "ana").await.unwrap()
+    }
+
+    async fn pause(&self) -> Option<Pause> {
+        self.mails.counts().await.unwrap().pause
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_count_that_needs_a_missing_source_is_none() {
+    let site = Site::new().await;
+    site.producer.enqueue(&Mail(60)).await.unwrap();
+    site.producer.enqueue_after(&Mail(1), HOUR).await.unwrap();
+    let counts = site.mails.counts().await.unwrap();
+    assert_eq!([counts.ready, counts.delayed, counts.dead], [1, 1, 0].map(Some));
+    assert_eq!([counts.running, counts.workers, counts.held, counts.in_flight], [None; 4]);
+    assert_eq!(counts.is_paused, None);
+
+    let _worker = site.worker(true).await;
+    let counts = site.mails.counts().await.unwrap();
+    assert_eq!([counts.ready, counts.running, counts.workers], [0, 1, 1].map(Some));
+    assert_eq!(counts.is_paused, Some(false));
+    let _deaf = site.worker(false).await;
+    assert_eq!(site.mails.counts().await.unwrap().running, None);
+    assert_eq!(site.mails.dead().await.unwrap().count().await.unwrap(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_pause_that_a_worker_ignores_is_an_error_and_its_clear_changes_nothing() {
+    let site = Site::new().await;
+    let deaf = site.worker(false).await;
+    site.block_with(50).await;
+    let error = site.mails.pause("why").await.unwrap_err();
+    assert!(matches!(error, QueueError::NoControlLog { .. }), "{error}");
+    assert!(matches!(site.mails.clear().await, Err(QueueError::Refused { .. })));
+
+    let _worker = site.worker(true).await;
+    assert!(matches!(site.mails.clear().await, Err(QueueError::Refused { .. })));
+    assert_eq!(site.pause().await, None);
+    let error = site.mails.pause("why").await.unwrap_err();
+    assert!(matches!(error, QueueError::NotObeyed { workers: 1, .. }), "{error}");
+    assert_eq!(site.mails.counts().await.unwrap().is_paused, None);
+
+    deaf.stop().await;
+    site.mails.clone().by("ana").pause("why").await.unwrap();
+    let counts = site.mails.counts().await.unwrap();
+    assert_eq!((counts.is_paused, counts.pause), (Some(true), Some(Pause::new("ana", "why"))));
+    site.mails.resume().await.unwrap();
+    sleep(HOUR).await;
+    assert_eq!(noted(&site.finished).iter().filter(|seconds| **seconds == 1).count(), 50);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_dropped_clear_goes_on_and_spares_the_running_job_and_all_later_ones() {
+    let site = Site::new().await;
+    let _worker = site.worker(true).await;
+    site.block_with(600).await;
+    site.producer.enqueue_after(&Mail(1), HOUR / 2).await.unwrap();
+    site.producer.enqueue(&Other).await.unwrap();
+    site.producer.enqueue(&Mail(1)).await.unwrap();
+    timeout(Duration::ZERO, site.mails.clear()).await.unwrap_err();
+    for _ in 0..20 {
+        site.producer.enqueue(&Mail(2)).await.unwrap();
+        site.producer.enqueue_after(&Mail(2), HOUR / 2).await.unwrap();
+        sleep(SECOND / 4).await;
+    }
+    sleep(HOUR).await;
+    assert_eq!(noted(&site.finished), [vec![60], vec![2; 40]].concat());
+    assert_eq!(site.backend.pending(Shop::Other).len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_handler_can_clear_its_own_queue() {
+    let site = Site::new().await;
+    site.producer.enqueue(&Empty).await.unwrap();
+    site.producer.try_enqueue_many(&[Mail(1), Mail(1)]).await.unwrap();
+    let worker = site.worker(true).await;
+    sleep(HOUR).await;
+    assert_eq!((worker.stats().succeeded, noted(&site.finished).len()), (1, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clear_restores_an_earlier_pause_and_refuses_a_second_clear() {
+    let site = Site::new().await;
+    let _worker = site.worker(true).await;
+    site.block_with(20).await;
+    // During a short pause, the prefetched jobs stay in the worker.
+    let short = Pause::new("ana", "short").until_ms(now_ms() + 120_000);
+    site.fleet().await.pause(vec![Shop::Mails.name().to_owned()], short.clone()).await.unwrap();
+    let later = async {
+        sleep(2 * SECOND).await;
+        site.mails.clear().await
+    };
+    let (first, second) = tokio::join!(site.mails.clear(), later);
+    assert_eq!(first.unwrap().removed, 20);
+    assert!(second.unwrap_err().to_string().contains("another clear"));
+    assert_eq!(site.pause().await, Some(short));
+
+    site.mails.pause("long").await.unwrap();
+    site.producer.enqueue(&Mail(1)).await.unwrap();
+    assert_eq!(site.mails.clear().await.unwrap().removed, 1);
+    assert_eq!(site.pause().await.unwrap().why, "long");
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_doctor_names_the_pause_of_a_crashed_clear_and_a_repetition_ends_it() {
+    let site = Site::new().await;
+    let _worker = site.worker(true).await;
+    site.block_with(20).await;
+    let observer = async {
+        while site.pause().await.is_none() {}
+        site.pause().await.unwrap()
+    };
+    let options = Clear::new().filter(Filter::new().job_type("mail"));
+    let (report, pause) = tokio::join!(site.mails.clear_with(options), observer);
+    // A crash leaves this pause.
+    site.fleet().await.pause(vec![Shop::Mails.name().to_owned()], pause).await.unwrap();
+    site.producer.enqueue(&Mail(2)).await.unwrap();
+
+    let warnings = async || {
+        let findings = examine_with(&*site.backend, None, &[Shop::Mails.config()]).await;
+        Vec::from_iter(findings.into_iter().filter(|it| it.severity >= Severity::Warning).map(|it| it.detail))
+    };
+    assert_eq!(warnings().await, [""; 0]);
+    sleep(270 * SECOND).await;
+    let [warning] = &warnings().await[..] else { panic!("{:?}", warnings().await) };
+    assert!(
+        warning.contains("`queuey queue clear admin.mails --until 20") && warning.contains("FILTERS"),
+        "{warning}"
+    );
+    // Neither another filter nor a stopped repetition ends that pause.
+    let until = report.unwrap().until;
+    site.mails.clear_with(Clear::new().filter(Filter::new().job_type("empty"))).await.unwrap_err();
+    let stopped = Clear::new().until(until);
+    stopped.progress().stop();
+    assert!(!site.mails.clear_with(stopped).await.unwrap().is_complete());
+    assert_eq!(warnings().await.len(), 1);
+    assert_eq!(site.mails.clear_with(Clear::new().until(until)).await.unwrap().removed, 0);
+    sleep(HOUR).await;
+    assert_eq!(noted(&site.finished), [60, 2]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clear_waits_a_while_for_the_shard_of_a_running_job() {
+    let site = Site::new().await;
+    let _worker = site.worker(true).await;
+    let ledger = site.producer.queue(Shop::Ledger);
+    for (running, is_complete) in [(10, true), (100, false)] {
+        for seconds in [running, 1, 1, 1] {
+            site.producer.enqueue(&Book { account: 1, seconds }).await.unwrap();
+        }
+        sleep(SECOND).await;
+        let report = ledger.clear().await.unwrap();
+        assert_eq!((report.is_complete(), report.removed), (is_complete, if is_complete { 3 } else { 0 }));
+        sleep(10 * SECOND).await;
+    }
+    let filtered = ledger.clear_with(Clear::new().filter(Filter::new().job_type("book"))).await;
+    assert!(matches!(filtered, Err(QueueError::Refused { .. })), "{filtered:?}");
+    sleep(HOUR).await;
+    assert_eq!(noted(&site.finished), [10, 100, 1, 1, 1]);
+}
