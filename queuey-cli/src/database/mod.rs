@@ -71,6 +71,11 @@ impl Database {
         Ok(pool.tables(self.scope.as_deref()))
     }
 
+    /// Returns the tables of the given scope, or otherwise those of the empty scope.
+    pub(crate) async fn tables_of_one_scope(&self) -> Result<Arc<dyn OutboxTables>> {
+        Ok(self.pool(false).await?.tables(Some(self.scope())))
+    }
+
     pub(crate) async fn survey(&self) -> Result<OutboxSurvey> {
         self.tables().await?.survey().await.map_err(database_failure)
     }

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::Subcommand;
 
+mod clear;
 mod markers;
 mod pause;
 mod peek;
@@ -26,6 +27,15 @@ pub(crate) enum QueueCommand {
     Pause(pause::PauseArgs),
     /// Resumes paused queues on all workers
     Resume(pause::QueueSelection),
+    /// Permanently removes the waiting jobs: ready, delayed, and with `--database` those in the outbox
+    ///
+    /// Their unique keys, statuses, places and groups end as with `delayed rm`. The queue is paused meanwhile, so running
+    /// workers need `control(true)`. Running jobs finish, and jobs that are enqueued after the start stay. Exits with 4 if jobs
+    /// were out of reach
+    ///
+    /// If the command is killed, the queue stays paused, and `queuey doctor` prints the command that finishes the clear.
+    /// With filters, the other jobs may gain a delivery, and the clear ends after skipping 100,000
+    Clear(Box<clear::ClearArgs>),
     /// Moves ready jobs to another queue, and delayed jobs too with `--holds`. If the command is killed, no
     /// job is lost, but up to 256 may run twice
     ///
@@ -70,6 +80,7 @@ pub(crate) async fn run(command: QueueCommand, context: &Context) -> Result<Exit
     match command {
         QueueCommand::Pause(args) => pause::pause(args, context).await,
         QueueCommand::Resume(args) => pause::pause_or_resume(&args, None, context).await,
+        QueueCommand::Clear(args) => clear::run(&args, context).await,
         QueueCommand::Move(args) if args.selection.filter().is_empty() => relocate::run(*args, context).await,
         QueueCommand::Move(args) => filtered_move::run(&args, context).await,
         QueueCommand::Retire(args) => unless_interrupted(retire::run(&args, context)).await,

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::command_line::run;
 
 /// Commands to run in order, on a broker with 300 dead letters for `Q`, two jobs on `Q.old` and none on `Q.idle`.
-const COMMANDS: [&str; 21] = [
+const COMMANDS: [&str; 23] = [
     "dead",
     "dead ls Q --limit 1",
     "dead show Q ID --payload",
@@ -31,6 +31,8 @@ const COMMANDS: [&str; 21] = [
     "queue move Q.old Q --dry-run",
     "queue move Q.old Q --yes",
     "queue retire Q.old --yes",
+    "queue clear Q --dry-run",
+    "queue clear Q --yes",
 ];
 
 /// Formats the keys of a JSON object with their types. For any other value, returns its type.

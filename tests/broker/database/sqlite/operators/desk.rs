@@ -148,6 +148,10 @@ impl Desk {
         self.cli.json(&self.with_api(arguments), code).await
     }
 
+    pub(super) fn command(&self, arguments: &str) -> std::process::Command {
+        self.cli.command(&self.with_api(arguments))
+    }
+
     pub(super) fn dashboard(&self, options: &str) -> (Service, String) {
         let (server, report) =
             Service::start(&self.cli, &self.with_api(&format!("dashboard --listen 127.0.0.1:0{options}")));
