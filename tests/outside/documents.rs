@@ -72,6 +72,9 @@ mod troubleshooting {}
 #[doc = include_str!("../../docs/operating/upgrading.md")]
 mod upgrading {}
 
+#[doc = include_str!("../../docs/recipes/admin-page.md")]
+mod admin_page {}
+
 #[doc = include_str!("../../docs/recipes/fair-imports.md")]
 mod fair_imports {}
 
@@ -173,6 +176,9 @@ mod outbox {}
 
 #[doc = include_str!("../../docs/reference/pausing.md")]
 mod pausing {}
+
+#[doc = include_str!("../../docs/reference/queue-handle.md")]
+mod queue_handle {}
 
 #[doc = include_str!("../../docs/reference/performance.md")]
 mod performance {}
