@@ -53,6 +53,7 @@ mod sealed {
 
 /// The receiver of a database's notifications.
 #[derive(Debug, Clone, Copy)]
+#[cfg_attr(not(feature = "postgres"), allow(dead_code, reason = "only PostgreSQL has notifications"))]
 pub struct Commits<'a> {
     /// Fires at each notification, and when the listener starts.
     pub(crate) wake: &'a Notify,
