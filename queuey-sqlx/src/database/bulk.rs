@@ -193,7 +193,9 @@ pub(crate) async fn query_keys<R: Record>(
     keys.sort_unstable();
     keys.dedup();
     let mut rows = Vec::new();
-    for keys in keys.chunks(if tx.dialect == Dialect::Postgres { MAX_ARRAY_KEYS } else { MAX_ROWS }) {
+    // In an own transaction, the plan of a larger array would read the whole index for each key until the table is analyzed.
+    let has_large_arrays = tx.dialect == Dialect::Postgres && !tx.is_own();
+    for keys in keys.chunks(if has_large_arrays { MAX_ARRAY_KEYS } else { MAX_ROWS }) {
         let mut values = Vec::new();
         let test = if tx.dialect == Dialect::Postgres {
             values.push(array(keys));
