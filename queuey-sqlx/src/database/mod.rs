@@ -31,7 +31,7 @@ pub(crate) mod batcher;
 pub(crate) use bulk::{MAX_ROWS, columns};
 pub(crate) use connection::{Value, values};
 pub(crate) use dialect::{Dialect, LockWait, Mode, constant};
-pub(crate) use driver::{Commits, DEFAULT_POOL_SIZE, open_pool};
+pub(crate) use driver::{DEFAULT_POOL_SIZE, Heard, open_pool};
 pub use driver::{Database, advise_on_certificates, with_demanded_tls};
 pub(crate) use failure::TIMEOUT;
 pub(crate) use pool::Pool;

@@ -1,11 +1,11 @@
 //! PostgreSQL's notifications of new outbox rows.
 
-use std::{io, sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{io, time::Duration};
 
 use sqlx::{Executor, PgPool, postgres::PgListener};
 use tokio::time::timeout;
 
-use super::Commits;
+use super::{Commits, Heard};
 use crate::{
     Result,
     database::failure::{TIMEOUT, within},
@@ -17,7 +17,7 @@ const PROBE_AFTER: Duration = Duration::from_secs(10);
 /// Tells `commits` of each commit, until the connection fails or falls silent.
 pub(super) async fn listen(pool: &PgPool, commits: Commits<'_>) -> Result<()> {
     let mut listener = within(TIMEOUT, subscribe(pool)).await?;
-    commits.wake.notify_one();
+    commits(Heard::Start);
     loop {
         let Ok(received) = timeout(PROBE_AFTER, listener.try_recv()).await else {
             within(TIMEOUT, async { Ok(listener.execute(r#"LISTEN "queuey_outbox""#).await?) }).await?;
@@ -26,9 +26,7 @@ pub(super) async fn listen(pool: &PgPool, commits: Commits<'_>) -> Result<()> {
         if received?.is_none() {
             return Err(sqlx::Error::Io(io::ErrorKind::ConnectionAborted.into()).into());
         }
-        commits.has_heard.store(true, Relaxed);
-        commits.hears.store(true, Relaxed);
-        commits.wake.notify_one();
+        commits(Heard::Commit);
     }
 }
 

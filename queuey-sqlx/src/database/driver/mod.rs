@@ -1,14 +1,10 @@
 //! The adapter for sqlx. It keeps the database's type and sqlx's many trait bounds out of all other signatures.
 
-use std::{
-    future::pending,
-    sync::{Arc, atomic::AtomicBool},
-    time::Duration,
-};
+use std::{future::pending, sync::Arc, time::Duration};
 
 use queuey_core::BoxFuture;
 use sqlx::{ConnectOptions, pool::PoolConnection};
-use tokio::{runtime::Handle, sync::Notify, time::timeout};
+use tokio::{runtime::Handle, time::timeout};
 
 use crate::{
     Result,
@@ -52,15 +48,16 @@ mod sealed {
 }
 
 /// The receiver of a database's notifications.
-#[derive(Debug, Clone, Copy)]
+pub(crate) type Commits<'a> = &'a (dyn Fn(Heard) + Sync);
+
+/// A reason to search for due rows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[cfg_attr(not(feature = "postgres"), allow(dead_code, reason = "only PostgreSQL has notifications"))]
-pub struct Commits<'a> {
-    /// Fires at each notification, and when the listener starts.
-    pub(crate) wake: &'a Notify,
-    /// Is set before a notification fires.
-    pub(crate) has_heard: &'a AtomicBool,
-    /// Is set at each notification too, for a receiver that clears it only when the listener ends.
-    pub(crate) hears: &'a AtomicBool,
+pub enum Heard {
+    /// The listener has started, and has missed the earlier commits.
+    Start,
+    /// A transaction has added rows.
+    Commit,
 }
 
 /// The calls that depend on the database's type.

@@ -3,7 +3,7 @@
 //! A batch leaves out the jobs that need a place. A transaction of their own then admits or holds them, so that no key
 //! stays locked while the relay waits for the broker. The next batch publishes the admitted jobs.
 
-use std::{sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{mem, time::Duration};
 
 use queuey_core::{
     Backend, Envelope,
@@ -49,6 +49,8 @@ pub(super) struct Admission {
     pub(super) published_at: Option<Instant>,
     /// True if a notification has preceded the batch that was published then.
     was_announced: bool,
+    /// True if a notification has arrived since then.
+    pub(super) has_heard: bool,
 }
 
 impl Admission {
@@ -59,9 +61,9 @@ impl Admission {
 
     /// Returns the longest pause of a relay. The end of a published job releases the next, so a relay that hears no
     /// notifications must poll for that.
-    pub(super) fn pause(&self, has_heard: bool) -> Duration {
+    pub(super) fn pause(&self) -> Duration {
         match self.published_at {
-            Some(at) if !self.was_announced && !has_heard => {
+            Some(at) if !self.was_announced && !self.has_heard => {
                 (at.elapsed() / PAUSES_PER_RUN).max(STREAM_INTERVAL / 2)
             }
             _ => Duration::MAX,
@@ -93,7 +95,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     pub(super) fn note_admitted(&self) {
         let mut admission = self.state.admission.lock();
         admission.published_at = Some(Instant::now());
-        admission.was_announced = self.state.has_heard.swap(false, Relaxed);
+        admission.was_announced = mem::take(&mut admission.has_heard);
     }
 
     /// Admits or holds rows, and returns the number of held rows. A failure postpones only the rows of its key.

@@ -12,6 +12,7 @@ use std::{
 };
 
 use admission::Admission;
+use duties::Cues;
 use lanes::{Lanes, Pace, Task};
 use parking_lot::Mutex;
 use position::Position;
@@ -25,6 +26,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
+use watch::Surveys;
 
 use crate::{
     Result,
@@ -48,8 +50,10 @@ mod judge;
 mod admission;
 mod position;
 mod batch;
+mod duties;
 mod roles;
 mod watch;
+mod upkeep;
 mod tasks;
 
 /// Largest batch that the RabbitMQ backend publishes within one publish timeout.
@@ -57,9 +61,6 @@ const MAX_BATCH_SIZE: usize = 1_000;
 
 /// Time limit of a batch, in case the backend stops replying.
 const BATCH_TIMEOUT: Duration = Duration::from_secs(300);
-
-/// Interval of surveying the rows, deleting expired keys, and restoring a failed listener.
-const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Time limit of each statement with which a relay that stops hands over to the others.
 const LAST_STATEMENT_TIMEOUT: Duration = Duration::from_secs(1);
@@ -142,16 +143,12 @@ struct State {
     lanes: Mutex<Lanes>,
     admission: Mutex<Admission>,
     position: Mutex<Position>,
-    /// True if a notification has arrived since the relay last published jobs with a concurrency.
-    has_heard: AtomicBool,
-    /// True if the relay's present listener has had a notification.
-    hears: AtomicBool,
-    /// The same for the leader of a follower.
+    /// True if the present listener of the leader has had a notification. A follower learns that from its polls.
     leader_hears: AtomicBool,
     /// Wakes the task of each [`Pace`] when it gets a lane, and the main task after a commit.
     wake: [Notify; 3],
-    /// Brings the next survey forward.
-    survey_soon: Notify,
+    cues: Cues,
+    surveys: tokio::sync::Mutex<Surveys>,
     /// The database's error in the last batch, if any.
     failure: Mutex<Option<String>>,
     /// The first failure of the last sweep, if any.
@@ -289,15 +286,11 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
                     relay.run_last_batches().await;
                 }
             };
-            let working = async { tokio::join!(publishing, relay.play_roles(&stopped)) };
-            tokio::select! {
-                _ = working => {}
-                () = relay.listen_unless_following(), if relay.can_listen() => {}
-                () = relay.watch(check) => {}
-                () = relay.count_dead_rows(), if relay.pool.counts_dead_rows() => {}
-                () = relay.delete_expired_keys() => {}
-                () = relay.sweep_statuses() => {}
-            }
+            let upkeep = async {
+                stopped.run_until_cancelled(relay.perform_duties(&check)).await;
+                relay.resign().await;
+            };
+            tokio::join!(publishing, upkeep);
         });
         RelayHandle {
             stop,
@@ -378,6 +371,19 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
 
     fn can_listen(&self) -> bool {
         self.listens && self.pool.has_notifications()
+    }
+
+    fn role(&self) -> Role {
+        *self.state.role.borrow()
+    }
+
+    async fn until_role(&self, is_awaited: impl Fn(Role) -> bool) {
+        // The sender outlives this call.
+        let _ = self.state.role.subscribe().wait_for(|role| is_awaited(*role)).await;
+    }
+
+    fn wake_main(&self) {
+        self.state.wake[Pace::Main as usize].notify_one();
     }
 
     async fn has_broker(&self) -> bool {

@@ -8,11 +8,10 @@ use std::{fs::TryLockError, future::pending, sync::atomic::Ordering::Relaxed, ti
 use queuey_core::{Backend, store::sql_millis as millis};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
-use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 use uuid::Uuid;
 
-use super::{LAST_STATEMENT_TIMEOUT, MAINTENANCE_INTERVAL, Role};
+use super::{LAST_STATEMENT_TIMEOUT, Role};
 use crate::{
     Error, Result,
     database::{
@@ -20,9 +19,9 @@ use crate::{
         failure::{Failure, is_outage, within},
         transact,
     },
-    outbox::{
-        relay::{Relay, lanes::Pace},
-        stream::FIRST_CHECK,
+    outbox::relay::{
+        Relay,
+        duties::{LONG_INTERVAL, Next},
     },
     table::{
         leaders,
@@ -33,14 +32,6 @@ use crate::{
 
 /// Time after which a leader that has vanished is replaced.
 const LEASE: Duration = Duration::from_secs(6);
-
-const RENEWAL_INTERVAL: Duration = Duration::from_secs(2);
-
-/// Longest interval of a follower's checks. A leader that has vanished delays a job by no more than this.
-const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Time from an enqueue to the first check of a follower if the leader hears of the commit, and has usually published the job.
-const FIRST_CHECK_OF_HEARD: Duration = Duration::from_millis(100);
 
 /// Time for which a follower leaves a due row to a leader that hears of commits. Under load, some row is always due, and
 /// the polls of all followers would take one row each.
@@ -64,23 +55,8 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         Candidate { kind: Uuid::new_v5(&Uuid::nil(), kind.to_string().as_bytes()), id: Uuid::now_v7() }
     }
 
-    /// Leads or follows until the stop, and then frees the lease.
-    pub(super) async fn play_roles(&self, stop: &CancellationToken) {
-        if !self.pool.locks_rows() {
-            stop.run_until_cancelled(self.warn_unless_only_relay()).await;
-            return;
-        }
-        let playing = async {
-            loop {
-                self.claim().await;
-                match self.role() {
-                    Role::Leader => sleep(RENEWAL_INTERVAL).await,
-                    Role::Follower => self.follow().await,
-                    Role::Alone => sleep(MAINTENANCE_INTERVAL).await,
-                }
-            }
-        };
-        stop.run_until_cancelled(playing).await;
+    /// Frees the lease, if the relay has it.
+    pub(super) async fn resign(&self) {
         if self.role() == Role::Leader {
             let resigning = transact!(&self.pool, Mode::Write(LockWait::Brief), |tx| {
                 leaders::resign(tx, self.state.candidate).await
@@ -89,22 +65,13 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         }
     }
 
-    pub(super) fn role(&self) -> Role {
-        *self.state.role.borrow()
-    }
-
-    pub(super) async fn until_role(&self, is_awaited: impl Fn(Role) -> bool) {
-        // The sender outlives this call.
-        let _ = self.state.role.subscribe().wait_for(|role| is_awaited(*role)).await;
-    }
-
     /// Warns once if another relay takes the same rows of SQLite. Keeps the locks of those rows as soon as they are free.
-    async fn warn_unless_only_relay(&self) {
+    pub(super) async fn warn_unless_only_relay(&self) -> Next {
         let reading = transact!(&self.upkeep, Mode::Read, |tx| relay_files::database_path(tx).await);
         let database = match reading.await {
             Ok(database) if !database.is_empty() => database,
             // The batches report an outage.
-            _ => return,
+            _ => return Next::Never,
         };
         let sets = self.sets.iter().filter_map(|set| set.iter().map(|queue| &*queue.name).min()).collect();
         let mut has_warned = false;
@@ -115,25 +82,50 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
                 Err(TryLockError::WouldBlock) => warn!(database, "{SECOND_RELAY}"),
                 Err(TryLockError::Error(error)) => {
                     debug!(%error, database, "the relay cannot check for other relays");
-                    return;
+                    return Next::Never;
                 }
             }
             has_warned = true;
-            sleep(MAINTENANCE_INTERVAL).await;
+            sleep(LONG_INTERVAL).await;
         };
         debug!(database, "the relay is the only relay of its rows");
-        pending::<()>().await;
+        pending().await
     }
 
-    async fn claim(&self) {
+    /// Takes or renews the lease, and assumes the role that follows.
+    pub(super) async fn claim(&self) -> Next {
         let has_broker = self.has_broker().await;
-        let abilities = Abilities { has_broker, hears_commits: self.state.hears.load(Relaxed) };
+        let hears_commits = self.role() != Role::Follower && self.state.leader_hears.load(Relaxed);
         let claiming = transact!(&self.upkeep, Mode::Write(LockWait::Brief), |tx| {
-            leaders::claim(tx, self.state.candidate, abilities, LEASE).await
+            leaders::claim(tx, self.state.candidate, Abilities { has_broker, hears_commits }, LEASE).await
         });
         let claim = claiming.await.inspect_err(|error| debug!(%error, "the relay cannot claim the lease"));
         let role = role_after(self.role(), &claim);
-        if self.state.role.send_replace(role) == role {
+        self.assume(role);
+        if role == Role::Alone { Next::Late } else { Next::AsUsual }
+    }
+
+    /// Wakes the main task if it may find rows. A follower does so only if the leader leaves some.
+    pub(super) async fn poll_for_rows(&self) -> Next {
+        if self.role() != Role::Follower {
+            self.wake_main();
+            return Next::AsUsual;
+        }
+        let has_broker = self.has_broker().await;
+        let outlook = self.check(has_broker).await;
+        // The main task also reports a lost broker, and the failures of the database.
+        if !has_broker || outlook.as_ref().map_or(true, needs_help) {
+            self.wake_main();
+        }
+        if !outlook.is_ok_and(|outlook| outlook.has_leader) {
+            self.state.cues.lease_may_be_free.notify_one();
+        }
+        Next::AsUsual
+    }
+
+    fn assume(&self, role: Role) {
+        let former = self.state.role.send_replace(role);
+        if former == role {
             return;
         }
         match role {
@@ -143,27 +135,12 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
                 "the relay cannot use the table `queuey_leaders`, and so shares no work with other relays"
             ),
         }
-        self.state.sweep_failure.lock().take();
-        self.state.survey_soon.notify_one();
-        self.wake_main();
-    }
-
-    /// Wakes the main task whenever the leader leaves due rows, until the lease may be free.
-    async fn follow(&self) {
-        loop {
-            let is_heard = self.state.leader_hears.load(Relaxed);
-            let first_check = if is_heard { FIRST_CHECK_OF_HEARD } else { FIRST_CHECK };
-            self.stream.until_next_check(self.poll_interval.min(MAX_CHECK_INTERVAL), first_check).await;
-            let has_broker = self.has_broker().await;
-            let outlook = self.check(has_broker).await;
-            // The main task also reports a lost broker, and the failures of the database.
-            if !has_broker || outlook.as_ref().map_or(true, needs_help) {
-                self.wake_main();
-            }
-            if !outlook.is_ok_and(|outlook| outlook.has_leader) {
-                return;
-            }
+        if former == Role::Follower || role == Role::Follower {
+            self.state.leader_hears.store(false, Relaxed);
         }
+        self.state.sweep_failure.lock().take();
+        self.state.cues.survey_soon.notify_one();
+        self.wake_main();
     }
 
     async fn check(&self, has_broker: bool) -> Result<Outlook> {
@@ -175,13 +152,11 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         });
         let outlook = checking.await?;
         self.stream.on_poll(outlook.longest_wait.is_some());
-        self.state.leader_hears.store(outlook.leader_hears_commits, Relaxed);
+        if self.role() == Role::Follower {
+            self.state.leader_hears.store(outlook.leader_hears_commits, Relaxed);
+        }
         self.state.position.lock().on_poll(from, outlook.first_due_at, began);
         Ok(outlook)
-    }
-
-    fn wake_main(&self) {
-        self.state.wake[Pace::Main as usize].notify_one();
     }
 }
 

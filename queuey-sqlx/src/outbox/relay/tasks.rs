@@ -1,4 +1,4 @@
-//! The loops of a running relay.
+//! The tasks that publish the batches of a running relay.
 
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
@@ -10,26 +10,23 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, warn};
 
-use super::{BATCH_TIMEOUT, LAST_STATEMENT_TIMEOUT, MAINTENANCE_INTERVAL, Role};
+use super::{BATCH_TIMEOUT, LAST_STATEMENT_TIMEOUT, Role};
 use crate::{
     Error,
-    database::{Commits, Database, Mode, TIMEOUT, failure::within, transact},
-    feature::{counters::count_error, tracking::sweep::SWEEP_FAILED},
+    database::{Database, Mode, TIMEOUT, failure::within, transact},
+    feature::counters::count_error,
     outbox::{
         relay::{
             Relay,
             lanes::{Pace, Task},
         },
-        stream::{FIRST_CHECK, Poller, STREAM_INTERVAL},
+        stream::{Poller, STREAM_INTERVAL},
     },
-    table::{jobs, once, outbox, outbox::dead_rows},
+    table::outbox,
 };
 
 /// Pause after a batch in which rows failed and none was confirmed. It limits the load from such a backlog.
 const FAILED_BATCH_PAUSE: Duration = Duration::from_millis(50);
-
-/// Shortest interval of counting the dead rows while they are few. Counting many takes as long as a full poll.
-const COUNT_INTERVAL: Duration = Duration::from_secs(2);
 
 /// Time limit of the last batches of a relay that stops.
 const LAST_BATCHES_TIMEOUT: Duration = Duration::from_secs(1);
@@ -44,14 +41,12 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         while !stop.is_cancelled() {
             let has_more = self.run_batch(&Task::Main, &mut search_limit, stop).await;
             sides.iter().for_each(Notify::notify_one);
+            self.state.cues.has_polled.notify_one();
             if !has_more {
-                // A follower's checks have their own task.
-                let checks = self.role() != Role::Follower && !self.state.hears.load(Relaxed);
                 let woken = async {
                     tokio::select! {
                         () = main.notified() => {}
                         () = self.stream.wake.notified() => {}
-                        () = self.stream.until_next_check(self.poll_interval, FIRST_CHECK), if checks => {}
                     }
                 };
                 let pause = self.pause().min(poller.as_ref().map_or(Duration::MAX, Poller::pause));
@@ -65,18 +60,18 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         }
     }
 
-    /// Returns the longest pause of the main task. A follower's checks take the place of its regular polls.
+    /// Returns the longest pause of the main task. The regular polls are a [duty](super::duties), which wakes it.
     fn pause(&self) -> Duration {
         let now = Instant::now();
         let follows = self.role() == Role::Follower;
         let mut pause =
             self.state.lanes.lock().next(Pace::Main).map_or(Duration::MAX, |(_, until)| until - now);
         if !follows {
-            pause = pause.min(self.poll_interval).min(self.state.position.lock().pause(now));
+            pause = pause.min(self.state.position.lock().pause(now));
         }
         // A leader that hears of the released jobs publishes them in place of its followers.
         if !follows || !self.state.leader_hears.load(Relaxed) {
-            pause = pause.min(self.state.admission.lock().pause(self.state.has_heard.load(Relaxed)));
+            pause = pause.min(self.state.admission.lock().pause());
         }
         pause
     }
@@ -121,7 +116,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         // The batch would keep its rows from the other relays for the whole publish timeout.
         if !self.has_broker().await && !self.pool.is_closed() {
             if self.state.failure.lock().replace(NO_BROKER.to_owned()).is_none() {
-                self.state.survey_soon.notify_one();
+                self.state.cues.survey_soon.notify_one();
             }
             stop.run_until_cancelled(sleep(FAILED_BATCH_PAUSE)).await;
             return true;
@@ -131,7 +126,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         *self.state.failure.lock() =
             moved.as_ref().err().map(|error| format!("the relay cannot use the outbox table: {error}"));
         if moved.as_ref().map_or(true, |batch| !batch.failed.is_empty()) {
-            self.state.survey_soon.notify_one();
+            self.state.cues.survey_soon.notify_one();
         }
         match moved {
             Ok(batch) => {
@@ -160,79 +155,5 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             }
         }
         true
-    }
-
-    pub(super) async fn listen_unless_following(&self) {
-        loop {
-            self.until_role(|role| role != Role::Follower).await;
-            tokio::select! {
-                () = self.wake_at_commits() => {}
-                () = self.until_role(|role| role == Role::Follower) => {}
-            }
-            self.state.hears.store(false, Relaxed);
-        }
-    }
-
-    async fn wake_at_commits(&self) {
-        let commits = Commits {
-            wake: &self.state.wake[Pace::Main as usize],
-            has_heard: &self.state.has_heard,
-            hears: &self.state.hears,
-        };
-        loop {
-            if let Err(error) = self.pool.listen(commits).await {
-                warn!(%error, "the relay cannot listen for commits; polling until it can");
-            }
-            self.state.hears.store(false, Relaxed);
-            sleep(MAINTENANCE_INTERVAL).await;
-        }
-    }
-
-    /// Tells the main task whether its polls should skip the dead rows.
-    pub(super) async fn count_dead_rows(&self) {
-        loop {
-            while !self.state.position.lock().needs_count() {
-                sleep(COUNT_INTERVAL).await;
-            }
-            let mut pause = MAINTENANCE_INTERVAL;
-            match transact!(&self.upkeep, Mode::Scan, |tx| dead_rows::count(tx).await).await {
-                Ok(dead) if self.state.position.lock().on_count(&dead, Instant::now()) => {}
-                Ok(_) => pause = COUNT_INTERVAL,
-                // The batches report an outage.
-                Err(error) => debug!(%error, "the relay cannot count the dead rows of the outbox"),
-            }
-            sleep(pause).await;
-        }
-    }
-
-    /// Applies the deadlines of groups, refills keys, and deletes old statuses.
-    pub(super) async fn sweep_statuses(&self) {
-        loop {
-            sleep(MAINTENANCE_INTERVAL.min(self.poll_interval.saturating_mul(10))).await;
-            self.until_role(|role| role != Role::Follower).await;
-            if let Ok(true) = transact!(&self.upkeep, Mode::Read, |tx| jobs::is_usable(tx).await).await {
-                let failure =
-                    self.statuses.sweep().await.err().map(|error| format!("{SWEEP_FAILED}: {error}"));
-                if std::mem::replace(&mut *self.state.sweep_failure.lock(), failure.clone()) != failure {
-                    self.state.survey_soon.notify_one();
-                }
-            }
-        }
-    }
-
-    pub(super) async fn delete_expired_keys(&self) {
-        loop {
-            self.until_role(|role| role != Role::Follower).await;
-            let deleting = transact!(&self.upkeep, Mode::Scan, |tx| {
-                once::knocks::release_knocked(tx).await?;
-                once::delete_expired(tx).await
-            });
-            match deleting.await {
-                Ok(true) => continue,
-                Ok(false) => {}
-                Err(error) => warn!(%error, "the relay cannot delete old keys; retrying"),
-            }
-            sleep(MAINTENANCE_INTERVAL).await;
-        }
     }
 }

@@ -14,10 +14,13 @@ use queuey_core::{
     outbox::{LimitedKey, OutboxSurvey, QueueRows},
     store::{CheckReporter, now_ms},
 };
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
-use super::{MAINTENANCE_INTERVAL, Role};
+use super::{
+    Role,
+    duties::{MIN_SURVEY_INTERVAL, Next},
+};
 use crate::{
     Result,
     database::{Database, LockWait, Mode, transact},
@@ -30,9 +33,6 @@ use crate::{
     table::{leaders, leaders::DelayedRows, once::relays, outbox::selection::EVENT_LABEL},
     tables::survey_tables,
 };
-
-/// Shortest interval between two surveys. A failed publish ends the rest of the interval.
-const MIN_SURVEY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Pause after a survey, as a multiple of its duration. The survey of a leader reads all rows.
 const SURVEY_PAUSE_FACTOR: u32 = 20;
@@ -51,7 +51,7 @@ const CONTESTED: &str =
 const CONTESTED_ADVICE: &str = "give each application its own `scope`, or each relay its `queues`";
 
 /// The state of a relay's surveys.
-struct Surveys {
+pub(super) struct Surveys {
     latest: Result<OutboxSurvey>,
     next_at: Instant,
     gauged_queues: BTreeSet<String>,
@@ -60,35 +60,34 @@ struct Surveys {
     has_advised: bool,
 }
 
-impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
-    pub(super) async fn watch(&self, check: CheckReporter) {
-        let mut surveys = Surveys {
+impl Default for Surveys {
+    fn default() -> Self {
+        Surveys {
             latest: Ok(OutboxSurvey::default()),
             next_at: Instant::now(),
             gauged_queues: BTreeSet::new(),
             gauged_groups: BTreeSet::new(),
             has_advised: false,
-        };
-        loop {
-            tokio::select! {
-                biased;
-                () = self.renew(&mut surveys) => {}
-                () = self.report_batches(&check) => {}
-            }
-            match &surveys.latest {
-                Ok(survey) => {
-                    let failures =
-                        [self.state.failure.lock().clone(), self.state.sweep_failure.lock().clone()];
-                    report(&check, describe(survey, failures));
-                }
-                Err(error) => {
-                    self.report_failure(&check, &format!("the relay cannot read the tables: {error}"));
-                }
-            }
-            sleep(MIN_SURVEY_INTERVAL).await;
-            let _ =
-                timeout(MAINTENANCE_INTERVAL - MIN_SURVEY_INTERVAL, self.state.survey_soon.notified()).await;
         }
+    }
+}
+
+impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
+    pub(super) async fn report_condition(&self, check: &CheckReporter) -> Next {
+        let mut surveys = self.state.surveys.lock().await;
+        tokio::select! {
+            biased;
+            () = self.renew(&mut surveys) => {}
+            () = self.report_batches(check) => {}
+        }
+        match &surveys.latest {
+            Ok(survey) => {
+                let failures = [self.state.failure.lock().clone(), self.state.sweep_failure.lock().clone()];
+                report(check, describe(survey, failures));
+            }
+            Err(error) => self.report_failure(check, &format!("the relay cannot read the tables: {error}")),
+        }
+        Next::AsUsual
     }
 
     /// Reports failed batches while a survey waits, as it does for a silent database.

@@ -1,0 +1,78 @@
+//! The [duties](super::duties) that listen for commits, and that clean the tables.
+
+use std::{mem, sync::atomic::Ordering::Relaxed};
+
+use queuey_core::Backend;
+use tokio::time::Instant;
+use tracing::{debug, warn};
+
+use super::{Relay, Role, duties::Next};
+use crate::{
+    database::{Database, Heard, Mode, transact},
+    feature::tracking::sweep::SWEEP_FAILED,
+    table::{jobs, once, outbox::dead_rows},
+};
+
+impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
+    /// Wakes the main task at each commit, until the connection fails or the relay follows another.
+    pub(super) async fn listen_until_following(&self) -> Next {
+        let on_heard = |heard| {
+            if heard == Heard::Commit {
+                self.state.admission.lock().has_heard = true;
+                self.state.leader_hears.store(true, Relaxed);
+            }
+            self.wake_main();
+        };
+        let listened = tokio::select! {
+            biased;
+            () = self.until_role(|role| role == Role::Follower) => return Next::AtOnce,
+            listened = self.pool.listen(&on_heard) => listened,
+        };
+        if let Err(error) = listened {
+            warn!(%error, "the relay cannot listen for commits; polling until it can");
+        }
+        self.state.leader_hears.store(false, Relaxed);
+        Next::AsUsual
+    }
+
+    /// Tells the main task whether its polls should skip the dead rows. Counting many takes as long as a full poll.
+    pub(super) async fn count_dead_rows(&self) -> Next {
+        if !self.state.position.lock().needs_count() {
+            return Next::AsUsual;
+        }
+        match transact!(&self.upkeep, Mode::Scan, |tx| dead_rows::count(tx).await).await {
+            Ok(dead) if self.state.position.lock().on_count(&dead, Instant::now()) => Next::Late,
+            Ok(_) => Next::AsUsual,
+            // The batches report an outage.
+            Err(error) => {
+                debug!(%error, "the relay cannot count the dead rows of the outbox");
+                Next::Late
+            }
+        }
+    }
+
+    pub(super) async fn sweep_statuses(&self) -> Next {
+        if let Ok(true) = transact!(&self.upkeep, Mode::Read, |tx| jobs::is_usable(tx).await).await {
+            let failure = self.statuses.sweep().await.err().map(|error| format!("{SWEEP_FAILED}: {error}"));
+            if mem::replace(&mut *self.state.sweep_failure.lock(), failure.clone()) != failure {
+                self.state.cues.survey_soon.notify_one();
+            }
+        }
+        Next::AsUsual
+    }
+
+    pub(super) async fn delete_expired_keys(&self) -> Next {
+        let deleting = transact!(&self.upkeep, Mode::Scan, |tx| {
+            once::knocks::release_knocked(tx).await?;
+            once::delete_expired(tx).await
+        });
+        match deleting.await {
+            Ok(true) => Next::AtOnce,
+            Ok(false) => Next::AsUsual,
+            Err(error) => {
+                warn!(%error, "the relay cannot delete old keys; retrying");
+                Next::AsUsual
+            }
+        }
+    }
+}
