@@ -5,10 +5,7 @@ use std::time::Duration;
 use queuey_core::{BoxFuture, store::StorePool};
 use tokio::time::sleep;
 
-use crate::database::{
-    Pool,
-    failure::{TIMEOUT, within},
-};
+use crate::database::Pool;
 
 /// Time without a connection after which the database is first tested.
 const FIRST_TEST: Duration = Duration::from_secs(5);
@@ -28,7 +25,7 @@ impl StorePool for Pool {
             let testing = async {
                 for pause in [FIRST_TEST, SECOND_TEST] {
                     sleep(pause).await;
-                    if !self.is_exhausted() || !answers(self).await {
+                    if !self.is_exhausted() || !self.gets_answer_outside().await {
                         return false;
                     }
                 }
@@ -54,15 +51,4 @@ async fn until_connected(pool: &Pool) {
     while !pool.is_closed() && pool.acquire(true).await.is_err() {
         sleep(RETRY_PAUSE).await;
     }
-}
-
-/// Returns `true` if the database answers on a connection outside the pool. A pooler accepts a connect without its database.
-async fn answers(pool: &Pool) -> bool {
-    let asking = async {
-        let mut connection = pool.spare().acquire_within(TIMEOUT).await?;
-        let answer = connection.fetch_script("select 1".to_owned()).await;
-        connection.close();
-        answer
-    };
-    within(TIMEOUT, asking).await.is_ok()
 }

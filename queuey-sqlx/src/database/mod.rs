@@ -14,6 +14,7 @@ mod demand;
 mod driver;
 pub(crate) mod open_transaction;
 mod server_limit;
+mod watcher;
 mod supply;
 mod pool;
 mod exhaustion;

@@ -4,7 +4,6 @@ use std::{io, sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use queuey_core::Backend;
-use tokio::time::Instant;
 
 use crate::{
     Error, Result,
@@ -20,9 +19,6 @@ use crate::{
 /// Size of a pool from which the batches of a layer may keep two connections busy.
 const MIN_CONNECTIONS_OF_LARGE_POOL: u32 = 8;
 
-/// Shortest time between two closings of the idle connections. The application may still be reading from a standby.
-const CLOSING_INTERVAL: Duration = Duration::from_secs(5);
-
 /// A pool of any database. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Pool {
@@ -30,8 +26,6 @@ pub(crate) struct Pool {
     need: Need,
     reuse: Reuse,
     pub(crate) schema: SchemaCache,
-    /// Time at which the idle connections were last closed.
-    closed_at: Arc<Mutex<Option<Instant>>>,
 }
 
 /// The fate of a connection after its transaction.
@@ -45,11 +39,10 @@ enum Reuse {
 impl Pool {
     pub(crate) fn new<DB: Database>(pool: sqlx::Pool<DB>) -> Self {
         Pool {
-            supply: Supply::new(Arc::new(pool), Arc::default()),
+            supply: Supply::of(Arc::new(pool)),
             need: Need::Urgent,
             reuse: Reuse::Return,
             schema: SchemaCache::default(),
-            closed_at: Arc::default(),
         }
     }
 
@@ -60,7 +53,7 @@ impl Pool {
 
     /// Shows in the health of a backend and of its workers when the server refuses connections.
     pub(crate) fn report_limit_to<B: Backend + ?Sized>(&self, backend: &Arc<B>) {
-        self.supply.limit.report_to(backend);
+        self.supply.watcher.limit.report_to(backend);
     }
 
     /// Begins a transaction of the application on `pool`, which this handle wraps. Only SQLite has immediate transactions.
@@ -85,7 +78,12 @@ impl Pool {
 
     /// Returns `true` if the pool is exhausted although the database answers. In an outage, pending connects fill the pool.
     pub(crate) fn is_exhausted_by_use(&self) -> bool {
-        self.is_exhausted() && (self.dialect() == Dialect::Sqlite || self.supply.is_server_up())
+        self.is_exhausted() && (self.dialect() == Dialect::Sqlite || self.supply.watcher.is_server_up())
+    }
+
+    /// Returns `true` if the database answers on a connection outside the pool.
+    pub(super) async fn gets_answer_outside(&self) -> bool {
+        self.supply.watcher.gets_answer(&*self.supply.connections).await
     }
 
     /// Records that the application holds all connections, until the guard is dropped.
@@ -146,7 +144,10 @@ impl Pool {
 
     /// Returns `true` if a kept connection makes no other task wait.
     pub(super) fn can_spare_one(&self) -> bool {
-        self.is_large() && !self.is_exhausted() && !self.is_closed() && !self.supply.limit.is_reached()
+        self.is_large()
+            && !self.is_exhausted()
+            && !self.is_closed()
+            && !self.supply.watcher.limit.is_reached()
     }
 
     /// Returns a handle that keeps the connection of a large pool between transactions, until it is dropped. The pool would
@@ -164,12 +165,7 @@ impl Pool {
         if self.is_closed() {
             return self.clone();
         }
-        Pool {
-            supply: Supply::new(self.supply.connections.spare(), self.supply.limit.clone()),
-            reuse: Reuse::Close,
-            closed_at: Arc::default(),
-            ..self.clone()
-        }
+        Pool { supply: self.supply.spare(), reuse: Reuse::Close, ..self.clone() }
     }
 
     /// Waits for a connection. A caller that `is_patient` keeps its turn at an exhausted pool for as long as the pool allows.
@@ -191,7 +187,7 @@ impl Pool {
             Err(error) => error,
         };
         self.recover_from(&error);
-        match self.supply.limit.problem() {
+        match self.supply.watcher.limit.problem() {
             Some(problem) if Failure::of(&error) == Failure::Timeout => {
                 Err(sqlx::Error::Io(io::Error::new(io::ErrorKind::TimedOut, problem)).into())
             }
@@ -213,16 +209,8 @@ impl Pool {
         match Failure::of(error) {
             // Only those that answer a ping return.
             Failure::Timeout => drop(self.supply.connections.take_idle(u32::MAX)),
-            Failure::ReadOnly => self.close_idle(),
+            Failure::ReadOnly => self.supply.close_idle(),
             _ => {}
-        }
-    }
-
-    fn close_idle(&self) {
-        let mut closed_at = self.closed_at.lock();
-        if closed_at.is_none_or(|at| at.elapsed() >= CLOSING_INTERVAL) {
-            *closed_at = Some(Instant::now());
-            self.supply.connections.take_idle(u32::MAX).into_iter().for_each(Pooled::close);
         }
     }
 }

@@ -4,10 +4,7 @@
 //! word, and ignores the connections that become idle meanwhile.
 
 use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
+    sync::{Arc, Weak},
     time::Duration,
 };
 
@@ -18,8 +15,7 @@ use crate::database::{
     demand::Demand,
     dialect::Dialect,
     driver::{AnyPool, Pooled},
-    failure::TIMEOUT,
-    server_limit::{ServerLimit, is_at_limit},
+    watcher::{RARE_TEST_INTERVAL, TEST_INTERVAL, Watcher},
 };
 
 /// Longest wait for an open connection before the pool may open another. Also the time after which a connect counts as slow.
@@ -31,11 +27,11 @@ const TURN_PATIENCE: Duration = Duration::from_secs(5);
 /// Interval of checking for an idle connection, which sqlx doesn't announce.
 const IDLE_POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// Shortest time between two tests of the server.
-const TEST_INTERVAL: Duration = Duration::from_secs(1);
+/// Shortest time between two closings of the idle connections. The application may still be reading from a standby.
+const CLOSING_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The same time if the cause of a wait is known or likely: the limit is reached, or the pool was full.
-const RARE_TEST_INTERVAL: Duration = Duration::from_secs(10);
+/// The supply of each pool that this crate uses.
+static SUPPLIES: Mutex<Vec<Weak<Supply>>> = Mutex::new(Vec::new());
 
 /// The work that needs a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,9 +45,9 @@ pub(super) enum Need {
 /// A pool, and all that this process has learned about its connections.
 pub(super) struct Supply {
     pub(super) connections: Arc<dyn AnyPool>,
-    pub(super) limit: Arc<ServerLimit>,
-    tested_at: Mutex<Option<Instant>>,
-    is_server_up: Arc<AtomicBool>,
+    pub(super) watcher: Arc<Watcher>,
+    /// Time at which the idle connections were last closed.
+    closed_at: Mutex<Option<Instant>>,
     demand: Mutex<Demand>,
     /// Reference count of the connections in upkeep. Each holds a clone until it is back in the pool.
     upkeep: Arc<()>,
@@ -60,12 +56,29 @@ pub(super) struct Supply {
 }
 
 impl Supply {
-    pub(super) fn new(connections: Arc<dyn AnyPool>, limit: Arc<ServerLimit>) -> Arc<Self> {
+    /// Returns the one supply of a pool, however many layers and relays are built on that pool.
+    pub(super) fn of(pool: Arc<dyn AnyPool>) -> Arc<Self> {
+        let mut supplies = SUPPLIES.lock();
+        supplies.retain(|supply| supply.strong_count() > 0);
+        let mut known = supplies.iter().filter_map(Weak::upgrade);
+        if let Some(supply) = known.find(|supply| supply.connections.identity() == pool.identity()) {
+            return supply;
+        }
+        let supply = Self::new(pool, Arc::default());
+        supplies.push(Arc::downgrade(&supply));
+        supply
+    }
+
+    /// Returns the supply of a further pool with one connection.
+    pub(super) fn spare(&self) -> Arc<Self> {
+        Self::new(self.connections.spare(), self.watcher.clone())
+    }
+
+    fn new(connections: Arc<dyn AnyPool>, watcher: Arc<Watcher>) -> Arc<Self> {
         Arc::new(Supply {
             connections,
-            limit,
-            tested_at: Mutex::default(),
-            is_server_up: Arc::default(),
+            watcher,
+            closed_at: Mutex::default(),
             demand: Mutex::default(),
             upkeep: Arc::default(),
             held: Arc::default(),
@@ -96,12 +109,16 @@ impl Supply {
     /// Learns whether the server's limit has caused the failure of a connection outside the pool.
     pub(super) fn test_limit(self: &Arc<Self>) {
         let supply = self.clone();
-        tokio::spawn(async move { supply.test_server(TEST_INTERVAL).await });
+        tokio::spawn(async move { supply.watcher.test_limit(&*supply.connections, TEST_INTERVAL).await });
     }
 
-    /// Returns `true` if the server has answered the latest test, if only with its limit.
-    pub(super) fn is_server_up(&self) -> bool {
-        self.is_server_up.load(Relaxed)
+    /// Closes the idle connections, unless that has just happened.
+    pub(super) fn close_idle(&self) {
+        let mut closed_at = self.closed_at.lock();
+        if closed_at.is_none_or(|at| at.elapsed() >= CLOSING_INTERVAL) {
+            *closed_at = Some(Instant::now());
+            self.connections.take_idle(u32::MAX).into_iter().for_each(Pooled::close);
+        }
     }
 
     async fn reuse_or_open<T, F: Future<Output = sqlx::Result<T>>>(
@@ -110,7 +127,7 @@ impl Supply {
         acquire: impl Fn() -> F,
     ) -> sqlx::Result<T> {
         loop {
-            if self.limit.is_reached() || need == Need::Upkeep && !self.connections.is_exhausted() {
+            if self.watcher.limit.is_reached() || need == Need::Upkeep && !self.connections.is_exhausted() {
                 let _ = timeout(PATIENCE, self.until_idle_or_empty()).await;
             }
             let was_full = self.connections.usage().open >= self.connections.max_connections();
@@ -120,7 +137,7 @@ impl Supply {
                 () = self.until_refused_and_idle(was_full) => continue,
             };
             // The driver of MySQL returns a refusal at once.
-            let is_refused = result.as_ref().is_err_and(|error| self.limit.note(error));
+            let is_refused = result.as_ref().is_err_and(|error| self.watcher.limit.note(error));
             if !is_refused || self.connections.usage().open == 0 {
                 return result;
             }
@@ -136,45 +153,15 @@ impl Supply {
         loop {
             sleep(PATIENCE).await;
             if !was_full {
-                self.test_server(TEST_INTERVAL).await;
+                self.watcher.test_limit(&*self.connections, TEST_INTERVAL).await;
             } else if Instant::now() >= turn_ends_at {
-                self.test_server(RARE_TEST_INTERVAL).await;
+                self.watcher.test_limit(&*self.connections, RARE_TEST_INTERVAL).await;
             }
-            if self.limit.is_reached() && timeout(PATIENCE, self.until_idle_or_empty()).await.is_ok() {
+            if self.watcher.limit.is_reached() && timeout(PATIENCE, self.until_idle_or_empty()).await.is_ok()
+            {
                 return;
             }
         }
-    }
-
-    /// Learns the server's answer to a connect, unless a test is more recent than `interval`.
-    ///
-    /// A refusal counts only if the caller still waits. Otherwise its own connect was merely slow, and took the last place.
-    async fn test_server(&self, interval: Duration) {
-        if !self.begin_test(interval) {
-            return;
-        }
-        let connecting = self.connections.connect_once();
-        let is_server_up = self.is_server_up.clone();
-        // The task ends the handshake in any case, because MySQL blocks a host that breaks off many.
-        let testing = tokio::spawn(async move {
-            let answer = timeout(TIMEOUT, connecting).await;
-            let is_up = answer.as_ref().is_ok_and(|answer| answer.as_ref().err().is_none_or(is_at_limit));
-            is_server_up.store(is_up, Relaxed);
-            answer
-        });
-        if let Ok(Ok(Err(error))) = testing.await {
-            self.limit.note(&error);
-        }
-    }
-
-    fn begin_test(&self, interval: Duration) -> bool {
-        let interval = if self.limit.is_reached() { RARE_TEST_INTERVAL } else { interval };
-        let mut tested_at = self.tested_at.lock();
-        let is_due = tested_at.is_none_or(|at| at.elapsed() >= interval);
-        if is_due {
-            *tested_at = Some(Instant::now());
-        }
-        is_due
     }
 
     async fn until_idle_or_empty(&self) {

@@ -1,6 +1,6 @@
 //! The adapter for sqlx. It keeps the database's type and sqlx's many trait bounds out of all other signatures.
 
-use std::{future::pending, sync::Arc, time::Duration};
+use std::{future::pending, ptr, sync::Arc, time::Duration};
 
 use queuey_core::BoxFuture;
 use sqlx::{ConnectOptions, pool::PoolConnection};
@@ -79,6 +79,9 @@ pub trait Driver: sqlx::Database {
 
 /// A pool of sqlx without its type.
 pub(super) trait AnyPool: Send + Sync {
+    /// Returns a number that the clones of this pool share, and that no other pool has while they exist.
+    fn identity(&self) -> usize;
+
     fn dialect(&self) -> Dialect;
 
     fn max_connections(&self) -> u32;
@@ -98,8 +101,8 @@ pub(super) trait AnyPool: Send + Sync {
     /// Takes up to `limit` idle connections without testing them.
     fn take_idle(&self, limit: u32) -> Vec<Box<dyn Pooled>>;
 
-    /// Makes one attempt to connect outside the pool, and pings and closes that connection.
-    fn connect_once(&self) -> BoxFuture<'static, sqlx::Result<()>>;
+    /// Makes one attempt to connect outside the pool, and queries and closes that connection.
+    fn connect_once(&self) -> BoxFuture<'static, Result<()>>;
 
     /// Returns a further pool of one connection, with the same hooks.
     fn spare(&self) -> Arc<dyn AnyPool>;
@@ -135,6 +138,10 @@ impl<DB: Database> Connection for sqlx::Transaction<'_, DB> {
 }
 
 impl<DB: Database> AnyPool for sqlx::Pool<DB> {
+    fn identity(&self) -> usize {
+        ptr::from_ref(self.options()).addr()
+    }
+
     fn dialect(&self) -> Dialect {
         DB::QUEUEY_DIALECT
     }
@@ -175,13 +182,13 @@ impl<DB: Database> AnyPool for sqlx::Pool<DB> {
             .collect()
     }
 
-    fn connect_once(&self) -> BoxFuture<'static, sqlx::Result<()>> {
+    fn connect_once(&self) -> BoxFuture<'static, Result<()>> {
         let options = self.connect_options();
         Box::pin(async move {
             let mut connection = options.connect().await?;
             // A pooler accepts a connect without its database.
-            sqlx::Connection::ping(&mut connection).await?;
-            sqlx::Connection::close(connection).await
+            DB::fetch_script(&mut connection, "select 1".to_owned()).await?;
+            Ok(sqlx::Connection::close(connection).await?)
         })
     }
 
