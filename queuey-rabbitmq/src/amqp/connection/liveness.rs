@@ -2,7 +2,7 @@
 //! open.
 
 use std::{
-    pin::pin,
+    pin::{Pin, pin},
     sync::{Arc, Weak},
     time::{Duration, SystemTime},
 };
@@ -32,28 +32,21 @@ impl ConnectionHandle {
                 continue;
             }
             let mut answer = pin!(probe(live));
-            let mut steps = 0;
-            loop {
-                tokio::select! {
-                    biased;
-                    () = &mut answer => break,
-                    () = tokio::time::sleep(PROBE_TIMEOUT_STEP) => {}
+            while times_out(answer.as_mut(), || self.is_blocked() || live.is_busy()).await {
+                let reason = format!(
+                    "the broker has not answered for {:?}: its node may be frozen",
+                    PROBE_TIMEOUT_STEP * MAX_PROBE_STEPS
+                );
+                if let Some(unresponsive) = live.node_address {
+                    // The next dial begins at another node.
+                    self.dialler.failed.record(unresponsive, true);
+                    return reason;
                 }
-                steps = if self.is_blocked() || live.is_busy() { 0 } else { steps + 1 };
-                if steps == MAX_PROBE_STEPS {
-                    let reason = format!(
-                        "the broker has not answered for {:?}: its node may be frozen",
-                        PROBE_TIMEOUT_STEP * MAX_PROBE_STEPS
-                    );
-                    if let Some(unresponsive) = live.node_address {
-                        // The next dial begins at another node.
-                        self.dialler.failed.record(unresponsive, true);
-                        return reason;
-                    }
-                    if self.dialler.addresses.len() > 1 {
-                        self.dialler.unresponsive.record(&live.peer.address);
-                        return reason;
-                    }
+                if self.dialler.addresses.len() > 1 {
+                    self.dialler.unresponsive.record(&live.peer.address);
+                    return reason;
+                }
+                if self.state.borrow().unresponsive.is_none() {
                     warn!(
                         who = self.label,
                         reason, "the broker does not answer, and there is no other address to try"
@@ -83,20 +76,27 @@ impl Dialler {
         loop {
             tokio::time::sleep(PROBE_INTERVAL / 2).await;
             let Some(live) = live.upgrade().filter(|live| live.is_connected()) else { return };
-            let mut answer = pin!(probe(&live));
-            let mut steps = 0;
-            while tokio::time::timeout(PROBE_TIMEOUT_STEP, &mut answer).await.is_err() {
-                steps = if live.is_busy() { 0 } else { steps + 1 };
-                if steps == MAX_PROBE_STEPS {
-                    if let Some(node) = live.node_address {
-                        self.failed.record(node, true);
-                    }
-                    self.unresponsive.record(&live.peer.address);
-                    return live.abort();
+            if times_out(pin!(probe(&live)), || live.is_busy()).await {
+                if let Some(node) = live.node_address {
+                    self.failed.record(node, true);
                 }
+                self.unresponsive.record(&live.peer.address);
+                return live.abort();
             }
         }
     }
+}
+
+/// Waits for the answer to a probe, and returns `true` if it is overdue. The wait begins again after each step that `is_excused`.
+async fn times_out(mut answer: Pin<&mut impl Future<Output = ()>>, is_excused: impl Fn() -> bool) -> bool {
+    let mut steps = 0;
+    while steps < MAX_PROBE_STEPS {
+        if tokio::time::timeout(PROBE_TIMEOUT_STEP, &mut answer).await.is_ok() {
+            return false;
+        }
+        steps = if is_excused() { 0 } else { steps + 1 };
+    }
+    true
 }
 
 /// Sends a request and waits for its answer. Returns as well if the request fails, because the connection or
