@@ -5,7 +5,7 @@ use std::time::Duration;
 use queuey_core::{BoxFuture, store::StorePool};
 use tokio::time::sleep;
 
-use crate::database::Pool;
+use crate::database::{Pool, driver::Ping};
 
 /// Time without a connection after which the database is first tested.
 const FIRST_TEST: Duration = Duration::from_secs(5);
@@ -48,7 +48,7 @@ impl StorePool for Pool {
 }
 
 async fn until_connected(pool: &Pool) {
-    while !pool.is_closed() && pool.acquire(true).await.is_err() {
+    while !pool.is_closed() && pool.acquire(true, Ping::AsUsual).await.is_err() {
         sleep(RETRY_PAUSE).await;
     }
 }

@@ -2,6 +2,9 @@
 //!
 //! On PostgreSQL, the scripts of a read or a write wait for the next round trip. So `begin` travels with the first query that
 //! has no parameters, and the last scripts travel with `commit`.
+//!
+//! If the pool has not pinged the connection, the first round trip tests it, and is repeated if the connection was closed. That round
+//! trip may have committed, so a script with its `commit` must be safe to repeat.
 
 use std::{io, mem, time::Duration};
 
@@ -14,7 +17,7 @@ use crate::{
         advice::explain_missing_table,
         connection::{Rows, Value},
         dialect::{Dialect, Mode},
-        driver::Pooled,
+        driver::{Ping, Pooled},
         failure::{Failure, TIMEOUT, within},
         pool::Pool,
     },
@@ -29,15 +32,26 @@ pub(super) struct OwnLink<'a> {
     /// The statements that go ahead of the next one.
     unsent: String,
     has_committed: bool,
+    /// True until the first round trip on a connection that the pool has not pinged.
+    is_untested: bool,
+    /// True if the first round trip was sent a second time.
+    pub(super) has_repeated: bool,
+}
+
+/// A function that sends a statement with its values.
+pub(super) trait Sender<T>:
+    for<'c> Fn(&'c mut dyn Pooled, &'c [Value<'c>]) -> BoxFuture<'c, Result<T>> + Send + Sync
+{
+}
+
+impl<T, F> Sender<T> for F where
+    F: for<'c> Fn(&'c mut dyn Pooled, &'c [Value<'c>]) -> BoxFuture<'c, Result<T>> + Send + Sync
+{
 }
 
 impl<'a> OwnLink<'a> {
     pub(super) async fn begin(pool: &'a Pool, mode: Mode) -> Result<Self> {
-        let connection = match mode {
-            // A program may start before its database does.
-            Mode::Migration => pool.acquire_within(Duration::MAX).await?,
-            _ => pool.acquire(mode == Mode::Scan).await?,
-        };
+        let connection = acquire(pool, mode, Ping::IfRequired).await?;
         let time_limit = if mode == Mode::Migration { Duration::MAX } else { TIMEOUT };
         let mut link = OwnLink {
             pool,
@@ -46,6 +60,8 @@ impl<'a> OwnLink<'a> {
             time_limit,
             unsent: String::new(),
             has_committed: false,
+            is_untested: pool.skips_pings(),
+            has_repeated: false,
         };
         link.script(&pool.dialect().begin(mode)).await?;
         Ok(link)
@@ -87,7 +103,7 @@ impl<'a> OwnLink<'a> {
     /// Runs queries without parameters after the unsent statements, which must have no rows.
     pub(super) async fn fetch_script(&mut self, sql: &str, commits: bool) -> Result<Box<dyn Rows>> {
         let sql = mem::take(&mut self.unsent) + sql + if commits { "; commit" } else { "" };
-        let rows = self.call(&[], |pooled, _| pooled.fetch_script(sql)).await?;
+        let rows = self.call(&[], |pooled, _| pooled.fetch_script(sql.clone())).await?;
         self.has_committed = commits;
         Ok(rows)
     }
@@ -97,15 +113,43 @@ impl<'a> OwnLink<'a> {
         if sql.is_empty() {
             return Ok(());
         }
-        self.call(&[], |pooled, _| pooled.connection().script(sql)).await
+        self.call(&[], |pooled, _| pooled.connection().script(sql.clone())).await
+    }
+
+    /// Makes one round trip, and replaces an untested connection that turns out to be closed.
+    pub(super) async fn call<T>(&mut self, values: &[Value<'_>], send: impl Sender<T>) -> Result<T> {
+        if !mem::take(&mut self.is_untested) {
+            return self.call_once(values, &send).await;
+        }
+        // A silent connection would use up a long time limit.
+        if self.time_limit > TIMEOUT {
+            self.replace_if_lost().await?;
+            return self.call_once(values, &send).await;
+        }
+        let error = match self.call_once(values, &send).await {
+            Ok(reply) => return Ok(reply),
+            Err(error) => error,
+        };
+        if !self.replace_if_lost().await? {
+            return Err(error);
+        }
+        self.has_repeated = true;
+        self.call_once(values, &send).await
+    }
+
+    /// Returns `true` if the connection has failed a ping, and another has taken its place.
+    async fn replace_if_lost(&mut self) -> Result<bool> {
+        let Some(pooled) = &mut self.connection else { return Ok(false) };
+        if pooled.answers_ping().await {
+            return Ok(false);
+        }
+        self.give_up();
+        self.connection = Some(Box::pin(acquire(self.pool, self.mode, Ping::AsUsual)).await?);
+        Ok(true)
     }
 
     /// Makes one round trip within the time limit.
-    pub(super) async fn call<T>(
-        &mut self,
-        values: &[Value<'_>],
-        send: impl for<'c> FnOnce(&'c mut dyn Pooled, &'c [Value<'c>]) -> BoxFuture<'c, Result<T>>,
-    ) -> Result<T> {
+    async fn call_once<T>(&mut self, values: &[Value<'_>], send: &impl Sender<T>) -> Result<T> {
         let Some(pooled) = &mut self.connection else {
             return Err(
                 sqlx::Error::Io(io::Error::other("the connection has not replied, and is closed")).into()
@@ -147,5 +191,13 @@ impl<'a> OwnLink<'a> {
 impl Drop for OwnLink<'_> {
     fn drop(&mut self) {
         self.give_up();
+    }
+}
+
+async fn acquire(pool: &Pool, mode: Mode, ping: Ping) -> Result<Box<dyn Pooled>> {
+    match mode {
+        // A program may start before its database does.
+        Mode::Migration => pool.acquire_within(Duration::MAX, ping).await,
+        _ => pool.acquire(mode == Mode::Scan, ping).await,
     }
 }

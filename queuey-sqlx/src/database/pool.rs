@@ -9,7 +9,7 @@ use crate::{
     Error, Result,
     database::{
         dialect::{Dialect, LockWait},
-        driver::{Commits, Database, Pooled},
+        driver::{Commits, Database, Ping, Pooled},
         failure::{Failure, TIMEOUT, within},
         supply::{Need, Supply},
         version::SchemaCache,
@@ -138,6 +138,11 @@ impl Pool {
         self.supply.connections.dialect()
     }
 
+    /// Returns `true` if the first statement on a connection may find it closed.
+    pub(super) fn skips_pings(&self) -> bool {
+        self.supply.connections.skips_pings()
+    }
+
     pub(super) fn is_large(&self) -> bool {
         self.locks_rows() && self.supply.connections.max_connections() >= MIN_CONNECTIONS_OF_LARGE_POOL
     }
@@ -151,7 +156,7 @@ impl Pool {
     }
 
     /// Returns a handle that keeps the connection of a large pool between transactions, until it is dropped. The pool would
-    /// ping that connection twice, and let the application's tasks go first.
+    /// ping that connection, and let the application's tasks go first.
     pub(super) fn keeping(&self) -> Self {
         if self.is_large() {
             Pool { reuse: Reuse::Keep(Arc::default()), ..self.clone() }
@@ -169,7 +174,7 @@ impl Pool {
     }
 
     /// Waits for a connection. A caller that `is_patient` keeps its turn at an exhausted pool for as long as the pool allows.
-    pub(super) async fn acquire(&self, is_patient: bool) -> Result<Box<dyn Pooled>> {
+    pub(super) async fn acquire(&self, is_patient: bool, ping: Ping) -> Result<Box<dyn Pooled>> {
         if let Reuse::Keep(kept) = &self.reuse
             && let Some(connection) = kept.lock().take()
             && !self.is_closed()
@@ -178,11 +183,11 @@ impl Pool {
         }
         let limit =
             if is_patient && self.supply.connections.is_exhausted() { Duration::MAX } else { TIMEOUT };
-        self.acquire_within(limit).await
+        self.acquire_within(limit, ping).await
     }
 
-    pub(super) async fn acquire_within(&self, limit: Duration) -> Result<Box<dyn Pooled>> {
-        let error = match within(limit, async { Ok(self.supply.acquire(self.need).await?) }).await {
+    pub(super) async fn acquire_within(&self, limit: Duration, ping: Ping) -> Result<Box<dyn Pooled>> {
+        let error = match within(limit, async { Ok(self.supply.acquire(self.need, ping).await?) }).await {
             Ok(connection) => return Ok(connection),
             Err(error) => error,
         };

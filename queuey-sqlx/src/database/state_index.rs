@@ -8,6 +8,7 @@ use crate::{
     Result,
     database::{
         dialect::{Dialect, Mode},
+        driver::Ping,
         driver::Pooled,
         pool::Pool,
         records::read_all,
@@ -51,7 +52,7 @@ pub(super) async fn build_concurrently(pool: &Pool) -> Result<()> {
         return Ok(());
     }
     // A connection of the pool would keep the settings if this call is dropped.
-    let mut pooled = pool.spare().acquire_within(Duration::MAX).await?;
+    let mut pooled = pool.spare().acquire_within(Duration::MAX, Ping::AsUsual).await?;
     let built = run_without_time_limits(&mut *pooled, statements).await;
     pooled.close();
     built

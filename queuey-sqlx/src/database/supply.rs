@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::database::{
     demand::Demand,
     dialect::Dialect,
-    driver::{AnyPool, Pooled},
+    driver::{AnyPool, Ping, Pooled},
     watcher::{RARE_TEST_INTERVAL, TEST_INTERVAL, Watcher},
 };
 
@@ -85,9 +85,9 @@ impl Supply {
         })
     }
 
-    pub(super) async fn acquire(&self, need: Need) -> sqlx::Result<Box<dyn Pooled>> {
+    pub(super) async fn acquire(&self, need: Need, ping: Ping) -> sqlx::Result<Box<dyn Pooled>> {
         let guard = || (need == Need::Upkeep).then(|| self.upkeep.clone());
-        self.acquire_with(need, || self.connections.acquire(guard())).await
+        self.acquire_with(need, || self.connections.acquire(ping, guard())).await
     }
 
     /// Takes a connection with `acquire`, which must be safe to cancel.

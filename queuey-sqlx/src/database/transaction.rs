@@ -157,6 +157,11 @@ impl<'a> Transaction<'a> {
         matches!(self.link, Link::Own(_))
     }
 
+    /// Returns `true` if the first round trip was repeated after a lost connection. The first try may have committed.
+    pub(crate) fn has_repeated(&self) -> bool {
+        matches!(&self.link, Link::Own(own) if own.has_repeated)
+    }
+
     /// Returns `true` if a query without parameters saves a round trip.
     pub(super) fn has_unsent(&self) -> bool {
         matches!(&self.link, Link::Own(own) if own.has_unsent())
@@ -183,8 +188,10 @@ impl<'a> Transaction<'a> {
     ) -> BoxFuture<'f, Result<u64>> {
         Box::pin(async move {
             let sql = self.statement(sql);
-            self.call(values, |connection, values| connection.execute(Statement { sql, values, is_cached }))
-                .await
+            self.call(values, |connection, values| {
+                connection.execute(Statement { sql: sql.clone(), values, is_cached })
+            })
+            .await
         })
     }
 
@@ -266,7 +273,7 @@ impl<'a> Transaction<'a> {
                 }
                 _ => {
                     self.call(values, |connection, values| {
-                        connection.query(Statement { sql, values, is_cached })
+                        connection.query(Statement { sql: sql.clone(), values, is_cached })
                     })
                     .await
                 }
@@ -283,7 +290,7 @@ impl<'a> Transaction<'a> {
     async fn call<T>(
         &mut self,
         values: &[Value<'_>],
-        send: impl for<'c> FnOnce(&'c mut dyn Connection, &'c [Value<'c>]) -> BoxFuture<'c, Result<T>>,
+        send: impl for<'c> Fn(&'c mut dyn Connection, &'c [Value<'c>]) -> BoxFuture<'c, Result<T>> + Send + Sync,
     ) -> Result<T> {
         match &mut self.link {
             Link::Application(connection) => send(*connection, values).await.map_err(explain),

@@ -30,8 +30,22 @@ pub use own_pool::advise_on_certificates;
 pub(crate) use own_pool::{DEFAULT_POOL_SIZE, open_pool};
 pub use tls_address::with_demanded_tls;
 
-/// Time within which a connection must answer the ping that precedes its return to the pool.
+/// Time within which a connection must answer a ping.
 const PING_TIMEOUT: Duration = Duration::from_secs(5);
+
+tokio::task_local! {
+    /// Is set while this crate takes or releases a connection that it tests by itself. The hooks of [`open_pool`] then send no ping.
+    static OWN_USE: ();
+}
+
+/// The test of an idle connection when it is taken.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Ping {
+    /// The pool pings the connection as it does for the application.
+    AsUsual,
+    /// A pool of [`open_pool`] leaves the test to the first statement.
+    IfRequired,
+}
 
 /// A supported database: sqlx's `Postgres`, `Sqlite` or `MySql`. This trait is sealed.
 #[diagnostic::on_unimplemented(
@@ -95,8 +109,11 @@ pub(super) trait AnyPool: Send + Sync {
 
     fn acquire_timeout(&self) -> Duration;
 
+    /// Returns `true` if the pool may hand out a connection that its server has closed.
+    fn skips_pings(&self) -> bool;
+
     /// Takes a connection, which holds `guard` until it is back in the pool.
-    fn acquire(&self, guard: Option<Arc<()>>) -> BoxFuture<'_, sqlx::Result<Box<dyn Pooled>>>;
+    fn acquire(&self, ping: Ping, guard: Option<Arc<()>>) -> BoxFuture<'_, sqlx::Result<Box<dyn Pooled>>>;
 
     /// Takes up to `limit` idle connections without testing them.
     fn take_idle(&self, limit: u32) -> Vec<Box<dyn Pooled>>;
@@ -115,6 +132,8 @@ pub(super) trait Pooled: Send {
     fn connection(&mut self) -> &mut dyn Connection;
 
     fn fetch_script(&mut self, sql: String) -> BoxFuture<'_, Result<Box<dyn Rows>>>;
+
+    fn answers_ping(&mut self) -> BoxFuture<'_, bool>;
 
     fn close(self: Box<Self>);
 }
@@ -171,8 +190,19 @@ impl<DB: Database> AnyPool for sqlx::Pool<DB> {
         self.options().get_acquire_timeout()
     }
 
-    fn acquire(&self, guard: Option<Arc<()>>) -> BoxFuture<'_, sqlx::Result<Box<dyn Pooled>>> {
-        Box::pin(async { Ok(Acquired::boxed(sqlx::Pool::acquire(self).await?, guard)) })
+    fn skips_pings(&self) -> bool {
+        DB::QUEUEY_DIALECT != Dialect::Sqlite && !self.options().get_test_before_acquire()
+    }
+
+    fn acquire(&self, ping: Ping, guard: Option<Arc<()>>) -> BoxFuture<'_, sqlx::Result<Box<dyn Pooled>>> {
+        Box::pin(async move {
+            let acquiring = sqlx::Pool::acquire(self);
+            let connection = match ping {
+                Ping::AsUsual => acquiring.await?,
+                Ping::IfRequired => OWN_USE.scope((), acquiring).await?,
+            };
+            Ok(Acquired::boxed(connection, guard))
+        })
     }
 
     fn take_idle(&self, limit: u32) -> Vec<Box<dyn Pooled>> {
@@ -229,6 +259,11 @@ impl<DB: Database> Pooled for Acquired<DB> {
         DB::fetch_script(&mut self.connection, sql)
     }
 
+    fn answers_ping(&mut self) -> BoxFuture<'_, bool> {
+        let pinging = timeout(PING_TIMEOUT, sqlx::Connection::ping(&mut *self.connection));
+        Box::pin(async { matches!(pinging.await, Ok(Ok(()))) })
+    }
+
     fn close(mut self: Box<Self>) {
         self.is_closing = true;
     }
@@ -245,7 +280,7 @@ impl<DB: Database> Drop for Acquired<DB> {
             let returning = timeout(PING_TIMEOUT, self.connection.return_to_pool());
             let guard = self.guard.take();
             runtime.spawn(async move {
-                let _ = returning.await;
+                let _ = OWN_USE.scope((), returning).await;
                 drop(guard);
             });
         }

@@ -6,7 +6,7 @@ use queuey_core::store::watch_early_signals;
 use sqlx::{Connection, pool::PoolOptions};
 use tokio::time::timeout;
 
-use super::{Database, PING_TIMEOUT, tls_address::with_demanded_tls};
+use super::{Database, OWN_USE, PING_TIMEOUT, tls_address::with_demanded_tls};
 use crate::{
     Error, Result,
     database::{
@@ -20,7 +20,8 @@ pub(crate) const DEFAULT_POOL_SIZE: u32 = 10;
 /// Time after which a server gets back a connection that the process has not needed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Opens a pool that shrinks when it is idle, and replaces the connections which a failover has left silent.
+/// Opens a pool that shrinks when it is idle, and replaces the connections which a failover has left silent. Its hooks ping only
+/// the connections of the application.
 pub(crate) async fn open_pool<DB: Database>(url: &str, size: u32) -> Result<sqlx::Pool<DB>> {
     if size == 0 {
         return Err(invalid("the size of a pool must be at least 1".to_owned()));
@@ -61,9 +62,16 @@ async fn open_file<DB: Database>(url: &str, size: u32) -> Result<sqlx::Pool<DB>>
 async fn open_server<DB: Database>(url: &str, size: u32) -> Result<sqlx::Pool<DB>> {
     watch_early_signals();
     let options = PoolOptions::<DB>::new().max_connections(size).idle_timeout(IDLE_TIMEOUT);
-    let options = options.after_release(|connection, _| {
-        Box::pin(async { Ok(matches!(timeout(PING_TIMEOUT, connection.ping()).await, Ok(Ok(())))) })
-    });
+    let options = options
+        .test_before_acquire(false)
+        .before_acquire(|connection, _| {
+            Box::pin(async { Ok(is_own_use() || connection.ping().await.is_ok()) })
+        })
+        .after_release(|connection, _| {
+            Box::pin(async {
+                Ok(is_own_use() || matches!(timeout(PING_TIMEOUT, connection.ping()).await, Ok(Ok(()))))
+            })
+        });
     match options.connect(url).await {
         // The pool hides the cause.
         Err(sqlx::Error::PoolTimedOut) => {
@@ -72,6 +80,10 @@ async fn open_server<DB: Database>(url: &str, size: u32) -> Result<sqlx::Pool<DB
         }
         opened => opened.map_err(advise),
     }
+}
+
+fn is_own_use() -> bool {
+    OWN_USE.try_with(|()| ()).is_ok()
 }
 
 fn advise(error: sqlx::Error) -> Error {

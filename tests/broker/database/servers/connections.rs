@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use queuey::{CheckState, prelude::*};
-use queuey_broker_tests::{Running, captured, until};
+use queuey_broker_tests::{DatabaseProxy, Running, captured, until};
 use queuey_sqlx::Relay;
 use sqlx::pool::PoolOptions;
 
@@ -39,6 +39,40 @@ async fn polls_let_a_pool_shrink_as_far_as_its_settings_allow() {
     assert!(own.options().get_idle_timeout().is_some_and(|timeout| timeout < Duration::from_mins(1)));
     let refused = Application::<DB>::open_pool_with_size(&database.url, 0).await.unwrap_err();
     assert!(refused.to_string().contains("at least 1"), "{refused}");
+}
+
+#[tokio::test]
+async fn neither_a_job_nor_the_application_fails_on_idle_connections_that_were_closed() {
+    let database = Store::<DB>::shared().await;
+    let proxy = DatabaseProxy::start(database.server.as_ref().unwrap()).await;
+    let pool = Application::<DB>::open_pool_with_size(&proxy.url(&database.url), 4).await.unwrap();
+    let backend = memory().await;
+    let store = Application::without_relay(pool.clone(), backend.clone()).await.unwrap();
+    let relay = Relay::new(pool.clone(), backend);
+    let cut = async || {
+        try_join_all((0..4).map(|_| pool.acquire())).await.unwrap();
+        until("the pool is idle", || pool.num_idle() == 4).await;
+        proxy.cut();
+    };
+
+    cut().await;
+    pool.begin().await.unwrap().commit().await.unwrap();
+    cut().await;
+    store.enqueue(&Order(0)).await.unwrap();
+    cut().await;
+    assert_eq!(relay.stats().await.unwrap().set_aside, 0);
+    cut().await;
+    assert_eq!(relay.run_once().await.unwrap(), 1);
+
+    let worker =
+        Running::start(store.worker().handler(FnHandler::<Order, _>::new(async |_, _| Ok(())))).await;
+    worker.until_ended(1).await;
+    cut().await;
+    let (log, _guard) = captured();
+    store.producer.enqueue(&Order(1)).await.unwrap();
+    worker.until_ended(2).await;
+    assert_eq!((worker.stats().succeeded, worker.stats().requeued), (2, 0));
+    assert_eq!(log.lines_with(&["WARN"]), 0, "{}", log.text());
 }
 
 #[tokio::test]
