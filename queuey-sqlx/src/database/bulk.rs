@@ -99,6 +99,21 @@ impl Table {
         Ok(affected)
     }
 
+    /// Inserts rows whose values can be literals. A single row may be [deferred](Transaction::script_with).
+    pub(crate) async fn insert_literals(
+        &self,
+        tx: &mut Transaction<'_>,
+        rows: &[Columns<'_>],
+        existing: Existing,
+    ) -> Result<()> {
+        let [row] = rows else { return self.insert(tx, rows, existing).await.map(drop) };
+        let names = Vec::from_iter(row.iter().map(|(name, _)| *name));
+        let (verb, on_conflict) = self.conflict_clauses(tx.dialect, &names, existing);
+        let (source, values) = self.as_tuples(&names, rows);
+        let sql = format!("{verb} into {} ({}) {source} {on_conflict}", self.name, names.join(", "));
+        tx.script_with(&sql, &values).await
+    }
+
     /// Returns the insert of rows for a [series](super::series), or `None` without rows.
     pub(crate) fn insert_of(&self, rows: &[Columns<'_>], existing: Existing) -> Option<Insert> {
         let names = Vec::from_iter(rows.first()?.iter().map(|(name, _)| *name));

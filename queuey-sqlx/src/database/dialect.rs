@@ -243,8 +243,13 @@ impl Dialect {
 /// level, the query could abort a transaction of the application.
 pub(super) fn check_on_postgres(sql: &str, values: &[Value<'_>]) -> String {
     let wait = LockWait::Second.on_postgres();
-    let mut script =
-        format!("set transaction isolation level read committed; set local lock_timeout = '{wait}'; ");
+    let query = with_literals(sql, values);
+    format!("set transaction isolation level read committed; set local lock_timeout = '{wait}'; {query}")
+}
+
+/// Replaces the parameters of a statement for PostgreSQL. The values must be numbers, ids or names that the program declares.
+pub(crate) fn with_literals(sql: &str, values: &[Value<'_>]) -> String {
+    let mut script = String::new();
     let mut values = values.iter();
     for part in sql.split('?') {
         script += part;

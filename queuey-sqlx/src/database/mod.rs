@@ -31,7 +31,7 @@ pub(crate) mod batcher;
 
 pub(crate) use bulk::{MAX_ROWS, columns};
 pub(crate) use connection::{Value, values};
-pub(crate) use dialect::{Dialect, LockWait, Mode, constant};
+pub(crate) use dialect::{Dialect, LockWait, Mode, constant, with_literals};
 pub(crate) use driver::{DEFAULT_POOL_SIZE, Heard, open_pool};
 pub use driver::{Database, advise_on_certificates, with_demanded_tls};
 pub(crate) use failure::TIMEOUT;

@@ -1,6 +1,6 @@
 //! The connection of a transaction that this crate has begun.
 //!
-//! On PostgreSQL, the scripts of a read or a write wait for the next round trip. So `begin` travels with the first query that
+//! On PostgreSQL, the scripts of a read, a scan or a write wait for the next round trip. So `begin` travels with the first query that
 //! has no parameters, and the last scripts travel with `commit`.
 //!
 //! If the pool has not pinged the connection, the first round trip tests it, and is repeated if the connection was closed. That round
@@ -166,8 +166,9 @@ impl<'a> OwnLink<'a> {
         result
     }
 
-    fn defers(&self) -> bool {
-        self.pool.dialect() == Dialect::Postgres && matches!(self.mode, Mode::Read | Mode::Write(_))
+    pub(super) fn defers(&self) -> bool {
+        self.pool.dialect() == Dialect::Postgres
+            && matches!(self.mode, Mode::Read | Mode::Scan | Mode::Write(_))
     }
 
     async fn send_end(&mut self, verb: &str) -> Result<()> {

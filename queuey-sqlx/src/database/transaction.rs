@@ -10,7 +10,7 @@ use crate::{
     database::{
         advice::explain,
         connection::{Connection, Rows, Statement, Value},
-        dialect::{Dialect, IDLE_SCAN_SECONDS, LockWait, Mode, check_on_postgres},
+        dialect::{Dialect, IDLE_SCAN_SECONDS, LockWait, Mode, check_on_postgres, with_literals},
         driver::Database,
         failure::Failure,
         own_link::OwnLink,
@@ -115,7 +115,7 @@ impl<'a> Transaction<'a> {
         };
         let pinging = async {
             while timeout(KEEP_ALIVE_INTERVAL, done.notified()).await.is_err() {
-                let _ = self.script("select 1").await;
+                let _ = self.query_uncached::<()>("select 1", &[]).await;
             }
         };
         tokio::join!(working, pinging).0
@@ -150,6 +150,19 @@ impl<'a> Transaction<'a> {
                 }
             }
         })
+    }
+
+    /// Runs a statement whose values can be [literals](with_literals), so that it may be deferred like a script.
+    pub(crate) async fn script_with(&mut self, sql: &str, values: &[Value<'_>]) -> Result<()> {
+        if self.defers() {
+            return self.script(&with_literals(sql, values)).await;
+        }
+        self.execute(sql, values).await.map(drop)
+    }
+
+    /// Returns `true` if scripts wait for the next round trip, and a [commit](Self::commit_with) can take queries along.
+    pub(crate) fn defers(&self) -> bool {
+        matches!(&self.link, Link::Own(own) if own.defers())
     }
 
     /// Returns `false` for a transaction of the application.
@@ -198,6 +211,18 @@ impl<'a> Transaction<'a> {
     /// Runs a query, in which `COLUMNS` stands for the columns of the record.
     pub(crate) async fn query<R: Record>(&mut self, sql: &str, values: &[Value<'_>]) -> Result<Vec<R>> {
         self.query_as(true, sql, values).await
+    }
+
+    /// Runs a query whose values can be [literals](with_literals), so that the deferred scripts may travel with it.
+    pub(crate) async fn query_with_unsent<R: Record>(
+        &mut self,
+        sql: &str,
+        values: &[Value<'_>],
+    ) -> Result<Vec<R>> {
+        if self.has_unsent() {
+            return self.query_uncached(&with_literals(sql, values), &[]).await;
+        }
+        self.query(sql, values).await
     }
 
     /// Runs a query whose text is unlikely to occur again.

@@ -215,7 +215,9 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         // The rows that a paused lane waits for may precede the position.
         let has_position = *task == Task::Main && self.state.lanes.lock().next(Pace::Main).is_none();
         let from = if has_position { self.state.position.lock().start(began) } else { None };
-        let taken = due::take(tx, selection, Search { end, from, limit: self.batch_size }).await?;
+        let is_declared = selection.except.is_empty() && !matches!(task, Task::Side(_));
+        let taken =
+            due::take(tx, selection, Search { end, from, limit: self.batch_size, is_declared }).await?;
         if *task == Task::Main && end == End::Oldest {
             let oldest = taken.rows.first().map(|(_, row)| row.due_at);
             self.state.position.lock().on_poll(from, oldest, began);

@@ -105,9 +105,8 @@ pub(crate) async fn lock_unlocked(tx: &mut Transaction<'_>, ids: &[KeyId]) -> Re
 pub(crate) async fn update(tx: &mut Transaction<'_>, keys: &KeyRows) -> Result<()> {
     let rows = Vec::from_iter(keys.iter().map(|(id, key)| columns_of(*id, KeyNames::default(), key)));
     LIMITS
-        .insert(tx, &rows, Existing::ReplaceExcept(&["scope", "queue_set", "name", "key_text"]))
+        .insert_literals(tx, &rows, Existing::ReplaceExcept(&["scope", "queue_set", "name", "key_text"]))
         .await
-        .map(drop)
 }
 
 pub(crate) async fn delete(tx: &mut Transaction<'_>, ids: &[KeyId]) -> Result<()> {

@@ -73,6 +73,8 @@ pub(crate) struct Search {
     /// The earliest due time that must be read. `None` for all. A database may read earlier rows too.
     pub(crate) from: Option<i64>,
     pub(crate) limit: usize,
+    /// True if the selection has only labels that the program declares, and none that comes from a row.
+    pub(crate) is_declared: bool,
 }
 
 /// The consequence of a failed publish for its row.
@@ -204,7 +206,7 @@ pub(crate) async fn record_failure(
 }
 
 async fn lock_in_search(tx: &mut Transaction<'_>, selection: &Selection, search: Search) -> Result<Taken> {
-    let Search { end, from, limit } = search;
+    let Search { end, from, limit, is_declared } = search;
     let mut values = Vec::from_iter(from.map(Value::from));
     let start = if from.is_some() { " and due_at >= ?" } else { "" };
     let sql = format!(
@@ -213,7 +215,11 @@ async fn lock_in_search(tx: &mut Transaction<'_>, selection: &Selection, search:
         end.order(),
         tx.dialect.skip_locked()
     );
-    let rows = tx.query(&sql, &values).await?;
+    let rows = if is_declared {
+        tx.query_with_unsent(&sql, &values).await?
+    } else {
+        tx.query(&sql, &values).await?
+    };
     Ok(Taken { has_more: rows.len() == limit, rows })
 }
 
