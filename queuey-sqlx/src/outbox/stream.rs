@@ -83,6 +83,12 @@ impl Stream {
         state.empty_polls = if has_rows { 0 } else { state.empty_polls.saturating_add(1) };
     }
 
+    /// Returns `true` if the next poll will probably be empty: the last one was, and the store has not enqueued lately.
+    pub(crate) fn is_quiet(&self) -> bool {
+        let state = self.state.lock();
+        state.empty_polls > 0 && state.last_enqueue.is_none_or(|at| at.elapsed() > MAX_GAP_OF_LONG)
+    }
+
     /// Records the commit of an enqueue, which therefore belongs to no long transaction.
     pub(crate) fn on_commit(&self) {
         self.state.lock().empty_polls = 0;

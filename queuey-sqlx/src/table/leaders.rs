@@ -12,7 +12,7 @@ use crate::{
     database::{
         Transaction, Value, Version,
         bulk::{Existing, Table},
-        columns, record, values,
+        columns, record, values, with_literals,
     },
     table::outbox::{due, selection::Selection},
 };
@@ -26,7 +26,8 @@ const ABANDONED_AFTER: Duration = Duration::from_hours(24);
 const CHECKED_ROWS: u64 = 100;
 
 /// Condition for a lease that a relay must respect. The parameters are its id, and 1 if it has a broker.
-const IS_TAKEN: &str = "relay <> ? and expires_at > NOW_MS and has_broker >= ?";
+const IS_TAKEN: &str =
+    "queuey_leaders.relay <> ? and queuey_leaders.expires_at > NOW_MS and queuey_leaders.has_broker >= ?";
 
 /// A relay that may lead.
 #[derive(Debug, Clone, Copy, Default)]
@@ -53,22 +54,22 @@ pub(crate) enum Claim {
     NoTable,
 }
 
-/// The result of a follower's check.
+/// The result of a check.
 pub(crate) struct Outlook {
     /// False if a claim would succeed.
     pub(crate) has_leader: bool,
     pub(crate) leader_hears_commits: bool,
-    /// The earliest due time that a row of the follower may have. `None` if it has no due row.
+    /// The earliest due time that a row of the relay may have. `None` if it has no due row.
     pub(crate) first_due_at: Option<i64>,
     /// The time since `first_due_at`.
     pub(crate) longest_wait: Option<Duration>,
 }
 
 /// The delayed rows of each queue, as the column `delayed_rows` has them in JSON.
-#[derive(Default, Serialize, Deserialize)]
+#[derive(Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct DelayedRows(BTreeMap<String, Delayed>);
 
-#[derive(Serialize, Deserialize)]
+#[derive(PartialEq, Serialize, Deserialize)]
 struct Delayed {
     count: u64,
     /// A row that has failed is delayed until its next try.
@@ -84,7 +85,7 @@ record! {
     }
 }
 
-/// Takes or renews the lease. A relay with a broker also takes it from one without.
+/// Takes or renews the lease, and may end the transaction. A relay with a broker also takes the lease from one without.
 pub(crate) async fn claim(
     tx: &mut Transaction<'_>,
     candidate: Candidate,
@@ -97,10 +98,18 @@ pub(crate) async fn claim(
     let Candidate { kind, id } = candidate;
     let has_broker = i64::from(abilities.has_broker);
     let hears = i64::from(abilities.hears_commits);
-    let sql = format!(
-        "update queuey_leaders set relay = ?, has_broker = ?, hears_commits = ?, expires_at = NOW_MS + ? \
-         where name = ? and not ({IS_TAKEN})"
-    );
+    let changes = "set relay = ?, has_broker = ?, hears_commits = ?, expires_at = NOW_MS + ?";
+    if tx.defers() {
+        let sql = format!(
+            "insert into queuey_leaders (name, relay, has_broker, hears_commits, expires_at, delayed_rows) \
+             values (?, ?, ?, ?, NOW_MS + ?, '') on conflict (name) do update {changes} where not ({IS_TAKEN}) returning 1"
+        );
+        let own = values![id, has_broker, hears, lease];
+        let values = [&values![kind][..], &own, &own, &values![id, has_broker]].concat();
+        let is_won = !tx.commit_with::<()>(&with_literals(&sql, &values)).await?.is_empty();
+        return Ok(if is_won { Claim::Won } else { Claim::Lost });
+    }
+    let sql = format!("update queuey_leaders {changes} where name = ? and not ({IS_TAKEN})");
     if tx.execute(&sql, &values![id, has_broker, hears, lease, kind, id, has_broker]).await? > 0 {
         return Ok(Claim::Won);
     }

@@ -15,3 +15,4 @@ pub(crate) mod cursors;
 pub(crate) mod limits;
 pub(crate) mod jobs;
 pub(crate) mod groups;
+pub(crate) mod due_work;

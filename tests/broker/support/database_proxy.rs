@@ -34,7 +34,13 @@ struct State {
     /// The Unix socket for new connections. With `None`, they are silent.
     target: Option<String>,
     connections: Vec<Connection>,
-    requests: Arc<AtomicUsize>,
+    counts: Arc<Counts>,
+}
+
+#[derive(Debug, Default)]
+struct Counts {
+    requests: AtomicUsize,
+    pings: AtomicUsize,
 }
 
 #[derive(Debug)]
@@ -52,7 +58,7 @@ impl DatabaseProxy {
         let state = Arc::new(Mutex::new(State {
             target: Some(server.socket()),
             connections: Vec::new(),
-            requests: Arc::default(),
+            counts: Arc::default(),
         }));
         let accepting = tokio::spawn(accept(listener, state.clone()));
         DatabaseProxy { port, state, accepting }
@@ -93,7 +99,12 @@ impl DatabaseProxy {
 
     /// Counts the requests so far, except for the pings of a pool. A request above 64 kB may count more than once.
     pub fn round_trips(&self) -> usize {
-        lock(&self.state).requests.load(SeqCst)
+        lock(&self.state).counts.requests.load(SeqCst)
+    }
+
+    /// Counts the pings to PostgreSQL so far.
+    pub fn pings(&self) -> usize {
+        lock(&self.state).counts.pings.load(SeqCst)
     }
 
     /// Counts the working connections that have sent `LISTEN`.
@@ -112,17 +123,17 @@ async fn accept(listener: TcpListener, state: Arc<Mutex<State>>) {
     loop {
         let (client, _) = listener.accept().await.expect("the proxy accepts a connection");
         let mut state = lock(&state);
-        let connection = Connection::start(client, state.target.clone(), state.requests.clone());
+        let connection = Connection::start(client, state.target.clone(), state.counts.clone());
         state.connections.retain(|connection| !connection.task.is_finished());
         state.connections.push(connection);
     }
 }
 
 impl Connection {
-    fn start(client: TcpStream, target: Option<String>, requests: Arc<AtomicUsize>) -> Self {
+    fn start(client: TcpStream, target: Option<String>, counts: Arc<Counts>) -> Self {
         let silence = CancellationToken::new();
         let listens = Arc::new(AtomicBool::new(false));
-        let task = tokio::spawn(serve(client, target, silence.clone(), listens.clone(), requests));
+        let task = tokio::spawn(serve(client, target, silence.clone(), listens.clone(), counts));
         Connection { silence, listens, task }
     }
 
@@ -142,14 +153,14 @@ async fn serve(
     target: Option<String>,
     silence: CancellationToken,
     listens: Arc<AtomicBool>,
-    requests: Arc<AtomicUsize>,
+    counts: Arc<Counts>,
 ) {
     let Some(target) = target else { return pending().await };
     let Ok(mut server) = UnixStream::connect(target).await else { return };
     tokio::select! {
         biased;
         () = silence.cancelled() => pending().await,
-        _ = forward(&mut client, &mut server, &listens, &requests) => {}
+        _ = forward(&mut client, &mut server, &listens, &counts) => {}
     }
 }
 
@@ -158,7 +169,7 @@ async fn forward(
     client: &mut TcpStream,
     server: &mut UnixStream,
     listens: &AtomicBool,
-    count: &AtomicUsize,
+    counts: &Counts,
 ) -> io::Result<()> {
     const LISTEN: &[u8] = b"listen ";
     const PING: &[u8] = b"S\0\0\0\x04";
@@ -168,7 +179,8 @@ async fn forward(
     let requests = async {
         let mut bytes = Vec::with_capacity(65_536);
         while from_client.read_buf(&mut bytes).await? > 0 {
-            count.fetch_add(usize::from(bytes != PING), SeqCst);
+            let count = if bytes == PING { &counts.pings } else { &counts.requests };
+            count.fetch_add(1, SeqCst);
             to_server.write_all(&bytes).await?;
             if bytes.windows(LISTEN.len()).any(|word| word.eq_ignore_ascii_case(LISTEN)) {
                 listens.store(true, SeqCst);

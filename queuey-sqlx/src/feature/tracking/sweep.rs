@@ -48,7 +48,7 @@ impl Statuses {
     /// Returns `true` if more groups may be due. Leaves out the `faulty` groups, and adds to them.
     async fn check_groups(&self, faulty: &mut BTreeMap<Uuid, Error>) -> Result<bool> {
         let limit = MAX_ROWS + faulty.len();
-        let mut due = transact!(&self.pool, Mode::Read, |tx| groups::due_for_check(tx, limit).await).await?;
+        let mut due = transact!(&self.pool, Mode::Check, |tx| groups::due_for_check(tx, limit).await).await?;
         let has_more = due.len() == limit;
         due.retain(|id| !faulty.contains_key(id));
         for id in due {
@@ -66,7 +66,7 @@ impl Statuses {
 
     /// Deletes jobs that belong to no group. Returns `true` if more may be left.
     async fn delete_expired_jobs(&self) -> Result<bool> {
-        let found = transact!(&self.pool, Mode::Read, |tx| jobs::expired(tx).await).await?;
+        let found = transact!(&self.pool, Mode::Check, |tx| jobs::expired(tx).await).await?;
         if !found.is_empty() {
             transact!(&self.pool, Mode::WRITE, |tx| delete_jobs(tx, &found).await).await?;
         }
@@ -75,7 +75,7 @@ impl Statuses {
 
     /// Returns `false` if no group has expired.
     async fn delete_expired_group(&self) -> Result<bool> {
-        let found = transact!(&self.pool, Mode::Read, |tx| groups::first_expired(tx).await).await?;
+        let found = transact!(&self.pool, Mode::Check, |tx| groups::first_expired(tx).await).await?;
         let Some(group) = found else { return Ok(false) };
         transact!(&self.pool, Mode::WRITE, |tx| delete_members(tx, group).await).await?;
         Ok(true)
@@ -83,7 +83,7 @@ impl Statuses {
 
     /// Returns `true` if more may be due.
     async fn delete_orphaned_tags(&self) -> Result<bool> {
-        let due = transact!(&self.pool, Mode::Read, |tx| tags::due_for_check(tx).await).await?;
+        let due = transact!(&self.pool, Mode::Check, |tx| tags::due_for_check(tx).await).await?;
         if !due.is_empty() {
             transact!(&self.pool, Mode::WRITE, |tx| tags::delete_orphans(tx, &due).await).await?;
         }

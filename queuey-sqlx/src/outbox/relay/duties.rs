@@ -20,6 +20,9 @@ pub(super) const LONG_INTERVAL: Duration = Duration::from_secs(10);
 /// Shortest interval between two surveys. A failed publish ends the rest of the interval.
 pub(super) const MIN_SURVEY_INTERVAL: Duration = Duration::from_secs(1);
 
+/// Interval of sharing an unchanged count. Another relay may have led unnoticed, and have shared its own.
+pub(super) const SHARE_INTERVAL: Duration = Duration::from_mins(1);
+
 /// Interval of renewing the lease.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -46,7 +49,7 @@ enum Duty {
     /// Listens for commits as the leader, and 10 s after a failure again.
     Listen,
     /// Counts the rows for health and the gauges: every 10 s, and a second after a failure. The leader also registers its
-    /// virtual host, and shares its count of the delayed rows.
+    /// virtual host, and shares its count of the delayed rows: if that has changed, and otherwise once a minute.
     Survey,
     /// Counts the dead rows: 2 s after enough polls, and every 10 s while they are many.
     CountDeadRows,

@@ -46,6 +46,11 @@ struct Burden {
 }
 
 impl Position {
+    /// Returns `true` while the polls must pass or skip many dead rows.
+    pub(super) fn is_burdened(&self) -> bool {
+        self.burden.is_some()
+    }
+
     pub(super) fn needs_count(&self) -> bool {
         self.burden.is_some() || self.polls_until_count == 0
     }

@@ -1,7 +1,7 @@
 //! Shares the work among the relays of one *kind*: those with the same rows, virtual host and pace.
 //!
-//! The relay with the lease leads. A follower checks for due rows with one cheap read, and polls only if the leader leaves some. A role
-//! affects only the pace, because the locks of the rows decide which relay publishes them.
+//! The relay with the lease leads. A follower checks for due rows with one cheap read, and begins a batch only if the leader leaves some.
+//! An idle leader checks in the same way. A role affects only the pace, because the locks of the rows decide which relay publishes them.
 
 use std::{fs::TryLockError, future::pending, sync::atomic::Ordering::Relaxed, time::Duration};
 
@@ -15,7 +15,7 @@ use super::{LAST_STATEMENT_TIMEOUT, Role};
 use crate::{
     Error, Result,
     database::{
-        Database, LockWait, Mode,
+        Database, LockWait, Mode, Pool,
         failure::{Failure, is_outage, within},
         transact,
     },
@@ -105,22 +105,41 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         if role == Role::Alone { Next::Late } else { Next::AsUsual }
     }
 
-    /// Wakes the main task if it may find rows. A follower does so only if the leader leaves some.
+    /// Wakes the main task if it may find rows. That task also reports a lost broker, and the failures of the database.
     pub(super) async fn poll_for_rows(&self) -> Next {
-        if self.role() != Role::Follower {
+        let needs_batch = match self.role() {
+            Role::Follower => self.check_as_follower().await,
+            // The leader's lease reveals a read-only server, which a check would not notice.
+            Role::Leader if self.stream.is_quiet() && !self.state.position.lock().is_burdened() => {
+                self.check_as_leader().await
+            }
+            Role::Leader | Role::Alone => true,
+        };
+        if needs_batch {
             self.wake_main();
-            return Next::AsUsual;
-        }
-        let has_broker = self.has_broker().await;
-        let outlook = self.check(has_broker).await;
-        // The main task also reports a lost broker, and the failures of the database.
-        if !has_broker || outlook.as_ref().map_or(true, needs_help) {
-            self.wake_main();
-        }
-        if !outlook.is_ok_and(|outlook| outlook.has_leader) {
-            self.state.cues.lease_may_be_free.notify_one();
         }
         Next::AsUsual
+    }
+
+    /// Returns `false` if the leader can be left to publish the rows.
+    async fn check_as_follower(&self) -> bool {
+        let has_broker = self.has_broker().await;
+        let outlook = self.check(&self.upkeep, has_broker).await;
+        if !outlook.as_ref().is_ok_and(|outlook| outlook.has_leader) {
+            self.state.cues.lease_may_be_free.notify_one();
+        }
+        let Ok(outlook) = outlook else { return true };
+        self.stream.on_poll(outlook.longest_wait.is_some());
+        if self.role() == Role::Follower {
+            self.state.leader_hears.store(outlook.leader_hears_commits, Relaxed);
+        }
+        !has_broker || needs_help(&outlook)
+    }
+
+    /// Returns `false` if a batch would find no row.
+    async fn check_as_leader(&self) -> bool {
+        !self.has_broker().await
+            || self.check(&self.pool, true).await.map_or(true, |outlook| outlook.longest_wait.is_some())
     }
 
     fn assume(&self, role: Role) {
@@ -143,18 +162,14 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         self.wake_main();
     }
 
-    async fn check(&self, has_broker: bool) -> Result<Outlook> {
+    async fn check(&self, pool: &Pool, has_broker: bool) -> Result<Outlook> {
         let began = Instant::now();
         let from = self.state.position.lock().start(began);
-        let checking = transact!(&self.upkeep, Mode::Check, |tx| {
+        let checking = transact!(pool, Mode::Check, |tx| {
             let selection = self.selection(tx).await?;
             leaders::check(tx, self.state.candidate, has_broker, &selection, from).await
         });
         let outlook = checking.await?;
-        self.stream.on_poll(outlook.longest_wait.is_some());
-        if self.role() == Role::Follower {
-            self.state.leader_hears.store(outlook.leader_hears_commits, Relaxed);
-        }
         self.state.position.lock().on_poll(from, outlook.first_due_at, began);
         Ok(outlook)
     }

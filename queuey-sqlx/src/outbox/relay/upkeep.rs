@@ -8,9 +8,9 @@ use tracing::{debug, warn};
 
 use super::{Relay, Role, duties::Next};
 use crate::{
-    database::{Database, Heard, Mode, transact},
+    database::{Database, Heard, Mode, failure::is_outage, transact},
     feature::tracking::sweep::SWEEP_FAILED,
-    table::{jobs, once, outbox::dead_rows},
+    table::{due_work, once, outbox::dead_rows},
 };
 
 impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
@@ -52,11 +52,17 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     }
 
     pub(super) async fn sweep_statuses(&self) -> Next {
-        if let Ok(true) = transact!(&self.upkeep, Mode::Read, |tx| jobs::is_usable(tx).await).await {
-            let failure = self.statuses.sweep().await.err().map(|error| format!("{SWEEP_FAILED}: {error}"));
-            if mem::replace(&mut *self.state.sweep_failure.lock(), failure.clone()) != failure {
-                self.state.cues.survey_soon.notify_one();
-            }
+        let is_due = match transact!(&self.upkeep, Mode::Check, |tx| due_work::exists(tx).await).await {
+            Ok(is_due) => is_due,
+            // One faulty table must not stop the steps on the others.
+            Err(error) if error.is_refusal() && !is_outage(&error) => true,
+            // The batches report an outage.
+            Err(_) => return Next::AsUsual,
+        };
+        let swept = if is_due { self.statuses.sweep().await } else { Ok(()) };
+        let failure = swept.err().map(|error| format!("{SWEEP_FAILED}: {error}"));
+        if mem::replace(&mut *self.state.sweep_failure.lock(), failure.clone()) != failure {
+            self.state.cues.survey_soon.notify_one();
         }
         Next::AsUsual
     }

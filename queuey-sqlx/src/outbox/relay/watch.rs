@@ -19,7 +19,7 @@ use tracing::{debug, info, warn};
 
 use super::{
     Role,
-    duties::{MIN_SURVEY_INTERVAL, Next},
+    duties::{MIN_SURVEY_INTERVAL, Next, SHARE_INTERVAL},
 };
 use crate::{
     Result,
@@ -58,6 +58,8 @@ pub(super) struct Surveys {
     gauged_groups: BTreeSet<String>,
     /// True once the log has advised a migration.
     has_advised: bool,
+    /// The count that the relay has last shared as the leader, with the time.
+    shared: Option<(DelayedRows, Instant)>,
 }
 
 impl Default for Surveys {
@@ -68,6 +70,7 @@ impl Default for Surveys {
             gauged_queues: BTreeSet::new(),
             gauged_groups: BTreeSet::new(),
             has_advised: false,
+            shared: None,
         }
     }
 }
@@ -114,13 +117,16 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     /// Registers the relay's kind, and surveys the tables if that is due.
     async fn renew(&self, surveys: &mut Surveys) {
         let follows = self.role() == Role::Follower;
+        if follows {
+            surveys.shared = None;
+        }
         if !follows && let Err(error) = self.register().await {
             debug!(%error, "the relay cannot register in the database");
         }
         if Instant::now() < surveys.next_at {
             return;
         }
-        let surveying = transact!(&self.upkeep, if follows { Mode::Scan } else { Mode::Read }, |tx| {
+        let surveying = transact!(&self.upkeep, if follows { Mode::Scan } else { Mode::Check }, |tx| {
             let started = Instant::now();
             let delayed = if follows { leaders::shared_count(tx, self.state.candidate).await? } else { None };
             let mut survey = survey_tables(tx, Some(&self.scope), delayed).await?;
@@ -144,17 +150,21 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         }
         // A relay that has taken over during its survey has only the count of its predecessor.
         if !follows && self.role() == Role::Leader {
-            self.share(&delayed).await;
+            self.share(delayed, &mut surveys.shared).await;
         }
     }
 
-    async fn share(&self, delayed: &DelayedRows) {
-        let sharing = transact!(&self.upkeep, Mode::Write(LockWait::Brief), |tx| {
-            leaders::share(tx, self.state.candidate, delayed).await
-        });
-        if let Err(error) = sharing.await {
-            debug!(%error, "the relay cannot share its count of the delayed rows");
+    async fn share(&self, delayed: DelayedRows, shared: &mut Option<(DelayedRows, Instant)>) {
+        if shared.as_ref().is_some_and(|(count, at)| *count == delayed && at.elapsed() < SHARE_INTERVAL) {
+            return;
         }
+        let sharing = transact!(&self.upkeep, Mode::Write(LockWait::Brief), |tx| {
+            leaders::share(tx, self.state.candidate, &delayed).await
+        });
+        let result = sharing
+            .await
+            .inspect_err(|error| debug!(%error, "the relay cannot share its count of the delayed rows"));
+        *shared = result.is_ok().then(|| (delayed, Instant::now()));
     }
 
     async fn register(&self) -> Result<()> {

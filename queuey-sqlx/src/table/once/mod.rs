@@ -24,23 +24,28 @@ pub(crate) async fn has_details(tx: &mut Transaction<'_>) -> Result<bool> {
     tx.has(Version::V2).await
 }
 
-/// Deletes some expired rows, except those that are locked. Returns `true` if more may be left.
+/// Deletes some expired rows, except those that are locked, and may end the transaction. Returns `true` if more may be left.
 pub(crate) async fn delete_expired(tx: &mut Transaction<'_>) -> Result<bool> {
     let expired = format!(
         "select name from queuey_once where expires_at <= NOW_MS order by expires_at limit {MAX_DELETED} {}",
         tx.dialect.skip_locked()
     );
-    let test = match tx.dialect {
-        Dialect::Postgres => format!("= any(array({expired}))"),
-        Dialect::Sqlite => format!("in ({expired})"),
+    let deleted = match tx.dialect {
+        Dialect::Postgres => {
+            let sql = format!("delete from queuey_once where name = any(array({expired})) returning 1");
+            tx.commit_with::<()>(&sql).await?.len()
+        }
+        Dialect::Sqlite => {
+            tx.execute(&format!("delete from queuey_once where name in ({expired})"), &[]).await? as usize
+        }
         // A single statement would wait for locked rows.
         Dialect::MySql => {
             let names: Vec<String> = tx.query(&expired, &[]).await?;
             for name in &names {
                 tx.execute("delete from queuey_once where name = ?", &values![name]).await?;
             }
-            return Ok(names.len() == MAX_DELETED);
+            names.len()
         }
     };
-    Ok(tx.execute(&format!("delete from queuey_once where name {test}"), &[]).await? == MAX_DELETED as u64)
+    Ok(deleted == MAX_DELETED)
 }

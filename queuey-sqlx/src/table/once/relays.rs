@@ -32,7 +32,7 @@ pub(crate) async fn register(
         job_id: Uuid::nil(),
         expires_at: LIFETIME,
     };
-    ONCE.insert(tx, &[row], Existing::ReplaceExcept(&[])).await.map(drop)
+    ONCE.insert_literals(tx, &[row], Existing::ReplaceExcept(&[])).await
 }
 
 /// Returns `true` if relays of several virtual hosts take the same rows of a scope, or of any scope with `None`.

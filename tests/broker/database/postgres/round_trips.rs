@@ -2,31 +2,33 @@
 //! statements once, and a sweep may run meanwhile.
 
 use queuey::prelude::*;
-use queuey_broker_tests::{DatabaseProxy, eventually};
-use queuey_sqlx::{Group, Once, Outbox, Unique, UniqueJob};
-use sqlx::{PgPool, Postgres, Transaction, postgres::PgPoolOptions};
+use queuey_broker_tests::{DatabaseProxy, eventually, until};
+use queuey_sqlx::{Group, Once, Outbox, Relay, Unique, UniqueJob};
+use sqlx::{PgPool, Postgres, Transaction};
 use uuid::Uuid;
 
 use crate::{
-    jobs::HOUR,
+    jobs::{HOUR, MOMENT},
     servers::round_trips::{TRIES, of_new_outbox},
     test_database::Store,
     tracked_application::{AWKWARD, Export, Plain, Remote, Shop, Site},
 };
 
+type Jobs = queuey_sqlx::Store<Shop, Postgres>;
+
 struct Counted {
     site: Site<Postgres>,
     proxy: DatabaseProxy,
     pool: PgPool,
-    store: queuey_sqlx::Store<Shop, Postgres>,
+    store: Jobs,
 }
 
 impl Counted {
     async fn new() -> Self {
         let site = Site::new(Store::<Postgres>::shared().await).await;
         let proxy = DatabaseProxy::start(site.server.as_ref().unwrap()).await;
-        let pool = PgPoolOptions::new().max_connections(1).connect(&proxy.url(&site.url)).await.unwrap();
-        let store = queuey_sqlx::Store::without_relay(pool.clone(), site.backend.clone()).await.unwrap();
+        let pool = Jobs::open_pool_with_size(&proxy.url(&site.url), 1).await.unwrap();
+        let store = Jobs::without_relay(pool.clone(), site.backend.clone()).await.unwrap();
         Counted { site, proxy, pool, store }
     }
 
@@ -59,6 +61,24 @@ impl Counted {
         .await
     }
 
+    /// Returns the round trips and the pings of the relay's batches for one job.
+    async fn of_batches<T>(&self, enqueue: impl AsyncFn(u64) -> T) -> [usize; 2] {
+        let relay = Relay::new(self.pool.clone(), self.site.backend.clone());
+        let counts = async || {
+            until("the connection is back", || self.pool.num_idle() == 1).await;
+            [self.proxy.round_trips(), self.proxy.pings()]
+        };
+        let mut fewest = [usize::MAX; 2];
+        for number in 0..TRIES {
+            enqueue(number as u64).await;
+            let before = counts().await;
+            assert_eq!(relay.run_once().await.unwrap(), 1);
+            let after = counts().await;
+            fewest = [0, 1].map(|it| fewest[it].min(after[it] - before[it]));
+        }
+        fewest
+    }
+
     /// Returns the round trips of a start and of an end.
     async fn of_run<T>(&self, worker: &mut Remote, enqueue: impl AsyncFn() -> T) -> [usize; 2] {
         let mut fewest = [usize::MAX; 2];
@@ -84,6 +104,10 @@ const OPTIONS: [fn() -> EnqueueOptions; 3] = [
 #[derive(Serialize, Deserialize, Job)]
 #[job(queue = Shop::Work, name = "index", tracked)]
 struct Index(u64);
+
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Shop::Work, name = "counted", concurrency = 100)]
+struct Limited(u64);
 
 #[tokio::test]
 async fn a_plain_enqueue_takes_one_round_trip_and_a_tracked_one_two() {
@@ -175,6 +199,7 @@ async fn the_start_and_the_end_of_a_plain_job_take_one_round_trip_each() {
             .worker()
             .queues(&[Shop::Work])
             .handler(FnHandler::<Index, _>::with(sender.clone(), move |to, job, ctx| pass(to, job.0, ctx)))
+            .handler(FnHandler::<Limited, _>::with(sender.clone(), move |to, job, ctx| pass(to, job.0, ctx)))
             .handler(FnHandler::<Plain, _>::with(sender, move |to, job, ctx| pass(to, job.0, ctx)))
     })
     .await;
@@ -184,7 +209,46 @@ async fn the_start_and_the_end_of_a_plain_job_take_one_round_trip_each() {
     let unique =
         counted.of_run(worker, async || site.enqueue_keyed(&Plain(0), Unique::key(0), now()).await).await;
     let member = counted.of_run(worker, async || site.commit(Group::new().job(&Index(0))).await).await;
-    assert_eq!([untracked, tracked, unique, member], [[1, 1], [1, 1], [1, 3], [5, 7]]);
+    let limited = counted.of_run(worker, async || site.enqueue(&Limited(0), now()).await).await;
+    assert_eq!([untracked, tracked, unique, member, limited], [[1, 1], [1, 1], [1, 3], [5, 7], [4, 4]]);
+}
+
+#[tokio::test]
+async fn a_batch_takes_two_round_trips_and_a_limited_job_seven() {
+    let counted = Counted::new().await;
+    let site = &counted.site;
+    let plain = counted.of_batches(async |it| site.enqueue(&Plain(it), EnqueueOptions::now()).await).await;
+    let limited =
+        counted.of_batches(async |it| site.enqueue(&Limited(it), EnqueueOptions::now()).await).await;
+    // Each transaction has a ping at its release. The search of a single call has a long time limit, and so a further one.
+    assert_eq!([plain, limited], [[2, 2], [7, 5]]);
+}
+
+#[tokio::test]
+async fn an_idle_leader_locks_no_rows_and_still_finds_an_unannounced_one() {
+    let Counted { site, proxy, pool, .. } = Counted::new().await;
+    site.sql("drop trigger queuey_outbox_notify on queuey_outbox").await;
+    let relay = Relay::new(pool, site.backend.clone()).listen(false).poll_interval(MOMENT).spawn();
+    eventually("the relay leads", async || site.count("queuey_leaders").await == 1).await;
+    let polls = async |count| {
+        let before = proxy.round_trips();
+        let has_polled = async || {
+            let waits = "pg_stat_activity where datname = current_database() and wait_event = 'relation'";
+            assert_eq!(site.count(waits).await, 0);
+            proxy.round_trips() >= before + count
+        };
+        eventually("the relay has polled", has_polled).await;
+    };
+    polls(50).await;
+
+    // A search that locks rows would wait for this lock.
+    let mut tx = site.pool.begin().await.unwrap();
+    sqlx::query("lock table queuey_outbox in exclusive mode").execute(&mut *tx).await.unwrap();
+    polls(30).await;
+    tx.commit().await.unwrap();
+    site.enqueue(&Plain(0), EnqueueOptions::now()).await;
+    until("the relay publishes the job", || site.backend.pending(Shop::Work).len() == 1).await;
+    relay.stop().await;
 }
 
 #[tokio::test]
