@@ -7,7 +7,7 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use futures_util::future::{join_all, try_join_all};
-use riverqueue::sqlx::{self, AssertSqlSafe, Connection, PgConnection, PgPool};
+use riverqueue::sqlx::{self, AssertSqlSafe, PgPool};
 use tokio::{
     sync::watch,
     task::JoinSet,
@@ -15,8 +15,10 @@ use tokio::{
 };
 
 use crate::{
-    Arguments, median,
-    ours::Checked,
+    Arguments,
+    counts::{Database, Work},
+    median,
+    ours::{Checked, Limits},
     river::River,
     runtime,
     servers::{Servers, Urls},
@@ -35,10 +37,10 @@ const SLOTS: usize = 16;
 const SETTLING_TIME: Duration = Duration::from_secs(15);
 
 /// Length of each count. The intervals of the upkeep divide it.
-const WINDOW: Duration = Duration::from_secs(30);
+pub(crate) const WINDOW: Duration = Duration::from_secs(30);
 
 /// Interval of the whole fleet's jobs at the low rate.
-const JOB_INTERVAL: Duration = Duration::from_millis(200);
+pub(crate) const JOB_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Number of tasks that commit the jobs of the load, and the time for which they do so.
 const COMMITTERS: usize = 50;
@@ -50,7 +52,8 @@ const REST: Duration = Duration::from_secs(120);
 const DELAYED_JOBS: u64 = 50_000;
 const TIME_LIMIT: Duration = Duration::from_secs(300);
 
-const COLUMNS: &str = "| | Idle statements/s | Idle rows/s | Beside delayed jobs: statements/s | rows/s | Per job: statements | rows \
+const COLUMNS: &str = "| | Idle, per second: round trips | commits | statements | rows \
+    | Beside delayed jobs: round trips | commits | statements | rows | Per job: round trips | commits | statements | rows \
     | Connections: idle | low rate | after a load | Latency in ms | Broker connections | channels |";
 
 /// An instance of a fleet, with a pool and connections of its own.
@@ -67,7 +70,7 @@ impl Instance for Checked {
     const NAME: &str = "queuey";
 
     async fn start(urls: &Urls) -> Result<Self> {
-        Ok(Checked::connect(urls).await?.with_a_limited_type())
+        Ok(Checked::connect(urls).await?.with_limits(Limits::OtherType))
     }
 
     async fn add_delayed(&self, jobs: u64) -> Result<()> {
@@ -91,13 +94,6 @@ impl Instance for River {
         sqlx::query(AssertSqlSafe(sql)).execute(self.pool()).await?;
         Ok(())
     }
-}
-
-/// The work of the database: in total, per second or per job.
-#[derive(Debug, Clone, Copy)]
-struct Work {
-    statements: f64,
-    rows: f64,
 }
 
 /// The results of one fleet.
@@ -171,8 +167,9 @@ fn print_fleet<I: Instance>(servers: &Servers, size: usize, only: &[String]) -> 
     let Some(name) = chosen_name::<I>(size, only) else { return Ok(()) };
     let figures = runtime()?.block_on(measure::<I>(servers, size)).context(name.clone())?;
     let Figures { idle, beside_delayed, per_job, .. } = figures;
-    let work =
-        [idle, beside_delayed, per_job].map(|work| format!("{:.1} | {:.0}", work.statements, work.rows));
+    let work = [idle, beside_delayed, per_job].map(|Work { round_trips, commits, statements, rows }| {
+        format!("{round_trips:.1} | {commits:.1} | {statements:.1} | {rows:.0}")
+    });
     println!(
         "| {name} | {} | {} | {} | {} | {:.1} | {} | {} |",
         work.join(" | "),
@@ -188,16 +185,17 @@ fn print_fleet<I: Instance>(servers: &Servers, size: usize, only: &[String]) -> 
 
 async fn measure<I: Instance>(servers: &Servers, size: usize) -> Result<Figures> {
     let database = Database::create(&servers.urls.postgres).await?;
-    let fleet = Fleet::<I>::start(&Urls { postgres: database.url(), ..servers.urls.clone() }, size).await?;
+    let urls = Urls { postgres: database.counted_url(Duration::ZERO)?, ..servers.urls.clone() };
+    let fleet = Fleet::<I>::start(&urls, size).await?;
     sleep(SETTLING_TIME).await;
 
     let idle = database.work_during(sleep(WINDOW)).await?.0.per(WINDOW.as_secs_f64());
     let idle_connections = database.connections().await?;
     let channels = servers.channels_of_each_connection()?;
 
-    let (work, latencies) = database.work_during(fleet.run_at_low_rate()).await?;
+    let (work, latencies) = database.work_during(fleet.run_paced(JOB_INTERVAL, WINDOW)).await?;
     let latencies = latencies?;
-    let per_job = work.without(idle, WINDOW).per(latencies.len() as f64);
+    let per_job = work.without(idle, WINDOW.as_secs_f64()).per(latencies.len() as f64);
     let working_connections = database.connections().await?;
 
     fleet.run_load().await?;
@@ -217,13 +215,20 @@ async fn measure<I: Instance>(servers: &Servers, size: usize) -> Result<Figures>
         idle_connections,
         working_connections,
         rested_connections,
-        latency_ms: median(latencies.into_iter()),
+        latency_ms: median(latencies.iter().map(|latency| latency.from_enqueue)),
         broker_connections: channels.len(),
         channels: channels.iter().sum(),
     })
 }
 
-struct Fleet<I> {
+/// The milliseconds until a job's handler has run.
+pub(crate) struct Latency {
+    from_enqueue: f64,
+    /// The time from the reply to the commit.
+    pub(crate) from_commit: f64,
+}
+
+pub(crate) struct Fleet<I> {
     instances: Vec<Arc<I>>,
     handler: Arc<Handler>,
     workers: JoinSet<Result<()>>,
@@ -235,6 +240,11 @@ impl<I: Instance> Fleet<I> {
     async fn start(urls: &Urls, size: usize) -> Result<Self> {
         let mut instances = vec![I::start(urls).await?];
         instances.extend(try_join_all((1..size).map(|_| I::start(urls))).await?);
+        Self::of(instances).await
+    }
+
+    /// Starts the workers of these instances, and runs a first job.
+    pub(crate) async fn of(instances: Vec<I>) -> Result<Self> {
         let instances = Vec::from_iter(instances.into_iter().map(Arc::new));
         let handler = Arc::new(Handler::default());
         let stop = watch::Sender::new(());
@@ -251,24 +261,27 @@ impl<I: Instance> Fleet<I> {
         Ok(fleet)
     }
 
-    /// Lets the instances enqueue in turn for one window. Returns the milliseconds from each enqueue to its handler.
-    async fn run_at_low_rate(&self) -> Result<Vec<f64>> {
-        let mut ticks = interval(JOB_INTERVAL);
+    /// Lets the instances enqueue in turn for some `time`, with this `gap` between two jobs.
+    pub(crate) async fn run_paced(&self, gap: Duration, time: Duration) -> Result<Vec<Latency>> {
+        let mut ticks = interval(gap);
         let mut latencies = Vec::new();
-        for number in 0..WINDOW.div_duration_f64(JOB_INTERVAL) as usize {
+        for number in 0..time.div_duration_f64(gap) as usize {
             ticks.tick().await;
-            latencies.push(self.run_job(number).await?.as_secs_f64() * 1_000.0);
+            latencies.push(self.run_job(number).await?);
         }
         ticks.tick().await;
         Ok(latencies)
     }
 
-    async fn run_job(&self, number: usize) -> Result<Duration> {
+    async fn run_job(&self, number: usize) -> Result<Latency> {
         let awaited = self.handler.finished() + 1;
         let began = Instant::now();
         self.instances[number % self.instances.len()].enqueue(noop(number as u64)).await?;
+        let committed = Instant::now();
         timeout(TIME_LIMIT, self.handler.until(awaited)).await.context("a job didn't run")?;
-        Ok(began.elapsed())
+        let [from_enqueue, from_commit] =
+            [began, committed].map(|time| time.elapsed().as_secs_f64() * 1_000.0);
+        Ok(Latency { from_enqueue, from_commit })
     }
 
     /// Returns the jobs per second, from the first commit to the end of the last handler.
@@ -288,73 +301,10 @@ impl<I: Instance> Fleet<I> {
         Ok(jobs as f64 / began.elapsed().as_secs_f64())
     }
 
-    async fn stop(mut self) -> Result<()> {
+    pub(crate) async fn stop(mut self) -> Result<()> {
         ensure!(self.workers.try_join_next().is_none(), "a worker has ended early");
         drop(self.stop);
         self.workers.join_all().await.into_iter().collect::<Result<()>>()?;
         join_all(self.instances.iter().map(|instance| instance.clear())).await.into_iter().collect()
     }
-}
-
-/// The database of one fleet, by the address of its server.
-struct Database<'a>(&'a str);
-
-impl<'a> Database<'a> {
-    async fn create(server: &'a str) -> Result<Self> {
-        run(server, "drop database if exists fleet with (force)".to_owned()).await?;
-        run(server, "create database fleet".to_owned()).await?;
-        Ok(Database(server))
-    }
-
-    fn url(&self) -> String {
-        format!("{}fleet", self.0)
-    }
-
-    async fn connections(&self) -> Result<i64> {
-        count(self.0, "select count(*) from pg_stat_activity where datname = 'fleet' and usename is not null")
-            .await
-    }
-
-    async fn work_during<T>(&self, action: impl Future<Output = T>) -> Result<(Work, T)> {
-        let before = self.work().await?;
-        let output = action.await;
-        let after = self.work().await?;
-        Ok((
-            Work { statements: after.statements - before.statements, rows: after.rows - before.rows },
-            output,
-        ))
-    }
-
-    /// Counts each statement, also `begin` and `set`, and the rows that scans have read from the tables.
-    async fn work(&self) -> Result<Work> {
-        let statements = "select coalesce(sum(calls), 0)::bigint from pg_stat_statements \
-            where dbid = (select oid from pg_database where datname = 'fleet')";
-        let rows = "select sum(seq_tup_read + coalesce(idx_tup_fetch, 0))::bigint from pg_stat_user_tables";
-        Ok(Work {
-            statements: count(self.0, statements).await? as f64,
-            rows: count(&self.url(), rows).await? as f64,
-        })
-    }
-}
-
-impl Work {
-    fn per(self, units: f64) -> Work {
-        Work { statements: self.statements / units, rows: self.rows / units }
-    }
-
-    /// Subtracts the work that an idle fleet does in this time.
-    fn without(self, idle: Work, time: Duration) -> Work {
-        let seconds = time.as_secs_f64();
-        Work {
-            statements: self.statements - idle.statements * seconds,
-            rows: self.rows - idle.rows * seconds,
-        }
-    }
-}
-
-async fn count(url: &str, sql: &'static str) -> Result<i64> {
-    let mut connection = PgConnection::connect(url).await?;
-    let count = sqlx::query_scalar(sql).fetch_one(&mut connection).await?;
-    connection.close().await?;
-    Ok(count)
 }

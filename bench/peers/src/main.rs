@@ -12,7 +12,9 @@ mod groups;
 mod limits;
 mod store;
 mod bad_day;
+mod counts;
 mod fleet;
+mod round_trips;
 mod interference;
 mod bull;
 
@@ -24,7 +26,7 @@ use riverqueue::sqlx::postgres::PgPoolOptions;
 use servers::Servers;
 use work::{COLUMNS, Figures, Plan};
 
-const USAGE: &str = "usage: queuey-bench-peers [store [--only TEXT]... | fleet [--only TEXT]... | fleet-load [--only TEXT]... | bad-day | interference | tracked | groups | limits | fairness] [--rounds N] [--round-trip MS] [--job MS]";
+const USAGE: &str = "usage: queuey-bench-peers [store [--only TEXT]... | fleet [--only TEXT]... | fleet-load [--only TEXT]... | round-trips [--only TEXT]... | bad-day | interference | tracked | groups | limits | fairness] [--rounds N] [--round-trip MS] [--job MS]";
 
 struct Arguments {
     rounds: u64,
@@ -63,18 +65,30 @@ const CONTENDERS: [(Contender, &str, &str); 8] = [
 fn main() -> Result<()> {
     let mut words = std::env::args().skip(1).peekable();
     let part = words.next_if(|word| {
-        ["store", "fleet", "fleet-load", "bad-day", "interference", "tracked", "groups", "limits", "fairness"]
-            .contains(&word.as_str())
+        [
+            "store",
+            "fleet",
+            "fleet-load",
+            "round-trips",
+            "bad-day",
+            "interference",
+            "tracked",
+            "groups",
+            "limits",
+            "fairness",
+        ]
+        .contains(&word.as_str())
     });
     let arguments = arguments(words)?;
     let Arguments { rounds, round_trip, job, .. } = arguments;
-    let is_fleet = matches!(part.as_deref(), Some("fleet" | "fleet-load"));
+    let is_fleet = matches!(part.as_deref(), Some("fleet" | "fleet-load" | "round-trips"));
     let postgres_options = if is_fleet { fleet::POSTGRES_OPTIONS } else { "" };
     let servers = Servers::start(round_trip, postgres_options)?;
     match part.as_deref() {
         Some("store") => return store::compare(&servers.urls, &arguments),
         Some("fleet") => return fleet::compare(&servers, &arguments),
         Some("fleet-load") => return fleet::compare_load(&servers, &arguments),
+        Some("round-trips") => return round_trips::compare(&servers.urls, &arguments),
         Some("bad-day") => return bad_day::compare(&servers.urls, &arguments),
         Some("interference") => return runtime()?.block_on(interference::measure(servers.urls.clone())),
         Some("groups") => return runtime()?.block_on(groups::compare(servers.urls.clone(), rounds)),

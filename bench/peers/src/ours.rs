@@ -129,20 +129,29 @@ struct Order(Noop);
 
 #[derive(Serialize, Deserialize, Job)]
 #[job(queue = Shop::Orders, name = "export", concurrency = 1)]
-struct Export;
+struct Export(Noop);
 
 /// A program that follows the checklist for production, and enqueues through the outbox.
 pub(crate) struct Checked {
     store: Store<Shop, Postgres>,
     url: String,
-    has_limited_type: bool,
+    limits: Limits,
+}
+
+/// The part of a program's jobs that has a concurrency.
+#[derive(Clone, Copy)]
+pub(crate) enum Limits {
+    None,
+    /// The worker has such a type, so its tracker checks the keys. No job has that type.
+    OtherType,
+    AllJobs,
 }
 
 impl Checked {
     pub(crate) async fn new(url: &str, pool: PgPool) -> Result<Self> {
         let options = RabbitMqOptions::default().observer(Metrics::new());
         let store = Store::start(pool, Arc::new(RabbitMqBackend::with_options(url, options).await?)).await?;
-        Ok(Checked { store, url: url.into(), has_limited_type: false })
+        Ok(Checked { store, url: url.into(), limits: Limits::None })
     }
 
     /// Starts the program on the pool of `Store::connect`.
@@ -150,9 +159,8 @@ impl Checked {
         Self::new(&urls.rabbitmq, Store::<Shop, Postgres>::open_pool(&urls.postgres).await?).await
     }
 
-    /// Gives the worker a job type with a concurrency, so that its tracker checks the keys.
-    pub(crate) fn with_a_limited_type(self) -> Self {
-        Checked { has_limited_type: true, ..self }
+    pub(crate) fn with_limits(self, limits: Limits) -> Self {
+        Checked { limits, ..self }
     }
 
     pub(crate) async fn enqueue_delayed(&self, jobs: Vec<Noop>, delay: Duration) -> Result<()> {
@@ -169,7 +177,13 @@ impl Framework for Checked {
 
     async fn enqueue_many(&self, jobs: Vec<Noop>) -> Result<()> {
         let mut tx = self.store.pool.begin().await?;
-        self.store.outbox.enqueue_many(&mut tx, &Vec::from_iter(jobs.into_iter().map(Order))).await?;
+        let outbox = &self.store.outbox;
+        match self.limits {
+            Limits::AllJobs => {
+                outbox.enqueue_many(&mut tx, &Vec::from_iter(jobs.into_iter().map(Export))).await?
+            }
+            _ => outbox.enqueue_many(&mut tx, &Vec::from_iter(jobs.into_iter().map(Order))).await?,
+        };
         Ok(tx.commit().await?)
     }
 
@@ -179,16 +193,20 @@ impl Framework for Checked {
         handler: Arc<Handler>,
         until: impl Future<Output = ()> + Send,
     ) -> Result<()> {
-        let handler =
-            FnHandler::<Order, _>::with(handler, |handler: Arc<Handler>, job: Order, _| async move {
+        let order =
+            FnHandler::<Order, _>::with(handler.clone(), |handler: Arc<Handler>, job: Order, _| async move {
                 handler.run(job.0).await;
                 Ok(())
             });
-        let builder = self.store.worker().handler(handler).control(true).observer(Metrics::new());
-        let builder = if self.has_limited_type {
-            builder.handler(FnHandler::<Export, _>::new(async |_, _| Ok(())))
-        } else {
-            builder.allow_missing_handlers()
+        let export =
+            FnHandler::<Export, _>::with(handler, |handler: Arc<Handler>, job: Export, _| async move {
+                handler.run(job.0).await;
+                Ok(())
+            });
+        let builder = self.store.worker().handler(order).control(true).observer(Metrics::new());
+        let builder = match self.limits {
+            Limits::None => builder.allow_missing_handlers(),
+            Limits::OtherType | Limits::AllJobs => builder.handler(export),
         };
         run(builder.concurrency(slots), until).await
     }
