@@ -1,4 +1,4 @@
-//! The envelope field of a job with a [`Concurrency`](crate::Concurrency).
+//! The envelope field of a job with a [`Concurrency`].
 //!
 //! As with a link, the message has a prefix before its job name. A worker that predates the field therefore finds no
 //! handler, instead of running the job without its limit.
@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::{Envelope, tracked::mark_tracked};
-use crate::{Job, QueueSet, Result, clock, job::priority::priority_on};
+use crate::{Concurrency, Job, QueueSet, clock};
 
 const FIELD: &str = "concurrency";
 
@@ -19,7 +19,7 @@ const PREFIX: &str = "limited:";
 /// Number of characters from which the rest of a key is replaced by a hash.
 const MAX_KEY_CHARACTERS: usize = 200;
 
-/// The key under which a job counts towards a [`Concurrency`](crate::Concurrency), with its limit.
+/// The key under which a job counts towards a [`Concurrency`], with its limit.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct KeyLimit {
@@ -34,7 +34,7 @@ pub struct KeyLimit {
     /// The `expires_after` of the job's type, for a program that lacks the type.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_after_ms: Option<u64>,
-    /// See [`Concurrency::spans_rate_keys`](crate::Concurrency::spans_rate_keys). Only a program with the type knows it.
+    /// See [`Concurrency::spans_rate_keys`]. Only a program with the type knows it.
     #[serde(skip)]
     pub spans_rate_keys: bool,
     /// True if the job has had its turn among the jobs of its key.
@@ -49,16 +49,36 @@ impl KeyLimit {
     /// Returns the limit of a key of type `J`, or `None` if the type has no limit.
     pub fn of<J: Job>(key: impl FnOnce() -> Option<String>) -> Option<Self> {
         let concurrency = J::JOB_CONCURRENCY?;
-        Some(KeyLimit {
-            set: J::Queue::QUEUE_PREFIX.to_owned(),
-            group: concurrency.group.unwrap_or(J::NAME).to_owned(),
-            key: shorten(if concurrency.has_key { key().unwrap_or_default() } else { String::new() }),
+        let key = if concurrency.has_key { key() } else { None };
+        Some(Self::new(concurrency, J::Queue::QUEUE_PREFIX, J::NAME, key, J::expires_after()))
+    }
+
+    /// Returns the limit of a job. A type without one gets no code for it.
+    pub(crate) fn of_job<J: Job>(job: &J) -> Option<Self> {
+        if const { J::JOB_CONCURRENCY.is_some() } {
+            Self::of::<J>(|| J::job_concurrency_key(job))
+        } else {
+            None
+        }
+    }
+
+    fn new(
+        concurrency: Concurrency,
+        set: &str,
+        job_type: &str,
+        key: Option<String>,
+        expires_after: Option<Duration>,
+    ) -> Self {
+        KeyLimit {
+            set: set.to_owned(),
+            group: concurrency.group.unwrap_or(job_type).to_owned(),
+            key: shorten(key.unwrap_or_default()),
             limit: concurrency.limit,
-            expires_after_ms: J::expires_after().map(clock::millis),
+            expires_after_ms: expires_after.map(clock::millis),
             spans_rate_keys: concurrency.spans_rate_keys,
             is_admitted: false,
             admitted_at_ms: None,
-        })
+        }
     }
 
     /// Returns a limit of 1 for a program that lacks the job type.
@@ -105,21 +125,10 @@ impl KeyLimit {
 }
 
 impl Envelope {
-    /// Returns the key and the limit of a job that was enqueued with a [`Concurrency`](crate::Concurrency).
+    /// Returns the key and the limit of a job that was enqueued with a [`Concurrency`].
     #[inline]
     pub fn key_limit(&self) -> Option<KeyLimit> {
         if self.is_limited { self.field(FIELD) } else { None }
-    }
-
-    /// Adds the marks that follow from the job's type: tracked, limited, and its priority.
-    pub(crate) fn set_marks_of<J: Job>(&mut self, job: &J) -> Result<()> {
-        self.priority = priority_on::<J>(J::queue_of(job))?;
-        match KeyLimit::of::<J>(|| J::job_concurrency_key(job)) {
-            Some(limit) => limit.apply_to(self),
-            None if J::IS_TRACKED => mark_tracked(self),
-            None => {}
-        }
-        Ok(())
     }
 
     /// Recognizes the limit of a parsed, tracked message, and removes the prefix from its job name.

@@ -5,9 +5,7 @@ use std::{collections::BTreeMap, fmt, time::Duration};
 use serde_json::value::RawValue;
 use uuid::Uuid;
 
-use crate::{
-    Error, Job, QueueSet, Result, TraceContext, clock, error::redact_values, job::payload::read_payload,
-};
+use crate::{Error, Job, Result, TraceContext, clock, error::redact_values, job::payload::read_payload};
 
 pub(crate) mod trace_context;
 mod wire;
@@ -18,6 +16,7 @@ mod order_key;
 mod link;
 pub(crate) mod tracked;
 pub(crate) mod key_limit;
+mod marks;
 pub(crate) mod tags;
 pub(crate) mod attempt_errors;
 pub(crate) mod deferral;
@@ -25,6 +24,7 @@ mod breaker_wait;
 pub(crate) mod import;
 
 pub(crate) use link::{Asker, ChainStep};
+pub(crate) use marks::Marks;
 pub(crate) use round_trip::find_change;
 
 /// Maximum size of a correlation id, which is sent as an AMQP 0-9-1 short string.
@@ -127,15 +127,7 @@ impl Envelope {
     /// [JSON round-trip check](Job#json-round-trip-check). [`Error::InvalidOption`] if the job has a key and
     /// its queue has no shards.
     pub fn new<J: Job>(job: &J) -> Result<Self> {
-        let queue = J::queue_of(job);
-        if queue != J::QUEUE && !J::OTHER_QUEUES.contains(&queue) {
-            let why = format!("its `queue_of` returns `{}`; add that queue to `OTHER_QUEUES`", queue.name());
-            return Err(Error::InvalidOption { job_type: J::NAME.to_owned(), why });
-        }
-        let mut envelope = Self::raw(J::NAME, queue.name(), round_trip::serialize(job)?);
-        envelope.set_order_key_of(job)?;
-        envelope.set_marks_of(job)?;
-        Ok(envelope)
+        Marks::of(job).into_checked_envelope(round_trip::serialize(job))
     }
 
     /// Creates the envelope of a first attempt from a JSON payload. The payload is not checked.

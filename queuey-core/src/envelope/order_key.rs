@@ -8,7 +8,6 @@ use queuey_syntax::queue::shard_name;
 use serde::{Deserialize, Serialize};
 
 use super::Envelope;
-use crate::{Error, Job, QueueSet, Result};
 
 const FIELD: &str = "order_key";
 
@@ -34,17 +33,6 @@ impl Envelope {
     /// Returns the number of shards that the job was enqueued for, or `None` if the job has no key.
     pub(crate) fn shard_count(&self) -> Option<u16> {
         Some(self.read_order_key()?.shards.get())
-    }
-
-    /// Stores the key of `job`, if it has one. Fails if the job's queue has no shards.
-    pub(crate) fn set_order_key_of<J: Job>(&mut self, job: &J) -> Result<()> {
-        let Some(key) = J::order_key(job) else { return Ok(()) };
-        let Some(shards) = J::queue_of(job).config().shards else {
-            let why = format!("it has a `key`, so queue `{}` needs `shards`", self.queue);
-            return Err(Error::InvalidOption { job_type: self.job_type.clone(), why });
-        };
-        self.set_order_key(key, shards);
-        Ok(())
     }
 
     pub(crate) fn set_order_key(&mut self, key: String, shards: u16) {

@@ -7,8 +7,9 @@ use serde_json::value::RawValue;
 use super::{Message, body};
 use crate::{
     BoxError, Envelope, Job, QueueConfig, QueueSet,
+    envelope::Marks,
     error::{format_error_chain, redact_values, truncate_for_log},
-    job::{arguments::Arguments, payload::read_payload},
+    job::{arguments::Arguments, payload::read_payload, uniqueness::Uniqueness},
 };
 
 /// A job without the properties of its message, and the id that it has in a field.
@@ -54,37 +55,57 @@ impl JobReaders {
     pub(crate) fn of<J: Job>() -> Self {
         JobReaders {
             json: |message| {
-                refuse_key::<J>()?;
-                let payload = json_payload(message)?;
-                let job: J =
-                    read_payload(payload.get()).map_err(|error| describe_mismatch(J::NAME, &error))?;
-                let mut envelope = Envelope::raw(J::NAME, J::queue_of(&job).name(), payload);
-                envelope.set_order_key_of(&job).map_err(|error| error.to_string())?;
-                envelope.set_marks_of(&job).map_err(|error| error.to_string())?;
-                Ok(Decoded { job: envelope, own_id: J::job_event_id(&job) })
+                let payload = keyless_payload(message, J::NAME, J::JOB_UNIQUE)?;
+                let job: J = match read_payload(payload.get()) {
+                    Ok(job) => job,
+                    Err(error) => return Err(describe_mismatch(J::NAME, &error).into()),
+                };
+                Decoded::with_payload(Marks::of(&job), payload, J::job_event_id(&job))
             },
-            arguments: |arguments| {
-                Decoded::of::<J>(&arguments.read().map_err(|error| describe_mismatch(J::NAME, &error))?)
+            arguments: |arguments| match arguments.read() {
+                Ok(job) => Decoded::of::<J>(&job),
+                Err(error) => Err(describe_mismatch(J::NAME, &error)),
             },
         }
     }
 }
 
 /// Fails for a unique type that only a message names, as a Celery task does.
-fn refuse_key<J: Job>() -> Result<(), String> {
-    match J::JOB_UNIQUE {
+fn refuse_key(job_type: &str, unique: Option<Uniqueness>) -> Result<(), String> {
+    match unique {
         Some(_) => {
-            Err(format!("job `{}` is unique, and only `store.enqueue(&job)` can take its key", J::NAME))
+            Err(format!("job `{job_type}` is unique, and only `store.enqueue(&job)` can take its key"))
         }
         None => Ok(()),
     }
 }
 
+fn keyless_payload(
+    message: &Message,
+    job_type: &str,
+    unique: Option<Uniqueness>,
+) -> Result<Box<RawValue>, String> {
+    refuse_key(job_type, unique)?;
+    json_payload(message)
+}
+
 impl Decoded {
     fn of<J: Job>(job: &J) -> Result<Self, String> {
-        refuse_key::<J>()?;
-        let envelope = Envelope::new(job).map_err(|error| format_error_chain(&error))?;
-        Ok(Decoded { job: envelope, own_id: J::job_event_id(job) })
+        refuse_key(J::NAME, J::JOB_UNIQUE)?;
+        Self::new(Envelope::new(job), J::job_event_id(job))
+    }
+
+    fn new(envelope: crate::Result<Envelope>, own_id: Option<String>) -> Result<Self, String> {
+        Ok(Decoded { job: envelope.map_err(|error| format_error_chain(&error))?, own_id })
+    }
+
+    /// Keeps the payload of the message, with the fields that the job's type ignores.
+    fn with_payload(
+        marks: Marks<impl QueueSet>,
+        payload: Box<RawValue>,
+        own_id: Option<String>,
+    ) -> Result<Self, Failure> {
+        Ok(Decoded { job: marks.into_envelope(payload).map_err(|error| error.to_string())?, own_id })
     }
 
     /// Calls a function of the application with the unpacked message.

@@ -13,6 +13,8 @@ use serde::{
 use serde_ignored::Path;
 use serde_json::{Error, value::RawValue};
 
+use super::payload::OnIgnored;
+
 /// Positional arguments fill the fields of a struct in their order, and named arguments fill them by name.
 pub(crate) struct Arguments<'a> {
     pub(crate) positional: &'a [Box<RawValue>],
@@ -23,12 +25,20 @@ impl<'a> Arguments<'a> {
     /// Deserializes a job. Fails for an argument without a field, whose value would be lost.
     pub(crate) fn read<J: Deserialize<'a>>(self) -> Result<J, Error> {
         let mut ignored = None;
-        let job = serde_ignored::deserialize(self, |path| {
-            if let Path::Map { parent: Path::Root, key } = path {
-                ignored.get_or_insert(key);
-            }
-        })?;
-        ignored.map_or(Ok(job), |name| Err(without_field(&name)))
+        let job = serde_ignored::deserialize(self, &mut note_first(&mut ignored) as OnIgnored<'_>)?;
+        match ignored {
+            Some(name) => Err(without_field(&name)),
+            None => Ok(job),
+        }
+    }
+
+    /// Returns the arguments as the fields of a struct with this number of fields.
+    fn fields(&self, count: usize) -> Result<Fields<'a>, Error> {
+        self.check_count(count)?;
+        let positional =
+            self.positional.iter().zip(0..).map(|(value, index)| (Key::Position(index), &**value));
+        let named = self.named.iter().map(|(name, value)| (Key::Name(name), &**value));
+        Ok(Fields { rest: Vec::from_iter(positional.chain(named)).into_iter(), value: None })
     }
 
     fn check_count(&self, max: usize) -> Result<(), Error> {
@@ -42,6 +52,14 @@ impl<'a> Arguments<'a> {
 
     fn check_unnamed(&self) -> Result<(), Error> {
         self.named.keys().next().map_or(Ok(()), |name| Err(without_field(name)))
+    }
+}
+
+fn note_first(ignored: &mut Option<String>) -> impl FnMut(Path<'_>) {
+    |path| {
+        if let Path::Map { parent: Path::Root, key } = path {
+            ignored.get_or_insert(key);
+        }
     }
 }
 
@@ -63,11 +81,7 @@ impl<'de> Deserializer<'de> for Arguments<'de> {
         fields: &[&str],
         visitor: V,
     ) -> Result<V::Value, Error> {
-        self.check_count(fields.len())?;
-        let positional =
-            self.positional.iter().zip(0..).map(|(value, index)| (Key::Position(index), &**value));
-        let named = self.named.iter().map(|(name, value)| (Key::Name(name), &**value));
-        visitor.visit_map(Fields { rest: Vec::from_iter(positional.chain(named)).into_iter(), value: None })
+        visitor.visit_map(self.fields(fields.len())?)
     }
 
     fn deserialize_unit_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value, Error> {

@@ -9,27 +9,40 @@ use serde_ignored::Path;
 ///
 /// Fails if the payload doesn't match `J`.
 pub fn read_payload<J: DeserializeOwned>(text: &str) -> serde_json::Result<J> {
-    serde_json::from_str(text).or_else(|error| match text.trim() {
-        "null" => serde_json::from_str("{}").map_err(|_| error),
-        _ => Err(error),
-    })
+    let read = serde_json::from_str(text);
+    if read.is_err()
+        && text.trim() == "null"
+        && let Ok(job) = serde_json::from_str("{}")
+    {
+        return Ok(job);
+    }
+    read
 }
 
 /// Deserializes like [`read_payload`]. Also returns the name of each field that `J` has ignored.
 pub(crate) fn read_with_ignored<J: DeserializeOwned>(text: &str) -> serde_json::Result<(J, Vec<String>)> {
-    let mut deserializer = serde_json::Deserializer::from_str(text);
     let mut ignored = Vec::new();
-    let read = serde_ignored::deserialize(&mut deserializer, |path| {
+    let mut note = note_ignored(&mut ignored);
+    let read =
+        serde_ignored::deserialize(&mut serde_json::Deserializer::from_str(text), &mut note as OnIgnored<'_>);
+    drop(note);
+    match read {
+        Ok(job) => Ok((job, ignored)),
+        Err(_) => Ok((read_payload(text)?, Vec::new())),
+    }
+}
+
+/// The callback of `serde_ignored`. With a closure's own type, the readers of all fields would be compiled for each job type.
+pub(super) type OnIgnored<'a> = &'a mut dyn FnMut(Path<'_>);
+
+fn note_ignored(ignored: &mut Vec<String>) -> impl FnMut(Path<'_>) {
+    |path| {
         if let Path::Map { key, .. } = path
             && !ignored.contains(&key)
             && ignored.len() < MAX_IGNORED_FIELDS
         {
             ignored.push(key);
         }
-    });
-    match read {
-        Ok(job) => Ok((job, ignored)),
-        Err(_) => read_payload(text).map(|job| (job, Vec::new())),
     }
 }
 

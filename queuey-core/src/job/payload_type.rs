@@ -36,7 +36,8 @@ impl PayloadType {
             read: |text| {
                 let job: J = read_payload(text)?;
                 let json = serde_json::value::to_raw_value(&job)?;
-                let unique_key = J::JOB_UNIQUE.map(|_| unique_key(&job, &json));
+                let unique_key =
+                    if const { J::JOB_UNIQUE.is_some() } { Some(unique_key(&job, &json)) } else { None };
                 Ok(Reading { json: json.to_string(), unique_key, key: J::order_key(&job) })
             },
             priority: J::JOB_PRIORITY,

@@ -12,23 +12,27 @@ pub(crate) struct Priorities {
 
 impl Priorities {
     pub(crate) fn of<J: Job>(queue: &str) -> Self {
-        let Some(queue) = J::Queue::from_name(queue) else { return Self::default() };
+        Self::on::<J::Queue>(queue, J::NAME, J::JOB_PRIORITY)
+    }
+
+    fn on<Q: QueueSet>(queue: &str, job_type: &str, own: Option<u8>) -> Self {
+        let Some(queue) = Q::from_name(queue) else { return Self::default() };
         Priorities {
-            of_job: priority_on::<J>(queue).unwrap_or(0),
+            of_job: priority_on(queue, job_type, own).unwrap_or(0),
             of_queue: QueueSet::default_job_priority(&queue),
         }
     }
 }
 
-/// Returns the priority of a job on `queue`. Fails if a hand-written type or set exceeds the queue's maximum.
+/// Returns the priority on `queue` of a job whose type has this `own` one. Fails if a hand-written type or set exceeds the queue's maximum.
 #[inline]
-pub(crate) fn priority_on<J: Job>(queue: J::Queue) -> Result<u8> {
-    let priority = J::JOB_PRIORITY.unwrap_or_else(|| QueueSet::default_job_priority(&queue));
+pub(crate) fn priority_on(queue: impl QueueSet, job_type: &str, own: Option<u8>) -> Result<u8> {
+    let priority = own.unwrap_or_else(|| QueueSet::default_job_priority(&queue));
     if priority > 0 && Some(priority) > queue.config().highest_priority() {
         let highest = queue.config().highest_priority().unwrap_or(0);
         let why =
             format!("its priority {priority} is above {highest}, the maximum of queue `{}`", queue.name());
-        return Err(Error::InvalidOption { job_type: J::NAME.to_owned(), why });
+        return Err(Error::InvalidOption { job_type: job_type.to_owned(), why });
     }
     Ok(priority)
 }

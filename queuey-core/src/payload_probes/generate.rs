@@ -186,13 +186,13 @@ impl<'a> Generator<'a> {
         Generator { path: format!("{}/{name}", self.path), ..self.clone() }
     }
 
-    fn enter<T>(mut self) -> Result<Self, Failure> {
-        match self.types.iter().filter(|outer| **outer == type_name::<T>()).count() {
+    fn enter(mut self, name: &'static str) -> Result<Self, Failure> {
+        match self.types.iter().filter(|outer| **outer == name).count() {
             0 => {}
             1 => self.is_inner = true,
             _ => return Err(Failure::Endless),
         }
-        self.types.push(type_name::<T>());
+        self.types.push(name);
         Ok(self)
     }
 
@@ -277,7 +277,7 @@ impl<'de> Deserializer<'de> for Generator<'_> {
     }
 
     fn deserialize_newtype_struct<V: Visitor<'de>>(self, _: &str, visitor: V) -> Result<V::Value, Failure> {
-        visitor.visit_newtype_struct(self.enter::<V::Value>()?)
+        visitor.visit_newtype_struct(self.enter(type_name::<V::Value>())?)
     }
 
     fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Failure> {
@@ -295,7 +295,7 @@ impl<'de> Deserializer<'de> for Generator<'_> {
         count: usize,
         visitor: V,
     ) -> Result<V::Value, Failure> {
-        visitor.visit_seq(self.enter::<V::Value>()?.elements(count))
+        visitor.visit_seq(self.enter(type_name::<V::Value>())?.elements(count))
     }
 
     fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Failure> {
@@ -309,7 +309,7 @@ impl<'de> Deserializer<'de> for Generator<'_> {
         names: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Failure> {
-        visitor.visit_map(self.enter::<V::Value>()?.fields(names))
+        visitor.visit_map(self.enter(type_name::<V::Value>())?.fields(names))
     }
 
     fn deserialize_enum<V: Visitor<'de>>(
@@ -318,7 +318,7 @@ impl<'de> Deserializer<'de> for Generator<'_> {
         names: &'static [&'static str],
         visitor: V,
     ) -> Result<V::Value, Failure> {
-        let inner = self.enter::<V::Value>()?;
+        let inner = self.enter(type_name::<V::Value>())?;
         let count = names.len().max(1);
         let index = {
             let mut search = inner.search.borrow_mut();
@@ -355,21 +355,31 @@ impl<'de> SeqAccess<'de> for Elements<'_> {
     }
 }
 
-impl<'de> MapAccess<'de> for Elements<'_> {
-    type Error = Failure;
-
-    fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Failure> {
-        let Some(names) = self.names else { return self.next_element_seed(seed) };
+impl Elements<'_> {
+    /// Advances to the next of these fields that is no alias, and returns its name.
+    fn next_field(&mut self, names: &[&'static str]) -> Option<&'static str> {
         while let Some(name) = names.get(self.next) {
             self.next += 1;
             let path = self.parent.child(name).path;
             let mut search = self.parent.search.borrow_mut();
             if !search.aliases.contains(&path) {
                 search.last_field = path;
-                return seed.deserialize(StrDeserializer::new(name)).map(Some);
+                return Some(name);
             }
         }
-        Ok(None)
+        None
+    }
+}
+
+impl<'de> MapAccess<'de> for Elements<'_> {
+    type Error = Failure;
+
+    fn next_key_seed<K: DeserializeSeed<'de>>(&mut self, seed: K) -> Result<Option<K::Value>, Failure> {
+        let Some(names) = self.names else { return self.next_element_seed(seed) };
+        match self.next_field(names) {
+            Some(name) => Ok(Some(seed.deserialize(StrDeserializer::<Failure>::new(name))?)),
+            None => Ok(None),
+        }
     }
 
     fn next_value_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<T::Value, Failure> {

@@ -166,10 +166,19 @@ impl EnqueueOptions {
     ///
     /// The errors of that method.
     pub fn into_unique_envelope<J: Job>(self, job: &J, hooks: &Hooks) -> Result<(Envelope, Duration)> {
+        self.finish(&|| Envelope::new(job), &|| J::queue_of(job).config(), hooks)
+    }
+
+    /// Applies the options and the hooks to the envelope of a job, and returns it with its delay.
+    fn finish(
+        self,
+        envelope: &dyn Fn() -> Result<Envelope>,
+        queue: &dyn Fn() -> QueueConfig,
+        hooks: &Hooks,
+    ) -> Result<(Envelope, Duration)> {
         let own_id = self.job_id;
         let mode = self.when.resolve();
-        let envelope = self.envelope(job, mode);
-        let mut envelope = hooks.apply(envelope)?;
+        let mut envelope = hooks.apply(self.change(envelope()?, mode, queue))?;
         let delay = mode.delay();
         envelope.check()?;
         if let Some(due_at_ms) = envelope.due_at_ms

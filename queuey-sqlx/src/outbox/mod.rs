@@ -8,8 +8,9 @@ use std::{
     time::Duration,
 };
 
+use any_jobs::{AnyJobs, ids, only_id};
 use queuey_core::{
-    BoxError, Chain, EnqueueOptions, Envelope, Job, NewJob, QueueSet, SameSet,
+    BoxError, Chain, EnqueueOptions, Job, NewJob, QueueSet, SameSet,
     events::Event,
     outbox::OutboxRow,
     propagator::Propagator,
@@ -21,12 +22,13 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::{Database, Transaction, version::SchemaCache},
-    feature::unique::cancelled::OwnCancellations,
+    feature::unique::{cancelled::OwnCancellations, options::UniqueJob},
     table::outbox::selection::EVENT_LABEL,
 };
 
 pub(crate) mod relay;
 pub(crate) mod stream;
+pub(crate) mod any_jobs;
 mod inserts;
 mod unique;
 
@@ -152,7 +154,7 @@ impl<Q: QueueSet> Outbox<Q> {
         tx: &mut sqlx::Transaction<'_, impl Database>,
         job: &J,
     ) -> Result<Uuid> {
-        self.enqueue_with(tx, job, EnqueueOptions::now()).await
+        self.add_in(tx, &slice::from_ref(job), EnqueueOptions::now()).await.map(only_id)
     }
 
     /// Adds a job with options. A delay counts from this call, and the job waits in the table.
@@ -162,7 +164,7 @@ impl<Q: QueueSet> Outbox<Q> {
         job: &J,
         options: EnqueueOptions,
     ) -> Result<Uuid> {
-        self.add_job(&mut Transaction::join(tx, &self.schema()), job, options).await
+        self.add_in(tx, &slice::from_ref(job), options).await.map(only_id)
     }
 
     /// Adds jobs with one statement for each 1,000 jobs or megabyte, and returns their ids in order. Adds none
@@ -172,7 +174,7 @@ impl<Q: QueueSet> Outbox<Q> {
         tx: &mut sqlx::Transaction<'_, impl Database>,
         jobs: &[J],
     ) -> Result<Vec<Uuid>> {
-        self.enqueue_many_with(tx, jobs, EnqueueOptions::now()).await
+        self.add_in(tx, &jobs, EnqueueOptions::now()).await.map(ids)
     }
 
     /// Adds jobs like [`enqueue_many`](Self::enqueue_many), each with these options. They can't share an id.
@@ -182,7 +184,7 @@ impl<Q: QueueSet> Outbox<Q> {
         jobs: &[J],
         options: EnqueueOptions,
     ) -> Result<Vec<Uuid>> {
-        self.add_jobs(&mut Transaction::join(tx, &self.schema()), jobs, options).await
+        self.add_in(tx, &jobs, options).await.map(ids)
     }
 
     /// Adds an event for other services, and returns its `message-id`. Events with the same
@@ -217,30 +219,41 @@ impl<Q: QueueSet> Outbox<Q> {
         self.add_chain(&mut Transaction::join(tx, &self.schema()), chain).await
     }
 
-    pub(crate) async fn add_job<J: Job>(
+    /// Adds jobs, and returns the result of each. A job without a unique key is always enqueued.
+    pub(crate) async fn add_jobs(
         &self,
         tx: &mut Transaction<'_>,
-        job: &J,
+        jobs: &dyn AnyJobs<Q>,
         options: EnqueueOptions,
-    ) -> Result<Uuid> {
-        Ok(self.add_jobs(tx, slice::from_ref(job), options).await?[0])
+    ) -> Result<Vec<UniqueJob>> {
+        let options = options.shared_by(jobs.count());
+        let mut plain = Vec::new();
+        let mut unique = Vec::new();
+        let mut delay = Duration::ZERO;
+        for index in 0..jobs.count() {
+            let prepared = jobs.prepare(index, self, options.clone())?;
+            delay = delay.max(prepared.delay);
+            match prepared.unique {
+                Some(enqueue) => unique.push((prepared.job, enqueue)),
+                None => plain.push(prepared.job),
+            }
+        }
+        // The jobs have one type, so all or none are unique.
+        if !unique.is_empty() {
+            return Box::pin(self.insert_unique(tx, unique)).await;
+        }
+        let added = plain.iter().map(|job| UniqueJob::Enqueued(job.job_id)).collect();
+        self.insert(tx, plain, delay).await.map(|()| added)
     }
 
-    pub(crate) async fn add_jobs<J: Job>(
+    /// Adds jobs in a transaction of sqlx.
+    async fn add_in(
         &self,
-        tx: &mut Transaction<'_>,
-        jobs: &[J],
+        tx: &mut sqlx::Transaction<'_, impl Database>,
+        jobs: &dyn AnyJobs<Q>,
         options: EnqueueOptions,
-    ) -> Result<Vec<Uuid>> {
-        let options = options.shared_by(jobs.len());
-        if const { J::JOB_UNIQUE.is_some() } {
-            return Box::pin(self.add_by_rule(tx, jobs, options)).await;
-        }
-        let prepared = jobs.iter().map(|job| self.prepare(job, options.clone()));
-        let (envelopes, delays): (Vec<Envelope>, Vec<Duration>) = prepared.collect::<Result<_>>()?;
-        let ids = envelopes.iter().map(|envelope| envelope.job_id).collect();
-        let delay = delays.into_iter().max().unwrap_or_default();
-        self.insert(tx, envelopes, delay).await.map(|()| ids)
+    ) -> Result<Vec<UniqueJob>> {
+        self.add_jobs(&mut Transaction::join(tx, &self.schema()), jobs, options).await
     }
 
     pub(crate) async fn add_event<E: Event>(
@@ -264,10 +277,6 @@ impl<Q: QueueSet> Outbox<Q> {
         let rest = first.rest_of_chain().map_err(queuey_core::Error::backend)?;
         let ids = [&first].into_iter().chain(&rest).map(|job| job.job_id).collect();
         self.insert(tx, vec![first], delay).await.map(|()| ids)
-    }
-
-    fn prepare<J: Job>(&self, job: &J, options: EnqueueOptions) -> Result<(Envelope, Duration)> {
-        Ok(options.into_unique_envelope(job, &self.hooks)?)
     }
 
     pub(crate) fn scope_name(&self) -> &str {

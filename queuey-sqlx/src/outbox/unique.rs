@@ -5,7 +5,6 @@ use queuey_core::{
     outbox::OutboxRow,
     store::{expires_after, has_own_id},
 };
-use uuid::Uuid;
 
 use crate::{
     Error, Result,
@@ -21,7 +20,10 @@ use crate::{
         },
     },
     once::LAYER_NAME,
-    outbox::Outbox,
+    outbox::{
+        Outbox,
+        any_jobs::{Prepared, WithKey, only},
+    },
     table::{owner::Owner, tags::NewTags},
 };
 
@@ -68,7 +70,7 @@ impl<Q: QueueSet> Outbox<Q> {
         options: EnqueueOptions,
     ) -> Result<UniqueJob> {
         let () = WithoutOwnKey::<J>::CHECK;
-        self.add_unique(&mut Transaction::join(tx, &self.schema()), job, unique, options).await
+        self.add_in(tx, &WithKey(job, unique), options).await.map(only)
     }
 
     /// Frees a key of job type `J`, for example after a purge. Returns `false` if the key was missing.
@@ -80,44 +82,19 @@ impl<Q: QueueSet> Outbox<Q> {
         self.release_key::<J>(&mut Transaction::join(tx, &self.schema()), unique).await
     }
 
-    pub(crate) async fn add_unique<J: Job>(
-        &self,
-        tx: &mut Transaction<'_>,
-        job: &J,
-        unique: Unique,
-        options: EnqueueOptions,
-    ) -> Result<UniqueJob> {
-        let () = WithoutOwnKey::<J>::CHECK;
-        let prepared = self.prepare_unique(job, |_| unique, options)?;
-        Ok(self.insert_unique(tx, vec![prepared]).await?[0])
-    }
-
-    /// Adds jobs whose type is unique.
-    pub(super) async fn add_by_rule<J: Job>(
-        &self,
-        tx: &mut Transaction<'_>,
-        jobs: &[J],
-        options: EnqueueOptions,
-    ) -> Result<Vec<Uuid>> {
-        let prepare =
-            |job| self.prepare_unique(job, |envelope| Unique::by_rule(job, envelope), options.clone());
-        let prepared = jobs.iter().map(prepare).collect::<Result<_>>()?;
-        Ok(self.insert_unique(tx, prepared).await?.into_iter().map(UniqueJob::id).collect())
-    }
-
     pub(crate) async fn release_key<J: Job>(&self, tx: &mut Transaction<'_>, unique: Unique) -> Result<bool> {
         sharing::free(tx, unique.lock_request(self.scope_name(), J::NAME, Owner::of::<J>()), J::ALIASES).await
     }
 
     /// Checks a job, because an invalid one must fail before it has a key.
-    fn prepare_unique<J: Job>(
+    pub(super) fn prepare_unique<J: Job>(
         &self,
         job: &J,
         key_of: impl FnOnce(&Envelope) -> Unique,
         options: EnqueueOptions,
-    ) -> Result<(Envelope, UniqueEnqueue<'_>)> {
+    ) -> Result<Prepared<'_>> {
         let may_repeat = has_own_id(&options);
-        let (mut envelope, own_delay) = self.prepare(job, options)?;
+        let (mut envelope, own_delay) = options.into_unique_envelope(job, &self.hooks)?;
         let unique = key_of(&envelope);
         if let Some(debounce) = unique.debounce {
             if debounce.quiet > debounce.at_most {
@@ -145,11 +122,11 @@ impl<Q: QueueSet> Outbox<Q> {
             seen: None,
         };
         OutboxRow::from_envelope(&envelope, enqueue.delay(), self.max_job_size)?;
-        Ok((envelope, enqueue))
+        Ok(Prepared { job: envelope, delay: enqueue.delay(), unique: Some(enqueue) })
     }
 
     /// Adds jobs that have the same options.
-    async fn insert_unique(
+    pub(super) async fn insert_unique(
         &self,
         tx: &mut Transaction<'_>,
         mut jobs: Vec<(Envelope, UniqueEnqueue<'_>)>,

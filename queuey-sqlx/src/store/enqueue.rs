@@ -1,6 +1,6 @@
 //! The enqueues that commit by themselves.
 
-use std::time::Duration;
+use std::{slice, time::Duration};
 
 use queuey_core::{Chain, EnqueueOptions, Job, QueueSet, SameSet, events::Event};
 use tokio::time::sleep;
@@ -10,6 +10,7 @@ use crate::{
     Error, Result,
     database::{Database, LockWait, Mode, Transaction, failure::Failure},
     feature::unique::options::{Unique, UniqueJob, WithoutOwnKey},
+    outbox::any_jobs::{AnyJobs, WithKey, ids, only, only_id},
     store::Store,
     tracker::group::Group,
 };
@@ -44,12 +45,12 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     ///
     /// A dropped call adds all of its jobs or none.
     pub async fn enqueue<J: Job<Queue: SameSet<Q>>>(&self, job: &J) -> Result<Uuid> {
-        self.enqueue_with(job, EnqueueOptions::now()).await
+        self.commit_jobs(&slice::from_ref(job), EnqueueOptions::now()).await.map(only_id)
     }
 
     /// [Adds a job](Self::enqueue) that is due after `delay`.
     pub async fn enqueue_after<J: Job<Queue: SameSet<Q>>>(&self, job: &J, delay: Duration) -> Result<Uuid> {
-        self.enqueue_with(job, EnqueueOptions::after(delay)).await
+        self.commit_jobs(&slice::from_ref(job), EnqueueOptions::after(delay)).await.map(only_id)
     }
 
     /// [Adds a job](Self::enqueue) with options.
@@ -58,20 +59,12 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
         job: &J,
         options: EnqueueOptions,
     ) -> Result<Uuid> {
-        repeat_while_locked(J::NAME, |wait| {
-            let options = options.clone();
-            async move {
-                let mut tx = self.begin_enqueue(wait).await?;
-                let result = self.outbox.add_job(&mut tx, job, options).await;
-                self.finish_enqueue(tx, result).await
-            }
-        })
-        .await
+        self.commit_jobs(&slice::from_ref(job), options).await.map(only_id)
     }
 
     /// [Adds](Self::enqueue) all jobs or none, and returns their ids in order.
     pub async fn enqueue_many<J: Job<Queue: SameSet<Q>>>(&self, jobs: &[J]) -> Result<Vec<Uuid>> {
-        self.enqueue_many_with(jobs, EnqueueOptions::now()).await
+        self.commit_jobs(&jobs, EnqueueOptions::now()).await.map(ids)
     }
 
     /// [Adds jobs](Self::enqueue_many), each with these options. They can't share an id.
@@ -80,15 +73,7 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
         jobs: &[J],
         options: EnqueueOptions,
     ) -> Result<Vec<Uuid>> {
-        repeat_while_locked(J::NAME, |wait| {
-            let options = options.clone();
-            async move {
-                let mut tx = self.begin_enqueue(wait).await?;
-                let result = self.outbox.add_jobs(&mut tx, jobs, options).await;
-                self.finish_enqueue(tx, result).await
-            }
-        })
-        .await
+        self.commit_jobs(&jobs, options).await.map(ids)
     }
 
     /// [Adds a job](Self::enqueue) unless another job of its type holds the key.
@@ -109,16 +94,7 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
         options: EnqueueOptions,
     ) -> Result<UniqueJob> {
         let () = WithoutOwnKey::<J>::CHECK;
-        repeat_while_locked(J::NAME, |wait| {
-            let options = options.clone();
-            let unique = unique.clone();
-            async move {
-                let mut tx = self.begin_enqueue(wait).await?;
-                let result = self.outbox.add_unique(&mut tx, job, unique, options).await;
-                self.finish_enqueue(tx, result).await
-            }
-        })
-        .await
+        self.commit_jobs(&WithKey(job, unique), options).await.map(only)
     }
 
     /// [Adds](Self::enqueue) a chain, and returns the ids of its jobs in order.
@@ -154,6 +130,32 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
         tx.finish(result).await
     }
 
+    /// Adds jobs and commits, and repeats that after a lock or a deadlock. The pauses leave the connection to other work, because
+    /// a few waiting calls would otherwise take the whole pool.
+    async fn commit_jobs(&self, jobs: &dyn AnyJobs<Q>, options: EnqueueOptions) -> Result<Vec<UniqueJob>> {
+        for (pause_ms, wait) in TRIES {
+            if pause_ms > 0 {
+                sleep(Duration::from_millis(pause_ms)).await;
+            }
+            match self.try_commit_jobs(jobs, options.clone(), wait).await {
+                Err(error) if Failure::of(&error) == Failure::Locked => {}
+                result => return result,
+            }
+        }
+        Err(Error::Locked { job: jobs.name() })
+    }
+
+    async fn try_commit_jobs(
+        &self,
+        jobs: &dyn AnyJobs<Q>,
+        options: EnqueueOptions,
+        wait: LockWait,
+    ) -> Result<Vec<UniqueJob>> {
+        let mut tx = self.begin_enqueue(wait).await?;
+        let result = self.outbox.add_jobs(&mut tx, jobs, options).await;
+        self.finish_enqueue(tx, result).await
+    }
+
     async fn begin_enqueue(&self, wait: LockWait) -> Result<Transaction<'_>> {
         let pool = &self.tracker.statuses.pool;
         let was_exhausted = pool.is_exhausted();
@@ -176,24 +178,6 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
         }
         Ok(added)
     }
-}
-
-/// Repeats an enqueue that has met a lock or a deadlock. The pauses leave its connection to other work, because a few waiting
-/// calls would otherwise take the whole pool.
-async fn repeat_while_locked<T, F: Future<Output = Result<T>>>(
-    job: &'static str,
-    enqueue: impl Fn(LockWait) -> F,
-) -> Result<T> {
-    for (pause_ms, wait) in TRIES {
-        if pause_ms > 0 {
-            sleep(Duration::from_millis(pause_ms)).await;
-        }
-        match enqueue(wait).await {
-            Err(error) if Failure::of(&error) == Failure::Locked => {}
-            result => return result,
-        }
-    }
-    Err(Error::Locked { job })
 }
 
 fn is_timeout(error: &Error) -> bool {

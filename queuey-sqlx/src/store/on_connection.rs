@@ -1,6 +1,6 @@
 //! The calls that take the application's transaction, for any database library.
 
-use std::{fmt, mem, sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{fmt, mem, slice, sync::atomic::Ordering::Relaxed, time::Duration};
 
 use queuey_core::{Chain, EnqueueOptions, Job, JobContext, MemoryBackend, QueueSet, SameSet, events::Event};
 use serde::Serialize;
@@ -16,6 +16,7 @@ use crate::{
     },
     feature::unique::options::{Unique, UniqueJob, WithoutOwnKey},
     once::Begun,
+    outbox::any_jobs::{AnyJobs, WithKey, ids, only, only_id},
     store::Store,
     tracker::{Progress, group::Group},
 };
@@ -83,7 +84,7 @@ impl<Q: QueueSet, DB: Database> OnConnection<'_, Q, DB> {
     /// Adds a job of any type to the transaction, and returns its id. For the duplicate of a job with `#[job(unique)]`, it
     /// returns the id of the existing job.
     pub async fn enqueue<J: Job<Queue: SameSet<Q>>>(&mut self, job: &J) -> Result<Uuid> {
-        self.enqueue_with(job, EnqueueOptions::now()).await
+        self.add_jobs(&slice::from_ref(job), EnqueueOptions::now()).await.map(only_id)
     }
 
     /// Adds a job that is due after `delay`, which counts from this call.
@@ -92,7 +93,7 @@ impl<Q: QueueSet, DB: Database> OnConnection<'_, Q, DB> {
         job: &J,
         delay: Duration,
     ) -> Result<Uuid> {
-        self.enqueue_with(job, EnqueueOptions::after(delay)).await
+        self.add_jobs(&slice::from_ref(job), EnqueueOptions::after(delay)).await.map(only_id)
     }
 
     /// Adds a job with options.
@@ -101,13 +102,12 @@ impl<Q: QueueSet, DB: Database> OnConnection<'_, Q, DB> {
         job: &J,
         options: EnqueueOptions,
     ) -> Result<Uuid> {
-        let result = self.store.outbox.add_job(&mut self.join_or_begin().await?, job, options).await;
-        self.end(result).await
+        self.add_jobs(&slice::from_ref(job), options).await.map(only_id)
     }
 
     /// Adds jobs, like [`Outbox::enqueue_many`](crate::Outbox::enqueue_many).
     pub async fn enqueue_many<J: Job<Queue: SameSet<Q>>>(&mut self, jobs: &[J]) -> Result<Vec<Uuid>> {
-        self.enqueue_many_with(jobs, EnqueueOptions::now()).await
+        self.add_jobs(&jobs, EnqueueOptions::now()).await.map(ids)
     }
 
     /// Adds jobs with options.
@@ -116,8 +116,7 @@ impl<Q: QueueSet, DB: Database> OnConnection<'_, Q, DB> {
         jobs: &[J],
         options: EnqueueOptions,
     ) -> Result<Vec<Uuid>> {
-        let result = self.store.outbox.add_jobs(&mut self.join_or_begin().await?, jobs, options).await;
-        self.end(result).await
+        self.add_jobs(&jobs, options).await.map(ids)
     }
 
     /// Adds a job under a unique key, like [`Outbox::enqueue_unique`](crate::Outbox::enqueue_unique).
@@ -138,9 +137,7 @@ impl<Q: QueueSet, DB: Database> OnConnection<'_, Q, DB> {
         options: EnqueueOptions,
     ) -> Result<UniqueJob> {
         let () = WithoutOwnKey::<J>::CHECK;
-        let result =
-            self.store.outbox.add_unique(&mut self.join_or_begin().await?, job, unique, options).await;
-        self.end(result).await
+        self.add_jobs(&WithKey(job, unique), options).await.map(only)
     }
 
     /// Adds an event, like [`Outbox::publish`](crate::Outbox::publish).
@@ -196,6 +193,11 @@ impl<Q: QueueSet, DB: Database> OnConnection<'_, Q, DB> {
     /// Returns the waiting jobs of type `J` like [`Store::enqueued`], including those that this transaction has yet to commit.
     pub async fn enqueued<J: Job<Queue: SameSet<Q>>>(&mut self, backend: &MemoryBackend) -> Result<Vec<J>> {
         let result = self.store.read_enqueued(&mut self.join_or_begin().await?, backend).await;
+        self.end(result).await
+    }
+
+    async fn add_jobs(&mut self, jobs: &dyn AnyJobs<Q>, options: EnqueueOptions) -> Result<Vec<UniqueJob>> {
+        let result = self.store.outbox.add_jobs(&mut self.join_or_begin().await?, jobs, options).await;
         self.end(result).await
     }
 

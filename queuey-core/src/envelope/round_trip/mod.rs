@@ -71,11 +71,21 @@ impl VerifiedShapes {
 
 /// Serializes `job` and checks its round trip. Fails with [`Error::Serde`].
 pub(super) fn serialize<J: Job>(job: &J) -> Result<Box<RawValue>> {
-    let text = to_raw_value(job).map_err(|error| refusal::<J>("it can't be serialized", Some(error)))?;
-    match check(job, &text) {
+    checked(J::NAME, to_raw_value(job), &|text| check(job, text))
+}
+
+/// Turns the failure of a serialization or of its `check` into the error of the job.
+fn checked(
+    job_type: &str,
+    text: serde_json::Result<Box<RawValue>>,
+    check: &dyn Fn(&RawValue) -> Result<(), Flaw>,
+) -> Result<Box<RawValue>> {
+    let refusal = |why, source| Error::Serde { job_type: job_type.to_owned(), why, source };
+    let text = text.map_err(|error| refusal("it can't be serialized".to_owned(), Some(error)))?;
+    match check(&text) {
         Ok(()) => Ok(text),
-        Err(Flaw::Changed(why)) => Err(refusal::<J>(&why, None)),
-        Err(Flaw::Unreadable(why, source)) => Err(refusal::<J>(&why, source)),
+        Err(Flaw::Changed(why)) => Err(refusal(why, None)),
+        Err(Flaw::Unreadable(why, source)) => Err(refusal(why, source)),
     }
 }
 
@@ -101,7 +111,31 @@ enum Flaw {
 /// Checks the round trip of `job`, whose JSON is `text`. `Ok` means that the check passed or was skipped.
 fn check<J: Serialize + DeserializeOwned + 'static>(job: &J, text: &RawValue) -> Result<(), Flaw> {
     let scan = |known: &[u64]| new_fingerprints(job, known);
-    check_erased(TypeId::of::<J>(), text, &scan, &|shape_error| verify(job, text, shape_error))
+    let write = || to_raw_value(job);
+    check_erased(TypeId::of::<J>(), text, &scan, &|shape_error| {
+        verify(text, shape_error, &write, decode::<J>)
+    })
+}
+
+/// A value of any type that was deserialized from its own JSON.
+trait Decoded {
+    fn write(&self) -> serde_json::Result<Box<RawValue>>;
+
+    fn scan(&self) -> Result<Vec<u64>, ShapeError>;
+}
+
+impl<J: Serialize> Decoded for J {
+    fn write(&self) -> serde_json::Result<Box<RawValue>> {
+        to_raw_value(self)
+    }
+
+    fn scan(&self) -> Result<Vec<u64>, ShapeError> {
+        new_fingerprints(self, &[])
+    }
+}
+
+fn decode<J: Serialize + DeserializeOwned + 'static>(text: &str) -> serde_json::Result<Box<dyn Decoded>> {
+    Ok(Box::new(serde_json::from_str::<J>(text)?))
 }
 
 /// A function that returns the fingerprints of a value, except the given ones.
@@ -134,22 +168,23 @@ fn check_erased(
 }
 
 /// Deserializes `text` and serializes the result again. Fails if `text` is unreadable or a value changes.
-fn verify<J: Serialize + DeserializeOwned>(
-    job: &J,
+fn verify(
     text: &RawValue,
     shape_error: Option<&ShapeError>,
+    write_again: &dyn Fn() -> serde_json::Result<Box<RawValue>>,
+    decode: fn(&str) -> serde_json::Result<Box<dyn Decoded>>,
 ) -> Result<(), Flaw> {
-    let decoded: J = serde_json::from_str(text.get()).map_err(|error| unreadable_error(text.get(), error))?;
+    let decoded = decode(text.get()).map_err(|error| unreadable_error(text.get(), error))?;
     if let Some(ShapeError::NotFinite(path)) = shape_error
-        && !matches!(new_fingerprints(&decoded, &[]), Err(ShapeError::NotFinite(_)))
+        && !matches!(decoded.scan(), Err(ShapeError::NotFinite(_)))
     {
         return Err(changed_error(path, "a float that is NaN or infinite is written as `null`"));
     }
-    let reencoded = to_raw_value(&decoded).ok();
+    let reencoded = decoded.write().ok();
     match reencoded.and_then(|reencoded| first_difference(text.get(), reencoded.get())) {
         // A difference counts only if serialization is deterministic. It could write the current time, for
         // example.
-        Some(path) if to_raw_value(job).is_ok_and(|same| same.get() == text.get()) => Err(changed_error(
+        Some(path) if write_again().is_ok_and(|same| same.get() == text.get()) => Err(changed_error(
             &path,
             "names, defaults and the variants of an untagged enum must be the same for writing and for reading",
         )),
@@ -170,10 +205,6 @@ fn unreadable_error(text: &str, error: serde_json::Error) -> Flaw {
     let advice = ADVICE.iter().find(|(part, _)| message.contains(part)).map_or("", |(_, advice)| advice);
     let path = JsonPath::at_offset(text, offset);
     Flaw::Unreadable(format!("its own type can't read {path} back{advice}"), Some(error))
-}
-
-fn refusal<J: Job>(why: &str, source: Option<serde_json::Error>) -> Error {
-    Error::Serde { job_type: J::NAME.to_owned(), why: why.to_owned(), source }
 }
 
 /// Fragments of serde's error messages, each with the advice to append.

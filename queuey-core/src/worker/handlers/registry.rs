@@ -188,10 +188,8 @@ impl RegisteredHandler {
     /// Wraps a handler with the settings from the handler, its job and its queue. `build()` applies overrides
     /// later.
     pub(crate) fn new<H: JobHandler>(handler: H, origin: Origin) -> Self {
-        let settings_on: fn(&QueueConfig) -> _ = |queue| {
-            let policy = H::Job::retry_policy().unwrap_or_else(|| queue.retry.clone());
-            (policy, H::Job::max_deferrals().or(queue.max_deferrals))
-        };
+        let settings_on: fn(&QueueConfig) -> _ =
+            |queue| or_settings_of(queue, H::Job::retry_policy(), H::Job::max_deferrals());
         let queues = named_queues::<H::Job>();
         let (policy, max_deferrals) = settings_on(&queues[0].1);
         let read_key: ReadRateKey = |payload| Ok(H::Job::job_rate_key(&read_payload(payload.get())?));
@@ -208,13 +206,11 @@ impl RegisteredHandler {
             priorities: Priorities::of::<H::Job>,
             is_unique: H::Job::JOB_UNIQUE.is_some(),
             job_concurrency: H::Job::JOB_CONCURRENCY,
-            read_key_limit: |payload| {
-                KeyLimit::of::<H::Job>(|| H::Job::job_concurrency_key(&read_payload(payload.get()).ok()?))
-            },
+            read_key_limit: const { key_limit_reader::<H::Job>() },
             bindings: H::Job::BINDINGS,
             readers: JobReaders::of::<H::Job>(),
             policy,
-            timeout: handler.timeout().or_else(H::Job::timeout),
+            timeout: handler.timeout().or(H::Job::timeout()),
             expires_after: H::Job::expires_after(),
             max_deferrals,
             rate: H::Job::job_rate().map(|rate| (rate, read_key)),
@@ -239,6 +235,27 @@ impl RegisteredHandler {
         let (policy, max_deferrals) = (self.settings_on)(config);
         RegisteredHandler { queue, policy, max_deferrals, ..self.clone() }
     }
+}
+
+/// Returns a job type's retry policy and limit of deferrals, or else those of its queue.
+fn or_settings_of(
+    queue: &QueueConfig,
+    policy: Option<RetryPolicy>,
+    max_deferrals: Option<u32>,
+) -> (RetryPolicy, Option<u32>) {
+    (policy.unwrap_or_else(|| queue.retry.clone()), max_deferrals.or(queue.max_deferrals))
+}
+
+/// Returns the reader of a type's limit. A type without a concurrency gets no code for it.
+const fn key_limit_reader<J: Job>() -> ReadKeyLimit {
+    if J::JOB_CONCURRENCY.is_none() {
+        return no_key_limit;
+    }
+    |payload| KeyLimit::of::<J>(|| J::job_concurrency_key(&read_payload(payload.get()).ok()?))
+}
+
+fn no_key_limit(_: &RawValue) -> Option<KeyLimit> {
+    None
 }
 
 /// Returns the reader of a type's breaker keys. A type without such keys gets no code for it.
@@ -274,28 +291,28 @@ struct TypedHandler<H> {
 impl<H: JobHandler> ErasedHandler for TypedHandler<H> {
     fn decode(&self, payload: &RawValue) -> Result<Box<dyn DecodedJob>, serde_json::Error> {
         let (job, ignored) = read_with_ignored::<H::Job>(payload.get())?;
-        for field in ignored {
-            if self.ignored_fields.should_warn(&truncate_for_log(&field)) {
-                warn_of_ignored(
-                    H::Job::NAME,
-                    &field,
-                    payload,
-                    &serde_json::to_string(&job).unwrap_or_default(),
-                );
-            }
-        }
+        let own = || serde_json::to_string(&job).unwrap_or_default();
+        warn_of_ignored(H::Job::NAME, ignored, payload, &self.ignored_fields, &own);
         Ok(Box::new(TypedJob { handler: self.handler.clone(), job }))
     }
 }
 
-/// Warns of a field in `payload`, unless the decoded job has it in its `own` JSON.
-fn warn_of_ignored(job_type: &str, field: &str, payload: &RawValue, own: &str) {
-    if is_dropped(field, payload.get(), own) {
-        warn!(
-            job_type,
-            field = ?truncate_for_log(field),
-            "the payload has a field that its job type ignores; if the field was renamed, add `#[serde(alias)]`"
-        );
+/// Warns once of each ignored field of `payload`, unless the decoded job has that field in its `own` JSON.
+fn warn_of_ignored(
+    job_type: &str,
+    ignored: Vec<String>,
+    payload: &RawValue,
+    warned: &Warned,
+    own: &dyn Fn() -> String,
+) {
+    for field in ignored {
+        if warned.should_warn(&truncate_for_log(&field)) && is_dropped(&field, payload.get(), &own()) {
+            warn!(
+                job_type,
+                field = ?truncate_for_log(&field),
+                "the payload has a field that its job type ignores; if the field was renamed, add `#[serde(alias)]`"
+            );
+        }
     }
 }
 
