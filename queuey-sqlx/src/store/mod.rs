@@ -390,7 +390,7 @@ impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
         outbox.schema = Some(tracker.statuses.pool.schema.clone());
         outbox.cancellations = Some(tracker.own_cancellations.clone());
         if let Some(relay) = &mut relay {
-            relay.statuses.retention = tracker.statuses.retention;
+            relay.engine.statuses.retention = tracker.statuses.retention;
         }
         outbox.stream = relay.as_ref().and_then(|relay| relay.stream_of::<Q>(outbox.scope_name()));
         let relay = Arc::new(Mutex::new(relay.as_ref().map(Relay::spawn)));

@@ -6,7 +6,7 @@
 use std::{mem, time::Duration};
 
 use queuey_core::{
-    Backend, Envelope,
+    Envelope,
     store::{now_ms, sql_millis as millis},
 };
 use tokio::time::Instant;
@@ -14,14 +14,14 @@ use tracing::warn;
 
 use crate::{
     Result,
-    database::{Database, LockWait, Mode, bulk::halve, failure::Failure, transact},
+    database::{LockWait, Mode, bulk::halve, failure::Failure, transact},
     feature::{
         concurrency::upkeep::{Applicant, admit_or_hold},
         counters::count_error,
         status::identity::{Identity, Limited},
     },
     outbox::{
-        relay::{Relay, lanes::Task},
+        relay::{Engine, lanes::Task},
         stream::STREAM_INTERVAL,
     },
     table::{
@@ -71,7 +71,7 @@ impl Admission {
     }
 }
 
-impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
+impl Engine {
     /// Returns the request for a place, or `None` if the row is to be published. Marks an admitted job for the workers.
     pub(super) fn applicant(&self, row: &DueRow, job: &mut Envelope) -> Option<Applicant> {
         let mut limit = job.key_limit()?;

@@ -11,7 +11,7 @@ use std::{
 };
 
 use queuey_core::{
-    Backend, Envelope, Error as QueueError,
+    Envelope, Error as QueueError,
     backend::{format_error_chain, now_ms},
 };
 use tokio::time::Instant;
@@ -20,7 +20,7 @@ use uuid::Uuid;
 
 use crate::{
     Result,
-    database::{Database, LockWait, Mode, TIMEOUT, Transaction, transact},
+    database::{LockWait, Mode, TIMEOUT, Transaction, transact},
     feature::{
         concurrency::upkeep::{Applicant, withdraw},
         counters::{count_error, count_published},
@@ -28,7 +28,7 @@ use crate::{
         unique::job_key::{DEBOUNCED_METADATA, JobKey},
     },
     outbox::relay::{
-        Relay,
+        Engine,
         judge::{Case, is_partly_delivered, judge},
         lanes::{Flow, Flows, Pace, Task},
         routes::Routes,
@@ -99,7 +99,7 @@ impl Outcomes {
     }
 }
 
-impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
+impl Engine {
     pub(super) async fn move_batch(&self, task: &Task, search_limit: &mut Duration) -> Result<Outcomes> {
         // 1. Delete the rows that an earlier batch has published.
         self.delete_undeleted().await?;

@@ -5,14 +5,14 @@
 
 use std::{future::pending, sync::atomic::Ordering::Relaxed, time::Duration};
 
-use queuey_core::{Backend, store::CheckReporter};
+use queuey_core::store::CheckReporter;
 use tokio::{
     sync::Notify,
     time::{sleep, timeout},
 };
 
-use super::{Relay, Role};
-use crate::{database::Database, outbox::stream::FIRST_CHECK};
+use super::{Engine, Role};
+use crate::outbox::stream::FIRST_CHECK;
 
 /// Interval of the duties for which no job waits, and of those that have failed or are costly.
 pub(super) const LONG_INTERVAL: Duration = Duration::from_secs(10);
@@ -89,7 +89,7 @@ impl Duty {
     }
 }
 
-impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
+impl Engine {
     /// Performs all duties until the future is dropped.
     pub(super) async fn perform_duties(&self, check: &CheckReporter) {
         let repeat = |duty| self.repeat(duty, check);

@@ -5,24 +5,21 @@
 
 use std::{fs::TryLockError, future::pending, sync::atomic::Ordering::Relaxed, time::Duration};
 
-use queuey_core::{Backend, store::sql_millis as millis};
+use queuey_core::store::sql_millis as millis;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 use uuid::Uuid;
 
-use super::{LAST_STATEMENT_TIMEOUT, Role};
+use super::{Engine, LAST_STATEMENT_TIMEOUT, Role};
 use crate::{
     Error, Result,
     database::{
-        Database, LockWait, Mode, Pool,
+        LockWait, Mode, Pool,
         failure::{Failure, is_outage, within},
         transact,
     },
-    outbox::relay::{
-        Relay,
-        duties::{LONG_INTERVAL, Next},
-    },
+    outbox::relay::duties::{LONG_INTERVAL, Next},
     table::{
         leaders,
         leaders::{Abilities, Candidate, Claim, Outlook},
@@ -40,7 +37,7 @@ const HEAD_START: Duration = Duration::from_millis(50);
 const SECOND_RELAY: &str = "another relay takes the same rows of this SQLite file, so jobs may be published twice or out of \
     order: start all stores except one with `Store::without_relay`";
 
-impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
+impl Engine {
     /// Returns the identity of a new relay. A leader with another pace would change the latency that its followers have set.
     pub(super) fn new_candidate(&self) -> Candidate {
         let mut labels = self.own_labels().unwrap_or_default();

@@ -2,7 +2,6 @@
 
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
-use queuey_core::Backend;
 use tokio::{
     sync::Notify,
     time::{Instant, sleep, timeout},
@@ -10,16 +9,13 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, error, warn};
 
-use super::{BATCH_TIMEOUT, LAST_STATEMENT_TIMEOUT, Role};
+use super::{BATCH_TIMEOUT, Engine, LAST_STATEMENT_TIMEOUT, Role};
 use crate::{
     Error,
-    database::{Database, Mode, TIMEOUT, failure::within, transact},
+    database::{Mode, TIMEOUT, failure::within, transact},
     feature::counters::count_error,
     outbox::{
-        relay::{
-            Relay,
-            lanes::{Pace, Task},
-        },
+        relay::lanes::{Pace, Task},
         stream::{Poller, STREAM_INTERVAL},
     },
     table::outbox,
@@ -33,7 +29,7 @@ const LAST_BATCHES_TIMEOUT: Duration = Duration::from_secs(1);
 
 const NO_BROKER: &str = "the relay has no connection to the broker, and leaves its rows to other relays";
 
-impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
+impl Engine {
     pub(super) async fn run_main(&self, stop: &CancellationToken) {
         let [main, sides @ ..] = &self.state.wake;
         let poller = self.can_listen().then(|| self.stream.add_poller());

@@ -2,18 +2,17 @@
 
 use std::{mem, sync::atomic::Ordering::Relaxed};
 
-use queuey_core::Backend;
 use tokio::time::Instant;
 use tracing::{debug, warn};
 
-use super::{Relay, Role, duties::Next};
+use super::{Engine, Role, duties::Next};
 use crate::{
-    database::{Database, Heard, Mode, failure::is_outage, transact},
+    database::{Heard, Mode, failure::is_outage, transact},
     feature::tracking::sweep::SWEEP_FAILED,
     table::{due_work, once, outbox::dead_rows},
 };
 
-impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
+impl Engine {
     /// Wakes the main task at each commit, until the connection fails or the relay follows another.
     pub(super) async fn listen_until_following(&self) -> Next {
         let on_heard = |heard| {

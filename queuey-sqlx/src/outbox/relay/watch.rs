@@ -8,7 +8,6 @@ use std::{
 };
 
 use queuey_core::{
-    Backend,
     control::{Problem, ProblemKind},
     operate::PARKED_SUFFIX,
     outbox::{LimitedKey, OutboxSurvey, QueueRows},
@@ -18,18 +17,17 @@ use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
 use super::{
-    Role,
+    Engine, Role,
     duties::{MIN_SURVEY_INTERVAL, Next, SHARE_INTERVAL},
 };
 use crate::{
     Result,
-    database::{Database, LockWait, Mode, transact},
+    database::{LockWait, Mode, transact},
     error::MIGRATION_HINT,
     feature::{
         concurrency::overview::add_waits,
         counters::{set_gauges, set_key_wait, set_rows},
     },
-    outbox::relay::Relay,
     table::{leaders, leaders::DelayedRows, once::relays, outbox::selection::EVENT_LABEL},
     tables::survey_tables,
 };
@@ -75,7 +73,7 @@ impl Default for Surveys {
     }
 }
 
-impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
+impl Engine {
     pub(super) async fn report_condition(&self, check: &CheckReporter) -> Next {
         let mut surveys = self.state.surveys.lock().await;
         tokio::select! {
