@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use futures_util::future::try_join;
 use lapin::types::ShortString;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -130,19 +131,24 @@ impl ConsumerChannel {
     /// resolves first.
     pub(super) async fn stop_before(&mut self, deadline: impl Future<Output = ()>) -> Option<Vec<Received>> {
         self.cancelling.cancel();
-        let drained = async {
-            if !self.consumer.cancel().await {
-                return None;
+        let cancelled = self.consumer.cancel();
+        let stopped = async {
+            if !cancelled.await {
+                return Err(());
             }
             self.consumer_stopped.cancel();
+            Ok(())
+        };
+        // The reply waits behind the deliveries in transit. Decoding them meanwhile frees lapin's copy of each for the next.
+        let drained = async {
             let mut rest = Vec::new();
             while let Some(received) = self.consumer.next().await {
-                rest.push(received.ok()?);
+                rest.push(received.map_err(drop)?);
             }
-            Some(rest)
+            Ok(rest)
         };
         tokio::select! {
-            drained = drained => drained,
+            ended = try_join(stopped, drained) => ended.ok().map(|((), rest)| rest),
             () = deadline => None,
         }
     }

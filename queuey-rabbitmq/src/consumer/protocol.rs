@@ -1,12 +1,13 @@
 //! Starts a consumer over AMQP 0-9-1 or AMQP 1.0, and hides the difference.
 
-use std::io;
+use std::{future::ready, io};
 
 use futures_util::StreamExt;
 use lapin::{
     options::BasicCancelOptions,
     types::{FieldTable, ShortString},
 };
+use queuey_core::BoxFuture;
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
@@ -94,15 +95,18 @@ impl Consumer {
     }
 
     /// Stops the deliveries. [`next`](Self::next) still returns those in transit. Returns false on failure.
-    pub(super) async fn cancel(&self) -> bool {
+    pub(super) fn cancel(&self) -> BoxFuture<'static, bool> {
         match self {
             Consumer::Channel(channel, consumer, _) => {
-                channel.remove_barrier_of(&consumer.tag());
-                channel.basic_cancel(consumer.tag(), BasicCancelOptions::default()).await.is_ok()
+                let (channel, tag) = (channel.clone(), consumer.tag());
+                channel.remove_barrier_of(&tag);
+                Box::pin(
+                    async move { channel.basic_cancel(tag, BasicCancelOptions::default()).await.is_ok() },
+                )
             }
             Consumer::Link(link) => {
                 link.stop.cancel();
-                true
+                Box::pin(ready(true))
             }
         }
     }

@@ -27,6 +27,19 @@ use crate::{
 /// Maximum time to wait for the remaining deliveries of a cancelled consumer.
 const CONSUMER_CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Size of the jobs of a group that are republished at once. Each is in memory three times until its copy is confirmed.
+const MAX_BYTES_IN_FLIGHT: usize = 16 * 1024 * 1024;
+
+/// Returns the number of the first jobs with these sizes that are settled together. The first one always is.
+fn count_in_flight(sizes: &[usize]) -> usize {
+    let mut bytes = 0;
+    let fitting = sizes.iter().take_while(|size| {
+        bytes += **size;
+        bytes <= MAX_BYTES_IN_FLIGHT
+    });
+    fitting.count().max(1)
+}
+
 /// Requeues an unstarted job, or republishes it if a requeue would end its expiry.
 pub(super) async fn hand_back(shared: &WorkerShared, job: Execution) {
     if needs_copy(shared, &job) {
@@ -136,11 +149,18 @@ impl RequeueTasks {
     {
         let shared = self.shared.clone();
         let count = group.len() as u64;
-        let (settlements, permits): (Vec<_>, Vec<_>) =
+        let mut sizes = Vec::from_iter(group.iter().map(|it| it.job.delivery.envelope().estimated_size()));
+        let (mut settlements, permits): (Vec<_>, Vec<_>) =
             group.into_iter().map(|Pending { job, permit }| (settle(shared.clone(), job), permit)).unzip();
         self.returned += count;
         self.tasks.spawn(async move {
-            join_all(settlements).await;
+            while !settlements.is_empty() {
+                // A shutdown can't wait for one confirm after another, because an alarm may hold back each.
+                let count =
+                    if shared.shutdown.is_cancelled() { sizes.len() } else { count_in_flight(&sizes) };
+                sizes.drain(..count);
+                join_all(settlements.drain(..count)).await;
+            }
             drop(permits);
             if shared.shutdown.is_cancelled() { 0 } else { count }
         });

@@ -1,4 +1,4 @@
-//! `prefetch = "auto"` behind a slow link.
+//! `prefetch = "auto"` behind a slow link, and the memory of a large prefetch.
 
 use std::time::Duration;
 
@@ -8,15 +8,17 @@ use queuey_broker_tests::{
 };
 use tokio::{sync::watch, time::sleep};
 
-use crate::fixtures::backend_and_jobs::{clear, connect};
+use crate::fixtures::backend_and_jobs::{clear, connect, in_own_process, memory};
 
 const SLOTS: u32 = 4;
 const JOBS: u32 = 2_000;
+const LARGE_JOBS: u16 = 150;
 
 queue_set!(Set {
     Classic: |queue| queue.kind(QueueKind::Classic).auto_prefetch(),
     Quorum: |queue| queue.kind(QueueKind::Quorum).auto_prefetch(),
     InPlace: |queue| queue.kind(QueueKind::Quorum).auto_prefetch(),
+    Large: |queue| queue.kind(QueueKind::Classic).prefetch(LARGE_JOBS),
 });
 
 #[derive(Serialize, Deserialize)]
@@ -91,4 +93,43 @@ async fn the_prefetch_follows_the_jobs_of_a_queue_that_retries_in_place() {
     let url = shared_broker();
     require_4_3(&url);
     grows_and_shrinks(&url, Task::<2>).await;
+}
+
+#[test]
+fn a_worker_returns_large_jobs_without_copying_all_at_once() {
+    in_own_process(return_large_jobs());
+}
+
+async fn return_large_jobs() {
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Large)]
+    struct Mebibyte(String);
+    let url = shared_broker();
+    let (admin, queue) = (Admin::new(&url), Set::Large.name());
+    let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
+    let (ends, has_ended) = watch::channel(false);
+    let handler = FnHandler::<Mebibyte, _>::with(has_ended, async |mut has_ended, _, _| {
+        has_ended.wait_for(|has_ended| *has_ended).await.unwrap();
+        Ok(())
+    });
+    let builder = Worker::<Set, _>::builder(backend.clone()).queues(&[Set::Large]).concurrency(1);
+    let worker = builder.handler(handler).build().await.unwrap();
+    let handle = worker.handle();
+    let worker = Running::start_built(worker);
+    let producer = Producer::<Set, _>::new_undeclared(backend.clone());
+    for _ in 0..LARGE_JOBS {
+        producer.enqueue(&Mebibyte("x".repeat(1 << 20))).await.unwrap();
+    }
+    eventually("the worker has all jobs", async || admin.ready(queue).await == 0).await;
+
+    let before = memory("self", "VmHWM").unwrap();
+    handle.pause(Set::Large).unwrap();
+    let waiting = u32::from(LARGE_JOBS - 1);
+    eventually("the waiting jobs are back", async || admin.ready(queue).await == waiting).await;
+    let growth = memory("self", "VmHWM").unwrap() - before;
+    assert!(growth < LARGE_JOBS.into(), "{growth} MiB");
+
+    ends.send_replace(true);
+    worker.stop().await;
+    clear(&backend, &admin, &[queue], &[]).await;
 }
