@@ -14,8 +14,11 @@ use crate::{
     work::{BenchQueue, Noop},
 };
 
-/// Jobs per `enqueue_many` call, and the size of the baseline's confirm window.
+/// Jobs per `enqueue_many` call.
 const A_CALL: usize = 1_000;
+
+/// Unconfirmed publishes of the baseline. queuey's publisher allows as many.
+const WINDOW: usize = 200;
 
 /// Message formats of the two lapin baselines.
 pub(crate) const KINDS: [Kind; 2] = [Kind::Same, Kind::Bare];
@@ -118,7 +121,7 @@ async fn lapin_many(url: String, kind: Kind, calls: u64) -> Result<Measured> {
     let jobs = calls * A_CALL as u64;
     let stopwatch = Stopwatch::start();
     let messages = (0..jobs).map(|number| kind.message::<Noop>(queue, number));
-    bare::publish_all(&channel, &ShortString::from(queue), messages, A_CALL).await?;
+    bare::publish_all(&channel, &ShortString::from(queue), messages, WINDOW).await?;
     let measured = stopwatch.stop(jobs);
     bare::close(&connection).await?;
     ours::leave_with(&url, BenchQueue::Plain, jobs).await?;
