@@ -135,8 +135,19 @@ impl Engine {
 
     /// Returns `false` if a batch would find no row.
     async fn check_as_leader(&self) -> bool {
-        !self.has_broker().await
-            || self.check(&self.pool, true).await.map_or(true, |outlook| outlook.longest_wait.is_some())
+        if !self.has_broker().await {
+            return true;
+        }
+        match self.check(&self.pool, true).await {
+            Ok(outlook) => outlook.longest_wait.is_some(),
+            Err(error) => {
+                // The batch reports any other error at once, but would first wait for its own timeout.
+                if Failure::of(&error) == Failure::Timeout {
+                    self.note_failure(&error);
+                }
+                true
+            }
+        }
     }
 
     fn assume(&self, role: Role) {

@@ -119,8 +119,7 @@ impl Engine {
         }
         let began = Instant::now();
         let moved = within(BATCH_TIMEOUT, self.move_batch(task, search_limit)).await;
-        *self.state.failure.lock() =
-            moved.as_ref().err().map(|error| format!("the relay cannot use the outbox table: {error}"));
+        *self.state.failure.lock() = moved.as_ref().err().map(describe_failure);
         if moved.as_ref().map_or(true, |batch| !batch.failed.is_empty()) {
             self.state.cues.survey_soon.notify_one();
         }
@@ -145,11 +144,22 @@ impl Engine {
                 stop.cancel();
             }
             Err(error) => {
-                count_error("database");
-                warn!(%error, "the relay cannot use the outbox table; retrying");
+                self.note_failure(&error);
                 stop.run_until_cancelled(sleep(self.retry_pause)).await;
             }
         }
         true
     }
+
+    /// Shows an error of the database in the log, the metrics and health.
+    pub(super) fn note_failure(&self, error: &Error) {
+        count_error("database");
+        warn!(%error, "the relay cannot use the outbox table; retrying");
+        *self.state.failure.lock() = Some(describe_failure(error));
+        self.state.cues.survey_soon.notify_one();
+    }
+}
+
+fn describe_failure(error: &Error) -> String {
+    format!("the relay cannot use the outbox table: {error}")
 }
