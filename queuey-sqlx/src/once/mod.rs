@@ -148,7 +148,7 @@ impl<DB: Database> Once<DB> {
         describe();
         Once {
             releaser: Releaser::new(pool.clone()),
-            batches: Batcher::new(&pool, ClaimStorage),
+            batches: Batcher::new(&pool, ClaimStorage::default()),
             pool,
             scope: Arc::default(),
             lease: None,

@@ -4,6 +4,7 @@
 //! these modules turn into enums. Add no further such value: new state gets a column or a table.
 
 pub(crate) mod time;
+pub(crate) mod clock;
 pub(crate) mod owner;
 pub(crate) mod key_id;
 pub(crate) mod once;

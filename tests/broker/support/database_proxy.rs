@@ -12,6 +12,7 @@ use std::{
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt, copy},
     net::{TcpListener, TcpStream, UnixStream},
+    sync::{OwnedRwLockWriteGuard, RwLock},
     task::JoinHandle,
 };
 use tokio_util::sync::CancellationToken;
@@ -34,12 +35,14 @@ struct State {
     /// The Unix socket for new connections. With `None`, they are silent.
     target: Option<String>,
     connections: Vec<Connection>,
-    counts: Arc<Counts>,
+    requests: Arc<Requests>,
 }
 
 #[derive(Debug, Default)]
-struct Counts {
-    requests: AtomicUsize,
+struct Requests {
+    /// Each request passes this lock.
+    passage: Arc<RwLock<()>>,
+    others: AtomicUsize,
     pings: AtomicUsize,
 }
 
@@ -58,7 +61,7 @@ impl DatabaseProxy {
         let state = Arc::new(Mutex::new(State {
             target: Some(server.socket()),
             connections: Vec::new(),
-            counts: Arc::default(),
+            requests: Arc::default(),
         }));
         let accepting = tokio::spawn(accept(listener, state.clone()));
         DatabaseProxy { port, state, accepting }
@@ -97,14 +100,20 @@ impl DatabaseProxy {
         state.connections.iter().filter(|it| it.is_listener()).for_each(|it| it.silence.cancel());
     }
 
+    /// Holds back all requests until the guard is dropped. They then arrive, even if their client has gone.
+    pub async fn stall(&self) -> OwnedRwLockWriteGuard<()> {
+        let passage = lock(&self.state).requests.passage.clone();
+        passage.write_owned().await
+    }
+
     /// Counts the requests so far, except for the pings of a pool. A request above 64 kB may count more than once.
     pub fn round_trips(&self) -> usize {
-        lock(&self.state).counts.requests.load(SeqCst)
+        lock(&self.state).requests.others.load(SeqCst)
     }
 
     /// Counts the pings to PostgreSQL so far.
     pub fn pings(&self) -> usize {
-        lock(&self.state).counts.pings.load(SeqCst)
+        lock(&self.state).requests.pings.load(SeqCst)
     }
 
     /// Counts the working connections that have sent `LISTEN`.
@@ -123,17 +132,17 @@ async fn accept(listener: TcpListener, state: Arc<Mutex<State>>) {
     loop {
         let (client, _) = listener.accept().await.expect("the proxy accepts a connection");
         let mut state = lock(&state);
-        let connection = Connection::start(client, state.target.clone(), state.counts.clone());
+        let connection = Connection::start(client, state.target.clone(), state.requests.clone());
         state.connections.retain(|connection| !connection.task.is_finished());
         state.connections.push(connection);
     }
 }
 
 impl Connection {
-    fn start(client: TcpStream, target: Option<String>, counts: Arc<Counts>) -> Self {
+    fn start(client: TcpStream, target: Option<String>, requests: Arc<Requests>) -> Self {
         let silence = CancellationToken::new();
         let listens = Arc::new(AtomicBool::new(false));
-        let task = tokio::spawn(serve(client, target, silence.clone(), listens.clone(), counts));
+        let task = tokio::spawn(serve(client, target, silence.clone(), listens.clone(), requests));
         Connection { silence, listens, task }
     }
 
@@ -153,14 +162,14 @@ async fn serve(
     target: Option<String>,
     silence: CancellationToken,
     listens: Arc<AtomicBool>,
-    counts: Arc<Counts>,
+    requests: Arc<Requests>,
 ) {
     let Some(target) = target else { return pending().await };
     let Ok(mut server) = UnixStream::connect(target).await else { return };
     tokio::select! {
         biased;
         () = silence.cancelled() => pending().await,
-        _ = forward(&mut client, &mut server, &listens, &counts) => {}
+        _ = forward(&mut client, &mut server, &listens, &requests) => {}
     }
 }
 
@@ -169,18 +178,19 @@ async fn forward(
     client: &mut TcpStream,
     server: &mut UnixStream,
     listens: &AtomicBool,
-    counts: &Counts,
+    requests: &Requests,
 ) -> io::Result<()> {
     const LISTEN: &[u8] = b"listen ";
     const PING: &[u8] = b"S\0\0\0\x04";
     client.set_nodelay(true)?;
     let (mut from_client, mut to_client) = client.split();
     let (mut from_server, mut to_server) = server.split();
-    let requests = async {
+    let sending = async {
         let mut bytes = Vec::with_capacity(65_536);
         while from_client.read_buf(&mut bytes).await? > 0 {
-            let count = if bytes == PING { &counts.pings } else { &counts.requests };
+            let count = if bytes == PING { &requests.pings } else { &requests.others };
             count.fetch_add(1, SeqCst);
+            drop(requests.passage.read().await);
             to_server.write_all(&bytes).await?;
             if bytes.windows(LISTEN.len()).any(|word| word.eq_ignore_ascii_case(LISTEN)) {
                 listens.store(true, SeqCst);
@@ -190,7 +200,7 @@ async fn forward(
         Ok(())
     };
     tokio::select! {
-        result = requests => result,
+        result = sending => result,
         result = copy(&mut from_server, &mut to_client) => result.map(drop),
     }
 }

@@ -13,12 +13,15 @@ use crate::{
         records::malformed,
     },
     feature::merging::Merges,
-    table::once::{
-        claim_script::{ClaimScript, SHORTCUT},
-        claims,
-        claims::{Holders, MarkDetails, OwnRow, names_of},
-        names::RowName,
-        unique_keys::{KeyChange, KeyLocks},
+    table::{
+        clock::DatabaseClock,
+        once::{
+            claim_script::{ClaimScript, SHORTCUT},
+            claims,
+            claims::{Holders, MarkDetails, OwnRow, names_of},
+            names::RowName,
+            unique_keys::{KeyChange, KeyLocks},
+        },
     },
 };
 
@@ -74,7 +77,10 @@ pub(crate) struct ClaimReply {
     pub(crate) holders: Holders,
 }
 
-pub(crate) struct ClaimStorage;
+#[derive(Default)]
+pub(crate) struct ClaimStorage {
+    clock: DatabaseClock,
+}
 
 /// The rows after the inserts of a batch.
 #[derive(Default)]
@@ -98,7 +104,7 @@ impl Storage<ClaimRequest> for ClaimStorage {
         tx: &'a mut Transaction<'_>,
         requests: &'a [ClaimRequest],
     ) -> BoxFuture<'a, Result<Vec<Written<ClaimRequest>>>> {
-        Box::pin(apply_script(tx, requests))
+        Box::pin(apply_script(tx, requests, &self.clock))
     }
 }
 
@@ -106,6 +112,7 @@ impl Storage<ClaimRequest> for ClaimStorage {
 async fn apply_script(
     tx: &mut Transaction<'_>,
     requests: &[ClaimRequest],
+    clock: &DatabaseClock,
 ) -> Result<Vec<Written<ClaimRequest>>> {
     let mut script = ClaimScript::default();
     for request in requests {
@@ -114,7 +121,7 @@ async fn apply_script(
         script.released.extend(request.claims(Action::Release));
         script.reads.extend(&request.reads);
     }
-    let found = Found { holders: script.commit(tx).await?, were_free: false };
+    let found = Found { holders: script.commit(tx, clock).await?, were_free: false };
     let reply_to = |request: &ClaimRequest| {
         let reply = found.reply_to(request, &KeyLocks::default());
         let is_take = matches!(request.claim, Some((Action::Take, _)));

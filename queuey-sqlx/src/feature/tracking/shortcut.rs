@@ -2,13 +2,11 @@
 
 use std::{collections::HashSet, time::Duration};
 
-use parking_lot::Mutex;
 use queuey_core::store::sql_millis as millis;
-use tokio::time::Instant;
 
 use crate::{
     Error, Result,
-    database::{TIMEOUT, Transaction, batcher::Written},
+    database::{Transaction, batcher::Written},
     feature::status::{
         change::Change,
         request::StatusRequest,
@@ -16,16 +14,12 @@ use crate::{
         verdict::{StartVerdict, Verdict},
     },
     table::{
+        clock::DatabaseClock,
         cursors::RunId,
         jobs::plain,
         jobs::plain::{PlainChanges, Retention},
-        time::NEVER,
     },
 };
-
-/// The database's time in the last reply, if that had any, and the moment of that reply.
-#[derive(Default)]
-pub(super) struct DatabaseClock(Mutex<Option<(i64, Instant)>>);
 
 /// Requests whose script may have committed. They count as recorded if this is dropped without a reply.
 struct InDoubt<'a>(&'a [StatusRequest]);
@@ -58,7 +52,7 @@ pub(super) async fn apply_plain(
     }
 
     let mut runs = runs?;
-    *clock.0.lock() = runs.values().next().map(|row| (row.now, Instant::now()));
+    clock.set(runs.values().next().map(|row| row.now));
     let reply_to = |request: &StatusRequest| {
         let Some(row) = runs.remove(&request.id) else { return Written::NeedsFullWrite };
         let run = RunId { row: request.id, number: row.run };
@@ -70,14 +64,6 @@ pub(super) async fn apply_plain(
         }
     };
     Ok(requests.iter().map(reply_to).collect())
-}
-
-impl DatabaseClock {
-    /// Returns the time after which a script must change nothing. A stalled server could otherwise give a lease to a job
-    /// whose worker has given up.
-    fn deadline(&self) -> i64 {
-        self.0.lock().map_or(NEVER, |(time, at)| time + millis(at.elapsed() + TIMEOUT / 2))
-    }
 }
 
 impl Drop for InDoubt<'_> {

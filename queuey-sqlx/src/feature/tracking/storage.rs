@@ -21,11 +21,11 @@ use crate::{
         tracking::{
             Statuses,
             changes::{Terms, Verdicts, apply_changes},
-            shortcut::{DatabaseClock, apply_plain},
+            shortcut::apply_plain,
             sweep::SWEEP_FAILED,
         },
     },
-    table::{cursors::RunId, jobs, key_id::KeyId},
+    table::{clock::DatabaseClock, cursors::RunId, jobs, key_id::KeyId},
 };
 
 /// Interval at which a busy tracker deletes old rows, for programs without a relay.

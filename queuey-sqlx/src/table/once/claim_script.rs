@@ -10,10 +10,14 @@ use crate::{
         bulk::{for_keys, join},
         constant,
     },
-    table::once::{
-        claims,
-        claims::{Holders, OwnRow},
-        names::RowName,
+    table::{
+        clock::DatabaseClock,
+        once::{
+            claims,
+            claims::{Holders, OwnRow},
+            keys::Holder,
+            names::RowName,
+        },
     },
 };
 
@@ -21,7 +25,7 @@ pub(crate) const SHORTCUT: Shortcut = Shortcut { since: Version::V2 };
 
 #[derive(Default)]
 pub(crate) struct ClaimScript<'a> {
-    /// The claims that are inserted unless they exist.
+    /// The claims that are inserted unless they exist, or the script is late.
     pub(crate) taken: Vec<OwnRow<'a>>,
     /// The marks that are written unless they are live.
     pub(crate) marks: Vec<OwnRow<'a>>,
@@ -31,29 +35,36 @@ pub(crate) struct ClaimScript<'a> {
 
 impl ClaimScript<'_> {
     /// Commits the changes, and returns the claims that were inserted and the rows that were read.
-    pub(crate) async fn commit(mut self, tx: &mut Transaction<'_>) -> Result<Holders> {
+    pub(crate) async fn commit(mut self, tx: &mut Transaction<'_>, clock: &DatabaseClock) -> Result<Holders> {
         let mut script = String::new();
         if !self.taken.is_empty() {
             // In this order, two batches can't wait for each other.
             self.taken.sort_by_key(|row| row.name);
-            script += &insert_claims(&self.taken);
+            script += &insert_claims(&self.taken, clock.deadline());
         }
         self.marks.sort_by_key(|row| (row.mark, row.name));
         self.marks.dedup_by_key(|row| (row.mark, row.name));
         script.extend(self.marks.chunk_by(|one, other| one.mark == other.mark).map(insert_marks));
         // A statement of its own, because it needs a snapshot from after the insert of the claims.
-        script +=
-            &for_keys(tx.dialect, "select name, COLUMNS from queuey_once where name IN_KEYS", &self.reads);
+        script += &for_keys(
+            tx.dialect,
+            "select NOW_MS, name, COLUMNS from queuey_once where name IN_KEYS",
+            &self.reads,
+        );
         script += &claims::release_script(tx.dialect, &self.released);
-        Ok(Holders::from_iter(tx.commit_with(&script).await?))
+        let rows: Vec<(i64, (RowName, Holder))> = tx.commit_with(&script).await?;
+        if !self.taken.is_empty() {
+            clock.set(rows.first().map(|(now, _)| *now));
+        }
+        Ok(rows.into_iter().map(|(_, row)| row).collect())
     }
 }
 
 /// Returns the insert of claims. Its rows read as live holders.
-fn insert_claims(rows: &[OwnRow<'_>]) -> String {
+fn insert_claims(rows: &[OwnRow<'_>], deadline: i64) -> String {
     format!(
-        "insert into queuey_once (name, token, job_id, expires_at) values ({}) \
-         on conflict do nothing returning name, job_id, token, expires_at, queues, due_at;",
+        "insert into queuey_once (name, token, job_id, expires_at) select {} where NOW_MS <= {deadline} \
+         on conflict do nothing returning NOW_MS, name, job_id, token, expires_at, queues, due_at;",
         own_values(rows)
     )
 }
