@@ -81,7 +81,6 @@ async fn a_worker_with_a_leaked_pool_leaves_its_jobs_to_the_other_until_it_has_a
     healthy.enqueue(&Plain).await.unwrap();
     healthy.enqueue(&Tracked).await.unwrap();
     until("two jobs run", || sick.stats().started == 2).await;
-    let well = start_worker(&healthy, &backend, &[Shop::Work], &barrier).await;
     let leaked = try_join_all((0..3).map(|_| pool.acquire())).await.unwrap();
     barrier.close();
     let add_jobs = async || {
@@ -97,6 +96,8 @@ async fn a_worker_with_a_leaked_pool_leaves_its_jobs_to_the_other_until_it_has_a
     })
     .await;
     assert!(health_says(&sick, "enlarge the pool"));
+    // An earlier start could take all jobs before the pool holds up any for long enough.
+    let well = start_worker(&healthy, &backend, &[Shop::Work], &barrier).await;
     until("the other worker has run all jobs", || well.stats().succeeded == 20).await;
     until("the jobs that ran during the leak have ended", || sick.stats().succeeded == 2).await;
     let returned = sick.stats().requeued;
