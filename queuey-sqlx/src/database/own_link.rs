@@ -10,6 +10,7 @@ use std::{io, mem, time::Duration};
 
 use queuey_core::BoxFuture;
 use tokio::runtime::Handle;
+use tracing::info;
 
 use crate::{
     Result,
@@ -17,7 +18,7 @@ use crate::{
         advice::explain_missing_table,
         connection::{Rows, Value},
         dialect::{Dialect, Mode},
-        driver::{Ping, Pooled},
+        driver::{Ping, Pooled, Standing},
         failure::{Failure, TIMEOUT, within},
         pool::Pool,
     },
@@ -32,8 +33,6 @@ pub(super) struct OwnLink<'a> {
     /// The statements that go ahead of the next one.
     unsent: String,
     has_committed: bool,
-    /// True until the first round trip on a connection that the pool has not pinged.
-    is_untested: bool,
     /// True if the first round trip was sent a second time.
     pub(super) has_repeated: bool,
 }
@@ -60,7 +59,6 @@ impl<'a> OwnLink<'a> {
             time_limit,
             unsent: String::new(),
             has_committed: false,
-            is_untested: pool.skips_pings(),
             has_repeated: false,
         };
         link.script(&pool.dialect().begin(mode)).await?;
@@ -118,7 +116,11 @@ impl<'a> OwnLink<'a> {
 
     /// Makes one round trip, and replaces an untested connection that turns out to be closed.
     pub(super) async fn call<T>(&mut self, values: &[Value<'_>], send: impl Sender<T>) -> Result<T> {
-        if !mem::take(&mut self.is_untested) {
+        if self
+            .connection
+            .as_mut()
+            .is_none_or(|it| it.replace_standing(Standing::Sound) != Standing::Untested)
+        {
             return self.call_once(values, &send).await;
         }
         // A silent connection would use up a long time limit.
@@ -133,6 +135,7 @@ impl<'a> OwnLink<'a> {
         if !self.replace_if_lost().await? {
             return Err(error);
         }
+        info!(%error, "a connection to the database was lost; repeating its statement on another");
         self.has_repeated = true;
         self.call_once(values, &send).await
     }
@@ -157,11 +160,12 @@ impl<'a> OwnLink<'a> {
         };
         let reply = send(&mut **pooled, values);
         let result = within(self.time_limit, async { reply.await.map_err(explain_missing_table) }).await;
-        if let Err(error) = &result
-            && matches!(Failure::of(error), Failure::Timeout | Failure::ReadOnly)
-        {
-            self.give_up();
-            self.pool.recover_from(error);
+        if let Err(error) = &result {
+            pooled.replace_standing(Standing::Doubtful);
+            if matches!(Failure::of(error), Failure::Timeout | Failure::ReadOnly) {
+                self.give_up();
+                self.pool.recover_from(error);
+            }
         }
         result
     }

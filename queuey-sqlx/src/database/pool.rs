@@ -138,11 +138,6 @@ impl Pool {
         self.supply.connections.dialect()
     }
 
-    /// Returns `true` if the first statement on a connection may find it closed.
-    pub(super) fn skips_pings(&self) -> bool {
-        self.supply.connections.skips_pings()
-    }
-
     pub(super) fn is_large(&self) -> bool {
         self.locks_rows() && self.supply.connections.max_connections() >= MIN_CONNECTIONS_OF_LARGE_POOL
     }

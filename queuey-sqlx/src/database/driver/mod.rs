@@ -1,6 +1,6 @@
 //! The adapter for sqlx. It keeps the database's type and sqlx's many trait bounds out of all other signatures.
 
-use std::{future::pending, ptr, sync::Arc, time::Duration};
+use std::{cell::Cell, future::pending, mem, ptr, sync::Arc, time::Duration};
 
 use queuey_core::BoxFuture;
 use sqlx::{ConnectOptions, pool::PoolConnection};
@@ -34,8 +34,9 @@ pub use tls_address::with_demanded_tls;
 const PING_TIMEOUT: Duration = Duration::from_secs(5);
 
 tokio::task_local! {
-    /// Is set while this crate takes or releases a connection that it tests by itself. The hooks of [`open_pool`] then send no ping.
-    static OWN_USE: ();
+    /// Is set while this crate takes or releases a connection that it tests by itself. A hook of [`open_pool`] then sends no ping,
+    /// and notes that here.
+    static SKIPPED_PING: Cell<bool>;
 }
 
 /// The test of an idle connection when it is taken.
@@ -45,6 +46,16 @@ pub(super) enum Ping {
     AsUsual,
     /// A pool of [`open_pool`] leaves the test to the first statement.
     IfRequired,
+}
+
+/// The knowledge of a connection's health.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Standing {
+    /// The connection was idle, and has not been pinged since.
+    Untested,
+    Sound,
+    /// The last statement has failed.
+    Doubtful,
 }
 
 /// A supported database: sqlx's `Postgres`, `Sqlite` or `MySql`. This trait is sealed.
@@ -109,9 +120,6 @@ pub(super) trait AnyPool: Send + Sync {
 
     fn acquire_timeout(&self) -> Duration;
 
-    /// Returns `true` if the pool may hand out a connection that its server has closed.
-    fn skips_pings(&self) -> bool;
-
     /// Takes a connection, which holds `guard` until it is back in the pool.
     fn acquire(&self, ping: Ping, guard: Option<Arc<()>>) -> BoxFuture<'_, sqlx::Result<Box<dyn Pooled>>>;
 
@@ -132,6 +140,9 @@ pub(super) trait Pooled: Send {
     fn connection(&mut self) -> &mut dyn Connection;
 
     fn fetch_script(&mut self, sql: String) -> BoxFuture<'_, Result<Box<dyn Rows>>>;
+
+    /// Records what is known of the connection, and returns what was known before.
+    fn replace_standing(&mut self, standing: Standing) -> Standing;
 
     fn answers_ping(&mut self) -> BoxFuture<'_, bool>;
 
@@ -190,25 +201,26 @@ impl<DB: Database> AnyPool for sqlx::Pool<DB> {
         self.options().get_acquire_timeout()
     }
 
-    fn skips_pings(&self) -> bool {
-        DB::QUEUEY_DIALECT != Dialect::Sqlite && !self.options().get_test_before_acquire()
-    }
-
     fn acquire(&self, ping: Ping, guard: Option<Arc<()>>) -> BoxFuture<'_, sqlx::Result<Box<dyn Pooled>>> {
         Box::pin(async move {
             let acquiring = sqlx::Pool::acquire(self);
-            let connection = match ping {
-                Ping::AsUsual => acquiring.await?,
-                Ping::IfRequired => OWN_USE.scope((), acquiring).await?,
+            if ping == Ping::AsUsual {
+                return Ok(Acquired::boxed(acquiring.await?, Standing::Sound, guard));
+            }
+            let noting = async {
+                let connection = acquiring.await?;
+                let standing =
+                    if SKIPPED_PING.with(Cell::get) { Standing::Untested } else { Standing::Sound };
+                Ok(Acquired::boxed(connection, standing, guard))
             };
-            Ok(Acquired::boxed(connection, guard))
+            SKIPPED_PING.scope(Cell::new(false), noting).await
         })
     }
 
     fn take_idle(&self, limit: u32) -> Vec<Box<dyn Pooled>> {
         (0..limit)
             .map_while(|_| self.try_acquire())
-            .map(|connection| Acquired::boxed(connection, None))
+            .map(|connection| Acquired::boxed(connection, Standing::Untested, None))
             .collect()
     }
 
@@ -240,13 +252,14 @@ impl<DB: Database> AnyPool for sqlx::Pool<DB> {
 
 struct Acquired<DB: Database> {
     connection: PoolConnection<DB>,
+    standing: Standing,
     is_closing: bool,
     guard: Option<Arc<()>>,
 }
 
 impl<DB: Database> Acquired<DB> {
-    fn boxed(connection: PoolConnection<DB>, guard: Option<Arc<()>>) -> Box<dyn Pooled> {
-        Box::new(Acquired { connection, is_closing: false, guard })
+    fn boxed(connection: PoolConnection<DB>, standing: Standing, guard: Option<Arc<()>>) -> Box<dyn Pooled> {
+        Box::new(Acquired { connection, standing, is_closing: false, guard })
     }
 }
 
@@ -257,6 +270,10 @@ impl<DB: Database> Pooled for Acquired<DB> {
 
     fn fetch_script(&mut self, sql: String) -> BoxFuture<'_, Result<Box<dyn Rows>>> {
         DB::fetch_script(&mut self.connection, sql)
+    }
+
+    fn replace_standing(&mut self, standing: Standing) -> Standing {
+        mem::replace(&mut self.standing, standing)
     }
 
     fn answers_ping(&mut self) -> BoxFuture<'_, bool> {
@@ -279,8 +296,14 @@ impl<DB: Database> Drop for Acquired<DB> {
             // The ping of sqlx has no time limit, so a silent connection would keep its place in the pool.
             let returning = timeout(PING_TIMEOUT, self.connection.return_to_pool());
             let guard = self.guard.take();
+            let is_sound = self.standing == Standing::Sound;
             runtime.spawn(async move {
-                let _ = OWN_USE.scope((), returning).await;
+                // The hook closes a dead connection without the warning that sqlx would log.
+                let _ = if is_sound {
+                    SKIPPED_PING.scope(Cell::new(false), returning).await
+                } else {
+                    returning.await
+                };
                 drop(guard);
             });
         }

@@ -6,7 +6,7 @@ use queuey_core::store::watch_early_signals;
 use sqlx::{Connection, pool::PoolOptions};
 use tokio::time::timeout;
 
-use super::{Database, OWN_USE, PING_TIMEOUT, tls_address::with_demanded_tls};
+use super::{Database, PING_TIMEOUT, SKIPPED_PING, tls_address::with_demanded_tls};
 use crate::{
     Error, Result,
     database::{
@@ -65,11 +65,11 @@ async fn open_server<DB: Database>(url: &str, size: u32) -> Result<sqlx::Pool<DB
     let options = options
         .test_before_acquire(false)
         .before_acquire(|connection, _| {
-            Box::pin(async { Ok(is_own_use() || connection.ping().await.is_ok()) })
+            Box::pin(async { Ok(skips_ping() || connection.ping().await.is_ok()) })
         })
         .after_release(|connection, _| {
             Box::pin(async {
-                Ok(is_own_use() || matches!(timeout(PING_TIMEOUT, connection.ping()).await, Ok(Ok(()))))
+                Ok(skips_ping() || matches!(timeout(PING_TIMEOUT, connection.ping()).await, Ok(Ok(()))))
             })
         });
     match options.connect(url).await {
@@ -82,8 +82,9 @@ async fn open_server<DB: Database>(url: &str, size: u32) -> Result<sqlx::Pool<DB
     }
 }
 
-fn is_own_use() -> bool {
-    OWN_USE.try_with(|()| ()).is_ok()
+/// Returns `true` if this crate uses the connection, and tells it of the missing ping.
+fn skips_ping() -> bool {
+    SKIPPED_PING.try_with(|skipped| skipped.set(true)).is_ok()
 }
 
 fn advise(error: sqlx::Error) -> Error {

@@ -73,6 +73,7 @@ async fn neither_a_job_nor_the_application_fails_on_idle_connections_that_were_c
     worker.until_ended(2).await;
     assert_eq!((worker.stats().succeeded, worker.stats().requeued), (2, 0));
     assert_eq!(log.lines_with(&["WARN"]), 0, "{}", log.text());
+    assert!(log.lines_with(&["repeating its statement"]) > 0, "{}", log.text());
 }
 
 #[tokio::test]
