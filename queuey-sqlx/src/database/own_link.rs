@@ -4,7 +4,8 @@
 //! has no parameters, and the last scripts travel with `commit`.
 //!
 //! If the pool has not pinged the connection, the first round trip tests it, and is repeated if the connection was closed. That round
-//! trip may have committed, so a script with its `commit` must be safe to repeat.
+//! trip may have committed, so a script with its `commit` must be safe to repeat. A check or a scan is also repeated after half its time limit,
+//! because all new jobs wait while the relay is on a silent connection.
 
 use std::{io, mem, time::Duration};
 
@@ -114,30 +115,32 @@ impl<'a> OwnLink<'a> {
         self.call(&[], |pooled, _| pooled.connection().script(sql.clone())).await
     }
 
-    /// Makes one round trip, and replaces an untested connection that turns out to be closed.
+    /// Makes one round trip, and replaces an untested connection that turns out to be lost.
     pub(super) async fn call<T>(&mut self, values: &[Value<'_>], send: impl Sender<T>) -> Result<T> {
-        if self
-            .connection
-            .as_mut()
-            .is_none_or(|it| it.replace_standing(Standing::Sound) != Standing::Untested)
-        {
-            return self.call_once(values, &send).await;
+        let standing = self.connection.as_mut().map(|pooled| pooled.replace_standing(Standing::Sound));
+        if standing != Some(Standing::Untested) {
+            return self.call_once(self.time_limit, values, &send).await;
         }
         // A silent connection would use up a long time limit.
         if self.time_limit > TIMEOUT {
             self.replace_if_lost().await?;
-            return self.call_once(values, &send).await;
+            return self.call_once(self.time_limit, values, &send).await;
         }
-        let error = match self.call_once(values, &send).await {
+        // A write waits for its whole limit, because its commit may only be slow.
+        let is_impatient = matches!(self.mode, Mode::Check | Mode::Scan);
+        let limit = if is_impatient { self.time_limit / 2 } else { self.time_limit };
+        let error = match self.call_once(limit, values, &send).await {
             Ok(reply) => return Ok(reply),
             Err(error) => error,
         };
-        if !self.replace_if_lost().await? {
+        if is_impatient && self.connection.is_none() && Failure::of(&error) == Failure::Timeout {
+            self.connection = Some(Box::pin(self.pool.acquire_within(limit, Ping::AsUsual)).await?);
+        } else if !self.replace_if_lost().await? {
             return Err(error);
         }
         info!(%error, "a connection to the database was lost; repeating its statement on another");
         self.has_repeated = true;
-        self.call_once(values, &send).await
+        self.call_once(self.time_limit, values, &send).await
     }
 
     /// Returns `true` if the connection has failed a ping, and another has taken its place.
@@ -151,15 +154,20 @@ impl<'a> OwnLink<'a> {
         Ok(true)
     }
 
-    /// Makes one round trip within the time limit.
-    async fn call_once<T>(&mut self, values: &[Value<'_>], send: &impl Sender<T>) -> Result<T> {
+    /// Makes one round trip within `limit`.
+    async fn call_once<T>(
+        &mut self,
+        limit: Duration,
+        values: &[Value<'_>],
+        send: &impl Sender<T>,
+    ) -> Result<T> {
         let Some(pooled) = &mut self.connection else {
             return Err(
                 sqlx::Error::Io(io::Error::other("the connection has not replied, and is closed")).into()
             );
         };
         let reply = send(&mut **pooled, values);
-        let result = within(self.time_limit, async { reply.await.map_err(explain_missing_table) }).await;
+        let result = within(limit, async { reply.await.map_err(explain_missing_table) }).await;
         if let Err(error) = &result {
             pooled.replace_standing(Standing::Doubtful);
             if matches!(Failure::of(error), Failure::Timeout | Failure::ReadOnly) {

@@ -42,16 +42,19 @@ async fn polls_let_a_pool_shrink_as_far_as_its_settings_allow() {
 }
 
 #[tokio::test]
-async fn neither_a_job_nor_the_application_fails_on_idle_connections_that_were_closed() {
+async fn neither_a_job_nor_the_application_fails_on_idle_connections_that_were_lost() {
     let database = Store::<DB>::shared().await;
     let proxy = DatabaseProxy::start(database.server.as_ref().unwrap()).await;
     let pool = Application::<DB>::open_pool_with_size(&proxy.url(&database.url), 4).await.unwrap();
     let backend = memory().await;
     let store = Application::without_relay(pool.clone(), backend.clone()).await.unwrap();
     let relay = Relay::new(pool.clone(), backend);
-    let cut = async || {
+    let fill = async || {
         try_join_all((0..4).map(|_| pool.acquire())).await.unwrap();
         until("the pool is idle", || pool.num_idle() == 4).await;
+    };
+    let cut = async || {
+        fill().await;
         proxy.cut();
     };
 
@@ -74,6 +77,11 @@ async fn neither_a_job_nor_the_application_fails_on_idle_connections_that_were_c
     assert_eq!((worker.stats().succeeded, worker.stats().requeued), (2, 0));
     assert_eq!(log.lines_with(&["WARN"]), 0, "{}", log.text());
     assert!(log.lines_with(&["repeating its statement"]) > 0, "{}", log.text());
+
+    worker.stop().await;
+    fill().await;
+    proxy.silence_open();
+    assert!(!relay.put_back(0).await.unwrap());
 }
 
 #[tokio::test]
