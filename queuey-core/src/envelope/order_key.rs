@@ -18,7 +18,7 @@ struct OrderKey {
 }
 
 impl Envelope {
-    /// Returns the job's [key](Job::order_key), or `None` if the job has no key.
+    /// Returns the job's [key](crate::Job::order_key), or `None` if the job has no key.
     pub fn order_key(&self) -> Option<String> {
         Some(self.read_order_key()?.key)
     }
