@@ -1,13 +1,16 @@
 //! Lists the schedules of queues, and counts their missed runs.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use futures_util::{StreamExt, stream};
 use queuey_core::{
+    Error,
     backend::now_ms,
+    operate::Level,
     recurring::{Firing, Listing},
 };
 use queuey_syntax::auxiliary::Auxiliary;
+use tokio::time::sleep;
 
 use super::{
     Survey,
@@ -22,6 +25,9 @@ pub const MAX_MISSED: u64 = 1_000;
 const MISSED_AFTER_MS: u64 = 5_000;
 
 const MAX_LISTINGS: usize = 2;
+
+/// Time in which a quorum queue stops counting the consumer of a listing. It must write the departure to its disk first.
+const DEPARTURE_TIME: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub struct Schedules {
@@ -97,13 +103,23 @@ impl Sources<'_> {
                 return Ok(listing);
             }
             // A frozen leader hides the records, and so does another tool's listing for a moment.
-            let level =
-                self.level(&Auxiliary::Schedules.name(queue)).await.map_err(|error| error.to_string())?;
+            let level = self.level_after_listing(queue).await.map_err(|error| error.to_string())?;
             if level.is_none_or(|level| level.consumers == 0 && (level.ready == 0 || tries == MAX_LISTINGS)) {
                 return Ok(listing);
             }
         }
         Err("their leader doesn't answer, and may be frozen".to_owned())
+    }
+
+    /// Reads the level of a queue's schedule queue, without the consumer of the listing that has just ended.
+    async fn level_after_listing(&self, queue: &str) -> Result<Option<Level>, Error> {
+        let name = Auxiliary::Schedules.name(queue);
+        let level = self.level(&name).await?;
+        if level.is_none_or(|level| level.consumers == 0) {
+            return Ok(level);
+        }
+        sleep(DEPARTURE_TIME).await;
+        self.level(&name).await
     }
 }
 

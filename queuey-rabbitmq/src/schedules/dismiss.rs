@@ -26,22 +26,24 @@ pub(crate) async fn dismiss(connection: &ConnectionHandle, queue: &str, record: 
     let failed =
         |error| failure(format!("cannot dismiss the schedule of queue `{queue}`: {}", describe(&error)));
     let channel = connection.ready().await?.confirm_channel().await.map_err(failed)?;
-    if channel.declare_passive(schedules.clone()).await.map_err(failed)?.consumer_count() > 0 {
+    // The number of consumers can't tell whether there is a leader: it includes a listing that has just ended.
+    if !remove_records(&channel, schedules, &record.schedule).await.map_err(failed)? {
         channel.publish(&request, false).await.map_err(failed)?;
-    } else {
-        remove_records(&channel, schedules, &record.schedule).await.map_err(failed)?;
     }
     channel.close().await;
     Ok(())
 }
 
-/// Acknowledges the schedule's records, and the messages that only a leader could have used.
-async fn remove_records(channel: &Channel, schedules: ShortString, schedule: &str) -> lapin::Result<()> {
+/// Acknowledges the schedule's records, and the messages that only a leader could have used. Returns `false` if no message
+/// has arrived, as while a leader holds them.
+async fn remove_records(channel: &Channel, schedules: ShortString, schedule: &str) -> lapin::Result<bool> {
     let options = BasicConsumeOptions::default();
     let left = channel.basic_consume(schedules.clone(), "".into(), options, FieldTable::default()).await?;
     let mut left = channel.keep_until_close(left);
+    let mut has_received = false;
     while let Ok(Some(message)) = timeout(IDLE_TIMEOUT, left.next()).await {
         let message = message?;
+        has_received = true;
         let is_obsolete = match notice::read(&message.properties, &message.data) {
             Notice::Fired(firing) => firing.schedule == schedule,
             Notice::Barrier(_) | Notice::Question { .. } => true,
@@ -53,5 +55,6 @@ async fn remove_records(channel: &Channel, schedules: ShortString, schedule: &st
         }
     }
     // The reply shows that the broker has handled the acks.
-    channel.declare_passive(schedules).await.map(drop)
+    channel.declare_passive(schedules).await?;
+    Ok(has_received)
 }

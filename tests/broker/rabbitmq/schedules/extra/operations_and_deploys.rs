@@ -6,8 +6,13 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use queuey::{prelude::*, topology};
+use queuey::{
+    backend::{Listing, Operate},
+    prelude::*,
+    topology,
+};
 use queuey_broker_tests::{Admin, Node, Running, eventually, queue_set, shared_broker, until};
+use queuey_ops::survey::{Session, Sources};
 
 use crate::schedules::worker_processes::{Scene, for_each_kind};
 
@@ -71,7 +76,7 @@ async fn a_deleted_queue_gets_its_scheduled_runs_once_it_is_recreated() {
 }
 
 #[tokio::test]
-async fn schedules_are_listed_with_and_without_a_worker() {
+async fn schedules_are_listed_with_and_without_a_worker_and_then_dismissed() {
     let url = shared_broker();
     let backend = RabbitMqBackend::connect(&url).await.unwrap();
     for_each_kind(async |kind| {
@@ -91,6 +96,11 @@ async fn schedules_are_listed_with_and_without_a_worker() {
             let left = left().await.schedules;
             assert!(left.len() == 1 && left[0].tick >= tick.tick, "{left:?}");
         }
+        // The broker may still count the consumer of the listing before each of these steps.
+        backend.dismiss_schedule(&scene.queue, tick).await.unwrap();
+        let session = Session::of_command("test");
+        let sources = Sources { backend: &backend, management: None, known: &[], session: &session };
+        assert_eq!(sources.list_schedules(&scene.queue).await, Ok(Listing::default()));
         scene.end().await;
     })
     .await;
