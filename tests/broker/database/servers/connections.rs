@@ -82,6 +82,23 @@ async fn neither_a_job_nor_the_application_fails_on_idle_connections_that_were_l
     fill().await;
     proxy.silence_open();
     assert!(!relay.put_back(0).await.unwrap());
+
+    // A database that is only slow gets the statement twice.
+    proxy.cut();
+    store.enqueue(&Order(2)).await.unwrap();
+    fill().await;
+    let requests = || proxy.round_trips() + proxy.pings();
+    let (stall, before) = (proxy.stall().await, requests());
+    let resuming = async {
+        until("the relay has tried another connection", || requests() > before + 1).await;
+        drop(stall);
+    };
+    let mut published = tokio::join!(relay.run_once(), resuming).0.unwrap();
+    // The abandoned scan may lock the row for a moment.
+    while published == 0 {
+        published = relay.run_once().await.unwrap();
+    }
+    assert_eq!((published, relay.run_once().await.unwrap()), (1, 0));
 }
 
 #[tokio::test]
