@@ -35,9 +35,10 @@ impl WaitingJobs {
     pub(super) fn add(&mut self, since_ms: u64, pause: Duration, now: Instant, coin: bool) -> Duration {
         let booked = MAX_DELAY.min(self.booked_until.saturating_duration_since(now) + RETURN_GAP);
         self.booked_until = now + booked;
-        let seconds = booked.max(pause.min(MAX_USUAL_DELAY)).as_secs() >> u32::from(coin);
-        // Each delay may need a delay queue, so it is a power of two.
-        let delay = Duration::from_secs(1 << seconds.max(1).ilog2());
+        let usual = pause.min(MAX_USUAL_DELAY);
+        let longest = usual.max(booked);
+        // The jobs of a burst should not all return together.
+        let delay = round_down(if coin { longest / 2 } else { longest });
         if self.oldest_since_ms(now).is_none_or(|oldest_ms| since_ms <= oldest_ms) {
             self.oldest = Some(Oldest { since_ms, returns_at: now + delay });
         }
@@ -47,4 +48,10 @@ impl WaitingJobs {
     pub(super) fn oldest_since_ms(&self, now: Instant) -> Option<u64> {
         self.oldest.filter(|oldest| now < oldest.returns_at).map(|oldest| oldest.since_ms)
     }
+}
+
+/// Rounds down to a power of two of seconds, and to at least one second, because each delay may need its own delay queue.
+fn round_down(delay: Duration) -> Duration {
+    let exponent = delay.as_secs().max(1).ilog2();
+    Duration::from_secs(1 << exponent)
 }
