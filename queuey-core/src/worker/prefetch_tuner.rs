@@ -19,7 +19,7 @@ use crate::{
         },
         delivery::Pending,
         prefetch::{
-            spare_priorities::SparePriorities,
+            unused_priorities::UnusedPriorities,
             window::{Action, Controller, Sample, may_leave},
         },
         receive::{Consumers, Received},
@@ -58,7 +58,7 @@ struct TunedQueue {
     /// Number of started or dropped jobs up to the previous step.
     started: u64,
     is_probing: bool,
-    spare_priorities: SparePriorities,
+    unused_priorities: UnusedPriorities,
 }
 
 /// Reason to call [`Tuner::apply`].
@@ -75,11 +75,12 @@ impl Tuner {
     pub(crate) fn new(shared: &Arc<WorkerShared>, backend: &Arc<dyn Backend>) -> Option<Self> {
         let queues = shared.settings.queues.iter().enumerate().filter_map(|(index, queue)| {
             let controller = Controller::new(queue.auto?, queue.config.prefetch);
-            let mut spare_priorities = SparePriorities::up_to(backend.highest_strict_priority(&queue.config));
+            let mut unused_priorities =
+                UnusedPriorities::up_to(backend.highest_strict_priority(&queue.config));
             for handler in shared.settings.registry.iter().filter(|handler| handler.queue == queue.name) {
-                spare_priorities.remove((handler.priorities)(queue.name).of_job);
+                unused_priorities.remove((handler.priorities)(queue.name).of_job);
             }
-            Some((index, TunedQueue { controller, started: 0, is_probing: false, spare_priorities }))
+            Some((index, TunedQueue { controller, started: 0, is_probing: false, unused_priorities }))
         });
         let queues = BTreeMap::from_iter(queues);
         if queues.is_empty() {
@@ -122,7 +123,7 @@ impl Tuner {
                 if let Some(action) = action
                     && !is_held_back(&self.shared, executor, queue)
                 {
-                    return_jobs(executor, queue, action, &tuned.spare_priorities);
+                    return_jobs(executor, queue, action, &tuned.unused_priorities);
                 }
             }
         }
@@ -133,7 +134,7 @@ impl Tuner {
     pub(crate) fn on_arrivals(&mut self, batch: &[Received], consumers: &mut Consumers, executor: &Executor) {
         for Received { queue, message, .. } in batch {
             let (Some(tuned), Some(Ok(delivery))) = (self.queues.get_mut(queue), message) else { continue };
-            tuned.spare_priorities.remove(delivery.envelope().priority);
+            tuned.unused_priorities.remove(delivery.envelope().priority);
             if tuned.controller.on_arrival(delivery.envelope().estimated_size())
                 && !consumers.is_resizing(*queue)
                 && !is_held_back(&self.shared, executor, *queue)
@@ -217,7 +218,8 @@ impl Tuner {
             let job = entry.item.job.delivery.envelope();
             sample.waiting += 1;
             sample.waiting_bytes += job.estimated_size();
-            let keeps_place = self.queues[&entry.arrival.queue].spare_priorities.has_next_after(job.priority);
+            let keeps_place =
+                self.queues[&entry.arrival.queue].unused_priorities.has_next_after(job.priority);
             sample.free_to_leave += usize::from(may_leave(keeps_place, waited));
             sample.longest_wait = sample.longest_wait.max(waited);
         }
@@ -272,10 +274,10 @@ fn returnable(executor: &Executor, now: Instant) -> impl Iterator<Item = (&Entry
 }
 
 /// Republishes the jobs that `action` selects, so that the broker counts no redelivery.
-fn return_jobs(executor: &mut Executor, queue: usize, action: Action, spare: &SparePriorities) {
+fn return_jobs(executor: &mut Executor, queue: usize, action: Action, unused: &UnusedPriorities) {
     let is_eligible = |entry: &Entry<Pending>, waited: Duration| match action {
         Action::ReturnSurplus { .. } => {
-            may_leave(spare.has_next_after(entry.item.job.delivery.envelope().priority), waited)
+            may_leave(unused.has_next_after(entry.item.job.delivery.envelope().priority), waited)
         }
         Action::Offer { waited: patience } => waited >= patience,
         Action::Resize(_) => false,
@@ -289,5 +291,5 @@ fn return_jobs(executor: &mut Executor, queue: usize, action: Action, spare: &Sp
     }
     let is_selected = |entry: &Entry<Pending>| sequences.binary_search(&entry.sequence).is_ok();
     let taken = executor.starter.scheduler.backlog.take_from(queue, is_selected);
-    executor.requeue_tasks.return_surplus(taken, |job| spare.has_next_after(job.priority));
+    executor.requeue_tasks.return_surplus(taken, |job| unused.has_next_after(job.priority));
 }

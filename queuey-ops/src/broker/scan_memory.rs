@@ -15,7 +15,7 @@ const OVERHEAD_BYTES: u64 = 4_096;
 
 /// The assumptions that replace missing figures. They allow 10,000 jobs.
 const ASSUMED_BODY_BYTES: u64 = 10_000;
-const ASSUMED_SPARE_BYTES: u64 = need(10_000, ASSUMED_BODY_BYTES);
+const ASSUMED_FREE_BYTES: u64 = need(10_000, ASSUMED_BODY_BYTES);
 
 /// Need that any broker can meet, even during an alarm.
 const NEGLIGIBLE_BYTES: u64 = 4 << 20;
@@ -32,11 +32,11 @@ struct Figures {
     /// Average size of the queue's messages.
     body_bytes: Option<u64>,
     /// Memory that the fullest node has left before its alarm.
-    spare_bytes: Option<u64>,
+    free_bytes: Option<u64>,
 }
 
 /// Fails if the scan of a delay queue with so many messages may take more memory than a node has left.
-pub(crate) async fn ensure_spare_memory(api: Option<&Management>, queue: &str, messages: u64) -> Result<()> {
+pub(crate) async fn ensure_free_memory(api: Option<&Management>, queue: &str, messages: u64) -> Result<()> {
     let Some(api) = api else { return Figures::default().allow(messages) };
     // The statistics may lack new messages, or still have the memory of the last scan.
     let deadline = Instant::now() + Management::LATE;
@@ -55,29 +55,29 @@ pub async fn max_unacknowledged(api: Option<&Management>, messages: u64) -> Opti
     if messages <= MIN_UNACKNOWLEDGED {
         return None;
     }
-    let limit = (spare_bytes(api?).await? / OVERHEAD_BYTES).max(MIN_UNACKNOWLEDGED);
+    let limit = (free_bytes(api?).await? / OVERHEAD_BYTES).max(MIN_UNACKNOWLEDGED);
     (limit < messages).then_some(limit)
 }
 
-async fn spare_bytes(api: &Management) -> Option<u64> {
-    let spare = |node: &Node| Some(node.mem_limit.as_u64()?.saturating_sub(node.mem_used.as_u64()?));
-    timeout(NODES_TIMEOUT, api.nodes()).await.ok()?.ok()?.iter().filter_map(spare).min()
+async fn free_bytes(api: &Management) -> Option<u64> {
+    let free = |node: &Node| Some(node.mem_limit.as_u64()?.saturating_sub(node.mem_used.as_u64()?));
+    timeout(NODES_TIMEOUT, api.nodes()).await.ok()?.ok()?.iter().filter_map(free).min()
 }
 
 impl Figures {
     async fn read(api: &Management, queue: &str, messages: u64) -> Self {
-        let (size, spare_bytes) = tokio::join!(api.size(queue), spare_bytes(api));
+        let (size, free_bytes) = tokio::join!(api.size(queue), free_bytes(api));
         let (counted, bytes) = size.unwrap_or_default();
-        Figures { body_bytes: (counted > messages / 2).then(|| bytes / counted), spare_bytes }
+        Figures { body_bytes: (counted > messages / 2).then(|| bytes / counted), free_bytes }
     }
 
     fn allow(&self, messages: u64) -> Result<()> {
         let needed = need(messages, self.body_bytes.unwrap_or(ASSUMED_BODY_BYTES));
-        if needed <= self.spare_bytes.unwrap_or(ASSUMED_SPARE_BYTES).max(NEGLIGIBLE_BYTES) {
+        if needed <= self.free_bytes.unwrap_or(ASSUMED_FREE_BYTES).max(NEGLIGIBLE_BYTES) {
             return Ok(());
         }
-        let rest = match self.spare_bytes {
-            Some(spare) => format!("{} MiB are left before it blocks all publishers; give it more memory", spare >> 20),
+        let rest = match self.free_bytes {
+            Some(free) => format!("{} MiB are left before it blocks all publishers; give it more memory", free >> 20),
             None => "could make it block all publishers; use the management API with the tag `monitoring`, which shows the free memory".to_owned(),
         };
         Err(Error::backend(format!(
@@ -97,7 +97,7 @@ mod tests {
 
     #[test]
     fn known_figures_replace_the_assumptions() {
-        for (messages, body_bytes, spare_mebibytes, is_allowed) in [
+        for (messages, body_bytes, free_mebibytes, is_allowed) in [
             (10_000, None, None, true),
             (10_001, None, None, false),
             (30_000, Some(300), None, true),
@@ -106,11 +106,11 @@ mod tests {
             (100_000, Some(300), Some(360), false),
             (100, Some(300), Some(0), true),
         ] {
-            let figures = Figures { body_bytes, spare_bytes: spare_mebibytes.map(|spare: u64| spare << 20) };
+            let figures = Figures { body_bytes, free_bytes: free_mebibytes.map(|free: u64| free << 20) };
             assert_eq!(
                 figures.allow(messages).is_ok(),
                 is_allowed,
-                "{messages} {body_bytes:?} {spare_mebibytes:?}"
+                "{messages} {body_bytes:?} {free_mebibytes:?}"
             );
         }
     }

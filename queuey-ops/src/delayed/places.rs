@@ -14,7 +14,7 @@ use crate::{
     Fleet, Management, ManagementError, OperationProgress, QueueSeen, QueueWorkers,
     broker::{
         failover::Host, level_policy, management::Policy, policy_scope::PolicyScope,
-        scan_memory::ensure_spare_memory, shards::listed_or_recorded, stuck_levels::find_stuck_levels,
+        scan_memory::ensure_free_memory, shards::listed_or_recorded, stuck_levels::find_stuck_levels,
     },
     delayed_in_place, is_quorum,
     topology::delay_queues_of,
@@ -134,7 +134,7 @@ impl<'a> Places<'a> {
             let ready = reading.ready();
             if !self.reads_any_size
                 && self.backend.broker_name().is_some()
-                && let Err(error) = ensure_spare_memory(self.management, name, ready).await
+                && let Err(error) = ensure_free_memory(self.management, name, ready).await
             {
                 reading.end().await;
                 return Err(error);

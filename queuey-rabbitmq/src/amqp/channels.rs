@@ -55,7 +55,7 @@ pub(crate) struct Channels {
     /// Channels to close before the connection.
     open: Mutex<Vec<Arc<OpenChannel>>>,
     /// Channels that the next declares reuse.
-    spare: Mutex<Vec<Channel>>,
+    idle: Mutex<Vec<Channel>>,
 }
 
 /// A shared channel. It is closed when the last clone is dropped, or before its connection closes.
@@ -80,7 +80,7 @@ struct OpenChannel {
 
 impl Channels {
     pub(crate) fn new(connection: Connection, check: ChannelCheck) -> Self {
-        Channels { connection, check, opened: Notify::new(), open: Mutex::default(), spare: Mutex::default() }
+        Channels { connection, check, opened: Notify::new(), open: Mutex::default(), idle: Mutex::default() }
     }
 
     /// Returns the backend's knowledge of the limit on the channels of its user or its node.
@@ -88,25 +88,25 @@ impl Channels {
         &self.check.limit
     }
 
-    /// Takes a spare channel for the declares of one queue. `None` if there is none.
-    pub(crate) fn take_spare(&self) -> Option<Channel> {
-        self.spare.lock().pop()
+    /// Takes an idle channel for the declares of one queue. `None` if there is none.
+    pub(crate) fn take_idle(&self) -> Option<Channel> {
+        self.idle.lock().pop()
     }
 
     /// Keeps an open channel for the declares of the next queue. All its declares must have completed,
     /// because the reply to an abandoned declare may close the channel.
-    pub(crate) fn keep_spare(&self, channel: Option<Channel>) {
+    pub(crate) fn keep_idle(&self, channel: Option<Channel>) {
         if let Some(channel) = channel
             && channel.status().connected()
         {
-            self.spare.lock().push(channel);
+            self.idle.lock().push(channel);
         }
     }
 
-    /// Closes the spare channels.
-    pub(crate) fn close_spare(&self) {
-        let spare = std::mem::take(&mut *self.spare.lock());
-        drop(spare);
+    /// Closes the idle channels.
+    pub(crate) fn close_idle(&self) {
+        let idle = std::mem::take(&mut *self.idle.lock());
+        drop(idle);
     }
 
     /// Returns how many declares may run at the same time, each on a channel of its own: at most `limit`, and

@@ -109,11 +109,11 @@ impl IntakeTransport for RabbitMqBackend {
     fn declare_exchange<'a>(&'a self, name: &'a str, kind: ExchangeKind) -> BoxFuture<'a, Result<()>> {
         Box::pin(self.with_publish_timeout(async move {
             let live = self.0.services.connection.ready().await?;
-            let mut channel = live.channels.take_spare();
+            let mut channel = live.channels.take_idle();
             declare_exchange(&mut channel, &live.channels, &self.0.context.topology, name, kind)
                 .await
                 .map_err(to_error)?;
-            live.channels.keep_spare(channel);
+            live.channels.keep_idle(channel);
             Ok(())
         }))
     }

@@ -104,7 +104,7 @@ impl Shared {
             Some(refusal) => refusal.declare_error(name.as_str()),
             None => failure(format!("cannot declare queue `{name}`: {}", describe(error))),
         };
-        let channel = live.reuse_channel(live.channels.take_spare()).await.map_err(|error| failed(&error))?;
+        let channel = live.reuse_channel(live.channels.take_idle()).await.map_err(|error| failed(&error))?;
         // The guard precedes the declare, because the caller may give up before the reply.
         let mut guard = ExclusiveQueue {
             name: name.clone(),
@@ -203,9 +203,9 @@ impl Drop for ExclusiveQueue {
         let release = Release { name: name.clone(), locks: self.locks.clone(), local: Some(local) };
         self.runtime.spawn(async move {
             let deleting = async {
-                let channel = live.reuse_channel(own.or_else(|| live.channels.take_spare())).await?;
+                let channel = live.reuse_channel(own.or_else(|| live.channels.take_idle())).await?;
                 channel.queue_delete(name.clone(), QueueDeleteOptions::default()).await?;
-                live.channels.keep_spare(Some(channel));
+                live.channels.keep_idle(Some(channel));
                 Ok(())
             };
             if let Some(Err(error)) = live.lost.run_until_cancelled(deleting).await

@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// Maximum number of idle channels kept for reuse.
-const MAX_SPARE_CHANNELS: usize = 4;
+const MAX_IDLE_CHANNELS: usize = 4;
 
 /// Number of uses after which a channel is closed. Until then, lapin remembers every queue declared on it.
 const MAX_DECLARES_PER_CHANNEL: u32 = 1_000;
@@ -47,12 +47,12 @@ pub(super) struct Declarer {
     pub(super) connection: ConnectionHandle,
     blocked_settlements: BlockedSettlements,
     timeout: Duration,
-    spare: Mutex<Vec<SpareChannel>>,
+    idle: Mutex<Vec<IdleChannel>>,
     name_locks: Mutex<HashMap<ShortString, Weak<tokio::sync::Mutex<()>>>>,
 }
 
 /// An idle channel in the pool.
-struct SpareChannel {
+struct IdleChannel {
     channel: Channel,
     live: Weak<LiveConnection>,
     /// Number of declares that have used the channel.
@@ -69,7 +69,7 @@ impl Declarer {
             connection,
             blocked_settlements,
             timeout,
-            spare: Mutex::default(),
+            idle: Mutex::default(),
             name_locks: Mutex::default(),
         }
     }
@@ -103,8 +103,8 @@ impl Declarer {
         declare: impl AsyncFnOnce(&Channel, &Arc<LiveConnection>) -> T,
     ) -> Result<lapin::Result<T>> {
         let live = self.connection.ready().await?;
-        let (channel, declares) = match self.take_spare(&live) {
-            Some(spare) => (spare.channel, spare.declares + 1),
+        let (channel, declares) = match self.take_idle(&live) {
+            Some(idle) => (idle.channel, idle.declares + 1),
             None => match live.channel().await {
                 Ok(channel) => (channel, 1),
                 Err(error) => return Ok(Err(error)),
@@ -118,20 +118,20 @@ impl Declarer {
             () = live.lost.cancelled() => None,
         };
         let Some(answer) = answer else { return Ok(Err(not_connected())) };
-        let mut spare = self.spare.lock();
+        let mut idle = self.idle.lock();
         if channel.status().connected()
-            && spare.len() < MAX_SPARE_CHANNELS
+            && idle.len() < MAX_IDLE_CHANNELS
             && declares < MAX_DECLARES_PER_CHANNEL
         {
-            spare.push(SpareChannel { channel, live: Arc::downgrade(&live), declares });
+            idle.push(IdleChannel { channel, live: Arc::downgrade(&live), declares });
         }
         Ok(Ok(answer))
     }
 
-    fn take_spare(&self, live: &Arc<LiveConnection>) -> Option<SpareChannel> {
-        let mut spare = self.spare.lock();
-        spare.retain(|spare| spare.live.as_ptr() == Arc::as_ptr(live) && spare.channel.status().connected());
-        spare.pop()
+    fn take_idle(&self, live: &Arc<LiveConnection>) -> Option<IdleChannel> {
+        let mut idle = self.idle.lock();
+        idle.retain(|idle| idle.live.as_ptr() == Arc::as_ptr(live) && idle.channel.status().connected());
+        idle.pop()
     }
 
     /// Awaits `declaring`. After `SLOW_DECLARE_THRESHOLD`, lists `queue` as blocked until it resolves.

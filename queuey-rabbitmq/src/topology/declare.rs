@@ -39,7 +39,7 @@ impl Topology {
         channels: &Channels,
         config: &QueueConfig,
     ) -> Result<Vec<String>, DeclareError> {
-        let mut channel = channels.take_spare();
+        let mut channel = channels.take_idle();
         let mut missing = Vec::new();
         if self.options.topology != TopologyMode::Assume {
             skip_unavailable(config, check_named(&mut channel, channels, config).await)?;
@@ -54,7 +54,7 @@ impl Topology {
         if is_asked && self.declared_config(&config.name).is_some() {
             self.bind_to_levels(&mut channel, channels, config).await?;
         }
-        channels.keep_spare(channel);
+        channels.keep_idle(channel);
         Ok(missing)
     }
 
@@ -185,18 +185,18 @@ impl Topology {
         }
         let kind = self.declared_config(queue).map_or(QueueKind::Classic, |config| config.kind);
         let spec = dead_queue_spec(queue, kind, &self.options).map_err(local_refusal)?;
-        self.declare_on_spare_channel(channels, &spec).await
+        self.declare_on_idle_channel(channels, &spec).await
     }
 
     /// Declares or verifies one queue, depending on the topology mode. Reuses an idle channel if possible.
-    async fn declare_on_spare_channel(
+    async fn declare_on_idle_channel(
         &self,
         channels: &Channels,
         spec: &QueueSpec,
     ) -> Result<(), DeclareError> {
-        let mut channel = channels.take_spare();
+        let mut channel = channels.take_idle();
         let declared = self.declare_one(&mut channel, channels, spec).await;
-        channels.keep_spare(channel);
+        channels.keep_idle(channel);
         declared
     }
 
@@ -209,7 +209,7 @@ impl Topology {
         if self.options.topology == TopologyMode::Assume {
             return Ok(());
         }
-        self.declare_on_spare_channel(channels, &schedule_queue_spec(config).map_err(local_refusal)?).await
+        self.declare_on_idle_channel(channels, &schedule_queue_spec(config).map_err(local_refusal)?).await
     }
 
     /// Declares a stream in `TopologyMode::Declare`. Checks that it exists in the other modes.
@@ -236,12 +236,12 @@ impl Topology {
         }
         let wanted = self.queues_to_redeclare();
         let redeclared = async |config: &QueueConfig| {
-            let mut channel = channels.take_spare();
+            let mut channel = channels.take_idle();
             let declared = match self.redeclare_queue(&mut channel, channels, config).await {
                 Ok(()) => self.bind_to_levels(&mut channel, channels, config).await,
                 failed => failed,
             };
-            channels.keep_spare(channel);
+            channels.keep_idle(channel);
             match declared {
                 Ok(()) => self.resume(&config.name),
                 Err(DeclareError::Lost(error)) => return Err(error),
@@ -253,7 +253,7 @@ impl Topology {
         // Await all declares even if one breaks the connection, so that it is recorded and skipped next time.
         let concurrency = channels.declare_concurrency(MAX_CONCURRENT_DECLARES);
         let redeclared: Vec<_> = stream::iter(declaring).buffer_unordered(concurrency).collect().await;
-        channels.close_spare();
+        channels.close_idle();
         redeclared.into_iter().collect()
     }
 }

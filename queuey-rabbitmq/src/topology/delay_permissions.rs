@@ -28,7 +28,7 @@ impl Topology {
         channels: &Channels,
         config: &QueueConfig,
     ) -> Result<(), DeclareError> {
-        let mut channel = channels.take_spare();
+        let mut channel = channels.take_idle();
         let mut tried = Ok(());
         if has_levels(config, &self.options) {
             let opened = ensure_channel(&mut channel, channels).await?;
@@ -41,7 +41,7 @@ impl Topology {
             let mut levels = Levels::default();
             if levels.verify(opened, &config.name, LevelRoute::LONGEST, config.shards.is_some()).await.is_ok()
             {
-                channels.keep_spare(channel);
+                channels.keep_idle(channel);
                 return Ok(());
             }
         }
@@ -58,7 +58,7 @@ impl Topology {
             // If both are refused, the refusal of the levels names the permission that is missing.
             tried = if is_forbidden { held.or(tried) } else { held };
         }
-        channels.keep_spare(channel);
+        channels.keep_idle(channel);
         match tried {
             Err(DeclareError::Refused { error: Error::AccessRefused { what }, lasts, missing }) => {
                 let error = Error::AccessRefused { what: self.permission_hint(config, &what) };

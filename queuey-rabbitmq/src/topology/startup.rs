@@ -168,7 +168,7 @@ impl StartupDeclare<'_> {
         // Await all declares, so that the order of the queues decides which error is returned.
         let concurrency = live.channels.declare_concurrency(MAX_CONCURRENT_DECLARES);
         let mut declared: Vec<_> = stream::iter(declaring).buffer_unordered(concurrency).collect().await;
-        live.channels.close_spare();
+        live.channels.close_idle();
         // Prefer a refusal to a lost connection, which the refused declare may have caused.
         let is_lost = |declared: &Result<T, _>| matches!(declared, Err(DeclareError::Lost(_)));
         declared.sort_unstable_by_key(|(at, declared)| (is_lost(declared), *at));

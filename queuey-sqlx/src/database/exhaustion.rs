@@ -41,7 +41,7 @@ impl StorePool for Pool {
 
     fn until_available(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            let _guard = self.mark_as_held();
+            let _guard = self.mark_as_occupied();
             until_connected(self).await;
         })
     }

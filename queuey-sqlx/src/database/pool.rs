@@ -87,12 +87,12 @@ impl Pool {
     }
 
     /// Records that the application holds all connections, until the guard is dropped.
-    pub(super) fn mark_as_held(&self) -> Arc<()> {
-        self.supply.held.clone()
+    pub(super) fn mark_as_occupied(&self) -> Arc<()> {
+        self.supply.occupied.clone()
     }
 
-    pub(super) fn is_held(&self) -> bool {
-        Arc::strong_count(&self.supply.held) > 1
+    pub(super) fn is_occupied(&self) -> bool {
+        Arc::strong_count(&self.supply.occupied) > 1
     }
 
     /// Returns `false` for a database that is locked as a whole.
@@ -161,11 +161,11 @@ impl Pool {
     }
 
     /// Returns a handle that opens a connection outside the pool for each transaction, unless the pool is closed.
-    pub(super) fn spare(&self) -> Self {
+    pub(super) fn outside(&self) -> Self {
         if self.is_closed() {
             return self.clone();
         }
-        Pool { supply: self.supply.spare(), reuse: Reuse::Close, ..self.clone() }
+        Pool { supply: self.supply.outside(), reuse: Reuse::Close, ..self.clone() }
     }
 
     /// Waits for a connection. A caller that `is_patient` keeps its turn at an exhausted pool for as long as the pool allows.

@@ -52,7 +52,7 @@ pub(super) async fn build_concurrently(pool: &Pool) -> Result<()> {
         return Ok(());
     }
     // A connection of the pool would keep the settings if this call is dropped.
-    let mut pooled = pool.spare().acquire_within(Duration::MAX, Ping::AsUsual).await?;
+    let mut pooled = pool.outside().acquire_within(Duration::MAX, Ping::AsUsual).await?;
     let built = run_without_time_limits(&mut *pooled, statements).await;
     pooled.close();
     built

@@ -51,8 +51,8 @@ pub(super) struct Supply {
     demand: Mutex<Demand>,
     /// Reference count of the connections in upkeep. Each holds a clone until it is back in the pool.
     upkeep: Arc<()>,
-    /// Reference count of the workers that have found all connections held by the application.
-    pub(super) held: Arc<()>,
+    /// Reference count of the workers that have found all connections occupied by the application.
+    pub(super) occupied: Arc<()>,
 }
 
 impl Supply {
@@ -70,8 +70,8 @@ impl Supply {
     }
 
     /// Returns the supply of a further pool with one connection.
-    pub(super) fn spare(&self) -> Arc<Self> {
-        Self::new(self.connections.spare(), self.watcher.clone())
+    pub(super) fn outside(&self) -> Arc<Self> {
+        Self::new(self.connections.outside(), self.watcher.clone())
     }
 
     fn new(connections: Arc<dyn AnyPool>, watcher: Arc<Watcher>) -> Arc<Self> {
@@ -81,7 +81,7 @@ impl Supply {
             closed_at: Mutex::default(),
             demand: Mutex::default(),
             upkeep: Arc::default(),
-            held: Arc::default(),
+            occupied: Arc::default(),
         })
     }
 

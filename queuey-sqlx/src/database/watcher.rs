@@ -1,4 +1,4 @@
-//! Tests the server of a pool on one connection outside it. That tells an outage from a limit, and both from a held pool.
+//! Tests the server of a pool on one connection outside it. That tells an outage from a limit, and both from an occupied pool.
 
 use std::{
     sync::{

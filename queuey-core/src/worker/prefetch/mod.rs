@@ -23,7 +23,7 @@ use crate::{
 };
 
 pub(crate) mod window;
-pub(crate) mod spare_priorities;
+pub(crate) mod unused_priorities;
 
 /// Maximum number of unsettled deliveries of a queue, as a multiple of its prefetch.
 const MAX_UNSETTLED_FACTOR: usize = 4;

@@ -197,7 +197,7 @@ impl<R: Request> Batcher<R> {
     /// Fails at once during an outage, and probes the database then. A job that waited for the next timeout would keep
     /// its slot from the jobs that need no database. Also fails while the application holds the pool.
     pub(crate) fn check_outage(self: &Arc<Self>) -> Result<(), String> {
-        if self.pool.is_held() {
+        if self.pool.is_occupied() {
             return Err("the application holds all connections of the pool".to_owned());
         }
         let outage = self.outage.lock().clone().filter(|(at, _)| at.elapsed() < OUTAGE_TIME);

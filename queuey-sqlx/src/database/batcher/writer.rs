@@ -187,9 +187,9 @@ impl<R: Request> Writer<R> {
     fn pool(&self, batcher: &Batcher<R>) -> Pool {
         match self.route {
             // A job that can't record its end would keep its shard and its keys from the other workers.
-            Route::Regular if batcher.pool.is_held() => batcher.pool.spare(),
+            Route::Regular if batcher.pool.is_occupied() => batcher.pool.outside(),
             Route::Regular => batcher.pool.clone(),
-            Route::Rescue => batcher.pool.spare(),
+            Route::Rescue => batcher.pool.outside(),
         }
     }
 

@@ -130,7 +130,7 @@ pub(super) trait AnyPool: Send + Sync {
     fn connect_once(&self) -> BoxFuture<'static, Result<()>>;
 
     /// Returns a further pool of one connection, with the same hooks.
-    fn spare(&self) -> Arc<dyn AnyPool>;
+    fn outside(&self) -> Arc<dyn AnyPool>;
 
     fn listen<'a>(&'a self, commits: Commits<'a>) -> BoxFuture<'a, Result<()>>;
 }
@@ -234,7 +234,7 @@ impl<DB: Database> AnyPool for sqlx::Pool<DB> {
         })
     }
 
-    fn spare(&self) -> Arc<dyn AnyPool> {
+    fn outside(&self) -> Arc<dyn AnyPool> {
         let options = self
             .options()
             .clone()

@@ -2,13 +2,13 @@
 //!
 //! A returned job keeps its place through the next higher priority. It would get ahead of urgent jobs if they used that one.
 
-/// The spare priorities of one queue, as far as one worker knows.
-pub(crate) struct SparePriorities([bool; 256]);
+/// The unused priorities of one queue, as far as one worker knows.
+pub(crate) struct UnusedPriorities([bool; 256]);
 
-impl SparePriorities {
+impl UnusedPriorities {
     /// Creates the set of all priorities up to `highest`.
     pub(crate) fn up_to(highest: u8) -> Self {
-        SparePriorities(std::array::from_fn(|priority| priority <= usize::from(highest)))
+        UnusedPriorities(std::array::from_fn(|priority| priority <= usize::from(highest)))
     }
 
     /// Notes that a job or a job type has this priority.
@@ -27,12 +27,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_next_priority_is_spare_if_it_exists_and_is_unused() {
-        let mut spare = SparePriorities::up_to(5);
-        spare.remove(0);
-        spare.remove(3);
-        assert_eq!([0, 2, 3, 4, 5].map(|own| spare.has_next_after(own)), [true, false, true, true, false]);
-        assert!(!SparePriorities::up_to(0).has_next_after(0));
-        assert!(!SparePriorities::up_to(u8::MAX).has_next_after(u8::MAX));
+    fn the_next_priority_must_exist_and_be_unused() {
+        let mut unused = UnusedPriorities::up_to(5);
+        unused.remove(0);
+        unused.remove(3);
+        assert_eq!([0, 2, 3, 4, 5].map(|own| unused.has_next_after(own)), [true, false, true, true, false]);
+        assert!(!UnusedPriorities::up_to(0).has_next_after(0));
+        assert!(!UnusedPriorities::up_to(u8::MAX).has_next_after(u8::MAX));
     }
 }
