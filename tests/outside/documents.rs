@@ -249,8 +249,11 @@ mod from_c9ca557 {}
 #[doc = include_str!("../../docs/upgrading/from-ee69f2d.md")]
 mod from_ee69f2d {}
 
-#[doc = include_str!("../../docs/upgrading/from-8b7a314.md")]
-mod from_8b7a314 {}
+#[doc = include_str!("../../docs/upgrading/v0.1.0.md")]
+mod v0_1_0 {}
+
+#[doc = include_str!("../../docs/upgrading/v0.1.1.md")]
+mod v0_1_1 {}
 
 #[doc = include_str!("../../docs/operating/late-and-failing-jobs.md")]
 mod late_and_failing_jobs {}

@@ -92,7 +92,10 @@ fn no_link_of_the_documents_is_broken() {
 
 #[test]
 fn the_index_leads_to_every_page() {
-    let led = read(&root().join("docs/README.md")).links;
+    let mut led = read(&root().join("docs/README.md")).links;
+    // The builds of 0.1.0 have an index of their own.
+    let builds = read(&root().join("docs/upgrading/v0.1.0.md")).links;
+    led.extend(builds.iter().map(|link| format!("upgrading/{link}")));
     let pages = documents().into_iter().map(|page| page.strip_prefix(root()).unwrap().display().to_string());
     let pages = pages
         .filter_map(|page| page.strip_prefix("docs/").map(str::to_owned))
