@@ -59,7 +59,8 @@ fn documents() -> Vec<PathBuf> {
     let parts = fs::read_dir(root().join("docs")).unwrap().map(|part| part.unwrap().path());
     let top_level = fs::read_dir(root()).unwrap().map(|entry| entry.unwrap().path());
     let crates = top_level.filter(|folder| folder.join("ARCHITECTURE.md").exists());
-    let others = ["", "docs", "bench", "examples/service"].map(|folder| root().join(folder));
+    let others = ["", "docs", "bench", "examples/service", "tests", "tests/simulation"]
+        .map(|folder| root().join(folder));
     let folders = parts.filter(|part| part.is_dir()).chain(crates).chain(others);
     let files = folders.flat_map(|folder| fs::read_dir(folder).unwrap()).map(|file| file.unwrap().path());
     files.filter(|file| file.extension().is_some_and(|extension| extension == "md")).collect()

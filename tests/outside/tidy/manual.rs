@@ -74,7 +74,7 @@ fn every_test_that_a_document_names_exists() {
     let folders = crates().into_iter().chain(["examples", "tests"].map(str::to_owned));
     let files = folders.flat_map(|folder| rust_files(&root().join(folder)));
     let code: String = files.map(|path| fs::read_to_string(path).unwrap()).collect();
-    let text = read("ARCHITECTURE.md") + &read("tests/README.md");
+    let text = read("ARCHITECTURE.md") + &read("tests/GUARANTEES.md");
     let words = text.split(|c: char| !c.is_alphanumeric() && c != '_');
     // Only the names of tests are whole sentences.
     let missing: Vec<_> =
