@@ -9,7 +9,7 @@ use std::time::Duration;
 /// up no attempt. After each pause, one job tries, and its failure doubles the pause. Any success closes the breaker.
 ///
 /// Each worker has its own breaker for each queue of the type. If the job has a `breaker_by` or a `rate_by`, each key has one,
-/// which opens at once.
+/// which opens at once. A worker guards up to 10,000 failing keys of a type, and forgets a breaker after 15 minutes without a job.
 ///
 /// [`build()`](crate::WorkerBuilder::build) refuses a breaker for a batch, for an ordered job, and for a job that shares its
 /// concurrency group with another type.

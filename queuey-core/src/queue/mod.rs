@@ -34,7 +34,32 @@ pub use validate::{QueueSuffixes, validate_queues};
 
 /// A fixed set of queues, usually an enum with `#[derive(Queues)]`.
 ///
-/// In a manual implementation, `name()` must equal `config().name` and be unique within the set.
+/// In a manual implementation, `name()` must equal `config().name` and be unique within the set. This one reads its
+/// queue from a file:
+///
+/// ```
+/// # extern crate queuey_core as queuey;
+/// use std::sync::LazyLock;
+/// use queuey::{QueueConfig, QueueSet};
+///
+/// static MAILS: LazyLock<QueueConfig> = LazyLock::new(|| {
+///     let file = r#"{"name": "shop.mails", "defaults": "production", "retry": {"max_attempts": 5}}"#;
+///     serde_json::from_str(file).expect("a valid queue")
+/// });
+///
+/// #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+/// enum Shop { Mails }
+///
+/// impl QueueSet for Shop {
+///     const REQUIRES_JOB_NAMES: bool = true; // as the production defaults of the macro do
+///     const QUEUE_PREFIX: &'static str = "shop"; // keeps the set's limits apart in a shared database
+///
+///     fn all() -> &'static [Self] { &[Shop::Mails] }
+///     fn name(&self) -> &'static str { &MAILS.name }
+///     fn config(&self) -> QueueConfig { MAILS.clone() }
+///     fn from_name(name: &str) -> Option<Self> { (name == MAILS.name).then_some(Shop::Mails) }
+/// }
+/// ```
 #[diagnostic::on_unimplemented(
     message = "`{Self}` is not a queue set",
     label = "expected an enum of queues",

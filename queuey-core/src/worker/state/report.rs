@@ -9,8 +9,8 @@ use uuid::Uuid;
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[non_exhaustive]
 pub struct RunReport {
-    /// Number of jobs that finished running and settling during the shutdown. This includes jobs whose
-    /// delivery was lost, although they will run again: see [`Counts::settle_failures`](crate::Counts).
+    /// Number of runs that ended during the shutdown, with any outcome. A job that has failed or was requeued counts too,
+    /// although it will run again, and so does one whose delivery was lost. [`Counts`](crate::Counts) has the outcomes.
     pub finished: u64,
     /// Number of deliveries that were requeued without running.
     pub returned: u64,
