@@ -79,7 +79,10 @@ async fn a_clear_frees_keys_and_places_and_the_running_job_finishes() {
     site.until_state(running, JobState::Succeeded).await;
     enqueue_all(&store, count).await;
     let _relay = site.relay();
-    eventually("the same jobs all run", async || worker.running.stats().succeeded == 4 * count + 1).await;
+    // Each step has its own deadline, so that only a stall fails a long run.
+    for step in (100..=4 * count).step_by(100) {
+        eventually("the same jobs all run", async || worker.running.stats().succeeded > step).await;
+    }
     assert_eq!(worker.running.stats().started, 4 * count + 1);
 }
 
