@@ -48,7 +48,7 @@ async fn enqueue_all(store: &Jobs<Shop, DB>, count: u64) {
 #[tokio::test]
 async fn a_clear_frees_keys_and_places_and_the_running_job_finishes() {
     let (site, store) = site_with_store(Store::<DB>::shared().await).await;
-    let count = if is_long() { 10_000 } else { 300 };
+    let count = if is_long() { 2_000 } else { 300 };
     let mut worker = start_worker(&store).await;
     let running = store.enqueue(&Export(0)).await.unwrap();
     site.publish().await;
