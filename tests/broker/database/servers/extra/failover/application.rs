@@ -64,6 +64,8 @@ pub(crate) struct Application {
     worker: Running,
     runs: Runs,
     next_order: Cell<u64>,
+    /// Is locked during the transaction of each order.
+    ordering: tokio::sync::Mutex<()>,
     committed: RefCell<Vec<u64>>,
     commits_in_a_row: Cell<u32>,
     last_error: RefCell<Option<String>>,
@@ -88,6 +90,7 @@ impl Application {
             worker,
             runs,
             next_order: Cell::new(1),
+            ordering: tokio::sync::Mutex::default(),
             committed: RefCell::new(vec![0]),
             commits_in_a_row: Cell::default(),
             last_error: RefCell::default(),
@@ -128,6 +131,13 @@ impl Application {
         self.check_ledger().await;
     }
 
+    /// Causes a fault while the application has no open transaction. A silent one would keep its row locks, and at a page
+    /// split InnoDB extends those to a gap, which blocks the keys of other orders.
+    pub(crate) async fn between_orders(&self, fault: impl FnOnce(&DatabaseProxy)) {
+        let _ordering = self.ordering.lock().await;
+        fault(&self.proxy);
+    }
+
     /// Waits until as many enqueues in a row have worked as the pool has connections.
     pub(crate) async fn until_enqueues_work(&self) {
         self.commits_in_a_row.set(0);
@@ -166,6 +176,7 @@ impl Application {
     }
 
     async fn try_next_order(&self) {
+        let _ordering = self.ordering.lock().await;
         let order = self.next_order.replace(self.next_order.get() + 1);
         let error = match timeout(ENQUEUE_TIMEOUT, self.enqueue(order)).await {
             Ok(Ok(())) => {

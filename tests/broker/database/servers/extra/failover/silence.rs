@@ -1,5 +1,7 @@
 //! Connections that stop replying without a reset, while the server keeps their sessions.
 
+use queuey_broker_tests::DatabaseProxy;
+
 use super::application::Application;
 use crate::{DB, test_database::Store};
 
@@ -11,7 +13,7 @@ pub(crate) async fn check_silent_batch() {
         app.until_enqueues_work().await;
         app.batch.close();
         app.batch.reached().await;
-        app.proxy.silence_open();
+        app.between_orders(DatabaseProxy::silence_open).await;
         assert!(has_locked_rows(&app.database).await);
         app.batch.open();
         app.until_recovered().await;
@@ -37,7 +39,7 @@ async fn health_names_a_silent_database_and_jobs_continue_after_it() {
     let app = Application::start(Store::<DB>::shared().await).await;
     app.under_load(async {
         app.until_enqueues_work().await;
-        app.proxy.silence_all();
+        app.between_orders(DatabaseProxy::silence_all).await;
         app.until_health_names(NO_REPLY).await;
         app.proxy.redirect(app.primary());
         app.until_recovered().await;
