@@ -141,8 +141,8 @@ async fn kill_each_node(cluster: &Cluster) {
     worker.stop().await;
 }
 
-/// Prints for each companion whether it confirms a publish from a new connection, and the state of its replicas. With a
-/// confirm, a channel has missed a change of leader. Without one, the queue has no majority.
+/// Prints for each companion whether it confirms a publish from a new connection, and its replicas and consumers. Without a
+/// confirm, the queue has no majority. With one, a channel has missed a change of leader, or the consumer keeps failing.
 async fn diagnose(node: &Node) {
     let companions =
         [format!("{}.rate-permits", Set::Work.name()), format!("{}.cron", Set::Scheduled.name())];
@@ -152,6 +152,11 @@ async fn diagnose(node: &Node) {
         let is_confirmed = matches!(tokio::time::timeout(10 * SECOND, publish).await, Ok(Ok(())));
         let status = format!(r#"rabbit_quorum_queue:status(<<"/">>, <<"{queue}">>)."#);
         println!("{queue}: confirmed: {is_confirmed}; replicas: {}", node.ctl(&["eval", &status]).await);
+        let consumers = format!(
+            r#"{{ok, Queue}} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<"{queue}">>)),
+            [{{node(element(1, It)), It}} || It <- rabbit_amqqueue:consumers(Queue)]."#
+        );
+        println!("{queue}: consumers: {}", node.ctl(&["eval", &consumers]).await);
     }
 }
 
