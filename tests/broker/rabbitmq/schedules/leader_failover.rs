@@ -27,21 +27,24 @@ async fn worker_crashes_neither_skip_nor_duplicate_scheduled_runs() {
         // A new schedule starts only after a leader has lived for two seconds.
         scene.until_fired(1).await;
         let (runs, mut next_kill) = (if is_long() { 300 } else { 100 }, 1);
-        let (first_run, mut ready) = (Instant::now(), 0);
+        let (first_run, mut last_run, mut ready) = (Instant::now(), Instant::now(), 0);
         while ready < runs {
-            // Workers catch up on at most 100 missed runs, so none dies while a busy machine is far behind.
+            // No worker dies while a busy machine is far behind, because the catch-up limit would excuse a lost run.
             let is_behind = first_run.elapsed() > Duration::from_millis(200) * (ready + 30);
             let points = ["never", "leading", "firing", "fired"];
             killed += fill(&scene, &mut keepers, if is_behind { &points[..1] } else { &points });
             tokio::time::sleep(Duration::from_millis(20)).await;
-            ready = scene.admin.ready(&scene.queue).await;
+            let now_ready = scene.admin.ready(&scene.queue).await;
+            if now_ready > ready {
+                (ready, last_run) = (now_ready, Instant::now());
+            }
             if let Some(leader) =
                 keepers.iter().find(|keeper| keeper.leads()).filter(|_| ready >= next_kill && !is_behind)
             {
                 leader.signal("-9");
                 next_kill = ready + fastrand::u32(1..10);
             }
-            assert!(start.elapsed() < Duration::from_secs(300), "it has stopped");
+            assert!(last_run.elapsed() < Duration::from_secs(120), "it has stopped");
         }
         drop(keepers);
         let fired = scene.end().await;
@@ -54,7 +57,7 @@ async fn worker_crashes_neither_skip_nor_duplicate_scheduled_runs() {
 #[tokio::test]
 async fn a_broker_crash_skips_no_scheduled_run_and_duplicates_at_most_one() {
     let node = Node::start().await;
-    // The catch-up limit of 100 runs must cover a restart, which may take minutes on a busy machine.
+    // The catch-up limit of 100 runs should cover a restart, which may take minutes on a busy machine.
     let scenes = KINDS.map(|kind| Scene::new(node.url(), "broker", kind, 3_000));
     let keepers = scenes.each_ref().map(|scene| [(); 3].map(|()| scene.start("never")));
     let until_fired = async |ticks| {
@@ -79,7 +82,7 @@ async fn a_broker_crash_skips_no_scheduled_run_and_duplicates_at_most_one() {
 async fn a_frozen_leader_is_replaced_and_enqueues_nothing_when_it_wakes() {
     let url = shared_broker();
     for_each_kind(async |kind| {
-        // The catch-up limit of 100 runs must cover the heartbeat timeout, up to ten seconds on a busy
+        // The catch-up limit of 100 runs should cover the heartbeat timeout, up to ten seconds on a busy
         // broker.
         let scene = Scene::new(&url, "frozen", kind, 500);
         let mut keepers = vec![];

@@ -22,6 +22,13 @@ pub(crate) async fn for_each_kind(test: impl AsyncFn(&'static str)) {
     join_all(KINDS.map(|kind| test(kind))).await;
 }
 
+/// Returns true if a run was created so late that it was the oldest of the 100 runs that `Missed::All` catches up
+/// on. The leader may then have dropped earlier runs, as it does on a machine that is slower than the schedule.
+/// All times are in milliseconds.
+pub(crate) fn is_at_catch_up_limit(due: u64, created: u64, every: u64) -> bool {
+    created >= due + 99 * every
+}
+
 /// A worker process that can become the schedule leader. Killed on drop.
 pub(crate) struct Keeper {
     child: Child,
@@ -54,7 +61,7 @@ pub(crate) struct Scene {
     pub(crate) url: String,
     pub(crate) queue: String,
     kind: &'static str,
-    /// Interval of the schedule in milliseconds. Workers catch up on at most 100 missed runs.
+    /// Interval of the schedule in milliseconds.
     every: u64,
     pub(crate) admin: Admin,
 }
@@ -63,6 +70,7 @@ pub(crate) struct Scene {
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Fired {
     pub(crate) ticks: usize,
+    /// Excludes the runs that were dropped at the [limit](is_at_catch_up_limit) of the catch-up.
     pub(crate) missing: usize,
     pub(crate) doubles: usize,
 }
@@ -73,7 +81,7 @@ impl Scene {
         Scene { url: url.to_owned(), queue, kind, every, admin: Admin::new(url) }
     }
 
-    /// Starts a worker process that aborts at `point`; see `programs/keeper.rs`.
+    /// Starts a worker process that aborts at `point`; see `programs/schedule_worker.rs`.
     pub(crate) fn start(&self, point: &str) -> Keeper {
         let every = self.every.to_string();
         let mut program = Command::new(env!("CARGO_BIN_EXE_schedule-worker"));
@@ -101,23 +109,20 @@ impl Scene {
             self.admin.queue(&self.queue).await.is_some_and(|queue| queue.consumers == 0)
         })
         .await;
-        let mut fired = BTreeMap::<u64, usize>::new();
-        for message in self.admin.take_all(&self.queue).await {
-            let job = Envelope::from_bytes(&message.body).unwrap();
-            *fired.entry(job.due_at_ms.unwrap()).or_default() += 1;
-        }
+        let messages = self.admin.take_all(&self.queue).await;
         self.admin.delete_all(&self.queue, &[]).await;
         self.admin.delete(&topology::schedule_queue_name(&self.queue)).await;
-        let (first, last) = (*fired.keys().next().unwrap(), *fired.keys().last().unwrap());
-        let all = (first / self.every..=last / self.every).map(|number| number * self.every);
-        let missing: Vec<u64> = all.filter(|tick| !fired.contains_key(tick)).collect();
-        if !missing.is_empty() {
-            println!("fired {:?}, missing {missing:?}", fired.keys().collect::<Vec<_>>());
+        let jobs = messages.iter().map(|message| Envelope::from_bytes(&message.body).unwrap());
+        let created: BTreeMap<u64, u64> =
+            jobs.map(|job| (job.due_at_ms.unwrap(), job.enqueued_at_ms)).collect();
+        let mut missing = 0;
+        for (previous, (&due, &created)) in created.keys().zip(created.iter().skip(1)) {
+            let skipped = (due - previous) / self.every - 1;
+            if skipped > 0 && !is_at_catch_up_limit(due, created, self.every) {
+                println!("{skipped} missing before the run of {due}, which was created at {created}");
+                missing += skipped as usize;
+            }
         }
-        Fired {
-            ticks: fired.len(),
-            missing: missing.len(),
-            doubles: fired.values().map(|count| count - 1).sum(),
-        }
+        Fired { ticks: created.len(), missing, doubles: messages.len() - created.len() }
     }
 }

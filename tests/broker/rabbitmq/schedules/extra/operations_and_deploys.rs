@@ -1,7 +1,6 @@
 //! Tests of schedules during operator actions and deploys.
 
 use std::{
-    collections::BTreeMap,
     sync::Mutex,
     time::{Duration, UNIX_EPOCH},
 };
@@ -14,7 +13,7 @@ use queuey::{
 use queuey_broker_tests::{Admin, Node, Running, eventually, queue_set, shared_broker, until};
 use queuey_ops::survey::{Session, Sources};
 
-use crate::schedules::worker_processes::{Scene, for_each_kind};
+use crate::schedules::worker_processes::{Scene, for_each_kind, is_at_catch_up_limit};
 
 #[tokio::test]
 async fn a_full_queue_gets_every_scheduled_run_once_it_has_room() {
@@ -108,32 +107,42 @@ async fn schedules_are_listed_with_and_without_a_worker_and_then_dismissed() {
 
 queue_set!(Deploy { Work });
 
-#[derive(Serialize, Deserialize, Job)]
+#[derive(Clone, Serialize, Deserialize, Job)]
 #[job(queue = Deploy::Work, name = "deployed")]
 struct Deployed {
     schedule: String,
     due: u64,
+    created: u64,
 }
 
 /// Intervals of the deployed schedules in milliseconds.
 const FAST: u64 = 300;
 const SLOW: u64 = 900;
 
-/// The due times of the jobs that have run, by schedule.
+/// The jobs that have run.
 #[derive(Clone, Default)]
-struct Runs(Arc<Mutex<BTreeMap<String, Vec<u64>>>>);
+struct Runs(Arc<Mutex<Vec<Deployed>>>);
 
 impl Runs {
-    fn of(&self, schedule: &str) -> Vec<u64> {
-        let mut runs = self.0.lock().unwrap().get(schedule).cloned().unwrap_or_default();
-        runs.sort_unstable();
+    /// Returns the runs of `schedule`, ordered by their due time.
+    fn of(&self, schedule: &str) -> Vec<Deployed> {
+        let mut runs = self.0.lock().unwrap().clone();
+        runs.retain(|run| run.schedule == schedule);
+        runs.sort_unstable_by_key(|run| run.due);
         runs
+    }
+
+    /// Returns the times between the runs of `schedule` up to `end`, except where the catch-up limit applied.
+    fn gaps(&self, schedule: &str, end: u64) -> Vec<u64> {
+        let runs = self.of(schedule);
+        let counts = |run: &Deployed| run.due <= end && !is_at_catch_up_limit(run.due, run.created, FAST);
+        runs.windows(2).filter(|two| counts(&two[1])).map(|two| two[1].due - two[0].due).collect()
     }
 
     /// Waits until each of `schedules` has had `count` runs that were due after this call.
     async fn until_more(&self, schedules: &[&str], count: usize) {
         let now = now_ms();
-        let has_run = |name: &&str| self.of(name).iter().filter(|due| **due > now).count() >= count;
+        let has_run = |name: &&str| self.of(name).iter().filter(|run| run.due > now).count() >= count;
         until("the schedules fire", || schedules.iter().all(has_run)).await;
     }
 }
@@ -145,14 +154,17 @@ fn now_ms() -> u64 {
 async fn worker(url: &str, runs: &Runs, schedules: [(&'static str, u64); 3]) -> Running {
     let backend = Arc::new(RabbitMqBackend::connect(url).await.unwrap());
     let handler = FnHandler::<Deployed, _>::with(runs.clone(), async |runs: Runs, job: Deployed, _| {
-        runs.0.lock().unwrap().entry(job.schedule).or_default().push(job.due);
+        runs.0.lock().unwrap().push(job);
         Ok(())
     });
     let mut builder = Worker::<Deploy>::builder(backend).handler(handler);
     for (name, every) in schedules {
         let schedule = Schedule::every(Duration::from_millis(every)).missed(Missed::All).named(name);
-        builder =
-            builder.schedule(schedule.job(|tick| Deployed { schedule: name.to_owned(), due: tick.at_ms() }));
+        builder = builder.schedule(schedule.job(|tick| Deployed {
+            schedule: name.to_owned(),
+            due: tick.at_ms(),
+            created: now_ms(),
+        }));
     }
     Running::start(builder).await
 }
@@ -181,9 +193,7 @@ async fn a_rolling_deploy_changes_adds_and_removes_schedules() {
         worker.stop().await;
     }
 
-    let gaps = |name: &str| -> Vec<u64> {
-        runs.of(name).windows(2).filter(|two| two[1] <= end).map(|two| two[1] - two[0]).collect()
-    };
+    let gaps = |name: &str| runs.gaps(name, end);
     assert!(gaps("kept").iter().all(|gap| *gap == FAST), "{:?}", gaps("kept"));
     assert!(gaps("added").iter().all(|gap| *gap == FAST), "{:?}", gaps("added"));
     // The old interval applies first, then the new interval. Runs that are due during the switch may be
@@ -192,7 +202,7 @@ async fn a_rolling_deploy_changes_adds_and_removes_schedules() {
     assert!(changed.first() == Some(&FAST) && changed.last() == Some(&SLOW), "{changed:?}");
     let others = changed.iter().filter(|gap| ![FAST, SLOW].contains(*gap)).count();
     assert!(others <= 1 && changed.is_sorted_by_key(|gap| *gap > FAST), "{changed:?}");
-    assert!(runs.of("removed").last() <= Some(&deployed));
+    assert!(runs.of("removed").iter().all(|run| run.due <= deployed));
     let (admin, queue) = (Admin::new(&url), Deploy::Work.name());
     admin.delete_all(queue, &[]).await;
     admin.delete(&topology::schedule_queue_name(queue)).await;
