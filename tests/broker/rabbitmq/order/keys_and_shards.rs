@@ -89,7 +89,12 @@ async fn concurrent_programs_keep_all_shard_counts_in_one_message() {
         reader.shard_transport().unwrap().shard_counts(&queue).await.unwrap()
     };
     eventually("one message has both counts", async || {
-        join_all(readers.iter().map(read)).await == [[2, 1]; 3] && admin.ready(&record).await == 1
+        if join_all(readers.iter().map(read)).await != [[2, 1]; 3] {
+            return false;
+        }
+        // The broker doesn't confirm a requeue, so the readers' messages may still be on their way back.
+        eventually("a message is back", async || admin.ready(&record).await > 0).await;
+        admin.ready(&record).await == 1
     })
     .await;
     for shard in [1, 2].into_iter().flat_map(|shards| config(shards).shard_names()) {

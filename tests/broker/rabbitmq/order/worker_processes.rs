@@ -97,7 +97,9 @@ impl Fleet {
     pub(crate) async fn new(urls: Vec<String>, name: &str, jobs: impl Iterator<Item = (u32, u32)>) -> Self {
         let queue = config(&unique("ordered", name));
         File::create(log_path(&queue.name)).unwrap();
-        let backend = RabbitMqBackend::connect(&urls[0]).await.unwrap();
+        // A declare waits for a third of this time, in which a busy broker must create all shards.
+        let options = RabbitMqOptions::default().publish_timeout(Duration::from_secs(360));
+        let backend = RabbitMqBackend::with_options(&urls[0], options).await.unwrap();
         backend.declare(std::slice::from_ref(&queue)).await.unwrap();
         let mut jobs: Vec<_> =
             jobs.map(|(key, number)| Envelope::new(&Book { key, number }).unwrap()).collect();
