@@ -23,6 +23,9 @@ impl QueueConfig {
     /// write the file.
     ///
     /// An automatic prefetch of a shard begins with its part of the queue's slots, and at least 16.
+    ///
+    /// On RabbitMQ, the first start creates two queues for each shard. If that takes more than a third of the
+    /// `publish_timeout`, it logs a warning and continues in the background. An enqueue then fails while its shard is missing.
     #[must_use]
     pub fn shards(self, shards: u16) -> Self {
         Self { shards: Some(shards), ..self }
