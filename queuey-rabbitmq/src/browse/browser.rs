@@ -59,6 +59,9 @@ const CONSUMER_TIMEOUT_MS: i64 = 24 * 3_600_000;
 /// a rate-limited replay shortly after it has noticed the waiting scan.
 pub(super) const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Maximum wait for the requeue at the end of a scan. It leaves a waiting scan time to get the lock.
+const RETURN_TIMEOUT: Duration = Duration::from_secs(3);
+
 /// Pause between two tries to lock a queue, and between two counts of its messages.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -75,6 +78,9 @@ pub(crate) struct QueueBrowser {
     queue: ShortString,
     /// Number of ready messages when the scan began. The scan reads at most this many.
     ready: u64,
+    /// True if the scan holds the lock of a dead-letter queue that had no consumer. A queue of jobs may gain a worker
+    /// at any time.
+    is_only_reader: bool,
     delivered: u64,
     /// Total body size of the delivered messages.
     bytes: u64,
@@ -115,13 +121,10 @@ impl QueueBrowser {
     pub(crate) async fn open(dialler: &Dialler, queue: &str, has_jobs: bool) -> Result<Self> {
         let queue = short_name(queue)?;
         let live = dialler.dial().await?;
-        let is_cautious = has_jobs && matches!(live.node_version(), Some((4, 0..=2)));
         let until = Instant::now() + LOCK_TIMEOUT;
         let mut has_waited = false;
         let browser = loop {
-            match unless_lost(&live, Self::open_on(live.clone(), queue.clone(), has_waited, is_cautious))
-                .await
-            {
+            match unless_lost(&live, Self::open_on(live.clone(), queue.clone(), has_waited, has_jobs)).await {
                 Err(Error::InUse { .. }) if Instant::now() < until => {
                     // This fails if another scan already waits, which has the same effect.
                     live.while_connected(lock_queue(&live, &queue, Auxiliary::NextScan)).await;
@@ -142,17 +145,18 @@ impl QueueBrowser {
         live: Arc<LiveConnection>,
         queue: ShortString,
         has_waited: bool,
-        is_cautious: bool,
+        has_jobs: bool,
     ) -> Result<Self> {
-        lock_queue(&live, &queue, Auxiliary::Scan).await?;
-        let mut ready = level(&live, &queue).await?.ready;
+        let is_cautious = has_jobs && matches!(live.node_version(), Some((4, 0..=2)));
+        let has_lock = lock_queue(&live, &queue, Auxiliary::Scan).await?;
+        let mut found = level(&live, &queue).await?;
         // The broker may still be requeuing the messages of the previous scan.
         let until = Instant::now() + LOCK_TIMEOUT;
         while has_waited && Instant::now() < until {
             tokio::time::sleep(POLL_INTERVAL).await;
-            let before = ready;
-            ready = level(&live, &queue).await?.ready;
-            if ready == before {
+            let before = found.ready;
+            found = level(&live, &queue).await?;
+            if found.ready == before {
                 break;
             }
         }
@@ -175,7 +179,8 @@ impl QueueBrowser {
             live,
             channel,
             queue,
-            ready,
+            ready: found.ready,
+            is_only_reader: has_lock && !has_jobs && found.consumers == 0,
             delivered: 0,
             bytes: 0,
             windows: 1,
@@ -293,6 +298,9 @@ impl QueueBrowser {
     /// Requeues the remaining messages, waits for the broker, and closes the connection.
     pub(crate) async fn end(self) {
         self.live.while_connected(self.requeue_rest()).await;
+        if self.is_only_reader {
+            self.live.while_connected(tokio::time::timeout(RETURN_TIMEOUT, self.until_returned())).await;
+        }
         self.live.close().await;
     }
 
@@ -308,6 +316,13 @@ impl QueueBrowser {
         }
         self.channel.close().await;
     }
+
+    /// A quorum queue counts the scan's consumers until it has written their requeue to its disk.
+    async fn until_returned(&self) {
+        while level(&self.live, &self.queue).await.is_ok_and(|level| level.consumers > 0) {
+            tokio::time::sleep(POLL_INTERVAL / 10).await;
+        }
+    }
 }
 
 /// Runs a step of a scan. A scan has no time limit, so the step must end with the connection.
@@ -318,7 +333,7 @@ pub(super) async fn unless_lost<T>(
     live.while_connected(step).await.unwrap_or_else(|| Err(failure("the scan has lost its connection")))
 }
 
-/// Declares the exclusive queue of this kind. Also returns `Ok` if the user may not declare it.
+/// Declares the exclusive queue of this kind. Returns `false` if the user may not declare it.
 ///
 /// # Errors
 ///
@@ -327,7 +342,7 @@ pub(super) async fn lock_queue(
     live: &Arc<LiveConnection>,
     queue: &ShortString,
     kind: Auxiliary<'_>,
-) -> Result<()> {
+) -> Result<bool> {
     let options = QueueDeclareOptions { exclusive: true, ..QueueDeclareOptions::default() };
     let declare = async {
         let channel = live.channel().await?;
@@ -335,11 +350,11 @@ pub(super) async fn lock_queue(
         channel.close().await;
         Ok(())
     };
-    let Err(error) = declare.await else { return Ok(()) };
+    let Err(error) = declare.await else { return Ok(true) };
     match Refusal::of(&error) {
         Some(Refusal { code: RESOURCE_LOCKED, .. }) => Err(Error::InUse { queue: queue.to_string() }),
         // A user with only read permission scans without the lock.
-        Some(Refusal { code: ACCESS_REFUSED, .. }) => Ok(()),
+        Some(Refusal { code: ACCESS_REFUSED, .. }) => Ok(false),
         _ => Err(operator_error(&error, queue)),
     }
 }

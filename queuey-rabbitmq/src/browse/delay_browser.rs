@@ -200,7 +200,7 @@ async fn await_turn(live: &Arc<LiveConnection>, queue: &ShortString) -> Result<u
     let until = Instant::now() + LOCK_TIMEOUT;
     while Instant::now() < until {
         match lock_queue(live, queue, Auxiliary::Scan).await {
-            Ok(()) => {
+            Ok(_) => {
                 let level = level(live, queue).await?;
                 if level.consumers == 0 {
                     return Ok(level.ready);

@@ -69,6 +69,23 @@ async fn a_scan_that_just_ended_does_not_block_the_next() {
     yard.end().await;
 }
 
+/// A quorum queue requeues messages only when it has written that to its log.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_end_of_a_scan_waits_for_the_disk_of_the_broker() {
+    let node = Node::start().await;
+    let yard = Graveyard::dig(node.url(), "disk", QueueKind::Quorum, 3).await;
+    let letters = yard.letters().await;
+    let mut scan = letters.scan(Filter::new(), u64::MAX).await.unwrap();
+    while scan.next().await.unwrap().is_some() {}
+    // The log's writer pauses for a moment at each of its next three events.
+    let slow_down = "sys:install(ra_log_wal, {fun(Left, _, _) -> timer:sleep(200), \
+        case Left of 1 -> done; _ -> Left - 1 end end, 3}).";
+    node.ctl(&["eval", slow_down]).await;
+    scan.end().await;
+    assert_eq!(letters.count().await.unwrap(), 3);
+    yard.end().await;
+}
+
 /// On 4.3 a quorum queue requeues messages after the ack timeout, and silently ignores the late acks.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_move_slower_than_the_ack_timeout_duplicates_no_job() {
