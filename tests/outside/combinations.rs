@@ -117,8 +117,12 @@ async fn a_worker_is_built_exactly_for_the_pairs_that_the_table_allows() {
         job!("breaker, priority", queue = Set::Plain, priority = 1),
         job!("breaker, unique", queue = Set::Plain, unique),
     ];
-    let pool =
-        sqlx::sqlite::SqlitePoolOptions::new().max_connections(1).connect("sqlite::memory:").await.unwrap();
+    let pool = sqlx::sqlite::SqlitePoolOptions::new()
+        .max_connections(1)
+        .test_before_acquire(false)
+        .connect("sqlite::memory:")
+        .await
+        .unwrap();
     let mut found = BTreeMap::new();
     for (name, add) in jobs {
         let store =

@@ -49,3 +49,15 @@ async fn a_job_that_defers_until_a_delayed_job_has_run_ends() {
         assert!(stats.succeeded == 2 && stats.deferred >= 24, "{stats:?}");
     }
 }
+
+/// `run_all` stops the relay, which may be waiting for the pool at that moment.
+#[tokio::test]
+async fn a_database_in_memory_outlasts_a_dropped_wait_for_its_connection() {
+    let pool = Store::<Set, Sqlite>::open_pool("sqlite::memory:").await.unwrap();
+    sqlx::query("create table kept (id integer)").execute(&pool).await.unwrap();
+    for _ in 0..20 {
+        queuey_tests::until("the connection is idle", || pool.num_idle() == 1).await;
+        drop(futures_util::FutureExt::now_or_never(pool.acquire()));
+        sqlx::query("select id from kept").execute(&pool).await.unwrap();
+    }
+}

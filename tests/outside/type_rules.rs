@@ -76,8 +76,12 @@ async fn a_chain_an_event_a_schedule_and_the_retry_of_a_deferred_job_have_the_pr
 
 #[tokio::test]
 async fn the_outbox_returns_the_existing_job_and_keeps_the_order_of_the_others() {
-    let pool =
-        sqlx::sqlite::SqlitePoolOptions::new().max_connections(1).connect("sqlite::memory:").await.unwrap();
+    let pool = sqlx::sqlite::SqlitePoolOptions::new()
+        .max_connections(1)
+        .test_before_acquire(false)
+        .connect("sqlite::memory:")
+        .await
+        .unwrap();
     let backend = Arc::new(MemoryBackend::new());
     let store = Store::<Set, _>::without_relay(pool.clone(), backend.clone()).await.unwrap();
     let mut tx = pool.begin().await.unwrap();

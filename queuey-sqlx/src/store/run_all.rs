@@ -31,7 +31,8 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     /// time doesn't count towards a job's age, and rates take their real time. The jobs of a paused key stay held.
     /// [`JobError::rate_limited`] and [`JobError::key_limited`] defer only their own job.
     ///
-    /// The call publishes the outbox by itself, and [stops](Self::stop) the store's relay.
+    /// The call publishes the outbox by itself, and [stops](Self::stop) the store's relay. Open a database in memory
+    /// with [`open_pool`](Self::open_pool), or give its pool `test_before_acquire(false)`, because that stop can otherwise close it.
     ///
     /// # Errors
     ///

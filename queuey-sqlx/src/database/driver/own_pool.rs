@@ -46,7 +46,8 @@ async fn open_file<DB: Database>(url: &str, size: u32) -> Result<sqlx::Pool<DB>>
     // A database in memory ends with its connection.
     let mut options = PoolOptions::<DB>::new().max_connections(size).idle_timeout(None).max_lifetime(None);
     if url.contains(":memory:") || url.contains("mode=memory") {
-        options = options.max_connections(1);
+        // sqlx closes a connection if the wait for it is dropped during the ping, as at the stop of a relay.
+        options = options.max_connections(1).test_before_acquire(false);
     }
     let pool = options.connect(url).await.map_err(advise_on_file)?;
     // A file keeps its journal mode. The backups of an existing file may rely on its mode.

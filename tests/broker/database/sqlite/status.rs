@@ -60,7 +60,12 @@ async fn untracked(_: Untracked, _progress: Progress) {}
 
 #[tokio::test]
 async fn a_store_runs_everything_on_one_connection_to_a_database_in_memory() {
-    let pool = SqlitePoolOptions::new().max_connections(1).connect("sqlite::memory:").await.unwrap();
+    let pool = SqlitePoolOptions::new()
+        .max_connections(1)
+        .test_before_acquire(false)
+        .connect("sqlite::memory:")
+        .await
+        .unwrap();
     let store = ServiceStore::start(pool, broker().await).await.unwrap();
     let refused = store.worker().discover_handlers().build().await.err();
     let Some(Error::Build(errors)) = refused else { panic!("{refused:?}") };
