@@ -255,6 +255,9 @@ mod v0_1_0 {}
 #[doc = include_str!("../../docs/upgrading/v0.1.1.md")]
 mod v0_1_1 {}
 
+#[doc = include_str!("../../docs/upgrading/v0.2.0.md")]
+mod v0_2_0 {}
+
 #[doc = include_str!("../../docs/operating/late-and-failing-jobs.md")]
 mod late_and_failing_jobs {}
 
