@@ -7,7 +7,7 @@ use std::time::Duration;
 use queuey::prelude::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "breakers", defaults = "production")]
+#[queues(prefix = "breakers")]
 enum Shop {
     Work,
 }

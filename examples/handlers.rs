@@ -61,7 +61,6 @@ async fn main() -> anyhow::Result<()> {
     let worker = Worker::<Shop>::builder(backend)
         .discover_handlers()
         .state(till.clone())
-        .require_all_handlers()
         .on_dead_letter(FnDeadLetterHook::new(async |dead: DeadLetter| println!("given up: {}", dead.reason)))
         .build()
         .await?;

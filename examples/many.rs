@@ -7,7 +7,6 @@ use queuey::prelude::*;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 #[queues(prefix = "many")]
 enum Photos {
-    #[queue(prefetch = 64)]
     Thumbnails,
 }
 

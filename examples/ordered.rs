@@ -7,7 +7,7 @@ use queuey::prelude::*;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 #[queues(prefix = "ordered")]
 enum Shop {
-    #[queue(kind = "quorum", shards = 2, on_retry = "wait", retry(max_attempts = 2))]
+    #[queue(shards = 2, on_retry = "wait", retry(max_attempts = 2))]
     Ledger,
 }
 

@@ -13,9 +13,9 @@ use tracing_subscriber::{filter::Targets, prelude::*};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 #[queues(prefix = "quickstart")]
 enum Shop {
-    #[queue(prefetch = 10, retry(max_attempts = 3, backoff = "fixed", delay = "300ms"))]
+    #[queue(retry(max_attempts = 3, backoff = "fixed", delay = "300ms"))]
     Mails,
-    #[queue(prefetch = 2, max_priority = 5, retry(max_attempts = 5))]
+    #[queue(concurrency = 2)]
     Images,
 }
 

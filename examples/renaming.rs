@@ -11,6 +11,7 @@ mod before {
     #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
     #[queues(prefix = "renaming")]
     pub(crate) enum Mails {
+        #[queue(kind = "classic")]
         Letters,
     }
 
@@ -21,11 +22,11 @@ mod before {
     }
 }
 
-/// The arguments of an existing queue are fixed, so removing priorities requires a new name.
+/// The arguments of an existing queue are fixed, so a quorum queue in its place needs a new name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 #[queues(prefix = "renaming")]
 enum Mails {
-    #[queue(name = "letters.v2", drains = "letters", max_priority = 0)]
+    #[queue(name = "letters.v2", drains = "letters")]
     Letters,
 }
 

@@ -132,7 +132,8 @@ impl QueueSet for Tuned {
     }
 
     fn config(&self) -> QueueConfig {
-        let config = QueueConfig::new(self.name()).prefetch(PREFETCH).max_priority(0);
+        let config =
+            QueueConfig::new(self.name()).kind(QueueKind::Classic).prefetch(PREFETCH).max_priority(0);
         match *TURNED.read().unwrap_or_else(PoisonError::into_inner) {
             Knob::None | Knob::Channels(_) | Knob::Tls => config,
             Knob::Prefetch(prefetch) => config.prefetch(prefetch),

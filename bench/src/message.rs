@@ -143,7 +143,10 @@ mod tests {
         let url = queuey_broker_tests::shared_broker();
         let queue = format!("bench.{}", Uuid::now_v7().simple());
         let backend = ours::connect(&url).await.unwrap();
-        backend.declare(&[QueueConfig::new(&queue).max_priority(0)]).await.unwrap();
+        backend
+            .declare(&[QueueConfig::new(&queue).kind(queuey::QueueKind::Classic).max_priority(0)])
+            .await
+            .unwrap();
         let mut envelope = queuey::Envelope::new(&Noop::from(7)).unwrap();
         envelope.queue = queue.clone();
         backend.publish(&envelope, None).await.unwrap();

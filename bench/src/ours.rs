@@ -17,7 +17,9 @@ const FILLING: u64 = 512;
 pub(crate) type BenchProducer = Producer<BenchQueue, RabbitMqBackend>;
 
 pub(crate) async fn connect(url: &str) -> Result<Arc<RabbitMqBackend>> {
-    Ok(Arc::new(RabbitMqBackend::connect(url).await?))
+    // The baselines delay the jobs of classic queues in hold queues too.
+    let options = RabbitMqOptions::default().holds(queuey::Holds::AsQueue);
+    Ok(Arc::new(RabbitMqBackend::with_options(url, options).await?))
 }
 
 /// Declares only `queue` and returns a producer.

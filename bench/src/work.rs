@@ -119,12 +119,12 @@ impl QueueSet for BenchQueue {
     }
 
     fn config(&self) -> QueueConfig {
-        let config = QueueConfig::new(self.name()).prefetch(PREFETCH);
+        let config = QueueConfig::new(self.name()).kind(QueueKind::Classic).prefetch(PREFETCH);
         match self {
             // Without priorities, a delayed job joins the back of the queue, as in the baseline.
             Self::Plain | Self::Retried | Self::Stalled => config.max_priority(0),
             Self::Defaults => QueueConfig::new(self.name()),
-            Self::Quorum => config.kind(queuey::QueueKind::Quorum),
+            Self::Quorum => config.kind(QueueKind::Quorum),
         }
     }
 
@@ -143,7 +143,7 @@ impl QueueSet for OneOfMany {
     }
 
     fn config(&self) -> QueueConfig {
-        QueueConfig::new(self.name()).prefetch(PREFETCH).max_priority(0)
+        QueueConfig::new(self.name()).kind(QueueKind::Classic).prefetch(PREFETCH).max_priority(0)
     }
 
     fn from_name(name: &str) -> Option<Self> {

@@ -65,8 +65,12 @@ mod tests {
     fn queues_round_trip_through_a_spec_file() {
         let queues = [
             QueueConfig::new("a"),
-            QueueConfig::new("b").kind(QueueKind::Quorum).ack_timeout(Duration::from_secs(60)),
-            QueueConfig::new("c").max_priority(0).durable(false).message_ttl(Duration::from_secs(5)),
+            QueueConfig::new("b").ack_timeout(Duration::from_secs(60)),
+            QueueConfig::new("c")
+                .kind(QueueKind::Classic)
+                .max_priority(0)
+                .durable(false)
+                .message_ttl(Duration::from_secs(5)),
         ];
         let text = to_json(&queues);
         for saved in [text.clone(), format!("\u{feff}{}", text.replace('\n', "\r\n"))] {

@@ -97,9 +97,11 @@ macro_rules! __assert_free_function {
     };
 }
 
-/// Returns `true` if the queue set of `J` requires a `name` on each job.
-pub const fn requires_name<J: Job>() -> bool {
-    <J::Queue as QueueSet>::REQUIRES_JOB_NAMES
+/// Returns the compile error for the job type at `path`, which has no `name`.
+pub const fn missing_name_error(path: &str) -> ConstText {
+    let advice =
+        "\"` to `#[job(…)]` if jobs of this type are waiting, and otherwise any name that you can keep";
+    ConstText::EMPTY.text("a job needs a name: add `name = \"").text(path).text(advice)
 }
 
 /// Completes the policy of a job whose only retry key is `give_up_after`.

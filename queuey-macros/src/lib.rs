@@ -39,47 +39,45 @@ use syn::DeriveInput;
 /// | key | default | meaning |
 /// |---|---|---|
 /// | `prefix = "myapp"` | none | prefix of all queue names; a dot is added after it |
-/// | `defaults = "production"` | none | starts each queue from `QueueConfig::production`; each job needs a `name` |
+/// | `defaults = "production"` | | only spells the default |
 /// | `drains_prefix = "old"` | none | previous prefix; workers also drain the queues with that prefix |
 /// | `crate = "path"` | found in `Cargo.toml` | path to queuey for the generated code |
 ///
 /// # `#[queue(…)]` on a variant
 ///
-/// A key takes precedence over `defaults`. The table shows the defaults of a set without that key.
-///
 /// | key | default | meaning |
 /// |---|---|---|
 /// | `name = "img"` | the variant in snake_case (`IPv4` is `i_pv4`) | queue name after the prefix |
-/// | `prefetch = 10` | 16 | unacknowledged deliveries per consumer, 1 to 65535, or `"auto"` |
+/// | `prefetch = 10` | `"auto"` | unacknowledged deliveries per consumer, 1 to 65535, or `"auto"` |
 /// | `concurrency = 4` | the prefetch, 16 for `"auto"` | the most slots that the queue takes in a worker |
 /// | `durable = false` | `true` | the queue and its messages survive a broker restart |
-/// | `message_ttl = "30s"` | none | time until the broker drops a waiting job, at most 4294967295 ms |
-/// | `max_priority = 5` | 10 | the highest priority, 0 to 255; 0 is a queue without priorities |
+/// | `message_ttl = "30s"` | none | time until a waiting job becomes a dead letter, at most 4294967295 ms |
+/// | `max_priority = 5` | 10 | the highest priority: 1 to 10; on a classic queue up to 255, or 0 for none |
 /// | `priority = 5` | 0 | the priority of the queue's jobs, unless their type or their enqueue has one |
-/// | `kind = "quorum"` | `"classic"` | RabbitMQ queue type |
+/// | `kind = "classic"` | `"quorum"` | RabbitMQ queue type |
 /// | `redelivery_limit = 5` | 20 | maximum redeliveries of an unacknowledged job; 0 is no limit |
-/// | `dead_letter_expired = true` | `false` | keep the messages that the broker drops as dead letters |
+/// | `dead_letter_expired = true` | `true` for a new queue with `message_ttl` | a classic queue keeps the messages that the broker drops as dead letters |
 /// | `dead_letter_queue = "dlq"` | `{queue}.dead` | an existing queue for the dead letters |
 /// | `dead_letter_exchange = "dlx"`, `dead_letter_key = "k"` | none | an existing exchange that leads to that queue, and the routing key |
 /// | `ack_timeout = "2h"` | 30 min; a day on RabbitMQ 4.3 | time limit to ack a delivery; quorum only |
-/// | `max_deferrals = 50` | no limit | maximum deferrals before a job is dead-lettered |
+/// | `max_deferrals = 50` | 1,000 | maximum deferrals before a job is dead-lettered |
 /// | `shards = 8` | no order | number of shards of a quorum queue whose jobs run in order per `key` |
 /// | `on_retry = "overtake"` | `"wait"` | lets later jobs of a key run while a job waits for its retry |
 /// | `drains_shards = 4` | none | former number of shards, whose jobs run first |
 /// | `rate = "100/s"` | no limit | limit on job starts in a period of up to a day: `/s`, `/m`, `/15m`, `/h` or `/d` |
 /// | `rate_over = "all workers"` | `"each worker"` | the workers whose starts count towards `rate` |
 /// | `drains = "img"` | none | previous `name`; workers also drain that queue |
-/// | `retry(…)` | no retry | retry policy for jobs without their own |
-/// | `retry_keeps_priority = true` | `false` | a retry has the priority of its enqueue, instead of 0 |
+/// | `retry(…)` | 40 attempts in about five hours | retry policy for jobs without their own |
+/// | `retry_keeps_priority = false` | `true` | a retry has the priority of its enqueue, instead of that of its type |
 /// | `deferral_keeps_priority = true` | `false` | a deferred job returns with that priority, instead of the top one |
 /// | `start_within = "30s"` | none | health and metrics report the queue as behind if due jobs wait longer |
 ///
-/// A quorum queue is always durable, and needs a `redelivery_limit` of at least 1. It takes a `max_priority` from 1 to 10
-/// with the production defaults, unless it has `shards`.
+/// A quorum queue is always durable, and needs a `redelivery_limit` of at least 1. With `shards`, it takes no
+/// `max_priority`.
 ///
 /// # `retry(…)`
 ///
-/// `retry()` uses all defaults. With exponential backoff, the k-th delay is min(`max`, `base` ·
+/// The key replaces the whole policy, so on a queue it needs `max_attempts`. With exponential backoff, the k-th delay is min(`max`, `base` ·
 /// `factor`^(k-1)).
 ///
 /// | key | default | meaning |
@@ -124,7 +122,7 @@ use syn::DeriveInput;
 ///   marker queue
 /// - `ack_timeout`, `shards` or `drains_shards` on a classic queue
 /// - `shards` with `message_ttl`, `on_retry` without `shards`, and `rate_over` without `rate`
-/// - with the production defaults: a queue named `{prefix}.control`, and `retry(…)` without `max_attempts`
+/// - a queue named `{prefix}.control`, and `retry(…)` without `max_attempts`
 /// - `durable = false`, an unsupported `max_priority` or `redelivery_limit = 0` on a quorum queue
 /// - in `retry(…)`: a `base` longer than `max`, a key of another backoff, `"fixed"` without `delay`, and
 ///   `"steps"` without `delays`
@@ -155,7 +153,7 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 /// | key | default | meaning |
 /// |---|---|---|
 /// | `queue = AppQueues::Emails` | required | the queue set and its variant |
-/// | `name = "emails.send"` | `module::path::Type` | job name in the message; selects the handler |
+/// | `name = "emails.send"` | required | job name in the message; selects the handler |
 /// | `alias = "send_email"` | none | former name, or a list of them; workers also run the jobs with those names |
 /// | `retry(…)` | the queue's | retry policy, with the same keys as in [`Queues`] |
 /// | `timeout = "30s"` | the worker's | time limit of one attempt |
@@ -192,7 +190,7 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 /// # Events of other services
 ///
 /// With `on(exchange = "events", key = "user.created")`, each such message becomes a job. Its body is the job's
-/// JSON. The job needs a `name`, from which its intake queue and its ids derive.
+/// JSON. Its intake queue and its ids derive from the job's `name`.
 ///
 /// | key | default | meaning |
 /// |---|---|---|
@@ -225,9 +223,9 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 ///
 /// - unions and generic types
 /// - a missing `queue`, or a variant without its queue set
-/// - a `name` that is blank or contains a control character, or is missing with `defaults = "production"`
+/// - a `name` that is missing or blank, or contains a control character
 /// - an invalid cron expression or time zone, and conflicting schedule keys
-/// - `on(…)` without a `name` or with an `answer`, and the same exchange and key twice
+/// - `on(…)` with an `answer`, and the same exchange and key twice
 /// - in `on(…)`: an empty exchange, a name over 255 bytes, two kinds for one exchange, `declare` for `amq.*`, and a
 ///   wildcard inside a word or on a direct exchange
 ///

@@ -194,9 +194,10 @@ pub async fn relocate(
     }
     let mut to = request.to.clone();
     backend.level(&to.name).await?;
-    if holds.is_some() && is_quorum(&**backend, holds, &to.name).await? {
-        // Quorum queues use different delay queues, so the actual type overrides the caller's config.
-        to = to.kind(QueueKind::Quorum);
+    if holds.is_some() {
+        // Only classic queues may use hold queues, so the actual type overrides the caller's config.
+        let is_quorum = is_quorum(&**backend, holds, &to.name).await?;
+        to = to.kind(if is_quorum { QueueKind::Quorum } else { QueueKind::Classic });
     }
     let ready = backend.level(&request.from).await?.ready.min(MAX_SKIPPED);
     let max_skipped = max_unacknowledged(request.management.0.as_ref(), ready).await.unwrap_or(MAX_SKIPPED);

@@ -26,9 +26,9 @@ pub enum TopologyMode {
     /// The backend declares the queues. This is the default.
     #[default]
     Declare,
-    /// An operator creates the queues. The backend checks that they exist, and reports all missing ones.
+    /// An operator creates the queues. The backend checks that they exist and have the declared kind.
     Verify,
-    /// An operator creates the queues. The backend uses them without a check.
+    /// An operator creates the queues. The backend only checks the kind of those that exist.
     Assume,
 }
 
@@ -53,17 +53,16 @@ pub enum DeadLetterMode {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Holds {
-    /// Quorum queues and queues with the production defaults use replicated delay queues, and other queues use
-    /// classic ones. This is the default.
-    ///
-    /// **A broker crash loses the jobs that left a classic delay queue just before the crash.**
-    #[default]
-    AsQueue,
-    /// All queues use replicated delay queues, which survive a broker crash once they are a second old.
+    /// All queues use delay levels, which are replicated. This is the default.
     ///
     /// Delays are rounded up to whole seconds. Due jobs keep waiting while their work queue is full, missing
     /// or on a node that is down.
+    #[default]
     Replicated,
+    /// Classic queues use hold queues, which are classic too. Quorum queues still use delay levels.
+    ///
+    /// **A broker crash loses the jobs that left a hold queue just before the crash.**
+    AsQueue,
 }
 
 /// Smallest valid `publish_timeout`.
@@ -120,7 +119,7 @@ impl Default for RabbitMqOptions {
             dead_suffix: QueueSuffixes::DEFAULT.dead.to_owned(),
             dead_letters: DeadLetterMode::Declare,
             deferred_suffix: QueueSuffixes::DEFAULT.hold.to_owned(),
-            holds: Holds::AsQueue,
+            holds: Holds::Replicated,
             punctual_delays: false,
             replicated_permits: false,
             visible_while_paused: false,
@@ -228,7 +227,7 @@ impl RabbitMqOptions {
         Self { visible_while_paused: enabled, ..self }
     }
 
-    /// Sets the kind of queue in which delayed jobs wait. Default: [`Holds::AsQueue`].
+    /// Sets the kind of queue in which the delayed jobs of classic queues wait. Default: [`Holds::Replicated`].
     #[must_use]
     pub fn holds(self, holds: Holds) -> Self {
         Self { holds, ..self }

@@ -4,7 +4,7 @@
 //! use queuey::prelude::*;
 //!
 //! #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-//! #[queues(prefix = "shop", defaults = "production")] // replicated queues, retries and time limits
+//! #[queues(prefix = "shop")] // replicated queues, retries and time limits
 //! enum Shop { Mails }
 //!
 //! #[derive(Serialize, Deserialize, Job)]
@@ -34,7 +34,7 @@
 //! ```
 //!
 //! - **A job can run twice**, for example if its worker crashes before the acknowledgement. Make handlers safe to repeat.
-//! - **An `Err`, a panic or a timeout fails the attempt.** With the production defaults, the job is retried with growing delays. After
+//! - **An `Err`, a panic or a timeout fails the attempt.** The job is retried with growing delays. After
 //!   its last attempt, it is kept as a *dead letter*, which you can replay. [`JobError`] can also give up at once, or defer the job.
 //! - **A handler gets its state by type.** Pass a value such as a database pool to [`WorkerBuilder::state`], and take it as a
 //!   [`State`] parameter. `build()` fails if a state is missing.

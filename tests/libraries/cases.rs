@@ -42,7 +42,7 @@ macro_rules! with_each_library {
 list_libraries!(with_each_library);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "libraries", defaults = "production")]
+#[queues(prefix = "libraries")]
 enum Set {
     Work,
 }

@@ -10,7 +10,7 @@ pub(crate) const CLOSE_OUTBOX: &str = "alter table queuey_outbox add constraint 
 pub(crate) type Jobs = Store<Registry, Postgres>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "registry", defaults = "production")]
+#[queues(prefix = "registry")]
 pub(crate) enum Registry {
     Index,
 }

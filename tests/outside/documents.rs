@@ -272,7 +272,7 @@ macro_rules! with_unique_job {
         #[doc = "#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]"]
         #[doc = "enum Set { Work }"]
         #[doc = "#[derive(Serialize, Deserialize, Job)]"]
-        #[doc = "#[job(queue = Set::Work, unique)]"]
+        #[doc = "#[job(queue = Set::Work, name = \"index\", unique)]"]
         #[doc = "struct Index;"]
         #[doc = "let producer = Producer::<Set>::new_undeclared(Arc::new(MemoryBackend::new()));"]
         #[doc = concat!("let _ = ", $call, ";")]

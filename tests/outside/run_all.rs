@@ -11,7 +11,7 @@ use queuey_sqlx::{Sqlite, Store};
 const HOUR: Duration = Duration::from_secs(3_600);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "run-all", defaults = "production")]
+#[queues(prefix = "run-all")]
 enum Set {
     Plain,
     #[queue(shards = 1)]

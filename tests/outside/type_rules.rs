@@ -7,7 +7,7 @@ use queuey_sqlx::{Relay, Store};
 use tokio::sync::mpsc;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "rules", defaults = "production")]
+#[queues(prefix = "rules")]
 enum Set {
     #[queue(priority = 5)]
     Work,
@@ -112,7 +112,7 @@ async fn a_retry_and_a_requeue_do_not_fall_below_the_usual_jobs() {
         Work,
     }
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Classic::Work, priority = 7)]
+    #[job(queue = Classic::Work, name = "flaky", priority = 7)]
     struct Flaky;
 
     let backend = Arc::new(MemoryBackend::new());

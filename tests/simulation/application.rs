@@ -44,7 +44,7 @@ impl Application {
         if random.u8(..5) == 0 {
             return scenario.into();
         }
-        scenario.queue.sides = Some(Sides { is_production: random.bool(), is_right_ordered: random.bool() });
+        scenario.queue.sides = Some(Sides { has_defaults: random.bool(), is_right_ordered: random.bool() });
         let mut generate = |generator: Generator| {
             Some(generator(random, &scenario))
                 .filter(|feature| random.u8(..3) == 0 && feature.fits(&scenario))

@@ -13,6 +13,7 @@ use queuey::{
     prelude::*,
     recurring::{Schedule, Tick},
 };
+use queuey_tests::simple_queue;
 use tokio::time::{advance, sleep};
 use uuid::Uuid;
 
@@ -80,7 +81,7 @@ impl QueueSet for Queue {
 
 /// Returns the configuration of a side queue. Its jobs are never isolated.
 pub(crate) fn side_config(name: &str, sides: Sides, is_right: bool) -> QueueConfig {
-    let queue = if sides.is_production { QueueConfig::production(name) } else { QueueConfig::new(name) };
+    let queue = if sides.has_defaults { QueueConfig::new(name) } else { simple_queue(name) };
     let queue = queue.retry(RetryPolicy::fixed(3, Duration::from_secs(1))).redelivery_limit(1_000);
     if is_right && sides.is_right_ordered { queue.kind(QueueKind::Quorum).shards(2) } else { queue }
 }
@@ -88,7 +89,7 @@ pub(crate) fn side_config(name: &str, sides: Sides, is_right: bool) -> QueueConf
 impl Queue {
     fn work_config(self) -> QueueConfig {
         let (plan, release) = SETTINGS.get();
-        let defaults = if plan.is_production { QueueConfig::production } else { QueueConfig::new };
+        let defaults = if plan.has_defaults { QueueConfig::new } else { simple_queue };
         let mut queue = defaults(self.name())
             .kind(if plan.is_quorum { QueueKind::Quorum } else { QueueKind::Classic })
             .prefetch(release.prefetch)
@@ -141,10 +142,8 @@ impl Task {
 
     pub(crate) fn options(self, shape: Shape) -> EnqueueOptions {
         let options = match shape {
-            // The production defaults refuse a priority on a queue with shards.
-            Shape::Urgent if SETTINGS.get().0.is_production && SETTINGS.get().1.shards.is_some() => {
-                EnqueueOptions::now()
-            }
+            // A queue with shards refuses a priority.
+            Shape::Urgent if SETTINGS.get().1.shards.is_some() => EnqueueOptions::now(),
             Shape::Urgent => EnqueueOptions::now().priority(9),
             Shape::Tagged => EnqueueOptions::now().tag(TAG),
             Shape::Delayed { ms } => EnqueueOptions::after(Duration::from_millis(ms)),
@@ -244,6 +243,9 @@ impl Program {
         };
         if !release.lacks_handler {
             builder = builder.handler(FnHandler::<Task<true>, _>::with(self.clone(), Self::run_one));
+        }
+        if !plan.has_defaults {
+            builder = builder.job_timeout(Duration::from_secs(24 * 3_600));
         }
         if let Some(slots) = release.concurrency {
             builder = builder.concurrency(slots);

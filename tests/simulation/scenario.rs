@@ -47,8 +47,8 @@ pub(crate) struct QueuePlan {
     /// The `expires_after` of all jobs.
     pub(crate) expires_ms: Option<u64>,
     pub(crate) start_within_ms: Option<u64>,
-    /// True if the production defaults are the base of these settings.
-    pub(crate) is_production: bool,
+    /// True if the defaults are the base of these settings, instead of a simple queue without a time limit.
+    pub(crate) has_defaults: bool,
     /// Time for which the host is suspended between some permits and their handlers. It needs the paused clock.
     pub(crate) late_call_ms: Option<u64>,
     /// True for `on_retry = "overtake"`, which needs shards.
@@ -60,7 +60,7 @@ pub(crate) struct QueuePlan {
 /// Settings of the two further queues of a scenario with features.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
 pub(crate) struct Sides {
-    pub(crate) is_production: bool,
+    pub(crate) has_defaults: bool,
     pub(crate) is_right_ordered: bool,
 }
 
@@ -216,17 +216,16 @@ impl Scenario {
             let step = generate_step(random, &queue, &mut latest);
             steps.push((pick(random, &[0, 30, 300, 1_000, 3_000]) + random.u64(..50), step));
         }
-        let (expires_ms, is_production) = (maybe(random, 4, &[500, 5_000]), random.u8(..3) == 0);
-        // The time limit of the production defaults would end each long job before a short `ack_timeout`.
-        let is_production = is_production && queue.ack_timeout_ms.is_none();
+        let (expires_ms, has_defaults) = (maybe(random, 4, &[500, 5_000]), random.u8(..3) == 0);
+        // The default time limit would end each long job before a short `ack_timeout`.
+        let has_defaults = has_defaults && queue.ack_timeout_ms.is_none();
         // Only shared rates count from the call of the handler.
         let has_only_shared_rates = queue.shares_rate || queue.key_rate.is_some() && release.rate.is_none();
         let late_call_ms =
             pick(random, &[None, Some(15), Some(40), Some(90)]).filter(|_| has_only_shared_rates);
         let overtakes = release.shards.is_some() && random.u8(..3) == 0;
         let start_within_ms = maybe(random, 2, &[2_000, 10_000]);
-        let queue =
-            QueuePlan { expires_ms, start_within_ms, is_production, late_call_ms, overtakes, ..queue };
+        let queue = QueuePlan { expires_ms, start_within_ms, has_defaults, late_call_ms, overtakes, ..queue };
         Scenario { seed, queue, release, workers, steps, outbox: None }
     }
 

@@ -37,7 +37,7 @@ fn simplifications(scenario: &Scenario) -> Vec<Scenario> {
     add(&|it| it.queue.ttl_ms = None);
     add(&|it| it.queue.ack_timeout_ms = None);
     add(&|it| it.queue.expires_ms = None);
-    add(&|it| it.queue.is_production = false);
+    add(&|it| it.queue.has_defaults = false);
     add(&|it| it.queue.overtakes = false);
     add(&|it| it.queue.redelivery_limit = 20);
     add(&|it| change_releases(it, |release| release.rate = None));

@@ -28,7 +28,7 @@ pub use http::get;
 pub use ledger::Ledger;
 pub use log::{Captured, captured, captured_at, line_that_shows};
 pub use own_process::{in_own_process, in_own_process_with};
-pub use queues::{configure, default_kind, set_default_kind, unique};
+pub use queues::{configure, default_kind, set_default_kind, simple_queue, unique};
 pub use recording_observer::Heard;
 pub use requirements::require;
 pub use running_worker::Running;

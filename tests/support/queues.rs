@@ -2,7 +2,7 @@
 
 use std::{cell::Cell, sync::LazyLock};
 
-use queuey::{QueueConfig, QueueKind};
+use queuey::{QueueConfig, QueueKind, RetryPolicy};
 use uuid::Uuid;
 
 /// Unique id of this test process.
@@ -28,12 +28,22 @@ pub fn unique(place: &str, queue: &str) -> String {
     format!("{prefix}.{}.{}.{queue}", *RUN, place.replace("::", "."))
 }
 
+/// Returns a classic queue with one attempt, a prefetch of 16 and unlimited deferrals, on which a test can count
+/// runs and deliveries.
+pub fn simple_queue(name: impl Into<String>) -> QueueConfig {
+    let config = QueueConfig::new(name).kind(QueueKind::Classic).prefetch(16);
+    let mut config = config.retry(RetryPolicy::none()).retry_keeps_priority(false);
+    config.max_deferrals = None;
+    config
+}
+
 /// Applies `with` to `config`. Lets closures in `queue_set!` omit type annotations.
 pub fn configure(config: QueueConfig, with: impl FnOnce(QueueConfig) -> QueueConfig) -> QueueConfig {
     with(config)
 }
 
 /// Declares a queue set within a test: `queue_set!(Set { Work: |queue| queue.prefetch(1), Other });`.
+/// Each queue starts from [`simple_queue`], with the [default kind](default_kind).
 #[macro_export]
 macro_rules! queue_set {
     ($set:ident { $($queue:ident $(: $with:expr)?),+ $(,)? }) => {
@@ -63,7 +73,7 @@ macro_rules! queue_set {
             fn config(&self) -> queuey::QueueConfig {
                 match self {
                     $(Self::$queue => {
-                        let config = queuey::QueueConfig::new(self.name()).kind($crate::default_kind());
+                        let config = $crate::simple_queue(self.name()).kind($crate::default_kind());
                         $(let config = $crate::configure(config, $with);)?
                         config
                     })+

@@ -208,20 +208,20 @@ async fn a_producer_writes_the_documented_format() {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = WireQueues::Emails)]
+#[job(queue = WireQueues::Emails, name = "score")]
 struct Score {
     value: f64,
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = WireQueues::Emails)]
+#[job(queue = WireQueues::Emails, name = "tagged")]
 #[serde(tag = "kind")]
 enum Tagged {
     Amount { cents: u128 },
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = WireQueues::Emails)]
+#[job(queue = WireQueues::Emails, name = "optional")]
 struct Optional {
     value: Option<u32>,
 }

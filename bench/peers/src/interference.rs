@@ -1,4 +1,4 @@
-//! The waits that an open import and a cancelled backlog cause, with the production defaults.
+//! The waits that an open import and a cancelled backlog cause.
 
 use std::{
     sync::{Arc, Mutex},
@@ -24,7 +24,7 @@ const CANCELLED: u64 = 5_000;
 const IS_DUE: &str = "select id from queuey_outbox where due_at < 1e3 * extract(epoch from now()) limit 1";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "tenants", defaults = "production")]
+#[queues(prefix = "tenants")]
 enum Queue {
     Work,
     Limited,

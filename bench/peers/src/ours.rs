@@ -15,9 +15,7 @@ use crate::{
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 pub(crate) enum Bench {
     Plain,
-    #[queue(kind = "quorum", prefetch = "auto")]
     Auto,
-    #[queue(kind = "quorum", prefetch = "auto")]
     Tracked,
 }
 
@@ -118,7 +116,7 @@ impl<J: Wrapper> Framework for Queuey<J> {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "shop", defaults = "production")]
+#[queues(prefix = "shop")]
 enum Shop {
     Orders,
 }

@@ -13,7 +13,7 @@ pub use telemetry::Telemetry;
 
 /// The queues of the shop.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "shop", defaults = "production")]
+#[queues(prefix = "shop")]
 pub enum Shop {
     /// Confirmations and payments.
     #[queue(start_within = "30s")]

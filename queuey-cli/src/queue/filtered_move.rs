@@ -63,8 +63,9 @@ pub(super) async fn run(args: &MoveArgs, context: &Context) -> Result<Exit> {
         declare_parking(&*backend, args, context).await?;
     }
     let mut to = args.destination(context);
-    if args.holds && is_quorum(&*backend, Some(&api), &args.to).await? {
-        to = to.kind(QueueKind::Quorum);
+    if args.holds {
+        let is_quorum = is_quorum(&*backend, Some(&api), &args.to).await?;
+        to = to.kind(if is_quorum { QueueKind::Quorum } else { QueueKind::Classic });
     }
     delayed.move_to(&to, context).await;
     let progress = OperationProgress::default();

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use queuey_core::{
-    Error, QueueConfig, Rate,
+    Error, QueueConfig, QueueKind, Rate,
     operate::{Operate, PARKED_SUFFIX},
 };
 use queuey_ops::{Management, MoveReport, OutboxMove, is_quorum, refuse_delay_queue};
@@ -86,8 +86,8 @@ pub(super) fn refusal(error: Error) -> Failure {
 /// Declares the destination with the kind of the source.
 pub(super) async fn declare_parking(backend: &dyn Operate, args: &MoveArgs, context: &Context) -> Result<()> {
     let is_quorum = is_quorum(backend, Some(&context.management()?), &args.from).await?;
-    let queue = if is_quorum { QueueConfig::production(&args.to) } else { QueueConfig::new(&args.to) };
-    Ok(backend.declare(&[queue]).await?)
+    let kind = if is_quorum { QueueKind::Quorum } else { QueueKind::Classic };
+    Ok(backend.declare(&[QueueConfig::new(&args.to).kind(kind)]).await?)
 }
 
 /// Fails like the move would, but before any row has moved.

@@ -1,4 +1,4 @@
-//! Messages with numbers for compile errors, because a constant can't call `format!`.
+//! Messages with names and numbers for compile errors, because a constant can't call `format!`.
 
 const MAX_TEXT_BYTES: usize = 512;
 
@@ -10,7 +10,7 @@ pub struct ConstText {
 }
 
 impl ConstText {
-    pub(super) const EMPTY: Self = ConstText { bytes: [0; MAX_TEXT_BYTES], len: 0 };
+    pub(crate) const EMPTY: Self = ConstText { bytes: [0; MAX_TEXT_BYTES], len: 0 };
 
     /// Returns the text.
     pub const fn as_str(&self) -> &str {
@@ -20,7 +20,7 @@ impl ConstText {
         }
     }
 
-    pub(super) const fn text(self, text: &str) -> Self {
+    pub(crate) const fn text(self, text: &str) -> Self {
         self.append(text.as_bytes())
     }
 

@@ -1,5 +1,4 @@
-//! Compile-time removal of `r#` from paths. Default job names contain module paths and are sent to the
-//! broker.
+//! Compile-time removal of `r#` from the paths of handlers and job types.
 
 /// A path of at most `N` bytes, without the `r#` of raw identifiers.
 #[derive(Debug)]
@@ -36,7 +35,7 @@ impl<const N: usize> Unraw<N> {
     }
 }
 
-/// Expands to the path of `$ident` in the calling module, which is the default name of a job.
+/// Expands to the path of `$ident` in the calling module.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! __path {

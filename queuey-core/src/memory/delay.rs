@@ -8,7 +8,7 @@ use std::{
 
 use tokio::time::Instant;
 
-use crate::{Error, MAX_DELAY, QueueConfig, QueueKind, Result};
+use crate::{Error, Result};
 
 /// Delayed messages of a queue, ordered by due time and then by insertion.
 pub(super) struct DelayQueue<T> {
@@ -35,12 +35,10 @@ pub(super) fn deferral_delay(delay: Duration) -> Duration {
 ///
 /// # Errors
 ///
-/// [`Error::DelayTooLong`] if RabbitMQ can't delay a job that long on this queue.
-pub(super) fn due_after(delay: Duration, queue: &QueueConfig) -> Result<Instant> {
-    let has_levels = queue.kind == QueueKind::Quorum || queue.production;
-    let max = if has_levels { MAX_LEVELS_DELAY } else { MAX_DELAY };
-    if delay > max {
-        return Err(Error::DelayTooLong { delay, max });
+/// [`Error::DelayTooLong`] if RabbitMQ can't delay a job that long.
+pub(super) fn due_after(delay: Duration) -> Result<Instant> {
+    if delay > MAX_LEVELS_DELAY {
+        return Err(Error::DelayTooLong { delay, max: MAX_LEVELS_DELAY });
     }
     Ok(Instant::now() + delay)
 }
@@ -106,8 +104,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_quorum_queue_holds_jobs_longer_than_a_classic_one() {
         let month = Duration::from_secs(30 * 86_400);
-        assert!(due_after(month, &QueueConfig::new("q").kind(QueueKind::Quorum)).is_ok());
-        assert!(due_after(month, &QueueConfig::new("q").kind(QueueKind::Classic)).is_err());
-        assert!(due_after(13 * month, &QueueConfig::new("q").kind(QueueKind::Quorum)).is_err());
+        assert!(due_after(12 * month).is_ok());
+        assert!(due_after(13 * month).is_err());
     }
 }

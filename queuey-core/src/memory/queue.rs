@@ -118,7 +118,7 @@ impl MemoryQueue {
             self.push(Message::new(envelope));
             return Ok(());
         }
-        let due = due_after(delay, &self.config)?;
+        let due = due_after(delay)?;
         let mut state = self.state.lock();
         state.activity += 1;
         state.delayed.insert(due, Message::new(envelope));
@@ -222,8 +222,8 @@ impl MemoryQueue {
         state
     }
 
-    /// Removes the expired messages at the head of each priority level. They are dead-lettered on a quorum
-    /// queue or with `dead_letter_expired`, and otherwise dropped.
+    /// Removes the expired messages at the head of each priority level. They are dead-lettered, unless the queue
+    /// drops them.
     fn expire(&self, state: &mut State, now: Instant) {
         let is_expired =
             |message: &Message| message.meta.expires_at.is_some_and(|expires_at| expires_at <= now);
@@ -233,7 +233,7 @@ impl MemoryQueue {
                 expired.extend(level.pop_front());
             }
         }
-        if self.config.dead_letter_expired || self.config.kind == QueueKind::Quorum {
+        if self.config.keeps_expired() {
             for message in expired {
                 self.dead_letter_locked(state, message.body, "expired", "expired before it was consumed");
             }

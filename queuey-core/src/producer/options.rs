@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use uuid::Uuid;
 
 use crate::{
-    Envelope, Error, Job, QueueConfig, QueueSet, Result, clock,
+    Envelope, Error, Job, QueueConfig, QueueKind, QueueSet, Result, clock,
     envelope::event::warn_once,
     envelope::tags::TAG_PREFIX,
     fleet::cancel_log::record::{MAX_CANCEL_DELAY, id_with_due_time},
@@ -90,11 +90,10 @@ impl EnqueueOptions {
         EnqueueOptions { when: RequestedTime::At(time), ..Self::default() }
     }
 
-    /// Sets the priority of the first run: at most the queue's `max_priority`, by default 10 on a quorum queue with the
-    /// [production defaults](QueueConfig::production()). A queue without priorities ignores this option, and refuses
-    /// it with those defaults.
+    /// Sets the priority of the first run: at most the queue's `max_priority`, by default 10. A queue without
+    /// priorities refuses any but 0.
     ///
-    /// Retries have the priority of their type, unless they [keep this one](QueueConfig::retry_keeps_priority()). A
+    /// Retries [keep this priority](QueueConfig::retry_keeps_priority()). A
     /// [deferred](Self::deferred) job refuses this option, because it has the top priority, unless its queue has
     /// [`deferral_keeps_priority`](QueueConfig::deferral_keeps_priority()).
     pub fn priority(self, priority: u8) -> Self {
@@ -207,7 +206,7 @@ impl EnqueueOptions {
                 return Err(Error::InvalidOption { job_type: E::EVENT_NAME.to_owned(), why });
             }
         };
-        let any_priority = || QueueConfig::new("").max_priority(u8::MAX);
+        let any_priority = || QueueConfig::new("").kind(QueueKind::Classic).max_priority(u8::MAX);
         let envelope =
             Envelope::of_event(event, self.exchange.take().unwrap_or_else(|| E::EXCHANGE.to_owned()))?;
         let envelope = hooks.apply(self.change(envelope, when, &any_priority))?;
@@ -302,19 +301,13 @@ impl EnqueueOptions {
                 ));
             }
             (Some(priority), _, Some(_)) => job.priority = priority,
-            (Some(1..), _, None) if queue.production => {
+            (Some(0), _, None) => {}
+            (Some(_), _, None) => {
                 let cause = if queue.shards.is_some() { "`shards`" } else { "`max_priority = 0`" };
                 return refused(format!(
                     "queue `{}` has {cause}, and so no priorities; remove the `priority` option",
                     queue.name
                 ));
-            }
-            (Some(priority), _, None) => {
-                tracing::debug!(
-                    job_type = job.job_type,
-                    priority,
-                    "queue has no priorities: priority ignored"
-                );
             }
         }
         Ok(())

@@ -2,8 +2,15 @@
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-use super::{OnRetry, Prefetch, QueueConfig, QueueKind, production::Defaults};
+use super::{OnRetry, Prefetch, QueueConfig, QueueKind};
 use crate::{Rate, RateOver, config_keys::config_keys, duration::ConfigDuration, retry::ConfigRetry};
+
+/// Value of the key `defaults`, which only spells the default.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Defaults {
+    Production,
+}
 
 config_keys! {
     "the keys of a queue",
@@ -47,13 +54,10 @@ impl<'de> Deserialize<'de> for QueueConfig {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let keys = Keys::deserialize(deserializer)?;
         let Some(name) = keys.name else { return Err(de::Error::custom("a queue needs a `name`")) };
-        let config = match keys.defaults {
-            Some(Defaults::Production) => QueueConfig::production(name),
-            None => QueueConfig::new(name),
-        };
-        if config.production && keys.retry.as_ref().is_some_and(|retry| !retry.has_attempts) {
+        let config = QueueConfig::new(name);
+        if keys.retry.as_ref().is_some_and(|retry| !retry.has_attempts) {
             return Err(de::Error::custom(format_args!(
-                "queue `{}`: `retry` replaces all retries of the production defaults: set its `max_attempts` to their {}, or to your own",
+                "queue `{}`: `retry` replaces the whole default policy: set its `max_attempts` to the default of {}, or to your own",
                 config.name, config.retry.max_attempts
             )));
         }
@@ -65,7 +69,7 @@ impl<'de> Deserialize<'de> for QueueConfig {
             message_ttl: keys.message_ttl.map(|key| key.0),
             max_priority: keys.max_priority.map_or(config.max_priority, |max| (max > 0).then_some(max)),
             redelivery_limit: keys.redelivery_limit.map_or(config.redelivery_limit, |n| (n > 0).then_some(n)),
-            dead_letter_expired: keys.dead_letter_expired.unwrap_or(config.dead_letter_expired),
+            dead_letter_expired: keys.dead_letter_expired,
             dead_letter_queue: keys.dead_letter_queue,
             dead_letter_exchange: keys.dead_letter_exchange,
             dead_letter_key: keys.dead_letter_key,
@@ -91,7 +95,7 @@ impl Serialize for QueueConfig {
         let config = self.clone();
         let keys = Keys {
             name: Some(config.name),
-            defaults: config.production.then_some(Defaults::Production),
+            defaults: None,
             prefetch: Some(if config.auto_prefetch { Prefetch::Auto } else { config.prefetch.into() }),
             concurrency: config.concurrency,
             durable: Some(config.durable),
@@ -99,7 +103,7 @@ impl Serialize for QueueConfig {
             max_priority: Some(config.max_priority.unwrap_or(0)),
             kind: Some(config.kind),
             redelivery_limit: Some(config.redelivery_limit.unwrap_or(0)),
-            dead_letter_expired: Some(config.dead_letter_expired),
+            dead_letter_expired: config.dead_letter_expired,
             dead_letter_queue: config.dead_letter_queue,
             dead_letter_exchange: config.dead_letter_exchange,
             dead_letter_key: config.dead_letter_key,
@@ -108,8 +112,7 @@ impl Serialize for QueueConfig {
             rate: config.rate,
             rate_over: Some(config.rate_over).filter(|over| *over != RateOver::EachWorker),
             retry: Some(ConfigRetry { policy: config.retry, has_attempts: true }),
-            retry_keeps_priority: Some(config.retry_keeps_priority)
-                .filter(|keeps| *keeps != config.production),
+            retry_keeps_priority: (!config.retry_keeps_priority).then_some(false),
             deferral_keeps_priority: config.deferral_keeps_priority.then_some(true),
             start_within: config.start_within.map(ConfigDuration),
             drains: config.drains,

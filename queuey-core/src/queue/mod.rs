@@ -6,18 +6,18 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Rate, RateOver, RetryPolicy};
 
-/// Default `max_priority` of a classic queue.
+/// Default `max_priority` of a queue.
 pub const DEFAULT_MAX_PRIORITY: u8 = 10;
 
-/// The longest delay that every backend and queue supports: 2^31 - 1 ms (24d 20h 31m 23.647s). Quorum queues
-/// and queues with the production defaults support up to 388 days.
+/// The longest delay of a retry, and of any job in a hold queue: 2^31 - 1 ms (24d 20h 31m 23.647s). Delay levels
+/// support up to 388 days.
 pub const MAX_DELAY: Duration = Duration::from_millis(queuey_syntax::retry::MAX_DELAY_MS);
 
 pub(crate) mod application;
 pub(crate) mod rate;
 mod prefetch;
 pub(crate) mod pause;
-mod production;
+mod defaults;
 mod keys;
 mod validate;
 mod dead_letters;
@@ -43,7 +43,7 @@ pub use validate::{QueueSuffixes, validate_queues};
 /// use queuey::{QueueConfig, QueueSet};
 ///
 /// static MAILS: LazyLock<QueueConfig> = LazyLock::new(|| {
-///     let file = r#"{"name": "shop.mails", "defaults": "production", "retry": {"max_attempts": 5}}"#;
+///     let file = r#"{"name": "shop.mails", "retry": {"max_attempts": 5}}"#;
 ///     serde_json::from_str(file).expect("a valid queue")
 /// });
 ///
@@ -51,7 +51,6 @@ pub use validate::{QueueSuffixes, validate_queues};
 /// enum Shop { Mails }
 ///
 /// impl QueueSet for Shop {
-///     const REQUIRES_JOB_NAMES: bool = true; // as the production defaults of the macro do
 ///     const QUEUE_PREFIX: &'static str = "shop"; // keeps the set's limits apart in a shared database
 ///
 ///     fn all() -> &'static [Self] { &[Shop::Mails] }
@@ -66,9 +65,6 @@ pub use validate::{QueueSuffixes, validate_queues};
     note = "put `#[derive(Queues)]` on a fieldless enum"
 )]
 pub trait QueueSet: Copy + Eq + Hash + Debug + Send + Sync + 'static {
-    /// `true` if `#[derive(Job)]` must reject a job of this set without a `name`. Default: `false`.
-    const REQUIRES_JOB_NAMES: bool = false;
-
     /// The set's `prefix`, which keeps the keys of its [`Concurrency`](crate::Concurrency) limits apart from those of
     /// other sets in the same database. Default: empty.
     const QUEUE_PREFIX: &'static str = "";
@@ -102,9 +98,9 @@ pub trait QueueSet: Copy + Eq + Hash + Debug + Send + Sync + 'static {
 #[non_exhaustive]
 pub enum QueueKind {
     /// A queue on a single node, with a configurable number of priorities.
-    #[default]
     Classic,
     /// A replicated queue. It is always durable, and the broker determines its priority levels.
+    #[default]
     Quorum,
 }
 
@@ -125,12 +121,12 @@ pub enum OnRetry {
 /// ```
 /// # extern crate queuey_core as queuey;
 /// use std::time::Duration;
-/// use queuey::{QueueConfig, RetryPolicy};
+/// use queuey::{QueueConfig, QueueKind, RetryPolicy};
 ///
 /// let emails = QueueConfig::new("myapp.emails")
 ///     .prefetch(50)
 ///     .retry(RetryPolicy::fixed(5, Duration::from_secs(30)));
-/// assert_eq!(emails.max_priority, Some(10));
+/// assert_eq!(emails.kind, QueueKind::Quorum);
 /// ```
 ///
 /// With serde, durations are strings such as `"30s"`. Only `name` is required, and unknown keys are an error.
@@ -139,28 +135,28 @@ pub enum OnRetry {
 pub struct QueueConfig {
     /// The name on the broker.
     pub name: String,
-    /// Maximum number of unacknowledged deliveries per consumer, 1 to 65535. Default: 16.
+    /// Maximum number of unacknowledged deliveries per consumer, 1 to 65535. Default: 16, with `auto_prefetch`.
     pub prefetch: u16,
     /// If true, each worker [chooses the prefetch](Self::auto_prefetch()), and `prefetch` only counts towards the
-    /// default concurrency. Default: false.
+    /// default concurrency. Default: true.
     pub auto_prefetch: bool,
     /// Maximum number of [slots](Self::concurrency()) that the queue takes in a worker. Default: `None`.
     pub concurrency: Option<usize>,
     /// If true, the queue and its messages survive a broker restart. Default: true.
     pub durable: bool,
-    /// Time that a job may wait on the queue before the broker drops it, at most 2^32 - 1 ms. Default:
+    /// Time that a job may wait on the queue before it becomes a dead letter, at most 2^32 - 1 ms. Default:
     /// `None`, no limit.
     pub message_ttl: Option<Duration>,
-    /// The highest priority. On a classic queue, `None` disables priorities, and the default is 10. A quorum queue has
-    /// one only with the production defaults, where `None` means 10.
+    /// The highest priority. On a classic queue, `None` disables priorities, and the default is 10. On a quorum queue,
+    /// the default is `None`, which means 10.
     pub max_priority: Option<u8>,
-    /// The queue type. Default: classic.
+    /// The queue type. Default: quorum.
     pub kind: QueueKind,
     /// Maximum number of redeliveries before a job is dead-lettered. `None` means no limit. Default: 20.
     pub redelivery_limit: Option<u32>,
-    /// If true, the broker dead-letters expired and rejected messages instead of dropping them. Default:
-    /// false.
-    pub dead_letter_expired: bool,
+    /// The [choice](Self::dead_letter_expired()) between keeping and dropping the expired and rejected messages of a
+    /// classic queue. Default: `None`, which keeps them if the queue has a `message_ttl`.
+    pub dead_letter_expired: Option<bool>,
     /// An existing queue that stores the dead letters. Default: `None`, queuey's own `{name}.dead`.
     pub dead_letter_queue: Option<String>,
     /// An existing exchange that leads to `dead_letter_queue`. Default: `None`, the default exchange.
@@ -170,13 +166,13 @@ pub struct QueueConfig {
     /// Time that a delivery may stay unacknowledged. Quorum queues only. Default: `None`, which uses the
     /// broker's timeout (30 min unless configured).
     pub ack_timeout: Option<Duration>,
-    /// Maximum number of deferrals before a job is dead-lettered. Default: `None`, no limit.
+    /// Maximum number of deferrals before a job is dead-lettered. `None` means no limit. Default: 1,000.
     pub max_deferrals: Option<u32>,
     /// Maximum rate at which jobs of this queue start. Default: `None`, no limit.
     pub rate: Option<Rate>,
     /// The workers whose starts count towards `rate`. Default: each worker separately.
     pub rate_over: RateOver,
-    /// Retry policy for jobs without their own. Default: no retries.
+    /// Retry policy for jobs without their own. Default: 40 attempts in about five hours.
     pub retry: RetryPolicy,
     /// Name of an old queue that this queue replaces. Workers consume both while the old queue exists.
     /// Default: `None`.
@@ -187,57 +183,23 @@ pub struct QueueConfig {
     pub drains_shards: Option<u16>,
     /// Behaviour of a key while one of its jobs waits for a retry. Default: [`OnRetry::Wait`].
     pub on_retry: OnRetry,
-    /// If true, a retry has the priority with which its job was enqueued, instead of 0. Default: false.
+    /// If true, a retry has the priority with which its job was enqueued, instead of that of its type. Default: true.
     pub retry_keeps_priority: bool,
     /// If true, a deferred job returns with the priority of its enqueue, instead of the top priority. Default: false.
     pub deferral_keeps_priority: bool,
     /// Time within which a due job should start. Default: none.
     pub start_within: Option<Duration>,
-    /// True if the configuration started from the [production defaults](Self::production()).
-    pub production: bool,
 }
 
 impl QueueConfig {
-    /// Creates the configuration of a durable classic queue with default settings.
-    pub fn new(name: impl Into<String>) -> Self {
-        QueueConfig {
-            name: name.into(),
-            prefetch: 16,
-            auto_prefetch: false,
-            concurrency: None,
-            durable: true,
-            message_ttl: None,
-            max_priority: Some(DEFAULT_MAX_PRIORITY),
-            kind: QueueKind::Classic,
-            redelivery_limit: Some(20),
-            dead_letter_expired: false,
-            dead_letter_queue: None,
-            dead_letter_exchange: None,
-            dead_letter_key: None,
-            ack_timeout: None,
-            max_deferrals: None,
-            rate: None,
-            rate_over: RateOver::EachWorker,
-            retry: RetryPolicy::none(),
-            drains: None,
-            shards: None,
-            drains_shards: None,
-            on_retry: OnRetry::Wait,
-            retry_keeps_priority: false,
-            deferral_keeps_priority: false,
-            start_within: None,
-            production: false,
-        }
-    }
-
-    /// Sets the maximum number of unacknowledged deliveries per consumer, 1 to 65535. Default: 16.
+    /// Sets the maximum number of unacknowledged deliveries per consumer, 1 to 65535. Default: [automatic](Self::auto_prefetch()).
     #[must_use]
     pub fn prefetch(self, prefetch: u16) -> Self {
         Self { prefetch, auto_prefetch: false, ..self }
     }
 
     /// Lets each worker choose the prefetch from its concurrency, the speed of the jobs and the round trip to the
-    /// broker. Default: a fixed prefetch.
+    /// broker. This is the default.
     #[must_use]
     pub fn auto_prefetch(self) -> Self {
         Self { auto_prefetch: true, ..self }
@@ -264,7 +226,7 @@ impl QueueConfig {
         Self { durable, ..self }
     }
 
-    /// Sets the time that a job may wait on the queue before the broker drops it. Default: no limit.
+    /// Sets the time that a job may wait on the queue before it becomes a dead letter. Default: no limit.
     #[must_use]
     pub fn message_ttl(self, ttl: Duration) -> Self {
         Self { message_ttl: Some(ttl), ..self }
@@ -272,18 +234,18 @@ impl QueueConfig {
 
     /// Sets the highest priority of a job. On a classic queue, 0 disables priorities. Default: 10.
     ///
-    /// A quorum queue needs the production defaults, and takes 1 to 10. Its arguments on the broker stay the same.
+    /// A quorum queue takes 1 to 10. Its arguments on the broker stay the same.
     #[must_use]
     pub fn max_priority(self, max: u8) -> Self {
         Self { max_priority: (max > 0).then_some(max), ..self }
     }
 
-    /// Sets the queue type. [`QueueKind::Quorum`] also clears `max_priority`. Default: classic.
+    /// Sets the queue type, and resets `max_priority`, so call it first. Default: quorum.
     #[must_use]
     pub fn kind(self, kind: QueueKind) -> Self {
         let max_priority = match kind {
             QueueKind::Quorum => None,
-            QueueKind::Classic if self.production && self.kind != kind => Some(DEFAULT_MAX_PRIORITY),
+            QueueKind::Classic if self.kind != kind => Some(DEFAULT_MAX_PRIORITY),
             QueueKind::Classic => self.max_priority,
         };
         Self { kind, max_priority, ..self }
@@ -299,10 +261,13 @@ impl QueueConfig {
         Self { redelivery_limit: (limit > 0).then_some(limit), ..self }
     }
 
-    /// Sets whether the broker dead-letters expired and rejected messages. Default: false, which drops them.
+    /// Sets whether a classic queue keeps its expired and rejected messages as dead letters, as a quorum queue does.
+    ///
+    /// By default, a queue with a [`message_ttl`](Self::message_ttl()) keeps them, unless it already exists without
+    /// that argument.
     #[must_use]
     pub fn dead_letter_expired(self, keep: bool) -> Self {
-        Self { dead_letter_expired: keep, ..self }
+        Self { dead_letter_expired: Some(keep), ..self }
     }
 
     /// Sets the time that a delivery may stay unacknowledged. Quorum queues only. Default: the broker's
@@ -312,7 +277,7 @@ impl QueueConfig {
         Self { ack_timeout: Some(timeout), ..self }
     }
 
-    /// Sets the maximum number of deferrals before a job is dead-lettered. Default: no limit.
+    /// Sets the maximum number of deferrals before a job is dead-lettered. Default: 1,000.
     #[must_use]
     pub fn max_deferrals(self, max: u32) -> Self {
         Self { max_deferrals: Some(max), ..self }
@@ -337,14 +302,14 @@ impl QueueConfig {
         if self.rate_over == RateOver::AllWorkers { self.rate } else { None }
     }
 
-    /// Sets the retry policy for jobs without their own. Default: no retries.
+    /// Sets the retry policy for jobs without their own. Default: 40 attempts in about five hours.
     #[must_use]
     pub fn retry(self, policy: RetryPolicy) -> Self {
         Self { retry: policy, ..self }
     }
 
-    /// Sets whether a retry has the priority with which its job was enqueued. Default: false, which puts it behind
-    /// all other jobs.
+    /// Sets whether a retry has the priority with which its job was enqueued, instead of that of its type or
+    /// queue. Default: true.
     #[must_use]
     pub fn retry_keeps_priority(self, keeps: bool) -> Self {
         Self { retry_keeps_priority: keeps, ..self }
@@ -391,6 +356,15 @@ impl QueueConfig {
             QueueKind::Classic => self.max_priority.unwrap_or(0),
         }
     }
+
+    /// Returns the highest [priority](crate::EnqueueOptions::priority) of a job, or `None` if the queue has none.
+    pub(crate) fn highest_priority(&self) -> Option<u8> {
+        match self.kind {
+            QueueKind::Quorum if self.shards.is_some() => None,
+            QueueKind::Quorum => self.max_priority.or(Some(DEFAULT_MAX_PRIORITY)),
+            QueueKind::Classic => self.max_priority,
+        }
+    }
 }
 
 #[cfg(test)]
@@ -401,20 +375,22 @@ mod tests {
     fn zero_disables_priorities_and_the_redelivery_limit() {
         let config = QueueConfig::new("q").max_priority(0).redelivery_limit(0);
         assert_eq!((config.max_priority, config.redelivery_limit), (None, None));
-        assert_eq!(QueueConfig::new("q").kind(QueueKind::Quorum).max_priority, None);
     }
 
     #[test]
     fn a_deferral_has_the_highest_priority_there_is() {
-        assert_eq!(QueueConfig::new("q").deferral_priority(), 10);
-        assert_eq!(QueueConfig::new("q").max_priority(3).deferral_priority(), 3);
-        assert_eq!(QueueConfig::new("q").max_priority(0).deferral_priority(), 0);
-        assert_eq!(QueueConfig::new("q").kind(QueueKind::Quorum).deferral_priority(), 10);
+        let classic = || QueueConfig::new("q").kind(QueueKind::Classic);
+        assert_eq!(classic().deferral_priority(), 10);
+        assert_eq!(classic().max_priority(3).deferral_priority(), 3);
+        assert_eq!(classic().max_priority(0).deferral_priority(), 0);
+        assert_eq!(QueueConfig::new("q").max_priority(3).deferral_priority(), 10);
     }
 
     #[test]
     fn the_serde_form_keeps_every_key() {
         let config = QueueConfig::new("q")
+            .kind(QueueKind::Classic)
+            .retry_keeps_priority(false)
             .prefetch(3)
             .durable(false)
             .message_ttl(Duration::from_millis(1500))
@@ -431,11 +407,6 @@ mod tests {
         assert!(text.contains(r#""message_ttl":"1s 500ms""#), "{text}");
         assert_eq!(serde_json::from_str::<QueueConfig>(&text).unwrap(), config);
         assert_eq!(serde_json::from_str::<QueueConfig>(r#"{"name":"q"}"#).unwrap(), QueueConfig::new("q"));
-        let quorum = r#"{"name":"q","kind":"quorum"}"#;
-        assert_eq!(
-            serde_json::from_str::<QueueConfig>(quorum).unwrap(),
-            QueueConfig::new("q").kind(QueueKind::Quorum)
-        );
     }
 
     #[test]

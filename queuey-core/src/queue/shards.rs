@@ -85,9 +85,9 @@ mod tests {
 
     #[test]
     fn invalid_shard_settings_are_refused() {
-        let quorum = || QueueConfig::new("q").kind(QueueKind::Quorum);
+        let quorum = || QueueConfig::new("q");
         for (config, why) in [
-            (QueueConfig::new("q").shards(2), "quorum queues only"),
+            (QueueConfig::new("q").kind(QueueKind::Classic).shards(2), "quorum queues only"),
             (quorum().shards(0), "1 to 256"),
             (quorum().shards(2).drains_shards(257), "1 to 256"),
             (quorum().shards(2).drains_shards(2), "equals"),

@@ -59,13 +59,13 @@ impl QueueConfig {
         }
         if self.kind == QueueKind::Quorum {
             if self.max_priority.is_some() && self.highest_priority().is_none() {
-                return Err("a quorum queue takes no `max_priority` with `shards`, or without the production defaults; leave it out".to_owned());
+                return Err("a queue with `shards` takes no `max_priority`; leave it out".to_owned());
             }
             if self.max_priority.is_some_and(|max| max > MAX_QUORUM_PRIORITY) {
                 return Err(format!("the `max_priority` of a quorum queue is at most {MAX_QUORUM_PRIORITY}"));
             }
             if !self.durable {
-                return Err("a quorum queue is always durable; leave out `durable = false`".to_owned());
+                return Err("a quorum queue is always durable; leave out `durable = false`, or make it a classic queue".to_owned());
             }
             if self.redelivery_limit.is_none() {
                 return Err("a quorum queue needs a `redelivery_limit` above zero".to_owned());
@@ -182,7 +182,7 @@ mod tests {
 
     #[test]
     fn invalid_names_and_settings_are_rejected() {
-        let quorum = || QueueConfig::new("q").kind(QueueKind::Quorum);
+        let quorum = || QueueConfig::new("q");
         let hour = Duration::from_secs(3600);
         for (config, word) in [
             (QueueConfig::new(" "), "name"),
@@ -193,10 +193,9 @@ mod tests {
             (QueueConfig::new("q").rate_over(RateOver::AllWorkers), "needs a `rate`"),
             (QueueConfig::new("q").message_ttl(Duration::ZERO), "message_ttl"),
             (QueueConfig::new("q").message_ttl(hour * 24 * 50), "message_ttl"),
-            (QueueConfig::new("q").ack_timeout(hour), "ack_timeout"),
-            (quorum().max_priority(5), "max_priority"),
-            (QueueConfig::production("q").max_priority(11), "at most 10"),
-            (QueueConfig::production("q").max_priority(5).shards(2), "`shards`"),
+            (quorum().kind(QueueKind::Classic).ack_timeout(hour), "ack_timeout"),
+            (quorum().max_priority(11), "at most 10"),
+            (quorum().max_priority(5).shards(2), "`shards`"),
             (quorum().durable(false), "durable"),
             (quorum().ack_timeout(Duration::ZERO), "ack_timeout"),
             (quorum().start_within(Duration::ZERO), "start_within"),
@@ -218,7 +217,7 @@ mod tests {
         for name in ["q.deads", "q.deferred.", "q.deferred.1s", "p.dead", "dead"] {
             assert!(validate_queues(&[named("q"), named(name)], QueueSuffixes::DEFAULT).is_ok(), "{name}");
         }
-        let ordered = named("q").kind(QueueKind::Quorum).shards(2);
+        let ordered = named("q").shards(2);
         assert!(refusal(&[ordered, named("q.shard-counts")]).contains("of queue `q`"));
         assert!(refusal(&[named("q"), named("q").prefetch(1)]).contains("twice"));
         assert!(validate_queues(&[named("q"), named("q")], QueueSuffixes::DEFAULT).is_ok());

@@ -144,7 +144,7 @@ pub(crate) struct ConsumedQueue {
     /// `None` unless the worker changes the prefetch while it runs. `config` then has the first prefetch.
     pub(crate) auto: Option<Bounds>,
     pub(crate) slots: QueueSlots,
-    /// True if the queue has the production defaults, and this worker has no handler for it.
+    /// True if this worker has no handler for the queue.
     pub(crate) is_handlerless: bool,
     /// Most by which the backend rounds a delay up.
     pub(crate) delay_step: Duration,
@@ -193,9 +193,9 @@ impl ConsumedQueue {
         self.config.ack_timeout.map_or(DEFAULT_ACK_TIMEOUT, |timeout| timeout.min(FAR_FUTURE)) / 2
     }
 
-    /// Returns the time limit of an attempt that has no other. It is `None` without the production defaults.
-    pub(crate) fn default_job_timeout(&self) -> Option<Duration> {
-        self.config.production.then(|| self.max_pending_time() * 2 / 3)
+    /// Returns the time limit of an attempt that has no other.
+    pub(crate) fn default_job_timeout(&self) -> Duration {
+        self.max_pending_time() * 2 / 3
     }
 
     /// Returns the time that a delivery has spent in the backlog, from the end of its maximum time there.
@@ -203,8 +203,8 @@ impl ConsumedQueue {
         self.max_pending_time().saturating_sub(overdue_at.saturating_duration_since(now))
     }
 
-    /// Maps a job's priority to the level that the broker uses. A quorum queue has two levels before RabbitMQ 4.3,
-    /// which the production defaults don't assume.
+    /// Maps a job's priority to the level that the broker uses. A queue with shards has no priorities of its own, but its
+    /// deferred jobs are in the higher of a quorum queue's two classes.
     pub(crate) fn effective_priority(&self, priority: u8) -> u8 {
         match (self.config.highest_priority(), self.config.kind) {
             (Some(_), _) => priority.min(self.config.deferral_priority()),

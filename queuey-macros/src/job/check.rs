@@ -111,17 +111,12 @@ impl Job<'_> {
 
     /// Reports the mistakes in `on(…)`, and the keys that conflict with it.
     fn check_bindings(&self, errors: &mut Errors) {
-        let Some(first) = self.bindings.first() else { return };
+        if self.bindings.is_empty() {
+            return;
+        }
         bindings::check(&self.bindings, errors);
         for on in &self.bindings {
             self.check_field("id", &on.id, errors);
-        }
-        if self.name.is_absent() && !self.unknown.may_be_misspelled("name") {
-            errors.push_at(
-                first.span,
-                "a job with `on(…)` needs a name, from which its intake queue and its ids derive: add \
-                 `name = \"…\"` to `#[job(…)]`",
-            );
         }
         errors.push_if(
             self.answer.key_span(),
@@ -186,10 +181,7 @@ impl Job<'_> {
     fn check_name(&self, errors: &mut Errors) {
         let Some(name) = self.name.given() else { return };
         if name.value.trim().is_empty() {
-            errors.push_at(
-                name.span,
-                "`name` is blank: leave it out to name the job after its module and type",
-            );
+            errors.push_at(name.span, "`name` is blank: give the job a name, such as \"mails.send\"");
         } else if let Some(found) = name.value.chars().find(|c| c.is_control()) {
             errors.push_at(name.span, format!("`name` has the control character {found:?}"));
         }

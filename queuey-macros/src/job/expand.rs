@@ -67,8 +67,8 @@ impl Job<'_> {
             const _: () = {
                 #rt::inventory::submit! { #rt::JobRegistration::of::<#ident>(#location) #attempts }
                 #schedules
-                #name_check
                 #priority_check
+                #name_check
             };
         }
     }
@@ -148,18 +148,13 @@ impl Job<'_> {
         }
     }
 
-    /// Generates the assertion that the queue set allows a job without a `name`. `None` if the job has one.
+    /// Generates the error of a job without a `name`. Only the compiler knows the path that the error suggests.
     fn expand_name_check(&self, rt: &RuntimePath) -> Option<TokenStream> {
         let ident = generated_ident(&self.item.ident);
         let span = generated_span(self.item.ident.span());
-        let message = format!(
-            "job `{}` needs a name, because its queue set has `defaults = \"production\"`: add `name = \"…\"` to \
-             `#[job(…)]`, with its former name (module path and type) if such jobs are waiting",
-            ident.unraw()
-        );
         let rt = rt.with_span(span);
-        let check = quote_spanned!(span=> #rt::assert!(!#rt::requires_name::<#ident>(), #message););
-        self.name.is_absent().then_some(check)
+        let error = quote!(#rt::missing_name_error(<#ident as #rt::Job>::NAME));
+        self.name.is_absent().then(|| quote_spanned!(span=> #rt::panic!("{}", #error.as_str());))
     }
 
     /// Generates the optional `Job` methods whose keys are set.

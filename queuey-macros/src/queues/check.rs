@@ -18,7 +18,7 @@ impl QueueSet<'_> {
         self.check_names(errors);
         for queue in &self.queues {
             queue.check_variant(errors);
-            queue.check_kind(self.default_kind(), errors);
+            queue.check_kind(errors);
             queue.check_ttl(errors);
             let highest = self.highest_priority(queue);
             errors.push_if(
@@ -35,22 +35,14 @@ impl QueueSet<'_> {
             queue.check_dead_letters(errors);
             if let Some(retry) = queue.retry.given() {
                 retry.value.check(retry.key, errors);
-                if self.is_production() && retry.value.lacks_attempts() {
+                if retry.value.lacks_attempts() {
                     errors.push_at(
                         retry.key,
-                        "`retry` replaces all retries of the production defaults: add their `max_attempts = 40`, or your own",
+                        "`retry` replaces the whole default policy: add its `max_attempts = 40`, or your own",
                     );
                 }
             }
         }
-    }
-
-    /// Returns the kind of a queue without the key, or `None` if `defaults` is invalid or may be misspelled.
-    fn default_kind(&self) -> Option<&'static str> {
-        if self.is_production() {
-            return Some("quorum");
-        }
-        (self.defaults.is_absent() && !self.unknown.may_be_misspelled("defaults")).then_some("classic")
     }
 
     /// Rejects a struct or union, and checks an enum with `check_enum`.
@@ -101,39 +93,36 @@ impl Queue<'_> {
     }
 
     /// Checks the keys that depend on the queue kind. Does nothing if `kind` is invalid or may be misspelled.
-    fn check_kind(&self, default: Option<&'static str>, errors: &mut Errors) {
+    fn check_kind(&self, errors: &mut Errors) {
         let is_default = self.kind.is_absent() && !self.unknown.may_be_misspelled("kind");
-        let kind = if is_default { default } else { self.kind.value().copied() };
+        let kind = if is_default { Some("quorum") } else { self.kind.value().copied() };
         if kind == Some("quorum") {
-            self.check_quorum(default != Some("classic"), errors);
+            self.check_quorum(errors);
         } else if kind == Some("classic") {
-            let message = "`ack_timeout` is for quorum queues only: leave it out, or add `kind = \"quorum\"`";
+            let message = "`ack_timeout` is for quorum queues only: leave it out, or leave out `kind`";
             errors.push_if(self.ack_timeout.key_span(), message);
-            errors.push_if(
-                self.shards.key_span(),
-                "`shards` is for quorum queues only: add `kind = \"quorum\"`",
-            );
+            errors.push_if(self.shards.key_span(), "`shards` is for quorum queues only: leave out `kind`");
             if self.shards.is_absent() {
                 let former = self.drains_shards.key_span();
-                errors.push_if(former, "`drains_shards` is for quorum queues only: add `kind = \"quorum\"`");
+                errors.push_if(former, "`drains_shards` is for quorum queues only: leave out `kind`");
             }
         }
     }
 
     /// Rejects settings that quorum queues lack: non-durability, most priorities and unlimited redeliveries.
-    fn check_quorum(&self, may_be_production: bool, errors: &mut Errors) {
+    fn check_quorum(&self, errors: &mut Errors) {
         // Without the key, the user may be unaware of the kind.
         let queue = if self.kind.is_absent() {
-            "`defaults = \"production\"` makes this a quorum queue, which"
+            "a queue without `kind` is a quorum queue, which"
         } else {
             "a quorum queue"
         };
         let transient = self.durable.span_if(|durable| !durable);
-        errors.push_if(transient, format!("{queue} is always durable: leave `durable` out"));
-        if !may_be_production {
-            let message = format!("{queue} has no `max_priority`: leave it out, or use `kind = \"classic\"`");
-            errors.push_if(self.max_priority.key_span(), message);
-        } else if self.shards.is_absent() {
+        errors.push_if(
+            transient,
+            format!("{queue} is always durable: leave `durable` out, or use `kind = \"classic\"`"),
+        );
+        if self.shards.is_absent() {
             let message = format!(
                 "{queue} has a `max_priority` from 1 to {MAX_QUORUM_PRIORITY}: change it, or use `kind = \"classic\"`"
             );
@@ -146,7 +135,12 @@ impl Queue<'_> {
             );
         }
         let unlimited = self.redelivery_limit.span_if(|limit| *limit == 0);
-        errors.push_if(unlimited, format!("{queue} needs a `redelivery_limit` of at least 1"));
+        errors.push_if(
+            unlimited,
+            format!(
+                "{queue} needs a `redelivery_limit` of at least 1: change it, or use `kind = \"classic\"`"
+            ),
+        );
     }
 
     /// Rejects the keys that need `shards` or conflict with it.

@@ -18,13 +18,10 @@ impl QueueSet<'_> {
         let variants: Vec<_> =
             self.queues.iter().map(|queue| generated_ident(&queue.variant.ident)).collect();
         let names: Vec<_> = self.queues.iter().map(|queue| self.broker_name(queue)).collect();
-        let constructor = if self.is_production() { quote!(production) } else { quote!(new) };
-        let requires_names =
-            self.is_production().then(|| quote!(const REQUIRES_JOB_NAMES: #rt::bool = true;));
         let prefix =
             self.prefix.value().map(|prefix| quote!(const QUEUE_PREFIX: &'static #rt::str = #prefix;));
         let configs = self.queues.iter().zip(&names).map(|(queue, name)| {
-            let config = queue.expand(&quote!(#rt::QueueConfig::#constructor(#name)), rt);
+            let config = queue.expand(&quote!(#rt::QueueConfig::new(#name)), rt);
             let drains = self.drained_name(queue).map(|old| quote!(.drains(#old)));
             quote!(#config #drains)
         });
@@ -33,7 +30,6 @@ impl QueueSet<'_> {
         quote! {
             #[automatically_derived]
             impl #rt::QueueSet for #ident #where_clause {
-                #requires_names
                 #prefix
                 #priorities
                 fn all() -> &'static [Self] {

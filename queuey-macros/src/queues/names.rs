@@ -104,9 +104,7 @@ impl QueueSet<'_> {
         reject_duplicates(&names, errors);
         self.check_drained_names(&names, errors);
         reject_companion_names(&names, errors);
-        if let Some(prefix) = self.prefix.value()
-            && self.is_production()
-        {
+        if let Some(prefix) = self.prefix.value() {
             let log = Auxiliary::ControlLog.name(prefix);
             errors.push_if(
                 names.iter().find(|name| name.broker_name == log).map(|name| name.span),

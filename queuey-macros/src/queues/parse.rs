@@ -22,8 +22,6 @@ pub(super) struct QueueSet<'a> {
     pub(super) item: &'a DeriveInput,
     pub(super) prefix: Key<String>,
     pub(super) drains_prefix: Key<String>,
-    pub(super) defaults: Key<&'static str>,
-    pub(super) unknown: UnknownKeys,
     pub(super) runtime: Key<Path>,
     pub(super) queues: Vec<Queue<'a>>,
 }
@@ -65,27 +63,23 @@ impl<'a> QueueSet<'a> {
         let mut keys = Keys::from_attributes(&item.attrs, "queues", &[], errors);
         let prefix = keys.take("prefix", |value| value.queue_name());
         let drains_prefix = keys.take("drains_prefix", |value| value.queue_name());
-        let defaults = keys.take("defaults", |value| value.one_of(&["production"]));
+        // This key only spells the default.
+        keys.take("defaults", |value| value.one_of(&["production"]));
         let runtime = keys.take("crate", paths::read_crate_path);
-        let unknown = keys.finish();
+        keys.finish();
         let queues = match &item.data {
             Data::Enum(data) => data.variants.iter().map(|variant| Queue::parse(variant, errors)).collect(),
             _ => Vec::new(),
         };
-        QueueSet { item, prefix, drains_prefix, defaults, unknown, runtime, queues }
+        QueueSet { item, prefix, drains_prefix, runtime, queues }
     }
 
     /// Returns the highest priority that the jobs of a queue can have.
     pub(super) fn highest_priority(&self, queue: &Queue<'_>) -> u8 {
-        let is_plain_quorum = queue.kind.value() == Some(&"quorum") && !self.is_production();
-        if is_plain_quorum || !queue.shards.is_absent() {
+        if !queue.shards.is_absent() {
             return 0;
         }
         queue.max_priority.value().copied().unwrap_or(DEFAULT_MAX_PRIORITY)
-    }
-
-    pub(super) fn is_production(&self) -> bool {
-        self.defaults.value().is_some()
     }
 }
 

@@ -191,13 +191,8 @@ async fn check_broker(
         Ok(granted) => {
             let listed = listed.as_deref().unwrap_or_default();
             let (bound, errors) = intakes::bound_exchanges(api, known, listed).await;
-            let found = permissions::check(
-                api.user(),
-                &granted,
-                (listed, known),
-                &bound,
-                &backend.dead_letter_queue(""),
-            );
+            let found =
+                permissions::check(api.user(), &granted, listed, &bound, &backend.dead_letter_queue(""));
             [found, errors].concat()
         }
         Err(error) => unseen("permissions", error),

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashSet};
 
-use queuey_core::{QueueConfig, backend::shard_owner, cancel::cancel_stream_names, control::Problem};
+use queuey_core::{backend::shard_owner, cancel::cancel_stream_names, control::Problem};
 use queuey_syntax::auxiliary::Auxiliary::{self, *};
 use regex::Regex;
 
@@ -23,11 +23,11 @@ const CONSUME: Rights = &["configure", "read"];
 const BIND: Rights = &["read"];
 
 /// Checks that the user has the permissions that workers need for the `listed` queues, and to bind intake queues
-/// to `exchanges`. The `known` queues tell which classic queues have the production defaults.
+/// to `exchanges`.
 pub(super) fn check(
     user: &str,
     granted: &Permissions,
-    (listed, known): (&[QueueSeen], &[QueueConfig]),
+    listed: &[QueueSeen],
     exchanges: &BTreeSet<String>,
     dead_suffix: &str,
 ) -> Vec<Finding> {
@@ -35,7 +35,7 @@ pub(super) fn check(
     let others = || listed.iter().filter(|queue| !intakes.contains(&*queue.name));
     let existing = others().map(|queue| &*queue.name).collect();
     let configure = Regex::new(&granted.configure).ok();
-    let has_levels = |queue: &QueueSeen| has_levels(queue, &existing, known, configure.as_ref());
+    let has_levels = |queue: &QueueSeen| has_levels(queue, &existing, configure.as_ref());
     let mut needed: Vec<_> =
         others().flat_map(|queue| needs(queue, &existing, dead_suffix, has_levels)).collect();
     needed.extend(intakes.iter().map(|name| ((*name).to_owned(), ALL)));
@@ -73,21 +73,17 @@ pub(super) fn check(
 }
 
 /// Returns `true` if the delayed jobs of a work queue wait in delay levels, and `false` for hold queues.
-fn has_levels(
-    queue: &QueueSeen,
-    existing: &HashSet<&str>,
-    known: &[QueueConfig],
-    configure: Option<&Regex>,
-) -> bool {
+fn has_levels(queue: &QueueSeen, existing: &HashSet<&str>, configure: Option<&Regex>) -> bool {
     let [level, hold] = [Level(0), Hold(1_000)].map(|kind| kind.name(&queue.name));
     if queue.is_quorum() || existing.contains(&*level) {
         return true;
     }
-    match known.iter().find(|config| config.name == queue.name) {
-        Some(config) => config.production,
-        // The broker doesn't show the production defaults, so the `configure` pattern is the only evidence.
-        None => configure.is_some_and(|pattern| pattern.is_match(&level) && !pattern.is_match(&hold)),
-    }
+    // The broker doesn't show `Holds::AsQueue`, so a hold queue and the `configure` pattern are the only evidence.
+    let is_own_hold =
+        |name: &&str| matches!(Auxiliary::parse(name), Some((owner, Hold(_))) if owner == queue.name);
+    let allows_only_holds =
+        configure.is_some_and(|pattern| pattern.is_match(&hold) && !pattern.is_match(&level));
+    !allows_only_holds && !existing.iter().any(is_own_hold)
 }
 
 /// Returns the permissions that workers need on `queue`, and on the queues that they create for it on demand.
@@ -147,7 +143,7 @@ mod tests {
         let listed: Vec<QueueSeen> =
             from_value(queues.chain([queue("control", "stream")]).collect()).unwrap();
         let granted = Permissions { configure: configure.into(), write: write.into(), read: read.into() };
-        check("me", &granted, (&listed, &[]), &BTreeSet::new(), ".dead").remove(0)
+        check("me", &granted, &listed, &BTreeSet::new(), ".dead").remove(0)
     }
 
     #[test]
@@ -175,13 +171,15 @@ mod tests {
     fn a_classic_queue_needs_the_write_permission_only_with_delay_levels() {
         let write = r"default|\.(delay|deferred)\.".to_owned();
         let granted = Permissions { configure: ".*".into(), write, read: ".*".into() };
-        let listed = [plain("q"), plain("q.dead"), plain("q.delay.00")];
-        for (listed, known, expected) in [
-            (&listed[..2], QueueConfig::new("q"), "has all"),
-            (&listed[..2], QueueConfig::production("q"), "lacks `write` on `q`"),
-            (&listed[..], QueueConfig::new("q"), "lacks `write` on `q`"),
+        for (listed, expected) in [
+            (vec![plain("q"), plain("q.dead"), plain("q.deferred.5000")], "has all"),
+            (vec![plain("q"), plain("q.dead")], "lacks `write` on `q`"),
+            (
+                vec![plain("q"), plain("q.dead"), plain("q.deferred.5000"), plain("q.delay.00")],
+                "lacks `write` on `q`",
+            ),
         ] {
-            let found = check("me", &granted, (listed, &[known]), &BTreeSet::new(), ".dead").remove(0);
+            let found = check("me", &granted, &listed, &BTreeSet::new(), ".dead").remove(0);
             assert!(found.detail.contains(expected), "{found:?}");
         }
     }
@@ -191,9 +189,7 @@ mod tests {
         let listed = [plain("q"), single("q.intake.a"), single("foreign.intake.a")];
         let detail = |configure: &str, write: &str, read: &str| {
             let granted = Permissions { configure: configure.into(), write: write.into(), read: read.into() };
-            check("me", &granted, (&listed, &[]), &BTreeSet::from(["users".to_owned()]), ".dead")
-                .remove(0)
-                .detail
+            check("me", &granted, &listed, &BTreeSet::from(["users".to_owned()]), ".dead").remove(0).detail
         };
         for (found, expected) in [
             (detail("^q", "^q|default", "^q|users"), "has all"),
@@ -210,6 +206,6 @@ mod tests {
     fn an_unreadable_pattern_or_an_empty_broker_is_unseen() {
         assert_eq!(examine("(?!a)", ".*", ".*").severity, Severity::Unseen);
         let all = Permissions { configure: ".*".into(), write: ".*".into(), read: ".*".into() };
-        assert_eq!(check("me", &all, (&[], &[]), &BTreeSet::new(), ".dead")[0].severity, Severity::Unseen);
+        assert_eq!(check("me", &all, &[], &BTreeSet::new(), ".dead")[0].severity, Severity::Unseen);
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use queuey_core::{
-    Error, QueueConfig, Result,
+    Error, QueueConfig, QueueKind, Result,
     backend::{shard_owner, shard_state_name},
     operate::Operate,
 };
@@ -169,7 +169,7 @@ pub async fn is_quorum(
     management: Option<&Management>,
     queue: &str,
 ) -> Result<bool> {
-    let inspected = match backend.inspect(&QueueConfig::new(queue)).await {
+    let inspected = match backend.inspect(&QueueConfig::new(queue).kind(QueueKind::Classic)).await {
         Err(error @ Error::AccessRefused { .. }) => {
             let Some(api) = management else { return Err(error) };
             let queues = api.queues().await.map_err(|_| error)?;

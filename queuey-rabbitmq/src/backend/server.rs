@@ -1,4 +1,4 @@
-//! The product and version of the broker, on which the production defaults rely.
+//! The product and version of the broker.
 
 use std::{
     sync::{
@@ -48,14 +48,10 @@ pub(super) struct Server {
 }
 
 impl Shared {
-    /// Warns once of another product than RabbitMQ. Logs the version once, if one of `queues` depends on it.
+    /// Warns once of another product than RabbitMQ. Logs the version once, and the settings of `queues` that it ignores.
     pub(super) fn identify_server(&self, queues: &[QueueConfig]) {
         self.warn_of_other_product();
-        let is_needed = queues.iter().any(|queue| queue.production || queue.ack_timeout.is_some());
-        if is_needed
-            && self.server.version.get().is_none()
-            && self.version().is_some_and(|it| it < OWN_ACK_TIMEOUTS)
-        {
+        if self.server.version.get().is_none() && self.version().is_some_and(|it| it < OWN_ACK_TIMEOUTS) {
             for queue in queues.iter().filter(|queue| queue.ack_timeout.is_some()) {
                 info!(
                     queue = queue.name,
@@ -128,9 +124,7 @@ impl Shared {
         let pending = &self.server.must_warn_of_priorities;
         if job.priority > 0
             && pending.load(Relaxed)
-            && self
-                .declared_config(&job.queue)
-                .is_ok_and(|queue| queue.production && queue.kind == QueueKind::Quorum)
+            && self.declared_config(&job.queue).is_ok_and(|queue| queue.kind == QueueKind::Quorum)
             && pending.swap(false, Relaxed)
         {
             warn!(

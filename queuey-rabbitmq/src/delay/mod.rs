@@ -1,10 +1,7 @@
 //! Delayed publishing: rounds the delay up, declares the delay queues and publishes the message to them.
 //!
-//! - Classic queues use hold queues, one per delay. A hold queue expires, so a publish needs a [`lease`].
-//! - Quorum queues, and all queues with `Holds::Replicated`, use delay levels, which are replicated and
-//!   permanent. `topology::levels` explains them.
-//!
-//! With `Holds::AsQueue`, a quorum queue falls back to hold queues if the user may not use its levels.
+//! - Delay levels are replicated and permanent. `topology::levels` explains them.
+//! - With `Holds::AsQueue`, classic queues use hold queues, one per delay. A hold queue expires, so a publish needs a [`lease`].
 
 use std::{
     future::poll_fn,
@@ -33,7 +30,7 @@ use crate::{
     blocked_settlements::BlockedSettlements,
     error::{clone_reason, format_error_chain},
     options::RabbitMqOptions,
-    topology::{ShardRoute, can_fall_back_to_hold_queues, has_levels, warn_of_missing_levels},
+    topology::{ShardRoute, has_levels},
 };
 use declarer::Declarer;
 use hold_queues::HoldQueues;
@@ -44,7 +41,6 @@ pub(crate) struct DelayQueues {
     options: Arc<RabbitMqOptions>,
     hold_queues: HoldQueues,
     levels: DelayLevels,
-    forbidden_levels: ForbiddenLevels,
     forbidden_shard_routes: ForbiddenLevels,
     declarer: Arc<Declarer>,
 }
@@ -63,7 +59,6 @@ impl DelayQueues {
             options,
             hold_queues,
             levels,
-            forbidden_levels: ForbiddenLevels::default(),
             forbidden_shard_routes: ForbiddenLevels::default(),
             declarer,
         }
@@ -76,7 +71,7 @@ impl DelayQueues {
 
     /// Returns the most by which a delay on this queue is rounded up.
     pub(crate) fn step(&self, queue: &QueueConfig) -> Duration {
-        if has_levels(queue, &self.options) && !self.forbidden_levels.contains(&queue.name) {
+        if has_levels(queue, &self.options) {
             return Duration::from_secs(1);
         }
         self.options.retry_granularity.max(self.options.deferred_granularity)
@@ -95,21 +90,9 @@ impl DelayQueues {
         request: &DelayRequest,
         cancel: impl Future<Output = Error>,
     ) -> Result<()> {
-        let mut cancel = pin!(latch(cancel));
-        if has_levels(&request.config, &self.options) && !self.forbidden_levels.contains(&request.config.name)
-        {
-            match self.levels.publish(message, request, None, cancel.as_mut()).await {
-                Err(Error::AccessRefused { .. })
-                    if can_fall_back_to_hold_queues(&request.config, &self.options) =>
-                {
-                    let queue = &request.config.name;
-                    let live = self.declarer.connection.state().live;
-                    if self.forbidden_levels.record(queue, live.as_ref()) {
-                        warn_of_missing_levels(queue);
-                    }
-                }
-                held => return held,
-            }
+        let cancel = pin!(latch(cancel));
+        if has_levels(&request.config, &self.options) {
+            return self.levels.publish(message, request, None, cancel).await;
         }
         self.hold_queues.publish(message, request, cancel).await
     }

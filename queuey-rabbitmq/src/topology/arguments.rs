@@ -84,6 +84,9 @@ pub(crate) struct QueueSpec {
 /// Warning for a work queue that an older version declared with `DeadLetterMode::Reject`.
 const KEEPS_OLD_ROUTE: &str = "an older version declared this queue with a route for dead letters, which overrides your dead-letter policy: rejected jobs go to the dead-letter queue of this queue. Give the queue a new name to make your policy apply";
 
+/// Warning for a classic queue with a `message_ttl` that exists without a route for dead letters.
+const DROPS_EXPIRED_JOBS: &str = "this queue exists without a route for dead letters, so the broker deletes the jobs that exceed its `message_ttl`, unless a policy routes them: to keep them, give the queue a new name and set `drains` to this one; to accept that, set `dead_letter_expired = false`";
+
 /// Warning for a quorum queue whose dead-letter queue is classic.
 const DEAD_LETTERS_ON_ONE_NODE: &str =
     "its dead letters are in a classic queue, which is on one node and is not replicated: see `runbook.md`";
@@ -224,15 +227,19 @@ pub(crate) fn work_queue_spec(config: &QueueConfig, options: &RabbitMqOptions) -
         let limit = i64::from(limit) * i64::from(DELIVERY_LIMIT_FACTOR);
         spec = spec.with(ARG_DELIVERY_LIMIT, AMQPValue::LongLongInt(limit));
     }
-    if !quorum && !config.dead_letter_expired {
+    if !config.keeps_expired() {
         return Ok(spec);
     }
-    if let Some((exchange, key)) = config.dead_letter_route() {
-        return Ok(spec.dead_lettering_to(key).with(ARG_DEAD_LETTER_EXCHANGE, text(exchange)));
-    }
-    let routed = spec.clone().dead_lettering_to(&dead_queue_name(&config.name, &options.dead_suffix));
-    if options.dead_letters != DeadLetterMode::Reject {
-        return Ok(routed);
+    let routed = match config.dead_letter_route() {
+        Some((exchange, key)) => {
+            spec.clone().dead_lettering_to(key).with(ARG_DEAD_LETTER_EXCHANGE, text(exchange))
+        }
+        None => spec.clone().dead_lettering_to(&dead_queue_name(&config.name, &options.dead_suffix)),
+    };
+    if options.dead_letters != DeadLetterMode::Reject || config.dead_letter_queue.is_some() {
+        let unrouted = QueueSpec { drawback: Some(DROPS_EXPIRED_JOBS), ..spec };
+        let fallback = (!config.requires_dead_route()).then(|| Box::new(unrouted));
+        return Ok(QueueSpec { fallback, ..routed });
     }
     // The argument of a queue overrides the operator's policy, so new queues are declared without it.
     let dead_queue = Some(Box::new(dead_queue_spec(&config.name, config.kind, options)?));

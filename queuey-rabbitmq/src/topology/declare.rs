@@ -9,7 +9,7 @@ use tracing::warn;
 use super::{
     arguments::{QueueSpec, dead_queue_spec, schedule_queue_spec, shard_specs, work_queue_spec},
     dead_route::check_named,
-    levels::{can_fall_back_to_hold_queues, declare_level_exchange, has_levels},
+    levels::{declare_level_exchange, has_levels},
     names::dead_queue_name,
     queue_declare::{
         DeclareError, declare_either, declare_passive, declare_queue, ensure_channel, local_refusal,
@@ -119,10 +119,9 @@ impl Topology {
             return Ok(());
         }
         match declare_level_exchange(ensure_channel(channel, channels).await?, &config.name, 0).await {
-            // Delayed jobs then wait in hold queues, or the operator binds the queue.
+            // The operator binds the queue.
             Err(DeclareError::Refused { error: Error::AccessRefused { .. }, .. })
-                if can_fall_back_to_hold_queues(config, &self.options)
-                    || self.options.topology != TopologyMode::Declare =>
+                if self.options.topology != TopologyMode::Declare =>
             {
                 Ok(())
             }
@@ -183,7 +182,7 @@ impl Topology {
         if !may_declare || self.named_dead_queues.lock().contains_key(queue) {
             return Ok(());
         }
-        let kind = self.declared_config(queue).map_or(QueueKind::Classic, |config| config.kind);
+        let kind = self.declared_config(queue).map_or(QueueKind::default(), |config| config.kind);
         let spec = dead_queue_spec(queue, kind, &self.options).map_err(local_refusal)?;
         self.declare_on_idle_channel(channels, &spec).await
     }

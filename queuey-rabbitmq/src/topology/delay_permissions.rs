@@ -8,7 +8,7 @@ use tracing::warn;
 
 use super::{
     arguments::hold_queue_spec,
-    levels::{LevelRoute, Levels, can_fall_back_to_hold_queues, has_levels, warn_of_missing_levels},
+    levels::{LevelRoute, Levels, has_levels},
     names::{MIN_HOLD_MS, deferred_ttl_ms},
     queue_declare::{DeclareError, declare_queue, ensure_channel, local_refusal},
     registry::Topology,
@@ -45,18 +45,11 @@ impl Topology {
                 return Ok(());
             }
         }
-        if !has_levels(config, &self.options)
-            || is_forbidden && can_fall_back_to_hold_queues(config, &self.options)
-        {
+        if !has_levels(config, &self.options) {
             let ttl_ms = deferred_ttl_ms(Duration::ZERO, self.options.deferred_granularity);
             let spec = hold_queue_spec(config, ttl_ms.unwrap_or(MIN_HOLD_MS), &self.options)
                 .map_err(local_refusal)?;
-            let held = declare_queue(ensure_channel(&mut channel, channels).await?, &spec).await;
-            if held.is_ok() && is_forbidden {
-                warn_of_missing_levels(&config.name);
-            }
-            // If both are refused, the refusal of the levels names the permission that is missing.
-            tried = if is_forbidden { held.or(tried) } else { held };
+            tried = declare_queue(ensure_channel(&mut channel, channels).await?, &spec).await;
         }
         channels.keep_idle(channel);
         match tried {
@@ -83,7 +76,7 @@ impl Topology {
             format!("hold queues `{queue}{}.*`", self.options.deferred_suffix)
         };
         let binding = if uses_levels { format!(", to write to `{queue}`") } else { String::new() };
-        let option = if uses_levels { "" } else { " and `Holds::Replicated`" };
+        let option = if uses_levels { "" } else { " without `Holds::AsQueue`" };
         format!(
             "{refusal}: jobs of queue `{queue}` can't be delayed without the {holds}, which need the permissions to configure, read and write them{binding}, and to write to the default exchange; or run `queuey topology declare --delays`, and use `TopologyMode::Verify`{option}"
         )

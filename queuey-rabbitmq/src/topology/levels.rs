@@ -21,8 +21,6 @@ use lapin::{
     types::{FieldTable, ShortString},
 };
 use queuey_core::{QueueConfig, QueueKind, Result};
-use queuey_syntax::auxiliary::LEVEL_INFIX;
-use tracing::warn;
 
 use super::{
     arguments::{keyed_level_spec, level_queue_spec},
@@ -43,22 +41,7 @@ pub(crate) const MAX_LEVEL_DELAY: Duration = Duration::from_secs((1 << LEVEL_COU
 
 /// Returns `true` if the queue is configured to use delay levels instead of hold queues.
 pub(crate) fn has_levels(config: &QueueConfig, options: &RabbitMqOptions) -> bool {
-    config.kind == QueueKind::Quorum || config.production || options.holds == Holds::Replicated
-}
-
-/// Returns `true` if delayed jobs can use classic hold queues when the broker denies access to delay levels.
-/// Older versions used hold queues for quorum queues too, so a user may have access only to `q.deferred.*`.
-/// The production defaults refuse that, because a broker crash can lose such jobs.
-pub(crate) fn can_fall_back_to_hold_queues(config: &QueueConfig, options: &RabbitMqOptions) -> bool {
-    config.kind == QueueKind::Quorum && !config.production && options.holds == Holds::AsQueue
-}
-
-/// Warns that the jobs of a quorum queue wait in classic queues.
-pub(crate) fn warn_of_missing_levels(queue: &str) {
-    warn!(
-        queue,
-        "delayed jobs of this quorum queue wait in classic queues, which are not replicated: the broker's user may not use `{queue}{LEVEL_INFIX}*`. Grant the permissions to configure, write and read those queues and exchanges, and to write to `{queue}`"
-    );
+    config.kind == QueueKind::Quorum || options.holds == Holds::Replicated
 }
 
 /// A delay in seconds, read as a bit mask. If bit `n` is set, the job waits 2^n seconds in delay level `n`.

@@ -5,10 +5,9 @@
 //!
 //! - `q` is the work queue.
 //! - `q.dead` stores its dead letters, unless its settings name an existing queue.
-//! - `q.deferred.{ms}` is the hold queue for one delay. Its messages move to `q` after that time. The broker
-//!   deletes it when it has been unused for twice as long.
-//! - `q.delay.{level}` replaces hold queues for a quorum queue, and with [`Holds::Replicated`](crate::Holds).
-//!   Each level is a permanent exchange and quorum queue that delay jobs by 2^level seconds.
+//! - `q.delay.{level}` is a permanent exchange and quorum queue that delay jobs by 2^level seconds.
+//! - `q.deferred.{ms}` is the hold queue for one delay, which a classic queue uses with [`Holds::AsQueue`](crate::Holds).
+//!   Its messages move to `q` after that time. The broker deletes it when it has been unused for twice as long.
 //! - `q.delay.000` is the last level for jobs with a key, and leads to their shards.
 //! - `q.cron` exists if `q` has schedules. It stores their last firings, which the leading worker holds
 //!   unacknowledged.
@@ -60,8 +59,7 @@ pub(crate) use arguments::{
 pub(crate) use dead_route::DeadRoute;
 pub(crate) use intakes::{declare_exchange, declare_intake, is_fanout};
 pub(crate) use levels::{
-    LEVEL_COUNT, LevelRoute, Levels, MAX_LEVEL_DELAY, can_fall_back_to_hold_queues, declare_level_exchange,
-    has_levels, warn_of_missing_levels,
+    LEVEL_COUNT, LevelRoute, Levels, MAX_LEVEL_DELAY, declare_level_exchange, has_levels,
 };
 pub(crate) use names::{is_delay_level, unbound_shards_exchange_name};
 pub(crate) use queue_declare::{DeclareError, declare_either, declare_queue};

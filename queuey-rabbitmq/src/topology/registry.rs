@@ -192,8 +192,17 @@ fn log_caveats(config: &QueueConfig, options: &RabbitMqOptions) {
             "dead letters are rejected: without a dead-letter policy for this queue the broker drops them"
         );
     }
-    if config.kind == QueueKind::Quorum && options.topology != TopologyMode::Declare {
-        let dead = dead.key;
+    if options.topology == TopologyMode::Declare {
+        return;
+    }
+    let dead = dead.key;
+    if config.keeps_expired() && !config.requires_dead_route() {
+        warn!(
+            queue,
+            "cannot check the arguments of a queue that this backend does not declare; without a dead-letter route to `{dead}`, the broker deletes the jobs that exceed `message_ttl`"
+        );
+    }
+    if config.kind == QueueKind::Quorum {
         warn!(
             queue,
             "cannot check the delivery limit of a quorum queue that this backend does not declare; it should be twice `redelivery_limit`, with a dead-letter route to `{dead}`"

@@ -68,7 +68,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// use queuey_sqlx::{Postgres, Store};
 ///
 /// #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-/// #[queues(prefix = "shop", defaults = "production")]
+/// #[queues(prefix = "shop")]
 /// enum Shop { Orders }
 ///
 /// #[derive(Serialize, Deserialize, Job)]

@@ -22,7 +22,7 @@ use crate::{JobContext, JobResult, Next};
 /// # #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 /// # enum Shop { Mails }
 /// #[derive(Serialize, Deserialize, Job)]
-/// #[job(queue = Shop::Mails, retry(max_attempts = 3, backoff = "fixed", delay = "1h"))]
+/// #[job(queue = Shop::Mails, name = "send_mail", retry(max_attempts = 3, backoff = "fixed", delay = "1h"))]
 /// struct SendMail;
 ///
 /// # #[tokio::main(flavor = "current_thread", start_paused = true)]

@@ -16,7 +16,7 @@ use crate::{Event, MemoryBackend, events::Message};
 /// use queuey::{Event, prelude::*, testing};
 ///
 /// #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-/// #[queues(prefix = "shop", defaults = "production")]
+/// #[queues(prefix = "shop")]
 /// enum Shop { Mails }
 ///
 /// #[derive(Serialize, Deserialize, Job)]

@@ -32,7 +32,7 @@ const BINDINGS: &[Binding] = &[
     Binding::constant("amq.topic", "user.deleted", None),
 ];
 
-queue_set!(Set { Work: |queue| QueueConfig::production(queue.name).shards(4) });
+queue_set!(Set { Work: |queue| QueueConfig::new(queue.name).shards(4) });
 
 #[derive(Serialize, Event)]
 #[event(exchange = "amq.topic", key = "user.{action}")]

@@ -31,11 +31,11 @@ const NAME: &str = "the load";
 queue_set!(Set { Safe: |queue| queue.kind(QueueKind::Quorum).retry(RetryPolicy::steps(3, RETRIES)), Plain });
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Safe)]
+#[job(queue = Set::Safe, name = "safe_task")]
 struct SafeTask(How);
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Plain)]
+#[job(queue = Set::Plain, name = "plain_task")]
 struct PlainTask(How);
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]

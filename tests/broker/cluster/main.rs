@@ -101,11 +101,11 @@ async fn keys_keep_their_order_while_workers_change_on_three_nodes() {
 queue_set!(Shop { Here: |queue| queue.kind(Quorum), There });
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Shop::Here)]
+#[job(queue = Shop::Here, name = "here")]
 struct Here;
 
 #[derive(Serialize, Deserialize, Default, Job)]
-#[job(queue = Shop::There, every = "1h")]
+#[job(queue = Shop::There, name = "there", every = "1h")]
 struct There;
 
 #[tokio::test(flavor = "multi_thread")]

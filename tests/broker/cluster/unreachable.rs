@@ -21,7 +21,7 @@ const NO_STARTS: [Duration; 0] = [];
 queue_set!(Set { Work: |queue| queue.kind(Quorum).prefetch(16) });
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Work)]
+#[job(queue = Set::Work, name = "call")]
 struct Call;
 
 #[tokio::test(flavor = "multi_thread")]

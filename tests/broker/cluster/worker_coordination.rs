@@ -26,13 +26,13 @@ queue_set!(Set {
 struct Call;
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Ordered, key = key)]
+#[job(queue = Set::Ordered, name = "book", key = key)]
 struct Book {
     key: u32,
 }
 
 #[derive(Serialize, Deserialize, Default, Job)]
-#[job(queue = Set::Scheduled, every = "1s")]
+#[job(queue = Set::Scheduled, name = "sweep", every = "1s")]
 struct Sweep;
 
 /// Returns a backend that begins on `first`, and knows all nodes.
@@ -163,12 +163,12 @@ async fn diagnose(node: &Node) {
 #[tokio::test(flavor = "multi_thread")]
 async fn with_a_limit_on_the_wait_for_the_cancel_log_jobs_continue_beside_a_frozen_node() {
     queue_set!(Set {
-        Plain: |queue| QueueConfig::production(queue.name),
-        Ordered: |queue| QueueConfig::production(queue.name).shards(2),
-        Limited: |queue| shared_rate(QueueConfig::production(queue.name), "50/s")
+        Plain: |queue| QueueConfig::new(queue.name),
+        Ordered: |queue| QueueConfig::new(queue.name).shards(2),
+        Limited: |queue| shared_rate(QueueConfig::new(queue.name), "50/s")
     });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = [Set::Plain, Set::Ordered, Set::Limited])]
+    #[job(queue = [Set::Plain, Set::Ordered, Set::Limited], name = "tick")]
     struct Tick;
     let cluster = Cluster::start().await;
     cluster.set_failover_policy().await;

@@ -11,6 +11,7 @@ use queuey::{
     observe::{Observation, Observer},
     prelude::*,
 };
+use queuey_tests::simple_queue;
 
 /// One queue, named by an argument.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -30,7 +31,7 @@ impl QueueSet for Mine {
     }
 
     fn config(&self) -> QueueConfig {
-        let config = QueueConfig::new(self.name()).prefetch(1);
+        let config = simple_queue(self.name()).prefetch(1);
         match ARGUMENTS[3].as_str() {
             "quorum" => config.kind(QueueKind::Quorum).redelivery_limit(100_000),
             // Without a redelivery limit, the worker does not republish redelivered jobs.

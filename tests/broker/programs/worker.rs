@@ -18,6 +18,7 @@ use std::{
 
 use futures_util::{StreamExt, stream};
 use queuey::{Chain, FnBatchHandler, prelude::*};
+use queuey_tests::simple_queue;
 
 /// One queue, named by an argument.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -40,9 +41,9 @@ impl QueueSet for Mine {
 
     fn config(&self) -> QueueConfig {
         if let Some(limit) = *PRODUCTION_LIMIT {
-            return QueueConfig::production(self.name()).redelivery_limit(limit);
+            return QueueConfig::new(self.name()).redelivery_limit(limit);
         }
-        let config = QueueConfig::new(self.name()).prefetch(20);
+        let config = simple_queue(self.name()).prefetch(20);
         match *IN_PLACE_LIMIT {
             Some(limit) => config.kind(QueueKind::Quorum).redelivery_limit(limit),
             None => config.redelivery_limit(4),

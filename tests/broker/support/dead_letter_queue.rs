@@ -6,11 +6,12 @@ use std::{
 };
 
 use queuey::{
-    Backend, Envelope, QueueConfig, QueueKind, RabbitMqBackend,
+    Backend, Envelope, QueueKind, RabbitMqBackend,
     operate::{Death, Message, Operate},
     ops::DeadLetters,
     topology::dead_queue_name,
 };
+use queuey_tests::simple_queue;
 use serde_json::value::to_raw_value;
 
 use crate::{
@@ -46,7 +47,7 @@ impl Graveyard {
         letters: usize,
     ) -> Self {
         let queue = unique("dead_letters", name);
-        backend.declare(&[QueueConfig::new(&queue).kind(kind)]).await.expect("it is declared");
+        backend.declare(&[simple_queue(&queue).kind(kind)]).await.expect("it is declared");
         let yard = Graveyard { queue, backend, admin: Admin::new(url) };
         yard.bury(0, letters).await;
         yard

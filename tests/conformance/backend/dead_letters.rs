@@ -151,7 +151,7 @@ pub(crate) async fn replay_resets_the_age_of_a_job(world: World) {
             .retry(RetryPolicy::fixed(3, Duration::from_secs(1)).give_up_after(Duration::from_secs(3_600)))
     });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "old")]
     struct Old;
     let config = Set::Work.config();
     declared(&world, &config).await;

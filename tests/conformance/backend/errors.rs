@@ -2,6 +2,7 @@
 
 use super::*;
 use queuey::DeadLetterCause;
+use queuey_tests::simple_queue;
 use serde_json::value::RawValue;
 
 pub(crate) async fn a_missing_queue_is_unroutable(world: World) {
@@ -22,12 +23,10 @@ pub(crate) async fn an_undeclared_queue_cannot_be_consumed(world: World) {
 
 pub(crate) async fn bad_queues_are_refused_before_anything_is_made(world: World) {
     let good = queue("good");
-    let dead = QueueConfig::new(format!("{}.dead", good.name));
-    let hold = QueueConfig::new(format!("{}.deferred.1000", good.name));
-    let long = QueueConfig::new("q".repeat(236));
-    for bad in
-        [dead, hold, long, QueueConfig::new("amq.q"), QueueConfig::new("a\nb"), queue("none").prefetch(0)]
-    {
+    let dead = simple_queue(format!("{}.dead", good.name));
+    let hold = simple_queue(format!("{}.deferred.1000", good.name));
+    let long = simple_queue("q".repeat(236));
+    for bad in [dead, hold, long, simple_queue("amq.q"), simple_queue("a\nb"), queue("none").prefetch(0)] {
         let error = refused(world.backend.declare(&[good.clone(), bad]).await);
         assert!(matches!(error, Error::InvalidQueue { .. }), "{error}");
     }

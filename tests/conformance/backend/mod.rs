@@ -11,12 +11,12 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use queuey::{Delivery, DeliveryStream, Envelope, Error, QueueConfig, Result, SettleError, Settlement};
-use queuey_tests::{World, default_kind, unique};
+use queuey_tests::{World, default_kind, simple_queue, unique};
 use serde_json::value::to_raw_value;
 
 /// Returns a queue configuration with a name unique to `case`.
 fn queue(case: &str) -> QueueConfig {
-    QueueConfig::new(unique("backend", case)).kind(default_kind()).prefetch(100)
+    simple_queue(unique("backend", case)).kind(default_kind()).prefetch(100)
 }
 
 async fn declared(world: &World, config: &QueueConfig) {

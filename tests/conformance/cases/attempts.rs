@@ -7,7 +7,7 @@ const WAIT: Duration = Duration::from_secs(1);
 pub(crate) async fn attempts_are_numbered_without_gaps_up_to_the_maximum(world: World) {
     queue_set!(Set { Work: |queue| queue.prefetch(50) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "failing")]
     struct Failing {
         max: u32,
         backoff: u8,
@@ -63,7 +63,7 @@ pub(crate) async fn deferrals_never_change_the_attempt(world: World) {
     // Mixes deferrals and failures, and restarts the worker between attempts.
     queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::fixed(3, WAIT)) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "mixed")]
     struct Mixed;
     let runs: Log<(u32, u32)> = Log::default();
     let producer = producer::<Set>(&world).await;
@@ -101,24 +101,24 @@ pub(crate) async fn the_highest_policy_wins_and_the_handler_sees_it(world: World
         Silent
     });
     macro_rules! jobs {
-        ($($job:ident on $queue:ident);+ $(;)?) => { $(
+        ($($job:ident = $name:literal on $queue:ident);+ $(;)?) => { $(
             #[derive(Serialize, Deserialize, Job)]
-            #[job(queue = Set::$queue)]
+            #[job(queue = Set::$queue, name = $name)]
             struct $job;
         )+ };
     }
     jobs! {
-        QueueSays on Plain;
-        NobodySays on Silent;
-        QueueOverride on Overridden;
-        JobOverride on Overridden;
-        HandlerSays on Overridden;
+        QueueSays = "queue_says" on Plain;
+        NobodySays = "nobody_says" on Silent;
+        QueueOverride = "queue_override" on Overridden;
+        JobOverride = "job_override" on Overridden;
+        HandlerSays = "handler_says" on Overridden;
     }
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Plain, retry(max_attempts = 3, backoff = "fixed", delay = "1s"))]
+    #[job(queue = Set::Plain, name = "job_says", retry(max_attempts = 3, backoff = "fixed", delay = "1s"))]
     struct JobSays;
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Overridden, retry(max_attempts = 3, backoff = "fixed", delay = "1s"))]
+    #[job(queue = Set::Overridden, name = "queue_override_beats_job", retry(max_attempts = 3, backoff = "fixed", delay = "1s"))]
     struct QueueOverrideBeatsJob;
 
     type Runs = Log<(&'static str, u32, u32, bool)>;
@@ -188,7 +188,7 @@ pub(crate) async fn a_job_past_its_maximum_age_is_dead_lettered(world: World) {
         Work: |queue| queue.retry(RetryPolicy::fixed(9, WAIT).give_up_after(Duration::from_secs(3)))
     });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "old")]
     struct Old;
     let runs: Log<u32> = Log::default();
     let handler = FnHandler::<Old, _>::with(runs.clone(), async |runs: Log<_>, _job, ctx: JobContext| {
@@ -210,10 +210,10 @@ pub(crate) async fn a_job_past_its_maximum_age_is_dead_lettered(world: World) {
 pub(crate) async fn a_job_that_defers_too_often_is_dead_lettered(world: World) {
     queue_set!(Set { Work: |queue| queue.max_deferrals(2) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "queue_says")]
     struct QueueSays;
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, max_deferrals = 1)]
+    #[job(queue = Set::Work, name = "job_says", max_deferrals = 1)]
     struct JobSays;
     let runs: Log<&'static str> = Log::default();
     async fn defer(runs: Log<&'static str>, ctx: JobContext) -> JobResult {

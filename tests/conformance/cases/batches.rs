@@ -16,7 +16,7 @@ macro_rules! rows {
             Work: |queue| queue.prefetch(2).retry(RetryPolicy::fixed(2, Duration::from_secs(1)))
         });
         #[derive(Serialize, Deserialize, Job)]
-        #[job(queue = Set::Work)]
+        #[job(queue = Set::Work, name = "row")]
         struct Row(u32);
     };
 }

@@ -14,7 +14,7 @@ macro_rules! tasks {
     () => {
         queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::fixed(3, SECOND)) });
         #[derive(Serialize, Deserialize, Job)]
-        #[job(queue = Set::Work)]
+        #[job(queue = Set::Work, name = "task")]
         struct Task(u32);
     };
 }
@@ -98,7 +98,7 @@ pub(crate) async fn a_job_that_would_outlast_its_cancellation_is_refused(world: 
 pub(crate) async fn cancelled_jobs_use_none_of_the_rate(world: World) {
     queue_set!(Set { Work: |queue| queue.rate("1/h".parse().unwrap()) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task;
     let worker = builder::<Set>(&world).handler(recording::<Task>(&Log::default())).build().await.unwrap();
     let producer = producer::<Set>(&world).await;
@@ -144,7 +144,7 @@ pub(crate) async fn a_chain_ends_at_its_cancelled_job(world: World) {
 pub(crate) async fn the_asker_learns_of_a_cancellation(world: World) {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, answer = u32)]
+    #[job(queue = Set::Work, name = "price", answer = u32)]
     struct Price;
     let producer = producer::<Set>(&world).await;
     let handler =
@@ -167,7 +167,7 @@ pub(crate) async fn a_cancelled_retry_frees_its_order_key(world: World) {
             .retry(RetryPolicy::fixed(2, 100 * SECOND))
     });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, key = 0)]
+    #[job(queue = Set::Work, name = "book", key = 0)]
     struct Book(u32, bool);
     let handler =
         FnHandler::<Book, _>::new(

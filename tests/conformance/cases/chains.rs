@@ -15,10 +15,10 @@ const SECOND: Duration = Duration::from_secs(1);
 pub(crate) async fn a_chain_runs_in_order_with_fixed_ids_and_changes(world: World) {
     queue_set!(Set { First: |queue| queue.retry(RetryPolicy::fixed(2, SECOND)), Second });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::First)]
+    #[job(queue = Set::First, name = "resize")]
     struct Resize;
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Second)]
+    #[job(queue = Set::Second, name = "upload")]
     struct Upload(u32);
     type Runs = Log<(Uuid, u32)>;
     #[handler]
@@ -86,7 +86,7 @@ pub(crate) async fn a_replay_continues_a_chain_and_a_discard_ends_it(world: Worl
 pub(crate) async fn the_delay_of_a_chained_job_counts_from_the_previous_job(world: World) {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "step")]
     struct Step;
     let producer = producer::<Set>(&world).await;
     let chain = Chain::of_with(&Step, EnqueueOptions::after(SECOND))
@@ -113,7 +113,7 @@ pub(crate) async fn the_delay_of_a_chained_job_counts_from_the_previous_job(worl
 pub(crate) async fn an_invalid_chain_is_refused_as_a_whole(world: World) {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "step")]
     struct Step(String);
     let (producer, small) = (producer::<Set>(&world).await, Step(String::new()));
     let with = |options| Chain::of(&small).then_with(&small, options).enqueue(&producer);

@@ -201,10 +201,10 @@ pub(crate) async fn an_old_queue_declared_later_is_drained(world: World) {
 pub(crate) async fn a_job_that_cannot_move_to_its_new_queue_holds_up_no_other_job(world: World) {
     queue_set!(Set { Former: |queue| queue.prefetch(2), Present });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Present, rate = "100/s")]
+    #[job(queue = Set::Present, name = "moved", rate = "100/s")]
     struct Moved;
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Former)]
+    #[job(queue = Set::Former, name = "neighbour")]
     struct Neighbour;
     world.backend.declare(&[Set::Former.config()]).await.unwrap();
     for _ in 0..20 {

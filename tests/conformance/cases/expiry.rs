@@ -12,7 +12,7 @@ const HOUR: Duration = Duration::from_secs(3_600);
 pub(crate) async fn only_a_job_that_never_started_expires(world: World) {
     queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::fixed(2, 2 * SECOND)) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, expires_after = "1s")]
+    #[job(queue = Set::Work, name = "code", expires_after = "1s")]
     struct Code(u8);
     let producer = producer::<Set>(&world).await;
     producer.enqueue(&Code(0)).await.unwrap();

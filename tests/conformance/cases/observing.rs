@@ -41,7 +41,7 @@ async fn run(how: How, ctx: &JobContext, gone_back: &Mutex<Vec<uuid::Uuid>>) -> 
 pub(crate) async fn each_delivery_is_observed_once_with_its_outcome(world: World) {
     queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::fixed(2, WAIT)) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task(How);
     let (heard, producing) = (Heard::default(), Heard::default());
     let producer = producer::<Set>(&world).await.with_observer(producing.clone());
@@ -96,7 +96,7 @@ pub(crate) async fn each_delivery_is_observed_once_with_its_outcome(world: World
 pub(crate) async fn aborted_and_requeued_deliveries_are_observed(world: World) {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "hangs")]
     struct Hangs;
     let heard = Heard::default();
     let handler = FnHandler::<Hangs, _>::new(async |_, _| std::future::pending().await);

@@ -282,7 +282,7 @@ pub(crate) async fn a_key_without_shards_and_a_long_retry_are_refused(world: Wor
 pub(crate) async fn a_job_that_no_shard_accepts_passes_the_dead_letter_hook(world: World) {
     queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).shards(1) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task;
     let causes: Log<queuey::DeadLetterCause> = Log::default();
     let hook_causes = causes.clone();

@@ -5,12 +5,12 @@ use super::*;
 pub(crate) async fn a_panic_is_a_failed_attempt(world: World) {
     queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::fixed(2, Duration::from_secs(1))) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "panics")]
     struct Panics {
         how: String,
     }
     #[derive(Serialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "panics_on_arrival")]
     struct PanicsOnArrival;
     impl<'de> Deserialize<'de> for PanicsOnArrival {
         fn deserialize<D: serde::Deserializer<'de>>(_: D) -> Result<Self, D::Error> {
@@ -91,7 +91,7 @@ pub(crate) async fn a_panic_is_a_failed_attempt(world: World) {
 pub(crate) async fn a_panic_in_a_layer_or_a_hook_stops_nothing(world: World) {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task {
         fatal: bool,
     }

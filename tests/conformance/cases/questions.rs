@@ -20,7 +20,7 @@ fn why<T: std::fmt::Debug>(result: queuey::Result<T>) -> Unanswered {
 pub(crate) async fn a_thousand_askers_each_get_their_own_answer(world: World) {
     queue_set!(Set { Work: |queue| queue.prefetch(100).retry(RetryPolicy::fixed(2, SECOND)) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, answer = Vec<u32>)]
+    #[job(queue = Set::Work, name = "price", answer = Vec<u32>)]
     struct Price(u32);
     #[handler]
     async fn price(job: Price, ctx: JobContext) -> Result<Vec<u32>, &'static str> {
@@ -44,7 +44,7 @@ pub(crate) async fn a_thousand_askers_each_get_their_own_answer(world: World) {
 pub(crate) async fn the_asker_learns_why_there_is_no_answer(world: World) {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, answer = String)]
+    #[job(queue = Set::Work, name = "ask", answer = String)]
     enum Ask {
         Fails,
         IsDiscarded,
@@ -83,7 +83,7 @@ pub(crate) async fn the_asker_learns_why_there_is_no_answer(world: World) {
 pub(crate) async fn late_questions_never_run_and_late_answers_are_counted(world: World) {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, answer = ())]
+    #[job(queue = Set::Work, name = "ping", answer = ())]
     struct Ping;
     #[handler]
     async fn ping(_: Ping, State(release): State<Arc<Notify>>) {

@@ -15,7 +15,7 @@ async fn crash_with_it(world: &World, queue: &QueueConfig) -> (u32, bool) {
 pub(crate) async fn a_redelivery_is_counted_on_the_message_before_it_runs(world: World) {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task;
     let runs: Log<(u32, u32)> = Log::default();
     let handler = FnHandler::<Task, _>::with(runs.clone(), async |runs: Log<_>, _job, ctx: JobContext| {
@@ -34,7 +34,7 @@ pub(crate) async fn a_redelivery_is_counted_on_the_message_before_it_runs(world:
 pub(crate) async fn a_poison_job_is_dead_lettered_at_its_redelivery_limit(world: World) {
     queue_set!(Set { Work: |queue| queue.redelivery_limit(4) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "killer")]
     struct Killer;
     // The worker is aborted during each run, leaving the delivery unsettled.
     let runs: Log<u32> = Log::default();
@@ -61,7 +61,7 @@ pub(crate) async fn a_poison_job_is_dead_lettered_at_its_redelivery_limit(world:
 pub(crate) async fn a_limit_of_zero_makes_no_copies(world: World) {
     queue_set!(Set { Work: |queue| queue.redelivery_limit(0) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task;
     let runs: Log<u32> = Log::default();
     let handler = FnHandler::<Task, _>::with(runs.clone(), async |runs: Log<_>, _job, ctx: JobContext| {
@@ -81,7 +81,7 @@ pub(crate) async fn a_limit_of_zero_makes_no_copies(world: World) {
 pub(crate) async fn a_job_is_isolated_from_half_its_redelivery_limit(world: World) {
     queue_set!(Set { Work: |queue| queue.redelivery_limit(4) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task {
         suspect: bool,
     }
@@ -127,7 +127,7 @@ pub(crate) async fn a_job_is_isolated_from_half_its_redelivery_limit(world: Worl
 pub(crate) async fn a_requeued_job_keeps_its_counters(world: World) {
     queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::fixed(3, Duration::from_secs(1))) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task;
     let runs: Log<(u32, u32, u32, u8)> = Log::default();
     let handler = FnHandler::<Task, _>::with(runs.clone(), async |runs: Log<_>, _job, ctx: JobContext| {
@@ -149,7 +149,7 @@ pub(crate) async fn a_requeued_job_keeps_its_counters(world: World) {
 pub(crate) async fn an_impossible_deferral_becomes_a_dead_letter(world: World) {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "patient")]
     struct Patient;
     // A quorum queue allows longer delays.
     let days = if world.in_place { 400 } else { 30 };

@@ -191,7 +191,7 @@ pub(crate) async fn health_reports_long_jobs_that_block_one_of_two_shards(world:
 pub(crate) async fn a_job_without_a_handler_passes_to_a_worker_with_one(world: World) {
     ordered!(Set, Book, |queue| queue.shards(1));
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "other")]
     struct Other;
     let builder = Worker::<Set>::builder(world.backend.clone()).wait_for_handler(Duration::from_secs(60));
     let old = Running::start(builder.handler(FnHandler::<Other, _>::new(|_, _| pending()))).await;

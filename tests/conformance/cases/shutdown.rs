@@ -9,7 +9,7 @@ macro_rules! tasks {
         queue_set!(Set { Work: |queue| queue.prefetch(10) });
 
         #[derive(Serialize, Deserialize, Job)]
-        #[job(queue = Set::Work)]
+        #[job(queue = Set::Work, name = "task")]
         struct Task {
             seconds: u64,
         }

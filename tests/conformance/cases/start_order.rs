@@ -54,7 +54,7 @@ pub(crate) async fn the_backlog_drains_beside_jobs_that_defer_for_ever(world: Wo
     // Ten jobs defer repeatedly next to a backlog. Their later retries must lose the deferral priority.
     queue_set!(Set { Work: |queue| queue.prefetch(1).retry(RetryPolicy::fixed(2, Duration::from_secs(1))) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "step")]
     struct Step {
         defers: bool,
     }
@@ -136,7 +136,7 @@ pub(crate) async fn jobs_start_in_the_order_each_producer_enqueued_them(world: W
 
 pub(crate) async fn a_retry_keeps_the_priority_of_its_enqueue(world: World) {
     queue_set!(Set {
-        Work: |queue| QueueConfig::production(queue.name)
+        Work: |queue| QueueConfig::new(queue.name)
             .kind(queue.kind)
             .retry(RetryPolicy::fixed(2, Duration::from_secs(1)))
     });
@@ -168,7 +168,7 @@ pub(crate) async fn a_retry_keeps_the_priority_of_its_enqueue(world: World) {
 pub(crate) async fn an_urgent_job_passes_due_deferrals_that_keep_their_priority(world: World) {
     const BULK: usize = 8;
     queue_set!(Set {
-        Work: |queue| queuey::QueueConfig::production(queue.name)
+        Work: |queue| queuey::QueueConfig::new(queue.name)
             .kind(queue.kind)
             .prefetch(1)
             .deferral_keeps_priority(true),

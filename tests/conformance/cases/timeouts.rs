@@ -5,7 +5,7 @@ use super::*;
 pub(crate) async fn a_timeout_is_a_failed_attempt(world: World) {
     queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::fixed(3, Duration::from_secs(1))) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, timeout = "1s")]
+    #[job(queue = Set::Work, name = "slow", timeout = "1s")]
     struct Slow {
         how: String,
     }
@@ -58,13 +58,13 @@ pub(crate) async fn a_timeout_is_a_failed_attempt(world: World) {
 pub(crate) async fn timeout_precedence_is_handler_then_job_then_worker(world: World) {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "worker_says")]
     struct WorkerSays;
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, timeout = "2s")]
+    #[job(queue = Set::Work, name = "job_says", timeout = "2s")]
     struct JobSays;
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, timeout = "2s")]
+    #[job(queue = Set::Work, name = "handler_says", timeout = "2s")]
     struct HandlerSays;
     let worker = Running::start(
         Worker::<Set>::builder(world.backend.clone())

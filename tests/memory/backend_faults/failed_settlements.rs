@@ -14,7 +14,7 @@ use crate::fixtures::{
 queue_set!(Set { Work: |queue| queue.prefetch(4) });
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Work)]
+#[job(queue = Set::Work, name = "task")]
 struct Task {
     fatal: bool,
 }
@@ -52,7 +52,7 @@ async fn a_redelivery_whose_copy_cannot_be_published_is_run_all_the_same() {
 async fn redeliveries_that_cannot_be_copied_count_for_the_rate_of_their_queue() {
     queue_set!(Rated { Work: |queue| queue.rate("1/s".parse().unwrap()) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Rated::Work)]
+    #[job(queue = Rated::Work, name = "slow")]
     struct Slow;
     let backend = Faulty::new(|settlement| match settlement {
         Settlement::Redeliver { .. } => Fate::ComesBack,

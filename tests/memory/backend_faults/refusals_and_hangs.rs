@@ -4,7 +4,7 @@ use crate::fixtures::scripted_backend::*;
 
 queue_set!(Set { Work: |queue| queue.prefetch(4) });
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Work)]
+#[job(queue = Set::Work, name = "task")]
 struct Task;
 
 async fn enqueue(backend: &Odd, n: usize) {
@@ -248,7 +248,7 @@ async fn a_job_whose_copy_fails_during_a_shutdown_is_not_started() {
 async fn a_consumer_that_ends_while_the_prefetch_is_full_ends_the_worker() {
     queue_set!(One { Work: |queue| queue.prefetch(1) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = One::Work)]
+    #[job(queue = One::Work, name = "endless")]
     struct Endless;
     let backend = MemoryBackend::new();
     Producer::<One>::new(Arc::new(backend.clone())).await.unwrap().enqueue(&Endless).await.unwrap();

@@ -6,14 +6,14 @@ use std::{
 };
 
 use queuey::{Error, Health, Reconnecting};
-use queuey_tests::{Hooked, Running, queue_set};
+use queuey_tests::{Hooked, Running, queue_set, simple_queue};
 use tokio::time::Instant;
 
 use crate::fixtures::{faulty_backend::Faulty, *};
 
 queue_set!(Set { Work });
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Work)]
+#[job(queue = Set::Work, name = "task")]
 struct Task;
 
 fn builder(backend: &Faulty) -> WorkerBuilder<Set> {
@@ -73,10 +73,10 @@ async fn a_failing_subscription_does_not_block_other_queues() {
     // Subscribing to one queue fails, either at once or after 30 s.
     queue_set!(Pair { Well, Unwell });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Pair::Well)]
+    #[job(queue = Pair::Well, name = "good")]
     struct Good;
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Pair::Unwell)]
+    #[job(queue = Pair::Unwell, name = "late")]
     struct Late;
     for answers in [true, false] {
         let begin = Instant::now();
@@ -122,7 +122,7 @@ impl QueueSet for Wide {
         &NAMES[self.0]
     }
     fn config(&self) -> QueueConfig {
-        QueueConfig::new(self.name())
+        simple_queue(self.name())
     }
     fn from_name(name: &str) -> Option<Self> {
         WIDE.iter().copied().find(|queue| queue.name() == name)

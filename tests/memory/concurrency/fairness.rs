@@ -13,10 +13,10 @@ use crate::fixtures::*;
 async fn queues_take_turns_however_long_their_backlogs() {
     queue_set!(Set { Long: |queue| queue.prefetch(50), Short: |queue| queue.prefetch(1) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Long)]
+    #[job(queue = Set::Long, name = "many")]
     struct Many;
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Short)]
+    #[job(queue = Set::Short, name = "few")]
     struct Few;
     let order: Log<&'static str> = Log::default();
     async fn run(order: Log<&'static str>, ctx: JobContext) -> JobResult {
@@ -47,10 +47,10 @@ async fn queues_take_turns_however_long_their_backlogs() {
 async fn a_handler_concurrency_limit_does_not_block_other_handlers() {
     queue_set!(Set { Work: |queue| queue.prefetch(40) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "limited")]
     struct Limited;
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "free")]
     struct Free;
     #[derive(Clone, Default)]
     struct Seen {
@@ -94,10 +94,10 @@ async fn a_handler_concurrency_limit_does_not_block_other_handlers() {
 async fn no_more_jobs_run_at_once_than_the_concurrency_says() {
     queue_set!(Set { One: |queue| queue.prefetch(20), Two: |queue| queue.prefetch(20) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::One)]
+    #[job(queue = Set::One, name = "first")]
     struct First;
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Two)]
+    #[job(queue = Set::Two, name = "second")]
     struct Second;
     let counts = (Arc::new(AtomicU32::new(0)), Arc::new(AtomicU32::new(0)));
     async fn run((running, most): (Arc<AtomicU32>, Arc<AtomicU32>)) -> JobResult {

@@ -20,7 +20,7 @@ macro_rules! requeues {
             // The deferred case covers a job that arrives with the highest priority.
             queue_set!(Set { Work: |queue| queue.prefetch($prefetch) });
             #[derive(Serialize, Deserialize, Job)]
-            #[job(queue = Set::Work)]
+            #[job(queue = Set::Work, name = "task")]
             struct Task {
                 how: How,
             }

@@ -14,7 +14,7 @@ async fn a_delivery_waiting_half_the_ack_timeout_is_requeued() {
         Work: |queue| queue.kind(QueueKind::Quorum).ack_timeout(Duration::from_secs(20)).prefetch(3)
     });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task;
     let backend = Arc::new(MemoryBackend::new());
     let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
@@ -52,7 +52,7 @@ async fn a_wait_for_isolation_ends_with_the_delivery_that_waited() {
             .message_ttl(Duration::from_secs(5))
     });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task;
     let backend = Arc::new(MemoryBackend::new());
     let producer = Producer::<Set>::new(backend.clone()).await.unwrap();

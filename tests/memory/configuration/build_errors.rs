@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuey::{BuildError, Error};
-use queuey_tests::{captured, queue_set};
+use queuey_tests::{captured, queue_set, simple_queue};
 
 use crate::fixtures::*;
 
@@ -15,13 +15,13 @@ queue_set!(Set {
 });
 
 macro_rules! jobs {
-    ($($job:ident on $queue:ident),+ $(,)?) => { $(
+    ($($job:ident = $name:literal on $queue:ident),+ $(,)?) => { $(
         #[derive(Serialize, Deserialize, Job)]
-        #[job(queue = Set::$queue)]
+        #[job(queue = Set::$queue, name = $name)]
         struct $job;
     )+ };
 }
-jobs!(Handled on Work, Forgotten on Work, Elsewhere on Other, Patient on Slow, Brief on Expiring);
+jobs!(Handled = "handled" on Work, Forgotten = "forgotten" on Work, Elsewhere = "elsewhere" on Other, Patient = "patient" on Slow, Brief = "brief" on Expiring);
 
 fn builder() -> WorkerBuilder<Set> {
     Worker::<Set>::builder(Arc::new(MemoryBackend::new()))
@@ -119,14 +119,14 @@ async fn a_set_by_hand_with_two_names_for_one_queue_is_refused() {
             "mails"
         }
         fn config(&self) -> QueueConfig {
-            QueueConfig::new("shop.mails")
+            simple_queue("shop.mails")
         }
         fn from_name(name: &str) -> Option<Self> {
             (name == "mails").then_some(Own::Mails)
         }
     }
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Own::Mails)]
+    #[job(queue = Own::Mails, name = "mail")]
     struct Mail;
     let backend = Arc::new(MemoryBackend::new());
     let wanted = "queue `shop.mails` can't be declared: `name()` of its queue set returns `mails`, unlike `config().name`: \
@@ -180,45 +180,16 @@ async fn risky_settings_log_warnings() {
 }
 
 #[tokio::test]
-async fn a_queue_without_any_retry_policy_is_warned_of_once() {
-    queue_set!(Own {
-        Bare,
-        BareToo,
-        Retried: |queue| queue.retry(RetryPolicy::exponential(3)),
-        Meant: |queue| queue.retry(RetryPolicy::exponential(1)),
-        Unhandled,
-    });
-    macro_rules! own {
-        ($($job:ident on $queue:ident),+) => { $(
-            #[derive(Serialize, Deserialize, Job)]
-            #[job(queue = Own::$queue)]
-            struct $job;
-        )+ };
-    }
-    own!(A on Bare, B on BareToo, C on Retried, D on Meant);
-    let (log, _guard) = captured();
-    let builder = Worker::<Own>::builder(Arc::new(MemoryBackend::new()));
-    let builder = builder.handler(ok::<A>()).handler(ok::<B>()).handler(ok::<C>()).handler(ok::<D>());
-    let worker = builder.build().await.unwrap();
-    let log = log.text();
-    let warnings: Vec<_> = log.lines().filter(|line| line.contains("a first failure is final")).collect();
-    assert_eq!(warnings.len(), 1, "{log}");
-    assert!(warnings[0].contains(&format!("{:?}", [Own::Bare.name(), Own::BareToo.name()])), "{log}");
-    assert_eq!(worker.retry_policy_for::<C>(), Some(&RetryPolicy::exponential(3)));
-    assert_eq!(worker.retry_policy_for::<A>(), Some(&RetryPolicy::none()));
-}
-
-#[tokio::test]
 async fn a_limited_handler_that_can_fill_the_prefetch_of_others_is_warned_of() {
     queue_set!(Own { Shared, Alone });
     macro_rules! own {
-        ($($job:ident on $queue:ident),+) => { $(
+        ($($job:ident = $name:literal on $queue:ident),+) => { $(
             #[derive(Serialize, Deserialize, Job)]
-            #[job(queue = Own::$queue)]
+            #[job(queue = Own::$queue, name = $name)]
             struct $job;
         )+ };
     }
-    own!(Limited on Shared, Wide on Shared, Free on Shared, Single on Alone);
+    own!(Limited = "limited" on Shared, Wide = "wide" on Shared, Free = "free" on Shared, Single = "single" on Alone);
     fn limited<J: Job>(most: usize) -> impl JobHandler<Job = J> {
         FnHandler::<J, _>::new(async |_: J, _: JobContext| Ok(())).concurrency(most)
     }
@@ -232,18 +203,18 @@ async fn a_limited_handler_that_can_fill_the_prefetch_of_others_is_warned_of() {
     let log = log.text();
     let warnings: Vec<_> = log.lines().filter(|line| line.contains("can fill the prefetch")).collect();
     assert_eq!(warnings.len(), 1, "{log}");
-    assert!(warnings[0].contains("::Limited") && warnings[0].contains("prefetch=16"), "{log}");
+    assert!(warnings[0].contains("limited") && warnings[0].contains("prefetch=16"), "{log}");
 }
 
 #[tokio::test]
 async fn a_queue_named_like_the_control_log_is_refused_if_control_is_on() {
     #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-    #[queues(prefix = "desk")]
     enum Desk {
+        #[queue(name = "desk.control")]
         Control,
     }
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Desk::Control)]
+    #[job(queue = Desk::Control, name = "steer")]
     struct Steer;
     let builder = || Worker::<Desk>::builder(Arc::new(MemoryBackend::new())).handler(ok::<Steer>());
     let refused = builder().control(true).build().await.expect_err("built");

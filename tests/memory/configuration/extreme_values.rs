@@ -4,7 +4,7 @@ use crate::fixtures::scripted_backend::*;
 
 queue_set!(Set { Work });
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Work)]
+#[job(queue = Set::Work, name = "task")]
 struct Task;
 
 fn ok() -> impl JobHandler<Job = Task> {
@@ -32,7 +32,7 @@ async fn a_shutdown_timeout_of_duration_max_waits_for_a_long_job() {
 async fn ack_timeout_of_duration_max() {
     queue_set!(Q { Work: |queue| queue.kind(QueueKind::Quorum).ack_timeout(Duration::MAX) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Q::Work)]
+    #[job(queue = Q::Work, name = "t")]
     struct T;
     let backend = Arc::new(MemoryBackend::new());
     Producer::<Q>::new(backend.clone()).await.unwrap().enqueue(&T).await.unwrap();
@@ -125,8 +125,8 @@ fn a_memory_backend_and_an_inbox_can_be_used_inside_catch_unwind() {
 #[tokio::test(start_paused = true)]
 async fn a_production_worker_runs_with_the_largest_value_of_each_setting() {
     queue_set!(Wide {
-        Work: |queue| QueueConfig::production(queue.name).concurrency(usize::MAX).max_deferrals(u32::MAX),
-        Ordered: |queue| QueueConfig::production(queue.name).concurrency(usize::MAX).shards(2),
+        Work: |queue| QueueConfig::new(queue.name).concurrency(usize::MAX).max_deferrals(u32::MAX),
+        Ordered: |queue| QueueConfig::new(queue.name).concurrency(usize::MAX).shards(2),
     });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = [Wide::Work, Wide::Ordered], name = "slow")]

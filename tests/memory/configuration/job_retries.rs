@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::fixtures::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "shop", defaults = "production")]
+#[queues(prefix = "shop")]
 enum Shop {
     #[queue(prefetch = 1)]
     Hooks,

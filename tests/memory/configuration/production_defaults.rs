@@ -8,7 +8,7 @@ use queuey_tests::Running;
 use crate::fixtures::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "shop", defaults = "production")]
+#[queues(prefix = "shop")]
 enum Shop {
     Mails,
     #[queue(retry(max_attempts = 1), prefetch = 2)]
@@ -36,7 +36,7 @@ async fn producer() -> (Arc<MemoryBackend>, Producer<Shop>) {
 
 #[test]
 fn a_key_on_a_queue_wins_over_the_defaults() {
-    assert_eq!(Shop::Mails.config(), QueueConfig::production("shop.mails"));
+    assert_eq!(Shop::Mails.config(), QueueConfig::new("shop.mails"));
     let reports = Shop::Reports.config();
     assert_eq!((reports.retry.max_attempts, reports.prefetch, reports.auto_prefetch), (1, 2, false));
     assert_eq!((reports.kind, reports.retry_keeps_priority), (QueueKind::Quorum, true));
@@ -103,7 +103,7 @@ async fn a_priority_orders_jobs_or_is_refused() {
 #[tokio::test(start_paused = true)]
 async fn a_classic_queue_delays_a_job_for_388_days() {
     queuey_tests::queue_set!(Set {
-        Work: |queue| QueueConfig::production(queue.name).kind(queuey::QueueKind::Classic)
+        Work: |queue| QueueConfig::new(queue.name).kind(queuey::QueueKind::Classic)
     });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, name = "reminder")]
@@ -126,7 +126,7 @@ fn a_retry_in_a_file_needs_its_attempts() {
 #[tokio::test]
 async fn max_priority_limits_the_priorities_of_an_existing_queue() {
     #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-    #[queues(prefix = "shop", defaults = "production")]
+    #[queues(prefix = "shop")]
     enum Limited {
         #[queue(max_priority = 5)]
         Mails,

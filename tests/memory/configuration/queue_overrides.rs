@@ -8,7 +8,7 @@ use tokio::time::sleep;
 use crate::fixtures::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "shop", defaults = "production")]
+#[queues(prefix = "shop")]
 enum Shop {
     #[queue(concurrency = 4)]
     Mails,

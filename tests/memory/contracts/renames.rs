@@ -55,7 +55,4 @@ changes! {
 
     a_job_with_an_alias_is_narrowed: fails "job `work`" "dead letter"
         { [Work(300)] pub struct Work(u16); } => { job(name = "task", alias = "work") [] pub struct Work(u8); }
-
-    a_job_without_a_name_moves: fails "old::Work" "alias"
-        { job(timeout = "1m") [Work(1)] pub struct Work(u8); } => { job(timeout = "1m") [] pub struct Work(u8); }
 }

@@ -17,7 +17,7 @@ const SECOND: Duration = Duration::from_secs(1);
 async fn the_replay_of_a_cancelled_chain_runs_the_jobs_that_share_its_tag() {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "step")]
     struct Step(u8);
     let (backend, runs) = (Arc::new(MemoryBackend::new()), Log::default());
     let handler =
@@ -49,7 +49,7 @@ async fn the_replay_of_a_cancelled_chain_runs_the_jobs_that_share_its_tag() {
 async fn the_tag_of_a_chain_stops_it_after_its_running_job() {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "step")]
     struct Step;
     let backend = Arc::new(MemoryBackend::new());
     let handler = FnHandler::<Step, _>::new(async |_, _| {
@@ -70,7 +70,7 @@ async fn the_tag_of_a_chain_stops_it_after_its_running_job() {
 async fn a_question_has_its_options_and_can_be_cancelled() {
     queue_set!(Set { Work: |queue| queue.kind(QueueKind::Classic).max_priority(5) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, answer = (u8, usize))]
+    #[job(queue = Set::Work, name = "echo", answer = (u8, usize))]
     struct Echo;
     let backend = Arc::new(MemoryBackend::new());
     let handler =
@@ -95,7 +95,7 @@ async fn a_question_has_its_options_and_can_be_cancelled() {
 async fn an_answer_that_json_changes_is_unusable() {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, answer = Option<f64>)]
+    #[job(queue = Set::Work, name = "invert", answer = Option<f64>)]
     struct Invert(f64);
     let backend = Arc::new(MemoryBackend::new());
     let handler = FnHandler::answering(|job: Invert, _| async move { Ok(Some(1.0 / job.0)) });
@@ -117,7 +117,7 @@ async fn an_answer_that_json_changes_is_unusable() {
 async fn a_question_shortens_the_wait_of_its_batch() {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, answer = usize)]
+    #[job(queue = Set::Work, name = "size", answer = usize)]
     struct Size;
     #[handler(batch = 10, within = "30s")]
     async fn size(jobs: JobBatch<Size>) -> queuey::BatchResult {

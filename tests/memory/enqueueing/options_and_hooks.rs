@@ -130,7 +130,7 @@ async fn many_jobs_share_all_options_but_an_id() {
 async fn a_refused_chain_stops_the_later_jobs_of_its_key() {
     queuey_tests::queue_set!(Bank { Accounts: |queue| queue.kind(QueueKind::Quorum).shards(2) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Bank::Accounts, key = 0)]
+    #[job(queue = Bank::Accounts, name = "booking", key = 0)]
     struct Booking(u8, bool);
     let producer = Producer::<Bank>::new(Arc::new(MemoryBackend::new())).await.unwrap();
     let producer =

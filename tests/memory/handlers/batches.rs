@@ -24,11 +24,11 @@ enum Set {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Rows)]
+#[job(queue = Set::Rows, name = "row")]
 struct Row(u8);
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Limited)]
+#[job(queue = Set::Limited, name = "request")]
 struct Request;
 
 /// Handler that records its calls, each of which takes a second.
@@ -174,13 +174,13 @@ async fn the_jobs_of_a_batch_keep_their_order_answers_and_chains() {
         Prices,
     }
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Bank::Ledger, key = customer)]
+    #[job(queue = Bank::Ledger, name = "book", key = customer)]
     struct Book {
         customer: u8,
         step: u8,
     }
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Bank::Prices, answer = u8)]
+    #[job(queue = Bank::Prices, name = "price", answer = u8)]
     struct Price(u8);
     #[handler(batch = 10)]
     async fn book(jobs: JobBatch<Book>, State(calls): State<Log<Vec<u8>>>) {
@@ -208,7 +208,7 @@ async fn the_jobs_of_a_batch_keep_their_order_answers_and_chains() {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 enum Crashing {
     Classic,
-    #[queue(max_priority = 0, redelivery_limit = 0)]
+    #[queue(kind = "classic", max_priority = 0, redelivery_limit = 0)]
     Unlimited,
     #[queue(kind = "quorum")]
     Quorum,
@@ -217,7 +217,7 @@ enum Crashing {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = [Crashing::Classic, Crashing::Unlimited, Crashing::Quorum, Crashing::Strict])]
+#[job(queue = [Crashing::Classic, Crashing::Unlimited, Crashing::Quorum, Crashing::Strict], name = "insert")]
 struct Insert(u16);
 
 /// Returns the sizes of the calls that finish 150 jobs after a number of crashes.

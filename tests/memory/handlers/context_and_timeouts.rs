@@ -12,7 +12,7 @@ use crate::fixtures::*;
 queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::fixed(3, Duration::from_secs(1))) });
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Work)]
+#[job(queue = Set::Work, name = "task")]
 struct Task;
 
 async fn enqueued(jobs: usize) -> Arc<MemoryBackend> {

@@ -14,7 +14,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 macro_rules! program {
     ($set:ident) => {
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-        #[queues(prefix = "site", defaults = "production")]
+        #[queues(prefix = "site")]
         enum $set {
             Mails,
             Videos,

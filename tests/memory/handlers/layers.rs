@@ -10,7 +10,7 @@ use crate::fixtures::*;
 async fn layers_run_outermost_first_and_may_change_context_and_result() {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task;
     struct Named(&'static str, Log<String>);
     impl Layer for Named {
@@ -48,7 +48,7 @@ async fn layers_run_outermost_first_and_may_change_context_and_result() {
 async fn a_layer_sees_timeouts_and_may_keep_a_job_from_running() {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, timeout = "1s")]
+    #[job(queue = Set::Work, name = "slow", timeout = "1s")]
     struct Slow {
         forbidden: bool,
     }

@@ -12,7 +12,7 @@ fn tasks() -> usize {
 async fn jobs_that_panic_time_out_or_panic_in_their_hook_leave_nothing_behind() {
     queue_set!(Set { Work: |queue| queue.prefetch(100) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, timeout = "1s")]
+    #[job(queue = Set::Work, name = "bad", timeout = "1s")]
     struct Bad {
         number: u32,
     }
@@ -27,7 +27,7 @@ async fn jobs_that_panic_time_out_or_panic_in_their_hook_leave_nothing_behind() 
         }
     });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "good")]
     struct Good;
     let together = Arc::new(tokio::sync::Barrier::new(10));
     let good = FnHandler::<Good, _>::with(together, async |together, _job, _ctx| {

@@ -112,7 +112,7 @@ async fn nasty_handlers_do_not_stop_the_worker() {
 async fn no_false_warning_of_destroyed_jobs_on_a_quorum_queue() {
     queue_set!(Q { Work: |queue| queue.kind(QueueKind::Quorum).message_ttl(Duration::from_secs(5)) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Q::Work)]
+    #[job(queue = Q::Work, name = "task")]
     struct Task;
     #[derive(Clone, Default)]
     struct Captured(Arc<Mutex<Vec<u8>>>);

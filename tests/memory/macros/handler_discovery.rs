@@ -96,11 +96,11 @@ mod lacking {
     }
 
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Mails)]
+    #[job(queue = Set::Mails, name = "send")]
     struct Send;
 
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Images)]
+    #[job(queue = Set::Images, name = "resize")]
     struct Resize;
 
     #[derive(Clone)]
@@ -280,7 +280,7 @@ mod answers {
     }
 
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "of_anyhow")]
     pub(super) struct OfAnyhow {
         pub(super) is_fatal: bool,
     }
@@ -295,7 +295,7 @@ mod answers {
     }
 
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "deferred")]
     pub(super) struct Deferred;
 
     #[handler]
@@ -331,7 +331,7 @@ mod limited {
     }
 
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, timeout = "1h")]
+    #[job(queue = Set::Work, name = "slow", timeout = "1h")]
     pub(super) struct Slow;
 
     #[handler(timeout = "2s")]
@@ -340,7 +340,7 @@ mod limited {
     }
 
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "counted")]
     pub(super) struct Counted;
 
     #[handler(concurrency = 2)]

@@ -17,7 +17,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "outage", defaults = "production")]
+#[queues(prefix = "outage")]
 enum Shop {
     #[queue(max_deferrals = 1, start_within = "45s")]
     Work,
@@ -302,19 +302,19 @@ async fn an_option_opens_the_breaker_of_a_type_at_once() {
 async fn a_breaker_that_cannot_work_is_refused() {
     queuey_tests::queue_set!(Set { Plain: production, Ordered: |queue| production(queue).shards(2) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Ordered, key = 0)]
+    #[job(queue = Set::Ordered, name = "book", key = 0)]
     struct Book(u32);
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Plain)]
+    #[job(queue = Set::Plain, name = "call")]
     struct Call;
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Plain, concurrency = 1, concurrency_group = "api")]
+    #[job(queue = Set::Plain, name = "import", concurrency = 1, concurrency_group = "api")]
     struct Import;
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Plain, concurrency = 1, concurrency_group = "api")]
+    #[job(queue = Set::Plain, name = "export", concurrency = 1, concurrency_group = "api")]
     struct Export;
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Plain, breaker_by = 0)]
+    #[job(queue = Set::Plain, name = "index", breaker_by = 0)]
     struct Index(u32);
 
     async fn refusal<J: Job<Queue = Set>>(breaker: Breaker) -> String {

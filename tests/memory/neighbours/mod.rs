@@ -16,7 +16,7 @@ use crate::fixtures::*;
 const SECOND: Duration = Duration::from_secs(1);
 
 fn production(queue: QueueConfig) -> QueueConfig {
-    QueueConfig::production(queue.name)
+    QueueConfig::new(queue.name)
 }
 
 /// A backend, and a producer for the queues `Q`.

@@ -10,7 +10,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 const QUICK: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "partly", defaults = "production")]
+#[queues(prefix = "partly")]
 enum Shop {
     Work,
 }

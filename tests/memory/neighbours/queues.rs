@@ -93,7 +93,7 @@ async fn the_prefetch_shrinks_as_soon_as_fast_jobs_become_large() {
 #[tokio::test(start_paused = true)]
 async fn a_queue_takes_the_slots_of_its_concurrency_within_those_of_the_worker() {
     #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-    #[queues(prefix = "limited", defaults = "production")]
+    #[queues(prefix = "limited")]
     enum Limited {
         #[queue(concurrency = 40)]
         Wide,

@@ -17,7 +17,7 @@ queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::fixed(3, 2 * SECOND)) })
 
 /// Fails once, defers once, and is then done; each run takes a second.
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Work)]
+#[job(queue = Set::Work, name = "task")]
 struct Task;
 
 async fn run(_: Task, ctx: JobContext) -> JobResult {
@@ -130,7 +130,7 @@ fn series(queue: &str) -> BTreeSet<String> {
 async fn foreign_jobs_and_odd_delays_make_no_series_of_their_own() {
     queue_set!(Set { Open });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Open)]
+    #[job(queue = Set::Open, name = "known")]
     struct Known;
     Scraped::begin();
     let backend = Arc::new(MemoryBackend::new());
@@ -160,7 +160,7 @@ async fn gauges_return_to_zero_when_the_worker_ends() {
     queue_set!(Set { Old, New });
     /// A job that an earlier release enqueued to `Old`.
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::New)]
+    #[job(queue = Set::New, name = "moved")]
     struct Moved;
     Scraped::begin();
     let backend = Arc::new(MemoryBackend::new());

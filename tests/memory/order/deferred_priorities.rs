@@ -14,7 +14,7 @@ use crate::fixtures::*;
 const SECOND: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "deferred", defaults = "production")]
+#[queues(prefix = "deferred")]
 enum Shop {
     #[queue(max_priority = 5, deferral_keeps_priority = true)]
     Keeping,

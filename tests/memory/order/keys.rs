@@ -11,7 +11,7 @@ use crate::fixtures::*;
 async fn a_failed_job_stops_the_later_jobs_of_its_key() {
     queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).shards(1) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, key = 0)]
+    #[job(queue = Set::Work, name = "book", key = 0)]
     struct Book(u8, f64, String);
     let backend = Arc::new(MemoryBackend::new());
     let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
@@ -33,10 +33,10 @@ async fn a_failed_job_stops_the_later_jobs_of_its_key() {
 async fn a_handler_for_a_key_without_shards_is_refused() {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, key = 0)]
+    #[job(queue = Set::Work, name = "book", key = 0)]
     struct Book(u8);
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "plain")]
     struct Plain;
     let backend = Arc::new(MemoryBackend::new());
     let builder = || Worker::<Set>::builder(backend.clone());
@@ -52,7 +52,7 @@ async fn a_handler_for_a_key_without_shards_is_refused() {
 async fn a_drain_of_an_ordered_job_that_defers_itself_for_ever_fails() {
     queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).shards(1) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, key = 0)]
+    #[job(queue = Set::Work, name = "book", key = 0)]
     struct Book(u8);
     let backend = Arc::new(MemoryBackend::new());
     Producer::<Set>::new(backend.clone()).await.unwrap().enqueue(&Book(1)).await.unwrap();
@@ -69,10 +69,10 @@ async fn two_copies_of_a_job_keep_their_delay_through_handovers() {
         Overtake: |queue| queue.kind(QueueKind::Quorum).shards(1).on_retry(queuey::OnRetry::Overtake)
     });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Wait, key = 0)]
+    #[job(queue = Set::Wait, name = "waits", key = 0)]
     struct Waits(u8);
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Overtake, key = 0)]
+    #[job(queue = Set::Overtake, name = "overtakes", key = 0)]
     struct Overtakes(u8);
     assert_eq!(runs_of_two_copies(Waits(1)).await, 1);
     assert_eq!(runs_of_two_copies(Overtakes(1)).await, 2);

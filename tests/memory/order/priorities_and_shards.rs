@@ -11,7 +11,7 @@ use crate::fixtures::*;
 async fn the_higher_priority_starts_first_among_those_that_wait_in_the_worker() {
     queue_set!(Set { Work: |queue| queue.prefetch(32) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task {
         number: u32,
     }
@@ -46,7 +46,7 @@ macro_rules! overdue {
         async fn $name() {
             queue_set!(Set { Work: |queue| queue.kind($kind) });
             #[derive(Serialize, Deserialize, Job)]
-            #[job(queue = Set::Work)]
+            #[job(queue = Set::Work, name = "task")]
             struct Task {
                 number: u32,
             }
@@ -86,7 +86,7 @@ async fn a_question_that_cannot_run_again_frees_its_key() {
         Work,
     }
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, key = key, answer = u8)]
+    #[job(queue = Set::Work, name = "keyed_question", key = key, answer = u8)]
     struct KeyedQuestion {
         key: u8,
         fails: bool,
@@ -109,7 +109,7 @@ async fn a_question_that_cannot_run_again_frees_its_key() {
 async fn a_short_pause_hands_the_shards_over() {
     queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).shards(1) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, key = key)]
+    #[job(queue = Set::Work, name = "keyed", key = key)]
     struct Keyed {
         key: u8,
     }
@@ -164,7 +164,7 @@ async fn a_late_job_in_a_former_shard_runs_with_a_warning() {
 async fn a_hanging_job_runs_again_after_a_day_without_an_ack_timeout() {
     queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).shards(1) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, key = key)]
+    #[job(queue = Set::Work, name = "hanging", key = key)]
     struct Hanging {
         key: u8,
     }

@@ -3,7 +3,7 @@
 use std::{cell::Cell, time::Duration};
 
 use queuey::{Envelope, FnBatchHandler, QueueSet, Stats};
-use queuey_tests::{Running, shared_rate};
+use queuey_tests::{Running, shared_rate, simple_queue};
 use tokio::time::sleep;
 
 use crate::fixtures::*;
@@ -49,7 +49,7 @@ impl QueueSet for Work {
     }
 
     fn config(&self) -> QueueConfig {
-        let (features, queue) = (FEATURES.get(), QueueConfig::new(self.name()).redelivery_limit(6));
+        let (features, queue) = (FEATURES.get(), simple_queue(self.name()).redelivery_limit(6));
         let queue = if features.has_shards { queue.kind(QueueKind::Quorum).shards(1) } else { queue };
         if features.has_shared_rate { shared_rate(queue, "1/m") } else { queue.rate("1/m".parse().unwrap()) }
     }

@@ -23,7 +23,7 @@ async fn hand_out_and_drop(backend: &MemoryBackend, config: &QueueConfig, count:
 async fn a_copy_delivered_before_the_ack_does_not_stall_the_worker() {
     queue_set!(Set { Work: |queue| queue.redelivery_limit(4) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task {
         n: u32,
     }
@@ -68,7 +68,7 @@ async fn a_copy_delivered_before_the_ack_does_not_stall_the_worker() {
 async fn an_early_copy_does_not_stall_the_worker_on_threads() {
     queue_set!(Set { Work: |queue| queue.redelivery_limit(4) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task {
         n: u32,
     }
@@ -103,7 +103,7 @@ async fn an_early_copy_does_not_stall_the_worker_on_threads() {
 async fn a_handlers_own_limit_holds_for_suspects_too() {
     queue_set!(Set { Work: |queue| queue.redelivery_limit(4) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task {
         n: u32,
     }
@@ -136,7 +136,7 @@ async fn a_handlers_own_limit_holds_for_suspects_too() {
 async fn a_suspect_redelivery_waits_a_minute_and_not_two() {
     queue_set!(Set { Work: |queue| queue.redelivery_limit(4) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task {
         n: u32,
     }
@@ -177,12 +177,12 @@ async fn a_suspect_redelivery_waits_a_minute_and_not_two() {
 async fn suspects_do_not_starve_the_ordinary_jobs() {
     queue_set!(Set { Work: |queue| queue.redelivery_limit(4), Other });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task {
         n: u32,
     }
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Other)]
+    #[job(queue = Set::Other, name = "innocent")]
     struct Innocent;
     let backend = MemoryBackend::new();
     let producer = Producer::<Set>::new(Arc::new(backend.clone())).await.unwrap();
@@ -227,7 +227,7 @@ async fn suspects_do_not_starve_the_ordinary_jobs() {
 async fn the_hook_of_a_redelivered_dead_letter_does_not_stop_the_worker() {
     queue_set!(Set { Work: |queue| queue.redelivery_limit(2) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task {
         n: u32,
     }
@@ -264,7 +264,7 @@ async fn the_hook_of_a_redelivered_dead_letter_does_not_stop_the_worker() {
 async fn a_delivery_waiting_behind_a_copy_is_requeued_in_time() {
     queue_set!(Set { Work: |queue| queue.prefetch(4) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task {
         n: u32,
     }
@@ -297,7 +297,7 @@ async fn a_delivery_waiting_behind_a_copy_is_requeued_in_time() {
 async fn a_handler_sees_the_redeliveries_that_a_quorum_queue_counted() {
     queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task;
     let backend = MemoryBackend::new();
     let producer = Producer::<Set>::new(Arc::new(backend.clone())).await.unwrap();
@@ -324,7 +324,7 @@ async fn a_handler_sees_the_redeliveries_that_a_quorum_queue_counted() {
 async fn a_job_that_only_waited_is_not_dead_lettered_unrun() {
     queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).prefetch(4) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task {
         n: u32,
     }
@@ -359,12 +359,12 @@ async fn a_job_that_only_waited_is_not_dead_lettered_unrun() {
 
 queue_set!(Gone { Work: |queue| queue.redelivery_limit(4), Other });
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Gone::Work)]
+#[job(queue = Gone::Work, name = "suspect")]
 struct Suspect {
     n: u32,
 }
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Gone::Other)]
+#[job(queue = Gone::Other, name = "innocent")]
 struct Innocent {
     long: bool,
 }

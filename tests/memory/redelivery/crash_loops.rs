@@ -18,7 +18,7 @@ use crate::fixtures::*;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-queue_set!(Set { Work: |queue| QueueConfig::production(queue.name) });
+queue_set!(Set { Work: |queue| QueueConfig::new(queue.name) });
 
 /// A job that runs for this number of seconds, or for ever.
 #[derive(Serialize, Deserialize, Job)]

@@ -10,7 +10,7 @@ use crate::fixtures::*;
 async fn a_job_that_aborts_is_dead_lettered_at_its_limit_and_its_slow_neighbours_finish() {
     queue_set!(Set { Work: |queue| queue.redelivery_limit(6) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task {
         aborts: bool,
     }
@@ -57,7 +57,7 @@ async fn a_job_that_aborts_is_dead_lettered_at_its_limit_and_its_slow_neighbours
 async fn jobs_between_and_behind_poison_jobs_survive_on_a_quorum_queue() {
     queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).redelivery_limit(2) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task {
         aborts: bool,
     }
@@ -90,7 +90,7 @@ async fn shutdown_requeues_a_job_that_blocks_its_thread() {
     // A blocked thread can't be aborted, but its job can be requeued.
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "blocks")]
     struct Blocks;
     let (begun, release) = (Log::<()>::default(), Arc::new(std::sync::Barrier::new(2)));
     let state = (begun.clone(), release.clone());

@@ -17,7 +17,7 @@ use tokio::time::sleep;
 
 use crate::fixtures::*;
 
-queue_set!(Set { Work: |queue| QueueConfig::production(queue.name) });
+queue_set!(Set { Work: |queue| QueueConfig::new(queue.name) });
 
 /// A job that never ends if its flag is set.
 #[derive(Serialize, Deserialize, Job)]

@@ -14,9 +14,9 @@ use crate::fixtures::{
 
 /// Declares a job type with a run time in milliseconds.
 macro_rules! timed_job {
-    ($job:ident, $queue:expr) => {
+    ($job:ident = $name:literal, $queue:expr) => {
         #[derive(Serialize, Deserialize, Job)]
-        #[job(queue = $queue)]
+        #[job(queue = $queue, name = $name)]
         struct $job {
             number: u32,
             ms: u64,
@@ -54,8 +54,8 @@ macro_rules! storm {
                 Work: |queue| queue.prefetch(200).redelivery_limit($limit).max_priority($priorities),
                 Other,
             });
-            timed_job!(Stormy, Set::Work);
-            timed_job!(Calm, Set::Other);
+            timed_job!(Stormy = "stormy", Set::Work);
+            timed_job!(Calm = "calm", Set::Other);
             let backend = MemoryBackend::new();
             let producer = Producer::<Set>::new(Arc::new(backend.clone())).await.unwrap();
             for number in 0..200 {
@@ -128,7 +128,7 @@ storm!(a_storm_in_few_slots_without_priorities_under_a_limit_of_2, 2, 0, 3, 2500
 async fn no_slot_is_kept_for_a_copy_that_goes_to_the_back() {
     for prefetch in [1, 2, 4, 5, 16] {
         queue_set!(Set { Work: |queue| queue.redelivery_limit(2).max_priority(0) });
-        timed_job!(Task, Set::Work);
+        timed_job!(Task = "task", Set::Work);
         let backend = MemoryBackend::new();
         let config = Set::Work.config().prefetch(prefetch);
         backend.declare(&[Set::Work.config()]).await.unwrap();
@@ -165,7 +165,7 @@ macro_rules! hangs {
         async fn $name() {
             // In production, the ack timeout redelivers a hanging job until it is isolated.
             queue_set!(Set { Work: |queue| queue.redelivery_limit(2).max_priority($priorities) });
-            timed_job!(Task, Set::Work);
+            timed_job!(Task = "task", Set::Work);
             let backend = Faulty::new(|settlement| match settlement {
                 Settlement::Redeliver { .. } => $fate,
                 _ => Fate::Passes,
@@ -206,8 +206,8 @@ async fn one_clean_deploy_makes_no_suspects() {
     for limit in [1, 2, 3, 20] {
         *LIMIT.lock().unwrap() = limit;
         queue_set!(Set { Work: |queue| queue.redelivery_limit(*LIMIT.lock().unwrap()), Other });
-        timed_job!(Long, Set::Work);
-        timed_job!(Short, Set::Other);
+        timed_job!(Long = "long", Set::Work);
+        timed_job!(Short = "short", Set::Other);
         let backend = MemoryBackend::new();
         let producer = Producer::<Set>::new(Arc::new(backend.clone())).await.unwrap();
         for number in 0..16 {
@@ -244,7 +244,7 @@ async fn one_clean_deploy_makes_no_suspects() {
 async fn only_the_poison_job_is_dead_lettered_without_priorities() {
     queue_set!(Set { Work: |queue| queue.redelivery_limit(6).max_priority(0) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task {
         aborts: bool,
     }
@@ -286,7 +286,7 @@ async fn only_the_poison_job_is_dead_lettered_without_priorities() {
 async fn a_job_runs_without_isolation_after_waiting_a_minute() {
     queue_set!(Set { Work: |queue| queue.redelivery_limit(2) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task {
         endless: bool,
     }

@@ -13,17 +13,17 @@ queue_set!(Set {
     Quorum: |queue| queue.kind(QueueKind::Quorum).prefetch(4).redelivery_limit(60)
 });
 macro_rules! job {
-    ($name:ident, $queue:ident) => {
+    ($job:ident = $name:literal, $queue:ident) => {
         #[derive(Serialize, Deserialize, Job)]
-        #[job(queue = Set::$queue)]
-        struct $name {
+        #[job(queue = Set::$queue, name = $name)]
+        struct $job {
             n: u32,
         }
     };
 }
-job!(A, Work);
-job!(B, Plain);
-job!(C, Quorum);
+job!(A = "a", Work);
+job!(B = "b", Plain);
+job!(C = "c", Quorum);
 
 #[derive(Default)]
 struct Book {

@@ -69,7 +69,7 @@ async fn a_stop_keeps_the_expiry_of_unstarted_jobs_and_ends_that_of_running_jobs
     macro_rules! check {
         ($set:ident, $($key:tt)*) => {{
             #[derive(Serialize, Deserialize, Job)]
-            #[job(queue = $set::Work, expires_after = "1m", $($key)*)]
+            #[job(queue = $set::Work, name = "export", expires_after = "1m", $($key)*)]
             struct Export(u8);
             let backend = Arc::new(MemoryBackend::new());
             let producer = Producer::<$set>::new(backend.clone()).await.unwrap();
@@ -128,7 +128,7 @@ async fn a_release_that_adds_an_expiry_spares_the_jobs_that_its_deploy_has_inter
 #[tokio::test(start_paused = true)]
 async fn a_job_that_may_have_started_never_expires_after_a_wait_for_its_handler() {
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "other")]
     struct Other;
     let (backend, other) = (Arc::new(MemoryBackend::new()), FnHandler::<Other, _>::new(async |_, _| Ok(())));
     let without_handler = Running::start(Worker::<Set>::builder(backend.clone()).handler(other)).await;
@@ -167,7 +167,7 @@ async fn an_ignored_field_of_an_earlier_release_is_logged_once() {
 async fn shards_without_a_job_with_a_key_are_logged() {
     queue_set!(Ordered { Work: |queue| queue.kind(QueueKind::Quorum).shards(2) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Ordered::Work)]
+    #[job(queue = Ordered::Work, name = "booking")]
     struct Booking;
     let ((log, _guard), handler) = (captured(), FnHandler::<Booking, _>::new(async |_, _| Ok(())));
     assert!(

@@ -18,7 +18,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 async fn the_schedules_of_one_job_keep_each_others_runs() {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "report")]
     struct Report(usize);
     let runs = Arc::new(Mutex::new([0; 3]));
     let handler = FnHandler::<Report, _>::with(runs.clone(), async |runs, Report(region), _| {
@@ -40,7 +40,7 @@ async fn the_schedules_of_one_job_keep_each_others_runs() {
 async fn the_attributes_of_one_job_share_their_lock_because_their_runs_are_equal() {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Default, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "report")]
     #[job(every = "1m", overlap = false)]
     #[job(every = "2m", overlap = false)]
     #[job(every = "3m", overlap = false, schedule = "former name")]
@@ -102,7 +102,7 @@ async fn a_lock_whose_holder_stays_silent_is_reported_with_its_remedy_until_it_i
 queue_set!(Failing { Work: |queue| queue.retry(RetryPolicy::fixed(40, MINUTE * 3 / 2)) });
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Failing::Work)]
+#[job(queue = Failing::Work, name = "import")]
 struct Import;
 
 /// Runs a schedule whose attempts take ten seconds and fail, for three periods. Returns the number of each attempt.

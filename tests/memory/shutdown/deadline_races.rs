@@ -4,7 +4,7 @@ use crate::fixtures::scripted_backend::*;
 
 queue_set!(Set { Work });
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Work)]
+#[job(queue = Set::Work, name = "task")]
 struct Task;
 
 /// `aborted` may list only jobs that will run again.

@@ -14,7 +14,7 @@ use crate::fixtures::{
 
 queue_set!(Set { Work: |queue| queue.prefetch(4) });
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Work)]
+#[job(queue = Set::Work, name = "task")]
 struct Task {
     number: u32,
 }

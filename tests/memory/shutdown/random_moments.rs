@@ -44,14 +44,14 @@ const HOWS: [How; 9] = [
 ];
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Some)]
+#[job(queue = Set::Some, name = "some")]
 struct Some {
     how: How,
     millis: u64,
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Others)]
+#[job(queue = Set::Others, name = "other")]
 struct Other {
     how: How,
     millis: u64,

@@ -14,7 +14,7 @@ use queuey_tests::{in_own_process, queue_set, until};
 queue_set!(Set { Work });
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Work)]
+#[job(queue = Set::Work, name = "task")]
 struct Task {
     endless: bool,
 }

@@ -12,10 +12,10 @@ fn time() -> Duration {
 async fn drain_checks_only_the_queues_of_the_worker() {
     queue_set!(Set { Work, Other });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task;
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Other)]
+    #[job(queue = Set::Other, name = "next")]
     struct Next;
     let backend = Arc::new(MemoryBackend::new());
     let p = Producer::<Set>::new(backend.clone()).await.unwrap();
@@ -34,7 +34,7 @@ async fn drain_checks_only_the_queues_of_the_worker() {
 async fn drain_on_threads_ends_only_when_all_is_done() {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task;
     let begin = std::time::Instant::now();
     let mut short = 0;
@@ -73,10 +73,10 @@ async fn drain_on_threads_ends_only_when_all_is_done() {
 async fn drain_on_threads_over_two_queues() {
     queue_set!(Set { Alpha, Beta });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Alpha)]
+    #[job(queue = Set::Alpha, name = "a")]
     struct A;
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Beta)]
+    #[job(queue = Set::Beta, name = "b")]
     struct B;
     let begin = std::time::Instant::now();
     let (mut short, mut rounds) = (0, 0);
@@ -113,7 +113,7 @@ async fn drain_on_threads_over_two_queues() {
 async fn drain_waits_for_malformed_messages() {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task;
     let backend = Arc::new(MemoryBackend::new());
     let _p = Producer::<Set>::new(backend.clone()).await.unwrap();

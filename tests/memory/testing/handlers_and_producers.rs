@@ -42,7 +42,7 @@ fn failure(assertion: impl FnOnce()) -> String {
 #[tokio::test]
 async fn answers_and_next_jobs_are_tested_without_a_worker() {
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = AppQueues::Emails, answer = bool)]
+    #[job(queue = AppQueues::Emails, name = "lookup", answer = bool)]
     struct Lookup;
     let handler = FnHandler::<Lookup, _>::answering(async |_, ctx: JobContext| {
         Ok(ctx.next_job().change(|mail: &mut SendEmail| mail.to.push('a'))?)

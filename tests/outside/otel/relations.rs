@@ -15,7 +15,7 @@ const SECOND: Duration = Duration::from_secs(1);
 queue_set!(Set { Late, Older: |queue| queue.retry(RetryPolicy::fixed(2, SECOND)), Beside });
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Late)]
+#[job(queue = Set::Late, name = "late")]
 struct Late;
 
 #[tokio::test(start_paused = true)]
@@ -46,7 +46,7 @@ async fn a_run_that_starts_within_a_minute_is_a_child() {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Older)]
+#[job(queue = Set::Older, name = "older")]
 struct Older;
 
 #[tokio::test(start_paused = true)]
@@ -83,7 +83,7 @@ async fn a_worker_that_does_not_know_the_fields_keeps_the_trace_over_a_retry() {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Beside)]
+#[job(queue = Set::Beside, name = "beside")]
 struct Beside(usize);
 
 fn current_trace() -> TraceId {

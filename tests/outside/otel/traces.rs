@@ -80,7 +80,7 @@ async fn a_job_is_followed_from_its_enqueue_to_its_dead_letter() {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Aborted)]
+#[job(queue = Set::Aborted, name = "hangs")]
 struct Hangs;
 
 #[tokio::test(start_paused = true)]
@@ -106,7 +106,7 @@ async fn an_aborted_run_has_a_root_span_with_its_outcome() {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Many)]
+#[job(queue = Set::Many, name = "one")]
 struct One(u32);
 
 #[tokio::test]
@@ -130,7 +130,7 @@ async fn several_jobs_are_enqueued_in_one_span_which_says_what_went_wrong() {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Followed)]
+#[job(queue = Set::Followed, name = "fails")]
 struct Fails;
 
 #[tokio::test(start_paused = true)]

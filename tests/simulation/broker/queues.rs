@@ -13,6 +13,7 @@ use queuey::{
     },
 };
 use queuey_broker_tests::Admin;
+use queuey_tests::simple_queue;
 
 use crate::{
     program::{Queue, control_log},
@@ -38,7 +39,7 @@ impl Queues {
         others.extend(cancel_stream_names(&control_log()));
         let counts = BTreeSet::from_iter(scenario.releases().filter_map(|release| release.shards));
         for name in Queue::all().iter().map(QueueSet::name) {
-            let shards = counts.iter().flat_map(|count| QueueConfig::new(name).shards(*count).shard_names());
+            let shards = counts.iter().flat_map(|count| simple_queue(name).shards(*count).shard_names());
             let shards = Vec::from_iter(shards);
             others.extend(shards.iter().map(|shard| format!("{shard}.state")));
             others.extend([dead_queue_name(name, ".dead"), format!("{name}.rate-permits")]);

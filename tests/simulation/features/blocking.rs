@@ -25,7 +25,7 @@ struct Blocking {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "blocking", defaults = "production")]
+#[queues(prefix = "blocking")]
 enum Threads {
     Work,
 }

@@ -28,7 +28,7 @@ struct ChannelLimit {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "channels", defaults = "production")]
+#[queues(prefix = "channels")]
 enum Limited {
     #[queue(prefetch = 16)]
     Only,

@@ -23,7 +23,7 @@ struct Clears {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "clears", defaults = "production")]
+#[queues(prefix = "clears")]
 enum Cleared {
     #[queue(prefetch = 8)]
     Only,

@@ -29,7 +29,7 @@ struct Handlerless {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "handlerless", defaults = "production")]
+#[queues(prefix = "handlerless")]
 enum Split {
     Own,
     Other,

@@ -28,7 +28,7 @@ struct Leases {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "leases", defaults = "production")]
+#[queues(prefix = "leases")]
 enum Leased {
     #[queue(prefetch = 16)]
     Plain,

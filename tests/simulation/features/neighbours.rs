@@ -100,7 +100,7 @@ impl Feature for Neighbours {
         match self.trouble {
             // A fixed prefetch bounds the followers that a shard can pass.
             Trouble::FailingKey(_) => {
-                scenario.queue.sides.is_some_and(|sides| sides.is_right_ordered && sides.is_production)
+                scenario.queue.sides.is_some_and(|sides| sides.is_right_ordered && sides.has_defaults)
             }
             Trouble::CancelledBacklog(_) => scenario.queue.has_control,
             _ => true,

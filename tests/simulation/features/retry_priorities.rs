@@ -2,7 +2,7 @@
 
 use super::prelude::*;
 
-const KEPT: &str = "with the production defaults, a retry has the priority of its job";
+const KEPT: &str = "by default, a retry has the priority of its job";
 const ROLE: &str = "urgent job that fails";
 const RETRY_PRIORITY: &str = "priority of the retry";
 
@@ -27,7 +27,7 @@ impl Feature for RetryPriorities {
     }
 
     fn fits(&self, scenario: &Scenario) -> bool {
-        scenario.queue.sides.is_some_and(|sides| sides.is_production)
+        scenario.queue.sides.is_some_and(|sides| sides.has_defaults)
     }
 
     fn equip(&self, builder: WorkerBuilder<Queue>, host: &Host) -> WorkerBuilder<Queue> {

@@ -73,7 +73,7 @@ enum Trouble {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "turns", defaults = "production")]
+#[queues(prefix = "turns")]
 enum Lines {
     #[queue(deferral_keeps_priority = true, retry(max_attempts = 3, backoff = "fixed", delay = "1s"))]
     Quorum,

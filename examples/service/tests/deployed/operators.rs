@@ -15,7 +15,6 @@ async fn operators_verify_the_queues_pause_a_worker_and_need_the_token_for_the_d
     assert!(site.ops("topology verify", 3).contains("shop.orders.intake.orders.record_payment"));
     site.ops("topology declare --yes", 0);
     site.ops("topology verify", 0);
-    // Only the production defaults make this a quorum queue.
     assert!(site.ops("topology print", 0).contains("quorum"));
 
     let mut in_memory = site.command(env!("CARGO_BIN_EXE_service-worker"));

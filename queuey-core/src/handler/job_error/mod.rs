@@ -325,15 +325,14 @@ impl JobError {
 }
 
 /// Requeues a job that a layer can't run yet. The job keeps its priority, and first waits in the worker for
-/// `pause`, without a slot. A deferral would be less safe, because the delay queues of a classic queue can lose jobs.
+/// `pause`, without a slot. A deferral would be less safe, because hold queues can lose jobs.
 pub fn requeue_after(pause: Duration) -> JobError {
     JobError::with_source(JobErrorKind::Requeue, RequeuePause(pause))
 }
 
 /// Requeues a job like [`requeue_after`], but lets it wait on the broker, as a deferral that changes none of its counters.
 /// Use it if other jobs of the queue can run, because a job that waits in the worker fills the prefetch. The job of an ordered
-/// queue keeps its place. On a classic queue without the production defaults, the job rejoins its queue after at most 100 ms instead,
-/// because a hold queue can lose it.
+/// queue keeps its place.
 pub fn postponed(delay: Duration, reason: &'static str) -> JobError {
     JobError::with_source(JobErrorKind::Requeue, Postponement { delay, reason })
 }

@@ -134,7 +134,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
 
     /// Restricts the queues that the worker declares and consumes. Default: all queues of the set.
     ///
-    /// With the production defaults, the worker leaves a queue to other workers if it has no handler for the queue.
+    /// The worker leaves a queue to other workers if it has no handler for the queue.
     /// If jobs wait on that queue without a consumer, the worker forwards those whose type has moved to one of its
     /// own queues. Forwarding stops at a job of any other type, which stays in the queue and degrades the worker's
     /// health.
@@ -180,7 +180,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     }
 
     /// Sets the time limit of an attempt, unless the handler or the job sets its own. It must be above zero.
-    /// Default: no limit, or that of the [production defaults](crate::QueueConfig::production()).
+    /// Default: 10 minutes, or a third of the queue's [`ack_timeout`](crate::QueueConfig::ack_timeout()).
     pub fn job_timeout(mut self, limit: Duration) -> Self {
         self.options.job_timeout = Some(limit);
         self
@@ -311,8 +311,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     /// deploy.
     ///
     /// The job is deferred with growing delays, which uses up neither attempts nor deferrals. After `limit`
-    /// it becomes a dead letter. A zero limit makes it a dead letter at once, and so does a queue without
-    /// the production defaults for which this worker has no handler at all. Default: 15 minutes.
+    /// it becomes a dead letter. A zero limit makes it a dead letter at once. Default: 15 minutes.
     ///
     /// Health names the type after about 80 seconds. A worker sees such a job only when it returns, so its check can
     /// lag by six minutes after a restart, or after you remove the job.
@@ -321,18 +320,15 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
         self
     }
 
-    /// Makes [`build`](Self::build) fail if a known job of a consumed queue has no handler. By default, it
-    /// fails for a queue with the [production defaults](crate::QueueConfig::production()), and otherwise logs a
-    /// warning.
+    /// Makes [`build`](Self::build) fail if a known job of a consumed queue has no handler. This is the default.
     pub fn require_all_handlers(mut self) -> Self {
-        self.options.require_all_handlers = Some(true);
+        self.options.allows_missing_handlers = false;
         self
     }
 
-    /// Makes [`build`](Self::build) only log a warning for a job without a handler, whatever the defaults of its
-    /// queue. Use it in a test of one handler.
+    /// Makes [`build`](Self::build) only log a warning for a job without a handler. Use it in a test of one handler.
     pub fn allow_missing_handlers(mut self) -> Self {
-        self.options.require_all_handlers = Some(false);
+        self.options.allows_missing_handlers = true;
         self
     }
 
@@ -343,17 +339,14 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     /// - a job type or a queue without a handler
     /// - a job whose `retry(…)` lowers its attempts, or ends before its `give_up_after`, for lack of `max_attempts`
     /// - a handler or a retry override for a queue that the worker doesn't consume
-    /// - `message_ttl` on a classic queue without `dead_letter_expired`
     /// - a wait for a slot plus a timeout that can exceed the ack timeout
     /// - fixed prefetches whose sum is below the concurrency
     /// - `shards` without a job that has a `key`
-    /// - a queue whose jobs have no retry policy
     /// - a handler whose concurrency is below the prefetch of a queue that it shares
     ///
     /// # Errors
     ///
-    /// - [`Error::NoHandler`](crate::Error::NoHandler) if no handler was added and discovery is off, or finds
-    ///   none for a production set
+    /// - [`Error::NoHandler`](crate::Error::NoHandler) if no handler was added, and discovery is off or finds none
     /// - [`Error::Build`](crate::Error::Build) with all configuration errors
     /// - [`Error::InvalidQueue`](crate::Error::InvalidQueue) if a queue has the name of the [control
     ///   log](Self::control), or lacks the shards that the key of a handled job needs

@@ -129,7 +129,7 @@ pub(super) struct WorkerOptions {
     pub(super) cancel_log_wait: Option<Duration>,
     pub(super) pause_by_markers: bool,
     /// `None` if the defaults of each queue decide.
-    pub(super) require_all_handlers: Option<bool>,
+    pub(super) allows_missing_handlers: bool,
 }
 
 /// The queues, handlers and schedules of a worker, as the builder has collected them.
@@ -218,8 +218,7 @@ impl WorkerOptions {
             return Err(Error::Build(errors));
         }
 
-        let has_no_work = registry.iter().next().is_none() && queues.iter().all(|queue| queue.is_handlerless);
-        if has_no_work && self.require_all_handlers != Some(false) {
+        if registry.iter().next().is_none() && !self.allows_missing_handlers {
             return Err(Error::NoHandler);
         }
         Ok(workload)
@@ -230,15 +229,16 @@ impl WorkerOptions {
         let mut queues = self.consumed_queues(take(&mut set.consumed), errors);
         apply_overrides(&mut queues, &self.prefetches);
         let registry = self.registry(set.id, &queues, errors);
-        for queue in queues.iter_mut().filter(|queue| queue.config.production) {
+        for queue in &mut queues {
             queue.is_handlerless = registry.iter().all(|handler| handler.queue != queue.name);
         }
         check_job_names(set.id, &set.has_queue, &registry, errors);
 
         let discoverable = if self.discover_handlers { HashMap::new() } else { discoverable_origins(set.id) };
         let mut unhandled = missing_handlers(set.id, &queues, &registry, &discoverable, errors);
-        let required = unhandled.extract_if(.., |missing| self.requires_handler(missing, &queues));
-        errors.extend(required);
+        if !self.allows_missing_handlers {
+            errors.append(&mut unhandled);
+        }
 
         let added = take(&mut self.scheduled);
         let names: Vec<&str> = queues.iter().map(|queue| queue.name).collect();
@@ -292,12 +292,6 @@ impl WorkerOptions {
         let unused = self.job_overrides.keys().filter(|job| registry.find(job).is_none());
         errors.extend(unused.map(|job| BuildError::UnusedOverride { job }));
         registry
-    }
-
-    /// Returns `true` if the missing handler fails the build.
-    fn requires_handler(&self, missing: &BuildError, queues: &[ConsumedQueue]) -> bool {
-        let is_production = queue_of(missing, queues).is_some_and(|queue| queue.config.production);
-        self.require_all_handlers.unwrap_or(is_production)
     }
 
     fn declared_schedules(&self, set: TypeId) -> Vec<ScheduledJob> {
@@ -402,7 +396,7 @@ async fn prepare_control(
 fn apply_default_timeouts(Settings { queues, registry, .. }: &mut Settings) {
     for handler in registry.iter_mut().filter(|handler| handler.timeout.is_none()) {
         let queue = queues.iter().find(|queue| queue.name == handler.queue);
-        handler.timeout = queue.and_then(ConsumedQueue::default_job_timeout);
+        handler.timeout = queue.map(ConsumedQueue::default_job_timeout);
     }
 }
 

@@ -24,10 +24,8 @@ const MIN_BATCH_LIMIT: u32 = 5;
 pub(crate) fn warn_of_risky_settings(settings: &Settings, overrides: &HashMap<&'static str, RetryPolicy>) {
     warn_of_aborting_panics();
     warn_of_unused_settings(settings, overrides);
-    warn_of_expiry(settings);
     warn_of_idle_slots(settings);
     warn_of_unreachable_limits(settings);
-    warn_of_missing_retries(settings);
     for queue in &settings.queues {
         warn_of_handlerless(queue);
         warn_of_limited_handlers(settings, queue);
@@ -58,20 +56,6 @@ fn warn_of_unused_settings(settings: &Settings, overrides: &HashMap<&'static str
     }
     for queue in overrides.keys().filter(|queue| !consumed(queue)) {
         warn!(queue, "this worker does not consume the queue of one of its retry overrides");
-    }
-}
-
-/// Warns of queues whose `message_ttl` discards jobs without dead-lettering them.
-fn warn_of_expiry(settings: &Settings) {
-    for queue in &settings.queues {
-        let is_kept = queue.config.dead_letter_expired || queue.config.kind == QueueKind::Quorum;
-        if !is_kept && let Some(ttl) = queue.config.message_ttl {
-            warn!(
-                queue = queue.name,
-                "jobs that wait longer than {} are destroyed by the broker: set `dead_letter_expired` to keep them",
-                format_short(ttl)
-            );
-        }
     }
 }
 
@@ -166,21 +150,6 @@ fn warn_of_unreachable_limits(settings: &Settings) {
     }
 }
 
-/// Warns of queues in which no handled job has a retry policy.
-fn warn_of_missing_retries(settings: &Settings) {
-    let lacks_policy = |queue: &&ConsumedQueue| {
-        let mut policies = handlers(settings, queue).map(|handler| &handler.policy).peekable();
-        policies.peek().is_some() && policies.all(|policy| *policy == RetryPolicy::none())
-    };
-    let queues: Vec<_> = settings.queues.iter().filter(lacks_policy).map(|queue| queue.name).collect();
-    if !queues.is_empty() {
-        warn!(
-            ?queues,
-            "the jobs of these queues have no retry policy, so a first failure is final: give the queue or the job a `retry(...)`; `retry(max_attempts = 1)` silences this warning"
-        );
-    }
-}
-
 /// Warns of each job whose `retry(…)` lacks `max_attempts`, and so ends before its `give_up_after` or its queue's policy.
 pub(crate) fn warn_of_lowered_attempts(
     settings: &Settings,
@@ -205,7 +174,7 @@ pub(crate) fn warn_of_lowered_attempts(
 fn describe_missing_attempts(policy: &RetryPolicy, of_queue: &RetryPolicy) -> Option<String> {
     let own = policy.max_attempts;
     let of_queue = of_queue.max_attempts;
-    // The production defaults lift the limit from a policy that has only `give_up_after`.
+    // A policy that has only `give_up_after` has no limit.
     if own == u32::MAX {
         return None;
     }

@@ -1,4 +1,4 @@
-//! Queues of a production set for which this worker has no handler.
+//! Queues for which this worker has no handler.
 //!
 //! Such a queue usually belongs to other workers, so this worker leaves it alone. But it may also be the former queue of
 //! a job type that has moved, and only its jobs can tell. So if jobs wait and the queue has no consumer, the worker

@@ -136,8 +136,7 @@ impl Pipeline {
             tracking.lacks_permit.store(lacks_permit, Relaxed);
         }
         let guards = Guards { call: call_guard, lock: lock.as_mut() };
-        let Some(mut attempt) = run_attempt(context, registered, &self.in_flight, delivery, guards).await
-        else {
+        let Some(attempt) = run_attempt(context, registered, &self.in_flight, delivery, guards).await else {
             return Disposition::Aborted;
         };
         drop(lock);
@@ -145,7 +144,6 @@ impl Pipeline {
         if !shared.shutdown.is_cancelled() {
             record_end(context, registered, &attempt.outcome, pass);
         }
-        attempt.outcome = attempt.outcome.avoid_hold_queues(&context.queue.config);
         match &attempt.outcome {
             Outcome::Failed { kind: JobErrorKind::RateLimited(delay), reason, .. } => {
                 shared.pauses.pause_for_rate_limit(queue, *delay, reason);

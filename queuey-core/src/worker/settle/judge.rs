@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::{
-    DeadLetterCause, Envelope, JobErrorKind, QueueConfig, QueueKind, RetryDecision, RetryPolicy, Settlement,
+    DeadLetterCause, Envelope, JobErrorKind, QueueConfig, RetryDecision, RetryPolicy, Settlement,
     duration::format_short,
     handler::{
         context::RunOutput,
@@ -13,9 +13,6 @@ use crate::{
     observe::{Failure, Subject},
     worker::state::{activity::RunEnd, circuits::Evidence},
 };
-
-/// Time for which a postponed job waits in the worker if it can't wait on the broker. It fills the prefetch meanwhile.
-const POSTPONED_PAUSE: Duration = Duration::from_millis(100);
 
 /// Result of an attempt.
 #[derive(Debug, Clone)]
@@ -45,21 +42,6 @@ pub(crate) enum Outcome {
 }
 
 impl Outcome {
-    /// Turns a postponement into a requeue if the delays of `queue` may use hold queues, which can lose a job.
-    pub(crate) fn avoid_hold_queues(self, queue: &QueueConfig) -> Self {
-        match self {
-            Outcome::Postponed(postponement) if queue.kind == QueueKind::Classic && !queue.production => {
-                Outcome::Failed {
-                    kind: JobErrorKind::Requeue,
-                    reason: postponement.reason.to_owned(),
-                    failure: Failure::Error,
-                    pause: Some(postponement.delay.min(POSTPONED_PAUSE)),
-                }
-            }
-            other => other,
-        }
-    }
-
     /// Returns the meaning for the health of the job's type, or `None` if a store has kept the job from running.
     pub(crate) fn run_end(&self, job: Subject<'_>) -> Option<RunEnd<'_>> {
         use JobErrorKind::{Discard, Fatal, RetryAfter, Retryable};

@@ -19,7 +19,7 @@ use crate::{
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "service", defaults = "production")]
+#[queues(prefix = "service")]
 pub(crate) enum Service {
     Work,
     #[queue(shards = 2)]

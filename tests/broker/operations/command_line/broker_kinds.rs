@@ -12,6 +12,7 @@ use queuey::{
     operate::{Death, Message, Operate},
 };
 use queuey_broker_tests::{Admin, Node, eventually};
+use queuey_tests::simple_queue;
 use tokio::task::spawn_blocking;
 use uuid::Uuid;
 
@@ -55,7 +56,7 @@ const CASES: [(&str, &str, [Outcome; 5]); 7] = [
 /// Creates the queues and jobs of a case, and returns the job ids.
 async fn prepare(node: &Node, backend: &RabbitMqBackend, queue: &str) -> Vec<Uuid> {
     let kind = if matches!(queue, "gone" | "empty") { QueueKind::Quorum } else { QueueKind::Classic };
-    backend.declare(&[QueueConfig::new(queue).kind(kind), QueueConfig::new("moved.new")]).await.unwrap();
+    backend.declare(&[simple_queue(queue).kind(kind), simple_queue("moved.new")]).await.unwrap();
     let (admin, mut ids) = (Admin::new(node.url()), Vec::new());
     for cause in ["fatal", "exhausted", "exhausted"] {
         let job = Envelope::raw("job", queue, Default::default());

@@ -9,6 +9,7 @@ use queuey::{
     ops::{Fleet, Management, Move, OperationProgress, plan, relocate, retire},
 };
 use queuey_broker_tests::{Graveyard, Node, eventually, shared_broker, unique};
+use queuey_tests::simple_queue;
 use serde_json::Value;
 use tokio::task::spawn_blocking;
 
@@ -92,7 +93,7 @@ async fn commands_handle_delayed_jobs_active_consumers_and_restricted_users() {
     let node = Node::options().management().start().await;
     let (url, api) = (node.url(), node.management_url());
     let backend = queuey::RabbitMqBackend::connect(url).await.unwrap();
-    let (from, to) = (QueueConfig::new("see.from"), QueueConfig::new("see.to"));
+    let (from, to) = (simple_queue("see.from"), simple_queue("see.to"));
     backend.declare(&[from.clone(), to.clone()]).await.unwrap();
     let job = || Envelope::raw("job", &from.name, Default::default());
     backend.publish(&job(), Some(Duration::from_secs(600))).await.unwrap();
@@ -188,7 +189,7 @@ async fn a_move_counts_unread_delayed_jobs_as_remaining() {
     let node = Node::options().management().start().await;
     let backend: Arc<dyn Operate> = Arc::new(queuey::RabbitMqBackend::connect(node.url()).await.unwrap());
     let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
-    let (from, to) = (QueueConfig::new("unread.from"), QueueConfig::new("unread.to"));
+    let (from, to) = (simple_queue("unread.from"), simple_queue("unread.to"));
     backend.declare(&[from.clone(), to.clone()]).await.unwrap();
     let job = Envelope::raw("job", &from.name, Default::default());
     backend.publish(&job, Some(Duration::from_secs(600))).await.unwrap();
@@ -226,7 +227,7 @@ async fn listing_the_schedules_of_an_overlong_queue_name_is_an_error() {
 async fn pause_and_resume_report_that_the_broker_blocks_publishers() {
     let node = Node::options().management().start().await;
     let backend = Arc::new(queuey::RabbitMqBackend::connect(node.url()).await.unwrap());
-    backend.declare(&[QueueConfig::new("alarm.work")]).await.unwrap();
+    backend.declare(&[simple_queue("alarm.work")]).await.unwrap();
     let log = "alarm.control";
     Fleet::join(&backend, log, "ana").await.unwrap();
     node.memory_alarm(true).await;
@@ -254,7 +255,7 @@ mod each_version {
             ("peeked", "queue peek peeked --count-a-delivery", 1),
             ("moved", "queue move moved moved.parked --type other --yes", 5),
         ] {
-            backend.declare(&[QueueConfig::production(queue).redelivery_limit(8)]).await.unwrap();
+            backend.declare(&[QueueConfig::new(queue).redelivery_limit(8)]).await.unwrap();
             let jobs = Vec::from_iter((0..8).map(|_| Envelope::raw("job", queue, Default::default())));
             assert!(backend.publish_many(&jobs).await.iter().all(Result::is_ok));
             let (codes, redeliveries) = match broker_version(url) {

@@ -12,6 +12,7 @@ use queuey::{
     operate::{Death, Message, Operate},
 };
 use queuey_broker_tests::{Graveyard, Node, shared_broker};
+use queuey_tests::simple_queue;
 use serde_json::value::RawValue;
 use tokio::task::spawn_blocking;
 use uuid::Uuid;
@@ -51,7 +52,7 @@ const DEAD: [(u128, &str, &str, &str, &str); 5] = [
 
 async fn set_the_scene(url: &str) {
     let backend = RabbitMqBackend::connect(url).await.unwrap();
-    backend.declare(&[QueueConfig::new("myapp.emails"), QueueConfig::new("myapp.reports")]).await.unwrap();
+    backend.declare(&[simple_queue("myapp.emails"), simple_queue("myapp.reports")]).await.unwrap();
     let letter = |(number, job_type, payload, cause, reason): (u128, &str, &str, &str, &str)| {
         let payload = RawValue::from_string(payload.to_owned()).unwrap();
         let mut job = Envelope::raw(job_type, "myapp.emails", payload);

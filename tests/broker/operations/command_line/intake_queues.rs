@@ -10,6 +10,7 @@ use queuey::{
     ops::{Management, Retired, Standing, clean_up, plan_with_jobs, retire},
 };
 use queuey_broker_tests::{Admin, ClosedPort, Node, Running, Starts, eventually, shared_broker, unique};
+use queuey_tests::simple_queue;
 use serde::{Deserialize, Serialize};
 
 use crate::command_line::{run, run_for};
@@ -117,7 +118,7 @@ async fn a_queue_is_retired_only_after_its_intake_queues() {
 async fn retire_warns_of_intake_queues_if_it_lacks_the_management_api() {
     let url = shared_broker();
     let (queue, closed) = (unique("retire", "unlisted"), ClosedPort::new());
-    queuey::connect(&url).await.unwrap().declare(&[QueueConfig::new(&queue)]).await.unwrap();
+    queuey::connect(&url).await.unwrap().declare(&[simple_queue(&queue)]).await.unwrap();
     let api = format!("http://{}", closed.address());
     let ran = run(&url, &["queue", "retire", &queue, "--blind", "--yes", "--mgmt-url", &api]).await;
     assert!(ran.code == 0 && ran.talk.contains(&format!("`{queue}.intake.*`")), "{}", ran.talk);
@@ -128,7 +129,7 @@ async fn prune_keeps_intake_queues_that_are_named_like_schedule_queues() {
     let node = Node::options().management().start().await;
     let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
     let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
-    backend.declare(&[QueueConfig::new("kept")]).await.unwrap();
+    backend.declare(&[simple_queue("kept")]).await.unwrap();
     let bound = [Binding::new("amq.topic", "key")];
     // Without a binding, the last queue is the same as the schedule queue of a deleted `gone.intake.orders`.
     for (queue, job, bindings) in [
@@ -137,7 +138,7 @@ async fn prune_keeps_intake_queues_that_are_named_like_schedule_queues() {
         ("gone", "daily.cron", &bound),
         ("gone", "orders.cron", &[]),
     ] {
-        let intake = Intake::of_job(job, QueueConfig::new(queue), bindings);
+        let intake = Intake::of_job(job, simple_queue(queue), bindings);
         backend.intake_transport().unwrap().declare_intake(&intake).await.unwrap();
     }
     eventually("the broker has counted all messages", async || {
@@ -150,7 +151,7 @@ async fn prune_keeps_intake_queues_that_are_named_like_schedule_queues() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_doctor_reports_a_policy_and_a_permission_that_break_a_subscription() {
     let node = Node::options().management().start().await;
-    let (backend, known) = (RabbitMqBackend::connect(node.url()).await.unwrap(), [QueueConfig::new("work")]);
+    let (backend, known) = (RabbitMqBackend::connect(node.url()).await.unwrap(), [simple_queue("work")]);
     backend.declare(&known).await.unwrap();
     node.ctl(&["set_policy", "short", "intake", r#"{"max-length":9}"#]).await;
     let intake = Intake::of_job("welcome", known[0].clone(), &[Binding::new("amq.topic", "key")]);

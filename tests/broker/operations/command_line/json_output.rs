@@ -4,6 +4,7 @@ use std::{fs, path::Path, time::Duration};
 
 use queuey::{Backend, QueueConfig, QueueKind};
 use queuey_broker_tests::{Graveyard, Node};
+use queuey_tests::simple_queue;
 use serde_json::Value;
 
 use crate::command_line::run;
@@ -67,7 +68,7 @@ async fn the_json_keys_of_each_command_match_the_snapshot() {
     let node = Node::options().management().start().await;
     let yard = Graveyard::dig(node.url(), "answers", QueueKind::Classic, 300).await;
     let (queue, old) = (yard.queue.clone(), format!("{}.old", yard.queue));
-    yard.backend.declare(&[QueueConfig::new(&old), QueueConfig::new(format!("{queue}.idle"))]).await.unwrap();
+    yard.backend.declare(&[simple_queue(&old), simple_queue(format!("{queue}.idle"))]).await.unwrap();
     for _ in 0..2 {
         yard.backend.publish(&queuey::Envelope::raw("job", &old, Default::default()), None).await.unwrap();
     }

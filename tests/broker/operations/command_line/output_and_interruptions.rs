@@ -197,7 +197,7 @@ async fn a_second_signal_ends_a_replay_and_says_what_may_still_arrive() {
 async fn stats_reports_rates_and_queue_wait_waits_for_running_jobs() {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task {
         is_long: bool,
     }

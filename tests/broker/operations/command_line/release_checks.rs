@@ -3,6 +3,7 @@
 use lapin::{BasicProperties, types::FieldTable};
 use queuey::{Backend, QueueConfig, QueueKind, RabbitMqBackend};
 use queuey_broker_tests::{Admin, Node, eventually};
+use queuey_tests::simple_queue;
 
 use crate::{
     command_line::{run, run_for},
@@ -29,7 +30,7 @@ async fn assert_stranded(node: &Node, release: &QueueConfig, stranded: Option<&s
 async fn the_jobs_of_a_renamed_queue_fail_the_checks_until_it_is_drained() {
     let node = Node::options().management().start().await;
     let (backend, admin) = (RabbitMqBackend::connect(node.url()).await.unwrap(), Admin::new(node.url()));
-    let [old, new, unrelated] = ["shop.mails", "shop.emails", "blog.mails"].map(QueueConfig::production);
+    let [old, new, unrelated] = ["shop.mails", "shop.emails", "blog.mails"].map(QueueConfig::new);
     backend.declare(&[old.clone(), new.clone(), unrelated.clone()]).await.unwrap();
     backend.publish(&job(&unrelated, "of another application"), None).await.unwrap();
     admin.declare("shop.audit", FieldTable::default()).await.unwrap();
@@ -61,7 +62,7 @@ async fn the_jobs_of_removed_shards_fail_the_checks_until_they_are_drained() {
     let node = Node::options().management().start().await;
     let (backend, admin) = (RabbitMqBackend::connect(node.url()).await.unwrap(), Admin::new(node.url()));
     let [plain, renamed] =
-        ["shop.books", "shop.ledger"].map(|name| QueueConfig::new(name).kind(QueueKind::Quorum));
+        ["shop.books", "shop.ledger"].map(|name| simple_queue(name).kind(QueueKind::Quorum));
     let old = plain.clone().shards(2);
     backend.declare(&[old.clone(), renamed.clone()]).await.unwrap();
     assert_stranded(&node, &plain, None).await;
@@ -77,7 +78,7 @@ async fn the_jobs_of_removed_shards_fail_the_checks_until_they_are_drained() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_strict_verify_fails_if_it_skips_a_check() {
     let node = Node::options().management().start().await;
-    let release = [QueueConfig::production("shop.mails")];
+    let release = [QueueConfig::new("shop.mails")];
     RabbitMqBackend::connect(node.url()).await.unwrap().declare(&release).await.unwrap();
     let complete = run_for(&node, &release, &["topology", "verify", "--strict"]).await;
     assert_eq!(complete.code, 0, "{}", complete.talk);

@@ -8,6 +8,7 @@ use queuey::{
     ops::{DeadLetters, Filter, Move, OperationProgress, Replay, relocate},
 };
 use queuey_broker_tests::{Graveyard, Node, Proxy, eventually, shared_broker};
+use queuey_tests::simple_queue;
 
 use crate::command_line::queues_and_workers::run;
 
@@ -63,7 +64,7 @@ impl Scene {
     }
 
     async fn move_through_a_crash(&self) -> queuey::ops::MoveReport {
-        let request = Move::new(self.yard.dead_queue(), QueueConfig::new(&self.yard.queue));
+        let request = Move::new(self.yard.dead_queue(), simple_queue(&self.yard.queue));
         let progress = OperationProgress::default();
         let moving = Box::pin(relocate(&self.backend, None, &request, &progress));
         self.crash_during(&progress, moving).await.unwrap()

@@ -12,6 +12,7 @@ use queuey::{
     topology::HEADER_NOT_BEFORE_MS,
 };
 use queuey_broker_tests::{Admin, ClosedPort, Node, Running, eventually, require_4_3};
+use queuey_tests::simple_queue;
 use serde_json::Value;
 
 use crate::{
@@ -37,7 +38,7 @@ fn in_place() -> RabbitMqOptions {
 }
 
 fn quorum(name: &str) -> QueueConfig {
-    QueueConfig::new(name).kind(QueueKind::Quorum)
+    simple_queue(name).kind(QueueKind::Quorum)
 }
 
 /// Declares `queue`, and leaves one job in it whose second attempt is due after `delay`.

@@ -7,6 +7,7 @@ use queuey::{Error, operate::Operate as _, prelude::*};
 use queuey_broker_tests::{
     Admin, Fault, Frame, Node, Proxy, Running, eventually, queue_set, shared_broker, unique, until,
 };
+use queuey_tests::simple_queue;
 use tokio::task::JoinSet;
 
 use crate::fixtures::backend_and_jobs::{SECOND, SLACK, clear, connect, drain, is_long, job};
@@ -21,7 +22,7 @@ async fn channels(node: &Node, user: &str) -> usize {
 #[tokio::test(flavor = "multi_thread")]
 async fn refused_publishes_keep_the_connection_and_succeed_once_permitted() {
     let node = Node::start().await;
-    let work = QueueConfig::new(unique("channels", "refused"));
+    let work = simple_queue(unique("channels", "refused"));
     node.ctl(&["add_user", "mute", "secret"]).await;
     node.ctl(&["set_permissions", "mute", ".*", "^$", ".*"]).await;
     let (backend, events) =
@@ -52,8 +53,7 @@ async fn a_queue_that_is_refused_for_ever_leaves_channels_for_the_others() {
     let (most, times) = if is_long() { (2047, 2_200) } else { (128, 200) };
     let node = Node::options().conf(&format!("channel_max = {most}")).start().await;
     let (backend, events) = connect(node.url(), RabbitMqOptions::default()).await;
-    let (work, other) =
-        (QueueConfig::new(unique("channels", "work")), QueueConfig::new(unique("channels", "x")));
+    let (work, other) = (simple_queue(unique("channels", "work")), simple_queue(unique("channels", "x")));
     backend.declare(&[work.clone(), other.clone()]).await.unwrap();
     let mut stream = backend.consume(&work).await.unwrap();
     let foreign = other.clone().max_priority(3);
@@ -79,7 +79,7 @@ async fn one_connection_outlasts_more_refusals_than_it_has_channels() {
     let node = Node::options().conf("channel_max = 128").start().await;
     node.ctl(&["set_vhost_limits", "-p", "/", r#"{"max-connections": 1}"#]).await;
     let (backend, events) = connect(node.url(), RabbitMqOptions::default()).await;
-    let work = QueueConfig::new(unique("channels", "only"));
+    let work = simple_queue(unique("channels", "only"));
     backend.declare(std::slice::from_ref(&work)).await.unwrap();
     let foreign = work.clone().max_priority(3);
     for _ in 0..200 {
@@ -96,7 +96,7 @@ async fn a_backend_consumes_more_queues_than_a_connection_has_channels() {
     let node = Node::options().conf("channel_max = 128").start().await;
     let (backend, events) = connect(node.url(), RabbitMqOptions::default()).await;
     let queues =
-        Vec::from_iter((0..150).map(|number| QueueConfig::new(unique("channels", &format!("wide{number}")))));
+        Vec::from_iter((0..150).map(|number| simple_queue(unique("channels", &format!("wide{number}")))));
     backend.declare(&queues).await.unwrap();
     let mut streams = Vec::new();
     for queue in &queues {
@@ -113,7 +113,7 @@ async fn a_backend_consumes_more_queues_than_a_connection_has_channels() {
 #[tokio::test(flavor = "multi_thread")]
 async fn concurrent_declares_that_exhaust_a_connection_all_succeed() {
     let node = Node::options().conf("channel_max = 128").start().await;
-    let work = Vec::from_iter((0..10).map(|_| QueueConfig::new(unique("channels", "many"))));
+    let work = Vec::from_iter((0..10).map(|_| simple_queue(unique("channels", "many"))));
     for (connections, callers) in [(1, 16)].into_iter().chain([(-1, 64); 8]) {
         node.ctl(&["set_vhost_limits", "-p", "/", &format!(r#"{{"max-connections": {connections}}}"#)]).await;
         let (backend, _) = connect(node.url(), RabbitMqOptions::default().publish_timeout(90 * SECOND)).await;
@@ -128,7 +128,7 @@ async fn a_cancelled_request_keeps_the_connection() {
     let url = shared_broker();
     let proxy = Proxy::start(&url).await;
     let (backend, events) = connect(proxy.url(), RabbitMqOptions::default()).await;
-    let work = QueueConfig::new(unique("channels", "given_up"));
+    let work = simple_queue(unique("channels", "given_up"));
     backend.declare(std::slice::from_ref(&work)).await.unwrap();
     for number in 1..=5 {
         // The broker replies by closing the channel, while the client also closes it.
@@ -159,7 +159,7 @@ async fn a_cancelled_declare_does_not_fail_the_next_declare() {
     let url = shared_broker();
     let proxy = Proxy::start(&url).await;
     let (backend, _) = connect(proxy.url(), RabbitMqOptions::default()).await;
-    let [work, other] = ["refused", "next"].map(|name| QueueConfig::new(unique("channels", name)));
+    let [work, other] = ["refused", "next"].map(|name| simple_queue(unique("channels", name)));
     backend.declare(std::slice::from_ref(&work)).await.unwrap();
     let foreign = [work.clone().max_priority(3)];
     cancel_at(&proxy, "1<channel.close#1".parse().unwrap(), backend.declare(&foreign)).await;
@@ -173,7 +173,7 @@ async fn redeclaring_queues_does_not_exhaust_a_replacement_connection() {
     let node = Node::options().conf("channel_max = 128").start().await;
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
     let queues: Vec<_> =
-        (0..120).map(|number| QueueConfig::new(unique("channels", &format!("many.{number}")))).collect();
+        (0..120).map(|number| simple_queue(unique("channels", &format!("many.{number}")))).collect();
     for some in queues.chunks(40) {
         backend.declare(some).await.unwrap();
     }
@@ -225,7 +225,7 @@ async fn a_connection_limit_is_reported_and_the_worker_starts_once_it_is_raised(
 fn a_backend_whose_runtime_has_ended_returns_errors_without_hanging() {
     let url = shared_broker();
     let runtime = || tokio::runtime::Runtime::new().unwrap();
-    let work = QueueConfig::new(unique("channels", "runtime"));
+    let work = simple_queue(unique("channels", "runtime"));
     let first = runtime();
     let backend = first.block_on(async {
         let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
@@ -261,7 +261,7 @@ async fn a_worker_of_many_queues_starts_with_few_channels() {
     let node = Node::options().conf("channel_max = 30").start().await;
     let (backend, events) = connect(node.url(), RabbitMqOptions::default()).await;
     let queues: Vec<_> =
-        (0..24).map(|number| QueueConfig::new(unique("channels", &format!("few{number}")))).collect();
+        (0..24).map(|number| simple_queue(unique("channels", &format!("few{number}")))).collect();
     backend.declare(&queues).await.unwrap();
     backend.prepare_holds(&queues).await.unwrap();
     let mut streams = Vec::new();

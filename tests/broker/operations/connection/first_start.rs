@@ -8,7 +8,7 @@ use queuey_broker_tests::{Captured, Node, Proxy, Running, in_own_process, shared
 use crate::fixtures::backend_and_jobs::connect;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "first", defaults = "production")]
+#[queues(prefix = "first")]
 enum Mailer {
     #[queue(max_priority = 5)]
     Mails,
@@ -21,7 +21,7 @@ struct Mail;
 /// Runs a job that fails once, on a queue that an earlier release has declared without `max_priority`.
 async fn run_program(url: &str, options: RabbitMqOptions) {
     let (earlier, _) = connect(url, RabbitMqOptions::default()).await;
-    earlier.declare(&[QueueConfig::production(Mailer::Mails.name())]).await.unwrap();
+    earlier.declare(&[QueueConfig::new(Mailer::Mails.name())]).await.unwrap();
     earlier.close().await.unwrap();
     let (backend, _) = connect(url, options).await;
     Producer::<Mailer>::new(backend.clone()).await.unwrap().enqueue(&Mail).await.unwrap();

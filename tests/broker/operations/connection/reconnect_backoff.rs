@@ -10,6 +10,7 @@ use queuey::{
     Backend, ConnectionEvent, DeliveryStream, Error, Health, QueueConfig, RabbitMqBackend, RabbitMqOptions,
 };
 use queuey_broker_tests::{Admin, Node, Proxy, eventually, shared_broker, unique};
+use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{Events, SECOND, SLACK, clear, connect, drain, is_long, job};
 
@@ -24,7 +25,7 @@ struct Member {
 impl Member {
     async fn join(url: &str, label: &str, number: usize) -> Self {
         let (backend, events) = connect(url, RabbitMqOptions::default()).await;
-        let config = QueueConfig::new(unique("access", &format!("{label}.{number}")));
+        let config = simple_queue(unique("access", &format!("{label}.{number}")));
         backend.declare(std::slice::from_ref(&config)).await.unwrap();
         let stream = backend.consume(&config).await.unwrap();
         Member { backend, events, config, stream }

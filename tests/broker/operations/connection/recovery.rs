@@ -31,15 +31,15 @@ queue_set!(Set {
 });
 
 macro_rules! job {
-    ($job:ident, $queue:ident) => {
+    ($job:ident = $name:literal, $queue:ident) => {
         #[derive(Serialize, Deserialize, Job)]
-        #[job(queue = Set::$queue)]
+        #[job(queue = Set::$queue, name = $name)]
         struct $job;
     };
 }
-job!(One, First);
-job!(Two, Second);
-job!(Three, Third);
+job!(One = "one", First);
+job!(Two = "two", Second);
+job!(Three = "three", Third);
 
 /// The module `mixed` covers broker restarts.
 #[tokio::test(flavor = "multi_thread")]

@@ -16,6 +16,7 @@ use queuey::{
     RabbitMqOptions, Settlement,
 };
 use queuey_broker_tests::{Fault, Frame, Proxy, shared_broker};
+use queuey_tests::simple_queue;
 use serde_json::value::to_raw_value;
 
 use crate::fixtures::{command_line::run, raw_client};
@@ -41,7 +42,7 @@ impl Scene {
         let heard = events.clone();
         let options = options.on_event(move |event| heard.lock().unwrap().push(event));
         let backend = RabbitMqBackend::with_options(proxy.url(), options).await.unwrap();
-        let config = QueueConfig::new(format!("test.recovery.{label}.{}", uuid::Uuid::now_v7().simple()));
+        let config = simple_queue(format!("test.recovery.{label}.{}", uuid::Uuid::now_v7().simple()));
         backend.declare(std::slice::from_ref(&config)).await.unwrap();
         let operators = Connection::connect(&url, ConnectionProperties::default()).await.unwrap();
         let operator = operators.create_channel().await.unwrap();

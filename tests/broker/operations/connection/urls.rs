@@ -4,6 +4,7 @@ use std::fmt::{Debug, Write};
 
 use queuey::{Backend, Error, QueueConfig, RabbitMqBackend, RabbitMqOptions};
 use queuey_broker_tests::{ClosedPort, Node, captured_at, eventually, line_that_shows, unique};
+use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{SECOND, connect, drain, job};
 
@@ -74,7 +75,7 @@ async fn an_encoded_address_leads_to_its_user_and_virtual_host() {
         for (host, path) in HOSTS {
             let url = format!("amqp://{ENCODED_USER}:{ENCODED_PASSWORD}@{at}:{port}{path}");
             let (backend, events) = connect(&url, RabbitMqOptions::default()).await;
-            let config = QueueConfig::new(unique("addresses", &path.replace('/', "-")));
+            let config = simple_queue(unique("addresses", &path.replace('/', "-")));
             backend.declare(std::slice::from_ref(&config)).await.unwrap();
             let mut stream = backend.consume(&config).await.unwrap();
             backend.publish(&job(&config, host), None).await.unwrap();
@@ -144,7 +145,7 @@ async fn a_refused_login_is_reported_without_the_password() {
     })
     .await;
     said.note(&backend.health().await);
-    said.note_error(&backend.publish(&job(&QueueConfig::new("q"), "x"), None).await.expect_err("published"));
+    said.note_error(&backend.publish(&job(&simple_queue("q"), "x"), None).await.expect_err("published"));
     node.ctl(&["change_password", USER, PASSWORD]).await;
     eventually("it is back", || async { backend.health().await.connected }).await;
     said.note(&events.all());

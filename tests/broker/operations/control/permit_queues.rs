@@ -3,7 +3,7 @@
 use lapin::types::AMQPValue;
 use queuey::{Backend, QueueConfig, RabbitMqOptions};
 use queuey_broker_tests::{Admin, shared_broker, unique};
-use queuey_tests::shared_rate;
+use queuey_tests::{shared_rate, simple_queue};
 
 use crate::fixtures::backend_and_jobs::{connect, table};
 
@@ -12,7 +12,7 @@ async fn replicated_permits_give_a_classic_queue_a_quorum_permit_queue() {
     let url = shared_broker();
     let admin = Admin::new(&url);
     for (is_replicated, kind) in [(false, "classic"), (true, "quorum")] {
-        let queues = [shared_rate(QueueConfig::new(unique("permits", kind)), "1/s")];
+        let queues = [shared_rate(simple_queue(unique("permits", kind)), "1/s")];
         let (backend, _) = connect(&url, RabbitMqOptions::default().replicated_permits(is_replicated)).await;
         backend.permit_transport().unwrap().prepare_permits(&queues).await.unwrap();
         let permits = format!("{}.rate-permits", queues[0].name);

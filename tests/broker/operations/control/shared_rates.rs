@@ -9,7 +9,7 @@ use queuey::{Backend, Envelope, prelude::*};
 use queuey_broker_tests::{
     Admin, Direction, Proxy, Running, clean_up, queue_set, rabbit_world, shared_broker, until,
 };
-use queuey_tests::{Starts, World, is_long, shared_rate};
+use queuey_tests::{Starts, World, is_long, shared_rate, simple_queue};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -150,7 +150,7 @@ async fn limited_queues_share_one_connection_whatever_the_kind_of_their_permit_q
     let url = shared_broker();
     let (admin, proxy) = (Admin::new(&url), Proxy::start(&url).await);
     let name = |number| queuey_broker_tests::unique("rates", &format!("queue-{number}"));
-    let queues = Vec::from_iter((0..20).map(|number| shared_rate(QueueConfig::new(name(number)), "1/s")));
+    let queues = Vec::from_iter((0..20).map(|number| shared_rate(simple_queue(name(number)), "1/s")));
     let replicated = RabbitMqBackend::with_options(&url, RabbitMqOptions::default().replicated_permits(true));
     replicated.await.unwrap().permit_transport().unwrap().prepare_permits(&queues[..1]).await.unwrap();
     let backend = RabbitMqBackend::connect(proxy.url()).await.unwrap();

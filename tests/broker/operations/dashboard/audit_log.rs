@@ -2,6 +2,7 @@
 
 use queuey::ops::{Dashboard, Operator};
 use queuey_broker_tests::{Captured, captured_at, until};
+use queuey_tests::simple_queue;
 use tokio::task::spawn_blocking;
 
 use super::*;
@@ -9,7 +10,7 @@ use super::*;
 /// Returns a backend with 20 dead letters on `queue`, and their ids.
 async fn backend_with_dead_letters(queue: &str) -> (Arc<MemoryBackend>, Vec<String>) {
     let backend = Arc::new(MemoryBackend::new());
-    queuey::Backend::declare(&*backend, &[queuey::QueueConfig::new(queue)]).await.unwrap();
+    queuey::Backend::declare(&*backend, &[simple_queue(queue)]).await.unwrap();
     let jobs = [(); 20].map(|()| Envelope::raw("task", queue, Default::default()));
     let dead = |job: &Envelope| Message::new(job.to_bytes()).with_death(Death::new(queue, "fatal", "broken"));
     backend.put(&format!("{queue}.dead"), &jobs.each_ref().map(dead)).await;

@@ -1,5 +1,6 @@
 //! Tests of several operators on one queue.
 
+use queuey_tests::simple_queue;
 use std::{process::Command, sync::Barrier, thread};
 
 use super::*;
@@ -55,7 +56,7 @@ async fn a_slow_replay_makes_way_for_other_readers_and_replays_each_job_once() {
 #[tokio::test(flavor = "multi_thread")]
 async fn waiting_scans_block_no_other_queue_and_are_dropped_when_abandoned() {
     let backend = Arc::new(MemoryBackend::new());
-    queuey::Backend::declare(&*backend, &["busy", "idle"].map(queuey::QueueConfig::new)).await.unwrap();
+    queuey::Backend::declare(&*backend, &["busy", "idle"].map(simple_queue)).await.unwrap();
     backend.put("busy.dead", &vec![Message::new(vec![b'x'; 200_000]); 200]).await;
     let root = serve(queuey::dashboard(backend)).await;
     // This download is never read, so the export keeps the queue.
@@ -77,7 +78,7 @@ async fn two_operators_who_confirm_at_once_replay_each_job_once_although_it_dies
     let url = shared_broker();
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "fails")]
     struct Fails;
     let (backend, queue) = (queuey::connect(&url).await.unwrap(), Set::Work.name());
     let handler = FnHandler::<Fails, _>::new(async |_, _| Err(JobError::fatal_msg("broken")));

@@ -82,7 +82,7 @@ async fn an_edit_warns_of_a_stale_order_key_and_the_job_keeps_its_former_payload
     let browser = Browser::start();
     queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).shards(1) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, key = customer)]
+    #[job(queue = Set::Work, name = "book", key = customer)]
     struct Book {
         customer: String,
     }

@@ -11,7 +11,7 @@ use super::server_process::Server;
 async fn the_page_and_the_command_line_show_why_the_first_attempt_failed() {
     queue_set!(Set { Work: |queue| queue.retry(RetryPolicy::fixed(2, Duration::ZERO)) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "charge")]
     struct Charge;
     let (url, browser) = (shared_broker(), Browser::start());
     let (backend, queue) = (queuey::connect(&url).await.unwrap(), Set::Work.name());

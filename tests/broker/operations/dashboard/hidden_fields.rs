@@ -12,7 +12,7 @@ use super::*;
 async fn a_hidden_value_is_in_no_response_matches_no_filter_and_survives_a_replay() {
     queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).shards(1) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, key = pin)]
+    #[job(queue = Set::Work, name = "pay", key = pin)]
     struct Pay {
         customer: String,
         pin: String,

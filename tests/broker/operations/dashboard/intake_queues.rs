@@ -2,6 +2,7 @@
 
 use queuey::backend::Intake;
 use queuey_broker_tests::{Admin, Node};
+use queuey_tests::simple_queue;
 
 use super::*;
 
@@ -9,7 +10,7 @@ use super::*;
 async fn intake_queues_are_listed_and_counted_with_the_queue_of_their_jobs() {
     let node = Node::options().management().start().await;
     let (backend, admin) = (queuey::connect(node.url()).await.unwrap(), Admin::new(node.url()));
-    let mails = QueueConfig::new("mails");
+    let mails = simple_queue("mails");
     backend.declare(std::slice::from_ref(&mails)).await.unwrap();
     for job in ["welcome", "mark.dead"] {
         let intake = Intake::of_job(job, mails.clone(), &[]);

@@ -105,7 +105,7 @@ async fn jobs_in_shards_are_counted_without_the_management_api() {
     let url = shared_broker();
     queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).shards(1) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, key = 0)]
+    #[job(queue = Set::Work, name = "book", key = 0)]
     struct Book(u8);
     let producer = Producer::<Set>::new(queuey::connect(&url).await.unwrap()).await.unwrap();
     producer.enqueue(&Book(1)).await.unwrap();

@@ -12,7 +12,7 @@ use crate::control::fixtures::Place;
 async fn a_worker_that_ignores_a_pause_or_is_frozen_is_counted() {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task;
     let (url, browser) = (shared_broker(), Browser::start());
     let start = async |url: &str, has_control| {
@@ -45,12 +45,12 @@ async fn a_blocked_key_leads_to_its_job_and_a_schedule_shows_its_outcome() {
         Work: |queue| queue.kind(QueueKind::Quorum).shards(1).retry(RetryPolicy::fixed(2, DELAY))
     });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, key = account)]
+    #[job(queue = Set::Work, name = "book", key = account)]
     struct Book {
         account: String,
     }
     #[derive(Default, Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, every = "2s")]
+    #[job(queue = Set::Work, name = "doomed", every = "2s")]
     struct Doomed;
     let (url, browser) = (shared_broker(), Browser::start());
     let backend = queuey::connect(&url).await.unwrap();

@@ -5,6 +5,7 @@ use queuey_broker_tests::{
     Admin, ClosedPort, Node, Proxy, Running, captured, captured_at, eventually, queue_set, shared_broker,
     unique, until,
 };
+use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{Events, SECOND, clear, connect};
 
@@ -12,13 +13,13 @@ queue_set!(Set { Off, GivenUp, Lost, Orderly, Stuck });
 
 /// Defines one job type per queue, so that the tests can run concurrently.
 macro_rules! jobs {
-    ($($queue:ident),+) => { $(
+    ($($queue:ident = $name:literal),+) => { $(
         #[derive(Serialize, Deserialize, Job)]
-        #[job(queue = Set::$queue)]
+        #[job(queue = Set::$queue, name = $name)]
         struct $queue;
     )+ };
 }
-jobs!(Off, GivenUp, Lost, Orderly, Stuck);
+jobs!(Off = "off", GivenUp = "given_up", Lost = "lost", Orderly = "orderly", Stuck = "stuck");
 
 /// A worker behind a proxy, with jobs that run until they are cancelled.
 struct Busy {
@@ -66,7 +67,7 @@ async fn a_timeout_error_names_the_queue() {
     let url = shared_broker();
     let proxy = Proxy::start(&url).await;
     let (backend, _) = connect(proxy.url(), RabbitMqOptions::default().publish_timeout(5 * SECOND)).await;
-    let queues = ["a", "b"].map(|queue| QueueConfig::new(unique("texts", queue)));
+    let queues = ["a", "b"].map(|queue| simple_queue(unique("texts", queue)));
     backend.declare(&queues).await.unwrap();
     drop(backend.consume(&queues[0]).await.unwrap());
     proxy.stall();

@@ -17,15 +17,15 @@ queue_set!(Set {
 });
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Mixed)]
+#[job(queue = Set::Mixed, name = "task")]
 struct Task(How);
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Mixed)]
+#[job(queue = Set::Mixed, name = "old")]
 struct Old;
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Fragile)]
+#[job(queue = Set::Fragile, name = "fragile")]
 struct Fragile;
 
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]

@@ -2,9 +2,10 @@
 
 use queuey::{Backend, QueueConfig, RabbitMqBackend, prelude::*};
 use queuey_broker_tests::{Node, captured_at};
+use queuey_tests::simple_queue;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "warned", defaults = "production")]
+#[queues(prefix = "warned")]
 enum Warned {
     Work,
 }
@@ -47,7 +48,7 @@ async fn a_start_on_another_product_warns_once_without_the_production_defaults()
     node.ctl(&["eval", &set("[]")]).await;
     let (log, _guard) = captured_at("queuey_rabbitmq=warn");
     for queue in ["first", "second"] {
-        backend.declare(&[QueueConfig::new(queue)]).await.unwrap();
+        backend.declare(&[simple_queue(queue)]).await.unwrap();
     }
     assert_eq!(log.lines_with(&["is not RabbitMQ", "OtherMQ"]), 1, "{}", log.text());
 }

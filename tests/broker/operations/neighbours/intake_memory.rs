@@ -2,6 +2,7 @@
 
 use queuey::{Source, backend::Intake, events::Binding};
 use queuey_broker_tests::{Admin, Starts, in_own_process_with, is_long, shared_broker, unique};
+use queuey_tests::simple_queue;
 
 use super::*;
 
@@ -11,7 +12,7 @@ fn without_temporary_folder(test: impl Future<Output = ()>) {
 }
 
 async fn fill_intake(admin: &Admin, messages: usize, bytes: usize) -> Intake {
-    let intake = Intake::of_job("any", QueueConfig::new(unique("intake", "memory")), &[]);
+    let intake = Intake::of_job("any", simple_queue(unique("intake", "memory")), &[]);
     admin.declare(&intake.name, Default::default()).await.unwrap();
     for _ in 0..messages {
         admin.publish(&intake.name, &vec![b'x'; bytes], Default::default()).await;
@@ -36,7 +37,7 @@ fn without_a_temporary_folder_a_backlog_stays_on_the_broker() {
 fn the_memory_alarm_of_a_quiet_source_ends_with_the_backlog_of_its_neighbour() {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "small")]
     struct Small;
     without_temporary_folder(async {
         let (admin, backend) =
@@ -67,7 +68,7 @@ fn the_heap_stays_level_while_bindings_are_renewed() {
     in_own_process_with(&[("AMQP_URL", &shared_broker()), ("MALLOC_ARENA_MAX", "1")], async {
         let backend = queuey::connect(&shared_broker()).await.unwrap();
         let bindings = Vec::from_iter((0..20).map(|key| Binding::new("amq.direct", format!("{key:0250}"))));
-        let intake = Intake::of_job("any", QueueConfig::new(unique("intake", "renewals")), &bindings);
+        let intake = Intake::of_job("any", simple_queue(unique("intake", "renewals")), &bindings);
         let transport = backend.intake_transport().unwrap();
         transport.declare_intake(&intake).await.unwrap();
         let _consumer = transport.consume_intake(&intake).await.unwrap();

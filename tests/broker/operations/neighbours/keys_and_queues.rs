@@ -13,10 +13,10 @@ use super::*;
 async fn a_job_starts_beside_a_backlog_of_slow_jobs() {
     queue_set!(Set { Reports: production, Mails: production });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Reports)]
+    #[job(queue = Set::Reports, name = "report")]
     struct Report;
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Mails)]
+    #[job(queue = Set::Mails, name = "mail")]
     struct Mail;
     let (node, mails) = (Node::start().await, Starts::default());
     let producer = producer::<Set>(node.url()).await;
@@ -33,7 +33,7 @@ async fn a_job_starts_beside_a_backlog_of_slow_jobs() {
 queue_set!(Inboxes { Inbox: |queue| production(queue).shards(1) });
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Inboxes::Inbox, key = actor)]
+#[job(queue = Inboxes::Inbox, name = "activity", key = actor)]
 struct Activity {
     actor: u32,
     number: usize,
@@ -160,7 +160,7 @@ async fn large_jobs_wait_for_their_retry_in_a_file() {
 async fn a_thousand_limited_keys_get_no_call_through_a_change_of_the_leader() {
     queue_set!(Set { Calls: production });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Calls, rate = "50/s", rate_by = 0)]
+    #[job(queue = Set::Calls, name = "deliver", rate = "50/s", rate_by = 0)]
     struct Deliver(u32);
     let (node, calls) = (Node::start().await, Arc::<Mutex<Vec<u32>>>::default());
     let start = async || {

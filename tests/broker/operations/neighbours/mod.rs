@@ -12,7 +12,7 @@ use queuey_broker_tests::{Node, Running, queue_set, until};
 use crate::fixtures::backend_and_jobs::SECOND;
 
 fn production(queue: QueueConfig) -> QueueConfig {
-    QueueConfig::production(queue.name)
+    QueueConfig::new(queue.name)
 }
 
 async fn builder<Q: QueueSet>(url: &str) -> WorkerBuilder<Q> {

@@ -14,15 +14,15 @@ queue_set!(Set {
 });
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Limited)]
+#[job(queue = Set::Limited, name = "call")]
 struct Call;
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Ordered, key = 0)]
+#[job(queue = Set::Ordered, name = "book", key = 0)]
 struct Book(u32);
 
 #[derive(Serialize, Deserialize, Default, Job)]
-#[job(queue = Set::Scheduled, every = "1s")]
+#[job(queue = Set::Scheduled, name = "sweep", every = "1s")]
 struct Sweep;
 
 /// A worker whose rate, shard and schedule have each run a job.
@@ -109,7 +109,7 @@ async fn health_names_a_schedule_a_rate_and_a_shard_without_a_leader() {
 async fn a_run_is_skipped_only_while_the_holder_of_its_lock_replies() {
     queue_set!(Set { Reports: production });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Reports)]
+    #[job(queue = Set::Reports, name = "report")]
     struct Report;
     let (node, starts) = (Node::start().await, Starts::default());
     let (proxy, schedule) =

@@ -9,7 +9,7 @@ use crate::fixtures::backend_and_jobs::SECOND;
 async fn messages_run_that_wait_in_a_backlog_beyond_their_expiration() {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "order")]
     struct Order(u32);
     let node = Node::start().await;
     let source = Source::queue("orders").json::<Order>().declare();

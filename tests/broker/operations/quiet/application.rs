@@ -25,7 +25,7 @@ pub(super) const RARE_ERROR: &str = "a rare error";
 type Jobs = Store<Shop, sqlx::Postgres>;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "shop", defaults = "production")]
+#[queues(prefix = "shop")]
 enum Shop {
     #[queue(start_within = "10m")]
     Orders,

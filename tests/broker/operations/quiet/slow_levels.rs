@@ -8,7 +8,7 @@ use crate::fixtures::backend_and_jobs::{SECOND, job};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_declare_of_a_level_is_reported_only_after_five_seconds() {
-    let (node, config) = (Node::start().await, QueueConfig::production("work"));
+    let (node, config) = (Node::start().await, QueueConfig::new("work"));
     let (proxy, (sender, mut reports)) = (Proxy::start(node.url()).await, mpsc::unbounded_channel());
     let options = RabbitMqOptions::default().on_event(move |event| {
         if let ConnectionEvent::SettlingHeldUp { .. } = event {

@@ -11,6 +11,7 @@ use std::{
 
 use queuey::{Backend, Error, QueueConfig, QueueKind, RabbitMqBackend, RabbitMqOptions};
 use queuey_broker_tests::{Admin, Node, unique};
+use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{SECOND, SLACK, clear, connect, drain, job};
 
@@ -69,7 +70,7 @@ async fn only_certificates_that_the_system_trusts_are_accepted() {
 /// Runs in the child process, which trusts the node's certificate authority. A quorum queue uses AMQP 1.0.
 async fn jobs_go_over_tls(url: &str, kind: QueueKind) {
     let (backend, events) = connect(url, RabbitMqOptions::default().retry_in_place(true)).await;
-    let config = QueueConfig::new(unique("tls", "jobs")).kind(kind);
+    let config = simple_queue(unique("tls", "jobs")).kind(kind);
     backend.declare(std::slice::from_ref(&config)).await.unwrap();
     let mut stream = backend.consume(&config).await.unwrap();
     let large = "x".repeat(1_000_000);

@@ -3,6 +3,7 @@
 use lapin::types::AMQPValue::{LongLongInt, LongString};
 use queuey::{DeadLetters, QueueConfig, QueueKind, Settlement, operate::Operate, prelude::*};
 use queuey_broker_tests::{Admin, Node, Running, captured, eventually, queue_set, shared_broker, unique};
+use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{SECOND, clear, connect, dead, drain, job, next, table};
 
@@ -12,8 +13,8 @@ async fn queues_with_the_old_route_are_opened_with_a_warning() {
     let url = shared_broker();
     let (log, _guard) = captured();
     let admin = Admin::new(&url);
-    let quorum = QueueConfig::new(unique("older", "quorum")).kind(QueueKind::Quorum);
-    let expiring = QueueConfig::new(unique("older", "expiring")).max_priority(0).dead_letter_expired(true);
+    let quorum = simple_queue(unique("older", "quorum")).kind(QueueKind::Quorum);
+    let expiring = simple_queue(unique("older", "expiring")).max_priority(0).dead_letter_expired(true);
     for (queue, mut arguments) in [
         (&quorum, vec![("x-queue-type", LongString("quorum".into())), ("x-delivery-limit", LongLongInt(40))]),
         (&expiring, vec![("x-queue-type", LongString("classic".into()))]),
@@ -77,7 +78,7 @@ async fn declaring_a_quorum_queue_logs_nothing_about_deferrals() {
     let node = Node::start().await;
     let (log, _guard) = captured();
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
-    backend.declare(&[QueueConfig::new("quiet").kind(QueueKind::Quorum)]).await.unwrap();
+    backend.declare(&[simple_queue("quiet").kind(QueueKind::Quorum)]).await.unwrap();
     assert_eq!(log.lines_with(&["INFO", "deferred"]), 0, "{}", log.text());
 }
 
@@ -87,7 +88,7 @@ async fn a_plan_names_dead_letters_that_are_not_replicated() {
     let url = shared_broker();
     let admin = Admin::new(&url);
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
-    let queue = QueueConfig::new(unique("older", "dead")).kind(QueueKind::Quorum);
+    let queue = simple_queue(unique("older", "dead")).kind(QueueKind::Quorum);
     admin.declare(&dead(&queue.name), Default::default()).await.unwrap();
     backend.declare(std::slice::from_ref(&queue)).await.unwrap();
     let [work, letters] = &backend.inspect(&queue).await.unwrap()[..] else { panic!("two queues") };

@@ -13,6 +13,7 @@ use queuey::{
     RabbitMqOptions, Settlement, TopologyMode,
 };
 use queuey_broker_tests::shared_broker;
+use queuey_tests::simple_queue;
 
 struct Scene {
     backend: RabbitMqBackend,
@@ -26,7 +27,7 @@ impl Scene {
     async fn set(label: &str, options: RabbitMqOptions) -> Self {
         let url = shared_broker();
         let backend = RabbitMqBackend::with_options(&url, options).await.unwrap();
-        let config = QueueConfig::new(format!("test.modes.{label}.{}", uuid::Uuid::now_v7().simple()));
+        let config = simple_queue(format!("test.modes.{label}.{}", uuid::Uuid::now_v7().simple()));
         let operators = Connection::connect(&url, ConnectionProperties::default()).await.unwrap();
         let operator = operators.create_channel().await.unwrap();
         Scene { backend, config, operator, _operators: operators }

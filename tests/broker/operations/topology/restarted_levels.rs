@@ -17,7 +17,7 @@ const SETTING: &str = "{dead_letter_worker_publisher_confirm_timeout, 10000}";
 /// Restarts a node while jobs become due, and checks that all arrive. Returns the time from the restart to the last job.
 async fn restart(node: &Node) -> Duration {
     let (backend, ledger) = (queuey::connect(node.url()).await.unwrap(), Arc::new(Ledger::default()));
-    let queues = Vec::from_iter((0..6).map(|number| QueueConfig::production(format!("work{number}"))));
+    let queues = Vec::from_iter((0..6).map(|number| QueueConfig::new(format!("work{number}"))));
     backend.declare(&queues).await.unwrap();
     let (mut consumers, arrivals) = (JoinSet::new(), Arc::new(Mutex::new(Vec::new())));
     for queue in &queues {

@@ -29,13 +29,13 @@ queue_set!(Set {
 });
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Classic)]
+#[job(queue = Set::Classic, name = "task")]
 struct Task {
     how: How,
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Quorum)]
+#[job(queue = Set::Quorum, name = "safe_task")]
 struct SafeTask {
     how: How,
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use queuey::{Backend, DeadLetterCause, DeadLetters, QueueConfig, QueueKind, RabbitMqOptions, Settlement};
 use queuey_broker_tests::{Admin, Node, eventually, shared_broker, unique};
+use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{SECOND, clear, connect, dead, drain, hold, job, next};
 
@@ -14,7 +15,7 @@ const WAIT: Duration = Duration::from_secs(5);
 #[tokio::test(flavor = "multi_thread")]
 async fn a_delayed_job_is_lost_if_its_classic_queue_is_missing_when_it_is_due() {
     let url = shared_broker();
-    let (admin, work) = (Admin::new(&url), QueueConfig::new(unique("losses", "held")));
+    let (admin, work) = (Admin::new(&url), simple_queue(unique("losses", "held")));
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
     backend.declare(std::slice::from_ref(&work)).await.unwrap();
     backend.publish(&job(&work, "a"), Some(WAIT)).await.unwrap();
@@ -36,7 +37,7 @@ async fn an_expired_job_is_lost_if_the_dead_letter_queue_is_missing() {
     let url = shared_broker();
     let (admin, (backend, _)) = (Admin::new(&url), connect(&url, RabbitMqOptions::default()).await);
     for kind in [QueueKind::Classic, QueueKind::Quorum] {
-        let work = QueueConfig::new(unique("losses", &format!("{kind:?}"))).kind(kind);
+        let work = simple_queue(unique("losses", &format!("{kind:?}"))).kind(kind);
         let work = work.message_ttl(SECOND).dead_letter_expired(true);
         let (dead, there) = (dead(&work.name), async || admin.ready(&work.name).await);
         backend.declare(std::slice::from_ref(&work)).await.unwrap();
@@ -57,7 +58,7 @@ async fn an_expired_job_is_lost_if_the_dead_letter_queue_is_missing() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_rejected_job_is_lost_without_a_dead_letter_route() {
     let url = shared_broker();
-    let (admin, work) = (Admin::new(&url), QueueConfig::new(unique("losses", "rejected")));
+    let (admin, work) = (Admin::new(&url), simple_queue(unique("losses", "rejected")));
     let (backend, _) = connect(&url, RabbitMqOptions::default().dead_letters(DeadLetters::Reject)).await;
     backend.declare(std::slice::from_ref(&work)).await.unwrap();
     backend.publish(&job(&work, "a"), None).await.unwrap();
@@ -79,8 +80,8 @@ mod extra {
         let node = Node::start().await;
         let (admin, (backend, _)) =
             (Admin::new(node.url()), connect(node.url(), RabbitMqOptions::default()).await);
-        let durable = QueueConfig::new(unique("losses", "durable"));
-        let transient = QueueConfig::new(unique("losses", "transient")).durable(false);
+        let durable = simple_queue(unique("losses", "durable"));
+        let transient = simple_queue(unique("losses", "transient")).durable(false);
         backend.declare(&[durable.clone(), transient.clone()]).await.unwrap();
         for work in [&durable, &transient] {
             backend.publish(&job(work, "a"), None).await.unwrap();

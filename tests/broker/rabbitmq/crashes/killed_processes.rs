@@ -15,6 +15,7 @@ use queuey::{Backend, Envelope, QueueConfig, QueueKind, RabbitMqBackend};
 use queuey_broker_tests::{
     Admin, Ledger, Node, can_retry_in_place, eventually, is_long, require_4_3, shared_broker, unique, until,
 };
+use queuey_tests::simple_queue;
 use serde_json::value::{RawValue, to_raw_value};
 use tokio::task::spawn_blocking;
 use uuid::Uuid;
@@ -113,8 +114,8 @@ impl Scene {
     async fn on(url: &str, name: &str, in_place_limit: Option<u32>) -> Self {
         let (queue, backend) = (unique("processes", name), RabbitMqBackend::connect(url).await.unwrap());
         let config = match in_place_limit {
-            Some(limit) => QueueConfig::new(&queue).kind(QueueKind::Quorum).redelivery_limit(limit),
-            None => QueueConfig::new(&queue),
+            Some(limit) => simple_queue(&queue).kind(QueueKind::Quorum).redelivery_limit(limit),
+            None => simple_queue(&queue),
         };
         backend.declare(&[config]).await.unwrap();
         let ledger = Arc::default();
@@ -125,7 +126,7 @@ impl Scene {
         let url = shared_broker();
         let queue = unique("processes", name);
         let backend = RabbitMqBackend::connect(&url).await.unwrap();
-        backend.declare(&[QueueConfig::production(&queue).redelivery_limit(limit)]).await.unwrap();
+        backend.declare(&[QueueConfig::new(&queue).redelivery_limit(limit)]).await.unwrap();
         let ledger = Arc::default();
         Scene { url, queue, backend, ledger, in_place_limit: None, production_limit: Some(limit) }
     }

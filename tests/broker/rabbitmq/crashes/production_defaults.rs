@@ -19,7 +19,7 @@ const JOBS_PER_KILL: usize = 1_000;
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(400);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "shop", defaults = "production")]
+#[queues(prefix = "shop")]
 enum Shop {
     Orders,
 }
@@ -91,7 +91,7 @@ async fn twenty_kills_of_the_broker_lose_no_job_and_start_none_early() {
 
 #[tokio::test]
 async fn a_quorum_queue_delivers_by_priority_and_an_older_broker_causes_a_warning() {
-    queue_set!(Set { Work: |queue| QueueConfig::production(queue.name) });
+    queue_set!(Set { Work: |queue| QueueConfig::new(queue.name) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, name = "ranked")]
     struct Ranked(u8);

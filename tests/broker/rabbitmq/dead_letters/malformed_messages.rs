@@ -4,6 +4,7 @@ use futures_util::StreamExt;
 use lapin::{BasicProperties, types::FieldTable};
 use queuey::{Backend, Error, QueueConfig, QueueKind, RabbitMqOptions, topology};
 use queuey_broker_tests::{Admin, Client, Node, eventually, shared_broker, unique};
+use queuey_tests::simple_queue;
 
 use crate::{
     fixtures::backend_and_jobs::{clear, connect, dead, job, next},
@@ -17,7 +18,7 @@ async fn a_malformed_message_keeps_its_id_and_route_and_has_its_reason_once() {
     let (backend, _) = connect(node.url(), RabbitMqOptions::default().retry_in_place(true)).await;
     let admin = Admin::new(node.url());
     for kind in [QueueKind::Classic, QueueKind::Quorum] {
-        let work = [QueueConfig::new(format!("foreign.{kind:?}")).kind(kind)];
+        let work = [simple_queue(format!("foreign.{kind:?}")).kind(kind)];
         let (queue, key) = (&*work[0].name, format!("orders.{kind:?}"));
         backend.declare(&work).await.unwrap();
         let (channel, none) = (admin.channel().await, FieldTable::default());
@@ -54,7 +55,7 @@ mod extra {
     async fn a_nul_in_a_property_stops_neither_a_job_nor_a_dead_letter() {
         let url = shared_broker();
         let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
-        let (admin, work) = (Admin::new(&url), QueueConfig::new(unique("malformed", "nul")));
+        let (admin, work) = (Admin::new(&url), simple_queue(unique("malformed", "nul")));
         backend.declare(std::slice::from_ref(&work)).await.unwrap();
         let mut stream = backend.consume(&work).await.unwrap();
 

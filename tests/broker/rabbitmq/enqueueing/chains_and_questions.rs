@@ -15,7 +15,7 @@ use crate::{
 async fn an_ask_ends_with_its_answer_or_a_true_error_despite_a_cut_at_any_frame() {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, answer = u64)]
+    #[job(queue = Set::Work, name = "echo", answer = u64)]
     struct Echo(u64);
     let url = shared_broker();
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
@@ -57,7 +57,7 @@ async fn an_ask_ends_with_its_answer_or_a_true_error_despite_a_cut_at_any_frame(
 async fn answers_arrive_while_the_connections_of_the_worker_are_cut() {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, answer = u32)]
+    #[job(queue = Set::Work, name = "echo", answer = u32)]
     struct Echo(u32);
     let url = shared_broker();
     let proxy = Proxy::start(&url).await;
@@ -83,7 +83,7 @@ async fn answers_arrive_while_the_connections_of_the_worker_are_cut() {
 async fn an_answer_for_a_closed_connection_disturbs_no_other_answer() {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, answer = u8)]
+    #[job(queue = Set::Work, name = "ping", answer = u8)]
     struct Ping;
     let url = shared_broker();
     let (admin, heard) = (Admin::new(&url), Heard::default());
@@ -150,7 +150,7 @@ mod extra {
     async fn an_answer_at_the_queue_limit_keeps_the_connection() {
         queue_set!(Set { Work });
         #[derive(Serialize, Deserialize, Job)]
-        #[job(queue = Set::Work, answer = u8)]
+        #[job(queue = Set::Work, name = "ping", answer = u8)]
         struct Ping;
         let node = Node::start().await;
         node.ctl(&["add_vhost", "limited"]).await;

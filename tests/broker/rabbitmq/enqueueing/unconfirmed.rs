@@ -12,7 +12,7 @@ use queuey::{
     TopologyMode,
 };
 use queuey_broker_tests::{Admin, Direction, Fault, Frame, Node, Proxy, unique, until};
-use queuey_tests::captured;
+use queuey_tests::{captured, simple_queue};
 use serde_json::value::to_raw_value;
 use tokio::task::JoinSet;
 
@@ -98,7 +98,7 @@ async fn enqueues_during_an_alarm_time_out_and_report_the_block() {
     let options = RabbitMqOptions::default().publish_timeout(4 * SECOND).blocked_timeout(Some(2 * SECOND));
     let (backend, events) = connect(node.url(), options).await;
     let (admin, queue) = (Admin::new(node.url()), unique("unconfirmed", "alarm"));
-    backend.declare(&[QueueConfig::new(&queue)]).await.unwrap();
+    backend.declare(&[simple_queue(&queue)]).await.unwrap();
     node.memory_alarm(true).await;
     let jobs = |count| (0..count).map(|nr: u32| job(&queue, &nr.to_string())).collect::<Vec<_>>();
     let (mut results, slowest) = enqueue_all(&backend, jobs(20)).await;
@@ -133,7 +133,7 @@ async fn only_the_oversized_message_of_a_batch_fails() {
     let node = Node::options().conf("max_message_size = 1048576").start().await;
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
     let (admin, queue) = (Admin::new(node.url()), unique("unconfirmed", "large"));
-    backend.declare(&[QueueConfig::new(&queue)]).await.unwrap();
+    backend.declare(&[simple_queue(&queue)]).await.unwrap();
     for round in 0..if is_long() { 10 } else { 2 } {
         let mut jobs: Vec<_> = (0..50).map(|nr| job(&queue, &format!("{round}/{nr}"))).collect();
         jobs.extend([131_063, 131_064, 131_072, 200_000, MIB].map(|size| job_of(&queue, size)));
@@ -158,7 +158,7 @@ async fn a_job_that_grows_past_the_limit_is_neither_lost_nor_looped() {
     let node = Node::options().conf("max_message_size = 1048576").start().await;
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
     let (admin, queue) = (Admin::new(node.url()), unique("unconfirmed", "grows"));
-    let config = QueueConfig::new(&queue);
+    let config = simple_queue(&queue);
     backend.declare(std::slice::from_ref(&config)).await.unwrap();
     let mut stream = backend.consume(&config).await.unwrap();
     let mut grows = job_of(&queue, MIB);
@@ -187,7 +187,7 @@ async fn resend_after_deletion(
 ) -> queuey::Result<()> {
     let (proxy, admin) = (Proxy::start(url).await, Admin::new(url));
     let queue = unique("unconfirmed", &format!("resent-{kind:?}-{}-{keeps_queue}", delay.is_some()));
-    let configs = [QueueConfig::new(&queue).kind(kind)];
+    let configs = [simple_queue(&queue).kind(kind)];
     let (owner, _) = connect(url, RabbitMqOptions::default()).await;
     owner.declare(&configs).await.unwrap();
     let (backend, events) =
@@ -247,7 +247,7 @@ mod extra {
         let limit = 15 * SECOND;
         let (backend, _) = connect(proxy.url(), RabbitMqOptions::default().publish_timeout(limit)).await;
         let (admin, queue) = (Admin::new(node.url()), unique("unconfirmed", "deaths"));
-        backend.declare(&[QueueConfig::new(&queue)]).await.unwrap();
+        backend.declare(&[simple_queue(&queue)]).await.unwrap();
         node.flush().await;
         backend.publish(&job(&queue, "first"), None).await.unwrap();
         copies(&admin, &queue).await;

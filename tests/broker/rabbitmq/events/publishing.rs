@@ -29,7 +29,7 @@ async fn an_event_needs_its_exchange_and_a_subscriber_unless_it_allows_none() {
 
     // The broker closes the channel for a missing exchange, which must not fail the jobs beside the event.
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "pack")]
     struct Pack;
     let results = join_all([
         producer.enqueue(&Pack),

@@ -9,11 +9,12 @@ use queuey::{
     topology::{delay_level_name, keyed_level_name},
 };
 use queuey_broker_tests::{Admin, Node, captured, eventually, shared_broker, unique};
+use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{SECOND, connect, job};
 
 fn ordered(case: &str) -> QueueConfig {
-    QueueConfig::new(unique("ordered-delays", case)).kind(QueueKind::Quorum).shards(1)
+    simple_queue(unique("ordered-delays", case)).kind(QueueKind::Quorum).shards(1)
 }
 
 fn keyed(config: &QueueConfig) -> Envelope {
@@ -90,7 +91,7 @@ mod extra {
         node.ctl(&["set_permissions", "narrow", ".*", write, ".*"]).await;
         let url = node.url().replace("guest:guest", "narrow:secret");
         for (case, in_place) in [("levels", false), ("inside", true)] {
-            let config = QueueConfig::new(case).kind(QueueKind::Quorum).shards(1);
+            let config = simple_queue(case).kind(QueueKind::Quorum).shards(1);
             let (backend, _) = connect(&url, RabbitMqOptions::default().retry_in_place(in_place)).await;
             backend.declare(std::slice::from_ref(&config)).await.unwrap();
             for _ in 0..2 {

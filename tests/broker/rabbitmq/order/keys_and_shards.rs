@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 use lapin::types::{AMQPValue, FieldTable};
 use queuey::{Backend, Envelope, Error, RabbitMqBackend, TopologyMode, prelude::*};
 use queuey_broker_tests::{Admin, ClosedPort, Node, Running, eventually, queue_set, shared_broker, unique};
+use queuey_tests::simple_queue;
 
 use crate::{
     fixtures::command_line::run,
@@ -78,7 +79,7 @@ async fn a_worker_that_declares_nothing_finishes_former_shards_that_are_partly_r
 async fn concurrent_programs_keep_all_shard_counts_in_one_message() {
     let url = shared_broker();
     let (admin, queue) = (Admin::new(&url), unique("ordered", "counts"));
-    let config = |shards| QueueConfig::new(&queue).kind(QueueKind::Quorum).shards(shards);
+    let config = |shards| simple_queue(&queue).kind(QueueKind::Quorum).shards(shards);
     let connect = async || RabbitMqBackend::connect(&url).await.unwrap();
     let declare = async |shards| connect().await.declare(&[config(shards)]).await.unwrap();
     declare(2).await;
@@ -111,7 +112,7 @@ async fn a_full_shard_stops_the_later_jobs_of_a_key() {
     let url = shared_broker();
     queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum).shards(1) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, key = 0)]
+    #[job(queue = Set::Work, name = "book", key = 0)]
     struct Book(u8);
     let (admin, shard) = (Admin::new(&url), Set::Work.config().shard_names().remove(0));
     let mut limited = FieldTable::default();
@@ -178,7 +179,7 @@ mod extra {
     async fn commands_find_former_shards_without_the_management_api() {
         let url = shared_broker();
         let (admin, queue, closed) = (Admin::new(&url), unique("ordered", "former"), ClosedPort::new());
-        let config = |shards| QueueConfig::new(&queue).kind(QueueKind::Quorum).shards(shards);
+        let config = |shards| simple_queue(&queue).kind(QueueKind::Quorum).shards(shards);
         let backend = RabbitMqBackend::connect(&url).await.unwrap();
         for shards in [1, 2] {
             backend.declare(&[config(shards)]).await.unwrap();
@@ -227,7 +228,7 @@ mod extra {
         let node = Node::options().start().await;
         node.ctl(&["set_policy", "reject", ".*", r#"{"overflow":"reject-publish"}"#, "--apply-to", "queues"])
             .await;
-        let config = QueueConfig::new(unique("ordered", "policy")).kind(QueueKind::Quorum).shards(1);
+        let config = simple_queue(unique("ordered", "policy")).kind(QueueKind::Quorum).shards(1);
         let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
         backend.declare(std::slice::from_ref(&config)).await.unwrap();
         let (transport, shard) = (backend.shard_transport().unwrap(), config.shard_names().remove(0));

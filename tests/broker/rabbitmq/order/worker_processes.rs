@@ -13,6 +13,7 @@ use std::{
 
 use queuey::{Envelope, prelude::*};
 use queuey_broker_tests::{Admin, is_long, unique, until};
+use queuey_tests::simple_queue;
 
 /// Environment variable with the queue of a worker process.
 const QUEUE_VARIABLE: &str = "QUEUEY_TEST_ORDERED_QUEUE";
@@ -45,13 +46,13 @@ impl QueueSet for Shop {
 }
 
 fn config(name: &str) -> QueueConfig {
-    let config = QueueConfig::new(name).kind(QueueKind::Quorum).shards(8).prefetch(40);
+    let config = simple_queue(name).kind(QueueKind::Quorum).shards(8).prefetch(40);
     let limit = if name.ends_with("poison") { 4 } else { 20 };
     config.redelivery_limit(limit).retry(RetryPolicy::fixed(20, Duration::from_millis(20)))
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Shop::Ledger, key = key)]
+#[job(queue = Shop::Ledger, name = "book", key = key)]
 struct Book {
     key: u32,
     number: u32,

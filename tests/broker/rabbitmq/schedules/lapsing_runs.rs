@@ -13,7 +13,7 @@ const HOUR: Duration = Duration::from_secs(3_600);
 async fn the_rounding_of_a_delay_does_not_count_towards_the_expiry() {
     queue_set!(Set { Work, Quorum: |queue| queue.kind(QueueKind::Quorum) });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work, expires_after = "1s")]
+    #[job(queue = Set::Work, name = "code", expires_after = "1s")]
     struct Code;
     let url = shared_broker();
     let (backend, _) = connect(&url, RabbitMqOptions::default().retry_granularity(HOUR)).await;
@@ -44,7 +44,7 @@ async fn the_rounding_of_a_delay_does_not_count_towards_the_expiry() {
 async fn a_run_ends_when_its_worker_loses_the_lock() {
     queue_set!(Set { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "report")]
     struct Report;
     let url = shared_broker();
     let (proxy, runs) = (Proxy::start(&url).await, Arc::new(()));

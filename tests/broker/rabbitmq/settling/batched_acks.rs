@@ -12,6 +12,7 @@ use queuey::{
     RabbitMqOptions, SettleError,
 };
 use queuey_broker_tests::{Admin, Direction, Fault, Frame, Proxy, eventually, shared_broker, unique, until};
+use queuey_tests::simple_queue;
 use serde_json::value::to_raw_value;
 use tokio::task::JoinSet;
 use uuid::Uuid;
@@ -36,7 +37,7 @@ impl Scene {
             .dead_letters(DeadLetters::Reject)
             .on_event(move |event| heard.lock().unwrap().push(event));
         let backend = RabbitMqBackend::with_options(proxy.url(), options).await.unwrap();
-        let config = QueueConfig::new(unique("acks", name)).prefetch(prefetch);
+        let config = simple_queue(unique("acks", name)).prefetch(prefetch);
         backend.declare(std::slice::from_ref(&config)).await.unwrap();
         let jobs: Vec<_> =
             (0..jobs).map(|_| Envelope::raw("job", &config.name, to_raw_value("x").unwrap())).collect();

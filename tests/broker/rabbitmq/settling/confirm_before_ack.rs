@@ -11,6 +11,7 @@ use queuey::{
     topology::dead_queue_name,
 };
 use queuey_broker_tests::{Admin, Direction, Fault, Frame, Proxy, shared_broker, unique, until};
+use queuey_tests::simple_queue;
 use serde_json::value::to_raw_value;
 use tokio::time::{sleep, timeout};
 
@@ -51,7 +52,7 @@ async fn is_lost(url: &str, index: usize, kind: QueueKind) -> Option<String> {
     let (name, settlement) = settlements(&job).swap_remove(index);
     let (admin, proxy) = (Admin::new(url), Proxy::start(url).await);
     let backend = RabbitMqBackend::connect(proxy.url()).await.unwrap();
-    let config = QueueConfig::new(&queue).kind(kind);
+    let config = simple_queue(&queue).kind(kind);
     backend.declare(std::slice::from_ref(&config)).await.unwrap();
     backend.prepare_holds(std::slice::from_ref(&config)).await.unwrap();
     backend.publish(&job, None).await.unwrap();

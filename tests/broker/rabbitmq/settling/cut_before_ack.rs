@@ -5,6 +5,7 @@ use queuey::{Settlement, prelude::*};
 use queuey_broker_tests::{
     Admin, Direction, Fault, Frame, Proxy, Running, eventually, queue_set, shared_broker, unique, until,
 };
+use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{SECOND, clear, connect, drain, job, next};
 
@@ -23,7 +24,7 @@ async fn a_copy_is_the_only_message_though_the_acknowledgement_of_its_original_i
 async fn copy_and_cut(url: &str, enqueues: usize) {
     let (admin, proxy) = (Admin::new(url), Proxy::start(url).await);
     let (backend, events) = connect(proxy.url(), RabbitMqOptions::default()).await;
-    let config = QueueConfig::new(unique("successors", &enqueues.to_string()));
+    let config = simple_queue(unique("successors", &enqueues.to_string()));
     backend.declare(std::slice::from_ref(&config)).await.unwrap();
     let envelope = job(&config, "a");
     for _ in 0..enqueues {
@@ -72,7 +73,7 @@ fn count_acks(proxy: &Proxy, connection: usize) -> usize {
 queue_set!(Set { Work: |queue| queue.prefetch(1) });
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Work)]
+#[job(queue = Set::Work, name = "task")]
 struct Task;
 
 #[tokio::test(flavor = "multi_thread")]

@@ -8,6 +8,7 @@ use std::{
 
 use queuey::{ConnectionEvent, DeadLetters, Health, prelude::*};
 use queuey_broker_tests::{Admin, Node, Proxy, Running, eventually, queue_set, shared_broker, until};
+use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{
     Events, SECOND, connect, dead, hold, in_own_process, is_long, memory, next, table,
@@ -321,7 +322,7 @@ async fn a_run_that_ends_around_the_deadline_is_settled_or_not_and_never_half() 
 async fn a_queue_is_still_consumed_when_its_dead_letter_queue_is_missing() {
     let url = queuey_broker_tests::shared_broker();
     let (admin, proxy) = (Admin::new(&url), Proxy::start(&url).await);
-    let work = QueueConfig::new(queuey_broker_tests::unique("settling", "verified"));
+    let work = simple_queue(queuey_broker_tests::unique("settling", "verified"));
     let (owner, _) = connect(&url, RabbitMqOptions::default()).await;
     owner.declare(std::slice::from_ref(&work)).await.unwrap();
     let options = RabbitMqOptions::default().topology(queuey::TopologyMode::Verify);
@@ -400,7 +401,7 @@ async fn publish_in_an_outage() {
     let proxy = Proxy::start(&url).await;
     let options = RabbitMqOptions::default().publish_timeout(Duration::from_millis(200));
     let (backend, events) = connect(proxy.url(), options).await;
-    let work = QueueConfig::new(queuey_broker_tests::unique("settling", "outage"));
+    let work = simple_queue(queuey_broker_tests::unique("settling", "outage"));
     // Declare with a second backend, because 200 ms is too short on a busy machine.
     let (patient, _) = connect(&url, RabbitMqOptions::default()).await;
     patient.declare(std::slice::from_ref(&work)).await.unwrap();

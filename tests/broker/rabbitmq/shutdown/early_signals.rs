@@ -9,6 +9,7 @@ use std::{
 
 use queuey::{Backend, Envelope, QueueConfig, RabbitMqBackend};
 use queuey_broker_tests::{Admin, Proxy, require, shared_broker, unique, until};
+use queuey_tests::simple_queue;
 use serde_json::value::to_raw_value;
 use tokio::task::spawn_blocking;
 
@@ -48,7 +49,7 @@ async fn process_1_starts_no_job_after_a_signal_during_its_start() {
     let queue = unique("signals", "first");
     let admin = Admin::new(&url);
     let backend = RabbitMqBackend::connect(&url).await.unwrap();
-    backend.declare(&[QueueConfig::new(&queue)]).await.unwrap();
+    backend.declare(&[simple_queue(&queue)]).await.unwrap();
     backend.publish(&Envelope::raw("task", &queue, to_raw_value("Succeeds").unwrap()), None).await.unwrap();
     backend.close().await.unwrap();
 

@@ -17,7 +17,7 @@ const CUT: &str = r#"
 async fn a_worker_that_cannot_publish_stops_and_runs_no_deferred_job_early() {
     queue_set!(Own { Work });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Own::Work)]
+    #[job(queue = Own::Work, name = "later")]
     struct Later;
     let node = Node::start().await;
     let backend = RabbitMqBackend::with_options(node.url(), RabbitMqOptions::default().reconnect(None));
@@ -47,10 +47,10 @@ async fn deleting_a_paused_queue_does_not_affect_other_queues() {
     let url = shared_broker();
     queue_set!(Own { Gone, Other });
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Own::Gone)]
+    #[job(queue = Own::Gone, name = "first")]
     struct First;
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Own::Other)]
+    #[job(queue = Own::Other, name = "second")]
     struct Second;
     let admin = Admin::new(&url);
     let owner = Arc::new(RabbitMqBackend::connect(&url).await.unwrap());

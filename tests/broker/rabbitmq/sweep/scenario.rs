@@ -16,6 +16,7 @@ use queuey::{
     topology::{dead_queue_name, deferred_queue_name},
 };
 use queuey_broker_tests::{Admin, Fault, Frame, Ledger, Proxy, eventually, until};
+use queuey_tests::simple_queue;
 use serde_json::value::to_raw_value;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
@@ -194,7 +195,7 @@ impl QueueSet for Queue {
     }
 
     fn config(&self) -> QueueConfig {
-        QueueConfig::new(self.name).kind(self.kind)
+        simple_queue(self.name).kind(self.kind)
     }
 
     fn from_name(name: &str) -> Option<Self> {

@@ -4,7 +4,7 @@ use super::{Ran, SERDE, TinyCrate, dependency};
 
 const MEMBERS: &str = "[workspace]\nresolver = \"3\"\nmembers = [\"my_queues\", \"my_jobs\", \"app\"]\n";
 
-const QUEUES: &str = r"
+const QUEUES: &str = r#"
 use queuey::prelude::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
@@ -13,13 +13,13 @@ pub enum AppQueues {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = AppQueues::Mails)]
+#[job(queue = AppQueues::Mails, name = "send_mail")]
 pub struct SendMail(pub u8);
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = AppQueues::Mails)]
+#[job(queue = AppQueues::Mails, name = "deep")]
 pub struct Deep(pub u8);
-";
+"#;
 
 /// A library without public items, so that only its handler registrations need linking.
 const JOBS: &str = r#"

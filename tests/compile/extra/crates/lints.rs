@@ -56,7 +56,7 @@ pub struct SendMail {
 
 /// Makes an image smaller.
 #[derive(Debug, Serialize, Deserialize, Job)]
-#[job(queue = AppQueues::Images)]
+#[job(queue = AppQueues::Images, name = "image")]
 pub enum Image {
     /// To a width.
     Width(u32),
@@ -66,18 +66,18 @@ pub enum Image {
 
 /// A crate-private job.
 #[derive(Debug, Serialize, Deserialize, Job)]
-#[job(queue = AppQueues::Calls)]
+#[job(queue = AppQueues::Calls, name = "call")]
 pub(crate) struct Call;
 
 /// A job on a deprecated queue.
 #[derive(Debug, Serialize, Deserialize, Job)]
 #[allow(deprecated)]
-#[job(queue = AppQueues::OldMails)]
+#[job(queue = AppQueues::OldMails, name = "old_mail")]
 pub struct OldMail;
 
 /// Queues with the production defaults.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "farm", defaults = "production")]
+#[queues(prefix = "farm")]
 pub enum Farm {
     /// Builds for ARM.
     #[queue(shards = 2, retry_keeps_priority = false)]
@@ -179,11 +179,11 @@ pub enum AppQueues {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = AppQueues::Mails)]
+#[job(queue = AppQueues::Mails, name = "send_mail")]
 pub struct SendMail;
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = [AppQueues::Mails])]
+#[job(queue = [AppQueues::Mails], name = "with_alist")]
 pub struct WithAList;
 
 #[handler]

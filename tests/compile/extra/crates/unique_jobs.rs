@@ -11,7 +11,7 @@ use queuey::{Chain, events::Source, outbox::OutboxRow, prelude::*, store::Hooks}
 enum Set { Work }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Work)]
+#[job(queue = Set::Work, name = \"plain\")]
 struct Plain;
 
 fn main() {
@@ -55,7 +55,7 @@ const CALLS: &[&str] = &[
 fn each_call_that_refuses_a_unique_job_is_one_error_with_its_line_and_the_remedy() {
     let mut program = START.to_owned();
     for (number, call) in CALLS.iter().enumerate() {
-        writeln!(program, "{UNIQUE_JOB} struct Job{number};").expect("a text");
+        writeln!(program, "{UNIQUE_JOB} #[job(name = \"job{number}\")] struct Job{number};").expect("a text");
         writeln!(program, "{{ use Job{number} as Index; let _ = {call}; }}").expect("a text");
     }
     program.push('}');

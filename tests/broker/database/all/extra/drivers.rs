@@ -31,7 +31,7 @@ enum Bank {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Bank::Bookings, key = account)]
+#[job(queue = Bank::Bookings, name = "book", key = account)]
 struct Book {
     account: u32,
     step: u32,

@@ -5,6 +5,7 @@ use std::time::Duration;
 use queuey::{Rate, prelude::*};
 use queuey_broker_tests::{Running, eventually, until};
 use queuey_sqlx::{Group, Once};
+use queuey_tests::simple_queue;
 
 use crate::{
     DB,
@@ -128,7 +129,7 @@ impl QueueSet for Limited {
     }
 
     fn config(&self) -> QueueConfig {
-        QueueConfig::new(self.name()).rate(Rate::per_second(3.try_into().unwrap()))
+        simple_queue(self.name()).rate(Rate::per_second(3.try_into().unwrap()))
     }
 
     fn from_name(name: &str) -> Option<Self> {

@@ -5,6 +5,7 @@ use std::{collections::HashMap, sync::Arc};
 
 use queuey::{Question, prelude::*, status::Tracked};
 use queuey_sqlx::{Begun, Error, Group, GroupState, Once, Outbox, Progress, Tracker};
+use queuey_tests::simple_queue;
 use sqlx::Pool;
 use uuid::Uuid;
 
@@ -35,7 +36,7 @@ impl QueueSet for Twin {
     }
 
     fn config(&self) -> QueueConfig {
-        QueueConfig::new(self.name()).prefetch(8).redelivery_limit(1_000)
+        simple_queue(self.name()).prefetch(8).redelivery_limit(1_000)
     }
 
     fn from_name(name: &str) -> Option<Self> {

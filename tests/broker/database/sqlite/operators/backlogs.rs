@@ -3,6 +3,7 @@
 use queuey::{control::control_name, prelude::*};
 use queuey_broker_tests::{Admin, Browser, ClosedPort, Running};
 use queuey_sqlx::{Outbox, Relay};
+use queuey_tests::simple_queue;
 use serde_json::{Value, json};
 use sqlx::Sqlite;
 use uuid::Uuid;
@@ -56,7 +57,7 @@ async fn a_move_takes_the_held_jobs_along_or_says_that_they_stay() {
     let Backlog { store, cli, .. } = &backlog;
     let queue = Work.name();
     let parked = format!("{queue}-parked");
-    backlog.backend.declare(&[QueueConfig::new(&parked)]).await.unwrap();
+    backlog.backend.declare(&[simple_queue(&parked)]).await.unwrap();
     let park = format!("queue move {queue} {parked}");
     let counts = |report: &Value| {
         json!([report["moved"], report["outbox_moved"], report["outbox_remaining"], report["remaining"]])

@@ -18,7 +18,7 @@ use crate::{
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "desk", defaults = "production")]
+#[queues(prefix = "desk")]
 pub(super) enum Desks {
     Calls,
 }

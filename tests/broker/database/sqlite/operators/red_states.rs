@@ -17,7 +17,7 @@ use crate::{
 const SECOND: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "shop", defaults = "production")]
+#[queues(prefix = "shop")]
 enum Shop {
     Deserted,
     Reports,

@@ -12,6 +12,7 @@ use queuey::{
 use queuey_broker_tests::{
     Admin, Graveyard, Proxy, Running, eventually, is_long, queue_set, shared_broker, unique, until,
 };
+use queuey_tests::simple_queue;
 use tokio::{sync::watch, time::sleep};
 
 use crate::fixtures::backend_and_jobs::{job, next};
@@ -38,7 +39,7 @@ async fn replay_move_and_remove(name: &str, url: &str) {
     let yard = Graveyard::dig(url, name, QueueKind::Quorum, 0).await;
     let (operator, all) = (yard.backend.clone() as Arc<dyn Operate>, u32::from(JOBS));
     let (admin, dead) = (&yard.admin, yard.dead_queue());
-    let other = quorum(QueueConfig::new(format!("{}-other", yard.queue)));
+    let other = quorum(simple_queue(format!("{}-other", yard.queue)));
     yard.backend.declare(std::slice::from_ref(&other)).await.unwrap();
     let letters = DeadLetters::open(&yard.backend, &yard.queue).await.unwrap();
     for round in 1..=if is_long() { 100 } else { 3 } {
@@ -73,7 +74,7 @@ async fn a_scan_doubles_and_leaves_no_message_if_its_acks_arrive_together() {
 async fn a_backend_that_closes_with_an_active_consumer_leaves_no_job() {
     let url = shared_broker();
     let (proxy, admin) = (gathering_proxy(&url).await, Admin::new(&url));
-    let config = quorum(QueueConfig::new(unique("last-acks", "close")));
+    let config = quorum(simple_queue(unique("last-acks", "close")));
     for _ in 0..3 {
         let backend = queuey::connect(proxy.url()).await.unwrap();
         backend.declare(std::slice::from_ref(&config)).await.unwrap();
@@ -97,7 +98,7 @@ async fn a_subscription_and_a_source_that_close_leave_no_message() {
     let url = shared_broker();
     let (proxy, admin) = (gathering_proxy(&url).await, Admin::new(&url));
     let transport = queuey::connect(proxy.url()).await.unwrap().intake_transport().unwrap();
-    let mut intake = Intake::of_job("any", quorum(QueueConfig::new(unique("last-acks", "intake"))), &[]);
+    let mut intake = Intake::of_job("any", quorum(simple_queue(unique("last-acks", "intake"))), &[]);
     transport.declare_intake(&intake).await.unwrap();
     let publisher = admin.channel().await;
     for owner in [IntakeOwner::Subscription, IntakeOwner::Other].repeat(2) {
@@ -118,11 +119,11 @@ async fn a_subscription_and_a_source_that_close_leave_no_message() {
 queue_set!(Set { Plain: quorum, Ordered: |queue| quorum(queue).shards(1) });
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Plain)]
+#[job(queue = Set::Plain, name = "plain")]
 struct Plain(u16);
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Ordered, key = 0)]
+#[job(queue = Set::Ordered, name = "ordered", key = 0)]
 struct Ordered(u16);
 
 /// Stops a worker's consumer while all jobs run, and then ends the jobs in a random order.

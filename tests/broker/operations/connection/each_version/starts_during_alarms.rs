@@ -16,7 +16,7 @@ macro_rules! application {
             use super::*;
 
             #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-            #[queues(prefix = $prefix, defaults = "production")]
+            #[queues(prefix = $prefix)]
             enum Set {
                 Work,
                 /// A queue for which a worker also declares a permit queue and a schedule queue, and takes a lock.

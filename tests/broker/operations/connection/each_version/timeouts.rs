@@ -9,6 +9,7 @@ use queuey::{QueueConfig, prelude::*};
 use queuey_broker_tests::{
     Admin, Ledger, Node, Proxy, Running, eventually, queue_set, require_4_3, shared_broker, unique, until,
 };
+use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{SECOND, connect, job};
 
@@ -32,13 +33,13 @@ mod run {
     });
 
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Long)]
+    #[job(queue = Set::Long, name = "long")]
     struct Long {
         outlasts: bool,
     }
 
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Busy)]
+    #[job(queue = Set::Busy, name = "short")]
     struct Short;
 
     #[tokio::test(flavor = "multi_thread")]
@@ -82,7 +83,7 @@ mod run {
     queue_set!(Unset { Long: |queue| queue.kind(QueueKind::Quorum) });
 
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Unset::Long)]
+    #[job(queue = Unset::Long, name = "lasts")]
     struct Lasts;
 
     /// RabbitMQ 4.3 takes the timeout from the consumer, older versions from the node.
@@ -109,7 +110,7 @@ mod run {
     queue_set!(Paused { Work: |queue| queue.retry(RetryPolicy::fixed(3, SECOND)) });
 
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Paused::Work)]
+    #[job(queue = Paused::Work, name = "fails")]
     struct Fails;
 
     /// Up to 4.2 the broker closes the channel, which the paused worker no longer reads.
@@ -146,7 +147,7 @@ mod answer {
     queue_set!(Set { Work });
 
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "task")]
     struct Task;
 
     #[tokio::test(flavor = "multi_thread")]
@@ -216,7 +217,7 @@ mod answer {
         let both = [Proxy::start(&url).await, Proxy::start(&url).await];
         let options = RabbitMqOptions::default().heartbeat(600 * SECOND).with_addresses([both[1].url()]);
         let (backend, events) = connect(both[0].url(), options).await;
-        let queue = QueueConfig::new(unique("too_long", "slow"));
+        let queue = simple_queue(unique("too_long", "slow"));
         backend.declare(std::slice::from_ref(&queue)).await.unwrap();
         // Open the channel that the large publish will use.
         backend.publish(&job(&queue, "small"), None).await.unwrap();

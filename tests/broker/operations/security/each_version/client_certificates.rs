@@ -25,7 +25,7 @@ use crate::{
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "certified", defaults = "production")]
+#[queues(prefix = "certified")]
 enum Certified {
     #[queue(retry(max_attempts = 2, base = "1s"))]
     Work,

@@ -9,14 +9,14 @@ use crate::{
 };
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "hosted", defaults = "production")]
+#[queues(prefix = "hosted")]
 enum Plain {
     #[queue(retry(max_attempts = 2, base = "1s"))]
     Mails,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "hosted", defaults = "production")]
+#[queues(prefix = "hosted")]
 enum Ordered {
     #[queue(shards = 2, retry(max_attempts = 2, base = "1s"))]
     Books,

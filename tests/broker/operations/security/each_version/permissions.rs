@@ -4,6 +4,7 @@ use std::{collections::BTreeSet, sync::Mutex};
 
 use queuey::{Credentials, DeliveryStream, Error, Holds, Result, TopologyMode, prelude::*};
 use queuey_broker_tests::{Admin, ClosedPort, Node, Running, eventually, queue_set, unique, until};
+use queuey_tests::simple_queue;
 use tokio::sync::Notify;
 
 use crate::{
@@ -73,7 +74,7 @@ async fn building_a_worker_fails_without_permission_to_declare_hold_queues() {
 async fn the_documented_permissions_for_delay_levels_are_enough_and_the_doctor_checks_them() {
     let node = Node::options().management().start().await;
     let queues = [QueueKind::Classic, QueueKind::Quorum]
-        .map(|kind| QueueConfig::production(format!("{kind:?}").to_lowercase()).kind(kind));
+        .map(|kind| QueueConfig::new(format!("{kind:?}").to_lowercase()).kind(kind));
     let (configure, read) = (r"^(classic|quorum)(\.dead|\.delay\..*)?$", r"^(classic|quorum)(\.delay\..*)?$");
     let write = |bound: &str| format!(r"^(amq\.default|{bound}|(classic|quorum)\.delay\..*)$");
     // The doctor checks the user of the management API.
@@ -120,7 +121,7 @@ async fn a_worker_that_may_not_bind_its_delay_levels_names_the_write_permission(
 #[tokio::test(flavor = "multi_thread")]
 async fn an_ordered_queue_is_declared_even_if_its_shard_count_cannot_be_recorded() {
     let node = Node::start().await;
-    let queue = QueueConfig::new(unique("permissions", "counts")).kind(QueueKind::Quorum);
+    let queue = simple_queue(unique("permissions", "counts")).kind(QueueKind::Quorum);
     let declare = async |url: &str, shards| {
         let (backend, events) = connect(url, RabbitMqOptions::default()).await;
         backend.declare(&[queue.clone().shards(shards)]).await.unwrap();
@@ -150,7 +151,7 @@ async fn an_ordered_queue_is_declared_even_if_its_shard_count_cannot_be_recorded
 async fn a_forbidden_operation_returns_access_refused() {
     let node = Node::start().await;
     let (work, other) =
-        (QueueConfig::new(unique("permissions", "work")), QueueConfig::new(unique("permissions", "x")));
+        (simple_queue(unique("permissions", "work")), simple_queue(unique("permissions", "x")));
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
     backend.declare(&[work.clone(), other.clone()]).await.unwrap();
     let may = |queue: &QueueConfig| format!("^({}|amq.default)", queue.name);
@@ -183,7 +184,7 @@ async fn a_forbidden_operation_returns_access_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_producer_in_verify_mode_needs_no_permission_on_its_queue() {
     let node = Node::start().await;
-    let work = QueueConfig::new(unique("permissions", "verified"));
+    let work = simple_queue(unique("permissions", "verified"));
     let (owner, _) = connect(node.url(), RabbitMqOptions::default()).await;
     owner.declare(std::slice::from_ref(&work)).await.unwrap();
     let producer = user(&node, "producer", ["^$", r"^amq\.default$", "^$"]).await;
@@ -197,7 +198,7 @@ async fn a_producer_in_verify_mode_needs_no_permission_on_its_queue() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restored_permission_takes_effect_on_the_next_connection() {
     let node = Node::start().await;
-    let work = QueueConfig::new(unique("permissions", "again"));
+    let work = simple_queue(unique("permissions", "again"));
     let url = user(&node, "mailer", [".*", ".*", ".*"]).await;
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
     backend.declare(std::slice::from_ref(&work)).await.unwrap();
@@ -225,7 +226,7 @@ async fn a_restored_permission_takes_effect_on_the_next_connection() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_password_that_changes_needs_no_restart() {
     let node = Node::start().await;
-    let work = QueueConfig::new(unique("permissions", "rotated"));
+    let work = simple_queue(unique("permissions", "rotated"));
     user(&node, "rotated", [".*", ".*", ".*"]).await;
     let password = Arc::new(Mutex::new(("secret", 0)));
     let known = password.clone();
@@ -285,12 +286,12 @@ async fn a_replaced_connection_gets_new_passwords_as_well() {
         async move { Ok(credentials) }
     });
     let (backend, events) = connect(node.url(), options).await;
-    let work = QueueConfig::new(unique("permissions", "replaced"));
+    let work = simple_queue(unique("permissions", "replaced"));
     backend.declare(std::slice::from_ref(&work)).await.unwrap();
     let mut stream = backend.consume(&work).await.unwrap();
     let connections = async || node.ctl(&["list_connections", "pid"]).await.matches('<').count();
     assert_eq!(connections().await, 2);
-    let idle = QueueConfig::new(unique("permissions", "idle"));
+    let idle = simple_queue(unique("permissions", "idle"));
     backend.declare(std::slice::from_ref(&idle)).await.unwrap();
     let mut consumers = Vec::new();
     for _ in 0..80 {
@@ -317,7 +318,7 @@ async fn the_connection_for_a_shared_rate_gets_new_passwords_as_well() {
         std::future::ready(Ok(if *calls == 3 { credentials.valid_for(2 * SECOND) } else { credentials }))
     });
     let (backend, _) = connect(node.url(), options).await;
-    let work = queuey_tests::shared_rate(QueueConfig::new(unique("permissions", "rates")), "1/s");
+    let work = queuey_tests::shared_rate(simple_queue(unique("permissions", "rates")), "1/s");
     backend.declare(std::slice::from_ref(&work)).await.unwrap();
     let _stream = backend.consume(&work).await.unwrap();
     let _subscription = backend.permit_transport().unwrap().join_permits(&work).await.unwrap();

@@ -13,6 +13,7 @@ use queuey::{Error, Result, prelude::*};
 use queuey_broker_tests::{
     Admin, Proxy, Running, captured, eventually, queue_set, shared_broker, unique, until,
 };
+use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{SECOND, SLACK, clear, connect, dead, drain, hold, job, table};
 
@@ -115,7 +116,7 @@ async fn a_mismatch_reports_the_wanted_value_for_long_queue_names() {
         let mut name = unique("arguments", "long.");
         name.extend(std::iter::repeat_n('q', length - name.len()));
         admin.declare(&name, table(&[("x-max-priority", AMQPValue::LongInt(123))])).await.unwrap();
-        let error = backend.declare(&[QueueConfig::new(&name)]).await.expect_err("declared");
+        let error = backend.declare(&[simple_queue(&name)]).await.expect_err("declared");
         let Mismatch { queue, argument, found, wanted } = Mismatch::of(&error);
         assert_eq!((queue, &*argument, &*wanted), (name.clone(), "x-max-priority", "10"), "{length}");
         // The value is either complete or absent.
@@ -129,7 +130,7 @@ async fn a_mismatch_reports_the_wanted_value_for_long_queue_names() {
 async fn all_mismatched_arguments_are_reported_together() {
     let url = shared_broker();
     let (admin, (backend, events)) = (Admin::new(&url), connect(&url, RabbitMqOptions::default()).await);
-    let config = QueueConfig::new(unique("arguments", "several"));
+    let config = simple_queue(unique("arguments", "several"));
     let arguments = [("x-max-priority", AMQPValue::LongInt(3)), ("x-message-ttl", AMQPValue::LongInt(5_000))];
     admin.declare_transient(&config.name, table(&arguments)).await.unwrap();
     let text = backend.declare(std::slice::from_ref(&config)).await.expect_err("declared").to_string();
@@ -276,7 +277,7 @@ mod migration {
     async fn a_queue_without_priorities_is_taken_over_with_priority_zero() {
         let url = shared_broker();
         let (admin, (backend, _)) = (Admin::new(&url), connect(&url, RabbitMqOptions::default()).await);
-        let config = QueueConfig::new(unique("arguments", "taken_over")).max_priority(0);
+        let config = simple_queue(unique("arguments", "taken_over")).max_priority(0);
         admin.declare(&config.name, FieldTable::default()).await.unwrap();
         let body = job(&config, "old").to_bytes();
         admin.publish(&config.name, &body, BasicProperties::default().with_delivery_mode(2)).await;
@@ -301,7 +302,7 @@ mod transient {
         let options = Node::options().conf("deprecated_features.permit.transient_nonexcl_queues = false");
         let node = options.start().await;
         let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
-        let queue = QueueConfig::new(unique("arguments", "transient"));
+        let queue = simple_queue(unique("arguments", "transient"));
         let error = backend.declare(&[queue.clone().durable(false)]).await.expect_err("declared");
         let Error::InvalidQueue { why, .. } = &error else { panic!("{error}") };
         assert!(why.contains("set `durable = true`"), "{why}");

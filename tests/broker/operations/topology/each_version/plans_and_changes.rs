@@ -14,6 +14,7 @@ use queuey::ops::{
 };
 use queuey::{QueueConfig, QueueKind, RabbitMqBackend, operate::Operate, prelude::*};
 use queuey_broker_tests::{Admin, Ledger, Node, Running, eventually, queue_set, until};
+use queuey_tests::simple_queue;
 use tokio::task::spawn_blocking;
 use uuid::Uuid;
 
@@ -30,25 +31,25 @@ fn told(plan: &Plan) -> Vec<(Standing, &str)> {
 
 /// Returns the declared queues, each named after the change that `drift` makes to it.
 fn queues() -> Vec<QueueConfig> {
-    let quorum = |name: &str| QueueConfig::new(name).kind(QueueKind::Quorum);
+    let quorum = |name: &str| simple_queue(name).kind(QueueKind::Quorum);
     vec![
-        QueueConfig::new("drift.fine"),
+        simple_queue("drift.fine"),
         quorum("drift.fine2"),
-        QueueConfig::new("drift.missing"),
-        QueueConfig::new("drift.undead"),
-        QueueConfig::new("drift.priority"),
-        QueueConfig::new("drift.kind"),
-        QueueConfig::new("drift.durable"),
-        QueueConfig::new("drift.ttl").message_ttl(60 * SECOND),
-        QueueConfig::new("drift.expired").dead_letter_expired(true),
+        simple_queue("drift.missing"),
+        simple_queue("drift.undead"),
+        simple_queue("drift.priority"),
+        simple_queue("drift.kind"),
+        simple_queue("drift.durable"),
+        simple_queue("drift.ttl").message_ttl(60 * SECOND),
+        simple_queue("drift.expired").dead_letter_expired(true),
         quorum("drift.limit"),
-        QueueConfig::new("drift.letters"),
+        simple_queue("drift.letters"),
     ]
 }
 
 /// Changes queues and policies on the broker so that they differ from the declaration.
 async fn drift(node: &Node, backend: &RabbitMqBackend, admin: &Admin) {
-    let other = |name: &str| QueueConfig::new(name);
+    let other = |name: &str| simple_queue(name);
     for name in
         ["missing", "missing.dead", "undead.dead", "priority", "kind", "durable", "ttl", "expired", "limit"]
     {
@@ -69,7 +70,7 @@ async fn drift(node: &Node, backend: &RabbitMqBackend, admin: &Admin) {
     admin.delete("drift.letters.dead").await;
     admin.declare("drift.letters.dead", table(&[("x-max-length", AMQPValue::LongInt(5))])).await.unwrap();
     admin.declare("drift.forgotten", FieldTable::default()).await.unwrap();
-    let orphans = QueueConfig::new("drift.gone");
+    let orphans = simple_queue("drift.gone");
     backend.declare(std::slice::from_ref(&orphans)).await.unwrap();
     let job = queuey::Envelope::raw("job", "drift.gone", Default::default());
     backend.publish(&job, Some(600 * SECOND)).await.unwrap();
@@ -154,7 +155,7 @@ async fn a_queue_in_use_is_not_retired() {
     // Run both kinds concurrently, because the broker updates its statistics only every few seconds.
     join_all([QueueKind::Classic, QueueKind::Quorum].map(async |kind| {
         let name = &format!("retire.{}", if kind == QueueKind::Quorum { "quorum" } else { "classic" });
-        let config = QueueConfig::new(name).kind(kind);
+        let config = simple_queue(name).kind(kind);
         backend.declare(std::slice::from_ref(&config)).await.unwrap();
         let job = || queuey::Envelope::raw("job", name, Default::default());
 
@@ -189,7 +190,7 @@ async fn a_queue_in_use_is_not_retired() {
         .await;
 
         // The broker doesn't count a job from a delay queue as published.
-        let delayed = QueueConfig::new(format!("{name}.delayed")).kind(kind);
+        let delayed = simple_queue(format!("{name}.delayed")).kind(kind);
         backend.declare(std::slice::from_ref(&delayed)).await.unwrap();
         let mut jobs = backend.consume(&delayed).await.unwrap();
         let job_after_delay = queuey::Envelope::raw("job", &delayed.name, Default::default());
@@ -202,8 +203,8 @@ async fn a_queue_in_use_is_not_retired() {
         .await;
 
         let free = format!("{name}.free");
-        backend.declare(&[QueueConfig::new(&free).kind(kind)]).await.unwrap();
-        backend.prepare_holds(&[QueueConfig::new(&free).kind(kind)]).await.unwrap();
+        backend.declare(&[simple_queue(&free).kind(kind)]).await.unwrap();
+        backend.prepare_holds(&[simple_queue(&free).kind(kind)]).await.unwrap();
         // The broker has just started, so it has no statistics of earlier traffic.
         let unknown = refusal(&backend, api, &free).await;
         assert!(unknown.contains("in a restart") || unknown.contains("has no statistics"), "{unknown}");
@@ -226,7 +227,7 @@ async fn no_queue_is_retired_on_a_broker_that_counts_no_messages() {
         let node = Node::options().management().conf(conf).start().await;
         let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
         let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
-        backend.declare(&[QueueConfig::new("uncounted")]).await.unwrap();
+        backend.declare(&[simple_queue("uncounted")]).await.unwrap();
         let why = refusal(&backend, Some(&api), "uncounted").await;
         assert!(why.contains("it can't be seen whether jobs came"), "{conf}: {why}");
         assert!(backend.level("uncounted").await.is_ok(), "{conf}");
@@ -240,7 +241,7 @@ async fn the_doctor_reports_the_policy_that_the_broker_applies() {
     let node = Node::options().management().start().await;
     let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
     let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
-    backend.declare(&[QueueConfig::new("applied.work")]).await.unwrap();
+    backend.declare(&[simple_queue("applied.work")]).await.unwrap();
     // The broker skips the first policy, because classic queues have no `delivery-limit`.
     node.ctl(&["set_policy", "skipped", "work$", r#"{"delivery-limit":50}"#, "--priority", "9"]).await;
     node.ctl(&["set_policy", "applied", "work$", r#"{"message-ttl":1000}"#]).await;
@@ -329,7 +330,7 @@ async fn jobs_that_wait_for_quorum_queues_are_moved_to_levels_and_never_pruned()
     let node = Node::options().management().start().await;
     let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
     let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
-    let quorum = |name: &str| QueueConfig::new(name).kind(QueueKind::Quorum);
+    let quorum = |name: &str| simple_queue(name).kind(QueueKind::Quorum);
     let (from, to, gone) = (quorum("waits.from"), quorum("waits.to"), quorum("waits.gone"));
     backend.declare(&[from.clone(), to.clone(), gone.clone()]).await.unwrap();
     let job = |queue: &QueueConfig| queuey::Envelope::raw("job", &queue.name, Default::default());

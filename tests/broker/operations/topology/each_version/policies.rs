@@ -7,6 +7,7 @@ use queuey::{
     RabbitMqOptions, Settlement,
 };
 use queuey_broker_tests::{Admin, Node, eventually, unique};
+use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{SECOND, clear, connect, dead, drain, hold, job, label, next};
 
@@ -26,7 +27,7 @@ impl<'a> Scene<'a> {
         policy: (&str, &str),
     ) -> Self {
         let (name, definition) = policy;
-        let config = QueueConfig::new(unique("policies", name)).prefetch(100);
+        let config = simple_queue(unique("policies", name)).prefetch(100);
         let pattern = format!("^{}", config.name.replace('.', r"\."));
         node.ctl(&["set_policy", name, &pattern, definition, "--apply-to", "queues"]).await;
         let scene = Scene { node, backend, admin, config };
@@ -236,7 +237,7 @@ async fn jobs_are_taken_again_once_the_limit_of_their_queue_is_lifted() {
     let node = Node::start().await;
     let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
     for kind in [QueueKind::Classic, QueueKind::Quorum] {
-        let config = QueueConfig::new(format!("limited.{kind:?}")).kind(kind);
+        let config = simple_queue(format!("limited.{kind:?}")).kind(kind);
         backend.declare(std::slice::from_ref(&config)).await.unwrap();
         let full = r#"{"max-length": 2, "overflow": "reject-publish"}"#;
         node.ctl(&["set_policy", "full", "^limited", full, "--apply-to", "queues"]).await;

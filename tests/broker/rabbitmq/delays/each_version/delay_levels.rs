@@ -9,13 +9,14 @@ use queuey::{ConnectionEvent, Error, Holds, MAX_DELAY, QueueKind, prelude::*, to
 use queuey_broker_tests::{
     Admin, Fault, Node, Proxy, eventually, node_release, shared_broker, unique, until,
 };
+use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{SECOND, connect, dead, drain, job, label, next};
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 fn quorum(name: &str) -> QueueConfig {
-    QueueConfig::new(unique("levels", name)).kind(QueueKind::Quorum)
+    simple_queue(unique("levels", name)).kind(QueueKind::Quorum)
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -23,7 +24,7 @@ async fn delay_levels_never_deliver_early_to_either_queue_kind() {
     let node = Node::start().await;
     let replicated = RabbitMqOptions::default().holds(Holds::Replicated);
     for (config, options) in
-        [(quorum("own"), RabbitMqOptions::default()), (QueueConfig::new(unique("levels", "any")), replicated)]
+        [(quorum("own"), RabbitMqOptions::default()), (simple_queue(unique("levels", "any")), replicated)]
     {
         let (backend, _) = connect(node.url(), options).await;
         backend.declare(std::slice::from_ref(&config)).await.unwrap();
@@ -111,7 +112,7 @@ async fn a_level_deleted_during_an_outage_is_recreated_although_binds_are_slow()
 async fn a_quorum_queue_allows_a_delay_of_a_year_and_reuses_a_classic_dead_letter_queue() {
     let node = Node::start().await;
     let (admin, config) = (Admin::new(node.url()), quorum("long"));
-    let classic = QueueConfig::new(&config.name);
+    let classic = simple_queue(&config.name);
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
     backend.declare(std::slice::from_ref(&classic)).await.unwrap();
     let error = backend.publish(&job(&classic, "a"), Some(365 * DAY)).await.expect_err("held");

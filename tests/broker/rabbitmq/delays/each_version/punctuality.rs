@@ -18,8 +18,8 @@ const RETRIES: usize = 60;
 const DELAY: Duration = Duration::from_secs(4);
 
 queue_set!(Set {
-    Punctual: |queue| QueueConfig::production(queue.name),
-    Default: |queue| QueueConfig::production(queue.name),
+    Punctual: |queue| QueueConfig::new(queue.name),
+    Default: |queue| QueueConfig::new(queue.name),
 });
 
 #[derive(Clone, Copy, Serialize, Deserialize)]

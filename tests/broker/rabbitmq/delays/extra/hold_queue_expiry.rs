@@ -11,6 +11,7 @@ use queuey_broker_tests::{
     Admin, Direction, Fault, Frame, Ledger, Node, Proxy, Running, is_long, queue_set, shared_broker, unique,
     until,
 };
+use queuey_tests::simple_queue;
 use serde_json::value::to_raw_value;
 use tokio::{sync::watch, time::timeout};
 use uuid::Uuid;
@@ -86,7 +87,7 @@ impl Scene {
     async fn set(url: &str, queue: &str) -> Self {
         let (proxy, admin) = (Proxy::start(url).await, Admin::new(url));
         let backend = RabbitMqBackend::connect(proxy.url()).await.unwrap();
-        let config = QueueConfig::new(unique("leases", queue));
+        let config = simple_queue(unique("leases", queue));
         backend.declare(std::slice::from_ref(&config)).await.unwrap();
         let stream = backend.consume(&config).await.unwrap();
         Scene { proxy, backend, config, stream, admin }
@@ -186,11 +187,11 @@ const RETRY_AFTER: Duration = Duration::from_secs(4);
 queue_set!(Alarmed { Work: |queue| queue.retry(RetryPolicy::fixed(2, RETRY_AFTER)) });
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Alarmed::Work)]
+#[job(queue = Alarmed::Work, name = "fails_once")]
 struct FailsOnce;
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Alarmed::Work)]
+#[job(queue = Alarmed::Work, name = "last")]
 struct Last;
 
 /// During an alarm the broker blocks a connection only when it publishes. The hold queue is therefore
@@ -276,7 +277,7 @@ async fn fail_once(
 queue_set!(Busy { Work });
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Busy::Work)]
+#[job(queue = Busy::Work, name = "held")]
 struct Held;
 
 const BUSY_DELAY: Duration = Duration::from_secs(2);

@@ -20,7 +20,7 @@ use queuey::{
 use queuey_broker_tests::{
     Admin, Fault, Node, Proxy, can_retry_in_place, require_4_3, shared_broker, unique,
 };
-use queuey_tests::{captured, captured_at, eventually, until};
+use queuey_tests::{captured, captured_at, eventually, simple_queue, until};
 
 use crate::fixtures::{
     backend_and_jobs::{Events, SECOND, SLACK, clear, connect, dead, drain, job, label, next, table},
@@ -34,7 +34,7 @@ fn in_place() -> RabbitMqOptions {
 }
 
 fn quorum(name: &str) -> QueueConfig {
-    QueueConfig::new(unique("in-place", name)).kind(QueueKind::Quorum)
+    simple_queue(unique("in-place", name)).kind(QueueKind::Quorum)
 }
 
 /// Returns the shared broker, which must be able to retry in place.
@@ -204,7 +204,7 @@ async fn a_header_that_breaks_the_connection_stops_no_queue_and_the_option_retur
     let url = broker();
     let (log, _guard) = captured();
     let mut scene = Scene::new(&url, in_place(), quorum("decimal")).await;
-    let classic = QueueConfig::new(unique("in-place", "unrelated"));
+    let classic = simple_queue(unique("in-place", "unrelated"));
     scene.backend.declare(std::slice::from_ref(&classic)).await.unwrap();
     scene.backend.publish(&job(&classic, "running"), None).await.unwrap();
     let mut unrelated = scene.backend.consume(&classic).await.unwrap();

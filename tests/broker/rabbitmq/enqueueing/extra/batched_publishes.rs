@@ -11,6 +11,7 @@ use std::{
 
 use queuey::{Backend, Envelope, Error, QueueConfig, RabbitMqBackend, RabbitMqOptions};
 use queuey_broker_tests::{Admin, Fault, Node, Proxy, is_long, shared_broker, unique, until};
+use queuey_tests::simple_queue;
 use serde_json::value::to_raw_value;
 use tokio::task::JoinSet;
 
@@ -29,7 +30,7 @@ impl Setting {
     async fn new(url: &str, broker: &str, name: &str, options: RabbitMqOptions) -> Self {
         let backend = RabbitMqBackend::with_options(url, options).await.unwrap();
         let queue = unique("publishing", name);
-        backend.declare(&[QueueConfig::new(&queue)]).await.unwrap();
+        backend.declare(&[simple_queue(&queue)]).await.unwrap();
         Setting { backend, admin: Admin::new(broker), queue }
     }
 
@@ -280,7 +281,7 @@ async fn a_queue_that_never_confirms_blocks_no_other_queue() {
     let options = RabbitMqOptions::default().publish_timeout(Duration::from_secs(6));
     let setting = Setting::new(node.url(), node.url(), "healthy", options).await;
     let stuck = format!("{}.stuck", setting.queue);
-    setting.backend.declare(&[QueueConfig::new(&stuck)]).await.unwrap();
+    setting.backend.declare(&[simple_queue(&stuck)]).await.unwrap();
     let process = |act: &str| {
         format!(
             "{{ok, Q}} = rabbit_amqqueue:lookup(rabbit_misc:r(<<\"/\">>, queue, <<\"{stuck}\">>)), sys:{act}(amqqueue:get_pid(Q))."

@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Instant};
 use lapin::types::{AMQPValue, FieldTable};
 use queuey::{Backend, Envelope, Error, QueueConfig, RabbitMqBackend, RabbitMqOptions};
 use queuey_broker_tests::{Admin, Fault, Node, Proxy, eventually, shared_broker, unique};
+use queuey_tests::simple_queue;
 use serde_json::value::to_raw_value;
 
 use crate::fixtures::backend_and_jobs::{SECOND, clear, connect, table};
@@ -81,7 +82,7 @@ async fn an_isolated_publish_to_a_stalled_queue_blocks_no_other_queue() {
     let (backend, _) = connect(node.url(), patient()).await;
     let (admin, healthy) = (Admin::new(node.url()), unique("breaking", "alone"));
     let stuck = format!("{healthy}.stuck");
-    backend.declare(&[QueueConfig::new(&healthy), QueueConfig::new(&stuck)]).await.unwrap();
+    backend.declare(&[simple_queue(&healthy), simple_queue(&stuck)]).await.unwrap();
     queue_process(&node, "suspend", &stuck).await;
     let large = "x".repeat(30_000);
     let waiting = tokio::spawn({
@@ -110,7 +111,7 @@ async fn publish_many_stops_after_an_unconfirmed_chunk() {
     let (backend, _) = connect(node.url(), RabbitMqOptions::default().publish_timeout(4 * SECOND)).await;
     let (admin, healthy) = (Admin::new(node.url()), unique("breaking", "rows"));
     let stuck = format!("{healthy}.stuck");
-    backend.declare(&[QueueConfig::new(&healthy), QueueConfig::new(&stuck)]).await.unwrap();
+    backend.declare(&[simple_queue(&healthy), simple_queue(&stuck)]).await.unwrap();
     queue_process(&node, "suspend", &stuck).await;
     let to = |nr: usize| if nr % 100 == 50 { &stuck } else { &healthy };
     let jobs: Vec<_> = (0..4_000).map(|nr| job(to(nr), &nr.to_string())).collect();
@@ -132,7 +133,7 @@ async fn a_thousand_publishes_to_a_stalled_queue_block_no_other_queue() {
     let (backend, _) = connect(node.url(), patient()).await;
     let (admin, healthy) = (Admin::new(node.url()), unique("breaking", "thousand"));
     let stuck = format!("{healthy}.stuck");
-    backend.declare(&[QueueConfig::new(&healthy), QueueConfig::new(&stuck)]).await.unwrap();
+    backend.declare(&[simple_queue(&healthy), simple_queue(&stuck)]).await.unwrap();
     queue_process(&node, "suspend", &stuck).await;
     let waiting = tokio::spawn({
         let (backend, stuck) = (backend.clone(), stuck.clone());
@@ -194,7 +195,7 @@ async fn a_message_whose_headers_exceed_a_frame_fails_alone() {
     let (backend, events) = connect(&url, patient()).await;
     let (admin, queue) = (Admin::new(&url), unique("breaking", "frame"));
     let other = format!("{queue}.other");
-    backend.declare(&[QueueConfig::new(&queue), QueueConfig::new(&other)]).await.unwrap();
+    backend.declare(&[simple_queue(&queue), simple_queue(&other)]).await.unwrap();
     let mut messages = ["before", "oversized", "after"].map(Message::new);
     messages[1].headers.insert("long".into(), "x".repeat(140_000).into());
     let jobs: Vec<_> = (0..300).map(|nr| job(&other, &nr.to_string())).collect();

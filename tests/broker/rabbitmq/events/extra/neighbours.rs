@@ -17,7 +17,7 @@ use tokio::time::sleep;
 
 use crate::events::{Runs, Sqlite};
 
-queue_set!(Set { Work: |queue| QueueConfig::production(queue.name) });
+queue_set!(Set { Work: |queue| QueueConfig::new(queue.name) });
 
 #[derive(Serialize, Event)]
 #[event(exchange = "amq.topic", key = "{key}")]
@@ -62,7 +62,7 @@ fn health_says(worker: &Running, text: &str) -> bool {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_stream_is_refused_as_a_source() {
     #[derive(Clone, Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "read")]
     struct Read;
     let node = Node::start().await;
     let kind = BTreeMap::from([("x-queue-type".into(), AMQPValue::LongString("stream".into()))]);
@@ -93,7 +93,7 @@ async fn the_events_of_one_exchange_run_while_another_is_missing() {
     worker.stop().await;
 }
 
-queue_set!(Keyed { Work: |queue| QueueConfig::production(queue.name).shards(1) });
+queue_set!(Keyed { Work: |queue| QueueConfig::new(queue.name).shards(1) });
 
 #[derive(Clone, Serialize, Deserialize, Job)]
 #[job(queue = Keyed::Work, name = "book", key = key, on(exchange = "amq.topic", key = "#"))]
@@ -208,7 +208,7 @@ fn peak_mib() -> u64 {
 /// Runs a worker on 40 queues that each have `backlog` copies of a message, and returns the growth of its memory in MiB.
 async fn move_backlogs(backlog: usize, body: &[u8], encoding: &str) -> u64 {
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Work)]
+    #[job(queue = Set::Work, name = "import")]
     struct Import(String);
     let node = Node::start().await;
     let admin = Admin::new(node.url());

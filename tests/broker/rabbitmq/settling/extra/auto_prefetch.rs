@@ -102,7 +102,7 @@ fn a_worker_returns_large_jobs_without_copying_all_at_once() {
 
 async fn return_large_jobs() {
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Large)]
+    #[job(queue = Set::Large, name = "mebibyte")]
     struct Mebibyte(String);
     let url = shared_broker();
     let (admin, queue) = (Admin::new(&url), Set::Large.name());

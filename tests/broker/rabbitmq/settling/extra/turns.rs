@@ -11,9 +11,9 @@ use tokio::{sync::watch, time::sleep};
 use crate::fixtures::backend_and_jobs::{clear, connect};
 
 queue_set!(Set {
-    Hiccups: |queue| QueueConfig::production(queue.name),
-    Quorum: |queue| QueueConfig::production(queue.name).concurrency(4),
-    Classic: |queue| QueueConfig::production(queue.name).concurrency(4).kind(QueueKind::Classic),
+    Hiccups: |queue| QueueConfig::new(queue.name),
+    Quorum: |queue| QueueConfig::new(queue.name).concurrency(4),
+    Classic: |queue| QueueConfig::new(queue.name).concurrency(4).kind(QueueKind::Classic),
 });
 
 #[derive(Serialize, Deserialize)]

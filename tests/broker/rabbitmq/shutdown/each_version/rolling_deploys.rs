@@ -16,7 +16,7 @@ type Starts = Arc<Mutex<Vec<(usize, u32)>>>;
 /// Declares a set with one queue of this kind, and returns an application whose jobs never end.
 macro_rules! endless_jobs {
     ($set:ident, $kind:expr) => {{
-        queue_set!($set { Work: |queue| QueueConfig::production(queue.name).kind($kind).prefetch(PREFETCH) });
+        queue_set!($set { Work: |queue| QueueConfig::new(queue.name).kind($kind).prefetch(PREFETCH) });
 
         #[derive(Serialize, Deserialize, Job)]
         #[job(queue = $set::Work, name = "import")]

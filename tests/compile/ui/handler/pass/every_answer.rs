@@ -8,12 +8,12 @@ enum Set {
 }
 
 macro_rules! jobs {
-    ($($job:ident),*) => {
-        $(#[derive(Serialize, Deserialize, Job)] #[job(queue = Set::Work)] struct $job;)*
+    ($($job:ident = $name:literal),*) => {
+        $(#[derive(Serialize, Deserialize, Job)] #[job(queue = Set::Work, name = $name)] struct $job;)*
     };
 }
 
-jobs!(Nothing, Unit, Plain, Alias, OfIo, OfAnyhow, Boxed, BoxedSend, Text, Owned, Own);
+jobs!(Nothing = "nothing", Unit = "unit", Plain = "plain", Alias = "alias", OfIo = "of_io", OfAnyhow = "of_anyhow", Boxed = "boxed", BoxedSend = "boxed_send", Text = "text", Owned = "owned", Own = "own");
 
 #[derive(Debug)]
 struct OwnError;

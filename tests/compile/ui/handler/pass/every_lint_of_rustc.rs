@@ -51,7 +51,7 @@ pub struct SendMail;
 
 /// Another job.
 #[derive(Debug, Serialize, Deserialize, Job)]
-#[job(queue = Set::Reports)]
+#[job(queue = Set::Reports, name = "report")]
 enum Report {
     /// Of one kind.
     Daily,

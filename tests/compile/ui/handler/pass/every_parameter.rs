@@ -17,12 +17,12 @@ enum Set {
 }
 
 macro_rules! jobs {
-    ($($job:ident),*) => {
-        $(#[derive(Serialize, Deserialize, Job)] #[job(queue = Set::Work)] struct $job { number: u8 })*
+    ($($job:ident = $name:literal),*) => {
+        $(#[derive(Serialize, Deserialize, Job)] #[job(queue = Set::Work, name = $name)] struct $job { number: u8 })*
     };
 }
 
-jobs!(Alone, Context, Many, Patterns, Twice, Elided);
+jobs!(Alone = "alone", Context = "context", Many = "many", Patterns = "patterns", Twice = "twice", Elided = "elided");
 
 #[derive(Clone)]
 struct Mailer;

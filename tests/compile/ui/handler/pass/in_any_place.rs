@@ -8,12 +8,12 @@ pub enum Set {
 }
 
 macro_rules! jobs {
-    ($($job:ident),*) => {
-        $(#[derive(Serialize, Deserialize, Job)] #[job(queue = Set::Work)] pub struct $job;)*
+    ($($job:ident = $name:literal),*) => {
+        $(#[derive(Serialize, Deserialize, Job)] #[job(queue = Set::Work, name = $name)] pub struct $job;)*
     };
 }
 
-jobs!(InAModule, InAFunction, InATrait, OfAMacro, Another);
+jobs!(InAModule = "in_amodule", InAFunction = "in_afunction", InATrait = "in_atrait", OfAMacro = "of_amacro", Another = "another");
 
 mod handlers {
     pub mod deep {

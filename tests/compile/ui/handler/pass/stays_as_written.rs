@@ -13,7 +13,7 @@ pub enum Set {
 
 /// A job.
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Work)]
+#[job(queue = Set::Work, name = "work")]
 pub struct Work {
     /// The amount of work.
     pub amount: u8,
@@ -25,10 +25,10 @@ mod names {
     use super::*;
 
     macro_rules! handlers {
-        ($($name:ident: $job:ident($arg:ident)),* $(,)?) => {
+        ($($name:ident: $job:ident($arg:ident) = $text:literal),* $(,)?) => {
             $(
                 #[derive(Serialize, Deserialize, Job)]
-                #[job(queue = Set::Work)]
+                #[job(queue = Set::Work, name = $text)]
                 pub(super) struct $job;
 
                 #[handler]
@@ -40,15 +40,15 @@ mod names {
     }
 
     handlers!(
-        job: Job1(job),
-        ctx: Job2(ctx),
-        make: Job3(wanted),
-        run: Job4(run),
-        answer: Job5(__job),
-        handler: Job6(__ctx),
-        __arg0: Found(__arg0),
-        queuey: Wanted(states),
-        __private: HandlerRegistration(inventory),
+        job: Job1(job) = "job1",
+        ctx: Job2(ctx) = "job2",
+        make: Job3(wanted) = "job3",
+        run: Job4(run) = "job4",
+        answer: Job5(__job) = "job5",
+        handler: Job6(__ctx) = "job6",
+        __arg0: Found(__arg0) = "found",
+        queuey: Wanted(states) = "wanted",
+        __private: HandlerRegistration(inventory) = "handler_registration",
     );
 }
 

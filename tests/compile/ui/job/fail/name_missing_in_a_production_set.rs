@@ -1,7 +1,7 @@
 use queuey::prelude::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "shop", defaults = "production")]
+#[queues(prefix = "shop")]
 enum Shop {
     Mails,
 }

@@ -8,7 +8,7 @@ enum Set {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Work, unique, unique_by = (shop, r#type))]
+#[job(queue = Set::Work, name = "export", unique, unique_by = (shop, r#type))]
 #[job(concurrency = 1, concurrency_by = (r#type, shop), rate = "1/s", rate_by = (r#type,))]
 struct Export {
     shop: u64,
@@ -16,7 +16,7 @@ struct Export {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Work, concurrency = 1, concurrency_by = 0, rate = "1/s", rate_by = (0, 1))]
+#[job(queue = Set::Work, name = "call", concurrency = 1, concurrency_by = 0, rate = "1/s", rate_by = (0, 1))]
 struct Call(u8, u8);
 
 #[derive(Serialize, Deserialize, Job, queuey::Event)]

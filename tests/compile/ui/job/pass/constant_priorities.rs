@@ -19,15 +19,15 @@ impl Set {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Work)]
+#[job(queue = Set::Work, name = "usual")]
 struct Usual;
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = [Set::Work, Set::Widest], priority = priority::HIGH)]
+#[job(queue = [Set::Work, Set::Widest], name = "urgent", priority = priority::HIGH)]
 struct Urgent;
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Work, priority = Self::PRIORITY)]
+#[job(queue = Set::Work, name = "bulk", priority = Self::PRIORITY)]
 struct Bulk;
 
 impl Bulk {

@@ -16,7 +16,7 @@ enum Set {
 }
 
 #[derive(serde::Serialize, serde::Deserialize, queuey::Job)]
-#[job(queue = Set::Work, crate = "vendored::deep::jobs")]
+#[job(queue = Set::Work, name = "work", crate = "vendored::deep::jobs")]
 struct Work;
 
 #[handler(crate = "::queuey")]

@@ -15,7 +15,7 @@ macro_rules! modules {
                 use super::*;
 
                 #[derive(Serialize, Deserialize, Job)]
-                #[job(queue = Set::Work)]
+                #[job(queue = Set::Work, name = "work")]
                 pub struct Work;
 
                 #[handler]

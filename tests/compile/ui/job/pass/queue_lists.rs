@@ -13,34 +13,34 @@ pub enum Farm {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = [Farm::X86, Farm::r#type, Farm::Arm,], answer = u32)]
+#[job(queue = [Farm::X86, Farm::r#type, Farm::Arm,], name = "build", answer = u32)]
 struct Build {
     commit: u32,
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = [Farm::Arm])]
+#[job(queue = [Farm::Arm], name = "only_one")]
 enum OnlyOne {
     Clean,
 }
 
 #[derive(Serialize, Deserialize, Job)]
 #[allow(deprecated)]
-#[job(queue = [Farm::Arm, Farm::Sparc])]
+#[job(queue = [Farm::Arm, Farm::Sparc], name = "on_adeprecated_queue")]
 struct OnADeprecatedQueue;
 
 mod inner {
     use queuey::prelude::*;
 
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = [crate::Farm::Arm, crate::Farm::X86])]
+    #[job(queue = [crate::Farm::Arm, crate::Farm::X86], name = "flash")]
     pub(super) struct Flash;
 }
 
 macro_rules! job {
     ($name:ident, $($queue:path),+) => {
         #[derive(Serialize, Deserialize, Job)]
-        #[job(queue = [$($queue),+])]
+        #[job(queue = [$($queue),+], name = "from_a_macro")]
         struct $name;
     };
 }

@@ -6,7 +6,7 @@ enum AppQueues {
 }
 
 #[derive(Serialize, Deserialize, Default, Job)]
-#[job(queue = AppQueues::Reports, every = "15m")]
+#[job(queue = AppQueues::Reports, name = "report", every = "15m")]
 #[job(every = "1h", missed = "skip", overlap = false)]
 #[job(cron = "30 2 * * mon-fri", zone = "Europe/Berlin", missed = "latest", catch_up = "1h")]
 #[job(cron = "0 0 9 L * *", missed = "all", schedule = "reports.monthly")]

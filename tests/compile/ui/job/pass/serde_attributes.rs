@@ -14,7 +14,7 @@ macro_rules! twins {
     ($($(#[$attribute:meta])* $kind:ident $job:ident $body:tt)*) => {
         mod jobs {
             use super::*;
-            $(#[derive(Serialize, Deserialize, Job)] #[job(queue = Set::Work)] $(#[$attribute])* pub $kind $job $body)*
+            $(#[derive(Serialize, Deserialize, Job)] #[job(queue = Set::Work, name = "renamed")] $(#[$attribute])* pub $kind $job $body)*
         }
         mod plain {
             use super::*;

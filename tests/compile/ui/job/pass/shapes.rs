@@ -14,11 +14,11 @@ enum Set {
 type Alias = Set;
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Work)]
+#[job(queue = Set::Work, name = "unit")]
 struct Unit;
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Alias::Work)]
+#[job(queue = Alias::Work, name = "tuple")]
 struct Tuple(u8, Option<String>);
 
 #[derive(Serialize, Deserialize, Job)]
@@ -36,14 +36,14 @@ enum Choice {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Work)]
+#[job(queue = Set::Work, name = "bounded")]
 struct Bounded
 where
     u8: Copy;
 
 /// A queue set may be a job of its own queue, and have variants with the names of the trait's items.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, Queues, Job)]
-#[job(queue = Self::Queue)]
+#[job(queue = Self::Queue, name = "both")]
 enum Both {
     Queue,
     #[queue(name = "other")]

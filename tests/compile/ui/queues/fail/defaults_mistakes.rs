@@ -33,7 +33,7 @@ enum OnAVariant {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "shop", defaults = "production")]
+#[queues(prefix = "shop")]
 enum Shop {
     #[queue(durable = false)]
     Previews,
@@ -51,7 +51,7 @@ enum Shop {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "plant", defaults = "production")]
+#[queues(prefix = "plant")]
 enum Plant {
     #[queue(name = "control")]
     Valves,

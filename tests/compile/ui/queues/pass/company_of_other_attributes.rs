@@ -49,13 +49,13 @@ async fn send(_job: Send) -> Result<(), JobError> {
 async fn resize(_job: Resize) {}
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Mails)]
+#[job(queue = Set::Mails, name = "send")]
 #[repr(C)]
 #[must_use]
 pub struct Send;
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Images)]
+#[job(queue = Set::Images, name = "resize")]
 pub struct Resize;
 
 #[tokio::main(flavor = "current_thread")]

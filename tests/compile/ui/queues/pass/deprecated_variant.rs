@@ -12,13 +12,13 @@ enum Set {
 
 #[derive(Serialize, Deserialize, Job)]
 #[allow(deprecated)]
-#[job(queue = Set::OldMails)]
+#[job(queue = Set::OldMails, name = "old_send")]
 struct OldSend;
 
 #[allow(deprecated)]
 #[deprecated]
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::OldMails)]
+#[job(queue = Set::OldMails, name = "older_send")]
 struct OlderSend;
 
 #[handler]

@@ -37,7 +37,7 @@ enum Set {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "shop", defaults = "production")]
+#[queues(prefix = "shop")]
 enum Shop {
     Mails,
     #[queue(shards = 4, ack_timeout = "2h", retry_keeps_priority = false, deferral_keeps_priority = true, start_within = "30s")]
@@ -82,10 +82,10 @@ fn main() {
     assert_eq!(config(Set::HTTPCalls).retry.jitter, Jitter::Proportional(0.25));
     assert_eq!(config(Set::Defaults).retry, RetryPolicy::exponential(3));
 
-    assert_eq!(Shop::Mails.config(), QueueConfig::production("shop.mails"));
+    assert_eq!(Shop::Mails.config(), QueueConfig::new("shop.mails"));
     assert_eq!(
         Shop::Orders.config(),
-        QueueConfig::production("shop.orders")
+        QueueConfig::new("shop.orders")
             .ack_timeout(Duration::from_secs(7200))
             .retry_keeps_priority(false)
             .deferral_keeps_priority(true)
@@ -94,7 +94,6 @@ fn main() {
     );
     assert_eq!(
         Shop::Previews.config(),
-        QueueConfig::production("shop.previews").kind(QueueKind::Classic).max_priority(3)
+        QueueConfig::new("shop.previews").kind(QueueKind::Classic).max_priority(3)
     );
-    assert_eq!((Set::REQUIRES_JOB_NAMES, Shop::REQUIRES_JOB_NAMES), (false, true));
 }

@@ -3,7 +3,7 @@
 use queuey::prelude::*;
 
 macro_rules! app {
-    ($vis:vis $set:ident, $prefix:literal, $prefetch:expr, $ttl:literal, [$($queue:ident => $job:ident),*], $arg:ty) => {
+    ($vis:vis $set:ident, $prefix:literal, $prefetch:expr, $ttl:literal, [$($queue:ident => $job:ident = $name:literal),*], $arg:ty) => {
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
         #[queues(prefix = $prefix)]
         $vis enum $set {
@@ -12,7 +12,7 @@ macro_rules! app {
 
         $(
             #[derive(Serialize, Deserialize, Job)]
-            #[job(queue = $set::$queue, timeout = $ttl)]
+            #[job(queue = $set::$queue, name = $name, timeout = $ttl)]
             $vis struct $job;
         )*
 
@@ -44,7 +44,7 @@ macro_rules! handled {
     };
 }
 
-app!(pub(crate) Set, "made", 3, "30s", [Mails => SendMail, Images => Resize], State<u8>);
+app!(pub(crate) Set, "made", 3, "30s", [Mails => SendMail = "send", Images => Resize = "resize"], State<u8>);
 job!(Set::Mails, "given", struct Given;);
 handled! {
     async fn given(_job: Given, _ctx: JobContext) {}

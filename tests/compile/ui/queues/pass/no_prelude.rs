@@ -37,13 +37,13 @@ enum Set {
 struct Send;
 
 #[derive(::serde::Serialize, ::serde::Deserialize, ::queuey::Job)]
-#[job(queue = Set::Images)]
+#[job(queue = Set::Images, name = "image")]
 enum Image {
     Resize,
 }
 
 #[derive(::std::default::Default, ::serde::Serialize, ::serde::Deserialize, ::queuey::Job)]
-#[job(queue = Set::Images, every = "15m")]
+#[job(queue = Set::Images, name = "tidy", every = "15m")]
 #[job(cron = "30 2 * * mon-fri", zone = "Europe/Berlin", missed = "all", catch_up = "1h")]
 struct Tidy;
 
@@ -56,7 +56,7 @@ struct Tidy;
     ::std::hash::Hash,
     ::queuey::Queues,
 )]
-#[queues(prefix = "farm", defaults = "production")]
+#[queues(prefix = "farm")]
 enum Farm {
     #[queue(shards = 2, retry_keeps_priority = false)]
     Arm,

@@ -12,7 +12,7 @@ mod r#match {
     }
 
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Queues::r#type)]
+    #[job(queue = Queues::r#type, name = "struct")]
     pub struct r#struct {
         pub r#type: String,
         pub r#async: u8,

@@ -29,7 +29,7 @@ enum Set {
 
 /// A job.
 #[derive(Debug, Serialize, Deserialize, Job)]
-#[job(queue = Set::Mails, timeout = "30s", retry(backoff = "fixed", delay = "1s"), max_deferrals = 4)]
+#[job(queue = Set::Mails, name = "send_mail", timeout = "30s", retry(backoff = "fixed", delay = "1s"), max_deferrals = 4)]
 struct SendMail {
     /// The recipient.
     to: String,
@@ -37,12 +37,12 @@ struct SendMail {
 
 /// Another job.
 #[derive(Debug, Serialize, Deserialize, Job)]
-#[job(queue = Set::Reports)]
+#[job(queue = Set::Reports, name = "report")]
 struct Report;
 
 /// Queues with the production defaults.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "farm", defaults = "production")]
+#[queues(prefix = "farm")]
 enum Farm {
     /// Builds for ARM.
     Arm,

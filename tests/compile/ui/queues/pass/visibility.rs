@@ -17,11 +17,11 @@ mod outer {
         }
 
         #[derive(Serialize, Deserialize, Job)]
-        #[job(queue = Private::Mails)]
+        #[job(queue = Private::Mails, name = "hidden")]
         struct Hidden;
 
         #[derive(Serialize, Deserialize, Job)]
-        #[job(queue = super::Open::Mails)]
+        #[job(queue = super::Open::Mails, name = "shown")]
         pub(in crate::outer) struct Shown;
 
         #[handler]
@@ -41,7 +41,7 @@ mod outer {
     }
 
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = self::Open::Mails)]
+    #[job(queue = self::Open::Mails, name = "send")]
     pub(crate) struct Send;
 }
 

@@ -28,7 +28,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(50);
 const JOBS: [&str; 4] = [Plain::NAME, Keyed::NAME, Tracked::NAME, Limited::NAME];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "failover", defaults = "production")]
+#[queues(prefix = "failover")]
 enum Orders {
     Work,
 }

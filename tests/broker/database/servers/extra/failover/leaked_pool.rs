@@ -9,7 +9,7 @@ use tokio::sync::Semaphore;
 use crate::{DB, test_database::Store};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-#[queues(prefix = "leak", defaults = "production")]
+#[queues(prefix = "leak")]
 enum Shop {
     Work,
     Free,

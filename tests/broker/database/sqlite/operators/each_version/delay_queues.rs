@@ -12,6 +12,7 @@ use queuey::{
     Envelope, QueueKind, cancel::cancel_stream_names, control::control_names, prelude::*, store::now_ms,
 };
 use queuey_broker_tests::{Admin, Node, broker_version, eventually, is_long};
+use queuey_tests::simple_queue;
 use tokio::time::sleep;
 use uuid::Uuid;
 
@@ -32,7 +33,7 @@ impl Broker {
     async fn start() -> Self {
         let node = Node::options().management().start().await;
         let backend = queuey::connect(node.url()).await.unwrap();
-        let queues = [quorum_queue(), QueueConfig::new("classic")];
+        let queues = [quorum_queue(), simple_queue("classic")];
         backend.declare(&queues).await.unwrap();
         let cli = Cli { broker: Some(node.url().to_owned()), ..Cli::without_database() };
         let broker = Broker { admin: Admin::new(node.url()), node, backend, cli };
@@ -109,7 +110,7 @@ impl Broker {
 
 fn quorum_queue() -> QueueConfig {
     // Before RabbitMQ 4.3, a move that is often killed and repeated would stop near the default limit.
-    QueueConfig::new("quorum").kind(QueueKind::Quorum).redelivery_limit(100)
+    simple_queue("quorum").kind(QueueKind::Quorum).redelivery_limit(100)
 }
 
 fn job(queue: &str) -> Envelope {

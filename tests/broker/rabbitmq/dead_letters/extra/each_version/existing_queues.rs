@@ -5,6 +5,7 @@ use std::sync::Arc;
 use lapin::{BasicProperties, options::QueueBindOptions, types::FieldTable};
 use queuey::{RabbitMqBackend, events::ExchangeKind, prelude::*};
 use queuey_broker_tests::{Admin, Node, eventually};
+use queuey_tests::simple_queue;
 
 use crate::fixtures::command_line::run_for;
 
@@ -94,7 +95,7 @@ async fn dead_letters_reach_the_queues_of_an_existing_deployment_and_are_replaye
     has("mails-failed", 1).await;
 
     admin.take_all("orders-failed").await;
-    let unused = [QueueConfig::new("named-dead.unused").dead_letter_queue("orders-failed")];
+    let unused = [simple_queue("named-dead.unused").dead_letter_queue("orders-failed")];
     backend.declare(&unused).await.unwrap();
     let ran = run_for(&node, &unused, &["queue", "retire", &unused[0].name, "--yes", "--blind"]).await;
     assert!(!admin.exists(&unused[0].name).await, "{}", ran.talk);

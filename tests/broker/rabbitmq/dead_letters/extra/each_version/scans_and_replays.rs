@@ -20,6 +20,7 @@ use queuey::{
 use queuey_broker_tests::{
     Admin, Graveyard, Node, Proxy, broker_version, eventually, is_long, require, shared_broker, unique, until,
 };
+use queuey_tests::simple_queue;
 use serde_json::value::to_raw_value;
 
 use crate::fixtures::command_line::run;
@@ -93,7 +94,7 @@ async fn a_move_slower_than_the_ack_timeout_duplicates_no_job() {
     // RabbitMQ 4.0 applies the limit of the queue, even if a consumer asks for a longer one.
     require(broker_version(&url) != (4, 0), "RabbitMQ 4.3");
     let (from, to) = (unique("slowly", "from"), unique("slowly", "to"));
-    let of = |name: &str| QueueConfig::new(name).kind(QueueKind::Quorum).ack_timeout(Duration::from_secs(5));
+    let of = |name: &str| simple_queue(name).kind(QueueKind::Quorum).ack_timeout(Duration::from_secs(5));
     let backend = RabbitMqBackend::connect(&url).await.unwrap();
     backend.declare(&[of(&from), of(&to)]).await.unwrap();
     let jobs: Vec<_> = (0..100).map(|_| Envelope::raw("job", &from, Default::default())).collect();
@@ -110,7 +111,7 @@ async fn a_move_slower_than_the_ack_timeout_duplicates_no_job() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_dead_letter_has_no_priority_though_its_job_has_one() {
     let url = shared_broker();
-    let (admin, queue) = (Admin::new(&url), QueueConfig::new(unique("dead", "priority")));
+    let (admin, queue) = (Admin::new(&url), simple_queue(unique("dead", "priority")));
     let backend = RabbitMqBackend::connect(&url).await.unwrap();
     backend.declare(std::slice::from_ref(&queue)).await.unwrap();
     let job = Envelope::raw("job", &queue.name, Default::default()).deferred(10);
@@ -189,7 +190,7 @@ async fn a_replay_waits_while_the_broker_blocks_publishers() {
 #[tokio::test(flavor = "multi_thread")]
 async fn operations_time_out_when_the_broker_does_not_reply() {
     let url = shared_broker();
-    let (proxy, config) = (Proxy::start(&url).await, QueueConfig::new(unique("dead_letters", "silent")));
+    let (proxy, config) = (Proxy::start(&url).await, simple_queue(unique("dead_letters", "silent")));
     let options = RabbitMqOptions::default().publish_timeout(Duration::from_secs(1));
     let backend = RabbitMqBackend::with_options(proxy.url(), options).await.unwrap();
     // On a busy machine, a declare can take longer than this timeout.
@@ -244,7 +245,7 @@ async fn jobs_dead_lettered_by_the_broker_have_a_cause() {
     let url = shared_broker();
     let (queue, backend) = (unique("dead_letters", "expired"), RabbitMqBackend::connect(&url).await.unwrap());
     let of_kind = |kind: QueueKind| {
-        QueueConfig::new(format!("{queue}.{kind:?}"))
+        simple_queue(format!("{queue}.{kind:?}"))
             .kind(kind)
             .message_ttl(Duration::from_millis(50))
             .dead_letter_expired(true)
