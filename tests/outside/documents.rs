@@ -228,8 +228,8 @@ mod sentry {}
 #[doc = include_str!("../../docs/operating/older-and-hosted-brokers.md")]
 mod older_and_hosted_brokers {}
 
-#[doc = include_str!("../../docs/operating/without-production-defaults.md")]
-mod without_production_defaults {}
+#[doc = include_str!("../../docs/operating/classic-queues.md")]
+mod classic_queues {}
 
 #[doc = include_str!("../../docs/upgrading/from-19ec911.md")]
 mod from_19ec911 {}
