@@ -9,12 +9,12 @@ use queuey::prelude::*;
 use crate::{
     bare,
     broker::Broker,
-    enqueue::{KINDS, beside_both, cpu, rate},
+    enqueue::{KINDS, beside_both},
     measure::{Effort, Measured, Stopwatch, Tally, in_turn, in_turn_beside},
     message::Kind,
     ours,
     table::{Bar, Row},
-    work::{BenchQueue, Noop, Ranked},
+    work::{BenchQueue, Noop},
 };
 
 const JOBS: u64 = 60_000;
@@ -30,18 +30,6 @@ pub(crate) fn plain(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {
     )?;
     let [rate, cpu, bare] = beside_both("consume, prefetch 100", &ours, &theirs, 1.0);
     Ok(vec![rate, Row { bars: vec![Bar::RatioAtMost(1.05)], ..cpu }, bare.floor(15_000.0)])
-}
-
-pub(crate) fn defaults(effort: Effort, broker: &Broker) -> Result<Vec<Row>> {
-    let jobs = effort.jobs(JOBS);
-    let url = || broker.url().to_owned();
-    let (ours, theirs) = in_turn(
-        effort.rounds,
-        || queuey::<Ranked>(url(), jobs),
-        || lapin::<Ranked>(url(), Kind::Same, 10, jobs),
-    )?;
-    let what = "consume, the defaults: prefetch 16, 10 priorities";
-    Ok(vec![rate(what, &ours, &theirs).bar(Bar::RatioAtLeast(1.0)), cpu(what, &ours, &theirs)])
 }
 
 pub(crate) async fn queuey<J: Job<Queue = BenchQueue> + From<u64>>(

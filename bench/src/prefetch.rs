@@ -96,7 +96,7 @@ async fn rate(
     let (took, after) = (began.elapsed(), worker.stats().succeeded);
     worker.shutdown();
     running.await??;
-    bare::delete(&url, &made_of(&[BenchQueue::Defaults])).await?;
+    bare::delete(&url, &made_of(&[BenchQueue::Ranked])).await?;
     ensure!(after < jobs, "the queue ran empty");
     let rate = (after - before) as f64 / took.as_secs_f64();
     // A run with few jobs is too short for an estimate.
@@ -117,7 +117,7 @@ async fn share(url: String, effort: Effort) -> Result<f64> {
     let length = move |number| if number < burst { Duration::ZERO } else { slow };
     ours::fill::<Ranked>(&url, burst).await?;
     let backend = ours::connect(&url).await?;
-    let producer = ours::producer(&backend, BenchQueue::Defaults).await?;
+    let producer = ours::producer(&backend, BenchQueue::Ranked).await?;
     let mut workers = vec![start_worker(&url, Prefetch::Auto, 8, length).await?];
     until_succeeded(&workers, burst).await;
     let began = Instant::now();
@@ -135,7 +135,7 @@ async fn share(url: String, effort: Effort) -> Result<f64> {
         ensure!(worker.stats().redelivered == 0, "a returned job has counted as redelivered");
     }
     backend.close().await?;
-    ours::leave_with(&url, BenchQueue::Defaults, 0).await?;
+    ours::leave_with(&url, BenchQueue::Ranked, 0).await?;
     Ok(took.as_secs_f64() / (slow.as_secs_f64() * SLOW_JOBS as f64 / 16.0))
 }
 

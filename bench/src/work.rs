@@ -24,7 +24,7 @@ pub(crate) struct Noop {
 
 /// Job for the queue with default settings.
 #[derive(Debug, Clone, Serialize, Deserialize, Job)]
-#[job(queue = BenchQueue::Defaults, name = "bench.defaults")]
+#[job(queue = BenchQueue::Ranked, name = "bench.ranked")]
 pub(crate) struct Ranked(pub(crate) Noop);
 
 /// Job that is retried one second after a failure.
@@ -88,7 +88,7 @@ impl From<u64> for Flaky {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum BenchQueue {
     Plain,
-    Defaults,
+    Ranked,
     Retried,
     Stalled,
     Quorum,
@@ -101,7 +101,7 @@ pub(crate) struct OneOfMany(usize);
 static RUN: LazyLock<String> = LazyLock::new(|| Uuid::now_v7().simple().to_string());
 
 static NAMES: LazyLock<[String; 5]> = LazyLock::new(|| {
-    ["plain", "defaults", "retried", "stalled", "quorum"].map(|queue| format!("bench.{}.{queue}", *RUN))
+    ["plain", "ranked", "retried", "stalled", "quorum"].map(|queue| format!("bench.{}.{queue}", *RUN))
 });
 
 static MANY_NAMES: LazyLock<Vec<String>> =
@@ -111,7 +111,7 @@ static ALL_OF_MANY: LazyLock<Vec<OneOfMany>> = LazyLock::new(|| (0..MANY).map(On
 
 impl QueueSet for BenchQueue {
     fn all() -> &'static [Self] {
-        &[Self::Plain, Self::Defaults, Self::Retried, Self::Stalled, Self::Quorum]
+        &[Self::Plain, Self::Ranked, Self::Retried, Self::Stalled, Self::Quorum]
     }
 
     fn name(&self) -> &'static str {
@@ -123,7 +123,7 @@ impl QueueSet for BenchQueue {
         match self {
             // Without priorities, a delayed job joins the back of the queue, as in the baseline.
             Self::Plain | Self::Retried | Self::Stalled => config.max_priority(0),
-            Self::Defaults => QueueConfig::new(self.name()),
+            Self::Ranked => config,
             Self::Quorum => config.kind(QueueKind::Quorum),
         }
     }

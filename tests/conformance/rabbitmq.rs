@@ -1,4 +1,4 @@
-//! The conformance suite on RabbitMQ: on classic queues, and on quorum queues with `retry_in_place`.
+//! The conformance suite on RabbitMQ: on classic queues with hold queues, on quorum queues, and on those with `retry_in_place`.
 
 #[macro_use]
 mod suite;
@@ -30,49 +30,57 @@ macro_rules! on_rabbitmq {
 
 suite!(on_rabbitmq);
 
-/// Runs every case that applies on quorum queues with `retry_in_place`.
-macro_rules! in_place {
+/// Runs every case that applies on quorum queues with delay levels, which are the defaults.
+macro_rules! on_quorum_queues {
     ($($group:ident :: $file:ident $pace:ident { $($case:ident),+ $(,)? })+) => {
-        mod in_place {
-            $(mod $file {
-                $(unless_exempt! {
-                    $case $pace
-                    #[test]
-                    fn $case() {
-                        crate::conformance::run_in_place(|world| Box::pin(crate::conformance::$group::$file::$case(world)));
-                    }
-                })+
-            })+
+        mod quorum {
+            $(mod $file { $(unless_exempt!($case $pace $group::$file, false);)+ })+
         }
     };
 }
 
-/// Leaves out the cases that don't apply with `retry_in_place`, and leaves the slow cases to the long run.
-macro_rules! unless_exempt {
-    // A quorum queue has no `max_priority`.
-    (a_priority_above_the_maximum_counts_as_the_maximum $pace:ident $test:item) => {};
-    // A quorum queue always has priorities.
-    (a_queue_without_priorities_ignores_them $pace:ident $test:item) => {};
-    // It changes arguments that only a classic queue has.
-    (a_queue_with_other_arguments_is_a_mismatch $pace:ident $test:item) => {};
-    // A quorum queue needs a redelivery limit.
-    (a_limit_of_zero_makes_no_copies $pace:ident $test:item) => {};
-    // A quorum queue counts redeliveries itself.
-    (a_redelivery_is_counted_on_the_message_before_it_runs $pace:ident $test:item) => {};
-    ($case:ident slow $test:item) => {
-        #[ignore = "long: scripts/test --all"]
-        $test
-    };
-    ($case:ident fast $test:item) => {
-        $test
+/// Runs those cases with `retry_in_place`, in the long run.
+macro_rules! in_place {
+    ($($group:ident :: $file:ident $pace:ident { $($case:ident),+ $(,)? })+) => {
+        mod in_place {
+            $(mod $file { $(unless_exempt!($case slow $group::$file, true);)+ })+
+        }
     };
 }
+
+/// Leaves out the cases that don't apply to quorum queues, and leaves the slow cases to the long run.
+macro_rules! unless_exempt {
+    // A quorum queue has no `max_priority`.
+    (a_priority_above_the_maximum_counts_as_the_maximum $($rest:tt)+) => {};
+    // A quorum queue always has priorities.
+    (a_queue_without_priorities_ignores_them $($rest:tt)+) => {};
+    // It changes arguments that only a classic queue has.
+    (a_queue_with_other_arguments_is_a_mismatch $($rest:tt)+) => {};
+    // A quorum queue needs a redelivery limit.
+    (a_limit_of_zero_makes_no_copies $($rest:tt)+) => {};
+    // A quorum queue counts redeliveries itself.
+    (a_redelivery_is_counted_on_the_message_before_it_runs $($rest:tt)+) => {};
+    ($case:ident slow $($rest:tt)+) => {
+        unless_exempt!($case fast #[ignore = "long: scripts/test --all"] $($rest)+);
+    };
+    ($case:ident fast $(#[$attribute:meta])? $group:ident :: $file:ident, $in_place:literal) => {
+        #[test]
+        $(#[$attribute])?
+        fn $case() {
+            crate::conformance::run_on_quorum_queues($in_place, |world| {
+                Box::pin(crate::conformance::$group::$file::$case(world))
+            });
+        }
+    };
+}
+
+suite!(on_quorum_queues);
 
 mod extra {
     suite!(in_place);
 }
 
-fn run_in_place(case: fn(World) -> LocalBoxFuture<'static, ()>) {
+fn run_on_quorum_queues(in_place: bool, case: fn(World) -> LocalBoxFuture<'static, ()>) {
     let url = shared_broker();
     let use_quorum_queues = || set_default_kind(QueueKind::Quorum);
     use_quorum_queues();
@@ -80,7 +88,7 @@ fn run_in_place(case: fn(World) -> LocalBoxFuture<'static, ()>) {
     runtime.worker_threads(2).enable_all().on_thread_start(use_quorum_queues);
     runtime.build().unwrap().block_on(async {
         require_4_3(&url);
-        let (world, admin) = (rabbit_world(&url, true).await, Admin::new(&url));
+        let (world, admin) = (rabbit_world(&url, in_place).await, Admin::new(&url));
         case(world.clone()).await;
         clean_up(&world, &url).await;
         for queue in world.operator.made() {

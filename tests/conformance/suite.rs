@@ -2,7 +2,7 @@
 
 /// Calls the macro `$run` with all cases, grouped by file.
 ///
-/// `scripts/test extra` repeats the `fast` files with `retry_in_place`, and `scripts/test --all` also the `slow` files.
+/// `scripts/test` repeats the `fast` files on quorum queues. `scripts/test --all` adds the `slow` files, and `retry_in_place`.
 macro_rules! suite {
     ($run:ident) => {
         $run! {

@@ -12,9 +12,9 @@ pub struct Running {
 }
 
 impl Running {
-    /// Builds and starts a worker.
+    /// Builds and starts a worker. It may lack handlers, because tests share their queue sets.
     pub async fn start<Q: QueueSet, B: Backend + ?Sized>(builder: WorkerBuilder<Q, B>) -> Self {
-        Self::start_built(builder.build().await.expect("the worker is built"))
+        Self::start_built(builder.allow_missing_handlers().build().await.expect("the worker is built"))
     }
 
     /// Starts a worker that was built.

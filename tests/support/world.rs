@@ -18,6 +18,8 @@ pub struct World {
     pub slack: Duration,
     /// True if the queues are quorum queues and the backend has the option `retry_in_place`.
     pub in_place: bool,
+    /// True if delayed jobs wait in hold queues.
+    pub has_hold_queues: bool,
     /// Major and minor version of RabbitMQ. `None` for the memory backend.
     pub broker_version: Option<(u32, u32)>,
 }
@@ -29,6 +31,11 @@ impl std::fmt::Debug for World {
 }
 
 impl World {
+    /// Returns `true` if the queues are quorum queues.
+    pub fn is_quorum(&self) -> bool {
+        crate::default_kind() == queuey::QueueKind::Quorum
+    }
+
     /// Creates a fixture on the memory backend.
     pub fn memory() -> Self {
         let backend = MemoryBackend::new();
@@ -39,6 +46,7 @@ impl World {
             operator: Arc::new(backend),
             slack: Duration::ZERO,
             in_place: false,
+            has_hold_queues: false,
             broker_version: None,
         }
     }

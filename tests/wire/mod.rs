@@ -234,7 +234,7 @@ async fn a_job_that_its_own_type_cannot_read_back_is_refused() {
     let tagged = producer.enqueue(&Tagged::Amount { cents: 5 }).await.unwrap_err();
     for error in [nan, tagged] {
         assert!(matches!(error, queuey::Error::Serde { .. }), "{error}");
-        assert!(error.to_string().contains("Score") || error.to_string().contains("Tagged"), "{error}");
+        assert!(error.to_string().contains("`score`") || error.to_string().contains("`tagged`"), "{error}");
     }
     producer.enqueue(&Optional { value: None }).await.unwrap();
     assert_eq!(backend.pending("wire.emails").len(), 1);

@@ -53,7 +53,7 @@ enum Contender {
 /// The contenders with their names and what a crash of the server's machine loses. The first is the baseline.
 const CONTENDERS: [(Contender, &str, &str); 8] = [
     (Contender::QueueyAuto, "queuey, quorum and `auto`", "nothing"),
-    (Contender::QueueyDefaults, "queuey, defaults", "jobs not yet on the disk"),
+    (Contender::QueueyDefaults, "queuey, defaults", "nothing"),
     (Contender::QueueyTracked, "queuey, tracked", "nothing"),
     (Contender::RiverTuned, "River, tuned", "nothing"),
     (Contender::RiverDefaults, "River, defaults", "nothing"),

@@ -71,6 +71,7 @@ impl<B: Backend + ?Sized> Backend for Erased<B> {
         fn defer<'a>(&'a self, envelope: &'a Envelope, delay: Duration) -> BoxFuture<'a, Result<()>>;
         fn delay_step(&self, queue: &QueueConfig) -> Duration;
         fn highest_strict_priority(&self, queue: &QueueConfig) -> u8;
+        fn quorum_priorities(&self) -> BoxFuture<'_, Result<super::QuorumPriorities>>;
         fn counts_requeues(&self) -> bool;
         fn copy_passes(&self, priority: u8) -> bool;
         fn ack_timeout<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Option<Duration>>;

@@ -36,6 +36,7 @@ pub(crate) mod intake;
 pub(crate) mod spill;
 mod lock;
 mod erased;
+mod priorities;
 pub(crate) mod resize;
 mod retry_pause;
 mod shards;
@@ -54,6 +55,7 @@ pub use inbox::Inbox;
 pub(crate) use inbox::{Reply, Unexpectable};
 pub use intake::{BindFailure, INTAKE_PREFETCH, Intake, IntakeConsumer, IntakeOwner, IntakeTransport};
 pub use lock::{LocalLocks, Lock};
+pub use priorities::QuorumPriorities;
 pub use queuey_syntax::queue::{SHARD_COUNTS_SUFFIX, shard_counts_name, shard_owner, shard_state_name};
 pub use retry_pause::RetryPause;
 pub use shards::{LoadedState, ShardConsumer, ShardMessage, ShardTransport};
@@ -68,7 +70,7 @@ pub trait Backend: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// [`Error::InvalidQueue`], [`Error::QueueMismatch`], [`Error::AccessRefused`], or a connection error.
+    /// [`Error::InvalidQueue`], [`Error::KindMismatch`], [`Error::QueueMismatch`], [`Error::AccessRefused`], or a connection error.
     fn declare<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>>;
 
     /// Prepares the broker to delay jobs of these queues. The default does nothing.
@@ -127,6 +129,15 @@ pub trait Backend: Send + Sync + 'static {
     fn highest_strict_priority(&self, queue: &QueueConfig) -> u8 {
         let _ = queue;
         0
+    }
+
+    /// Returns the priorities that the broker's quorum queues tell apart. The default is [`QuorumPriorities::Strict`].
+    ///
+    /// # Errors
+    ///
+    /// A connection error.
+    fn quorum_priorities(&self) -> BoxFuture<'_, Result<QuorumPriorities>> {
+        Box::pin(async { Ok(QuorumPriorities::Strict) })
     }
 
     /// Returns `true` if [`Settlement::Requeue`] raises a [`delivery_count`](Delivery::delivery_count). A worker that shuts down

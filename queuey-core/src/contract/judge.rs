@@ -163,8 +163,15 @@ fn judge_queue(name: &str, old: &QueueEntry, release: &Release) -> Option<String
             ),
         };
     };
-    let value =
-        |queue: &QueueEntry, argument| queue.arguments.get(argument).map_or("none".to_owned(), String::clone);
+    let value = |queue: &QueueEntry, argument: &str| {
+        queue.arguments.get(argument).map_or("none".to_owned(), String::clone)
+    };
+    let kind = value(old, "x-queue-type");
+    if kind != value(new, "x-queue-type") {
+        return Some(format!(
+            "the broker refuses to change its kind, so no worker would start; keep it with `kind = \"{kind}\"`, or give the queue a new `name`, and name this one in its `drains`"
+        ));
+    }
     let arguments: BTreeSet<&String> = old.arguments.keys().chain(new.arguments.keys()).collect();
     let changes =
         arguments.into_iter().map(|argument| (argument, value(old, argument), value(new, argument)));

@@ -31,6 +31,7 @@ impl Error {
             Error::InvalidSchedule { .. } => "invalid_schedule",
             Error::InvalidQueue { .. } => "invalid_queue",
             Error::QueueMismatch { .. } => "queue_mismatch",
+            Error::KindMismatch { .. } => "kind_mismatch",
             Error::AccessRefused { .. } => "access_refused",
             Error::Malformed { .. } => "malformed",
             Error::Unavailable { .. } => "unavailable",

@@ -1,5 +1,7 @@
 //! Differences between an existing queue and its declaration.
 
+use std::collections::BTreeSet;
+
 use super::Error;
 
 /// An argument of an existing queue that differs from the declaration.
@@ -28,4 +30,35 @@ pub fn queue_mismatch_error(queue: &str, differences: &[Difference]) -> Error {
         found: any_found.then(|| list(|difference| difference.found.as_deref().unwrap_or("another value"))),
         wanted: list(|difference| &difference.wanted),
     }
+}
+
+/// Returns the message of [`Error::KindMismatch`], with one part for each type that was found.
+pub(super) fn describe_kinds(queues: &[(String, String)]) -> String {
+    let kinds: BTreeSet<&str> = queues.iter().map(|(_, kind)| kind.as_str()).collect();
+    let describe = |kind| {
+        let of_kind = queues.iter().filter(|(_, found)| found == kind);
+        describe_kind(&Vec::from_iter(of_kind.map(|(name, _)| name.as_str())), kind)
+    };
+    Vec::from_iter(kinds.into_iter().map(describe)).join("\n")
+}
+
+fn describe_kind(names: &[&str], kind: &str) -> String {
+    let found = match names {
+        [name] => format!("queue `{name}` exists as a {kind} queue"),
+        _ => format!("queues `{}` exist as {kind} queues", names.join("`, `")),
+    };
+    let first = names.first().unwrap_or(&"");
+    let last_part = first.rsplit('.').next().unwrap_or(first);
+    let rename = format!("a new name, as in `#[queue(name = \"{last_part}.v2\", drains = \"{last_part}\")]`");
+    let advice = match kind {
+        "classic" => format!(
+            "to keep such a queue, give it `kind = \"classic\"`; to replace it with a quorum queue, which is the default, give it {rename}; \
+             either way, a failed job gets 40 attempts and an attempt has 10 minutes, unless `retry(…)` and `timeout` say otherwise"
+        ),
+        "quorum" => format!(
+            "to keep such a queue, leave out its `kind`; to replace it with a classic queue, give it {rename}"
+        ),
+        _ => "workers can't run jobs from it, so choose another `name`".to_owned(),
+    };
+    format!("{found}, and the broker can't change that: {advice}")
 }

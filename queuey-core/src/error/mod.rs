@@ -17,6 +17,7 @@ use format::{
     bullet_list, describe_differences, describe_failures, format_distinct_from, missing_handler_hint,
     missing_state_hint,
 };
+use mismatch::describe_kinds;
 pub use mismatch::{Difference, queue_mismatch_error};
 pub use sources::format_error_chain;
 pub(crate) use sources::{chain, fmt_with_sources, redact_values, truncate_for_log};
@@ -220,6 +221,12 @@ pub enum Error {
         /// Declared values, in the order of `argument`.
         wanted: String,
     },
+    /// Work queues exist with another [kind](crate::QueueConfig::kind()), and the broker can't change it.
+    #[error("{}", describe_kinds(.queues))]
+    KindMismatch {
+        /// The name of each such queue, with its type on the broker: `classic`, `quorum` or `stream`.
+        queues: Vec<(String, String)>,
+    },
     /// The broker denied access to the user.
     #[error("access refused: {what}")]
     AccessRefused {
@@ -384,6 +391,19 @@ pub enum BuildError {
         job: &'static str,
         /// The problem and its fix.
         why: String,
+    },
+    /// The broker would run the jobs of two declared priorities in the order of their arrival.
+    #[error(
+        "this broker can't tell the priorities {} and {} of quorum queue `{queue}` apart: {ways_out}",
+        .priorities.0, .priorities.1
+    )]
+    Priorities {
+        /// The queue.
+        queue: &'static str,
+        /// The lowest two priorities that are alike on this broker.
+        priorities: (u8, u8),
+        /// The changes that make the priorities work.
+        ways_out: &'static str,
     },
     /// The schedule of a recurring job is invalid, or this worker can't run it.
     #[error("the schedule of job `{job}` ({place}) can't be used: {why}")]

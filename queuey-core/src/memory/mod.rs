@@ -275,11 +275,8 @@ impl Shared {
         let others = others.filter(|other| configs.iter().all(|config| config.name != other.name));
         let all: Vec<QueueConfig> = configs.iter().chain(others).cloned().collect();
         validate_queues(&all, QueueSuffixes::DEFAULT)?;
-        for config in configs {
-            if let Some(existing) = queues.get(&config.name) {
-                existing.check_equivalent(config)?;
-            }
-        }
+        let existing = configs.iter().filter_map(|config| Some((&**queues.get(&config.name)?, config)));
+        arguments::check_equivalent(&Vec::from_iter(existing))?;
         for config in configs {
             self.declared.write().insert(config.name.clone(), config.clone());
             self.declare_shards(config);

@@ -36,7 +36,7 @@ pub(crate) fn fixed_arguments(config: &QueueConfig) -> [(&'static str, String); 
     let limit = if quorum { config.redelivery_limit } else { None };
     let limit = limit.map(|limit| limit.saturating_mul(2).to_string());
     [
-        ("x-queue-type", if quorum { "quorum" } else { "classic" }.to_owned()),
+        ("x-queue-type", config.kind.as_str().to_owned()),
         ("durable", config.durable.to_string()),
         ("x-max-priority", or_none(config.max_priority_argument().map(|max| max.to_string()))),
         ("x-message-ttl", millis(config.message_ttl)),

@@ -65,6 +65,10 @@ pub use validate::{QueueSuffixes, validate_queues};
     note = "put `#[derive(Queues)]` on a fieldless enum"
 )]
 pub trait QueueSet: Copy + Eq + Hash + Debug + Send + Sync + 'static {
+    /// Has no effect, because each job needs a `name`.
+    #[doc(hidden)]
+    const REQUIRES_JOB_NAMES: bool = true;
+
     /// The set's `prefix`, which keeps the keys of its [`Concurrency`](crate::Concurrency) limits apart from those of
     /// other sets in the same database. Default: empty.
     const QUEUE_PREFIX: &'static str = "";
@@ -102,6 +106,16 @@ pub enum QueueKind {
     /// A replicated queue. It is always durable, and the broker determines its priority levels.
     #[default]
     Quorum,
+}
+
+impl QueueKind {
+    /// Returns the broker's name of this type: `classic` or `quorum`.
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            QueueKind::Classic => "classic",
+            QueueKind::Quorum => "quorum",
+        }
+    }
 }
 
 /// Behaviour of a key's later jobs while an earlier job waits for its retry or deferral.

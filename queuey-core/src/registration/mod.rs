@@ -6,7 +6,10 @@ use std::any::TypeId;
 use crate::job::payload_type;
 use crate::{
     Place,
-    job::{Job, JobType, NamedQueue, binding::Binding, concurrency::Concurrency, named_queues},
+    job::{
+        Job, JobType, NamedQueue, binding::Binding, concurrency::Concurrency, named_queues,
+        priority::Priorities,
+    },
 };
 
 #[cfg(feature = "by-name")]
@@ -22,6 +25,8 @@ pub struct JobRegistration {
     pub(crate) job_type: JobType,
     pub(crate) has_order_key: bool,
     pub(crate) concurrency: Option<Concurrency>,
+    /// Returns the priorities of the job on the queue with this name.
+    pub(crate) priorities: fn(&str) -> Priorities,
     pub(crate) bindings: &'static [Binding],
     pub(crate) place: Place,
     /// True if the job has a `retry(…)` without `max_attempts`.
@@ -43,6 +48,7 @@ impl JobRegistration {
             job_type: JobType::of::<J>(),
             has_order_key: J::HAS_ORDER_KEY,
             concurrency: J::JOB_CONCURRENCY,
+            priorities: Priorities::of::<J>,
             bindings: J::BINDINGS,
             place: Place { file, line },
             lacks_max_attempts: false,

@@ -8,6 +8,7 @@ use uuid::Uuid;
 
 use crate::{
     Delivery, Envelope, QueueConfig, QueueKind,
+    backend::QuorumPriorities,
     backend::{Intake, IntakeOwner, IntakeTransport},
     clock::FAR_FUTURE,
     dead_letter::ErasedHook,
@@ -22,9 +23,6 @@ use crate::{
 
 /// RabbitMQ's default limit on how long a delivery may stay unacknowledged.
 pub(crate) const DEFAULT_ACK_TIMEOUT: Duration = Duration::from_secs(30 * 60);
-
-/// Lowest priority that a quorum queue treats as high.
-const MIN_HIGH_QUORUM_PRIORITY: u8 = 5;
 
 /// Resolved and checked settings of a worker.
 pub(crate) struct Settings {
@@ -208,7 +206,7 @@ impl ConsumedQueue {
     pub(crate) fn effective_priority(&self, priority: u8) -> u8 {
         match (self.config.highest_priority(), self.config.kind) {
             (Some(_), _) => priority.min(self.config.deferral_priority()),
-            (None, QueueKind::Quorum) => u8::from(priority >= MIN_HIGH_QUORUM_PRIORITY),
+            (None, QueueKind::Quorum) => QuorumPriorities::TwoClasses.class_of(priority),
             (None, _) => 0,
         }
     }

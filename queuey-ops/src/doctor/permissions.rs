@@ -34,8 +34,8 @@ pub(super) fn check(
     let intakes = owned_intakes(listed);
     let others = || listed.iter().filter(|queue| !intakes.contains(&*queue.name));
     let existing = others().map(|queue| &*queue.name).collect();
-    let configure = Regex::new(&granted.configure).ok();
-    let has_levels = |queue: &QueueSeen| has_levels(queue, &existing, configure.as_ref());
+    let patterns = [&granted.configure, &granted.write].map(|pattern| Regex::new(pattern).ok());
+    let has_levels = |queue: &QueueSeen| has_levels(queue, &existing, &patterns);
     let mut needed: Vec<_> =
         others().flat_map(|queue| needs(queue, &existing, dead_suffix, has_levels)).collect();
     needed.extend(intakes.iter().map(|name| ((*name).to_owned(), ALL)));
@@ -73,16 +73,16 @@ pub(super) fn check(
 }
 
 /// Returns `true` if the delayed jobs of a work queue wait in delay levels, and `false` for hold queues.
-fn has_levels(queue: &QueueSeen, existing: &HashSet<&str>, configure: Option<&Regex>) -> bool {
+fn has_levels(queue: &QueueSeen, existing: &HashSet<&str>, patterns: &[Option<Regex>]) -> bool {
     let [level, hold] = [Level(0), Hold(1_000)].map(|kind| kind.name(&queue.name));
     if queue.is_quorum() || existing.contains(&*level) {
         return true;
     }
-    // The broker doesn't show `Holds::AsQueue`, so a hold queue and the `configure` pattern are the only evidence.
+    // The broker doesn't show `Holds::AsQueue`, so a hold queue and the user's patterns are the only evidence.
     let is_own_hold =
         |name: &&str| matches!(Auxiliary::parse(name), Some((owner, Hold(_))) if owner == queue.name);
     let allows_only_holds =
-        configure.is_some_and(|pattern| pattern.is_match(&hold) && !pattern.is_match(&level));
+        patterns.iter().flatten().any(|pattern| pattern.is_match(&hold) && !pattern.is_match(&level));
     !allows_only_holds && !existing.iter().any(is_own_hold)
 }
 
@@ -156,7 +156,7 @@ mod tests {
     #[test]
     fn a_missing_permission_is_reported_with_the_queue_name() {
         for (found, lacking) in [
-            (examine(r"^app\.mails$", ".*", ".*"), "`configure` on `app.mails.deferred.1000`"),
+            (examine(r"^app\.mails$", ".*", ".*"), "`configure` on `app.mails.delay.00`"),
             // An empty pattern matches nothing in RabbitMQ, but everything in the `regex` crate.
             (examine("", ".*", ".*"), "`configure` on `app.mails`"),
             (examine(".*", r"^app\.", ".*"), "`write` on `amq.default`"),

@@ -7,6 +7,7 @@ use std::{
 };
 
 use bytes::Bytes;
+use futures_util::{StreamExt, stream};
 use ramqp_core::{
     transport::{
         IoStream,
@@ -38,6 +39,9 @@ const LABEL: &str = "in place";
 
 /// Step in which idle time is counted. Counting steps avoids a false timeout after the runtime was blocked.
 const IDLE_STEP: Duration = Duration::from_millis(500);
+
+/// Maximum number of concurrent questions about queues, each of which takes a session.
+const MAX_CONCURRENT_QUESTIONS: usize = 16;
 
 /// Time limit for closing a connection.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -83,18 +87,36 @@ impl Connections {
         sessions.begin(0).ok_or_else(|| OpenError::Lost("the connection is closed".to_owned()))
     }
 
-    /// Asks for the settings of a queue, on a connection of its own. Returns `None` if that fails, as it does during an alarm
-    /// and on RabbitMQ 3.
-    pub(crate) async fn queue_facts(&self, live: &LiveConnection, queue: &str) -> Option<QueueFacts> {
-        if live.node_version() < Some(MANAGEMENT) {
-            return None;
+    /// Asks for the settings of queues, on a connection of its own. Returns those that the broker tells within `limit`.
+    /// It tells none during an alarm and on RabbitMQ 3.
+    pub(crate) async fn queue_facts(
+        &self,
+        live: &LiveConnection,
+        queues: &[String],
+        limit: Duration,
+    ) -> Vec<(String, QueueFacts)> {
+        let mut known = Vec::new();
+        if queues.is_empty() || live.node_version() < Some(MANAGEMENT) {
+            return known;
         }
         let closed = live.lost.child_token();
         let _close_guard = closed.clone().drop_guard();
-        // The lock keeps a worker with many sources from opening as many connections at once.
-        let _turn = self.type_turn.lock().await;
-        let sessions = self.connect(live, MANAGEMENT, closed).await.ok()?;
-        queue_facts(sessions.begin(0)?, queue).await
+        let asking = async {
+            // The lock keeps a worker with many sources from opening as many connections at once.
+            let _turn = self.type_turn.lock().await;
+            let Ok(sessions) = &self.connect(live, MANAGEMENT, closed).await else { return };
+            let ask = |queue: String| async move {
+                let facts = queue_facts(sessions.begin(0)?, &queue).await?;
+                Some((queue, facts))
+            };
+            let mut answers =
+                stream::iter(queues.to_vec()).map(ask).buffer_unordered(MAX_CONCURRENT_QUESTIONS);
+            while let Some(answer) = answers.next().await {
+                known.extend(answer);
+            }
+        };
+        let _ = timeout(limit, asking).await;
+        known
     }
 
     /// Connects to the address of `live`, and spawns the tasks of a connection that ends when `closed` fires.

@@ -11,7 +11,14 @@ impl Shared {
         self.ensure_open()?;
         self.context.topology.check(configs)?;
         self.wait_for_first_connection().await?;
-        self.on_unblocked(|connection| self.startup_declare(connection, configs).declare()).await?;
+        self.on_unblocked(|connection| async move {
+            let declared = self.startup_declare(connection, configs).declare().await;
+            match connection.state().live {
+                Some(live) => self.check_kinds(&live, configs, declared).await,
+                None => declared,
+            }
+        })
+        .await?;
         for config in configs {
             self.context.topology.remember(config);
         }
@@ -59,7 +66,7 @@ impl Shared {
     }
 
     /// With `retry_first_connect`, waits until the backend has been connected once.
-    async fn wait_for_first_connection(&self) -> Result<()> {
+    pub(super) async fn wait_for_first_connection(&self) -> Result<()> {
         if self.context.options.retry_first_connect {
             self.was_connected.get_or_try_init(|| self.services.connection.accepted()).await?;
         }

@@ -3,17 +3,17 @@
 //! A queue that one worker at a time consumes has the short heartbeat, because a frozen worker would stall it. A plain source has
 //! the configured heartbeat, because each lost connection repeats messages.
 
-use lapin::types::{AMQPValue, FieldTable};
+use lapin::types::FieldTable;
 use queuey_core::{
     __private::Spill,
-    BoxFuture, Error, QueueKind, Result,
+    BoxFuture, Error, Result,
     backend::{BindFailure, INTAKE_PREFETCH, Intake, IntakeConsumer, IntakeOwner, IntakeTransport, Lock},
     events::{self, Binding, ExchangeKind},
 };
 use tokio::sync::OnceCell;
 use tracing::info;
 
-use super::RabbitMqBackend;
+use super::{RabbitMqBackend, kinds::type_from_refusal};
 use crate::{
     amqp::{
         barrier::Barrier,
@@ -22,7 +22,7 @@ use crate::{
     },
     amqp1::QueueFacts,
     consumer::intake::IntakeSubscription,
-    error::{Refusal, describe, failure},
+    error::{describe, failure},
     message::Death,
     topology::{DeclareError, declare_exchange, declare_intake, is_fanout, shard_consumer_arguments},
 };
@@ -64,44 +64,25 @@ impl RabbitMqBackend {
     /// Returns the settings of an intake queue, and fails for a stream.
     async fn inspect_intake(&self, live: &LiveConnection, intake: &Intake) -> Result<QueueFacts> {
         if intake.owner == IntakeOwner::Subscription {
-            let kind = if intake.queue.kind == QueueKind::Quorum { "quorum" } else { "classic" };
-            return Ok(QueueFacts { kind: kind.to_owned(), has_single_active_consumer: true });
+            let kind = intake.queue.kind.as_str().to_owned();
+            return Ok(QueueFacts { kind, has_single_active_consumer: true });
         }
-        // Most of the caller's time limit remains for the other way.
-        let limit = self.0.context.options.publish_timeout / 6;
-        let asking = self.0.services.amqp1.queue_facts(live, &intake.name);
-        let facts = match tokio::time::timeout(limit, asking).await {
-            Ok(Some(facts)) => facts,
-            // AMQP 0-9-1 reveals no arguments. The cautious guess keeps a frozen worker from stalling the queue.
-            Ok(None) | Err(_) => {
-                let kind = type_from_refusal(live, &intake.name).await?;
-                QueueFacts { kind: kind.to_owned(), has_single_active_consumer: true }
-            }
-        };
+        let names = std::slice::from_ref(&intake.name);
+        let facts =
+            match self.0.services.amqp1.queue_facts(live, names, self.0.question_timeout()).await.pop() {
+                Some((_, facts)) => facts,
+                // AMQP 0-9-1 reveals no arguments. The cautious guess keeps a frozen worker from stalling the queue.
+                None => {
+                    let kind = type_from_refusal(live, &intake.name).await?.unwrap_or("classic");
+                    QueueFacts { kind: kind.to_owned(), has_single_active_consumer: true }
+                }
+            };
         if facts.kind == "stream" {
             let why = "it is a stream, from which each worker would read only the messages that arrive while it runs; \
                        bind a queue to its exchange instead";
             return Err(Error::InvalidQueue { name: intake.name.clone(), why: why.to_owned() });
         }
         Ok(facts)
-    }
-}
-
-/// Returns the type of a queue over AMQP 0-9-1, at the price of an error in the logs.
-///
-/// Only a stream takes a consumer with an offset. The refusal names the type of any other queue.
-async fn type_from_refusal(live: &LiveConnection, queue: &str) -> Result<&'static str> {
-    let channel = live.channel().await.map_err(|error| failure(describe(&error)))?;
-    match channel.consume_stream(&short_name(queue)?, 1, AMQPValue::LongString("next".into())).await {
-        Ok(_consumer) => {
-            channel.close().await;
-            Ok("stream")
-        }
-        Err(error) => match Refusal::of(&error) {
-            Some(refusal) if refusal.text.contains("rabbit_quorum_queue") => Ok("quorum"),
-            Some(_) => Ok("classic"),
-            None => Err(failure(describe(&error))),
-        },
     }
 }
 

@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use queuey_core::{
     __private::Resizes,
     Backend, BoxFuture, DeliveryStream, Envelope, Error, Health, QueueConfig, Reconnecting, Result,
-    backend::{Inbox, IntakeTransport, Lock, ShardTransport},
+    backend::{Inbox, IntakeTransport, Lock, QuorumPriorities, ShardTransport},
     cancel::CancelStreams,
     control::Joining,
     operate::Operate,
@@ -28,6 +28,7 @@ mod batch;
 mod health;
 mod cancel;
 mod intakes;
+mod kinds;
 mod locks;
 mod source_locks;
 mod stand_ins;
@@ -413,6 +414,10 @@ impl Backend for RabbitMqBackend {
 
     fn highest_strict_priority(&self, queue: &QueueConfig) -> u8 {
         self.0.highest_strict_priority(queue)
+    }
+
+    fn quorum_priorities(&self) -> BoxFuture<'_, Result<QuorumPriorities>> {
+        Box::pin(self.0.quorum_priorities())
     }
 
     fn counts_requeues(&self) -> bool {

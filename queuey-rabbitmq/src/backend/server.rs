@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use queuey_core::{Envelope, QueueConfig, QueueKind};
+use queuey_core::{Envelope, QueueConfig, QueueKind, Result, backend::QuorumPriorities};
 use tracing::{info, warn};
 
 use super::Shared;
@@ -24,9 +24,6 @@ const MAX_QUORUM_PRIORITY: u8 = 31;
 
 /// First version whose quorum queues have two classes of priority.
 const PRIORITY_CLASSES: (u32, u32) = (4, 0);
-
-/// Lowest priority of the higher class.
-const MIN_HIGH_PRIORITY: u8 = 5;
 
 /// First version whose quorum queues count no requeue as a delivery.
 const FREE_REQUEUES: (u32, u32) = (4, 3);
@@ -91,13 +88,31 @@ impl Shared {
         }
     }
 
+    /// Waits for a connection, and returns the priorities that its broker tells apart.
+    pub(super) async fn quorum_priorities(&self) -> Result<QuorumPriorities> {
+        self.ensure_open()?;
+        self.wait_for_first_connection().await?;
+        let connection = &self.services.connection;
+        let live = tokio::select! {
+            biased;
+            live = connection.live() => live?,
+            reason = connection.caller_timeout() => return Err(reason),
+        };
+        let is_rabbitmq = live.node_property("product").is_some_and(|product| product.contains(PRODUCT));
+        Ok(match live.node_version().filter(|_| is_rabbitmq) {
+            Some(version) if version < PRIORITY_CLASSES => QuorumPriorities::Ignored,
+            Some(version) if version < STRICT_PRIORITIES => QuorumPriorities::TwoClasses,
+            _ => QuorumPriorities::Strict,
+        })
+    }
+
     pub(super) fn counts_requeues(&self) -> bool {
         self.version().is_some_and(|version| version < FREE_REQUEUES)
     }
 
     /// Returns `true` if a message with the top priority passes those with `priority`, on a broker that counts requeues.
     pub(super) fn copy_passes(&self, priority: u8) -> bool {
-        self.version() >= Some(PRIORITY_CLASSES) && priority < MIN_HIGH_PRIORITY
+        self.version() >= Some(PRIORITY_CLASSES) && priority < QuorumPriorities::MIN_HIGH
     }
 
     fn version(&self) -> Option<(u32, u32)> {

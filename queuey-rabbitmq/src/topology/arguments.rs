@@ -93,7 +93,7 @@ const DEAD_LETTERS_ON_ONE_NODE: &str =
 
 impl QueueSpec {
     fn new(name: &str, durable: bool, kind: QueueKind) -> Result<Self> {
-        Self::of_type(name, durable, if kind == QueueKind::Quorum { "quorum" } else { "classic" })
+        Self::of_type(name, durable, kind.as_str())
     }
 
     fn of_type(name: &str, durable: bool, queue_type: &str) -> Result<Self> {
@@ -436,7 +436,7 @@ mod tests {
     #[test]
     fn the_arguments_are_these_and_no_others() {
         let options = RabbitMqOptions::default();
-        let plain = QueueConfig::new("q");
+        let plain = QueueConfig::new("q").kind(QueueKind::Classic);
         let work = |config: &QueueConfig| format_spec(work_queue_spec(config, &options));
         assert_eq!(work(&plain), "q durable x-max-priority=10 x-queue-type=classic");
         assert_eq!(work(&plain.clone().max_priority(0).durable(false)), "q transient x-queue-type=classic");
@@ -489,7 +489,9 @@ mod tests {
 
     #[test]
     fn a_value_is_written_as_the_broker_does() {
-        let spec = work_queue_spec(&QueueConfig::new("q"), &RabbitMqOptions::default()).expect("a shape");
+        let spec =
+            work_queue_spec(&QueueConfig::new("q").kind(QueueKind::Classic), &RabbitMqOptions::default())
+                .expect("a shape");
         for (argument, value) in [
             ("durable", "true"),
             (ARG_MAX_PRIORITY, "10"),
@@ -507,7 +509,7 @@ mod tests {
             let arguments = job_consumer_arguments(config);
             arguments.inner().get(ARG_CONSUMER_TIMEOUT).cloned()
         };
-        assert_eq!(timeout(&QueueConfig::new("q")), None);
+        assert_eq!(timeout(&QueueConfig::new("q").kind(QueueKind::Classic)), None);
         assert_eq!(timeout(&quorum), Some(AMQPValue::LongLongInt(86_400_000)));
         let short_name = quorum.ack_timeout(Duration::from_secs(60));
         assert_eq!(timeout(&short_name), Some(AMQPValue::LongLongInt(60_000)));

@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn the_search_finds_all_differing_arguments() {
-        let plain = QueueConfig::new("q");
+        let plain = QueueConfig::new("q").kind(QueueKind::Classic);
         let quorum = || plain.clone().kind(QueueKind::Quorum);
         let ttl = Duration::from_secs(5);
         for (existing, declared, found_so_far) in [

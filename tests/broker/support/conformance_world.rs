@@ -13,31 +13,33 @@ use lapin::{
     types::AMQPValue,
 };
 use queuey::{
-    Backend, BoxFuture, QueueConfig, RabbitMqBackend, RabbitMqOptions, Result, cancel::cancel_stream_names,
-    topology,
+    Backend, BoxFuture, Holds, QueueConfig, QueueKind, RabbitMqBackend, RabbitMqOptions, Result,
+    cancel::cancel_stream_names, topology,
 };
 
-use queuey_tests::{DeadBody, Hooked, Hooks, Operator, World, eventually};
+use queuey_tests::{DeadBody, Hooked, Hooks, Operator, World, default_kind, eventually};
 
 /// Delays of all hold queues that the suite may use, in milliseconds. AMQP cannot list queues.
 const HOLDS: [u32; 11] =
     [1_000, 2_000, 3_000, 4_000, 5_000, 6_000, 8_000, 10_000, 20_000, 30_000, topology::MAX_DEFERRAL_MS];
 
 /// Connects to the broker at `url` and returns a test environment for it. `in_place` sets the option
-/// `retry_in_place`.
+/// `retry_in_place`. Classic queues use hold queues.
 pub async fn rabbit_world(url: &str, in_place: bool) -> World {
-    let options = RabbitMqOptions::default().retry_in_place(in_place);
+    let options = RabbitMqOptions::default().holds(Holds::AsQueue).retry_in_place(in_place);
+    let has_levels = default_kind() == QueueKind::Quorum;
     let backend = RabbitMqBackend::with_options(url, options).await.expect("the broker is there");
     let operable = Arc::new(backend.clone());
     let recorded = Arc::new(Hooked(Recorded { backend: Arc::new(backend), queues: Mutex::default() }));
     let connection = Connection::connect(url, ConnectionProperties::default()).await.expect("connected");
-    let operator = Arc::new(RabbitOperator { connection, queues: recorded.clone(), has_levels: in_place });
+    let operator = Arc::new(RabbitOperator { connection, queues: recorded.clone(), has_levels });
     World {
         backend: recorded,
         operable,
         operator,
         slack: Duration::from_secs(20),
         in_place,
+        has_hold_queues: !has_levels,
         broker_version: Some(crate::broker_version(url)),
     }
 }

@@ -208,7 +208,7 @@ pub(crate) async fn export_and_import_preserve_every_byte(world: World) {
     let report = import(&*world.operable, &*file, Import::to_dead()).await;
     assert_eq!((report.imported, report.last_line, report.stopped), (4, 4, None));
     assert_eq!(all().await, before);
-    if world.in_place {
+    if world.is_quorum() {
         // A quorum queue delivers the malformed message first, because a missing priority counts as 4.
         let first_line = file.iter().position(|byte| *byte == b'\n').unwrap() + 1;
         file.rotate_left(first_line);

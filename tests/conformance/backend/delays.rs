@@ -6,7 +6,7 @@ use queuey::MAX_DELAY;
 use tokio::time::Instant;
 
 const SECOND: Duration = Duration::from_secs(1);
-const MAX_QUORUM_DELAY: Duration = Duration::from_secs((1 << 25) - 1);
+const MAX_LEVEL_DELAY: Duration = Duration::from_secs((1 << 25) - 1);
 
 /// Asserts that at least `delay` has passed since `start`, and at most the tolerance more.
 fn assert_on_time(world: &World, start: Instant, delay: Duration) {
@@ -110,8 +110,7 @@ pub(crate) async fn a_deferral_of_zero_waits_and_a_delay_of_zero_does_not(world:
 }
 
 pub(crate) async fn a_delay_past_the_ceiling_is_refused(world: World) {
-    // The maximum is the same on all backends, however they round delays.
-    let max = if world.in_place { MAX_QUORUM_DELAY } else { MAX_DELAY };
+    let max = if world.has_hold_queues { MAX_DELAY } else { MAX_LEVEL_DELAY };
     let config = queue("ceiling");
     declared(&world, &config).await;
     world.backend.publish(&job(&config, "longest"), Some(max)).await.unwrap();

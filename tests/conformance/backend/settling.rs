@@ -108,7 +108,7 @@ pub(crate) async fn requeue_keeps_the_position_and_sets_redelivered(world: World
     let again = next(&mut stream).await;
     assert_eq!((label(&*again), again.redelivered()), ("a".into(), true));
     // Only a quorum queue has a delivery count, and a requeue leaves the count unchanged.
-    assert_eq!(again.delivery_count(), world.in_place.then_some(0));
+    assert_eq!(again.delivery_count(), world.is_quorum().then_some(0));
     assert_eq!(again.envelope().redeliveries, 0);
     settle(again, Settlement::Ack).await;
     assert_eq!(drain(&mut stream, 1).await, ["b"]);
@@ -219,8 +219,8 @@ pub(crate) async fn a_quorum_queue_counts_its_deliveries(world: World) {
 
 pub(crate) async fn expired_jobs_are_dropped_or_kept(world: World) {
     let ttl = Duration::from_secs(1);
-    let dropping = queue("dropping").message_ttl(ttl);
-    let keeping = queue("keeping").message_ttl(ttl).dead_letter_expired(true);
+    let dropping = queue("dropping").message_ttl(ttl).dead_letter_expired(false);
+    let keeping = queue("keeping").message_ttl(ttl);
     world.backend.declare(&[dropping.clone(), keeping.clone()]).await.unwrap();
     for config in [&dropping, &keeping] {
         publish(&world, &job(config, "a")).await;
@@ -228,7 +228,7 @@ pub(crate) async fn expired_jobs_are_dropped_or_kept(world: World) {
     }
     assert!(is_quiet(&mut consumer(&world, &dropping).await).await);
     // A quorum queue always has a dead-letter route.
-    for (config, kept) in [(&keeping, 1), (&dropping, usize::from(world.in_place))] {
+    for (config, kept) in [(&keeping, 1), (&dropping, usize::from(world.is_quorum()))] {
         queuey_tests::eventually("it is kept", || async {
             world.operator.dead(&config.name).await.len() == kept
         })

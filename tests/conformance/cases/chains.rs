@@ -127,6 +127,6 @@ pub(crate) async fn an_invalid_chain_is_refused_as_a_whole(world: World) {
             assert!(error.to_string().starts_with(&format!("the chain is {} bytes too large", size - limit)));
         }
         // RabbitMQ 3 accepts 128 MiB.
-        other => assert!(other.is_ok() && !world.in_place && !world.slack.is_zero(), "{other:?}"),
+        other => assert!(other.is_ok() && !world.is_quorum() && !world.slack.is_zero(), "{other:?}"),
     }
 }

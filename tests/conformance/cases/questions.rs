@@ -70,7 +70,7 @@ pub(crate) async fn the_asker_learns_why_there_is_no_answer(world: World) {
     assert!(why(ask(Ask::Forgets).await).to_string().contains("set no answer"));
     match ask(Ask::IsHuge).await {
         // RabbitMQ 3 accepts 128 MiB.
-        Ok(_) => assert!(!world.in_place && !world.slack.is_zero()),
+        Ok(_) => assert!(!world.is_quorum() && !world.slack.is_zero()),
         refused => assert!(why(refused).to_string().contains("larger than the limit")),
     }
     worker.stop().await;

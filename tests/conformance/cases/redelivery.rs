@@ -138,9 +138,8 @@ pub(crate) async fn a_requeued_job_keeps_its_counters(world: World) {
     producer.enqueue_with(&Task, EnqueueOptions::now().priority(4)).await.unwrap();
     let worker = Running::start(Worker::<Set>::builder(world.backend.clone()).handler(handler)).await;
     worker.until_ended(1).await;
-    // A requeued job loses its priority, like a retry. A producer ignores the option for a quorum queue.
-    let priority = if world.in_place { 0 } else { 4 };
-    assert_eq!(noted(&runs), [(1, 0, 0, priority), (1, 0, 0, 0), (1, 0, 0, 0)]);
+    // A requeued job loses its priority, like a retry.
+    assert_eq!(noted(&runs), [(1, 0, 0, 4), (1, 0, 0, 0), (1, 0, 0, 0)]);
     // The copy may finish before the original is settled.
     until("both hand-backs are counted", || worker.stats().requeued == 2).await;
     worker.stop().await;
@@ -151,8 +150,7 @@ pub(crate) async fn an_impossible_deferral_becomes_a_dead_letter(world: World) {
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, name = "patient")]
     struct Patient;
-    // A quorum queue allows longer delays.
-    let days = if world.in_place { 400 } else { 30 };
+    let days = if world.has_hold_queues { 30 } else { 400 };
     let delay = Duration::from_secs(days * 86_400);
     let handler = FnHandler::<Patient, _>::with(delay, async |delay, _, _| Err(JobError::deferred(delay)));
     producer::<Set>(&world).await.enqueue(&Patient).await.unwrap();

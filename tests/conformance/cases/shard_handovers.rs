@@ -59,7 +59,10 @@ async fn start<J: Job, F: Future<Output = JobResult> + Send + 'static>(
         note(&runs, (key, number, ctx.redeliveries));
         handle((key, number, ctx.redeliveries), ctx)
     });
-    Running::start(Worker::<J::Queue>::builder(world.backend.clone()).handler(handler)).await
+    Running::start(
+        Worker::<J::Queue>::builder(world.backend.clone()).job_timeout(Duration::MAX).handler(handler),
+    )
+    .await
 }
 
 async fn succeed(_: Run, _: JobContext) -> JobResult {

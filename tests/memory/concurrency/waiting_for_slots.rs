@@ -22,7 +22,10 @@ async fn a_delivery_waiting_half_the_ack_timeout_is_requeued() {
         ctx.cancelled().await;
         Ok(())
     });
-    let first = Running::start(Worker::<Set>::builder(backend.clone()).handler(slow).concurrency(1)).await;
+    let first = Running::start(
+        Worker::<Set>::builder(backend.clone()).job_timeout(Duration::MAX).handler(slow).concurrency(1),
+    )
+    .await;
     for _ in 0..3 {
         producer.enqueue(&Task).await.unwrap();
     }
@@ -60,7 +63,7 @@ async fn a_wait_for_isolation_ends_with_the_delivery_that_waited() {
         ctx.cancelled().await;
         Ok(())
     });
-    let builder = || Worker::<Set>::builder(backend.clone());
+    let builder = || Worker::<Set>::builder(backend.clone()).job_timeout(Duration::MAX);
     producer.enqueue(&Task).await.unwrap();
     let mut elsewhere = backend.consume(&Set::Work.config()).await.unwrap();
     drop(elsewhere.next().await.unwrap().unwrap());

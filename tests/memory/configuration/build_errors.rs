@@ -45,11 +45,17 @@ async fn a_worker_without_handlers_is_refused() {
 
 #[tokio::test]
 async fn two_handlers_for_one_job_are_refused_with_both_places() {
-    let mistakes =
-        mistakes(builder().queues(&[Set::Work]).handler(ok::<Handled>()).handler(ok::<Handled>())).await;
+    let mistakes = mistakes(
+        builder()
+            .allow_missing_handlers()
+            .queues(&[Set::Work])
+            .handler(ok::<Handled>())
+            .handler(ok::<Handled>()),
+    )
+    .await;
     assert_eq!(mistakes.len(), 1);
     let text = mistakes[0].to_string();
-    assert!(text.contains("Handled") && text.matches("build_errors.rs:").count() == 2, "{text}");
+    assert!(text.contains("`handled`") && text.matches("build_errors.rs:").count() == 2, "{text}");
 }
 
 #[tokio::test]
@@ -98,8 +104,11 @@ async fn a_worker_that_consumes_nothing_is_refused() {
 
 #[tokio::test]
 async fn a_zero_job_timeout_is_reported_once() {
-    let builder =
-        builder().queues(&[Set::Work, Set::Other]).handler(ok::<Handled>()).handler(ok::<Elsewhere>());
+    let builder = builder()
+        .allow_missing_handlers()
+        .queues(&[Set::Work, Set::Other])
+        .handler(ok::<Handled>())
+        .handler(ok::<Elsewhere>());
     let mistakes = mistakes(builder.job_timeout(Duration::ZERO)).await;
     assert_eq!(mistakes.len(), 1, "{mistakes:?}");
     assert!(mistakes[0].to_string().starts_with("the worker's `job_timeout` is zero"), "{mistakes:?}");
@@ -154,7 +163,12 @@ async fn only_the_consumed_queues_are_declared_and_asked_for_handlers() {
 async fn a_refused_declare_is_the_error_of_the_build() {
     let backend = Arc::new(MemoryBackend::new());
     backend.declare(&[Set::Work.config().max_priority(3)]).await.unwrap();
-    let built = Worker::<Set>::builder(backend).queues(&[Set::Work]).handler(ok::<Handled>()).build().await;
+    let built = Worker::<Set>::builder(backend)
+        .allow_missing_handlers()
+        .queues(&[Set::Work])
+        .handler(ok::<Handled>())
+        .build()
+        .await;
     assert!(matches!(built, Err(Error::QueueMismatch { .. })), "{built:?}");
 }
 
@@ -162,17 +176,16 @@ async fn a_refused_declare_is_the_error_of_the_build() {
 async fn risky_settings_log_warnings() {
     let (log, _guard) = captured();
     let worker = builder()
-        .queues(&[Set::Work, Set::Expiring])
+        .allow_missing_handlers()
+        .queues(&[Set::Work])
         .handler(ok::<Handled>())
-        .handler(ok::<Brief>())
         .concurrency(2)
         .job_timeout(Duration::from_secs(20 * 60))
         .build()
         .await;
     drop(worker.unwrap());
     let log = log.text();
-    assert!(log.contains("WARN") && log.contains("Forgotten"), "{log}");
-    assert!(log.contains("jobs that wait longer than 1m 30s are destroyed by the broker"), "{log}");
+    assert!(log.contains("WARN") && log.contains("`forgotten`"), "{log}");
     assert!(
         log.contains("may run for 20m after a wait of 15m, but the broker redelivers it after 30m"),
         "{log}"

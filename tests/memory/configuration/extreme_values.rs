@@ -82,11 +82,12 @@ async fn at_far_past_and_future() {
             Err(Error::DelayTooLong { .. })
         ));
     }
-    for d in [Duration::MAX, queuey::MAX_DELAY + Duration::from_nanos(1)] {
+    let longest = Duration::from_secs((1 << 25) - 1);
+    for d in [Duration::MAX, longest + Duration::from_nanos(1)] {
         assert!(p.enqueue_after(&Task, d).await.is_err());
         assert!(p.defer(&Task, d).await.is_err());
     }
-    p.enqueue_after(&Task, queuey::MAX_DELAY).await.unwrap();
+    p.enqueue_after(&Task, longest).await.unwrap();
 }
 
 #[tokio::test(start_paused = true)]
@@ -123,7 +124,7 @@ fn a_memory_backend_and_an_inbox_can_be_used_inside_catch_unwind() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_production_worker_runs_with_the_largest_value_of_each_setting() {
+async fn a_worker_runs_with_the_largest_value_of_each_setting() {
     queue_set!(Wide {
         Work: |queue| QueueConfig::new(queue.name).concurrency(usize::MAX).max_deferrals(u32::MAX),
         Ordered: |queue| QueueConfig::new(queue.name).concurrency(usize::MAX).shards(2),

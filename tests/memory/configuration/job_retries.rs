@@ -15,12 +15,7 @@ enum Shop {
     Hooks,
     #[queue(shards = 1, ack_timeout = "2m")]
     Accounts,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
-enum Plain {
-    #[queue(retry(max_attempts = 9))]
-    Hooks,
+    #[queue(retry(max_attempts = 1))]
     Once,
 }
 
@@ -41,10 +36,6 @@ struct Slow;
 struct Brief;
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Plain::Hooks, name = "plain", retry(give_up_after = "24h"))]
-struct OnPlain;
-
-#[derive(Serialize, Deserialize, Job)]
 #[job(queue = Shop::Hooks, name = "hourly", retry(give_up_after = "24h", max = "1h"))]
 struct Hourly;
 
@@ -53,7 +44,7 @@ struct Hourly;
 struct Steady;
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Plain::Once, name = "alone", retry(give_up_after = "1m", backoff = "fixed", delay = "2s"))]
+#[job(queue = Shop::Once, name = "alone", retry(give_up_after = "1m", backoff = "fixed", delay = "2s"))]
 struct OnQueueWithoutRetries;
 
 /// Returns the builder of a worker whose only handler always fails.
@@ -114,7 +105,6 @@ async fn the_suggested_attempts_allow_for_jitter() {
 async fn build_warns_only_of_attempts_that_are_lowered_without_the_key() {
     let backend = Arc::new(MemoryBackend::new());
     assert_eq!(warnings(failing::<Slow>(&backend)).await, 1);
-    assert_eq!(warnings(failing::<OnPlain>(&backend)).await, 1);
     assert_eq!(warnings(failing::<Patient>(&backend)).await, 0);
     assert_eq!(warnings(failing::<Booking>(&backend)).await, 0);
     assert_eq!(warnings(failing::<Brief>(&backend)).await, 0);

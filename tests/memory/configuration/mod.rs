@@ -1,7 +1,7 @@
 //! Defaults, extreme values and the errors of `build`.
 
 mod build_errors;
+mod defaults;
 mod extreme_values;
 mod job_retries;
-mod production_defaults;
 mod queue_overrides;

@@ -22,8 +22,9 @@ fn only_a_request_writes_the_file() {
     "main": {
       "arguments": {
         "durable": "true",
-        "x-max-priority": "10",
-        "x-queue-type": "classic"
+        "x-dead-letter-routing-key": "main.dead",
+        "x-delivery-limit": "40",
+        "x-queue-type": "quorum"
       }
     }
   },

@@ -8,7 +8,7 @@ use super::{File, assert_fails};
 macro_rules! shop {
     ($name:ident, total: $total:meta, is_gift: $is_gift:meta) => {
         release!($name {
-            set { #[queue(drains = "former")] Main, #[queue(kind = "quorum", shards = 2)] Ledger }
+            set { #[queue(kind = "classic", drains = "former")] Main, #[queue(shards = 2)] Ledger }
             job(name = "work", alias = "task")
             [Work {
                 to: To::Team(Team::Sales),

@@ -19,13 +19,13 @@ changes! {
         { [Work(1)] pub struct Work(u8); }
         => { set { #[queue(name = "new")] Main, #[queue(name = "main")] Old } [] pub struct Work(u8); }
 
-    the_kind_changes: fails "queue `main`" "x-queue-type"
+    the_kind_changes: fails "queue `main`" "keep it with `kind = \"quorum\"`"
         { [Work(1)] pub struct Work(u8); }
-        => { set { #[queue(kind = "quorum")] Main } [] pub struct Work(u8); }
+        => { set { #[queue(kind = "classic")] Main } [] pub struct Work(u8); }
 
     the_priorities_change: fails "queue `main`" "x-max-priority"
-        { [Work(1)] pub struct Work(u8); }
-        => { set { #[queue(max_priority = 3)] Main } [] pub struct Work(u8); }
+        { set { #[queue(kind = "classic")] Main } [Work(1)] pub struct Work(u8); }
+        => { set { #[queue(kind = "classic", max_priority = 3)] Main } [] pub struct Work(u8); }
 
     prefetch_and_retries_change: passes
         { [Work(1)] pub struct Work(u8); }

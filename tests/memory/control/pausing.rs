@@ -42,7 +42,10 @@ async fn scene() -> Scene {
     })
     .concurrency(1);
     let another = FnHandler::<Another, _>::new(async |_, _| Ok(()));
-    let worker = Running::start(Worker::<Set>::builder(backend.clone()).handler(task).handler(another)).await;
+    let worker = Running::start(
+        Worker::<Set>::builder(backend.clone()).job_timeout(Duration::MAX).handler(task).handler(another),
+    )
+    .await;
     Scene { backend, producer, gate, runs, worker }
 }
 

@@ -44,7 +44,7 @@ fn worker(backend: &Arc<MemoryBackend>) -> WorkerBuilder<Farm> {
     let step = FnHandler::<Step, _>::answering(async |_, ctx: JobContext| {
         Ok(ctx.metadata.get("tenant").cloned().unwrap_or_default())
     });
-    Worker::<Farm>::builder(backend.clone()).handler(step)
+    Worker::<Farm>::builder(backend.clone()).allow_missing_handlers().handler(step)
 }
 
 fn ids(jobs: &[Envelope]) -> Vec<Uuid> {

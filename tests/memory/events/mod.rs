@@ -49,7 +49,9 @@ impl Scene {
     }
 
     fn builder(&self) -> WorkerBuilder<Shop> {
-        Worker::<Shop>::builder(self.backend.clone()).handler(self.handler::<Welcome>())
+        Worker::<Shop>::builder(self.backend.clone())
+            .allow_missing_handlers()
+            .handler(self.handler::<Welcome>())
     }
 
     /// Builds a worker, publishes the messages, and runs the worker until nothing is left.

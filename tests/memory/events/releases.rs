@@ -51,7 +51,7 @@ struct NewKeyed {
 subscriber!(NewKeyed, "account", Shop::Accounts, ["account.*"], id);
 
 fn release<J: Job<Queue = Shop> + Debug>(scene: &Scene) -> WorkerBuilder<Shop> {
-    Worker::<Shop>::builder(scene.backend.clone()).handler(scene.handler::<J>())
+    Worker::<Shop>::builder(scene.backend.clone()).allow_missing_handlers().handler(scene.handler::<J>())
 }
 
 #[tokio::test(start_paused = true)]

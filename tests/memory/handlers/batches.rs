@@ -84,7 +84,7 @@ async fn a_layer_can_skip_and_delay_single_jobs_of_a_batch() {
         let _permit = PERMIT.acquire().await?;
         next.run(ctx).await
     });
-    let stats = drain(&backend, builder.build().await.unwrap()).await.unwrap();
+    let stats = drain(&backend, builder.allow_missing_handlers().build().await.unwrap()).await.unwrap();
     assert_eq!((stats.succeeded, stats.discarded, noted(&calls)), (2, 2, vec![vec![0], vec![2]]));
 }
 
@@ -107,7 +107,7 @@ async fn a_panic_a_timeout_and_a_late_requeue_fail_the_attempts() {
                 .await
                 .inspect_err(|error| SEEN.lock().unwrap().push((error.is_panic(), error.is_timeout())))
         });
-    let stats = drain(&backend, builder.build().await.unwrap()).await.unwrap();
+    let stats = drain(&backend, builder.allow_missing_handlers().build().await.unwrap()).await.unwrap();
     assert_eq!((stats.succeeded, stats.dead_total()), (1, 5));
     assert_eq!(*SEEN.lock().unwrap(), [true, true, false, false, false].map(|panic| (panic, !panic)));
 }

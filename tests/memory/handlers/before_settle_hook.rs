@@ -54,7 +54,7 @@ fn builder(backend: &Arc<MemoryBackend>) -> WorkerBuilder<Set, MemoryBackend> {
         "defer" if ctx.deferrals == 0 => Err(JobError::deferred(Duration::from_secs(1))),
         _ => Ok(()),
     };
-    Worker::builder(backend.clone()).handler(FnHandler::new(play))
+    Worker::builder(backend.clone()).allow_missing_handlers().handler(FnHandler::new(play))
 }
 
 fn tracker_check(worker: &Running) -> Option<(CheckState, String)> {

@@ -98,7 +98,7 @@ impl Layer for Named {
 async fn a_layer_is_a_tracker_by_its_declaration_or_by_its_name() {
     let builder = || {
         let handler = FnHandler::<Export, _>::new(async |_, _| Ok(()));
-        Worker::<Set, _>::builder(Arc::new(MemoryBackend::new())).handler(handler)
+        Worker::<Set, _>::builder(Arc::new(MemoryBackend::new())).allow_missing_handlers().handler(handler)
     };
     drop(builder().layer(Declared).build().await.unwrap());
     drop(builder().layer(Named("other::Tracker")).build().await.unwrap());
@@ -134,7 +134,7 @@ impl Layer for Keys {
 async fn a_layer_releases_unique_keys_by_its_declaration_or_else_by_its_name() {
     let builder = || {
         let handler = FnHandler::<Reindex, _>::new(async |_, _| Ok(()));
-        Worker::<Set, _>::builder(Arc::new(MemoryBackend::new())).handler(handler)
+        Worker::<Set, _>::builder(Arc::new(MemoryBackend::new())).allow_missing_handlers().handler(handler)
     };
     drop(builder().layer(Keys { name: None, releases: true }).build().await.unwrap());
     drop(builder().layer(Named("other::Once")).build().await.unwrap());
@@ -149,8 +149,8 @@ async fn a_layer_releases_unique_keys_by_its_declaration_or_else_by_its_name() {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 enum Kinds {
+    #[queue(kind = "classic")]
     Classic,
-    #[queue(kind = "quorum")]
     Quorum,
 }
 
@@ -163,7 +163,7 @@ struct OnClassic;
 struct OnQuorum;
 
 #[tokio::test(start_paused = true)]
-async fn a_postponed_job_enters_no_delay_queue_that_could_lose_it() {
+async fn a_postponed_job_waits_on_the_broker_and_uses_no_attempt() {
     fn postpone<J: Job>() -> impl JobHandler<Job = J> {
         FnHandler::<J, _>::new(async |_, _| Err(postponed(Duration::from_secs(8), "its key is locked")))
     }
@@ -174,10 +174,9 @@ async fn a_postponed_job_enters_no_delay_queue_that_could_lose_it() {
     backend.publish(&Envelope::new(&OnClassic).unwrap(), None).await.unwrap();
     backend.publish(&Envelope::new(&OnQuorum).unwrap(), None).await.unwrap();
     tokio::time::sleep(Duration::from_secs(1)).await;
-    assert_eq!([Kinds::Classic, Kinds::Quorum].map(|queue| backend.deferred(queue).len()), [0, 1]);
-    assert!((2..20).contains(&worker.stats().requeued), "{:?}", worker.stats());
+    assert_eq!([Kinds::Classic, Kinds::Quorum].map(|queue| backend.deferred(queue).len()), [1, 1]);
     worker.stop().await;
-    assert_eq!(backend.pending(Kinds::Classic)[0].attempt, 1);
+    assert_eq!(backend.deferred(Kinds::Classic)[0].attempt, 1);
 }
 
 /// A layer whose pool stays exhausted, which it notices after this time.

@@ -183,7 +183,9 @@ async fn a_missing_handler_message_suggests_discover_handlers() {
     let backend = MemoryBackend::new();
     let receive = || FnHandler::<confused::Receive, _>::new(async |_, _| Ok(()));
     let log = crate::macros::log_capture::Log::listen();
-    drop(builder::<confused::Set>(&backend).handler(receive()).build().await.unwrap());
+    drop(
+        builder::<confused::Set>(&backend).handler(receive()).allow_missing_handlers().build().await.unwrap(),
+    );
     let said = [
         "`confused.send`",
         "call `.discover_handlers()`",
@@ -327,6 +329,7 @@ mod limited {
 
     #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
     pub(super) enum Set {
+        #[queue(retry(max_attempts = 1))]
         Work,
     }
 
@@ -388,13 +391,13 @@ mod empty {
 async fn discovering_no_handlers_logs_a_warning_with_the_fix() {
     let backend = MemoryBackend::new();
     let log = crate::macros::log_capture::Log::listen();
-    drop(builder::<empty::Set>(&backend).discover_handlers().build().await.unwrap());
+    drop(builder::<empty::Set>(&backend).discover_handlers().allow_missing_handlers().build().await.unwrap());
     assert_says(
         &log.text(),
         &["WARN", "no function with `#[handler]`", "`use my_jobs as _;`", "`empty.work`"],
     );
 
-    let strict = builder::<empty::Set>(&backend).discover_handlers().require_all_handlers();
+    let strict = builder::<empty::Set>(&backend).discover_handlers();
     assert_says(&mistakes(strict).await[0].to_string(), &["`empty.work`", "has no handler"]);
     let neither = builder::<empty::Set>(&backend).build().await.expect_err("it was built");
     assert!(matches!(neither, Error::NoHandler), "{neither}");

@@ -39,7 +39,7 @@ async fn a_handler_for_a_key_without_shards_is_refused() {
     #[job(queue = Set::Work, name = "plain")]
     struct Plain;
     let backend = Arc::new(MemoryBackend::new());
-    let builder = || Worker::<Set>::builder(backend.clone());
+    let builder = || Worker::<Set>::builder(backend.clone()).allow_missing_handlers();
     let refused = builder().handler(FnHandler::<Book, _>::new(async |_, _| Ok(()))).build().await;
     assert!(refused.unwrap_err().to_string().contains("has a `key`"));
     // The other jobs of the set are unaffected.

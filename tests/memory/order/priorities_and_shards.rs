@@ -26,8 +26,10 @@ async fn the_higher_priority_starts_first_among_those_that_wait_in_the_worker() 
     for number in 0..16 {
         producer.enqueue(&Task { number }).await.unwrap();
     }
-    let worker =
-        Running::start(Worker::<Set>::builder(backend.clone()).concurrency(1).handler(handler)).await;
+    let worker = Running::start(
+        Worker::<Set>::builder(backend.clone()).concurrency(1).job_timeout(Duration::MAX).handler(handler),
+    )
+    .await;
     until("all wait in the worker", || backend.unsettled(Set::Work.name()) == 16).await;
     for (number, priority) in [(16, 3), (17, 10), (18, 10)] {
         let options = EnqueueOptions::now().priority(priority);
@@ -176,7 +178,8 @@ async fn a_hanging_job_runs_again_after_a_day_without_an_ack_timeout() {
         }
         Ok(())
     });
-    let worker = Running::start(Worker::<Set>::builder(backend).handler(handler)).await;
+    let worker =
+        Running::start(Worker::<Set>::builder(backend).job_timeout(Duration::MAX).handler(handler)).await;
     for (hours, starts) in [(23, 1), (2, 2)] {
         tokio::time::sleep(Duration::from_secs(hours * 3_600)).await;
         assert_eq!(worker.stats().started, starts);

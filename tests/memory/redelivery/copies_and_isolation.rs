@@ -337,6 +337,7 @@ async fn a_job_that_only_waited_is_not_dead_lettered_unrun() {
     let c = causes.clone();
     let worker = Running::start(
         Worker::<Set>::builder(Arc::new(backend.clone()))
+            .job_timeout(Duration::MAX)
             .concurrency(1)
             .on_dead_letter(FnDeadLetterHook::new(move |d: DeadLetter| {
                 note(&c, d.reason);
@@ -344,7 +345,7 @@ async fn a_job_that_only_waited_is_not_dead_lettered_unrun() {
             }))
             .handler(FnHandler::<Task, _>::new(async |job: Task, _| {
                 if job.n == 0 {
-                    tokio::time::sleep(Duration::from_secs(8 * 3600)).await; // no timeout, no warning
+                    tokio::time::sleep(Duration::from_secs(8 * 3600)).await;
                 }
                 Ok(())
             })),

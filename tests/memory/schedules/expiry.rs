@@ -25,7 +25,7 @@ fn worker(backend: &Arc<MemoryBackend>) -> WorkerBuilder<Set> {
         tokio::time::sleep(MINUTE / 6).await;
         if job.fails && ctx.attempt == 1 { Err(JobError::retryable_msg("busy")) } else { Ok(()) }
     });
-    Worker::<Set>::builder(backend.clone()).handler(poll)
+    Worker::<Set>::builder(backend.clone()).allow_missing_handlers().handler(poll)
 }
 
 #[tokio::test(start_paused = true)]

@@ -20,6 +20,7 @@ async fn no_job_starts_after_a_shutdown() {
         let slot: Arc<std::sync::OnceLock<WorkerHandle>> = Arc::default();
         let begun: Log<bool> = Log::default();
         let worker = Worker::<Set>::builder(Arc::new(backend.clone()))
+            .allow_missing_handlers()
             .concurrency(1)
             .handler(FnHandler::<Task, _>::with(
                 (slot.clone(), begun.clone()),
@@ -53,6 +54,7 @@ async fn shutdown_from_the_hook_does_not_hang() {
     let slot: Arc<std::sync::OnceLock<WorkerHandle>> = Arc::default();
     let s = slot.clone();
     let worker = Worker::<Set>::builder(Arc::new(backend.clone()))
+        .allow_missing_handlers()
         .handler(FnHandler::<Task, _>::new(async |_, _| Err(JobError::fatal_msg("x"))))
         .on_dead_letter(FnDeadLetterHook::new(move |_: DeadLetter| {
             s.get().unwrap().shutdown();
@@ -90,6 +92,7 @@ async fn failing_jobs_use_up_their_attempts_if_each_worker_ends_before_its_first
     for _ in 0..4 {
         let slot = Arc::new(std::sync::OnceLock::new());
         let builder = Worker::<Set>::builder(backend.clone())
+            .allow_missing_handlers()
             .prefetch(1)
             .handler(FnHandler::<Task, _>::new(async |_, _| Err(JobError::retryable_msg("down"))))
             .layer(OneJob(slot.clone()));

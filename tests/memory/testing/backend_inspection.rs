@@ -94,6 +94,7 @@ async fn a_dead_letter_reports_its_attempts() -> anyhow::Result<()> {
     let dead = Log::<DeadLetter>::default();
     let hook = dead.clone();
     let worker = Worker::<Shop>::builder(backend.clone())
+        .allow_missing_handlers()
         .handler(FnHandler::<Call, _>::new(async |_, _| Err(JobError::retryable_msg("engaged"))))
         .layer(async |ctx: JobContext, next: Next| {
             let result = next.run(ctx).await;

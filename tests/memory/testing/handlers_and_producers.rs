@@ -114,6 +114,7 @@ async fn drain_runs_a_worker_until_its_queues_are_idle() -> queuey::Result<()> {
     assert_enqueued!(backend, SendEmail, |job: &SendEmail| job.to == "ada",);
 
     let worker = Worker::<AppQueues>::builder(backend.clone())
+        .allow_missing_handlers()
         .handler(FnHandler::<SendEmail, _>::new(send))
         .build()
         .await?;
@@ -160,7 +161,11 @@ async fn drain_waits_for_the_maximum_delay() -> queuey::Result<()> {
         producer.enqueue_after(&mail("ada"), delay).await?;
     }
     let handler = FnHandler::<SendEmail, _>::new(send);
-    let worker = Worker::<AppQueues>::builder(backend.clone()).handler(handler).build().await?;
+    let worker = Worker::<AppQueues>::builder(backend.clone())
+        .allow_missing_handlers()
+        .handler(handler)
+        .build()
+        .await?;
     let start = tokio::time::Instant::now();
     assert_eq!(drain(&backend, worker).await?.succeeded, 2);
     let late = start.elapsed() - queuey::MAX_DELAY;
@@ -178,7 +183,12 @@ async fn a_drain_of_a_job_that_defers_itself_for_ever_fails() {
     producer.enqueue(&mail("ada")).await.unwrap();
     let handler =
         FnHandler::<SendEmail, _>::new(async |_, _| Err(JobError::deferred(Duration::from_secs(1))));
-    let worker = Worker::<AppQueues>::builder(backend.clone()).handler(handler).build().await.unwrap();
+    let worker = Worker::<AppQueues>::builder(backend.clone())
+        .allow_missing_handlers()
+        .handler(handler)
+        .build()
+        .await
+        .unwrap();
     drain(&backend, worker).await.unwrap();
 }
 

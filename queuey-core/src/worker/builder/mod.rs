@@ -27,6 +27,7 @@ mod rates;
 mod prepare;
 mod sources;
 mod prefetches;
+mod priorities;
 mod options;
 
 impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {

@@ -34,6 +34,7 @@ use crate::{
             layers::check_layers,
             prefetches::{apply_overrides, resolve_auto, resolve_slots},
             prepare::prepare_broker,
+            priorities::check_priorities,
             sources::{collect_sources, prepare_sources},
             warnings::{
                 warn_of_low_limits, warn_of_lowered_attempts, warn_of_risky_settings, warn_of_timeouts,
@@ -128,7 +129,6 @@ pub(super) struct WorkerOptions {
     pub(super) control: bool,
     pub(super) cancel_log_wait: Option<Duration>,
     pub(super) pause_by_markers: bool,
-    /// `None` if the defaults of each queue decide.
     pub(super) allows_missing_handlers: bool,
 }
 
@@ -165,6 +165,8 @@ impl WorkerOptions {
             // Logged only after validation, because a build error may be the reason for a missing handler.
             warn_of_missing_handlers(&unhandled, &queues);
 
+            // Before the declares, so that a new queue can still become a classic one.
+            check_priorities(&*backend, set.id, &queues, &registry).await?;
             let mut consumption = self.plan_consumption(queues, registry, &set.names)?;
             consumption.prepare(&*backend, &schedules).await?;
             let control = prepare_control(&*backend, log, self.pause_by_markers).await;

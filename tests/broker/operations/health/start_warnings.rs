@@ -40,7 +40,7 @@ async fn a_worker_with_a_daily_quota_is_built_during_an_alarm() {
 }
 
 #[tokio::test]
-async fn a_start_on_another_product_warns_once_without_the_production_defaults() {
+async fn a_start_on_another_product_warns_once() {
     let node = Node::options().start().await;
     let set = |properties| format!("application:set_env(rabbit, server_properties, {properties}).");
     node.ctl(&["eval", &set(r#"[{product, "OtherMQ"}]"#)]).await;

@@ -1,9 +1,9 @@
 //! Crashes of workers and of the broker.
 
 mod broker_restarts;
+mod defaults;
 mod documented_losses;
 mod killed_processes;
-mod production_defaults;
 mod starts;
 
 mod each_version {

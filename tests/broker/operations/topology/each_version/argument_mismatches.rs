@@ -141,12 +141,66 @@ async fn all_mismatched_arguments_are_reported_together() {
     ] {
         assert!(text.contains(difference), "{text}");
     }
-    // If the queue type differs, all arguments do, so only the type is reported.
-    let quorum = config.clone().kind(QueueKind::Quorum);
-    let error = backend.declare(&[quorum]).await.expect_err("declared");
-    assert_eq!(Mismatch::of(&error), Mismatch::new(&config.name, "x-queue-type", "classic", "quorum"));
     assert_eq!(events.lost(), 0);
     clear(&backend, &admin, &[&config.name], &[]).await;
+}
+
+mod kinds {
+    use queuey::TopologyMode::{Assume, Declare, Verify};
+
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn a_start_names_each_work_queue_of_another_kind_in_every_mode() {
+        let url = shared_broker();
+        let (admin, (operator, _)) = (Admin::new(&url), connect(&url, RabbitMqOptions::default()).await);
+        let [first, second, quorum, renamed] =
+            ["first", "second", "quorum", "renamed"].map(|it| unique("kinds", it));
+        // The dead-letter queue and the drained queue of `renamed` are classic.
+        admin.declare(&dead(&renamed), FieldTable::default()).await.unwrap();
+        let successor = QueueConfig::new(&renamed).drains(&first);
+        let existing = [
+            simple_queue(&first),
+            simple_queue(&second).max_priority(0),
+            QueueConfig::new(&quorum),
+            successor.clone(),
+        ];
+        operator.declare(&existing).await.unwrap();
+        for mode in [Declare, Verify, Assume] {
+            let (backend, events) = connect(&url, RabbitMqOptions::default().topology(mode)).await;
+            let wrong = [
+                QueueConfig::new(&first),
+                QueueConfig::new(&renamed),
+                QueueConfig::new(&second),
+                simple_queue(&quorum),
+            ];
+            let error = backend.declare(&wrong).await.expect_err("declared");
+            let Error::KindMismatch { queues } = &error else { panic!("{mode:?}: {error}") };
+            let found = [(&first, "classic"), (&second, "classic"), (&quorum, "quorum")];
+            assert_eq!(*queues, found.map(|(name, kind)| (name.clone(), kind.to_owned())), "{mode:?}");
+            backend.declare(std::slice::from_ref(&successor)).await.unwrap();
+            backend.declare(&existing).await.unwrap();
+            assert_eq!(events.lost(), 0);
+            backend.close().await.unwrap();
+        }
+        clear(&operator, &admin, &[&first, &second, &quorum, &renamed], &[]).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_classic_queue_with_a_ttl_keeps_expired_jobs_unless_it_exists_without_a_route() {
+    let url = shared_broker();
+    let (admin, (backend, _)) = (Admin::new(&url), connect(&url, RabbitMqOptions::default()).await);
+    let [new, old] =
+        ["new", "old"].map(|name| simple_queue(unique("expiring", name)).message_ttl(SECOND / 10));
+    let arguments = [("x-max-priority", AMQPValue::LongInt(10)), ("x-message-ttl", AMQPValue::LongInt(100))];
+    admin.declare(&old.name, table(&arguments)).await.unwrap();
+    let insisting = backend.declare(&[old.clone().dead_letter_expired(true)]).await;
+    assert!(matches!(insisting, Err(Error::QueueMismatch { .. })), "{insisting:?}");
+    backend.declare(&[new.clone(), old.clone()]).await.unwrap();
+    backend.publish(&job(&new, "late"), None).await.unwrap();
+    eventually("it is kept", || async { admin.ready(&dead(&new.name)).await == 1 }).await;
+    clear(&backend, &admin, &[&new.name, &old.name], &[]).await;
 }
 
 mod at_a_reconnect {

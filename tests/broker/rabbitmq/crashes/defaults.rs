@@ -1,4 +1,4 @@
-//! Tests of queues with `defaults = "production"` and no other setting.
+//! Tests of queues without any setting.
 
 use std::time::{Duration, Instant};
 
@@ -87,6 +87,102 @@ async fn twenty_kills_of_the_broker_lose_no_job_and_start_none_early() {
     println!("open jobs at each kill: {open_at_kills:?}; {:?} in all, {drained:?} to drain", start.elapsed());
     assert_eq!(ledger.len(), KILLS * JOBS_PER_KILL);
     node.remove();
+}
+
+/// Ends the broker while 5,000 confirmed jobs become due, and checks that all of them run.
+async fn end_the_broker_while_jobs_become_due(end: impl AsyncFn(&Node)) {
+    let node = Node::start().await;
+    let ledger = Arc::new(Ledger::default());
+    let producer = Producer::<Shop>::new(queuey::connect(node.url()).await.unwrap()).await.unwrap();
+    // All jobs become due within a second, in the last level.
+    let due = std::time::SystemTime::now() + 20 * SECOND;
+    let enqueue =
+        async |_| ledger.enqueued(producer.enqueue_with(&Order, EnqueueOptions::at(due)).await.unwrap());
+    stream::iter(0..5_000).for_each_concurrent(200, enqueue).await;
+    let admin = Admin::new(node.url());
+    while admin.ready(Shop::Orders.name()).await == 0 {
+        sleep(SECOND / 100).await;
+    }
+    end(&node).await;
+    node.restart().await;
+    let handler = FnHandler::<Order, _>::with(ledger.clone(), async |ledger, _, ctx: JobContext| {
+        ledger.began(&ctx);
+        ledger.finished(ctx.job_id);
+        Ok(())
+    });
+    let worker = Worker::<Shop>::builder(queuey::connect(node.url()).await.unwrap()).handler(handler);
+    let (worker, start) = (Running::start(worker).await, Instant::now());
+    while ledger.open() > 0 && start.elapsed() < DRAIN_TIMEOUT {
+        sleep(SECOND / 10).await;
+    }
+    worker.stop().await;
+    println!("{} jobs ran twice, and the last ran after {:?}", ledger.assert_balanced(&[]), start.elapsed());
+    node.remove();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "long: scripts/test --all"]
+async fn jobs_that_become_due_during_a_kill_or_a_stop_of_the_broker_all_run() {
+    let terminate = r#"spawn(fun() -> os:cmd("kill -TERM " ++ os:getpid()) end)."#;
+    for _ in 0..3 {
+        end_the_broker_while_jobs_become_due(async |node| node.kill9().await).await;
+        end_the_broker_while_jobs_become_due(async |node| {
+            node.ctl(&["eval", terminate]).await;
+            node.stop().await;
+        })
+        .await;
+    }
+}
+
+mod each_version {
+    use queuey::{BuildError, Error};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_worker_is_built_only_if_the_broker_tells_the_declared_priorities_apart() {
+        queue_set!(Set {
+            Plain: |queue| QueueConfig::new(queue.name),
+            Two: |queue| QueueConfig::new(queue.name).max_priority(9),
+            Three: |queue| QueueConfig::new(queue.name),
+            Low: |queue| QueueConfig::new(queue.name).max_priority(3),
+            Classic,
+        });
+        #[derive(Serialize, Deserialize, Job)]
+        #[job(queue = [Set::Plain, Set::Two, Set::Three, Set::Low, Set::Classic], name = "usual")]
+        struct Usual;
+        #[derive(Serialize, Deserialize, Job)]
+        #[job(queue = [Set::Two, Set::Three, Set::Classic], name = "urgent", priority = 5)]
+        struct Urgent;
+        #[derive(Serialize, Deserialize, Job)]
+        #[job(queue = [Set::Three, Set::Classic], name = "first", priority = 9)]
+        struct First;
+        let url = shared_broker();
+        let (admin, backend) = (Admin::new(&url), queuey::connect(&url).await.unwrap());
+        let builder = Worker::<Set>::builder(backend.clone()).allow_missing_handlers();
+        let refused = match builder.handler(FnHandler::<Usual, _>::new(async |_, _| Ok(()))).build().await {
+            Ok(_) => Vec::new(),
+            Err(Error::Build(errors)) => errors,
+            Err(other) => panic!("{other}"),
+        };
+        let alike = |error: &BuildError| match error {
+            BuildError::Priorities { queue, priorities, .. } => (Set::from_name(queue).unwrap(), *priorities),
+            other => panic!("{other}"),
+        };
+        let expected = match broker_version(&url) {
+            (3, _) => vec![(Set::Two, (0, 5)), (Set::Three, (0, 5)), (Set::Low, (0, 3))],
+            (4, ..3) => vec![(Set::Three, (5, 9)), (Set::Low, (0, 3))],
+            _ => vec![],
+        };
+        assert_eq!(Vec::from_iter(refused.iter().map(alike)), expected);
+        // A refused start creates no queue, so that it can still become a classic one.
+        assert_eq!(admin.exists(Set::Three.name()).await, refused.is_empty());
+        backend.close().await.unwrap();
+        for queue in Set::all() {
+            admin.delete_all(queue.name(), &[]).await;
+            admin.delete_levels(queue.name(), 0).await;
+        }
+    }
 }
 
 #[tokio::test]

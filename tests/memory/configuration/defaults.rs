@@ -1,4 +1,4 @@
-//! The production defaults.
+//! The defaults of a queue set.
 
 use std::time::Duration;
 
@@ -40,6 +40,38 @@ fn a_key_on_a_queue_wins_over_the_defaults() {
     let reports = Shop::Reports.config();
     assert_eq!((reports.retry.max_attempts, reports.prefetch, reports.auto_prefetch), (1, 2, false));
     assert_eq!((reports.kind, reports.retry_keeps_priority), (QueueKind::Quorum, true));
+}
+
+#[test]
+fn the_key_defaults_changes_nothing() {
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+    #[queues(prefix = "shop", defaults = "production")]
+    enum Spelled {
+        Mails,
+    }
+    assert_eq!(Spelled::Mails.config(), Shop::Mails.config());
+}
+
+#[tokio::test]
+async fn a_start_names_all_queues_of_another_kind_and_then_the_ways_out() {
+    let backend = Arc::new(MemoryBackend::new());
+    let classic = |name| QueueConfig::new(name).kind(QueueKind::Classic);
+    backend.declare(&[classic("shop.mails"), classic("shop.reports")]).await.unwrap();
+    let error = Producer::<Shop>::new(backend.clone()).await.unwrap_err();
+    assert!(matches!(error, Error::KindMismatch { .. }), "{error}");
+    let text = error.to_string();
+    let parts = [
+        "queues `shop.mails`, `shop.reports` exist as classic queues",
+        r#"`kind = "classic"`"#,
+        r#"`#[queue(name = "mails.v2", drains = "mails")]`"#,
+        "40 attempts",
+        "10 minutes",
+    ];
+    assert!(parts.map(|part| text.find(part).expect(&text)).is_sorted(), "{text}");
+    assert_eq!(backend.queue_names(), ["shop.mails", "shop.reports"]);
+    backend.declare(&[QueueConfig::new("shop.mails.v2").drains("shop.mails")]).await.unwrap();
+    let error = backend.declare(&[classic("shop.mails.v2")]).await.unwrap_err().to_string();
+    assert!(error.contains("exists as a quorum queue") && error.contains("leave out its `kind`"), "{error}");
 }
 
 #[tokio::test]
@@ -117,10 +149,9 @@ async fn a_classic_queue_delays_a_job_for_388_days() {
 #[test]
 fn a_retry_in_a_file_needs_its_attempts() {
     let read = |keys: &str| serde_json::from_str::<QueueConfig>(&format!(r#"{{"name":"q",{keys}}}"#));
-    let error = read(r#""retry":{"base":"2s"},"defaults":"production""#).unwrap_err().to_string();
+    let error = read(r#""retry":{"base":"2s"}"#).unwrap_err().to_string();
     assert!(error.starts_with("queue `q`: `retry` replaces") && error.contains("`max_attempts`"), "{error}");
     assert_eq!(read(r#""defaults":"production","retry":{"max_attempts":5}"#).unwrap().retry.max_attempts, 5);
-    assert_eq!(read(r#""retry":{"base":"2s"}"#).unwrap().retry.max_attempts, 3);
 }
 
 #[tokio::test]
