@@ -44,8 +44,8 @@ jobs:
     container:
       # The snapshots of compile errors belong to this version of Rust.
       image: rust:1.95-trixie
-      # The scripts run RabbitMQ in a chroot with its own mounts.
-      options: --privileged --init
+      # The scripts run RabbitMQ in a chroot with its own mounts, and keep the data of the servers in /dev/shm.
+      options: --privileged --init --shm-size 8g
     steps:
       - uses: actions/checkout@v5
         with:

@@ -8,6 +8,8 @@ extern crate self as queuey_broker_tests;
 mod shared {
     #[path = "support/requirements.rs"]
     pub(crate) mod requirements;
+    #[path = "broker/support/data_folder.rs"]
+    pub(crate) mod data_folder;
     #[path = "broker/support/database_server.rs"]
     pub(crate) mod database_server;
     #[path = "broker/database/fixtures/raw_sql.rs"]
@@ -15,7 +17,9 @@ mod shared {
     #[path = "broker/database/fixtures/test_database.rs"]
     pub(crate) mod test_database;
 }
-use shared::{database_server::DatabaseServer, raw_sql, requirements::require, test_database};
+use shared::{
+    data_folder::data_folder, database_server::DatabaseServer, raw_sql, requirements::require, test_database,
+};
 
 #[path = "../libraries/open.rs"]
 mod open;

@@ -6,7 +6,7 @@ use std::{
     sync::Mutex,
 };
 
-use crate::require;
+use crate::{data_folder, require};
 
 const SCRIPT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../scripts/database-server");
 
@@ -36,6 +36,7 @@ impl DatabaseServer {
     }
 
     fn spawn(command: &mut Command) -> Self {
+        command.env("TMPDIR", data_folder());
         let script = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn();
         let mut script = script.expect("the script runs");
         DatabaseServer { url: read_line(&mut script), script: Mutex::new(script) }

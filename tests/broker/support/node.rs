@@ -16,7 +16,7 @@ use tokio::{
 };
 use uuid::Uuid;
 
-use crate::{port::PortReservation, require};
+use crate::{data_folder, port::PortReservation, require};
 
 /// Returns the release of the nodes that tests start, as `scripts/broker-node` names it: `QUEUEY_BROKER_VERSION`,
 /// otherwise `4.3` or `4.2` if that is installed, otherwise `host`, the system's installation.
@@ -502,7 +502,7 @@ pub(crate) fn start_shared_node() -> String {
 /// Returns a unique node name and a path for the node's directory.
 pub(crate) fn new_place() -> (String, PathBuf) {
     let name = format!("test-{}", Uuid::now_v7().simple());
-    let folder = env::temp_dir().join(format!("queuey-{name}"));
+    let folder = data_folder().join(format!("queuey-{name}"));
     (name, folder)
 }
 

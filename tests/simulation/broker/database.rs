@@ -1,13 +1,13 @@
 //! A database of its own for a scenario: on a server that scenarios share, or in a file of SQLite.
 
 use std::{
-    env, fs,
+    fs,
     path::PathBuf,
     sync::{Arc, OnceLock},
 };
 
 use queuey::Backend;
-use queuey_broker_tests::DatabaseServer;
+use queuey_broker_tests::{DatabaseServer, data_folder};
 use queuey_sqlx::Once;
 use sqlx::{Pool, pool::PoolOptions};
 use tokio::sync::Notify;
@@ -66,7 +66,7 @@ impl<DB: Db> Created<DB> {
     async fn new(plan: OutboxPlan, seed: u64) -> Self {
         static SERVERS: [OnceLock<DatabaseServer>; 2] = [const { OnceLock::new() }; 2];
         let name = format!("queuey_{}", &Uuid::now_v7().simple().to_string()[20..]);
-        let folder = env::temp_dir().join(&name);
+        let folder = data_folder().join(&name);
         fs::create_dir(&folder).unwrap();
         let url = if plan.database == "sqlite" {
             let url = format!("sqlite://{}/data?mode=rwc", folder.display());

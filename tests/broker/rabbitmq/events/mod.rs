@@ -108,7 +108,8 @@ struct Sqlite {
 
 impl Sqlite {
     async fn new() -> Self {
-        let folder = std::env::temp_dir().join(format!("queuey_{}", uuid::Uuid::now_v7().simple()));
+        let folder =
+            queuey_broker_tests::data_folder().join(format!("queuey_{}", uuid::Uuid::now_v7().simple()));
         std::fs::create_dir(&folder).unwrap();
         let pool =
             sqlx::SqlitePool::connect(&format!("sqlite://{}/data?mode=rwc", folder.display())).await.unwrap();
