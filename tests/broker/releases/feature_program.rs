@@ -162,7 +162,8 @@ async fn work<DB: Database>() -> Result<(), BoxError> {
             builder.handler(FnHandler::<Summary, _>::with(store.clone(), summarize))
         }
     };
-    builder.concurrency(16).build().await?.run_until(async { drop(closed.await) }).await?;
+    let builder = builder.allow_missing_handlers().concurrency(16);
+    builder.build().await?.run_until(async { drop(closed.await) }).await?;
     if let Some(store) = store {
         store.stop().await;
     }

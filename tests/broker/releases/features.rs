@@ -7,7 +7,7 @@ use queuey_broker_tests::{Admin, DatabaseServer, eventually, shared_broker, unti
 use tokio::time::sleep;
 
 use crate::{
-    Fleet, JOBS_PER_STEP, Process, Program,
+    Fleet, JOBS_PER_STEP, LAST_COMMIT, Process, Program,
     Release::{self, New, Old},
     feature_program::{self, DELAY, EVENTS, KEYED_EVENTS, SCHEDULED, TRACKED},
     program::KEYS,
@@ -19,7 +19,12 @@ use crate::{
 const CODE: &str =
     concat!(include_str!("feature_program.rs"), "mod program {\n", include_str!("program.rs"), "}");
 
-static PROGRAM: Program = Program::new("6cfd29f9", "feature_program", CODE, "features::child_process");
+static PROGRAM: Program = program_of("6cfd29f9");
+static LAST_PROGRAM: Program = program_of(LAST_COMMIT);
+
+const fn program_of(commit: &'static str) -> Program {
+    Program::new(commit, "feature_program", CODE, "features::child_process")
+}
 
 /// The workers of each stage. Each release replaces the other side by side, and after a stage without workers.
 const STAGES: [&[Release]; 9] = [&[Old], &[Old, New], &[New], &[], &[Old], &[], &[New], &[New, Old], &[Old]];
@@ -35,37 +40,35 @@ fn child_process() {
 
 #[tokio::test]
 async fn a_deploy_and_a_rollback_run_each_event() {
-    with_fleet_of(&PROGRAM, EVENTS, async |fleet| run_events(fleet, EVENTS).await).await;
+    with_each_release(EVENTS, async |fleet| run_events(fleet, EVENTS).await).await;
 }
 
 #[tokio::test]
 async fn a_deploy_and_a_rollback_run_keyed_events_in_order() {
-    with_fleet_of(&PROGRAM, KEYED_EVENTS, async |fleet| run_events(fleet, KEYED_EVENTS).await).await;
+    with_each_release(KEYED_EVENTS, async |fleet| run_events(fleet, KEYED_EVENTS).await).await;
 }
 
 #[tokio::test]
 async fn both_releases_read_the_right_statuses_after_a_deploy_and_a_rollback_on_postgres() {
     let name = format!("postgres.{TRACKED}");
-    with_fleet_of(&PROGRAM, &name, async |fleet| run_tracked_jobs::<sqlx::Postgres>(fleet, "postgres").await)
-        .await;
+    with_each_release(&name, async |fleet| run_tracked_jobs::<sqlx::Postgres>(fleet, "postgres").await).await;
 }
 
 #[tokio::test]
 async fn both_releases_read_the_right_statuses_after_a_deploy_and_a_rollback_on_mysql() {
     let name = format!("mysql.{TRACKED}");
-    with_fleet_of(&PROGRAM, &name, async |fleet| run_tracked_jobs::<sqlx::MySql>(fleet, "mysql").await).await;
+    with_each_release(&name, async |fleet| run_tracked_jobs::<sqlx::MySql>(fleet, "mysql").await).await;
 }
 
 #[tokio::test]
 async fn both_releases_read_the_right_statuses_after_a_deploy_and_a_rollback_on_sqlite() {
     let name = format!("sqlite.{TRACKED}");
-    with_fleet_of(&PROGRAM, &name, async |fleet| run_tracked_jobs::<sqlx::Sqlite>(fleet, "sqlite").await)
-        .await;
+    with_each_release(&name, async |fleet| run_tracked_jobs::<sqlx::Sqlite>(fleet, "sqlite").await).await;
 }
 
 #[tokio::test]
 async fn a_run_of_one_release_holds_back_the_other_in_a_schedule_without_overlap() {
-    with_fleet_of(&PROGRAM, SCHEDULED, async |fleet| share_a_schedule(fleet).await).await;
+    with_each_release(SCHEDULED, async |fleet| share_a_schedule(fleet).await).await;
 }
 
 #[tokio::test]
@@ -73,8 +76,14 @@ async fn the_earlier_release_runs_no_job_with_a_concurrency_and_leaves_the_held_
     with_fleet_of(&PROGRAM, &format!("held.{TRACKED}"), async |fleet| keep_limited_jobs(fleet).await).await;
 }
 
+async fn with_each_release(name: &str, test: impl AsyncFn(&Fleet)) {
+    for program in [&PROGRAM, &LAST_PROGRAM] {
+        with_fleet_of(program, name, &test).await;
+    }
+}
+
 async fn keep_limited_jobs(fleet: &Fleet) {
-    let url = format!("sqlite://{}/data?mode=rwc", fleet.folder.display());
+    let url = format!("sqlite://{}/data?mode=rwc", fleet.data.display());
     let pool = sqlx::SqlitePool::connect(&url).await.unwrap();
     let sql = async |sql: &str| sqlx::Sqlite::run(&mut pool.acquire().await.unwrap(), sql).await.unwrap();
     sql("pragma journal_mode = wal").await;
@@ -162,7 +171,7 @@ async fn publish_events(admin: &Admin, exchange: &str, is_done: &Cell<bool>) -> 
 /// Gives the fleet an empty database. Returns its server, or `None` for SQLite.
 pub(crate) async fn create_database<DB: Db>(fleet: &Fleet, kind: &str) -> Option<DatabaseServer> {
     let server = (kind != "sqlite").then(|| DatabaseServer::start(kind));
-    let file = format!("sqlite://{}/data?mode=rwc", fleet.folder.display());
+    let file = format!("sqlite://{}/data?mode=rwc", fleet.data.display());
     let url = |name| server.as_ref().map_or(file.clone(), |server| server.url(name));
     let setup = if server.is_some() { "create database shop" } else { "pragma journal_mode = wal" };
     let pool = sqlx::Pool::<DB>::connect(&url("")).await.unwrap();
@@ -245,8 +254,9 @@ async fn share_a_schedule(fleet: &Fleet) {
     for release in [New, Old] {
         let next = fleet.spawn(release, None);
         let log = fleet.folder.join(format!("{}.log", next.name));
-        // A holder of the earlier release never replies, so its lock looks like that of a failed worker.
-        let text = if matches!(release, New) { "wait for its lock" } else { "run skipped" };
+        // A holder of 6cfd29f9 never replies, so its lock looks like that of a failed worker.
+        let is_silent = release == New && fleet.program.commit != LAST_COMMIT;
+        let text = if is_silent { "wait for its lock" } else { "run skipped" };
         until("the other release finds the lock taken", || fs::read_to_string(&log).unwrap().contains(text))
             .await;
         assert!(!has_begun(&next), "{} runs beside {}", next.name, holder.name);
@@ -260,7 +270,7 @@ async fn share_a_schedule(fleet: &Fleet) {
 }
 
 /// Stops the workers that the stage lacks, and starts its other workers.
-async fn change_workers(fleet: &Fleet, workers: &mut Vec<(Release, Process)>, stage: &[Release]) {
+pub(crate) async fn change_workers(fleet: &Fleet, workers: &mut Vec<(Release, Process)>, stage: &[Release]) {
     while let Some(index) = workers.iter().position(|(release, _)| !stage.contains(release)) {
         fleet.stop(workers.remove(index).1).await;
     }

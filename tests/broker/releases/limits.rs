@@ -17,7 +17,8 @@ use crate::{
 const CODE: &str =
     concat!(include_str!("limits_program.rs"), "mod program {\n", include_str!("program.rs"), "}");
 
-static PROGRAMS: [Program; 3] = [program_of("6f2723ef"), program_of("19ec9117"), program_of(LAST_COMMIT)];
+static PROGRAMS: [Program; 4] =
+    [program_of("6f2723ef"), program_of("19ec9117"), program_of("8b7a3141"), program_of(LAST_COMMIT)];
 
 const fn program_of(commit: &'static str) -> Program {
     Program::new(commit, "limits_program", CODE, "limits::child_process")

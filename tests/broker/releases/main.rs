@@ -14,6 +14,8 @@ mod limits;
 mod unique_keys_program;
 mod unique_keys;
 mod breakers;
+mod defaults_program;
+mod defaults;
 mod versions;
 
 use std::{
@@ -31,14 +33,14 @@ use std::{
 
 use futures_util::{FutureExt, StreamExt};
 use queuey::control::{Change, Member, WorkerReport, control_name};
-use queuey_broker_tests::{Admin, Direction, Proxy, eventually, shared_broker, unique, until};
+use queuey_broker_tests::{Admin, Direction, Proxy, data_folder, eventually, shared_broker, unique, until};
 
 use crate::ledger::Ledger;
 
 const OLD_COMMIT: &str = "c9ca557";
 
-/// The last release, with SQL schema 5, and the last of version 0.1.0.
-const LAST_COMMIT: &str = "8b7a3141";
+/// The last release, which is 0.1.1.
+const LAST_COMMIT: &str = "7108741a";
 
 static PROGRAM: Program = program_of(OLD_COMMIT);
 
@@ -46,6 +48,9 @@ static PROGRAM: Program = program_of(OLD_COMMIT);
 static EE69F2D7_PROGRAM: Program = program_of("ee69f2d7");
 
 static LAST_PROGRAM: Program = program_of(LAST_COMMIT);
+
+/// The highest delay level that most tests use.
+const HIGHEST_LEVEL: u8 = 3;
 
 const WORKERS: usize = 3;
 
@@ -123,6 +128,12 @@ async fn a_deploy_and_a_rollback_to_ee69f2d7_keep_the_order() {
 }
 
 #[tokio::test]
+async fn a_deploy_and_a_rollback_to_8b7a3141_keep_the_order() {
+    static PROGRAM: Program = program_of("8b7a3141");
+    with_fleet_of(&PROGRAM, "8b7a3141", async |fleet| deploy_and_roll_back(fleet, false).await).await;
+}
+
+#[tokio::test]
 async fn a_deploy_and_a_rollback_to_the_last_release_keep_the_order() {
     with_fleet_of(&LAST_PROGRAM, "last", async |fleet| deploy_and_roll_back(fleet, false).await).await;
 }
@@ -135,7 +146,9 @@ async fn a_worker_of_ee69f2d7_reports_its_activity_and_the_time_of_a_pause() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn both_releases_keep_one_rate_and_honour_all_cancellations() {
-    with_fleet(program::LIMITED, async |fleet| share_a_rate(fleet).await).await;
+    for program in [&PROGRAM, &LAST_PROGRAM] {
+        with_fleet_of(program, program::LIMITED, async |fleet| share_a_rate(fleet).await).await;
+    }
 }
 
 #[tokio::test]
@@ -274,11 +287,13 @@ async fn with_fleet_of(program: &'static Program, name: &str, test: impl AsyncFn
     let queue = unique(&format!("releases.{name}"), name);
     let folder = env::temp_dir().join(&queue);
     let ledger = folder.join("ledger");
+    let data = data_folder().join(format!("{queue}.data"));
     fs::create_dir(&folder).unwrap();
+    fs::create_dir(&data).unwrap();
     File::create(&ledger).unwrap();
     println!("ledger and logs: {}", folder.display());
     let (database, processes) = Default::default();
-    let fleet = Fleet { url: url.clone().into(), database, queue, folder, ledger, program, processes };
+    let fleet = Fleet { url: url.clone().into(), database, queue, folder, data, ledger, program, processes };
     let result = AssertUnwindSafe(test(&fleet)).catch_unwind().await;
     let admin = Admin::new(&url);
     for shard in program::config(&fleet.queue).shard_names() {
@@ -289,7 +304,8 @@ async fn with_fleet_of(program: &'static Program, name: &str, test: impl AsyncFn
     admin.delete(&format!("{}.intake.{name}", fleet.queue)).await;
     admin.delete(&queuey::topology::schedule_queue_name(&fleet.queue)).await;
     admin.delete_all(&fleet.queue, &[]).await;
-    admin.delete_levels(&fleet.queue, 0).await;
+    admin.delete_levels(&fleet.queue, HIGHEST_LEVEL).await;
+    fs::remove_dir_all(&fleet.data).unwrap();
     result.unwrap_or_else(|panic| resume_unwind(panic));
     fs::remove_dir_all(&fleet.folder).unwrap();
 }
@@ -302,6 +318,8 @@ struct Fleet {
     database: RefCell<Option<String>>,
     queue: String,
     folder: PathBuf,
+    /// Folder for the files of SQLite.
+    data: PathBuf,
     ledger: PathBuf,
     program: &'static Program,
     /// Number of processes so far.

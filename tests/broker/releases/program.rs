@@ -1,7 +1,8 @@
 //! A worker or a producer of an ordered or a limited queue. It runs until its standard input closes, and appends one line per
 //! event to a ledger. It logs to its standard error.
 //!
-//! This file is also compiled against an earlier release, so it uses only the items of that release.
+//! This file is also compiled against an earlier release, so it uses only the items of that release. Each queue
+//! states its kind, because the releases have different defaults.
 
 use std::{
     env,
@@ -68,7 +69,10 @@ impl QueueSet for Shop {
 pub(crate) fn config(name: &str) -> QueueConfig {
     if name.ends_with(LIMITED) {
         let rate = format!("{RATE}/s").parse().expect("a rate");
-        return QueueConfig::new(name).rate(rate).rate_over(queuey::RateOver::AllWorkers);
+        return QueueConfig::new(name)
+            .kind(QueueKind::Classic)
+            .rate(rate)
+            .rate_over(queuey::RateOver::AllWorkers);
     }
     let config = QueueConfig::new(name).kind(QueueKind::Quorum).shards(8).prefetch(16);
     config.redelivery_limit(20).retry(RetryPolicy::fixed(3, RETRY_DELAY))
@@ -138,6 +142,9 @@ async fn run() -> queuey::Result<()> {
         } else {
             builder.handler(FnHandler::<Book, _>::new(book))
         };
+        // Only this checkout is built as a test. The oldest release lacks this method, and only warns.
+        #[cfg(test)]
+        let builder = builder.allow_missing_handlers();
         let worker = builder.build().await?;
         return worker.run_until(async { drop(closed.await) }).await.map(drop);
     };

@@ -6,24 +6,25 @@ use std::{
     fs::{self, File},
     io::Write,
     panic::{AssertUnwindSafe, resume_unwind},
-    path::{Path, PathBuf},
+    path::PathBuf,
     process::{Command, Stdio},
-    sync::LazyLock,
 };
 
 use futures_util::FutureExt;
-use queuey_broker_tests::{Admin, DatabaseServer, eventually, shared_broker, unique, until};
+use queuey_broker_tests::{Admin, DatabaseServer, data_folder, eventually, shared_broker, unique, until};
 use sqlx::Pool;
 
 use crate::{
-    OLD_COMMIT, Process,
+    HIGHEST_LEVEL, LAST_COMMIT, OLD_COMMIT, Process, Program,
     Release::{self, New, Old},
-    earlier::build_against,
     sql_program::{self, Db},
 };
 
-static OLD_PROGRAM: LazyLock<PathBuf> =
-    LazyLock::new(|| build_against(OLD_COMMIT, "sql_program", include_str!("sql_program.rs")));
+static PROGRAMS: [Program; 2] = [program_of(OLD_COMMIT), program_of(LAST_COMMIT)];
+
+const fn program_of(commit: &'static str) -> Program {
+    Program::new(commit, "sql_program", include_str!("sql_program.rs"), "sql::child_process")
+}
 
 /// Each step replaces one of three processes. It has the release, and `true` if the process migrates at its start.
 const STEPS: [(usize, Release, bool); 7] = [
@@ -63,27 +64,38 @@ async fn a_deploy_and_a_rollback_on_mysql_apply_each_committed_job_once() {
     run_on::<sqlx::MySql>("mysql").await;
 }
 
-/// Runs the test on a new database and a new queue. The logs of a failed test are kept.
 async fn run_on<DB: Db>(kind: &str) {
+    for program in &PROGRAMS {
+        run_with::<DB>(program, kind).await;
+    }
+}
+
+/// Runs the test on a new database and a new queue. The logs of a failed test are kept.
+async fn run_with<DB: Db>(program: &Program, kind: &str) {
     let broker = shared_broker();
-    crate::earlier::require_commit(OLD_COMMIT);
-    let old_program = OLD_PROGRAM.as_path();
+    crate::earlier::require_commit(program.commit);
+    program.old();
     let (queue, server) = (unique("releases", kind), (kind != "sqlite").then(|| DatabaseServer::start(kind)));
     let folder = env::temp_dir().join(&queue);
+    let data = data_folder().join(format!("{queue}.data"));
     fs::create_dir(&folder).unwrap();
+    fs::create_dir(&data).unwrap();
     println!("logs: {}", folder.display());
     let (url, setup) = match &server {
         Some(server) => {
             sql(&Pool::<DB>::connect(&server.url("")).await.unwrap(), "create database shop").await;
             (server.url("shop"), "")
         }
-        None => (format!("sqlite://{}/data?mode=rwc", folder.display()), "pragma journal_mode = wal;"),
+        None => (format!("sqlite://{}/data?mode=rwc", data.display()), "pragma journal_mode = wal;"),
     };
     let pool = Pool::<DB>::connect(&url).await.unwrap();
     sql(&pool, &format!("{setup} create table ledger (line text)")).await;
-    let application = Application { broker, queue, url, pool, folder, old_program };
+    let application = Application { broker, queue, url, pool, folder, program };
     let result = AssertUnwindSafe(deploy_and_roll_back(&application)).catch_unwind().await;
-    Admin::new(&application.broker).delete_all(&application.queue, &[]).await;
+    let admin = Admin::new(&application.broker);
+    admin.delete_all(&application.queue, &[]).await;
+    admin.delete_levels(&application.queue, HIGHEST_LEVEL).await;
+    fs::remove_dir_all(data).unwrap();
     result.unwrap_or_else(|panic| resume_unwind(panic));
     fs::remove_dir_all(&application.folder).unwrap();
 }
@@ -98,7 +110,8 @@ async fn deploy_and_roll_back<DB: Db>(application: &Application<'_, DB>) {
         stop(processes.remove(place)).await;
         processes.insert(place, application.spawn(step + 3, place, release, migrates));
         application.wait_for_progress(&processes).await;
-        assert_eq!(application.count("queuey_schema where version = 2").await, usize::from(step > 0));
+        let is_migrated = step > 0 || application.program.commit != OLD_COMMIT;
+        assert_eq!(application.count("queuey_schema where version = 2").await, usize::from(is_migrated));
     }
     for process in &processes {
         writeln!(process.child.borrow_mut().stdin.as_mut().unwrap()).unwrap();
@@ -178,7 +191,7 @@ struct Application<'a, DB: Db> {
     url: String,
     pool: Pool<DB>,
     folder: PathBuf,
-    old_program: &'a Path,
+    program: &'a Program,
 }
 
 impl<DB: Db> Application<'_, DB> {
@@ -186,10 +199,10 @@ impl<DB: Db> Application<'_, DB> {
     fn spawn(&self, number: usize, place: usize, release: Release, migrates: bool) -> Process {
         let name = format!("{release:?}-{number}");
         let mut command = Command::new(match release {
-            Old => self.old_program.to_owned(),
+            Old => self.program.old().to_owned(),
             New => env::current_exe().unwrap(),
         });
-        command.args(["--exact", "sql::child_process", "--ignored", "--nocapture"]).envs([
+        command.args(["--exact", self.program.test, "--ignored", "--nocapture"]).envs([
             ("AMQP_URL", &self.broker),
             (sql_program::DATABASE, &self.url),
             (sql_program::QUEUE, &self.queue),

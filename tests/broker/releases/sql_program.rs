@@ -68,7 +68,7 @@ impl QueueSet for Shop {
     }
 
     fn config(&self) -> QueueConfig {
-        QueueConfig::new(self.name()).prefetch(4)
+        QueueConfig::new(self.name()).kind(QueueKind::Classic).prefetch(4)
     }
 
     fn from_name(name: &str) -> Option<Self> {

@@ -22,7 +22,8 @@ const CODE: &str =
 /// The lowest `due_at` of a held outbox row.
 const FIRST_HELD_DUE_AT: i64 = 1 << 62;
 
-static PROGRAMS: [Program; 3] = [program_of("19ec9117"), program_of("ee69f2d7"), program_of(LAST_COMMIT)];
+static PROGRAMS: [Program; 4] =
+    [program_of("19ec9117"), program_of("ee69f2d7"), program_of("8b7a3141"), program_of(LAST_COMMIT)];
 
 const fn program_of(commit: &'static str) -> Program {
     Program::new(commit, "unique_keys_program", CODE, "unique_keys::child_process")
@@ -67,6 +68,7 @@ async fn deploy_and_roll_back<DB: Db>(program: &'static Program, kind: &str) {
                 pool: Pool::<DB>::connect(&url).await.unwrap(),
                 first: Client::start(fleet, first).await,
                 next: Client::start(fleet, next).await,
+                old_misses_rows: kind != "sqlite" && program.commit != LAST_COMMIT,
             };
             change.keep_the_priority_of_a_key().await;
             if program.commit != "19ec9117" {
@@ -77,12 +79,12 @@ async fn deploy_and_roll_back<DB: Db>(program: &'static Program, kind: &str) {
                 change.share_a_key().await;
                 change.free_the_keys_of_ended_jobs().await;
             }
-            if kind != "sqlite" && program.commit != "19ec9117" && matches!(first, Old) {
+            if change.old_misses_rows && program.commit != "19ec9117" && matches!(first, Old) {
                 change.merge_an_extra_job().await;
             }
             change.take_over_waiting_jobs().await;
             // The relays of SQLite have no leader.
-            if program.commit == LAST_COMMIT && kind != "sqlite" {
+            if ["8b7a3141", LAST_COMMIT].contains(&program.commit) && kind != "sqlite" {
                 change.pass_on_the_lead().await;
             }
             Admin::new(&shared_broker()).delete_levels(&fleet.queue, DELAY_LEVEL).await;
@@ -96,12 +98,14 @@ struct Change<'a, DB: Db> {
     pool: Pool<DB>,
     first: Client<'a>,
     next: Client<'a>,
+    /// `true` if the earlier release misses the rows of this one, as 0.1.0 does on a server.
+    old_misses_rows: bool,
 }
 
 impl<DB: Db> Change<'_, DB> {
-    /// Returns the client that takes a key, and the one that finds it. On a server, an earlier release misses the rows of this one.
+    /// Returns the client that takes a key, and the one that finds it.
     fn taker_and_finder(&self) -> [&Client<'_>; 2] {
-        let is_missed = DB::NAME != "SQLite" && matches!(self.first.release, New);
+        let is_missed = self.old_misses_rows && matches!(self.first.release, New);
         if is_missed { [&self.next, &self.first] } else { [&self.first, &self.next] }
     }
 
@@ -112,7 +116,7 @@ impl<DB: Db> Change<'_, DB> {
         assert_eq!(finder.run("change ranked 9").await, "enqueued");
         assert_eq!(
             taker.run("change ranked 9").await,
-            if DB::NAME == "SQLite" { "exists" } else { "enqueued" }
+            if self.old_misses_rows { "enqueued" } else { "exists" }
         );
     }
 
