@@ -440,11 +440,6 @@ fn each_mistake_in_on_is_one_error() {
         let errors = errors(&with_events(keys));
         assert!(errors.len() == 1 && errors[0].contains(wanted), "{keys}: {errors:#?}");
     }
-    for (name, wanted) in [("", "needs a name"), (r#"nam = "j""#, "did you mean `name`?")] {
-        let errors =
-            errors(&format!(r#"#[job(queue = Q::A, on(exchange = "e", key = "k"), {name})] struct J;"#));
-        assert!(errors.len() == 1 && errors[0].contains(wanted), "{name}: {errors:#?}");
-    }
 }
 
 #[test]

@@ -73,17 +73,16 @@ fn each_mistake_is_one_error() {
         ("message_ttl = 0", "a duration above zero"),
         ("message_ttl = 1.5", "unit of ms, s, m, h or d"),
         ("message_ttl = 5s", "in quotes, \"5s\""),
-        ("ack_timeout = \"1h\"", "`ack_timeout` is for quorum queues only"),
         ("kind = \"classic\", ack_timeout = \"1h\"", "`ack_timeout` is for quorum queues only"),
         ("kind = \"quorum\", ack_timeout = 18446744073709552", "at most 18446744073709551615 ms"),
         ("kind = \"quorum\", durable = false", "always durable"),
-        ("kind = \"quorum\", max_priority = 5", "no `max_priority`"),
+        ("kind = \"quorum\", max_priority = 11", "a `max_priority` from 1 to 10"),
         ("kind = \"quorum\", redelivery_limit = 0", "at least 1"),
-        ("shards = 8", "`shards` is for quorum queues only"),
+        ("kind = \"classic\", shards = 8", "`shards` is for quorum queues only"),
         ("kind = \"quorum\", shards = 257", "from 1 to 256"),
         ("kind = \"quorum\", shards = 2, drains_shards = 2", "equals `shards`"),
         ("kind = \"quorum\", shards = 2, message_ttl = 5", "no `message_ttl`"),
-        ("drains_shards = 2", "`drains_shards` is for quorum queues only"),
+        ("kind = \"classic\", drains_shards = 2", "`drains_shards` is for quorum queues only"),
         ("on_retry = \"overtake\"", "for ordered queues only"),
         ("max_deferrals = 4294967296", "from 0 to 4294967295"),
         ("rate = \"100\"", "a rate such as"),
@@ -125,7 +124,7 @@ fn valid_input_is_accepted() {
         "prefetch = 0x10, max_priority = 0b1, redelivery_limit = 1_000,",
         "name = \"ümlaut and blank\"",
         "message_ttl = \"45\", kind = \"classic\"",
-        "message_ttl = 4294967, max_priority = 0, redelivery_limit = 0, max_deferrals = 0",
+        "kind = \"classic\", message_ttl = 4294967, max_priority = 0, redelivery_limit = 0, max_deferrals = 0",
         "kind = \"quorum\", ack_timeout = \"2h\", durable = true, redelivery_limit = 1",
         "rate = \"10000/d\", retry_keeps_priority = true",
         "r#name = \"x\"",
@@ -224,25 +223,20 @@ fn names_are_checked_as_the_broker_will_see_them() {
 }
 
 #[test]
-fn the_production_defaults_change_the_rules_of_a_queue() {
-    const PRODUCTION: &str = "defaults = \"production\"";
+fn a_queue_without_a_kind_has_the_rules_of_a_quorum_queue() {
     for (set, variant, wanted) in [
-        (PRODUCTION, "#[queue(shards = 2, ack_timeout = 60)] A", None),
-        (PRODUCTION, "#[queue(kind = \"classic\", max_priority = 5, durable = false)] A", None),
-        (
-            PRODUCTION,
-            "#[queue(durable = false)] A",
-            Some("makes this a quorum queue, which is always durable"),
-        ),
-        (PRODUCTION, "#[queue(max_priority = 5)] A", None),
-        (PRODUCTION, "#[queue(max_priority = 11)] A", Some("which has a `max_priority` from 1 to 10")),
-        (PRODUCTION, "#[queue(max_priority = 5, shards = 2)] A", Some("has no `max_priority`")),
-        (PRODUCTION, "#[queue(redelivery_limit = 0)] A", Some("makes this a quorum queue, which needs")),
-        (PRODUCTION, "#[queue(kind = \"classic\", shards = 2)] A", Some("for quorum queues only")),
-        (PRODUCTION, "Control", Some("\"p.control\" is used by the control log")),
-        (PRODUCTION, "#[queue(name = \"control\")] A", Some("\"p.control\" is used by the control log")),
-        (PRODUCTION, "#[queue(name = \"valves\")] Control", None),
-        ("", "Control", None),
+        ("", "#[queue(shards = 2, ack_timeout = 60)] A", None),
+        ("", "#[queue(kind = \"classic\", max_priority = 5, durable = false)] A", None),
+        ("", "#[queue(durable = false)] A", Some("is a quorum queue, which is always durable")),
+        ("", "#[queue(max_priority = 5)] A", None),
+        ("", "#[queue(max_priority = 11)] A", Some("which has a `max_priority` from 1 to 10")),
+        ("", "#[queue(max_priority = 5, shards = 2)] A", Some("has no `max_priority`")),
+        ("", "#[queue(redelivery_limit = 0)] A", Some("is a quorum queue, which needs")),
+        ("", "#[queue(kind = \"classic\", shards = 2)] A", Some("for quorum queues only")),
+        ("", "Control", Some("\"p.control\" is used by the control log")),
+        ("", "#[queue(name = \"control\")] A", Some("\"p.control\" is used by the control log")),
+        ("", "#[queue(name = \"valves\")] Control", None),
+        ("defaults = \"production\"", "A", None),
         ("defaults = \"prod\"", "#[queue(shards = 2)] A", Some("`defaults`: expected \"production\"")),
         ("defaults", "#[queue(max_priority = 2)] A", Some("given as `defaults = …`")),
         ("default = \"production\"", "#[queue(shards = 2)] A", Some("did you mean `defaults`?")),
@@ -284,7 +278,7 @@ fn assert_expands(source: &str, expected: &Expect) {
 #[test]
 fn the_expansion_contains_only_the_given_keys() {
     assert_expands(
-        "enum Set { Mails, #[deprecated] #[queue(durable = false)] r#type }",
+        "enum Set { Mails, #[deprecated] #[queue(durable = true)] r#type }",
         &expect![[r##"
             #[automatically_derived] impl q::__private::QueueSet for Set {
                 const HIGHEST_PRIORITIES: &'static[(&'static q::__private::str, q::__private::u8)] = &[("Mails", 10u8), ("type", 10u8)];
@@ -338,18 +332,6 @@ fn the_expansion_contains_only_the_given_keys() {
             }
         "##]],
     );
-}
-
-#[test]
-fn a_production_set_starts_from_the_production_defaults_and_requires_names() {
-    let expansion =
-        expand("#[queues(defaults = \"production\")] enum Set { #[queue(retry_keeps_priority = false)] A }");
-    for wanted in [
-        "const REQUIRES_JOB_NAMES: q::__private::bool = true;",
-        "Self::A => q::__private::QueueConfig::production(\"a\").retry_keeps_priority(false),",
-    ] {
-        assert!(expansion.contains(wanted), "{expansion}");
-    }
 }
 
 #[test]

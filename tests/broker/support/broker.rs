@@ -55,3 +55,8 @@ fn read_version(url: &str) -> Option<(u32, u32)> {
     let mut numbers = text.split('.').map_while(|number| number.parse().ok());
     numbers.next().zip(numbers.next())
 }
+
+/// Returns the options with which the delayed jobs of classic queues wait in hold queues.
+pub fn with_hold_queues() -> queuey::RabbitMqOptions {
+    queuey::RabbitMqOptions::default().holds(queuey::Holds::AsQueue)
+}

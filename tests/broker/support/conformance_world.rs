@@ -13,8 +13,8 @@ use lapin::{
     types::AMQPValue,
 };
 use queuey::{
-    Backend, BoxFuture, Holds, QueueConfig, QueueKind, RabbitMqBackend, RabbitMqOptions, Result,
-    cancel::cancel_stream_names, topology,
+    Backend, BoxFuture, QueueConfig, QueueKind, RabbitMqBackend, Result, cancel::cancel_stream_names,
+    topology,
 };
 
 use queuey_tests::{DeadBody, Hooked, Hooks, Operator, World, default_kind, eventually};
@@ -26,7 +26,7 @@ const HOLDS: [u32; 11] =
 /// Connects to the broker at `url` and returns a test environment for it. `in_place` sets the option
 /// `retry_in_place`. Classic queues use hold queues.
 pub async fn rabbit_world(url: &str, in_place: bool) -> World {
-    let options = RabbitMqOptions::default().holds(Holds::AsQueue).retry_in_place(in_place);
+    let options = crate::with_hold_queues().retry_in_place(in_place);
     let has_levels = default_kind() == QueueKind::Quorum;
     let backend = RabbitMqBackend::with_options(url, options).await.expect("the broker is there");
     let operable = Arc::new(backend.clone());

@@ -102,7 +102,7 @@ pub(crate) async fn the_delay_of_a_chained_job_counts_from_the_previous_job(worl
     worker.until_ended(3).await;
     worker.stop().await;
     let config = Set::Work.config();
-    let expected = [(0, 0), (config.max_priority.map_or(0, |_| 3), 1), (config.deferral_priority(), 0)];
+    let expected = [(0, 0), (3, 1), (config.deferral_priority(), 0)];
     for ((at, ctx), expected) in noted(&runs).into_iter().zip(expected) {
         assert!(at - previous >= SECOND && ctx.age < SECOND / 2 + world.slack, "{:?}", ctx.age);
         assert_eq!((ctx.priority, ctx.metadata.len()), expected);

@@ -141,6 +141,7 @@ impl Rabbit {
         let republishes = Arc::<Republishes>::default();
         let options = RabbitMqOptions::default()
             .observer(republishes.clone())
+            .holds(if scenario.seed % 5 < 2 { queuey::Holds::AsQueue } else { queuey::Holds::Replicated })
             .retry_in_place(scenario.seed.is_multiple_of(3))
             .replicated_permits(scenario.seed % 4 < 2);
         Rabbit {

@@ -44,9 +44,8 @@ impl Queues {
             others.extend(shards.iter().map(|shard| format!("{shard}.state")));
             others.extend([dead_queue_name(name, ".dead"), format!("{name}.rate-permits")]);
             others.extend([schedule_queue_name(name), pause_marker_name(name), shard_counts_name(name)]);
-            if scenario.queue.is_quorum {
-                with_jobs.extend((0..=MAX_DELAY_LEVEL).rev().map(|level| delay_level_name(name, level)));
-            } else {
+            with_jobs.extend((0..=MAX_DELAY_LEVEL).rev().map(|level| delay_level_name(name, level)));
+            if !scenario.queue.is_quorum {
                 with_jobs
                     .extend(HOLDS.map(|seconds| deferred_queue_name(name, ".deferred", seconds * 1_000)));
             }

@@ -8,7 +8,7 @@ use std::{
 
 use futures_util::future::join_all;
 use queuey::{
-    Backend, Envelope, QueueConfig, QueueKind, RabbitMqBackend,
+    Backend, Envelope, QueueKind, RabbitMqBackend,
     operate::{Death, Message, Operate},
 };
 use queuey_broker_tests::{Admin, Node, eventually};

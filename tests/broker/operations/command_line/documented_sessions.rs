@@ -8,7 +8,7 @@ use std::{
 };
 
 use queuey::{
-    Backend, Envelope, QueueConfig, RabbitMqBackend,
+    Backend, Envelope, RabbitMqBackend,
     operate::{Death, Message, Operate},
 };
 use queuey_broker_tests::{Graveyard, Node, shared_broker};

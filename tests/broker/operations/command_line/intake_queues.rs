@@ -4,7 +4,7 @@ use std::{ffi::OsString, process::ExitCode};
 
 use lapin::BasicProperties;
 use queuey::{
-    Backend, Job, QueueConfig, QueueSet, Queues, RabbitMqBackend,
+    Backend, Job, QueueSet, Queues, RabbitMqBackend,
     backend::Intake,
     events::{Binding, ExchangeKind},
     ops::{Management, Retired, Standing, clean_up, plan_with_jobs, retire},

@@ -3,7 +3,7 @@
 use std::{future::poll_fn, pin::Pin, sync::Arc, task::Poll};
 
 use queuey::{
-    QueueConfig, QueueKind, RabbitMqBackend,
+    QueueKind, RabbitMqBackend,
     operate::{Message, Operate},
     ops::{DeadLetters, Filter, Move, OperationProgress, Replay, relocate},
 };

@@ -15,7 +15,7 @@ use queuey::{
     Backend, ConnectionEvent, Delivery, DeliveryStream, Envelope, Error, QueueConfig, RabbitMqBackend,
     RabbitMqOptions, Settlement,
 };
-use queuey_broker_tests::{Fault, Frame, Proxy, shared_broker};
+use queuey_broker_tests::{Fault, Frame, Proxy, shared_broker, with_hold_queues};
 use queuey_tests::simple_queue;
 use serde_json::value::to_raw_value;
 
@@ -149,7 +149,7 @@ async fn a_deleted_queue_is_recreated_and_consumed() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_mismatched_hold_queue_fails_only_enqueues_with_its_delay() {
-    let scene = Scene::set("mismatch", RabbitMqOptions::default()).await;
+    let scene = Scene::set("mismatch", with_hold_queues()).await;
     let foreign = format!("{}.deferred.3000", scene.config.name);
     let mut arguments = FieldTable::default();
     arguments.insert("x-message-ttl".into(), AMQPValue::LongInt(5));
@@ -197,7 +197,7 @@ async fn a_mismatched_hold_queue_fails_only_enqueues_with_its_delay() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_delayed_job_with_a_late_confirm_is_neither_lost_nor_early() {
-    let scene = Scene::set("late", RabbitMqOptions::default()).await;
+    let scene = Scene::set("late", with_hold_queues()).await;
     let mut stream = scene.consume().await;
     for stall in [0, 400, 700, 1_200, 1_700, 1_900, 2_300] {
         let start = Instant::now();

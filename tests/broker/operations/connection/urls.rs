@@ -2,7 +2,7 @@
 
 use std::fmt::{Debug, Write};
 
-use queuey::{Backend, Error, QueueConfig, RabbitMqBackend, RabbitMqOptions};
+use queuey::{Backend, Error, RabbitMqBackend, RabbitMqOptions};
 use queuey_broker_tests::{ClosedPort, Node, captured_at, eventually, line_that_shows, unique};
 use queuey_tests::simple_queue;
 

@@ -46,9 +46,7 @@ async fn no_cancelled_job_starts_and_no_other_is_lost_despite_restarts() {
     let (url, starts) = (node.url(), Starts::default());
     let (jobs, seconds) = if is_long() { (3_000, 20) } else { (600, 6) };
     let mut workers = vec![worker::<Task>(url, &starts).await, worker::<Task>(url, &starts).await];
-    // A hold queue can lose a job that becomes due while the node stops.
-    let replicated = RabbitMqOptions::default().holds(queuey::Holds::Replicated);
-    let backend = Arc::new(RabbitMqBackend::with_options(url, replicated).await.unwrap());
+    let backend = Arc::new(RabbitMqBackend::connect(url).await.unwrap());
     let producer = &Producer::<Set>::new(backend).await.unwrap();
     let options = |job: u32| EnqueueOptions::after(fastrand::u32(1..=seconds) * SECOND).tag(job.to_string());
     let enqueues = stream::iter(0..jobs).map(|job| producer.enqueue_with(&Task, options(job)));

@@ -250,7 +250,7 @@ async fn a_worker_that_may_not_check_for_a_pause_warns_once() {
     let (log, _guard) = captured();
     node.ctl(&["add_user", "limited", "secret"]).await;
     let marker = topology::pause_marker_name(Set::Work.name());
-    let own = format!(r"^(amq\.default|{}(\.dead|\.deferred.*)?)$", Set::Work.name().replace('.', r"\."));
+    let own = format!(r"^(amq\.default|{}(\.dead|\.delay\..*)?)$", Set::Work.name().replace('.', r"\."));
     node.ctl(&["set_permissions", "limited", &own, &own, &own]).await;
     Admin::new(node.url()).declare(&marker, Default::default()).await.unwrap();
     let worker = worker(&node.url().replace("guest:guest", "limited:secret")).await;

@@ -1,7 +1,7 @@
 //! Tests of the kind of a permit queue.
 
 use lapin::types::AMQPValue;
-use queuey::{Backend, QueueConfig, RabbitMqOptions};
+use queuey::{Backend, RabbitMqOptions};
 use queuey_broker_tests::{Admin, shared_broker, unique};
 use queuey_tests::{shared_rate, simple_queue};
 

@@ -7,7 +7,7 @@ use lapin::{
 use queuey::{prelude::*, topology};
 use queuey_broker_tests::{
     Admin, Message, Node, Proxy, Running, captured_at, eventually, line_that_shows, queue_set, shared_broker,
-    until,
+    until, with_hold_queues,
 };
 
 use crate::fixtures::backend_and_jobs::{SECOND, clear, connect, dead, hold, table};
@@ -193,7 +193,7 @@ mod foreign_headers {
     async fn foreign_headers_are_dropped_on_the_first_republish() {
         let url = shared_broker();
         let (admin, queue) = (Admin::new(&url), Set::Work.name());
-        let (backend, events) = connect(&url, RabbitMqOptions::default()).await;
+        let (backend, events) = connect(&url, with_hold_queues()).await;
         let handler = FnHandler::<Task, _>::new(async |_, ctx: JobContext| match ctx.attempt {
             1 | 2 => Err(JobError::retryable_msg("not yet")),
             _ => Err(JobError::fatal_msg("broken")),

@@ -1,6 +1,6 @@
 //! Warnings of a start that depend on the state of the broker.
 
-use queuey::{Backend, QueueConfig, RabbitMqBackend, prelude::*};
+use queuey::{Backend, RabbitMqBackend, prelude::*};
 use queuey_broker_tests::{Node, captured_at};
 use queuey_tests::simple_queue;
 

@@ -1,7 +1,7 @@
 //! Tests of compatibility with the queues and user permissions of an older queuey version.
 
 use lapin::types::AMQPValue::{LongLongInt, LongString};
-use queuey::{DeadLetters, QueueConfig, QueueKind, Settlement, operate::Operate, prelude::*};
+use queuey::{DeadLetters, QueueKind, Settlement, operate::Operate, prelude::*};
 use queuey_broker_tests::{Admin, Node, Running, captured, eventually, queue_set, shared_broker, unique};
 use queuey_tests::simple_queue;
 
@@ -48,29 +48,19 @@ queue_set!(Set { Work: |queue| queue.kind(QueueKind::Quorum) });
 struct Task;
 
 #[tokio::test]
-async fn a_user_without_delay_levels_lets_jobs_wait_in_classic_queues() {
+async fn a_quorum_queue_never_falls_back_to_hold_queues() {
     let node = Node::start().await;
-    let (log, _guard) = captured();
     let own = format!(r"^(amq\.default|{}(\.dead|\.deferred\..*)?)$", Set::Work.name().replace('.', r"\."));
     node.ctl(&["add_user", "older", "secret"]).await;
     node.ctl(&["set_permissions", "older", &own, &own, &own]).await;
     let url = node.url().replace("guest:guest", "older:secret");
-    let (producing, _) = connect(&url, RabbitMqOptions::default()).await;
-    let producer = Producer::<Set, _>::new(producing).await.unwrap();
-    producer.enqueue_after(&Task, SECOND).await.unwrap();
-    producer.enqueue_after(&Task, SECOND).await.unwrap();
-    let hint = format!("write to `{}`", Set::Work.name());
-    let warnings = || log.lines_with(&["WARN", "wait in classic queues", &hint]);
-    assert_eq!(warnings(), 1, "{}", log.text());
-    let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
-    let handler = FnHandler::<Task, _>::new(async |_, ctx: JobContext| match ctx.deferrals {
-        0 => Err(JobError::deferred(SECOND)),
-        _ => Ok(()),
-    });
-    let worker = Running::start(Worker::<Set, _>::builder(backend).handler(handler)).await;
-    worker.until_ended(2).await;
-    assert_eq!((worker.stats().deferred, worker.stats().succeeded, worker.stats().dead_total()), (2, 2, 0));
-    worker.stop().await;
+    let (backend, _) = connect(&url, queuey_broker_tests::with_hold_queues()).await;
+    let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+    let error = producer.enqueue_after(&Task, SECOND).await.expect_err("delayed");
+    assert!(matches!(error, queuey::Error::AccessRefused { .. }), "{error}");
+    let handler = FnHandler::<Task, _>::new(async |_, _| Ok(()));
+    let error = Worker::<Set, _>::builder(backend).handler(handler).build().await.expect_err("built");
+    assert!(error.to_string().contains(&format!("write to `{}`", Set::Work.name())), "{error}");
 }
 
 #[tokio::test]

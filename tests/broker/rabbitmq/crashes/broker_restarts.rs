@@ -162,7 +162,8 @@ async fn start_worker(node: &Node, book: &Book) -> Running {
         dead.dead(letter.envelope.job_id);
         std::future::ready(())
     });
-    let backend = Arc::new(RabbitMqBackend::with_options(node.url(), options()).await.unwrap());
+    let backend =
+        Arc::new(RabbitMqBackend::with_options(node.url(), RabbitMqOptions::default()).await.unwrap());
     let builder = Worker::<Set>::builder(backend)
         .handler(FnHandler::<Task, _>::with(book.clone(), async |book, task: Task, ctx| {
             run(&book, task.how, &ctx)
@@ -171,11 +172,6 @@ async fn start_worker(node: &Node, book: &Book) -> Running {
             run(&book, task.how, &ctx)
         }));
     Running::start(builder.on_dead_letter(hook).concurrency(50)).await
-}
-
-/// Selects replicated delays, because a classic hold queue may lose jobs that are due as the broker stops.
-fn options() -> RabbitMqOptions {
-    RabbitMqOptions::default().holds(Holds::Replicated)
 }
 
 fn run(book: &Book, how: How, ctx: &JobContext) -> JobResult {
@@ -198,7 +194,7 @@ fn run(book: &Book, how: How, ctx: &JobContext) -> JobResult {
 
 async fn enqueue_all(node: &Node, book: &Book, jobs: usize, next: &AtomicUsize) {
     // The timeout is shorter than a restart, so that some enqueues fail.
-    let options = options().publish_timeout(WAIT * 2);
+    let options = RabbitMqOptions::default().publish_timeout(WAIT * 2);
     let backend = Arc::new(RabbitMqBackend::with_options(node.url(), options).await.unwrap());
     let producer = Producer::<Set, _>::new(backend).await.unwrap();
     let enqueue_some = async || {

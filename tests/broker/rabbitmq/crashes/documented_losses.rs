@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use queuey::{Backend, DeadLetterCause, DeadLetters, QueueConfig, QueueKind, RabbitMqOptions, Settlement};
-use queuey_broker_tests::{Admin, Node, eventually, shared_broker, unique};
+use queuey::{Backend, DeadLetterCause, DeadLetters, QueueKind, RabbitMqOptions, Settlement};
+use queuey_broker_tests::{Admin, Node, eventually, shared_broker, unique, with_hold_queues};
 use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{SECOND, clear, connect, dead, drain, hold, job, next};
@@ -16,7 +16,7 @@ const WAIT: Duration = Duration::from_secs(5);
 async fn a_delayed_job_is_lost_if_its_classic_queue_is_missing_when_it_is_due() {
     let url = shared_broker();
     let (admin, work) = (Admin::new(&url), simple_queue(unique("losses", "held")));
-    let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
+    let (backend, _) = connect(&url, with_hold_queues()).await;
     backend.declare(std::slice::from_ref(&work)).await.unwrap();
     backend.publish(&job(&work, "a"), Some(WAIT)).await.unwrap();
     admin.delete(&work.name).await;

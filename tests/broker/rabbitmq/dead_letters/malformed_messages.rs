@@ -2,7 +2,7 @@
 
 use futures_util::StreamExt;
 use lapin::{BasicProperties, types::FieldTable};
-use queuey::{Backend, Error, QueueConfig, QueueKind, RabbitMqOptions, topology};
+use queuey::{Backend, Error, QueueKind, RabbitMqOptions, topology};
 use queuey_broker_tests::{Admin, Client, Node, eventually, shared_broker, unique};
 use queuey_tests::simple_queue;
 

@@ -7,7 +7,9 @@ use std::{
 };
 
 use queuey::prelude::*;
-use queuey_broker_tests::{Admin, Node, Running, captured, eventually, queue_set, shared_broker, until};
+use queuey_broker_tests::{
+    Admin, Node, Running, captured, eventually, queue_set, shared_broker, until, with_hold_queues,
+};
 
 use crate::fixtures::backend_and_jobs::{SECOND, SLACK, clear, connect, is_long};
 
@@ -58,12 +60,12 @@ mod without_a_worker {
     async fn a_job_that_falls_due_before_there_is_a_worker_is_kept_for_it() {
         let url = shared_broker();
         let (admin, queue) = (Admin::new(&url), Set::Work.name());
-        let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
+        let (backend, _) = connect(&url, with_hold_queues()).await;
         let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
         producer.enqueue_after(&Task, 2 * SECOND).await.unwrap();
         backend.close().await.unwrap();
         eventually("it is due", || async { admin.ready(queue).await == 1 }).await;
-        let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
+        let (backend, _) = connect(&url, with_hold_queues()).await;
         let handler = FnHandler::<Task, _>::new(async |_, _| Ok(()));
         let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
         worker.until_ended(1).await;
@@ -87,7 +89,7 @@ mod deleted {
         let url = shared_broker();
         let (log, _guard) = captured();
         let (admin, queue) = (Admin::new(&url), Set::Work.name());
-        let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
+        let (backend, _) = connect(&url, with_hold_queues()).await;
         let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
         let handler = FnHandler::<Task, _>::new(async |_, _| Ok(()));
         let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
@@ -122,7 +124,7 @@ mod outage {
     const WAITS: [Duration; 3] = [Duration::from_secs(6), Duration::from_secs(14), Duration::from_secs(10)];
 
     async fn nine_jobs_outlive(node: &Node, outage: impl AsyncFnOnce(&Node)) {
-        let (backend, events) = connect(node.url(), RabbitMqOptions::default()).await;
+        let (backend, events) = connect(node.url(), with_hold_queues()).await;
         let runs = Runs::default();
         let handler =
             FnHandler::<Task, _>::with(runs.clone(), async |runs: Runs, job: Task, ctx: JobContext| {
@@ -223,7 +225,7 @@ mod extra {
                     runs.lock().unwrap().push((job.number, ctx.attempt, Instant::now()));
                     Err(JobError::retryable_msg("never works"))
                 });
-            let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
+            let (backend, _) = connect(node.url(), with_hold_queues()).await;
             let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
             let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
             let all: Vec<_> = (0..jobs).map(|number| Task { number }).collect();
@@ -302,7 +304,7 @@ mod extra {
                 .conf("consumer_timeout = 5000")
                 .advanced("[{rabbit, [{channel_tick_interval, 1000}]}].");
             let node = options.start().await;
-            let (backend, events) = connect(node.url(), RabbitMqOptions::default()).await;
+            let (backend, events) = connect(node.url(), with_hold_queues()).await;
             let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
             let ended = Ended::default();
             let worker = Worker::<Set, _>::builder(backend.clone())

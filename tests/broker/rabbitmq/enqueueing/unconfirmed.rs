@@ -8,8 +8,7 @@ use std::{
 
 use futures_util::FutureExt;
 use queuey::{
-    Backend, Delivery, Envelope, Error, QueueConfig, QueueKind, RabbitMqBackend, RabbitMqOptions, Settlement,
-    TopologyMode,
+    Backend, Delivery, Envelope, Error, QueueKind, RabbitMqBackend, RabbitMqOptions, Settlement, TopologyMode,
 };
 use queuey_broker_tests::{Admin, Direction, Fault, Frame, Node, Proxy, unique, until};
 use queuey_tests::{captured, simple_queue};

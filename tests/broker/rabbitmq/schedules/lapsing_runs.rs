@@ -3,7 +3,7 @@
 use std::{future::pending, time::Duration};
 
 use queuey::{Envelope, RabbitMqOptions, prelude::*, recurring::Schedule};
-use queuey_broker_tests::{Admin, Proxy, Running, queue_set, shared_broker, until};
+use queuey_broker_tests::{Admin, Proxy, Running, queue_set, shared_broker, until, with_hold_queues};
 
 use crate::fixtures::backend_and_jobs::{SECOND, connect};
 
@@ -16,7 +16,7 @@ async fn the_rounding_of_a_delay_does_not_count_towards_the_expiry() {
     #[job(queue = Set::Work, name = "code", expires_after = "1s")]
     struct Code;
     let url = shared_broker();
-    let (backend, _) = connect(&url, RabbitMqOptions::default().retry_granularity(HOUR)).await;
+    let (backend, _) = connect(&url, with_hold_queues().retry_granularity(HOUR)).await;
     let handler = FnHandler::<Code, _>::new(async |_, _| Ok(()));
     let worker = Running::start(Worker::<Set>::builder(backend.clone()).handler(handler)).await;
 

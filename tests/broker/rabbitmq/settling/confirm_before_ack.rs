@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use futures_util::{StreamExt, future::join_all};
 use queuey::{
-    Backend, DeadLetterCause, Envelope, QueueConfig, QueueKind, RabbitMqBackend, Settlement,
-    topology::dead_queue_name,
+    Backend, DeadLetterCause, Envelope, QueueKind, RabbitMqBackend, Settlement, topology::dead_queue_name,
 };
 use queuey_broker_tests::{Admin, Direction, Fault, Frame, Proxy, shared_broker, unique, until};
 use queuey_tests::simple_queue;

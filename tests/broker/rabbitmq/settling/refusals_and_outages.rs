@@ -7,7 +7,9 @@ use std::{
 };
 
 use queuey::{ConnectionEvent, DeadLetters, Health, prelude::*};
-use queuey_broker_tests::{Admin, Node, Proxy, Running, eventually, queue_set, shared_broker, until};
+use queuey_broker_tests::{
+    Admin, Node, Proxy, Running, eventually, queue_set, shared_broker, until, with_hold_queues,
+};
 use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{
@@ -51,7 +53,7 @@ async fn on_vhost(node: &Node, name: &str) -> (String, Arc<RabbitMqBackend>, Eve
     node.ctl(&["add_vhost", name]).await;
     node.ctl(&["set_permissions", "-p", name, "guest", ".*", ".*", ".*"]).await;
     let url = node.url().replace("%2f", name);
-    let (backend, events) = connect(&url, RabbitMqOptions::default()).await;
+    let (backend, events) = connect(&url, with_hold_queues()).await;
     (url, backend, events)
 }
 
@@ -123,7 +125,12 @@ async fn failing_once(backend: &Arc<RabbitMqBackend>, jobs: usize) -> (Running, 
         count(runs, &ctx).await;
         if ctx.attempt == 1 { Err(JobError::retryable_msg("not yet")) } else { Ok(()) }
     });
-    let worker = Worker::<Set, _>::builder(backend.clone()).handler(handler).build().await.unwrap();
+    let worker = Worker::<Set, _>::builder(backend.clone())
+        .allow_missing_handlers()
+        .handler(handler)
+        .build()
+        .await
+        .unwrap();
     let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
     for _ in 0..jobs {
         producer.enqueue(&Patient).await.unwrap();

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use queuey::{Backend, Envelope, QueueConfig, RabbitMqBackend};
+use queuey::{Backend, Envelope, RabbitMqBackend};
 use queuey_broker_tests::{Admin, Proxy, require, shared_broker, unique, until};
 use queuey_tests::simple_queue;
 use serde_json::value::to_raw_value;

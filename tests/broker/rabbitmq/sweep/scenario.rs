@@ -15,7 +15,7 @@ use queuey::{
     prelude::*,
     topology::{dead_queue_name, deferred_queue_name},
 };
-use queuey_broker_tests::{Admin, Fault, Frame, Ledger, Proxy, eventually, until};
+use queuey_broker_tests::{Admin, Fault, Frame, Ledger, Proxy, eventually, until, with_hold_queues};
 use queuey_tests::simple_queue;
 use serde_json::value::to_raw_value;
 use tokio::time::sleep;
@@ -292,7 +292,7 @@ impl Run<'_> {
             if self.scenario.beside == NoPlace { DeadLetters::Publish } else { DeadLetters::Declare };
         loop {
             let options =
-                RabbitMqOptions::default().dead_letters(dead_letters).retry_in_place(self.scenario.in_place);
+                with_hold_queues().dead_letters(dead_letters).retry_in_place(self.scenario.in_place);
             match RabbitMqBackend::with_options(url, options).await {
                 Ok(backend) => return Arc::new(backend),
                 Err(_) => sleep(PAUSE).await,

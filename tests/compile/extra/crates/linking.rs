@@ -117,7 +117,7 @@ fn handlers_of_a_library_are_found_where_it_is_named_once_in_debug_and_release()
         assert_eq!(lines(&named), ["deep 2", "send_mail 1"], "{settings:?}");
     }
     let unnamed = tiny.cargo(&["run", "--quiet", "--bin", "unnamed"]).clean();
-    for job in ["`my_queues::SendMail`", "`my_queues::Deep`"] {
+    for job in ["`send_mail`", "`deep`"] {
         assert!(unnamed.contains(job) && unnamed.contains("has no handler"), "{unnamed}");
     }
 }

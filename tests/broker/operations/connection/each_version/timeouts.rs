@@ -5,7 +5,7 @@ use std::sync::{
     atomic::{AtomicUsize, Ordering::SeqCst},
 };
 
-use queuey::{QueueConfig, prelude::*};
+use queuey::prelude::*;
 use queuey_broker_tests::{
     Admin, Ledger, Node, Proxy, Running, eventually, queue_set, require_4_3, shared_broker, unique, until,
 };

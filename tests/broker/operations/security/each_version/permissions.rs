@@ -2,8 +2,10 @@
 
 use std::{collections::BTreeSet, sync::Mutex};
 
-use queuey::{Credentials, DeliveryStream, Error, Holds, Result, TopologyMode, prelude::*};
-use queuey_broker_tests::{Admin, ClosedPort, Node, Running, eventually, queue_set, unique, until};
+use queuey::{Credentials, DeliveryStream, Error, Result, TopologyMode, prelude::*};
+use queuey_broker_tests::{
+    Admin, ClosedPort, Node, Running, eventually, queue_set, unique, until, with_hold_queues,
+};
 use queuey_tests::simple_queue;
 use tokio::sync::Notify;
 
@@ -43,7 +45,7 @@ async fn building_a_worker_fails_without_permission_to_declare_hold_queues() {
     // The user may declare only work queues and dead-letter queues.
     let limited = user(&node, "limited", [r"(Handled|Bare)(\.dead)?$", ".*", ".*"]).await;
     for mode in [TopologyMode::Declare, TopologyMode::Verify, TopologyMode::Assume] {
-        let (backend, events) = connect(&limited, RabbitMqOptions::default().topology(mode)).await;
+        let (backend, events) = connect(&limited, with_hold_queues().topology(mode)).await;
         let error = build(&backend).await.expect_err("built");
         let Error::AccessRefused { what } = &error else { panic!("{mode:?}: {error}") };
         for word in [Set::Handled.name(), ".deferred.*", "configure", "can't be delayed", "limited"] {
@@ -60,7 +62,7 @@ async fn building_a_worker_fails_without_permission_to_declare_hold_queues() {
     assert_eq!(holds(&node).await, BTreeSet::new());
 
     let free = user(&node, "free", [".*", ".*", ".*"]).await;
-    let (backend, _) = connect(&free, RabbitMqOptions::default().topology(TopologyMode::Assume)).await;
+    let (backend, _) = connect(&free, with_hold_queues().topology(TopologyMode::Assume)).await;
     let worker = build(&backend).await.unwrap();
     assert!(holds(&node).await.is_subset(&BTreeSet::from([hold(Set::Handled.name(), SECOND)])));
     eventually("it is gone by itself", || async { holds(&node).await.is_empty() }).await;
@@ -113,7 +115,7 @@ async fn the_documented_permissions_for_delay_levels_are_enough_and_the_doctor_c
 async fn a_worker_that_may_not_bind_its_delay_levels_names_the_write_permission() {
     let node = Node::start().await;
     let url = user(&node, "unbound", [".*", r"^amq\.default$|\.delay\.", ".*"]).await;
-    let (backend, _) = connect(&url, RabbitMqOptions::default().holds(Holds::Replicated)).await;
+    let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
     let error = build(&backend).await.expect_err("built").to_string();
     assert!(error.contains(&format!("write to `{}`", Set::Handled.name())), "{error}");
 }
@@ -384,7 +386,7 @@ async fn a_pause_and_a_wait_for_running_jobs_need_no_permission_for_locks() {
     let required =
         r"^amq\.default$|(Handled|Bare)(\.dead|\.deferred\..*)?$|control(\.cancel|\.packs|\.slow)?$";
     let url = user(&node, "limited", [required; 3]).await;
-    let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
+    let (backend, _) = connect(&url, with_hold_queues()).await;
     let may_end = Arc::new(Notify::new());
     let handler = FnHandler::<Task, _>::with(may_end.clone(), async |may_end: Arc<Notify>, _, _| {
         may_end.notified().await;

@@ -11,7 +11,7 @@ use lapin::{
 };
 use queuey::{Error, Result, prelude::*};
 use queuey_broker_tests::{
-    Admin, Proxy, Running, captured, eventually, queue_set, shared_broker, unique, until,
+    Admin, Proxy, Running, captured, eventually, queue_set, shared_broker, unique, until, with_hold_queues,
 };
 use queuey_tests::simple_queue;
 
@@ -295,7 +295,7 @@ mod migration {
         let url = shared_broker();
         let admin = Admin::new(&url);
         let (queue, held) = (Set::Work.name(), hold(Set::Work.name(), 2 * SECOND));
-        let (first, _) = connect(&url, RabbitMqOptions::default()).await;
+        let (first, _) = connect(&url, with_hold_queues()).await;
         let producer = Producer::<Set, _>::new(first.clone()).await.unwrap();
         for _ in 0..3 {
             producer.enqueue_after(&Task { fails: false }, 2 * SECOND).await.unwrap();
@@ -313,7 +313,7 @@ mod migration {
         old.stop().await;
         first.close().await.unwrap();
         SECOND_RELEASE.store(true, SeqCst);
-        let (second, _) = connect(&url, RabbitMqOptions::default()).await;
+        let (second, _) = connect(&url, with_hold_queues()).await;
         let early = worker(&second).build().await.expect_err("built");
         assert_eq!(Mismatch::of(&early), Mismatch::new(queue, "x-max-priority", "10", "3"));
         admin.delete(queue).await;
@@ -344,8 +344,9 @@ mod migration {
 }
 
 mod transient {
-    use queuey::{Error, QueueConfig, prelude::*};
+    use queuey::{Error, prelude::*};
     use queuey_broker_tests::{Node, node_release, require, unique};
+    use queuey_tests::simple_queue;
 
     use crate::fixtures::backend_and_jobs::connect;
 

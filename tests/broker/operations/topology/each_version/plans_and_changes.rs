@@ -13,7 +13,7 @@ use queuey::ops::{
     retire,
 };
 use queuey::{QueueConfig, QueueKind, RabbitMqBackend, operate::Operate, prelude::*};
-use queuey_broker_tests::{Admin, Ledger, Node, Running, eventually, queue_set, until};
+use queuey_broker_tests::{Admin, Ledger, Node, Running, eventually, queue_set, until, with_hold_queues};
 use queuey_tests::simple_queue;
 use tokio::task::spawn_blocking;
 use uuid::Uuid;
@@ -63,7 +63,7 @@ async fn drift(node: &Node, backend: &RabbitMqBackend, admin: &Admin) {
         ("expired", other("drift.expired")),
         ("limit", other("drift.limit").kind(QueueKind::Quorum).redelivery_limit(7)),
     ] {
-        let another = RabbitMqBackend::connect(node.url()).await.unwrap();
+        let another = RabbitMqBackend::with_options(node.url(), with_hold_queues()).await.unwrap();
         another.declare(&[config]).await.unwrap_or_else(|error| panic!("{name}: {error}"));
         another.close().await.unwrap();
     }
@@ -88,7 +88,7 @@ async fn drift(node: &Node, backend: &RabbitMqBackend, admin: &Admin) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_plan_finds_each_drift_and_nothing_where_there_is_none() {
     let node = Node::options().management().start().await;
-    let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
+    let backend = RabbitMqBackend::with_options(node.url(), with_hold_queues()).await.unwrap();
     let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
     let (queues, admin) = (queues(), Admin::new(node.url()));
     let missing = plan(&backend, &queues, Some(&api)).await.unwrap();
@@ -149,7 +149,7 @@ async fn refusal(backend: &RabbitMqBackend, api: Option<&Management>, queue: &st
 async fn a_queue_in_use_is_not_retired() {
     // A configuration of its own gets a new node. A reused node may be older than ten minutes.
     let node = Node::options().management().conf("# retire").start().await;
-    let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
+    let backend = RabbitMqBackend::with_options(node.url(), with_hold_queues()).await.unwrap();
     let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
     let (api, admin) = (Some(&api), Admin::new(node.url()));
     // Run both kinds concurrently, because the broker updates its statistics only every few seconds.
@@ -225,7 +225,7 @@ async fn a_queue_in_use_is_not_retired() {
 async fn no_queue_is_retired_on_a_broker_that_counts_no_messages() {
     for conf in ["management_agent.disable_metrics_collector = true", "management.rates_mode = none"] {
         let node = Node::options().management().conf(conf).start().await;
-        let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
+        let backend = RabbitMqBackend::with_options(node.url(), with_hold_queues()).await.unwrap();
         let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
         backend.declare(&[simple_queue("uncounted")]).await.unwrap();
         let why = refusal(&backend, Some(&api), "uncounted").await;
@@ -239,7 +239,7 @@ async fn no_queue_is_retired_on_a_broker_that_counts_no_messages() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_doctor_reports_the_policy_that_the_broker_applies() {
     let node = Node::options().management().start().await;
-    let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
+    let backend = RabbitMqBackend::with_options(node.url(), with_hold_queues()).await.unwrap();
     let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
     backend.declare(&[simple_queue("applied.work")]).await.unwrap();
     // The broker skips the first policy, because classic queues have no `delivery-limit`.
@@ -255,7 +255,7 @@ async fn the_doctor_reports_the_policy_that_the_broker_applies() {
 async fn the_doctor_detects_an_alarm_on_an_idle_connection() {
     let node = Node::start().await;
     let about = async || {
-        let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
+        let backend = RabbitMqBackend::with_options(node.url(), with_hold_queues()).await.unwrap();
         let first = examine(&backend, None).await.swap_remove(0);
         backend.close().await.unwrap();
         first.about
@@ -278,7 +278,7 @@ async fn jobs_that_are_moved_under_load_are_neither_lost_nor_early() {
     struct Task(u32);
     let node = Node::options().management().start().await;
     let ledger = Arc::new(Ledger::default());
-    let backend = Arc::new(RabbitMqBackend::connect(node.url()).await.unwrap());
+    let backend = Arc::new(RabbitMqBackend::with_options(node.url(), with_hold_queues()).await.unwrap());
     backend.declare(&[To::Work.config()]).await.unwrap();
     let producer = Producer::<From, _>::new(backend.clone()).await.unwrap();
     let enqueue = async |number: u32| {
@@ -328,7 +328,7 @@ async fn jobs_that_are_moved_under_load_are_neither_lost_nor_early() {
 #[tokio::test(flavor = "multi_thread")]
 async fn jobs_that_wait_for_quorum_queues_are_moved_to_levels_and_never_pruned() {
     let node = Node::options().management().start().await;
-    let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
+    let backend = RabbitMqBackend::with_options(node.url(), with_hold_queues()).await.unwrap();
     let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
     let quorum = |name: &str| simple_queue(name).kind(QueueKind::Quorum);
     let (from, to, gone) = (quorum("waits.from"), quorum("waits.to"), quorum("waits.gone"));
@@ -352,7 +352,8 @@ async fn jobs_that_wait_for_quorum_queues_are_moved_to_levels_and_never_pruned()
     for seconds in [600, 601, 602] {
         backend.publish(&job(&from), Some(seconds * SECOND)).await.unwrap();
     }
-    let operate: Arc<dyn Operate> = Arc::new(RabbitMqBackend::connect(node.url()).await.unwrap());
+    let operate: Arc<dyn Operate> =
+        Arc::new(RabbitMqBackend::with_options(node.url(), with_hold_queues()).await.unwrap());
     let one = Move::new(&from.name, to.clone()).limit(1);
     api.refreshed().await.unwrap();
     let report = relocate(&operate, Some(&api), &one, &OperationProgress::default()).await.unwrap();

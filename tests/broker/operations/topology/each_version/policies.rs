@@ -6,7 +6,7 @@ use queuey::{
     Backend, DeadLetterCause, DeliveryStream, Error, QueueConfig, QueueKind, RabbitMqBackend,
     RabbitMqOptions, Settlement,
 };
-use queuey_broker_tests::{Admin, Node, eventually, unique};
+use queuey_broker_tests::{Admin, Node, eventually, unique, with_hold_queues};
 use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{SECOND, clear, connect, dead, drain, hold, job, label, next};
@@ -209,8 +209,7 @@ async fn dead_letter_exchange(scene: Scene<'_>) {
 #[tokio::test(flavor = "multi_thread")]
 async fn policies_do_what_is_documented_and_no_more() {
     let node = Node::start().await;
-    let ((backend, events), admin) =
-        (connect(node.url(), RabbitMqOptions::default()).await, Admin::new(node.url()));
+    let ((backend, events), admin) = (connect(node.url(), with_hold_queues()).await, Admin::new(node.url()));
     let set = async |name, definition| Scene::set(&node, &backend, &admin, (name, definition)).await;
     let scenes = (
         set("drop-head", r#"{"max-length": 10, "overflow": "drop-head"}"#).await,

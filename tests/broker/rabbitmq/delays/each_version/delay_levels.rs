@@ -113,7 +113,7 @@ async fn a_quorum_queue_allows_a_delay_of_a_year_and_reuses_a_classic_dead_lette
     let node = Node::start().await;
     let (admin, config) = (Admin::new(node.url()), quorum("long"));
     let classic = simple_queue(&config.name);
-    let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
+    let (backend, _) = connect(node.url(), queuey_broker_tests::with_hold_queues()).await;
     backend.declare(std::slice::from_ref(&classic)).await.unwrap();
     let error = backend.publish(&job(&classic, "a"), Some(365 * DAY)).await.expect_err("held");
     assert!(matches!(error, Error::DelayTooLong { max: MAX_DELAY, .. }), "{error}");

@@ -9,7 +9,7 @@ use futures_util::{StreamExt, future::join_all};
 use queuey::{ConnectionEvent, Delivery, DeliveryStream, Envelope, Settlement, prelude::*};
 use queuey_broker_tests::{
     Admin, Direction, Fault, Frame, Ledger, Node, Proxy, Running, is_long, queue_set, shared_broker, unique,
-    until,
+    until, with_hold_queues,
 };
 use queuey_tests::simple_queue;
 use serde_json::value::to_raw_value;
@@ -86,7 +86,7 @@ struct Scene {
 impl Scene {
     async fn set(url: &str, queue: &str) -> Self {
         let (proxy, admin) = (Proxy::start(url).await, Admin::new(url));
-        let backend = RabbitMqBackend::connect(proxy.url()).await.unwrap();
+        let backend = RabbitMqBackend::with_options(proxy.url(), with_hold_queues()).await.unwrap();
         let config = simple_queue(unique("leases", queue));
         backend.declare(std::slice::from_ref(&config)).await.unwrap();
         let stream = backend.consume(&config).await.unwrap();
@@ -215,7 +215,7 @@ async fn alarm_around_retries(node: &Node) -> (usize, Duration) {
     let producer = Producer::<Alarmed>::new(connect(node.url()).await).await.unwrap();
     let blocked = Arc::new(AtomicBool::new(false));
     let hear = blocked.clone();
-    let options = RabbitMqOptions::default().on_event(move |event| {
+    let options = with_hold_queues().on_event(move |event| {
         if matches!(event, ConnectionEvent::Blocked { .. }) {
             hear.store(true, Ordering::SeqCst);
         }
@@ -368,5 +368,5 @@ async fn enqueue(producer: &Producer<Busy, RabbitMqBackend>, ledger: &Ledger) {
 }
 
 async fn connect(url: &str) -> Arc<RabbitMqBackend> {
-    Arc::new(RabbitMqBackend::connect(url).await.unwrap())
+    Arc::new(RabbitMqBackend::with_options(url, with_hold_queues()).await.unwrap())
 }

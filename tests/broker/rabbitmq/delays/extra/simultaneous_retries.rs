@@ -7,7 +7,7 @@ use std::{
 };
 
 use queuey::prelude::*;
-use queuey_broker_tests::{Admin, Proxy, Running, queue_set, shared_broker};
+use queuey_broker_tests::{Admin, Proxy, Running, queue_set, shared_broker, with_hold_queues};
 
 use crate::fixtures::backend_and_jobs::{SECOND, clear, connect, is_long};
 
@@ -35,7 +35,7 @@ async fn a_storm_of_retries_makes_a_few_declares_and_loses_none() {
         runs.lock().unwrap().entry(job.number).or_default().push(Instant::now());
         if ctx.attempt == 1 { Err(JobError::retryable_msg("at first it never works")) } else { Ok(()) }
     });
-    let (backend, _) = connect(proxy.url(), RabbitMqOptions::default()).await;
+    let (backend, _) = connect(proxy.url(), with_hold_queues()).await;
     let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
     let all: Vec<_> = (0..jobs).map(|number| Task { number }).collect();
     assert!(producer.enqueue_many(&all).await.iter().all(Result::is_ok));

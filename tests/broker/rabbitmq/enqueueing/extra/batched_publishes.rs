@@ -9,7 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use queuey::{Backend, Envelope, Error, QueueConfig, RabbitMqBackend, RabbitMqOptions};
+use queuey::{Backend, Envelope, Error, RabbitMqBackend, RabbitMqOptions};
 use queuey_broker_tests::{Admin, Fault, Node, Proxy, is_long, shared_broker, unique, until};
 use queuey_tests::simple_queue;
 use serde_json::value::to_raw_value;

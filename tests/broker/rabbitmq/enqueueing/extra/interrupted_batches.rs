@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Instant};
 
 use lapin::types::{AMQPValue, FieldTable};
-use queuey::{Backend, Envelope, Error, QueueConfig, RabbitMqBackend, RabbitMqOptions};
+use queuey::{Backend, Envelope, Error, RabbitMqBackend, RabbitMqOptions};
 use queuey_broker_tests::{Admin, Fault, Node, Proxy, eventually, shared_broker, unique};
 use queuey_tests::simple_queue;
 use serde_json::value::to_raw_value;

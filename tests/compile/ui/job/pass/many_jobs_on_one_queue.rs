@@ -1,4 +1,4 @@
-// Jobs and handlers with the same name in different modules don't collide.
+// Types and handlers with the same identifier in different modules don't collide.
 #![deny(warnings)]
 
 use queuey::prelude::*;
@@ -9,13 +9,13 @@ pub enum Set {
 }
 
 macro_rules! modules {
-    ($($module:ident)*) => {
+    ($($module:ident = $name:literal),*) => {
         $(
             pub mod $module {
                 use super::*;
 
                 #[derive(Serialize, Deserialize, Job)]
-                #[job(queue = Set::Work, name = "work")]
+                #[job(queue = Set::Work, name = $name)]
                 pub struct Work;
 
                 #[handler]
@@ -27,11 +27,11 @@ macro_rules! modules {
     };
 }
 
-modules!(first second third);
+modules!(first = "first", second = "second", third = "third");
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> queuey::Result<()> {
-    assert_eq!(first::Work::NAME, concat!(module_path!(), "::first::Work"));
+    assert_eq!(first::Work::NAME, "first");
     let backend = Arc::new(MemoryBackend::new());
     let producer = Producer::<Set>::new(backend.clone()).await?;
     producer.enqueue(&first::Work).await?;

@@ -51,7 +51,7 @@ enum Both {
 }
 
 fn main() {
-    assert_eq!(Unit::NAME, concat!(module_path!(), "::Unit"));
+    assert_eq!(Unit::NAME, "unit");
     assert_eq!((Unit::timeout(), Unit::max_deferrals(), Unit::retry_policy()), (None, None, None));
     assert_eq!((Tuple::QUEUE, Choice::NAME), (Set::Work, "two attributes"));
     assert_eq!((Braces::NAME, Braces::timeout()), ("braces", Some(Duration::from_secs(60))));

@@ -1,7 +1,6 @@
 // errors: 12
 use queuey::prelude::*;
 
-// Without valid defaults the kind is unknown, so `shards` and the missing `name` cause no errors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 #[queues(defaults = "prod")]
 enum UnknownWord {
@@ -10,7 +9,7 @@ enum UnknownWord {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = UnknownWord::Mails)]
+#[job(queue = UnknownWord::Mails, name = "mail")]
 struct SendMail;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]

@@ -32,7 +32,7 @@ use queuey::prelude::*;
 async fn main() -> queuey::Result<()> {
     assert_eq!(Set::all().iter().map(Set::name).collect::<Vec<_>>(), ["type", "match"]);
     assert_eq!(Set::r#match.config().prefetch, 3);
-    assert!(r#struct::NAME.ends_with("::match::struct") && !r#struct::NAME.contains('#'));
+    assert_eq!(r#struct::NAME, "struct");
 
     let backend = Arc::new(MemoryBackend::new());
     let job = r#struct { r#type: "x".into(), r#async: 7 };

@@ -143,7 +143,7 @@ fn main() {
         assert_eq!(format!("{:?}", shadowed.config()), format!("{:?}", clean.config()));
     }
     assert_eq!(shadows::Set::from_name("shadowed.reports"), Some(shadows::Set::Reports));
-    assert_eq!(shadows::Send::NAME.replace("shadows", "clean"), clean::Send::NAME);
+    assert_eq!(shadows::Send::NAME, clean::Send::NAME);
     assert_eq!(shadows::Named::NAME, "named");
     assert_eq!(Job::queue_of(&shadows::Named.on(shadows::NamedQueue::Mails)), shadows::Set::Mails);
     assert_eq!(shadows::Send::timeout(), clean::Send::timeout());

@@ -51,6 +51,6 @@ use queuey::{Job, QueueSet};
 async fn main() {
     outer::call().await;
     assert_eq!(outer::Open::all().len() + outer::inner::queues(), 2);
-    assert!(outer::Send::NAME.ends_with("::outer::Send"));
+    assert_eq!(outer::Send::NAME, "send");
     let _ = outer::Send;
 }

@@ -32,7 +32,8 @@ impl Broker {
     /// Starts a broker on which `quorum` has delay levels, and `classic` has hold queues.
     async fn start() -> Self {
         let node = Node::options().management().start().await;
-        let backend = queuey::connect(node.url()).await.unwrap();
+        let options = queuey_broker_tests::with_hold_queues();
+        let backend = Arc::new(queuey::RabbitMqBackend::with_options(node.url(), options).await.unwrap());
         let queues = [quorum_queue(), simple_queue("classic")];
         backend.declare(&queues).await.unwrap();
         let cli = Cli { broker: Some(node.url().to_owned()), ..Cli::without_database() };

@@ -12,8 +12,7 @@ use lapin::{
     types::{AMQPValue, FieldTable},
 };
 use queuey::{
-    Backend, DeadLetterCause, Envelope, Error, QueueConfig, QueueKind, RabbitMqBackend, RabbitMqOptions,
-    Settlement,
+    Backend, DeadLetterCause, Envelope, Error, QueueKind, RabbitMqBackend, RabbitMqOptions, Settlement,
     operate::Operate,
     ops::{DeadLetters, Filter, Replay},
 };
