@@ -63,6 +63,7 @@ fn reports_listings_and_requests_keep_their_fields() {
     assert_is_kept::<control::Message>(include_str!("golden/control_resume_breaker.json"));
     assert_is_kept::<control::Message>(include_str!("golden/control_run_note.json"));
     include_str!("golden/problem_kinds.jsonl").lines().for_each(assert_is_kept::<Problem>);
+    assert_is_kept::<Problem>(include_str!("golden/problem_failed_renewal.json"));
 }
 
 /// Reads a message, and checks that it is written with all its values. Later versions may add fields.

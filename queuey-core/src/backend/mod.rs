@@ -76,7 +76,8 @@ pub trait Backend: Send + Sync + 'static {
     /// Prepares the broker to delay jobs of these queues. The default does nothing.
     ///
     /// [`WorkerBuilder::build`](crate::WorkerBuilder::build) calls this after declaring the queues. It passes
-    /// every consumed queue that has a handler, because any handler can defer its job.
+    /// every consumed queue that has a handler, because any handler can defer its job. A backend whose
+    /// broker deletes unused queues also starts to renew them here.
     ///
     /// # Errors
     ///
@@ -470,6 +471,8 @@ pub struct Health {
     pub late_delays: Vec<(String, String)>,
     /// The broker's limit of channels, with the remedy. `None` unless the broker has recently refused a channel.
     pub channel_limit: Option<String>,
+    /// A lasting failure to keep a worker's queues from expiring, with the remedy. `None` if there is none.
+    pub failed_renewal: Option<String>,
 }
 
 /// Progress of reconnecting after a lost connection.

@@ -62,9 +62,14 @@ pub(crate) struct Connections {
 
 impl Connections {
     pub(crate) fn new(dialler: &Dialler) -> Self {
+        Self::named(dialler, LABEL)
+    }
+
+    /// Creates connections with another `purpose` in their names.
+    pub(super) fn named(dialler: &Dialler, purpose: &str) -> Self {
         Connections {
             fallback: Fallback::default(),
-            dialler: dialler.named(LABEL),
+            dialler: dialler.named(purpose),
             open: Mutex::default(),
             type_turn: Mutex::default(),
         }
@@ -120,7 +125,7 @@ impl Connections {
     }
 
     /// Connects to the address of `live`, and spawns the tasks of a connection that ends when `closed` fires.
-    async fn connect(
+    pub(super) async fn connect(
         &self,
         live: &LiveConnection,
         min_version: (u32, u32),

@@ -1,11 +1,13 @@
 //! Requests to RabbitMQ's management address, which needs no plugin.
 
+use std::fmt;
+
 use bytes::Bytes;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use ramqp_core::{
     codec::{Value, from_bytes, to_bytes},
     types::{
-        definitions::{Role, SenderSettleMode},
+        definitions::{Error as AmqpError, Role, SenderSettleMode},
         messaging::{Body, Message, MessageId, Properties, Source, Target},
         performatives::{Attach, Flow, Performative, Transfer},
     },
@@ -28,10 +30,61 @@ enum OnAlarm {
     Fail,
 }
 
+/// Failure of a request about a queue.
+#[derive(Debug)]
+pub(crate) enum RequestError {
+    Missing,
+    /// The user lacks a permission, which the broker's text names.
+    Forbidden(String),
+    Failed(String),
+}
+
+impl RequestError {
+    /// Converts the error of a `detach` or an `end` frame.
+    pub(super) fn of(error: Option<AmqpError>) -> Self {
+        match error.as_ref().map(|error| error.condition.as_str()) {
+            Some("amqp:not-found") => RequestError::Missing,
+            Some("amqp:unauthorized-access") => RequestError::Forbidden(reason(error)),
+            _ => RequestError::Failed(reason(error)),
+        }
+    }
+}
+
+impl From<String> for RequestError {
+    fn from(why: String) -> Self {
+        RequestError::Failed(why)
+    }
+}
+
+impl fmt::Display for RequestError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            RequestError::Missing => f.write_str("not found"),
+            RequestError::Forbidden(why) | RequestError::Failed(why) => f.write_str(why),
+        }
+    }
+}
+
 /// Sends a renewed password or token over a new session, and waits for the reply.
 pub(super) async fn update_password(session: Session, password: &str) -> Result<(), String> {
     let body = Value::Binary(password.to_owned().into());
-    call(session, request("PUT", "/auth/tokens".to_owned(), body), OnAlarm::Wait).await.map(drop)
+    let reply = call(session, request("PUT", "/auth/tokens".to_owned(), body), OnAlarm::Wait).await;
+    reply.map(drop).map_err(|error| error.to_string())
+}
+
+/// Returns `true` if `exchange` is bound to `queue` with `key`. It is no error if either is missing.
+pub(super) async fn has_binding(
+    session: Session,
+    exchange: &str,
+    queue: &str,
+    key: &str,
+) -> Result<bool, RequestError> {
+    let [exchange, queue, key] = [exchange, queue, key].map(|it| utf8_percent_encode(it, NON_ALPHANUMERIC));
+    let path = format!("/bindings?src={exchange}&dstq={queue}&key={key}");
+    match call(session, request("GET", path, Value::Null), OnAlarm::Fail).await? {
+        Body::Value(Value::List(bindings)) => Ok(!bindings.is_empty()),
+        _ => Err("the broker's list of bindings is unreadable".to_owned().into()),
+    }
 }
 
 /// The settings of an existing queue.
@@ -77,7 +130,7 @@ fn request(method: &str, path: String, body: Value) -> Message {
 }
 
 /// Sends a request over a new session, and returns the body of its reply.
-async fn call(mut session: Session, request: Message, on_alarm: OnAlarm) -> Result<Body, String> {
+async fn call(mut session: Session, request: Message, on_alarm: OnAlarm) -> Result<Body, RequestError> {
     session.queue(&attach(REQUESTS, Role::Sender), None);
     session.queue(&attach(REPLIES, Role::Receiver), None);
     let mut window = 0;
@@ -94,16 +147,16 @@ async fn call(mut session: Session, request: Message, on_alarm: OnAlarm) -> Resu
         session.send();
         match session.receive().await? {
             (Performative::Begin(begin), _) if begin.incoming_window == 0 && on_alarm == OnAlarm::Fail => {
-                return Err("the broker has an alarm".to_owned());
+                return Err("the broker has an alarm".to_owned().into());
             }
             (Performative::Begin(begin), _) => window = begin.incoming_window,
             (Performative::Flow(flow), _) => {
                 window = flow.incoming_window;
                 has_credit |= flow.handle == Some(REQUESTS);
             }
-            (Performative::Transfer(_), reply) => return check_reply(reply.unwrap_or_default()),
-            (Performative::Detach(detach), _) => return Err(reason(detach.error)),
-            (Performative::End(end), _) => return Err(reason(end.error)),
+            (Performative::Transfer(_), reply) => return Ok(check_reply(reply.unwrap_or_default())?),
+            (Performative::Detach(detach), _) => return Err(RequestError::of(detach.error)),
+            (Performative::End(end), _) => return Err(RequestError::of(end.error)),
             _ => {}
         }
     }

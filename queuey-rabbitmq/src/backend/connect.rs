@@ -135,6 +135,7 @@ impl RabbitMqBackend {
             reserving: Once::new(),
             shard_counts: Default::default(),
             found_queues: Default::default(),
+            renewals: Default::default(),
             locks: Arc::default(),
             server: server::Server::default(),
             watched_queues: Arc::default(),

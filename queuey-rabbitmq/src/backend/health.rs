@@ -30,6 +30,7 @@ impl Shared {
         health.held_up = self.services.blocked_settlements.all();
         health.late_delays = self.services.late_delays.all();
         health.channel_limit = self.dialler.channel_limit.report();
+        health.failed_renewal = self.renewals.report();
         health.suspended.sort_unstable();
         health.suspended.dedup_by(|one, other| one.0 == other.0);
         health

@@ -38,6 +38,7 @@ mod permits;
 mod probes;
 mod server;
 mod rare_queues;
+mod renewal;
 mod reserve;
 mod shard_counts;
 mod shards;
@@ -110,6 +111,7 @@ struct Shared {
     intake_bodies: Arc<queuey_core::__private::Spill>,
     shard_counts: shard_counts::ShardCounts,
     found_queues: rare_queues::FoundQueues,
+    renewals: renewal::Renewals,
     locks: Arc<locks::OwnLocks>,
     server: server::Server,
     watched_queues: partitions::WatchedQueues,
@@ -244,7 +246,11 @@ impl Backend for RabbitMqBackend {
     }
 
     fn prepare_holds<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
-        Box::pin(self.0.prepare_holds(queues))
+        Box::pin(async move {
+            self.0.prepare_holds(queues).await?;
+            self.0.keep_renewed(queues);
+            Ok(())
+        })
     }
 
     fn publish<'a>(&'a self, envelope: &'a Envelope, delay: Option<Duration>) -> BoxFuture<'a, Result<()>> {

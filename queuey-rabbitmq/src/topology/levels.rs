@@ -88,7 +88,7 @@ impl LevelRoute {
 
 /// Returns the topic pattern for messages that wait at `level`, or skip it if `waits` is false. The pattern
 /// counts words from the end, because routing keys vary in length.
-fn binding_key(waits: bool, level: u8) -> String {
+pub(super) fn binding_key(waits: bool, level: u8) -> String {
     format!("#.{}{}", u8::from(waits), ".*".repeat(level.into()))
 }
 

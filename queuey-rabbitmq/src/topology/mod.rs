@@ -32,6 +32,7 @@ mod compare;
 mod delay_permissions;
 mod startup;
 mod intakes;
+mod renewed;
 
 pub use arguments::{
     ARG_CONSUMER_TIMEOUT, ARG_DEAD_LETTER_EXCHANGE, ARG_DEAD_LETTER_ROUTING_KEY, ARG_DEAD_LETTER_STRATEGY,
@@ -64,5 +65,8 @@ pub(crate) use levels::{
 pub(crate) use names::{is_delay_level, unbound_shards_exchange_name};
 pub(crate) use queue_declare::{DeclareError, declare_either, declare_queue};
 pub(crate) use registry::{Suspension, Topology};
+pub(crate) use renewed::{
+    LevelBinding, Queues, Renewed, level_bindings, renewed_companions, renewed_while_paused,
+};
 pub(crate) use shard_routes::{ShardRoute, switch_shard_routes};
 pub(crate) use startup::StartupDeclare;

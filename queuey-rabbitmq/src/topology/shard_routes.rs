@@ -26,6 +26,9 @@ use super::{
 };
 use crate::amqp::{channels::Channel, message::short_name};
 
+/// Key of the binding from the exchange `q.delay.00` to the queue `q.delay.000`.
+pub(super) const KEYED_LEVEL_BINDING: &str = "#.k1";
+
 /// The shard of a delayed job, as the first words of a routing key, such as `s8.5`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct ShardRoute(String);
@@ -68,7 +71,7 @@ pub(super) async fn declare_shard_routes(
     declare_exchanges(channel, keyed, &unbound, &lowest).await.map_err(failed)?;
     declare_queue(channel, &spec).await?;
     bind_shards(channel, keyed, config).await?;
-    bind_queue(channel, keyed, &lowest, "#.k1".into()).await.map_err(failed)?;
+    bind_queue(channel, keyed, &lowest, KEYED_LEVEL_BINDING.into()).await.map_err(failed)?;
     let options = ExchangeBindOptions::default();
     let none = FieldTable::default();
     channel.exchange_bind(keyed.clone(), lowest, "#.k0".into(), options, none).await.map_err(failed)

@@ -50,6 +50,8 @@ pub enum ProblemKind {
     SlotsFull,
     /// The broker releases delayed jobs late.
     LateDelays,
+    /// The worker can't keep the broker from deleting its unused queues.
+    FailedRenewal,
     /// Jobs of a consumed queue wait for a worker with their handler.
     NoHandler,
     /// The worker has no handler for a queue, and no other worker runs its jobs.

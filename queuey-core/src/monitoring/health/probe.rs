@@ -48,6 +48,7 @@ pub struct BackendProbe {
 pub(crate) enum Condition {
     Blocked,
     ChannelLimit,
+    FailedRenewal,
     /// An outage with its start, because another outage may begin between two checks.
     Outage(SystemTime),
     GivenUp,
@@ -102,11 +103,13 @@ impl BackendProbe {
         };
         let blocked = health.and_then(|health| health.blocked.clone());
         let channel_limit = health.and_then(|health| health.channel_limit.clone());
+        let failed_renewal = health.and_then(|health| health.failed_renewal.clone());
         let facts = HealthFacts {
             worker: worker(health, lasted),
             connection: connection_status(health, lasted),
             blocked: blocked.map(|why| (lasted(Condition::Blocked), why)),
             channel_limit: channel_limit.map(|why| (lasted(Condition::ChannelLimit), why)),
+            failed_renewal: failed_renewal.map(|why| (lasted(Condition::FailedRenewal), why)),
         };
         // A check may call a layer, which is code of the application.
         drop(first_seen);

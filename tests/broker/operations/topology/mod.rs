@@ -9,4 +9,5 @@ mod each_version {
     mod deleted_queues;
     mod plans_and_changes;
     mod policies;
+    mod renewal;
 }

@@ -149,14 +149,16 @@ async fn a_binding_returns_within_a_minute_after_its_exchange_was_recreated() {
 
     scene.admin.delete_exchange(scene.exchange).await;
     producer.declare_exchange(scene.exchange, ExchangeKind::Direct).await.unwrap();
-    let (binds, connections) = (count(&proxy, Direction::ToClient, "queue.bind-ok"), proxy.connections());
+    let binds = count(&proxy, Direction::ToClient, "queue.bind-ok");
+    let subscriptions = || count(&proxy, Direction::ToBroker, "basic.consume");
+    let subscriptions_before = subscriptions();
     time::pause();
     time::advance(Duration::from_secs(60)).await;
     time::resume();
     until("the worker binds again", || count(&proxy, Direction::ToClient, "queue.bind-ok") > binds).await;
     scene.publish("joined", b"2", Default::default()).await;
     assert_eq!(runs.at_least(2).await[1].0.0, 2);
-    assert_eq!(proxy.connections(), connections, "a new subscription has bound the queue");
+    assert_eq!(subscriptions(), subscriptions_before, "a new subscription has bound the queue");
 
     worker.stop().await;
     scene.end(&["greet"]).await;

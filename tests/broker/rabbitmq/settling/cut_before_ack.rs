@@ -85,6 +85,7 @@ async fn a_redelivered_job_succeeds_once_though_no_acknowledgement_gets_through_
     producer.enqueue(&Task).await.unwrap();
     // From now on the broker flags the job as redelivered, so that the worker replaces it by a copy.
     assert_eq!(admin.look_at_all(Set::Work.name()).await.len(), 1);
+    backend.skip_renewals();
     // Only the connection that consumes acknowledges anything.
     let last = proxy.connections() + CUTS;
     (1..=last).for_each(|connection| plan_cut(&proxy, connection));

@@ -294,7 +294,11 @@ impl Run<'_> {
             let options =
                 with_hold_queues().dead_letters(dead_letters).retry_in_place(self.scenario.in_place);
             match RabbitMqBackend::with_options(url, options).await {
-                Ok(backend) => return Arc::new(backend),
+                Ok(backend) => {
+                    // A renewal's connection would change the numbers of the later connections.
+                    backend.skip_renewals();
+                    return Arc::new(backend);
+                }
                 Err(_) => sleep(PAUSE).await,
             }
         }

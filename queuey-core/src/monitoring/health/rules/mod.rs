@@ -43,6 +43,8 @@ pub(crate) struct HealthFacts {
     pub(crate) blocked: Option<(Duration, String)>,
     /// Duration and reason, if the broker has recently refused a channel.
     pub(crate) channel_limit: Option<(Duration, String)>,
+    /// Duration and reason, if the backend can't renew the queues that have no consumer.
+    pub(crate) failed_renewal: Option<(Duration, String)>,
 }
 
 /// State of the backend's connection.
@@ -197,6 +199,9 @@ pub(crate) fn evaluate(facts: &HealthFacts, now: SystemTime) -> WorkerHealth {
     add(ALARM_CHECK, check_alarm(facts.blocked.as_ref()));
     if let Some((since, why)) = &facts.channel_limit {
         add("channels", problem(Degraded, *since, Kind::ChannelLimit, why));
+    }
+    if let Some((since, why)) = &facts.failed_renewal {
+        add("renewal", problem(Degraded, *since, Kind::FailedRenewal, why));
     }
     if let Some(worker) = &facts.worker {
         add("slots", check_slots(worker.slots));

@@ -41,6 +41,7 @@ fn well() -> HealthFacts {
         connection: ConnectionStatus::Up,
         blocked: None,
         channel_limit: None,
+        failed_renewal: None,
     }
 }
 
@@ -164,6 +165,12 @@ fn each_condition_has_its_documented_status_codes() {
             &["channels degraded"],
         ),
         (
+            "a failed renewal",
+            HealthFacts { failed_renewal: because(99), ..well() },
+            (200, 200),
+            &["renewal degraded"],
+        ),
+        (
             "all slots are taken",
             with_worker(|worker| worker.slots.full_for = Some(seconds(99))),
             (200, 200),
@@ -216,7 +223,7 @@ fn each_condition_has_its_documented_status_codes() {
 
 #[test]
 fn health_without_a_worker_depends_only_on_the_backend() {
-    let alone = |connection, blocked| HealthFacts { worker: None, connection, blocked, channel_limit: None };
+    let alone = |connection, blocked| HealthFacts { worker: None, connection, blocked, ..well() };
     assert_eq!(told(&alone(ConnectionStatus::Up, None)), (200, 200, vec![]));
     assert_eq!(told(&alone(ConnectionStatus::Closed(NOW), None)).1, 503);
     let blocked = evaluate(&alone(ConnectionStatus::Up, because(3)), SystemTime::UNIX_EPOCH + seconds(10));
