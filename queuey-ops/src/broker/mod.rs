@@ -5,6 +5,7 @@ pub(crate) mod management;
 pub(crate) mod queue_role;
 pub(crate) mod policy_scope;
 pub(crate) mod policies;
+pub(crate) mod expiry;
 pub(crate) mod failover;
 pub(crate) mod level_policy;
 pub(crate) mod shards;

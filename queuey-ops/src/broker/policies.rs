@@ -8,7 +8,7 @@ use regex::Regex;
 use serde_json::{Map, Value};
 
 use crate::broker::{
-    management::Policy, policy_scope::PolicyScope, queue_role::QueuesByRole, version::major_and_minor,
+    expiry, management::Policy, policy_scope::PolicyScope, queue_role::QueuesByRole, version::major_and_minor,
 };
 
 /// Policy keys that are harmful on delay queues, with their effects.
@@ -88,25 +88,34 @@ const MAX_STATE_BYTES: u64 = 1 << 20;
 /// Keys of length limits, each with the lowest value that only guards the broker against a runaway backlog.
 const AMPLE_LENGTHS: [(&str, u64); 2] = [("max-length", 100_000), ("max-length-bytes", 100_000_000)];
 
+/// Value of `overflow` that only classic queues know.
+const REJECT_AND_DEAD_LETTER: &str = "reject-publish-dlx";
+
+/// Returns the `overflow` that a policy amounts to on `queue`.
+fn effective_overflow<'a>(definition: &'a Map<String, Value>, queue: &str, is_classic: bool) -> &'a str {
+    // A hold queue would forward the refused job early.
+    let is_hold_queue = matches!(Auxiliary::parse(queue), Some((_, Auxiliary::Hold(_))));
+    match definition.get("overflow").and_then(Value::as_str) {
+        Some(REJECT_AND_DEAD_LETTER) if is_classic && !is_hold_queue => "reject-publish",
+        Some(REJECT_AND_DEAD_LETTER) if !is_classic => "drop-head",
+        overflow => overflow.unwrap_or("drop-head"),
+    }
+}
+
 /// Returns `true` if a policy rejects publishes to a full queue, and none of its length limits is low. Such a policy is
 /// harmless on every queue. Providers set it by default.
-fn is_ample_limit(definition: &Map<String, Value>) -> bool {
+fn is_ample_limit(definition: &Map<String, Value>, overflow: &str) -> bool {
     let is_ample =
         |(key, ample): (&str, u64)| definition.get(key).is_none_or(|limit| limit.as_u64() >= Some(ample));
-    definition.get("overflow").is_some_and(|overflow| overflow == "reject-publish")
-        && AMPLE_LENGTHS.into_iter().all(is_ample)
+    overflow == "reject-publish" && AMPLE_LENGTHS.into_iter().all(is_ample)
 }
 
 /// Returns `true` if a full `queue` loses nothing with this `overflow`, because its publishers repeat what it refuses.
 fn refuses_safely(overflow: &str, kind: &str, queue: &str) -> bool {
-    match Auxiliary::parse(queue) {
-        // Delay levels keep a job until the next queue accepts it, unlike classic hold queues.
-        Some((_, Auxiliary::Level(_) | Auxiliary::KeyedLevel)) => overflow == "reject-publish",
-        _ => {
-            overflow.starts_with("reject-publish")
-                && !["delay queues", "permit queues", "intake queues"].contains(&kind)
-        }
-    }
+    // Delay levels keep a job until the next queue accepts it, unlike classic hold queues.
+    let is_level = matches!(Auxiliary::parse(queue), Some((_, Auxiliary::Level(_) | Auxiliary::KeyedLevel)));
+    overflow == "reject-publish"
+        && (is_level || !["delay queues", "permit queues", "intake queues"].contains(&kind))
 }
 
 /// Returns `true` if a potentially harmful policy `key` does harm `queue` when set to `value`.
@@ -146,6 +155,8 @@ const DEFAULT_ACK_TIMEOUT_MS: u64 = 30 * 60 * 1_000;
 
 const NARROW: &str = "narrow its pattern";
 
+const USE_REJECT_PUBLISH: &str = "narrow its pattern, or set overflow to reject-publish, because a quorum queue treats reject-publish-dlx as drop-head";
+
 /// Name of a harmful policy and a description of its effect.
 pub(crate) type HarmfulPolicy = (String, Problem);
 
@@ -167,10 +178,11 @@ pub(crate) fn harmful_policies(
     };
     let (on_work, on_dead) =
         (on_this_version(HARMFUL_ON_WORK_QUEUES), on_this_version(HARMFUL_ON_DEAD_LETTER_QUEUES));
+    let has_levels =
+        |owner: &str| scope.is_quorum(owner) || !queues.future.contains(&Auxiliary::Level(0).name(owner));
     let is_never_created = |name: &String| {
-        let is_of_quorum_queue =
-            matches!(Auxiliary::parse(name), Some((owner, Auxiliary::Hold(_))) if scope.is_quorum(owner));
-        is_of_quorum_queue && queues.future.contains(name)
+        queues.future.contains(name)
+            && matches!(Auxiliary::parse(name), Some((owner, Auxiliary::Hold(_))) if has_levels(owner))
     };
     let delay_queues = Vec::from_iter(queues.hold.iter().filter(|name| !is_never_created(name)).cloned());
     let groups: [QueueGroup<'_>; 8] = [
@@ -183,8 +195,9 @@ pub(crate) fn harmful_policies(
         ("permit queues", &queues.permits, &HARMFUL_TO_RECORDS.map(|key| (key, LOSES_PERMITS))),
         ("cancel streams", &queues.cancel_streams, &HARMFUL_ON_CANCEL_STREAMS),
     ];
+    let has_renewals = expiry::has_renewals(version);
     let mut harms: Vec<_> =
-        groups.into_iter().flat_map(|group| find_harms(scope, group, &queues.future)).collect();
+        groups.into_iter().flat_map(|group| find_harms(scope, group, &queues.future, has_renewals)).collect();
     harms.sort_by(|one, other| one.0.cmp(&other.0));
     harms
 }
@@ -194,30 +207,41 @@ fn find_harms(
     scope: &PolicyScope<'_>,
     (kind, queues, harmful): QueueGroup<'_>,
     future: &BTreeSet<String>,
+    has_renewals: bool,
 ) -> Vec<HarmfulPolicy> {
     // Map from a policy's name and a harm to the number of affected queues.
     let mut affected = BTreeMap::<_, usize>::new();
     for queue in queues {
         for Policy { name, pattern, definition, .. } in scope.applying(queue) {
-            let overflow = definition.get("overflow").and_then(Value::as_str).unwrap_or_default();
-            let refuses = is_ample_limit(definition) || refuses_safely(overflow, kind, queue);
+            let overflow = effective_overflow(definition, queue, scope.is_classic(queue));
+            let refuses = is_ample_limit(definition, overflow) || refuses_safely(overflow, kind, queue);
+            let expiry_ms = definition.get("expires").and_then(Value::as_u64);
+            let is_renewed = has_renewals && expiry_ms.is_some_and(|ms| expiry::outlasts(queue, ms));
+            let is_misread = overflow == "drop-head"
+                && definition.get("overflow").is_some_and(|it| it == REJECT_AND_DEAD_LETTER);
             let delays = definition.contains_key("delayed-retry-min") && !scope.is_classic(queue);
             for (index, &(key, harm)) in harmful.iter().enumerate() {
-                let is_inert = refuses && (key.starts_with("max-length") || key == "overflow")
-                    || key == DELAYED_RETRY && !delays;
+                let is_limit = key.starts_with("max-length") || key == "overflow";
+                let advice = match key {
+                    "expires" if has_renewals => expiry::remedy(queue),
+                    _ if is_limit && is_misread => USE_REJECT_PUBLISH,
+                    _ => NARROW,
+                };
+                let is_inert =
+                    is_limit && refuses || key == "expires" && is_renewed || key == DELAYED_RETRY && !delays;
                 if let Some(value) =
                     definition.get(key).filter(|value| !is_inert && is_harmful(key, value, queue))
                 {
                     let setting = format!("({pattern}) sets {key} {value}");
-                    *affected.entry((name, index, setting, harm)).or_default() +=
+                    *affected.entry((name, index, setting, harm, advice)).or_default() +=
                         usize::from(!future.contains(queue));
                 }
             }
         }
     }
-    let described = affected.into_iter().map(|((name, _, setting, harm), count)| {
+    let described = affected.into_iter().map(|((name, _, setting, harm, advice), count)| {
         let count = if count == 0 { "future".to_owned() } else { count.to_string() };
-        (name.clone(), Problem::from(format!("{setting} on {count} {kind}: {harm}")).advise(NARROW))
+        (name.clone(), Problem::from(format!("{setting} on {count} {kind}: {harm}")).advise(advice))
     });
     described.collect()
 }
@@ -243,7 +267,8 @@ pub(crate) fn harmful_in_place(policies: &[Policy], queue: &str) -> Vec<Problem>
     let applying = matching.iter().filter(|policy| !matching.iter().any(|other| other.outranks(policy)));
     for Policy { name, definition, .. } in applying {
         harms.extend(HARMFUL_IN_PLACE.iter().filter_map(|(key, harm)| {
-            let is_inert = key.starts_with("max-length") && is_ample_limit(definition);
+            let overflow = effective_overflow(definition, queue, false);
+            let is_inert = key.starts_with("max-length") && is_ample_limit(definition, overflow);
             let value = definition.get(*key).filter(|_| !is_inert)?;
             Some(
                 Problem::from(format!("policy `{name}` sets {key} {value} on `{queue}`: {harm}"))

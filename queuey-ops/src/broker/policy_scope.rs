@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use queuey_core::QueueKind;
 use queuey_syntax::auxiliary::Auxiliary::{self, *};
 use regex::Regex;
 
@@ -20,6 +21,8 @@ pub(crate) struct PolicyScope<'a> {
     /// Policies with their compiled patterns. `None` for a pattern that can't be parsed.
     policies: Vec<(&'a Policy, Option<Regex>)>,
     listed: HashMap<&'a str, &'a QueueSeen>,
+    /// Types that a program gives to its missing queues, unless their names determine a type.
+    planned: HashMap<&'a str, Kind>,
 }
 
 impl<'a> PolicyScope<'a> {
@@ -27,7 +30,14 @@ impl<'a> PolicyScope<'a> {
         PolicyScope {
             policies: policies.iter().map(|policy| (policy, Regex::new(&policy.pattern).ok())).collect(),
             listed: listed.iter().map(|queue| (&*queue.name, queue)).collect(),
+            planned: HashMap::new(),
         }
+    }
+
+    /// Adds queues that a program declares, each with the kind of its work queue.
+    pub(crate) fn with_planned(self, queues: impl Iterator<Item = (&'a str, QueueKind)>) -> Self {
+        let kind = |kind| if kind == QueueKind::Quorum { Kind::Quorum } else { Kind::Classic };
+        PolicyScope { planned: queues.map(|(name, of_owner)| (name, kind(of_owner))).collect(), ..self }
     }
 
     /// Returns the policy and the operator policy of `queue`. If the broker doesn't name them, returns each
@@ -66,17 +76,19 @@ impl<'a> PolicyScope<'a> {
         self.kind(queue) == Some(Kind::Quorum)
     }
 
-    /// Returns the type of `queue`. `None` for a missing queue whose name doesn't determine the type.
+    /// Returns the type of `queue`. `None` for a missing queue that neither its name nor a plan gives a type.
     fn kind(&self, queue: &str) -> Option<Kind> {
         match self.listed.get(queue) {
             Some(seen) if seen.is_quorum() => Some(Kind::Quorum),
             Some(seen) if seen.is_stream() => Some(Kind::Stream),
             Some(_) => Some(Kind::Classic),
-            None => match Auxiliary::parse(queue)?.1 {
-                Hold(_) | RunLock(_) | Scan | NextScan | SlowLink => Some(Kind::Classic),
-                Level(_) | KeyedLevel | Shard(..) | ShardState | ShardCounts => Some(Kind::Quorum),
-                ControlLog | CancelLog | CancelPacks => Some(Kind::Stream),
-                DeadLetters | Schedules | Permits | PauseMarker | Intake(_) => None,
+            None => match Auxiliary::parse(queue).map(|(_, kind)| kind) {
+                Some(Hold(_) | RunLock(_) | Scan | NextScan | SlowLink) => Some(Kind::Classic),
+                Some(Level(_) | KeyedLevel | Shard(..) | ShardState | ShardCounts) => Some(Kind::Quorum),
+                Some(ControlLog | CancelLog | CancelPacks) => Some(Kind::Stream),
+                Some(DeadLetters | Schedules | Permits | PauseMarker | Intake(_)) | None => {
+                    self.planned.get(queue).copied()
+                }
             },
         }
     }

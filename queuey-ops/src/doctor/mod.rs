@@ -19,6 +19,7 @@ mod intakes;
 mod outbox;
 mod permissions;
 mod shards;
+mod renewal;
 mod reports;
 mod workers;
 mod symptoms;
@@ -30,6 +31,7 @@ pub use outbox::examine_outbox;
 
 use crate::{
     broker::{
+        expiry::has_renewals,
         failover::Host,
         level_policy,
         management::{Management, ManagementError, Policy, QueueSeen},
@@ -187,8 +189,10 @@ async fn check_broker(
         findings.extend(check_durability(&queues, &backend.dead_letter_queue("")));
         QueuesByRole::of_listed(listed.insert(queues), &backend.dead_letter_queue(""))
     });
+    let mut readable = None;
     findings.extend(match api.permissions().await {
         Ok(granted) => {
+            readable = Some(granted.read.clone());
             let listed = listed.as_deref().unwrap_or_default();
             let (bound, errors) = intakes::bound_exchanges(api, known, listed).await;
             let found =
@@ -203,6 +207,10 @@ async fn check_broker(
     };
     let host = Host { name: api.vhost(), queues: listed.as_deref().unwrap_or_default(), policies: &policies };
     findings.extend(check_policies_on(known_version.as_deref(), &policies, &roles, host.queues));
+    if has_renewals(known_version.as_deref()) {
+        let reader = readable.as_deref().map(|pattern| (api.user(), pattern));
+        findings.extend(renewal::check(&PolicyScope::new(&policies, host.queues), &roles, reader));
+    }
     if level_policy::is_needed(known_version.as_deref()) {
         findings.extend(
             level_policy::warnings(&host)
@@ -457,6 +465,46 @@ mod tests {
         assert_eq!(severity(r"\.delay\.", "reject-publish"), Severity::Fine);
         assert_eq!(severity(r"\.delay\.", "drop-head"), Severity::Problem);
         assert_eq!(severity(r"\.deferred\.", "reject-publish"), Severity::Problem);
+    }
+
+    /// Returns the findings on a policy for these queues, which have the given type.
+    fn judged(version: &str, names: &[&str], kind: &str, pattern: &str, definition: &Value) -> Vec<Finding> {
+        let listed = names.iter().map(|name| json!({ "name": name, "arguments": { "x-queue-type": kind } }));
+        let listed: Vec<QueueSeen> = serde_json::from_value(listed.collect()).unwrap();
+        let policy = Policy { definition: definition.as_object().unwrap().clone(), ..policy(pattern, "") };
+        check_policies_on(Some(version), &[policy], &queues(names), &listed)
+    }
+
+    #[test]
+    fn a_quorum_queue_drops_jobs_with_an_overflow_that_only_classic_queues_know() {
+        for (kind, overflow, expected) in [
+            ("classic", "reject-publish-dlx", "no harmful policy"),
+            ("quorum", "reject-publish-dlx", "treats reject-publish-dlx as drop-head"),
+            ("quorum", "reject-publish", "no harmful policy"),
+        ] {
+            for (pattern, length) in [("^q$", 10), ("dead", 10), ("^q$", 500_000)] {
+                let definition = json!({ "max-length": length, "overflow": overflow });
+                let found = judged("4.3.6", &["q", "q.dead"], kind, pattern, &definition);
+                assert!(found[0].detail.contains(expected), "{kind} {pattern} {definition}: {found:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn an_expiry_is_harmful_unless_workers_renew_the_queues_in_time() {
+        let ordered = &["q", "q.dead", "q.delay.03", "q.s1.0", "q.s1.0.state", "q.shard-counts"][..];
+        let holds = &["q", "q.dead", "q.deferred.5000"][..];
+        for (version, names, kind, hours, expected) in [
+            ("4.2.5", ordered, "quorum", 2, "no harmful policy"),
+            ("4.2.5", ordered, "quorum", 1, "raise it to two hours"),
+            ("3.13.7", ordered, "quorum", 28 * 24, "sets expires"),
+            ("4.3.6", &["q", "q.dead", "q.delay.00"], "classic", 2, "no harmful policy"),
+            ("4.3.6", holds, "classic", 2, "raise it to 25 days"),
+            ("4.3.6", holds, "classic", 28 * 24, "no harmful policy"),
+        ] {
+            let found = judged(version, names, kind, ".*", &json!({ "expires": hours * 3_600_000_u64 }));
+            assert!(found.iter().all(|it| it.detail.contains(expected)), "{version} {hours}: {found:?}");
+        }
     }
 
     #[test]

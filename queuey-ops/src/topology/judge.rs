@@ -49,7 +49,9 @@ pub(super) fn judge(
         let mut intakes = owned_intakes(&listing.queues);
         intakes.extend(defined.iter().map(|intake| &*intake.name));
         let roles = QueuesByRole::with_intakes(names, &intakes, dead_suffix);
-        let scope = PolicyScope::new(&listing.policies, &listing.queues);
+        let kinds =
+            inspections.iter().flat_map(|(config, own)| own.iter().map(|one| (&*one.queue, config.kind)));
+        let scope = PolicyScope::new(&listing.policies, &listing.queues).with_planned(kinds);
         let harms = harmful_policies(&scope, &roles, listing.version.as_deref());
         planned.extend(
             harms.into_iter().map(|(policy, harm)| entry(Standing::Problem, policy, harm.to_string())),
