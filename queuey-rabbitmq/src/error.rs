@@ -138,6 +138,14 @@ impl Refusal {
     pub(crate) fn is_denied(&self) -> bool {
         self.code == INTERNAL_ERROR && self.text.contains("is deprecated")
     }
+
+    /// Returns `true` if the broker didn't create `queue` because it has disabled quorum queues. That closes the
+    /// connection too.
+    pub(crate) fn disables_quorum_queue(&self, queue: &str) -> bool {
+        self.code == INTERNAL_ERROR
+            && self.text.contains(&format!("'{queue}'"))
+            && self.text.contains("of type 'rabbit_quorum_queue'")
+    }
 }
 
 /// Expected lifetime of a refusal, which decides when to retry.

@@ -1,9 +1,12 @@
 //! Declares that a producer or a worker requests when it starts.
 
-use queuey_core::{QueueConfig, Result};
+use queuey_core::{QueueConfig, QueueKind, Result};
 
 use super::Shared;
-use crate::{amqp::connection::ConnectionHandle, topology::StartupDeclare};
+use crate::{
+    amqp::connection::ConnectionHandle,
+    topology::{StartupDeclare, has_levels},
+};
 
 impl Shared {
     /// Validates and declares the queues, and registers them for redeclaring after a reconnect.
@@ -11,6 +14,8 @@ impl Shared {
         self.ensure_open()?;
         self.context.topology.check(configs)?;
         self.wait_for_first_connection().await?;
+        // Once the queue exists with the argument `quorum`, the broker would refuse another kind.
+        self.ensure_quorum_queues(configs, |config| config.kind == QueueKind::Quorum)?;
         self.on_unblocked(|connection| async move {
             let declared = self.startup_declare(connection, configs).declare().await;
             match connection.state().live {
@@ -25,12 +30,13 @@ impl Shared {
         Ok(())
     }
 
-    /// Checks that the broker user may create the delay queues of these queues.
+    /// Checks that the broker can delay the jobs of these queues.
     pub(super) async fn prepare_holds(&self, configs: &[QueueConfig]) -> Result<()> {
         self.ensure_open()?;
         for config in configs {
             self.declared_config(&config.name)?;
         }
+        self.ensure_quorum_queues(configs, |config| has_levels(config, &self.context.options))?;
         self.on_unblocked(|connection| self.startup_declare(connection, configs).check_delay_permissions())
             .await
     }

@@ -8,13 +8,17 @@ use std::{
     time::Duration,
 };
 
-use queuey_core::{Envelope, QueueConfig, QueueKind, Result, backend::QuorumPriorities};
+use queuey_core::{Envelope, Error, QueueConfig, QueueKind, Result, backend::QuorumPriorities};
 use tracing::{info, warn};
 
 use super::Shared;
+use crate::topology::WITHOUT_QUORUM_QUEUES;
 
 /// Part of the product's name in the greeting of a supported broker.
 const PRODUCT: &str = "RabbitMQ";
+
+/// Name of a broker that accepts the declare of a quorum queue, and creates a plain one.
+const PRODUCT_WITHOUT_QUORUM: &str = "LavinMQ";
 
 /// First version of RabbitMQ whose quorum queues deliver strictly by priority.
 const STRICT_PRIORITIES: (u32, u32) = (4, 3);
@@ -55,6 +59,25 @@ impl Shared {
                     "`ack_timeout` needs RabbitMQ 3.12 or later: 3.10 and 3.11 use the node's `consumer_timeout`"
                 );
             }
+        }
+    }
+
+    /// Fails if the broker is known to have no quorum queues, and there is a queue that `needs` some.
+    pub(super) fn ensure_quorum_queues(
+        &self,
+        queues: &[QueueConfig],
+        needs: impl Fn(&QueueConfig) -> bool,
+    ) -> Result<()> {
+        let live = self.services.connection.state().live;
+        let product = live.as_ref().and_then(|live| live.node_property("product")).unwrap_or("");
+        match queues.iter().find(|queue| needs(queue)) {
+            Some(queue) if product.contains(PRODUCT_WITHOUT_QUORUM) => Err(Error::InvalidQueue {
+                name: queue.name.clone(),
+                why: format!(
+                    "it needs quorum queues, for itself or its delay levels, and {product} has none; use RabbitMQ, or {WITHOUT_QUORUM_QUEUES}"
+                ),
+            }),
+            _ => Ok(()),
         }
     }
 

@@ -63,7 +63,7 @@ pub(crate) use levels::{
     LEVEL_COUNT, LevelRoute, Levels, MAX_LEVEL_DELAY, declare_level_exchange, has_levels,
 };
 pub(crate) use names::{is_delay_level, unbound_shards_exchange_name};
-pub(crate) use queue_declare::{DeclareError, declare_either, declare_queue};
+pub(crate) use queue_declare::{DeclareError, WITHOUT_QUORUM_QUEUES, declare_either, declare_queue};
 pub(crate) use registry::{Suspension, Topology};
 pub(crate) use renewed::{
     LevelBinding, Queues, Renewed, level_bindings, renewed_companions, renewed_while_paused,

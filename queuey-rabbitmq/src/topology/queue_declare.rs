@@ -9,6 +9,9 @@ use crate::{
     error::{Refusal, RefusalDuration, describe, format_error_chain},
 };
 
+/// The settings with which a program needs no quorum queue, as the end of an error message.
+pub(crate) const WITHOUT_QUORUM_QUEUES: &str = "give the queues `kind = \"classic\"` and no `shards`, and connect with `holds(Holds::AsQueue)`, with which a crash of the broker can lose delayed jobs";
+
 /// Failure of a declare, bind or subscribe.
 #[derive(Debug)]
 pub(crate) enum DeclareError {
@@ -51,7 +54,7 @@ impl DeclareError {
         }
     }
 
-    /// Classifies a failed declare of `spec`. A denied non-durable queue is a permanent refusal. A mismatch
+    /// Classifies a failed declare of `spec`. A denied non-durable or quorum queue is a permanent refusal. A mismatch
     /// gets its wanted value from `spec`, because the broker truncates the reply for long queue names.
     fn for_spec(error: lapin::Error, spec: &QueueSpec) -> Self {
         if let Some(denied) = Refusal::of(&error).filter(|refusal| !spec.durable && refusal.is_denied()) {
@@ -59,6 +62,12 @@ impl DeclareError {
                 "it is not durable, and this broker refuses such queues, as RabbitMQ 4.3 does by default; set `durable = true` ({})",
                 denied.text.lines().next().unwrap_or_default()
             );
+            let error = Error::InvalidQueue { name: spec.name.to_string(), why };
+            return DeclareError::Refused { error, lasts: RefusalDuration::ForEver, missing: false };
+        }
+        if Refusal::of(&error).is_some_and(|refusal| refusal.disables_quorum_queue(spec.name.as_str())) {
+            let why =
+                format!("the broker has disabled quorum queues; enable them, or {WITHOUT_QUORUM_QUEUES}");
             let error = Error::InvalidQueue { name: spec.name.to_string(), why };
             return DeclareError::Refused { error, lasts: RefusalDuration::ForEver, missing: false };
         }

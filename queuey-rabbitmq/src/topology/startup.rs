@@ -55,11 +55,11 @@ impl StartupDeclare<'_> {
         .await
     }
 
-    /// Declares the shortest delay queue of each queue, to check the user's permissions.
+    /// Declares the shortest delay queue of each queue, to check that the broker accepts it.
     ///
     /// # Errors
     ///
-    /// A missing permission, a lost connection or a timeout.
+    /// A missing permission, a refused delay level, a lost connection or a timeout.
     pub(crate) async fn check_delay_permissions(self) -> Result<()> {
         self.declare_when_ready(|topology, live, config| async move {
             topology.check_delay_permissions(&live.channels, &config).await
