@@ -12,6 +12,7 @@ use std::{
         Arc,
         atomic::{AtomicUsize, Ordering::Relaxed},
     },
+    time::Instant,
 };
 
 use futures_util::future::join_all;
@@ -32,6 +33,7 @@ use super::{
     barrier::{Barrier, MAX_PENDING_COMMANDS},
     channel_limit::{ChannelCheck, ChannelLimit},
     message::Message,
+    new_queues::NewQueues,
     sendable::fits_frame,
 };
 
@@ -50,6 +52,7 @@ const RESERVED_CHANNELS: u16 = 64;
 pub(crate) struct Channels {
     pub(crate) connection: Connection,
     check: ChannelCheck,
+    new_queues: NewQueues,
     /// Wakes the supervisor after each new channel.
     opened: Notify,
     /// Channels to close before the connection.
@@ -70,6 +73,7 @@ struct OpenChannel {
     channel: lapin::Channel,
     /// Size of the largest frame on its connection.
     frame_max: usize,
+    new_queues: NewQueues,
     /// Number of acks so far.
     acks: AtomicUsize,
     barrier: Mutex<Option<Barrier>>,
@@ -79,8 +83,15 @@ struct OpenChannel {
 }
 
 impl Channels {
-    pub(crate) fn new(connection: Connection, check: ChannelCheck) -> Self {
-        Channels { connection, check, opened: Notify::new(), open: Mutex::default(), idle: Mutex::default() }
+    pub(crate) fn new(connection: Connection, check: ChannelCheck, new_queues: NewQueues) -> Self {
+        Channels {
+            connection,
+            check,
+            new_queues,
+            opened: Notify::new(),
+            open: Mutex::default(),
+            idle: Mutex::default(),
+        }
     }
 
     /// Returns the backend's knowledge of the limit on the channels of its user or its node.
@@ -165,11 +176,14 @@ impl Channels {
 
     /// Opens a channel like [`open`](Self::open), although a refusal may close the connection.
     pub(crate) async fn open_without_trial(&self) -> lapin::Result<Channel> {
+        let sent = Instant::now();
         let channel = self.connection.create_channel().await?;
+        self.new_queues.note_round_trip(sent.elapsed());
         let frame_max = self.connection.configuration().frame_max() as usize;
         let new = Arc::new(OpenChannel {
             channel,
             frame_max,
+            new_queues: self.new_queues.clone(),
             acks: AtomicUsize::new(0),
             barrier: Mutex::default(),
             consumers: Mutex::default(),
@@ -262,6 +276,11 @@ impl Channel {
     pub(crate) async fn declare_passive(&self, queue: ShortString) -> lapin::Result<Queue> {
         let passive = QueueDeclareOptions { passive: true, ..QueueDeclareOptions::default() };
         self.queue_declare(queue, passive, FieldTable::default()).await
+    }
+
+    /// Returns the backend's record of the quorum queues that it may have just created.
+    pub(crate) fn new_queues(&self) -> &NewQueues {
+        &self.0.0.new_queues
     }
 
     /// Acknowledges a delivery. The first poll queues the frame.

@@ -7,6 +7,7 @@ pub(crate) mod sendable;
 pub(crate) mod message;
 pub(crate) mod barrier;
 pub(crate) mod channel_limit;
+pub(crate) mod new_queues;
 pub(crate) mod channels;
 pub(crate) mod connection;
 pub(crate) mod publisher;

@@ -97,6 +97,7 @@ impl RabbitMqBackend {
             unresponsive: Unresponsive::default(),
             open: OpenConnections::default(),
             channel_limit: ChannelLimit::default(),
+            new_queues: Default::default(),
             closers: Default::default(),
         };
         let options = Arc::new(options);

@@ -59,7 +59,8 @@ pub(crate) struct SettleServices {
 impl SettleServices {
     /// Creates the services and starts the publisher on `connection`.
     pub(crate) fn new(context: BackendContext, connection: ConnectionHandle, dialler: &Dialler) -> Self {
-        let publisher = Publisher::start(&connection, context.options.publish_channels);
+        let publisher =
+            Publisher::start(&connection, context.options.publish_channels, dialler.new_queues.clone());
         let blocked_settlements = BlockedSettlements::new(context.reporter.clone());
         let delay_queues = DelayQueues::new(
             connection.clone(),

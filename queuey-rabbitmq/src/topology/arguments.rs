@@ -150,6 +150,10 @@ impl QueueSpec {
         }
     }
 
+    pub(crate) fn is_quorum(&self) -> bool {
+        self.value_of(ARG_QUEUE_TYPE) == "quorum"
+    }
+
     /// Lists all arguments as differences, to describe a missing queue.
     pub(crate) fn wanted(&self) -> Vec<Difference> {
         let names = self.arguments.inner().keys().map(ShortString::as_str);
@@ -340,7 +344,7 @@ pub(crate) fn permit_queue_spec(config: &QueueConfig, options: &RabbitMqOptions)
 /// Returns the arguments of a consumer of a permit queue. A policy's shorter timeout would cancel the leader.
 pub(crate) fn permit_consumer_arguments(spec: &QueueSpec) -> FieldTable {
     let mut arguments = FieldTable::default();
-    if spec.value_of(ARG_QUEUE_TYPE) == "quorum" {
+    if spec.is_quorum() {
         arguments.insert(ARG_CONSUMER_TIMEOUT.into(), millis(DEFAULT_ACK_TIMEOUT));
     }
     arguments

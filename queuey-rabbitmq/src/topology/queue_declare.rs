@@ -98,9 +98,11 @@ pub(super) async fn ensure_channel<'a>(
     Ok(channel.insert(usable))
 }
 
-/// Declares one queue.
+/// Declares one queue. If that may have created a quorum queue, the first publishes to it wait.
 pub(crate) async fn declare_queue(channel: &Channel, spec: &QueueSpec) -> Result<(), DeclareError> {
-    let declared = channel.queue_declare(spec.name.clone(), spec.options(), spec.arguments.clone()).await;
+    let declaring = channel.queue_declare(spec.name.clone(), spec.options(), spec.arguments.clone());
+    let declared =
+        if spec.is_quorum() { channel.new_queues().watch(declaring).await } else { declaring.await };
     declared.map(drop).map_err(|error| DeclareError::for_spec(error, spec))
 }
 

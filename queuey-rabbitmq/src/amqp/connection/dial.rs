@@ -26,7 +26,7 @@ use super::{
 };
 use crate::{
     address::Address,
-    amqp::channel_limit::ChannelLimit,
+    amqp::{channel_limit::ChannelLimit, new_queues::NewQueues},
     credentials::{Credentials, CredentialsSource},
     error::{combine_dial_errors, dial_error, failure, format_error_chain, tls_dial_error},
 };
@@ -48,6 +48,7 @@ pub(crate) struct Dialler {
     pub(crate) unresponsive: Unresponsive,
     pub(crate) open: OpenConnections,
     pub(crate) channel_limit: ChannelLimit,
+    pub(crate) new_queues: NewQueues,
     /// The tasks that close connections without a supervisor. They end soon after the backend is closed.
     pub(crate) closers: TaskTracker,
 }
@@ -363,6 +364,7 @@ mod tests {
             unresponsive: Unresponsive::default(),
             open: OpenConnections::default(),
             channel_limit: ChannelLimit::default(),
+            new_queues: NewQueues::default(),
         };
         let error = dialler.dial_all(&address, all, Instant::now()).await.err().expect("no answer");
         assert!(error.to_string().contains("several:5672: no answer within"), "{error}");

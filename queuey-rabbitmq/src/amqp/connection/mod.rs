@@ -160,7 +160,7 @@ impl LiveConnection {
         let trials = trial::NodeTrials { dialler: dialler.clone(), peer: peer.clone() };
         let check = ChannelCheck::new(dialler.channel_limit.clone(), Box::new(trials));
         LiveConnection {
-            channels: Channels::new(connection, check),
+            channels: Channels::new(connection, check, dialler.new_queues.clone()),
             lost: CancellationToken::new(),
             replaced: CancellationToken::new(),
             in_flight: Arc::default(),

@@ -25,7 +25,7 @@ mod channel_failure;
 mod pool;
 mod writer;
 
-use crate::amqp::{connection::ConnectionHandle, message::Message};
+use crate::amqp::{connection::ConnectionHandle, message::Message, new_queues::NewQueues};
 use pool::ChannelPool;
 use request::{Reply, SendClaim, WaitLimit};
 use request_queue::{RequestQueue, Routes};
@@ -40,16 +40,22 @@ const MAX_ENCODED_PER_POLL: usize = 50;
 pub(crate) struct Publisher {
     routes: Arc<Routes>,
     pool: Arc<ChannelPool>,
+    new_queues: NewQueues,
     /// The backend's runtime, which runs the writers. A caller's runtime may end earlier.
     runtime: Handle,
 }
 
 impl Publisher {
     /// Creates a publisher that uses up to `channels_per_queue` channels for each queue.
-    pub(crate) fn start(connection: &ConnectionHandle, channels_per_queue: u16) -> Self {
+    pub(crate) fn start(
+        connection: &ConnectionHandle,
+        channels_per_queue: u16,
+        new_queues: NewQueues,
+    ) -> Self {
         Publisher {
             routes: Arc::new(Routes::new(channels_per_queue.into())),
             pool: Arc::new(ChannelPool::new(connection.clone(), channels_per_queue)),
+            new_queues,
             runtime: Handle::current(),
         }
     }
@@ -123,6 +129,13 @@ impl Publisher {
         results
     }
 
+    /// Waits while `queue` may be too new to keep a message. A writer does so only for its own destination.
+    pub(crate) async fn wait_if_new(&self, queue: &str) {
+        if let Some(safe) = self.new_queues.safe_from(queue, self.pool.connection.timeouts().publish) {
+            tokio::time::sleep_until(safe.into()).await;
+        }
+    }
+
     /// Opens a channel ahead of the first publish, unless one is open.
     pub(crate) async fn reserve_channel(&self) {
         self.pool.reserve().await;
@@ -131,7 +144,7 @@ impl Publisher {
     /// Returns the request queue of a writer for the message's queue. Spawns the writer if necessary.
     fn route(&self, message: &Message) -> Arc<RequestQueue> {
         self.routes.choose(message, |requests| {
-            let writer = Writer::new(requests, self.pool.clone(), &self.runtime);
+            let writer = Writer::new(requests, self.pool.clone(), self.new_queues.clone(), &self.runtime);
             self.runtime.spawn(writer.run(self.routes.clone()));
         })
     }

@@ -23,7 +23,10 @@ use super::{
     window::{Confirm, LARGE_BODY_BYTES, PublishWindow},
 };
 use crate::{
-    amqp::message::{Purpose, job_id},
+    amqp::{
+        message::{Purpose, job_id},
+        new_queues::NewQueues,
+    },
     error::{Refusal, clone_reason},
 };
 
@@ -38,6 +41,7 @@ const LATE_CONFIRM_THRESHOLD: Duration = Duration::from_secs(1);
 pub(super) struct Writer {
     requests: Arc<RequestQueue>,
     pool: Arc<ChannelPool>,
+    new_queues: NewQueues,
     /// Requests to publish next, in order.
     waiting: VecDeque<PublishRequest>,
     window: PublishWindow,
@@ -45,11 +49,23 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    pub(super) fn new(requests: Arc<RequestQueue>, pool: Arc<ChannelPool>, runtime: &Handle) -> Self {
+    pub(super) fn new(
+        requests: Arc<RequestQueue>,
+        pool: Arc<ChannelPool>,
+        new_queues: NewQueues,
+        runtime: &Handle,
+    ) -> Self {
         let _entered = runtime.enter();
         let mut timer = tokio::time::interval(TIMEOUT_POLL_INTERVAL);
         timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        Writer { requests, pool, waiting: VecDeque::new(), window: PublishWindow::default(), timer }
+        Writer {
+            requests,
+            pool,
+            new_queues,
+            waiting: VecDeque::new(),
+            window: PublishWindow::default(),
+            timer,
+        }
     }
 
     /// Publishes requests until the timer finds the writer idle.
@@ -72,10 +88,22 @@ impl Writer {
         }
     }
 
-    /// Waits for a channel for the next request. Requests may time out meanwhile.
+    /// Waits until a new queue can keep messages, and for a channel for the next request. Requests may time out meanwhile.
     async fn lease<'a>(&mut self, pool: &'a ChannelPool) -> Result<ChannelLease<'a>> {
         let exclusive = self.waiting.front().is_some_and(|next| next.isolation == Isolation::Connection);
-        let mut leasing = pin!(pool.lease(exclusive));
+        let requests = self.requests.clone();
+        let new_queues = self.new_queues.clone();
+        let mut leasing = pin!(async {
+            // The channel comes first, because it measures a round trip. A node opens its very first channel slowly.
+            let lease = pool.lease(exclusive).await?;
+            let timeout = pool.connection.timeouts().publish;
+            let Some(safe_from) = new_queues.safe_from(requests.destination.as_str(), timeout) else {
+                return Ok(lease);
+            };
+            pool.release(lease, false);
+            tokio::time::sleep_until(safe_from.into()).await;
+            pool.lease(exclusive).await
+        });
         loop {
             tokio::select! {
                 biased;

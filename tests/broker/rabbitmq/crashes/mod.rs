@@ -4,6 +4,7 @@ mod broker_restarts;
 mod defaults;
 mod documented_losses;
 mod killed_processes;
+mod new_queues;
 mod starts;
 
 mod each_version {
