@@ -92,7 +92,7 @@ pub struct RabbitMqOptions {
     pub(crate) dead_letters: DeadLetterMode,
     pub(crate) deferred_suffix: String,
     pub(crate) holds: Holds,
-    pub(crate) punctual_delays: bool,
+    pub(crate) punctual_delays: Option<bool>,
     pub(crate) replicated_permits: bool,
     pub(crate) visible_while_paused: bool,
     retry_in_place: bool,
@@ -120,7 +120,7 @@ impl Default for RabbitMqOptions {
             dead_letters: DeadLetterMode::Declare,
             deferred_suffix: QueueSuffixes::DEFAULT.hold.to_owned(),
             holds: Holds::Replicated,
-            punctual_delays: false,
+            punctual_delays: None,
             replicated_permits: false,
             visible_while_paused: false,
             retry_in_place: false,
@@ -233,15 +233,17 @@ impl RabbitMqOptions {
         Self { holds, ..self }
     }
 
-    /// Keeps delays and retries on time on RabbitMQ 4.0 to 4.2. It has no effect on other versions. Default: `false`.
+    /// Keeps delays and retries on time on RabbitMQ 4.0 to 4.2. It has no effect on other versions. Default: `true`
+    /// for classic queues, and `false` for quorum queues.
     ///
     /// On those versions, deferred jobs and delayed jobs with a priority above 4 hold up the other delayed jobs of their
     /// queue. With this option, the broker sees a priority of at most 4 on each job that waits in the delay levels.
     /// Such a job keeps its [`priority`](queuey_core::Envelope::priority), but no longer overtakes the backlog of a
-    /// quorum queue when it is due. Set the option in all workers and producers of the queue.
+    /// quorum queue when it is due. On a classic queue, it overtakes the priorities 0 to 3.
+    /// Set the option in all workers and producers of the queue.
     #[must_use]
     pub fn punctual_delays(self, enabled: bool) -> Self {
-        Self { punctual_delays: enabled, ..self }
+        Self { punctual_delays: Some(enabled), ..self }
     }
 
     /// Lets retries and deferrals of up to five minutes wait in their own queue, without copies. Applies to

@@ -81,7 +81,8 @@ pub trait Backend: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// [`Error::AccessRefused`] with the missing permission, [`Error::UnknownQueue`], or a connection error.
+    /// [`Error::AccessRefused`] with the missing permission, [`Error::InvalidQueue`] if the broker refuses a delay
+    /// queue for another reason, [`Error::UnknownQueue`], or a connection error.
     fn prepare_holds<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
         let _ = queues;
         Box::pin(async { Ok(()) })
@@ -467,7 +468,8 @@ pub struct Health {
     /// The queues whose deliveries can't be settled until an operator fixes the broker, each with the
     /// broker's error.
     pub held_up: Vec<(String, String)>,
-    /// The consumed queues whose delayed jobs the broker has recently released late, each with the cause and the remedy.
+    /// The queues whose delayed jobs the broker has recently released late, or one of whose delay queues it has
+    /// refused, each with the cause and the remedy.
     pub late_delays: Vec<(String, String)>,
     /// The broker's limit of channels, with the remedy. `None` unless the broker has recently refused a channel.
     pub channel_limit: Option<String>,

@@ -28,7 +28,8 @@ impl Shared {
         health.suspended = self.consumers.suspended();
         health.suspended.extend(self.context.topology.suspended_queues());
         health.held_up = self.services.blocked_settlements.all();
-        health.late_delays = self.services.late_delays.all();
+        health.late_delays = self.services.delay_queues.refusals();
+        health.late_delays.extend(self.services.late_delays.all());
         health.channel_limit = self.dialler.channel_limit.report();
         health.failed_renewal = self.renewals.report();
         health.suspended.sort_unstable();

@@ -1,4 +1,5 @@
-//! Delays messages in delay levels, and declares each level when it is first needed.
+//! Delays messages in delay levels, and declares each level when it is first needed. [`RefusedLevels`] replaces a route
+//! that the broker refuses.
 
 use std::{
     collections::HashMap,
@@ -12,7 +13,7 @@ use std::{
 
 use lapin::types::ShortString;
 use parking_lot::Mutex;
-use queuey_core::{Error, QueueConfig, Result, backend::now_ms};
+use queuey_core::{Error, QueueConfig, QueueKind, Result, backend::now_ms};
 use queuey_syntax::auxiliary::LEVEL_INFIX;
 use tracing::{debug, warn};
 use uuid::Uuid;
@@ -20,6 +21,7 @@ use uuid::Uuid;
 use super::{
     declarer::{DECLARE_RETRY_PAUSE, Declarer, MAX_UNROUTABLE_RETRIES, may_be_missing},
     punctuality::{MAX_PLAIN_PRIORITY, has_priority_classes},
+    refused_levels::RefusedLevels,
     request::DelayRequest,
 };
 use crate::{
@@ -32,7 +34,7 @@ use crate::{
     options::{RabbitMqOptions, TopologyMode},
     topology::{
         DeclareError, LevelRoute, Levels, ShardRoute, declare_level_exchange, delay_level_name,
-        switch_shard_routes,
+        keyed_level_name, switch_shard_routes,
     },
 };
 
@@ -44,11 +46,12 @@ pub(super) struct DelayLevels {
     publisher: Publisher,
     /// The declared levels of each queue, with the connection that declared them.
     declared: Mutex<HashMap<ShortString, (Levels, Weak<LiveConnection>)>>,
+    refused: RefusedLevels,
     declarer: Arc<Declarer>,
     /// True if an operator may have declared the levels.
     accepts_premade: bool,
     /// The option `punctual_delays`.
-    is_punctual: bool,
+    is_punctual: Option<bool>,
     /// True if the node that has last declared levels has priority classes. Each new connection declares them again.
     has_priority_classes: AtomicBool,
 }
@@ -58,6 +61,7 @@ impl DelayLevels {
         DelayLevels {
             publisher,
             declared: Mutex::default(),
+            refused: RefusedLevels::default(),
             declarer,
             accepts_premade: options.topology != TopologyMode::Declare,
             is_punctual: options.punctual_delays,
@@ -67,6 +71,7 @@ impl DelayLevels {
 
     /// Publishes a message to the delay levels of its queue. A confirmed message is safe, because each level
     /// is replicated and keeps the message until the next queue confirms it. With `shard`, the levels end there.
+    /// Without it, a refusal of a higher level shortens the route, and a worker delays the job again.
     pub(super) async fn publish(
         &self,
         message: &Message,
@@ -74,23 +79,35 @@ impl DelayLevels {
         shard: Option<&ShardRoute>,
         mut cancel: Pin<&mut impl Future<Output = Error>>,
     ) -> Result<()> {
-        let route = request.route()?;
+        let wanted = request.route()?;
         let queue = short_name(&request.config.name)?;
-        let exchange = short_name(&delay_level_name(&request.config.name, route.highest()))?;
-        let key = match shard {
-            Some(shard) => ShortString::from(shard.key(&route.key())),
-            None => ShortString::from(route.key()),
-        };
         let ordered = if shard.is_some() { Some(&*request.config) } else { None };
+        // A job that waits repeatedly keeps its first due time.
+        let not_before_ms = message.not_before_ms();
         let mut vanished = 0;
         let mut in_doubt = false;
         let error = loop {
-            tokio::select! {
-                made = self.ensure_declared(&queue, route, ordered, message.id) => if let Err(error) = made { break error },
+            let route = tokio::select! {
+                made = self.ensure_declared(&queue, wanted, ordered, message.id) => match made {
+                    Ok(route) => route,
+                    Err(error) => break error,
+                },
                 reason = cancel.as_mut() => break reason,
+            };
+            if shard.is_some() && route == LevelRoute::SHORTEST {
+                // The exchange of level 0 leads this job to another queue than the one of its name.
+                self.publisher.wait_if_new(&keyed_level_name(queue.as_str())).await;
             }
-            let due = now_ms().saturating_add(u64::from(route.seconds()) * 1_000);
-            let held = self.cap_priority(message.for_delay_levels(exchange.clone(), key.clone(), due));
+            let exchange = short_name(&delay_level_name(queue.as_str(), route.highest()))?;
+            let key = shard.map_or_else(|| route.key(), |shard| shard.key(&route.key()));
+            let mut held = self.cap_priority(message.clone(), request.config.kind);
+            let mut due_ms = now_ms().saturating_add(u64::from(wanted.seconds()) * 1_000);
+            if let Some(ms) = not_before_ms {
+                due_ms = due_ms.max(ms);
+            } else if route != wanted {
+                held = held.not_before(now_ms().saturating_add(request.delay_ms()));
+            }
+            let held = held.for_delay_levels(exchange, key.into(), due_ms);
             let Err(error) = self.publisher.publish_until(held, cancel.as_mut()).await else { return Ok(()) };
             if vanished == MAX_UNROUTABLE_RETRIES || !may_be_missing(&error, cancel.as_mut()) {
                 break error;
@@ -102,9 +119,16 @@ impl DelayLevels {
         Err(if in_doubt { Error::Unconfirmed { job_id: message.id } } else { error })
     }
 
-    /// Applies the option `punctual_delays`.
-    fn cap_priority(&self, message: Message) -> Message {
-        if self.is_punctual && self.has_priority_classes.load(Relaxed) {
+    /// Returns each queue whose levels the broker has recently refused, with the cause and the remedy.
+    pub(super) fn refusals(&self) -> Vec<(String, String)> {
+        self.refused.all()
+    }
+
+    /// Applies the option `punctual_delays`. It is on by default for a classic queue, where the capped priority
+    /// still passes the lower ones.
+    fn cap_priority(&self, message: Message, kind: QueueKind) -> Message {
+        let is_punctual = self.is_punctual.unwrap_or(kind == QueueKind::Classic);
+        if is_punctual && self.has_priority_classes.load(Relaxed) {
             message.with_priority_at_most(MAX_PLAIN_PRIORITY)
         } else {
             message
@@ -133,28 +157,34 @@ impl DelayLevels {
         }
     }
 
-    /// Declares the levels of `route` and the route into the shards of `ordered`, unless they were already
-    /// declared on this connection.
+    /// Declares the levels of `wanted` and the route into the shards of `ordered`, unless they were already
+    /// declared on this connection. Returns `wanted`, or a shorter route if the broker refuses a level.
     async fn ensure_declared(
         &self,
         queue: &ShortString,
-        route: LevelRoute,
+        wanted: LevelRoute,
         ordered: Option<&QueueConfig>,
         job_id: Uuid,
-    ) -> Result<()> {
-        let is_complete =
-            |levels: Levels| levels.covers(route) && (ordered.is_none() || levels.has_shard_routes);
-        if is_complete(self.known_levels(queue)) {
-            return Ok(());
+    ) -> Result<LevelRoute> {
+        // A shard would run a job that arrives early.
+        let may_shorten = ordered.is_none();
+        let plan = || {
+            let levels = self.known_levels(queue);
+            let route = if may_shorten { self.refused.route(queue.as_str(), wanted, levels) } else { wanted };
+            let is_complete = levels.covers(route) && (ordered.is_none() || levels.has_shard_routes);
+            (levels, route, is_complete)
+        };
+        if let (_, route, true) = plan() {
+            return Ok(route);
         }
         let _name_guard = self.declarer.lock_name(queue).await;
         let mut is_forbidden = self.known_levels(queue).is_premade;
         loop {
             self.keep_levels_if_binds_stall(queue).await?;
-            // Another caller may have declared the levels in the meantime.
-            let mut levels = self.known_levels(queue);
-            if is_complete(levels) {
-                return Ok(());
+            // Another caller may have declared the levels in the meantime, or met their refusal.
+            let (mut levels, route, is_complete) = plan();
+            if is_complete {
+                return Ok(route);
             }
             let making = self.declarer.declare(queue.as_str(), async |channel, live| {
                 self.has_priority_classes.store(has_priority_classes(live), Relaxed);
@@ -169,29 +199,35 @@ impl DelayLevels {
                 self.declared.lock().insert(queue.clone(), (levels, Arc::downgrade(live)));
                 made
             });
-            match making.await? {
-                Ok(Ok(())) => return Ok(()),
+            let (error, lasts) = match making.await? {
+                Ok(Ok(())) => return Ok(route),
                 Ok(Err(DeclareError::Refused { error: Error::AccessRefused { .. }, .. }))
                     if self.accepts_premade && !is_forbidden =>
                 {
                     is_forbidden = true;
+                    continue;
                 }
-                Ok(Err(DeclareError::Refused { missing: true, .. })) if is_forbidden => {
+                Ok(Err(DeclareError::Refused { missing: true, lasts, .. })) if is_forbidden => {
                     let what = format!(
                         "a queue `{queue}{LEVEL_INFIX}*` is missing, and the broker's user may not declare it; run `queuey topology declare --delays`"
                     );
-                    return Err(Error::AccessRefused { what });
+                    (Error::AccessRefused { what }, lasts)
                 }
                 // The work queue or a shard is missing, so the lowest level can't be bound to it.
                 Ok(Err(DeclareError::Refused { missing: true, .. })) => {
                     return Err(Error::Unroutable { job_id, queue: queue.to_string() });
                 }
-                Ok(Err(DeclareError::Refused { error, .. })) => return Err(error),
+                Ok(Err(DeclareError::Refused { error, lasts, .. })) => (error, lasts),
                 Ok(Err(DeclareError::Lost(error))) | Err(error) => {
                     debug!(queue = queue.as_str(), error = describe(&error), "delay levels not declared");
                     tokio::time::sleep(DECLARE_RETRY_PAUSE).await;
+                    continue;
                 }
+            };
+            if !may_shorten || route == LevelRoute::SHORTEST || matches!(error, Error::Unavailable { .. }) {
+                return Err(error);
             }
+            self.refused.record(queue.as_str(), route, &error, lasts);
         }
     }
 

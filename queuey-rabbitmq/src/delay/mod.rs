@@ -20,6 +20,7 @@ mod request;
 mod lease;
 mod hold_queues;
 mod punctuality;
+mod refused_levels;
 mod levels;
 
 pub(crate) use punctuality::{LateDelays, has_priority_classes};
@@ -77,8 +78,13 @@ impl DelayQueues {
         self.options.retry_granularity.max(self.options.deferred_granularity)
     }
 
+    /// Returns each queue whose delay levels the broker has recently refused, with the cause and the remedy.
+    pub(crate) fn refusals(&self) -> Vec<(String, String)> {
+        self.levels.refusals()
+    }
+
     /// Publishes a message with a delay, or fails when `cancel` resolves. `Ok` means that the broker has
-    /// confirmed the message in a queue that outlives the delay.
+    /// confirmed the message in a queue that outlives its wait there.
     ///
     /// # Errors
     ///

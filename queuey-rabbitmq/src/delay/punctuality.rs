@@ -3,7 +3,8 @@
 //! A quorum queue of those versions has two classes of priority, and delivers two urgent messages for each plain one. It also
 //! expires only the message that it would deliver next. So a due job waits until jobs of the other class are due too.
 //!
-//! The option `punctual_delays` keeps all jobs in the plain class. Without it, [`LateDelays`] reports the lateness.
+//! The option `punctual_delays` keeps all jobs in the plain class, by default on classic queues. Without it,
+//! [`LateDelays`] reports the lateness.
 
 use std::{
     collections::BTreeMap,

@@ -33,6 +33,11 @@ impl DelayRequest {
         LevelRoute::of(delay).ok_or(Error::DelayTooLong { delay, max: MAX_LEVEL_DELAY })
     }
 
+    /// Returns the delay in milliseconds, rounded up.
+    pub(super) fn delay_ms(&self) -> u64 {
+        u64::try_from(self.delay.as_nanos().div_ceil(1_000_000)).unwrap_or(u64::MAX)
+    }
+
     /// Returns the TTL for a delay that is `times` granularities longer.
     pub(super) fn extended_ttl_ms(&self, times: u32) -> Result<u32> {
         let more = self.granularity.max(Duration::from_millis(1)).saturating_mul(times);

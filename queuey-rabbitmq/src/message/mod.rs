@@ -107,6 +107,11 @@ impl Message {
         self.with_header(HEADER_NOT_BEFORE_MS, AMQPValue::LongLongInt(i64::try_from(ms).unwrap_or(i64::MAX)))
     }
 
+    /// Returns the time that [`Self::not_before`] has set, or `None` if the message has none.
+    pub(crate) fn not_before_ms(&self) -> Option<u64> {
+        Some(ReceivedHeaders::of(&self.properties()).not_before_ms).filter(|ms| *ms > 0)
+    }
+
     /// Sets the header with the job's due time, in milliseconds since the Unix epoch.
     fn available_at(self, ms: u64) -> Self {
         let header = AMQPValue::LongLongInt(i64::try_from(ms).unwrap_or(i64::MAX));

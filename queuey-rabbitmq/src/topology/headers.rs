@@ -6,7 +6,7 @@ pub const HEADER_ATTEMPT: &str = "x-attempt";
 pub const HEADER_DEFERRALS: &str = "x-deferrals";
 /// Due time of a delayed job, in milliseconds since the Unix epoch.
 pub const HEADER_AVAILABLE_AT_MS: &str = "x-available-at-ms";
-/// Due time of a job that waits in its work queue, in milliseconds since the Unix epoch. Workers enforce it.
+/// Due time of a job that may reach a worker earlier, in milliseconds since the Unix epoch. Workers enforce it.
 pub const HEADER_NOT_BEFORE_MS: &str = "x-not-before-ms";
 /// Counters of a job that was retried in place. They override the envelope.
 ///

@@ -73,6 +73,13 @@ impl LevelRoute {
         u8::try_from(highest).unwrap_or_default()
     }
 
+    /// Returns the longest route of one level that is at most as long as this route, and avoids the levels in the bit
+    /// mask `refused`. Returns [`Self::SHORTEST`] if there is none.
+    pub(crate) fn highest_level_except(self, refused: u32) -> Self {
+        let level = (1..=self.highest()).rev().find(|level| refused >> level & 1 == 0);
+        LevelRoute(1 << level.unwrap_or(0))
+    }
+
     /// Returns true if a message with this delay waits in the queue of delay level `level`.
     fn waits_at(self, level: u8) -> bool {
         self.0 >> level & 1 == 1

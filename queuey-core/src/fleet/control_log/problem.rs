@@ -48,7 +48,7 @@ pub enum ProblemKind {
     ChannelLimit,
     /// All slots of the worker or of a queue are taken.
     SlotsFull,
-    /// The broker releases delayed jobs late.
+    /// The broker releases delayed jobs late, or refuses a delay queue.
     LateDelays,
     /// The worker can't keep the broker from deleting its unused queues.
     FailedRenewal,

@@ -5,6 +5,7 @@ mod hold_queues;
 mod each_version {
     mod delay_levels;
     mod punctuality;
+    mod refused_levels;
 }
 
 mod extra {

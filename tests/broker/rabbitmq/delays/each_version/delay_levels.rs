@@ -5,7 +5,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use queuey::{ConnectionEvent, Error, Holds, MAX_DELAY, QueueKind, prelude::*, topology::delay_level_name};
+use queuey::{
+    ConnectionEvent, Error, Holds, MAX_DELAY, QueueKind,
+    prelude::*,
+    topology::{HEADER_AVAILABLE_AT_MS, HEADER_NOT_BEFORE_MS, delay_level_name},
+};
 use queuey_broker_tests::{
     Admin, Fault, Node, Proxy, eventually, node_release, shared_broker, unique, until,
 };
@@ -157,24 +161,29 @@ async fn a_deleted_level_exchange_is_recreated_without_failing_other_publishes()
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_mismatched_level_fails_only_the_delays_that_use_it() {
+async fn a_mismatched_level_is_reported_and_its_jobs_wait_in_the_next_lower_one() {
     let url = shared_broker();
     let (admin, config) = (Admin::new(&url), quorum("taken"));
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
     backend.declare(std::slice::from_ref(&config)).await.unwrap();
-    let mut stream = backend.consume(&config).await.unwrap();
-    let of_sixteen = delay_level_name(&config.name, 4);
-    admin.declare(&of_sixteen, Default::default()).await.unwrap();
-    for seconds in [16, 17, 48] {
-        let error = backend.publish(&job(&config, "a"), Some(SECOND * seconds)).await.expect_err("held");
-        assert!(matches!(&error, Error::QueueMismatch { queue, .. } if *queue == of_sixteen), "{error}");
+    let level = |level| delay_level_name(&config.name, level);
+    admin.declare(&level(6), Default::default()).await.unwrap();
+    let before_ms = queuey::backend::now_ms();
+    for seconds in [64, 65] {
+        backend.publish(&job(&config, "a"), Some(SECOND * seconds)).await.unwrap();
     }
-    backend.publish(&job(&config, "past it"), Some(32 * SECOND)).await.unwrap();
-    backend.publish(&job(&config, "below"), Some(SECOND)).await.unwrap();
-    assert_eq!(drain(&mut stream, 1).await, ["below"]);
+    let waiting = admin.take_all(&level(5)).await;
+    assert_eq!(waiting.len(), 2);
+    // Workers enforce the first header, and the tools show the second.
+    for name in [HEADER_NOT_BEFORE_MS, HEADER_AVAILABLE_AT_MS] {
+        let due_ms = waiting[0].properties.headers().as_ref().unwrap().inner()[name].as_long_long_int();
+        assert!(due_ms.unwrap() as u64 >= before_ms + 64_000, "{name}");
+    }
+    let reports = backend.health().await.late_delays;
+    assert!(matches!(&reports[..], [(_, why)] if why.contains(&level(6))), "{reports:?}");
     backend.close().await.unwrap();
     admin.delete_all(&config.name, &[]).await;
-    for level in 0..6 {
+    for level in 0..7 {
         let level = delay_level_name(&config.name, level);
         admin.delete(&level).await;
         admin.delete_exchange(&level).await;

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use queuey::{CheckState, prelude::*};
+use queuey::{CheckState, QueueKind, prelude::*};
 use queuey_broker_tests::{
     Admin, Captured, Running, broker_version, captured, queue_set, shared_broker, until,
 };
@@ -20,10 +20,16 @@ const DELAY: Duration = Duration::from_secs(4);
 queue_set!(Set {
     Punctual: |queue| QueueConfig::new(queue.name),
     Default: |queue| QueueConfig::new(queue.name),
+    Classic: |queue| QueueConfig::new(queue.name).kind(QueueKind::Classic),
 });
 
+// Each queue has its own job type.
+const PUNCTUAL: usize = 0;
+const DEFAULT: usize = 1;
+const CLASSIC: usize = 2;
+
 #[derive(Clone, Copy, Serialize, Deserialize)]
-enum Task<const IS_PUNCTUAL: bool> {
+enum Task<const CASE: usize> {
     /// A job that defers itself again and again.
     Poll,
     /// A delayed job of priority 9 that enqueues the next one.
@@ -31,10 +37,10 @@ enum Task<const IS_PUNCTUAL: bool> {
     FailOnce,
 }
 
-impl<const IS_PUNCTUAL: bool> Job for Task<IS_PUNCTUAL> {
+impl<const CASE: usize> Job for Task<CASE> {
     type Queue = Set;
     const NAME: &'static str = "task";
-    const QUEUE: Set = if IS_PUNCTUAL { Set::Punctual } else { Set::Default };
+    const QUEUE: Set = [Set::Punctual, Set::Default, Set::Classic][CASE];
 }
 
 #[derive(Default)]
@@ -46,9 +52,9 @@ struct Runs {
     demoted: AtomicUsize,
 }
 
-async fn run<const IS_PUNCTUAL: bool>(
+async fn run<const CASE: usize>(
     (runs, producer): (Arc<Runs>, Producer<Set>),
-    task: Task<IS_PUNCTUAL>,
+    task: Task<CASE>,
     ctx: JobContext,
 ) -> JobResult {
     if let Task::FailOnce = task {
@@ -80,22 +86,24 @@ struct Application {
 
 impl Application {
     /// Starts five polling jobs and two urgent ones, and then the jobs that fail once.
-    async fn start<const IS_PUNCTUAL: bool>(url: &str) -> Self {
-        let (backend, _) = connect(url, RabbitMqOptions::default().punctual_delays(IS_PUNCTUAL)).await;
-        let queue = Task::<IS_PUNCTUAL>::QUEUE;
+    async fn start<const CASE: usize>(url: &str) -> Self {
+        let options = RabbitMqOptions::default();
+        let options = if CASE == PUNCTUAL { options.punctual_delays(true) } else { options };
+        let (backend, _) = connect(url, options).await;
+        let queue = Task::<CASE>::QUEUE;
         let producer = Producer::<Set>::new_undeclared(backend.clone());
         let runs = Arc::<Runs>::default();
-        let handler = FnHandler::with((runs.clone(), producer.clone()), run::<IS_PUNCTUAL>);
+        let handler = FnHandler::with((runs.clone(), producer.clone()), run::<CASE>);
         let builder = Worker::<Set>::builder(backend.clone()).queues(&[queue]);
         let worker = Running::start(builder.handler(handler)).await;
         for _ in 0..5 {
-            producer.enqueue_with(&Task::<IS_PUNCTUAL>::Poll, EnqueueOptions::deferred(DELAY)).await.unwrap();
+            producer.enqueue_with(&Task::<CASE>::Poll, EnqueueOptions::deferred(DELAY)).await.unwrap();
         }
         for _ in 0..2 {
             let options = EnqueueOptions::after(DELAY).priority(9);
-            producer.enqueue_with(&Task::<IS_PUNCTUAL>::Urgent, options).await.unwrap();
+            producer.enqueue_with(&Task::<CASE>::Urgent, options).await.unwrap();
         }
-        producer.try_enqueue_many(&[Task::<IS_PUNCTUAL>::FailOnce; RETRIES]).await.unwrap();
+        producer.try_enqueue_many(&[Task::<CASE>::FailOnce; RETRIES]).await.unwrap();
         Application { backend, queue, worker, runs }
     }
 
@@ -129,16 +137,19 @@ impl Application {
 async fn punctual_retries_wait_for_no_other_job() {
     let url = shared_broker();
     let (log, _guard) = captured();
-    let application = Application::start::<true>(&url).await;
-    application.expect_punctual_retries(&log).await;
-    application.stop(&url).await;
+    // A classic queue needs no option.
+    for application in [Application::start::<PUNCTUAL>(&url).await, Application::start::<CLASSIC>(&url).await]
+    {
+        application.expect_punctual_retries(&log).await;
+        application.stop(&url).await;
+    }
 }
 
 #[tokio::test]
 async fn retries_are_punctual_or_reported() {
     let url = shared_broker();
     let (log, _guard) = captured();
-    let application = Application::start::<false>(&url).await;
+    let application = Application::start::<DEFAULT>(&url).await;
     if ((4, 0)..(4, 3)).contains(&broker_version(&url)) {
         until("health reports the lateness", || application.lateness().is_some()).await;
         let detail = application.lateness().unwrap();
