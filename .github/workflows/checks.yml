@@ -43,7 +43,7 @@ jobs:
     timeout-minutes: 90
     container:
       # The snapshots of compile errors belong to this version of Rust.
-      image: rust:1.95-trixie
+      image: rust:1.100-trixie
       # The scripts run RabbitMQ in a chroot with its own mounts, and keep the data of the servers in /dev/shm.
       options: --privileged --init --shm-size 8g
     steps:

@@ -82,7 +82,7 @@
 //! | `ops` | `ops::DeadLetters` and other operator tools, as a library |
 //! | `dashboard` | `dashboard`: the web dashboard, for your axum application |
 //! | `cli` | `ops::main`: the `queuey` command line in your program, with your queue definitions |
-//! | `cli-postgres`, `cli-mysql`, `cli-sqlite` | `cli` with the option `--database`; needs Rust 1.94 |
+//! | `cli-postgres`, `cli-mysql`, `cli-sqlite` | `cli` with the option `--database` |
 
 pub mod backend;
 mod connect;

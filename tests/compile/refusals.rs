@@ -6,7 +6,7 @@ use std::{fs, path::Path};
 use crate::cases;
 
 #[test]
-#[rustversion::attr(not(stable(1.95)), ignore = "the snapshots have the wording of Rust 1.95")]
+#[rustversion::attr(not(stable(1.100)), ignore = "the snapshots have the wording of Rust 1.100")]
 fn compile_errors_match_their_snapshots() {
     trybuild::TestCases::new().compile_fail("ui/*/fail/*.rs");
 }

@@ -1,5 +1,5 @@
 # From the root of the repository: docker build -f examples/service/deploy/Dockerfile .
-FROM rust:1-slim-bookworm AS build
+FROM rust:1.100-slim-bookworm AS build
 WORKDIR /src
 COPY . .
 RUN cargo build --release --package queuey-service --bins

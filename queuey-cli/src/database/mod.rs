@@ -124,8 +124,8 @@ impl Database {
         let (feature, url) = normalize(url).ok_or_else(|| usage(invalid))?;
         let (_, connect) = DRIVERS.iter().find(|(name, _)| *name == feature).ok_or_else(|| {
             usage(&format!(
-                "this build has no driver for {feature}: run `cargo install --path queuey-cli --features {feature}` \
-                 with Rust 1.94 or later, or enable queuey's feature `cli-{feature}` in your own program"
+                "this build has no driver for {feature}: run `cargo install --path queuey-cli --features {feature}`, \
+                 or enable queuey's feature `cli-{feature}` in your own program"
             ))
         })?;
         Ok((*connect, url))
