@@ -123,7 +123,7 @@ groups:
         expr: |
           label_replace(
             rabbitmq_detailed_queue_consumers == 0
-            and on (queue, vhost) rabbitmq_detailed_queue_messages_ready{queue!~".*\\.(dead|parked|deferred\\..*|delay\\..*|s\\d+\\.\\d+\\.state|shard-counts|cron|rate-permits|control|control\\..*)"} > 0,
+            and on (queue, vhost) rabbitmq_detailed_queue_messages_ready{queue!~".*\\.(dead|parked|deferred\\..*|delay\\..*|s\\d+\\.\\d+\\.state|shard-counts|former-names|cron|rate-permits|control|control\\..*)"} > 0,
             "owner", "$1", "queue", "(.*?)(\\.s\\d+\\.\\d+|\\.intake\\..+)?"
           )
           and on (owner) (

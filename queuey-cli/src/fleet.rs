@@ -3,7 +3,10 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use clap::Args;
-use queuey_core::{Backend, control::WorkerReport};
+use queuey_core::{
+    Backend,
+    control::{WorkerReport, control_names},
+};
 use queuey_ops::{
     Fleet,
     survey::{REQUEST_TIMEOUT, listed_logs},
@@ -68,6 +71,12 @@ pub(crate) async fn log_for_queue(
     let why = "it has no control log: its workers need `WorkerBuilder::control(true)`, and must have been started once; \
                workers with `pause_by_markers()` follow only `queue pause` and `queue resume` with `--marker`";
     log.ok_or_else(|| Failure::new(Exit::Failed, format!("{queue}: {why}")))
+}
+
+/// Returns `true` if the workers of `queue` may use `log`. A renamed queue shows that only in the reports of the log's `workers`.
+pub(crate) fn may_use_log(queue: &str, log: &str, workers: &[WorkerReport]) -> bool {
+    workers.iter().any(|worker| worker.queues.contains_key(queue))
+        || control_names(queue).iter().any(|own| own == log)
 }
 
 /// Joins control logs and returns the name and [`Fleet`] of each. Uses `--log` if given, otherwise the log of

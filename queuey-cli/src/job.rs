@@ -6,7 +6,7 @@ use clap::Args;
 use queuey_core::{
     Error,
     backend::now_ms,
-    control::{JobQuery, JobReport, control_names},
+    control::{JobQuery, JobReport},
     outbox::{FinishedJob, OutboxTables, RowState, StoredRow},
 };
 use queuey_ops::{
@@ -250,7 +250,7 @@ pub(crate) async fn queues_to_search(
         search.gaps.push(gap.to_owned());
         search.workers.iter().flat_map(|worker| worker.queues.keys().cloned()).collect()
     });
-    queues.retain(|queue| log.is_none_or(|log| control_names(queue).iter().any(|own| own == log)));
+    queues.retain(|queue| log.is_none_or(|log| crate::fleet::may_use_log(queue, log, &search.workers)));
     queues.sort();
     queues.dedup();
     queues

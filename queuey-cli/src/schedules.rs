@@ -105,13 +105,14 @@ async fn run_now(
 async fn dismiss((queue, schedule): (&str, &str), dry_run: bool, context: &Context) -> Result<Exit> {
     context.ensure_confirmable_unless(dry_run, "dismissing a schedule")?;
     let backend = context.connect().await?;
-    let Some(record) = find_unserved(&backend, queue, schedule).await? else {
+    let owner = queuey_ops::schedule_owner(&backend, queue).await?;
+    let Some(record) = find_unserved(&backend, &owner, schedule).await? else {
         let why = format!("{queue} has no schedule {schedule}; `queuey schedules {queue}` lists them");
         return Err(Failure::new(Exit::Failed, why));
     };
     if !dry_run {
         context.confirm(&format!("Forget the schedule {schedule} of {queue}, and its missed runs?")).await?;
-        remove_record(&backend, queue, record).await?;
+        remove_record(&backend, &owner, record).await?;
     }
     let verb = if dry_run { "would be" } else { "is" };
     context.output.report(
@@ -150,7 +151,8 @@ async fn find_unserved(backend: &RabbitMqBackend, queue: &str, schedule: &str) -
 
 async fn list(queue: &str, context: &Context) -> Result<Exit> {
     let backend = context.connect().await?;
-    let listing = match await_replies(&backend, backend.schedules(queue)).await {
+    let owner = queuey_ops::schedule_owner(&backend, queue).await?;
+    let listing = match await_replies(&backend, backend.schedules(&owner)).await {
         Ok(listing) => listing,
         Err(failure) => return show_if_blocked(&backend, failure, Some(queue), context).await,
     };

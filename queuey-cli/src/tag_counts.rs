@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use queuey_core::control::{JobQuery, JobStage, control_names};
+use queuey_core::control::{JobQuery, JobStage, WorkerReport};
 use queuey_ops::{JobSearch, count_tagged};
 use queuey_rabbitmq::RabbitMqBackend;
 use serde_json::json;
@@ -54,8 +54,8 @@ impl<'a> TagCounts<'a> {
         let logs = [log.to_owned()];
         let query = JobQuery::of(&[], tags);
         let mut stored = Vec::from_iter(tags.iter().map(|tag| (tag.as_str(), 0)));
-        let (in_workers, coverage) =
-            tokio::join!(ask_workers(backend, &logs, &query), count_stored(&mut stored, log, context));
+        let in_workers = ask_workers(backend, &logs, &query).await;
+        let coverage = count_stored(&mut stored, log, &in_workers.workers, context).await;
         TagCounts { in_workers, stored, coverage, delayed: DelayedCounts::default() }
     }
 
@@ -166,10 +166,15 @@ impl<'a> TagCounts<'a> {
     }
 }
 
-async fn count_stored(counts: &mut [(&str, u64)], log: &str, context: &Context) -> Coverage {
+async fn count_stored(
+    counts: &mut [(&str, u64)],
+    log: &str,
+    workers: &[WorkerReport],
+    context: &Context,
+) -> Coverage {
     let counting = async {
         let Some(database) = context.optional_database()? else { return Ok(Coverage::NoDatabase) };
-        let covered = |queue: &str| control_names(queue).iter().any(|own| own == log);
+        let covered = |queue: &str| crate::fleet::may_use_log(queue, log, workers);
         count_tagged(&*database.tables().await?, counts, covered).await.map_err(database_failure)?;
         Ok::<_, Failure>(Coverage::Whole)
     };

@@ -28,9 +28,10 @@ use uuid::Uuid;
 pub use crate::fleet::control_log::{
     ActivityReport, Answers, BlockedKey, Change, ControlState, Entry, Heard, JobQuery, JobReport, JobStage,
     JobsReport, Joined, Joining, LatestJobs, Line, Message, Minute, PausedKey, Problem, ProblemKind,
-    ProblemReport, QueueReport, Request, RunNote, RunTotals, TypeReport, WorkerReport, control_name,
-    control_names,
+    ProblemReport, QueueReport, Request, RunNote, RunTotals, SetNames, TypeReport, WorkerReport,
+    control_name, control_names,
 };
+pub use crate::renames::find_log;
 use crate::{Backend, Error, Result, clock, error::format_error_chain, fleet::control_log::UnendedRuns};
 
 /// Time limit for reading a log to its end, and for publishing a change and reading it back.

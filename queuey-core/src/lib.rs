@@ -14,6 +14,7 @@ mod duration;
 #[doc(hidden)]
 pub mod raw_json;
 mod clock;
+mod renames;
 mod signal;
 mod stop_signals;
 mod error;

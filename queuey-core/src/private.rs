@@ -29,7 +29,10 @@ pub use crate::{
         deferral::without_deferral,
         import::mark_imported,
     },
-    fleet::recurring::{Missed, Schedule, ScheduleRegistration},
+    fleet::{
+        former_names::FormerNames,
+        recurring::{Missed, Schedule, ScheduleRegistration},
+    },
     handler::{
         answer::{IntoAnswer, JobKind, PlainJob, recorded_answer, run_then},
         batch::call_batch,

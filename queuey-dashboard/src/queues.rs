@@ -3,6 +3,7 @@
 use queuey_core::{
     Error, Pause,
     backend::format_error_chain,
+    control::control_names,
     control::{BlockedKey, PausedKey},
 };
 use queuey_ops::{
@@ -188,6 +189,12 @@ impl Overview {
     pub(crate) fn queue(&self, name: &str) -> Result<&Queue> {
         let queue = self.queues.iter().find(|queue| queue.name == name);
         queue.ok_or_else(|| Failure::not_found(format!("the queue `{name}` is unknown")))
+    }
+
+    /// Returns the control log of a queue, which may be missing from the overview.
+    pub(crate) fn own_log(&self, queue: &str) -> Option<String> {
+        let surveyed = self.queues.iter().find(|own| own.name == queue).and_then(|own| own.log.clone());
+        surveyed.or_else(|| control_names(queue).into_iter().find(|log| self.workers.logs.contains(log)))
     }
 
     /// Returns the control log of a queue, or else the only log that there is.

@@ -64,6 +64,7 @@ pub use {
     fleet::place::Place,
     fleet::problems::{WorkerProblem, problems_of},
     fleet::queue_workers::{describe_silent, paused_keys},
+    fleet::renames::{possible_logs, schedule_owner},
     queue::{is_quorum, is_shard, peek_with_warning, refuse_delay_queue},
     relocate::ensure_selectable,
     selection::filter::{reason_group, reason_pattern},

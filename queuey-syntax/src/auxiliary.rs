@@ -61,6 +61,8 @@ pub enum Auxiliary<'a> {
     ShardState,
     /// Records the numbers of shards that its owner has had.
     ShardCounts,
+    /// Records the queues and the control log that its owner has taken over in a rename.
+    FormerNames,
     /// Receives the events of the job with this name.
     Intake(&'a str),
     /// Carries control messages. Its owner is the prefix of a queue set.
@@ -78,9 +80,10 @@ use Auxiliary::*;
 impl<'a> Auxiliary<'a> {
     /// One value of each kind, in the order in which [`parse`](Self::parse) prefers them.
     #[rustfmt::skip]
-    pub const KINDS: [Self; 18] = [
+    pub const KINDS: [Self; 19] = [
         DeadLetters, Schedules, Permits, PauseMarker, ShardCounts, NextScan, Scan, KeyedLevel, ShardState,
-        ControlLog, CancelLog, CancelPacks, SlowLink, RunLock("*"), Hold(1_000), Level(0), Shard(1, 0), Intake("*"),
+        FormerNames, ControlLog, CancelLog, CancelPacks, SlowLink, RunLock("*"), Hold(1_000), Level(0), Shard(1, 0),
+        Intake("*"),
     ];
 
     /// Returns the name of this queue of `owner`, with the default suffixes.
@@ -99,6 +102,7 @@ impl<'a> Auxiliary<'a> {
             Shard(count, index) => &format!(".s{count}.{index}"),
             ShardState => ".state",
             ShardCounts => SHARD_COUNTS_SUFFIX,
+            FormerNames => ".former-names",
             Intake(job) => &format!("{INTAKE_INFIX}{job}"),
             ControlLog => ".control",
             CancelLog => ".cancel",
@@ -133,7 +137,7 @@ impl<'a> Auxiliary<'a> {
             DeadLetters | Hold(_) | Level(_) | KeyedLevel | PauseMarker | RunLock(_) | Scan | NextScan => {
                 false
             }
-            ShardState | ShardCounts | ControlLog | CancelLog | CancelPacks | SlowLink => false,
+            ShardState | ShardCounts | FormerNames | ControlLog | CancelLog | CancelPacks | SlowLink => false,
         }
     }
 
@@ -144,14 +148,15 @@ impl<'a> Auxiliary<'a> {
             DeadLetters | Schedules | Permits | PauseMarker | RunLock(_) | Scan | NextScan | Shard(..) => {
                 false
             }
-            ShardState | ShardCounts | Intake(_) | ControlLog | CancelLog | CancelPacks | SlowLink => false,
+            ShardState | ShardCounts | FormerNames | Intake(_) => false,
+            ControlLog | CancelLog | CancelPacks | SlowLink => false,
         }
     }
 
     /// Returns `true` if the queue is a stream.
     pub fn is_stream(self) -> bool {
         match self {
-            ControlLog | CancelLog | CancelPacks => true,
+            FormerNames | ControlLog | CancelLog | CancelPacks => true,
             DeadLetters | Hold(_) | Level(_) | KeyedLevel | Schedules | Permits | PauseMarker
             | RunLock(_) => false,
             Scan | NextScan | Shard(..) | ShardState | ShardCounts | Intake(_) | SlowLink => false,
@@ -183,7 +188,7 @@ impl<'a> Auxiliary<'a> {
                 fixed().filter(|(owner, _)| ControlLog.split(owner).is_some())
             }
             DeadLetters | KeyedLevel | Schedules | Permits | PauseMarker | Scan | NextScan | ShardCounts
-            | ControlLog => fixed(),
+            | FormerNames | ControlLog => fixed(),
         }
     }
 }
@@ -208,6 +213,7 @@ mod tests {
             ("a.q", Shard(16, 12), "a.q.s16.12"),
             ("a.q.s16.12", ShardState, "a.q.s16.12.state"),
             ("a.q", ShardCounts, "a.q.shard-counts"),
+            ("a.q", FormerNames, "a.q.former-names"),
             ("a.q", Intake("mails.send"), "a.q.intake.mails.send"),
             ("a", ControlLog, "a.control"),
             ("a.control", CancelLog, "a.control.cancel"),

@@ -22,7 +22,8 @@ pub fn companion_role(name: &str, owner: &str, (dead, hold): (&str, &str)) -> Op
         }
         // A name of these kinds is reserved only if the owner has the feature.
         Some(Hold(_) | Level(_) | KeyedLevel | RunLock(_) | Scan | NextScan | Shard(..) | ShardState) => None,
-        Some(ShardCounts | Intake(_) | ControlLog | CancelLog | CancelPacks | SlowLink) | None => None,
+        Some(ShardCounts | FormerNames | Intake(_)) => None,
+        Some(ControlLog | CancelLog | CancelPacks | SlowLink) | None => None,
     }
 }
 

@@ -88,7 +88,7 @@ fn assert_excludes_auxiliary_queues(query: &str) -> Regex {
             // These keep messages without a consumer, or their messages are not jobs.
             DeadLetters | Hold(_) | Level(_) | KeyedLevel | Schedules | Permits | ShardState
             | ShardCounts => true,
-            ControlLog | CancelLog | CancelPacks | SlowLink => true,
+            FormerNames | ControlLog | CancelLog | CancelPacks | SlowLink => true,
             // These are always empty.
             PauseMarker | RunLock(_) | Scan | NextScan => continue,
         };

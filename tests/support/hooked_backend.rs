@@ -97,6 +97,9 @@ hooks! {
     fn count_ready_jobs<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u64>>;
     fn prepare_schedules<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>>;
     fn take_seat<'a>(&'a self, queue: &'a QueueConfig) -> TakingSeat<'a>;
+    fn take_former_seat<'a>(&'a self, queue: &'a QueueConfig, former: &'a str) -> TakingSeat<'a>;
+    fn has_queue<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<bool>>;
+    fn has_stream<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<bool>>;
     fn schedules<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Listing>>;
     fn try_lock<'a>(&'a self, queue: &'a str, name: &'a str) -> BoxFuture<'a, Result<Option<Lock>>>;
     fn is_lock_held<'a>(&'a self, queue: &'a str, name: &'a str) -> BoxFuture<'a, bool>;

@@ -83,3 +83,23 @@ fn is_part_of(part: &Value, whole: &Value) -> bool {
         _ => part == whole,
     }
 }
+
+#[tokio::test]
+async fn the_golden_records_of_a_rename_are_read() {
+    use queuey::Backend;
+    use queuey_syntax::auxiliary::Auxiliary::{Intake, Schedules};
+
+    let streams = queuey::MemoryBackend::new().cancel_streams().unwrap();
+    streams.declare("shop.mails.former-names").await.unwrap();
+    for line in include_str!("golden/former_names.jsonl").lines() {
+        streams.append("shop.mails.former-names", line.into()).await.unwrap();
+    }
+    let record = queuey::__private::FormerNames::read(&*streams, "shop.mails").await.unwrap();
+    assert_eq!(record.log.as_deref(), Some("old.control"));
+    let owners = [Schedules, Intake("welcome"), Intake("visit")].map(|kind| record.owner_in_use(kind));
+    assert_eq!(owners, [Some("old.mails"), None, None]);
+
+    let state: control::ControlState =
+        serde_json::from_str(include_str!("golden/control_drains.json")).unwrap();
+    assert!(state.pause_of("shop.mails.v2").is_some());
+}

@@ -8,8 +8,8 @@ use std::{
 };
 
 use clap::Args;
-use queuey_core::{Backend, Pause, control::control_names, operate::Operate};
-use queuey_ops::{Fleet, Reached};
+use queuey_core::{Backend, Pause, operate::Operate};
+use queuey_ops::{Fleet, Reached, possible_logs};
 use queuey_rabbitmq::RabbitMqBackend;
 use serde_json::json;
 
@@ -218,9 +218,10 @@ async fn resolve_targets(
                 queues.extend(fleet.paused().keys().cloned());
             }
             // Include known queues, because their workers may be unable to reply right now.
-            for known in context.known_queues.iter().filter(|queue| control_names(&queue.name).contains(&log))
-            {
-                if backend.level(&known.name).await.is_ok() {
+            for known in &context.known_queues {
+                if possible_logs(&**backend, &known.name).await?.contains(&log)
+                    && backend.level(&known.name).await.is_ok()
+                {
                     queues.insert(known.name.clone());
                 }
             }

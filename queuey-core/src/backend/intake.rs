@@ -118,6 +118,8 @@ pub struct Intake {
     pub arguments: serde_json::Map<String, serde_json::Value>,
     /// True for a source whose jobs have order keys. One worker at a time consumes it, under a lock.
     pub is_locked: bool,
+    /// True for the intake queue from before a [rename](QueueConfig::drains). It may be of either kind, and is never created.
+    pub is_former: bool,
 }
 
 /// The program that creates an intake queue.
@@ -143,7 +145,19 @@ impl Intake {
             owner: IntakeOwner::Subscription,
             arguments: Default::default(),
             is_locked: false,
+            is_former: false,
         }
+    }
+
+    /// Describes the intake queue that this subscription had while its queue of jobs was named `former`.
+    #[must_use]
+    pub fn under_former_name(&self, former: &str) -> Self {
+        Intake { name: [former, self.suffix()].concat(), is_former: true, ..self.clone() }
+    }
+
+    /// Returns the part of a subscription's name that follows its queue of jobs.
+    pub(crate) fn suffix(&self) -> &str {
+        self.name.strip_prefix(&self.queue.name).unwrap_or(&self.name)
     }
 
     /// Returns the intake queues of this program's derived jobs on `queue`, sorted by name.

@@ -290,6 +290,39 @@ pub trait Backend: Send + Sync + 'static {
         Box::pin(async { Err(Error::backend("this backend does not support schedules")) })
     }
 
+    /// Subscribes like [`take_seat`](Self::take_seat) to the schedule queue of `former`, which `queue`
+    /// [replaces](QueueConfig::drains), without declaring it. The jobs go to `queue`.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::NoQueue`] if that schedule queue doesn't exist, and always by default. Otherwise as `take_seat`.
+    fn take_former_seat<'a>(&'a self, queue: &'a QueueConfig, former: &'a str) -> TakingSeat<'a> {
+        let _ = queue;
+        Box::pin(async move { Err(Error::NoQueue(format!("{former}{SCHEDULE_QUEUE_SUFFIX}"))) })
+    }
+
+    /// Returns `true` if a schedule queue or an intake queue has this name. After a rename, a worker keeps using those of the
+    /// former queue. The default returns `false`.
+    ///
+    /// # Errors
+    ///
+    /// A connection error.
+    fn has_queue<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<bool>> {
+        let _ = name;
+        Box::pin(async { Ok(false) })
+    }
+
+    /// Returns `true` if a control log or one of the [`CancelStreams`] has this name. Most of the streams that a program asks
+    /// for are missing. The call may append an empty message. The default returns `false`.
+    ///
+    /// # Errors
+    ///
+    /// A connection error.
+    fn has_stream<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<bool>> {
+        let _ = name;
+        Box::pin(async { Ok(false) })
+    }
+
     /// Lists the schedules of a queue with their last and next runs, and the current leader.
     ///
     /// ```

@@ -20,6 +20,9 @@ pub(super) enum Format {
 #[serde(deny_unknown_fields)]
 pub(super) struct Release {
     format: u32,
+    /// The name of the control log. A file may lack it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) control_log: Option<String>,
     pub(super) queues: BTreeMap<String, QueueEntry>,
     pub(super) jobs: BTreeMap<String, JobEntry>,
 }
@@ -154,7 +157,7 @@ impl Release {
         queues: BTreeMap<String, QueueEntry>,
         jobs: BTreeMap<String, JobEntry>,
     ) -> Self {
-        Release { format: format as u32, queues, jobs }
+        Release { format: format as u32, control_log: None, queues, jobs }
     }
 
     pub(super) fn format(&self) -> Format {

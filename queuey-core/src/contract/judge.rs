@@ -10,14 +10,18 @@ use super::{
     reading::Reading,
     shape::{find_key, find_unique},
 };
-use crate::{job::payload_type::PayloadType, raw_json::pointer};
+use crate::{
+    control::{SetNames, control_name},
+    job::payload_type::PayloadType,
+    raw_json::pointer,
+};
 
 /// The type that reads each job name and alias, with the job's current name.
 pub(super) type Readers = BTreeMap<&'static str, (&'static str, PayloadType)>;
 
 /// A change that would strand, reject or misread a waiting job.
 pub(super) struct Break {
-    /// `queue` or `job`.
+    /// `queue`, `job` or `control log`.
     pub(super) kind: &'static str,
     /// The name by which the user accepts the change.
     pub(super) name: String,
@@ -60,6 +64,19 @@ pub(super) fn judge(old: &Release, new: &mut Release, readers: &Readers) -> Vec<
     breaks
 }
 
+/// Returns a break if workers would no longer find the control log of `old`.
+pub(super) fn judge_log(old: &Release, set: &SetNames) -> Option<Break> {
+    let name = old.control_log.clone().unwrap_or_else(|| control_name(old.queues.keys().map(String::as_str)));
+    let new_log = set.new_log();
+    if name == new_log || set.candidates().contains(&name) {
+        return None;
+    }
+    let detail = format!(
+        "workers would use `{new_log}` instead, so cancelled jobs and those of paused queues would run; keep the names of the queues, and name their common start in the set's `prefix`"
+    );
+    Some(Break { kind: "control log", name, detail })
+}
+
 /// Keeps the entry of an unchanged key, so that a file without its variations needs no update.
 fn keep_key(old: Option<&KeyEntry>, new: Option<&mut KeyEntry>) {
     if let (Some(old), Some(new)) = (old, new)
@@ -83,7 +100,8 @@ pub(super) fn name_changes(old: &Release, new: &Release) -> Vec<String> {
             None => format!("job `{name}`"),
         }
     });
-    queues.map(|name| format!("queue `{name}`")).chain(jobs).collect()
+    let log = (old.control_log != new.control_log).then(|| "the name of the control log".to_owned());
+    queues.map(|name| format!("queue `{name}`")).chain(jobs).chain(log).collect()
 }
 
 /// Returns the innermost values of all payloads of a job.
@@ -129,8 +147,9 @@ fn judge_moves(old: &JobEntry, new: &JobEntry, release: &Release) -> Vec<String>
 /// Describes the bindings that would stay on the broker, because workers never unbind.
 fn judge_subscription(old: &Subscription, release: &Release) -> Vec<String> {
     let intake = &old.intake;
-    let Some(new) = release.jobs.values().flat_map(|job| &job.subscription).find(|new| new.intake == *intake)
-    else {
+    let is_successor =
+        |new: &&Subscription| new.intake == *intake || is_renamed(intake, &new.intake, release);
+    let Some(new) = release.jobs.values().flat_map(|job| &job.subscription).find(is_successor) else {
         return vec![format!(
             "no job consumes its intake queue `{intake}` any more, which would fill up; keep the job's name and queue, or unbind that queue and empty it with `Source::queue`"
         )];
@@ -144,6 +163,14 @@ fn judge_subscription(old: &Subscription, release: &Release) -> Vec<String> {
         )
     };
     stale.map(describe).collect()
+}
+
+/// Returns `true` if two names of an auxiliary queue differ only by a rename of its work queue.
+fn is_renamed(old: &str, new: &str, release: &Release) -> bool {
+    release.queues.iter().any(|(name, entry)| {
+        let suffix = entry.drains.as_ref().and_then(|drained| old.strip_prefix(drained));
+        suffix.is_some() && suffix == new.strip_prefix(name)
+    })
 }
 
 fn is_consumed(queue: &str, release: &Release) -> bool {

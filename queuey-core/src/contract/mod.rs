@@ -14,6 +14,7 @@ use std::{
 use crate::{
     Envelope, Job, QueueConfig, QueueSet, SameSet,
     backend::Intake,
+    control::SetNames,
     job::{NamedQueue, binding::Binding, named_queues, payload_type::PayloadType},
     queue::arguments::fixed_arguments,
     registration::JobRegistration,
@@ -31,7 +32,7 @@ mod judge;
 
 use file::{Format, JobEntry, QueueEntry, Release, Subscription};
 use json::Json;
-use judge::{Break, Readers, judge, name_changes};
+use judge::{Break, Readers, judge, judge_log, name_changes};
 use reader::Reader;
 use shape::{find_key, find_shape, find_unique};
 
@@ -135,7 +136,7 @@ impl<Q: QueueSet> Contract<Q> {
                 describe_queue(queue.config(), Q::default_job_priority(queue)),
             );
         }
-        check(&self.path, &queues, &self.jobs, request)
+        check(&self.path, (&SetNames::of::<Q>(), &queues), &self.jobs, request)
             .map_err(|why| format!("{}: {why}", self.path.display()))
     }
 }
@@ -156,7 +157,7 @@ impl<Q> fmt::Debug for Contract<Q> {
 
 fn check(
     path: &Path,
-    queues: &BTreeMap<String, QueueEntry>,
+    (set, queues): (&SetNames, &BTreeMap<String, QueueEntry>),
     jobs: &BTreeMap<&'static str, KnownJob>,
     request: &str,
 ) -> Result<(), String> {
@@ -172,7 +173,15 @@ fn check(
     });
     let mut new = unchanged.map_or_else(|| describe(queues, jobs, Format::Current), Ok)?;
     let mut breaks = old.as_ref().map(|old| judge(old, &mut new, &readers(jobs))).unwrap_or_default();
-    breaks.retain(|found| !accepted.iter().flatten().any(|name| *name == found.name));
+    let is_accepted = |found: &Break| accepted.iter().flatten().any(|name| *name == found.name);
+    // The loss of a queue has its own advice, which also keeps the log.
+    let keeps_queues = breaks.iter().all(|found| found.kind != "queue" || is_accepted(found));
+    breaks.extend(old.as_ref().filter(|_| keeps_queues).and_then(|old| judge_log(old, set)));
+    // A file without the name needs no update for it.
+    if accepted.is_some() || old.as_ref().is_some_and(|old| old.control_log.is_some()) {
+        new.control_log = Some(set.new_log());
+    }
+    breaks.retain(|found| !is_accepted(found));
     if !breaks.is_empty() {
         return Err(describe_breaks(&breaks));
     }

@@ -4,4 +4,5 @@
 pub mod recurring;
 pub(crate) mod control_log;
 pub(crate) mod cancel_log;
+pub(crate) mod former_names;
 pub mod permits;

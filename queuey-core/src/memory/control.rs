@@ -45,6 +45,10 @@ impl ControlLogs {
         self.0.lock().contains_key(name)
     }
 
+    pub(super) fn declare(&self, name: &str) {
+        self.0.lock().entry(name.to_owned()).or_default();
+    }
+
     /// Subscribes to the log `name` from its oldest entry. Creates the log if it is missing.
     pub(super) fn join(&self, name: &str, closed: Arc<Signal>) -> Joined {
         let log = self.0.lock().entry(name.to_owned()).or_default().clone();

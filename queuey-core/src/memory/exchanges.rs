@@ -91,7 +91,7 @@ impl State {
     fn declare(&mut self, intake: &Intake) -> Result<Vec<BindFailure>> {
         let exists = self.queues.contains_key(&intake.name);
         let mut failed = Vec::new();
-        if intake.owner == IntakeOwner::Other && !exists {
+        if (intake.owner == IntakeOwner::Other || intake.is_former) && !exists {
             return Err(intake.missing_queue());
         }
         for binding in &intake.bindings {
@@ -121,6 +121,11 @@ impl State {
             exchange.bindings.insert((binding.key.to_string(), Some(intake.name.clone())));
         }
         Ok(failed)
+    }
+
+    /// Returns the number of a queue's messages, or `None` if the queue is missing.
+    pub(super) fn count(&self, queue: &str) -> Option<u64> {
+        Some(self.queues.get(queue)?.messages.len() as u64)
     }
 
     /// Returns the activity counter, or `None` if an intake queue of these queues has a message.

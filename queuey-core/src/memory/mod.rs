@@ -2,7 +2,7 @@
 
 use std::{
     any::Any,
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt,
     sync::{Arc, atomic::Ordering::SeqCst},
     time::Duration,
@@ -10,6 +10,7 @@ use std::{
 
 use futures_util::StreamExt;
 use parking_lot::RwLock;
+use queuey_syntax::auxiliary::Auxiliary;
 use uuid::Uuid;
 
 use crate::{
@@ -102,6 +103,8 @@ struct Shared {
     shard_routes: shard_routes::ShardRoutes,
     /// The numbers of shards and the largest prefetch of each ordered queue.
     shard_counts: RwLock<BTreeMap<String, shard_transport::ShardRecord>>,
+    /// The names of the schedule queues, whose content is in their work queues.
+    schedule_queues: RwLock<BTreeSet<String>>,
     history: Arc<AckHistory>,
     control: control::ControlLogs,
     cancel_streams: cancel::StreamMap,
@@ -244,6 +247,24 @@ impl MemoryBackend {
 }
 
 impl Shared {
+    /// Creates the schedule queue of `config`, and returns the work queue, which has its content.
+    fn declare_schedules(&self, config: &QueueConfig) -> Result<Arc<MemoryQueue>> {
+        let queue = self.get_queue(&config.name)?;
+        self.schedule_queues.write().insert(Auxiliary::Schedules.name(&config.name));
+        Ok(queue)
+    }
+
+    /// Returns the work queue that has the content of a schedule queue.
+    fn schedule_owner(&self, name: &str) -> Result<Arc<MemoryQueue>> {
+        let owner = Auxiliary::Schedules.owner(name).filter(|_| self.schedule_queues.read().contains(name));
+        let owner = owner.and_then(|owner| self.queues.read().get(owner).cloned());
+        owner.ok_or_else(|| Error::NoQueue(name.to_owned()))
+    }
+
+    fn has_stream(&self, name: &str) -> bool {
+        self.control.contains(name) || self.cancel_streams.lock().contains_key(name)
+    }
+
     /// Returns a queue for inspection. Panics if it is undeclared.
     #[track_caller]
     fn expect_queue(&self, name: &str) -> Arc<MemoryQueue> {
@@ -361,15 +382,32 @@ impl Backend for MemoryBackend {
     }
 
     fn prepare_schedules<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async move { queues.iter().try_for_each(|queue| self.0.get_queue(&queue.name).map(drop)) })
+        Box::pin(async move { queues.iter().try_for_each(|queue| self.0.declare_schedules(queue).map(drop)) })
     }
 
     fn take_seat<'a>(&'a self, queue: &'a QueueConfig) -> TakingSeat<'a> {
         Box::pin(async move {
-            let declared = self.0.get_queue(&queue.name)?;
+            let declared = self.0.declare_schedules(queue)?;
             let shards = self.0.shard_queues(queue);
-            Ok(schedules::subscribe(declared, shards, self.0.closed.clone()))
+            Ok(schedules::subscribe(declared.clone(), declared, shards, self.0.closed.clone()))
         })
+    }
+
+    fn take_former_seat<'a>(&'a self, queue: &'a QueueConfig, former: &'a str) -> TakingSeat<'a> {
+        Box::pin(async move {
+            let declared = self.0.get_queue(&queue.name)?;
+            let owner = self.0.schedule_owner(&Auxiliary::Schedules.name(former))?;
+            Ok(schedules::subscribe(owner, declared, self.0.shard_queues(queue), self.0.closed.clone()))
+        })
+    }
+
+    fn has_queue<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<bool>> {
+        let exists = self.0.schedule_owner(name).is_ok() || self.0.exchanges.borrow().count(name).is_some();
+        Box::pin(async move { self.0.ensure_open().map(|()| exists) })
+    }
+
+    fn has_stream<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(async move { self.0.ensure_open().map(|()| self.0.has_stream(name)) })
     }
 
     fn schedules<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Listing>> {
@@ -380,8 +418,8 @@ impl Backend for MemoryBackend {
         Box::pin(async { self.0.ensure_open().map(|()| self.0.locks.try_lock(queue, name)) })
     }
 
-    fn prepare_control<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async { self.0.ensure_open() })
+    fn prepare_control<'a>(&'a self, log: &'a str) -> BoxFuture<'a, Result<()>> {
+        Box::pin(async { self.0.ensure_open().map(|()| self.0.control.declare(log)) })
     }
 
     fn join_control<'a>(&'a self, log: &'a str) -> Joining<'a> {
@@ -430,7 +468,13 @@ impl Backend for MemoryBackend {
     }
 
     fn count_ready_jobs<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u64>> {
-        Box::pin(async move { Ok(crate::operate::Operate::level(self, queue).await?.ready) })
+        Box::pin(async move {
+            let events = self.0.exchanges.borrow().count(queue);
+            match events {
+                Some(events) => Ok(events),
+                None => Ok(crate::operate::Operate::level(self, queue).await?.ready),
+            }
+        })
     }
 
     fn may_have_idle_consumer<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>> {

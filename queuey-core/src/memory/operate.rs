@@ -139,7 +139,7 @@ impl Operate for MemoryBackend {
 
     fn level<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Level>> {
         Box::pin(async move {
-            if self.0.control.contains(queue) {
+            if self.0.has_stream(queue) {
                 return self.0.ensure_open().map(|()| Level::default());
             }
             Ok(match self.0.find(queue)? {

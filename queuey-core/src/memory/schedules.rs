@@ -14,9 +14,11 @@ use crate::{
 /// Display name of the leader. All workers of a memory backend share one process.
 const LEADER_NAME: &str = "this process";
 
-/// A subscription to the schedule queue of `queue`. Unsubscribes on drop.
+/// A subscription to the schedule queue of `owner`. Unsubscribes on drop.
 struct ScheduleSubscription {
     id: u64,
+    owner: Arc<MemoryQueue>,
+    /// The queue of the jobs, which differs from `owner` during a rename.
     queue: Arc<MemoryQueue>,
     /// The shards of the subscriber's configuration.
     shards: ShardQueues,
@@ -33,13 +35,19 @@ pub(super) fn listing(queue: &MemoryQueue) -> Listing {
     Listing::new(schedules.active().map(|_| LEADER_NAME.to_owned()), firings)
 }
 
-/// Subscribes to the schedule queue of `queue`.
-pub(super) fn subscribe(queue: Arc<MemoryQueue>, shards: ShardQueues, closed: Arc<Signal>) -> Seated {
-    let (id, mut receiver) = queue.schedules.lock().subscribe();
-    let subscription = ScheduleSubscription { id, queue: queue.clone(), shards, closed: closed.clone() };
+/// Subscribes to the schedule queue of `owner`, with jobs for `queue`.
+pub(super) fn subscribe(
+    owner: Arc<MemoryQueue>,
+    queue: Arc<MemoryQueue>,
+    shards: ShardQueues,
+    closed: Arc<Signal>,
+) -> Seated {
+    let (id, mut receiver) = owner.schedules.lock().subscribe();
+    let subscription =
+        ScheduleSubscription { id, owner: owner.clone(), queue, shards, closed: closed.clone() };
     let notices = stream::poll_fn(move |context| {
         // The channel may still have notices that now belong to the next subscriber.
-        let has_ended = closed.is_cancelled() || !queue.schedules.lock().is_subscribed(id);
+        let has_ended = closed.is_cancelled() || !owner.schedules.lock().is_subscribed(id);
         if has_ended { Poll::Ready(None) } else { receiver.poll_recv(context) }
     });
     (Box::new(subscription), Box::pin(notices))
@@ -49,7 +57,7 @@ impl ScheduleSubscription {
     /// Publishes `notice` to the schedule queue and then `job` to its shard or queue. Returns `InDoubt` without
     /// publishing if the subscription has ended.
     fn publish(&self, job: Option<&Envelope>, notice: Option<Notice>) -> Told {
-        let mut schedules = self.queue.schedules.lock();
+        let mut schedules = self.owner.schedules.lock();
         if self.closed.is_cancelled() || !schedules.is_subscribed(self.id) {
             return Told::InDoubt;
         }
@@ -89,7 +97,7 @@ impl Seat for ScheduleSubscription {
 
     fn let_go(&self, number: u64) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            let mut schedules = self.queue.schedules.lock();
+            let mut schedules = self.owner.schedules.lock();
             if schedules.is_subscribed(self.id) {
                 schedules.ack(number);
             }
@@ -97,12 +105,12 @@ impl Seat for ScheduleSubscription {
     }
 
     fn leave(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async { self.queue.schedules.lock().unsubscribe(self.id) })
+        Box::pin(async { self.owner.schedules.lock().unsubscribe(self.id) })
     }
 }
 
 impl Drop for ScheduleSubscription {
     fn drop(&mut self) {
-        self.queue.schedules.lock().unsubscribe(self.id);
+        self.owner.schedules.lock().unsubscribe(self.id);
     }
 }

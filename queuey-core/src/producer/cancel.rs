@@ -7,7 +7,7 @@ use crate::{
     Backend, BoxFuture, Producer, QueueSet, Result,
     cancel::{append_records, records},
     clock::now_ms,
-    control::control_name,
+    control::{SetNames, find_log},
     queue::application::QueueNames,
 };
 
@@ -61,13 +61,18 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     }
 
     fn cancel_jobs(&self, ids: &[Uuid], tags: &[&str]) -> BoxFuture<'static, Result<()>> {
-        let log = control_name(Q::all().iter().map(QueueSet::name));
+        let backend = self.backend.clone();
+        let known_log = self.control_log.clone();
         let records = records(ids, tags, now_ms());
         let tracked =
             self.publisher.tracker.clone().and_then(|it| Some((it, records.as_ref().ok()?.clone())));
-        let appending = append_records(&*self.backend, &log, records);
         Box::pin(async move {
-            appending.await?;
+            let log = match known_log.get() {
+                Some(log) => log.clone(),
+                None => find_log(&*backend, &SetNames::of::<Q>()).await?,
+            };
+            append_records(&*backend, &log, records).await?;
+            known_log.get_or_init(|| log);
             if let Some((tracker, records)) = tracked
                 && let Err(error) = tracker.record_cancelled(QueueNames::of::<Q>(), &records).await
             {

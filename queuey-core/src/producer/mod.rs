@@ -4,7 +4,7 @@ use std::{
     any::{Any, TypeId},
     fmt,
     marker::PhantomData,
-    sync::Arc,
+    sync::{Arc, OnceLock},
     time::Duration,
 };
 
@@ -98,6 +98,8 @@ use rounds::Prepared;
 pub struct Producer<Q, B: Backend + ?Sized = dyn Backend> {
     backend: Arc<B>,
     publisher: Arc<Publisher>,
+    /// The name of the control log, once a cancellation has reached that log.
+    control_log: Arc<OnceLock<String>>,
     set: PhantomData<fn() -> Q>,
 }
 
@@ -121,7 +123,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     /// backend.
     pub fn new_undeclared(backend: Arc<B>) -> Self {
         let publisher = Publisher::new(erase(backend.clone()));
-        Producer { backend, publisher, set: PhantomData }
+        Producer { backend, publisher, control_log: Arc::default(), set: PhantomData }
     }
 
     /// Adds an observer for the enqueues of this producer and of its future clones. Default: none.
@@ -393,14 +395,19 @@ fn warn_of_keys_without_shards(set: TypeId) {
 impl<Q: QueueSet, B: Backend> Producer<Q, B> {
     /// Erases the backend's type, converting it to `dyn Backend`.
     pub fn into_dyn(self) -> Producer<Q> {
-        let Producer { backend, publisher, set } = self;
-        Producer { backend, publisher, set }
+        let Producer { backend, publisher, control_log, set } = self;
+        Producer { backend, publisher, control_log, set }
     }
 }
 
 impl<Q, B: Backend + ?Sized> Clone for Producer<Q, B> {
     fn clone(&self) -> Self {
-        Producer { backend: self.backend.clone(), publisher: self.publisher.clone(), set: self.set }
+        Producer {
+            backend: self.backend.clone(),
+            publisher: self.publisher.clone(),
+            control_log: self.control_log.clone(),
+            set: self.set,
+        }
     }
 }
 

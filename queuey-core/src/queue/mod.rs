@@ -73,6 +73,10 @@ pub trait QueueSet: Copy + Eq + Hash + Debug + Send + Sync + 'static {
     /// other sets in the same database. Default: empty.
     const QUEUE_PREFIX: &'static str = "";
 
+    /// The set's `drains_prefix`, which may have named its control log.
+    #[doc(hidden)]
+    const FORMER_PREFIX: Option<&'static str> = None;
+
     /// The name of each variant with the highest priority of its queue, for the checks of `#[derive(Job)]`.
     #[doc(hidden)]
     const HIGHEST_PRIORITIES: &'static [(&'static str, u8)] = &[];
@@ -351,7 +355,8 @@ impl QueueConfig {
     /// Names an old queue that this queue replaces. Default: none.
     ///
     /// Workers consume both queues, but never create or change the old queue. Retries, deferrals and dead
-    /// letters of the old queue's jobs belong to the new queue.
+    /// letters of the old queue's jobs belong to the new queue. It also keeps the old queue's cancellations, pauses, events and
+    /// schedules.
     #[must_use]
     pub fn drains(self, queue: impl Into<String>) -> Self {
         Self { drains: Some(queue.into()), ..self }

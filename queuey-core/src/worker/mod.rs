@@ -43,6 +43,7 @@ mod threads;
 mod slots;
 mod prefetch;
 mod handlers;
+mod former;
 mod settings;
 mod backlog;
 mod answer_times;

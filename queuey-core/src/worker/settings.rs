@@ -18,7 +18,7 @@ use crate::{
     observe::{Observation, Observers, Operation, Scope},
     propagator::Propagation,
     queue::application::Application,
-    worker::{handlers::registry::Registry, prefetch::window::Bounds, slots::QueueSlots},
+    worker::{former::Former, handlers::registry::Registry, prefetch::window::Bounds, slots::QueueSlots},
 };
 
 /// RabbitMQ's default limit on how long a delivery may stay unacknowledged.
@@ -61,8 +61,7 @@ impl Settings {
     #[inline]
     pub(crate) fn must_leave(&self, queue: usize, job: &Envelope) -> bool {
         let is_of_own_source = || {
-            unread::unwrap(job)
-                .is_some_and(|(name, _)| self.sources.iter().any(|source| source.intake.name == name))
+            unread::unwrap(job).is_some_and(|(name, _)| self.sources.iter().any(|source| source.reads(&name)))
         };
         let queue = &self.queues[queue];
         queue.is_handlerless && self.registry.index_for(job, queue.name).is_none() && !is_of_own_source()
@@ -75,9 +74,24 @@ pub(crate) struct ConsumedSource {
     pub(crate) reader: Reader,
     /// Index of the queue that it belongs to.
     pub(crate) queue: usize,
+    /// The intake queue that a subscription had before a rename.
+    pub(crate) former: Option<Former>,
 }
 
 impl ConsumedSource {
+    /// Returns the name of the queue to which new messages are routed.
+    pub(crate) fn name_in_use(&self) -> String {
+        let former = self.former.as_ref().filter(|former| former.is_in_use());
+        former.map_or_else(|| self.intake.name.clone(), Former::name)
+    }
+
+    /// Returns `true` if this source reads the messages of the queue `name`. A dead letter can outlast a rename, so a
+    /// subscription accepts its name under any queue of jobs.
+    pub(crate) fn reads(&self, name: &str) -> bool {
+        self.intake.name == name
+            || self.intake.owner == IntakeOwner::Subscription && name.ends_with(self.intake.suffix())
+    }
+
     /// Returns `true` if a message has arrived through a binding that only another release has.
     pub(crate) fn is_foreign(&self, message: &Message, registry: &Registry) -> bool {
         self.has_own_route(message)
@@ -146,6 +160,8 @@ pub(crate) struct ConsumedQueue {
     pub(crate) is_handlerless: bool,
     /// Most by which the backend rounds a delay up.
     pub(crate) delay_step: Duration,
+    /// The schedule queue from before a rename.
+    pub(crate) former_schedules: Option<Former>,
     /// Observers of this queue, and of its jobs that have no handler.
     pub(crate) observers: Observers,
 }
@@ -159,8 +175,15 @@ impl ConsumedQueue {
             slots: QueueSlots::ALL,
             is_handlerless: false,
             delay_step: Duration::ZERO,
+            former_schedules: None,
             observers: observers.within(Scope::Queue(name)),
         }
+    }
+
+    /// Returns the queue after which the schedule queue and the locks of its runs are named now.
+    pub(crate) fn schedule_owner(&self) -> &str {
+        let former = self.former_schedules.as_ref().filter(|former| former.is_in_use());
+        former.map_or(self.name, |former| &former.owner)
     }
 
     /// Reports an event to the queue's observers. Events of a job go through `DeliveryContext`.

@@ -2,7 +2,6 @@
 
 use maud::{Markup, Render, html};
 use queuey_core::{
-    control::control_names,
     outbox::StateCounts,
     status::{JobState, Status},
 };
@@ -18,6 +17,7 @@ use crate::{
     format::{capitalize, count},
     outbox::JobList,
     params::Params,
+    queues::Overview,
 };
 
 const COLUMNS: [&str; 6] = ["Job", "State", "Latest error", ">Due", ">Enqueued", ">"];
@@ -30,12 +30,12 @@ const INPUTS: [(&str, &str, &str); 4] = [
     ("group", "Group id", ""),
 ];
 
-/// Renders the filter with its jobs or its failure. `logs` are the control logs, on which jobs can be cancelled.
+/// Renders the filter with its jobs or its failure. `overview` has the control logs, on which jobs can be cancelled.
 pub(super) fn render(
     params: &Params,
     list: &Result<JobList>,
     counts: Option<&Option<StateCounts>>,
-    logs: &[String],
+    overview: Option<&Overview>,
     access: Access,
 ) -> Markup {
     html! {
@@ -44,7 +44,7 @@ pub(super) fn render(
             p #states .chips { @if let Some(counts) = counts { (states(counts.as_ref())) } }
             (form(params))
             @match list {
-                Ok(list) => (page(params, list, logs, access)),
+                Ok(list) => (page(params, list, overview, access)),
                 Err(failure) => (notice("bad", &failure.message)),
             }
             small { (sentence(StoredStatus::UNLISTED)) "." }
@@ -93,8 +93,9 @@ fn form(params: &Params) -> Markup {
     }
 }
 
-fn page(params: &Params, list: &JobList, logs: &[String], access: Access) -> Markup {
-    let rows = list.jobs.iter().map(|job| (format!("{} {}", job.id, job.job_type), row(job, logs, access)));
+fn page(params: &Params, list: &JobList, overview: Option<&Overview>, access: Access) -> Markup {
+    let rows =
+        list.jobs.iter().map(|job| (format!("{} {}", job.id, job.job_type), row(job, overview, access)));
     html! {
         div {
             @if list.has_stopped {
@@ -119,8 +120,8 @@ fn page(params: &Params, list: &JobList, logs: &[String], access: Access) -> Mar
     }
 }
 
-fn row(job: &Status<String>, logs: &[String], access: Access) -> [Markup; 6] {
-    let log = control_names(&job.queue).into_iter().find(|log| logs.contains(log));
+fn row(job: &Status<String>, overview: Option<&Overview>, access: Access) -> [Markup; 6] {
+    let log = overview.and_then(|view| view.own_log(&job.queue));
     let log = log.filter(|_| access == Access::Write && !job.state.is_final());
     let dead_letter = Params::of_queue(&job.queue).with("id", &job.id.to_string());
     [

@@ -94,8 +94,7 @@ async fn all_jobs(app: &App, params: &Params, access: Access) -> Result<Markup> 
     let is_filtered = !params.0.is_empty();
     let listing = outbox.jobs(if is_filtered { params.clone() } else { params.with("limit", "10") });
     let (list, overview, counts) = tokio::join!(listing, app.overview(), outbox.counts());
-    let logs = Vec::from_iter(overview.iter().flat_map(|view| view.workers.logs.clone()));
-    let tracked = job_list::render(params, &list, counts.as_deref().ok(), &logs, access);
+    let tracked = job_list::render(params, &list, counts.as_deref().ok(), overview.as_deref().ok(), access);
     let missing = match is_filtered {
         true => None,
         false => match app.activity().await {

@@ -20,6 +20,10 @@ impl QueueSet<'_> {
         let names: Vec<_> = self.queues.iter().map(|queue| self.broker_name(queue)).collect();
         let prefix =
             self.prefix.value().map(|prefix| quote!(const QUEUE_PREFIX: &'static #rt::str = #prefix;));
+        let former_prefix = self.drains_prefix.value();
+        let former_prefix = former_prefix.map(
+            |old| quote!(const FORMER_PREFIX: #rt::Option<&'static #rt::str> = #rt::Option::Some(#old);),
+        );
         let configs = self.queues.iter().zip(&names).map(|(queue, name)| {
             let config = queue.expand(&quote!(#rt::QueueConfig::new(#name)), rt);
             let drains = self.drained_name(queue).map(|old| quote!(.drains(#old)));
@@ -31,6 +35,7 @@ impl QueueSet<'_> {
             #[automatically_derived]
             impl #rt::QueueSet for #ident #where_clause {
                 #prefix
+                #former_prefix
                 #priorities
                 fn all() -> &'static [Self] {
                     &[#(Self::#variants),*]

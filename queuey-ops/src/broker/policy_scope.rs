@@ -85,7 +85,7 @@ impl<'a> PolicyScope<'a> {
             None => match Auxiliary::parse(queue).map(|(_, kind)| kind) {
                 Some(Hold(_) | RunLock(_) | Scan | NextScan | SlowLink) => Some(Kind::Classic),
                 Some(Level(_) | KeyedLevel | Shard(..) | ShardState | ShardCounts) => Some(Kind::Quorum),
-                Some(ControlLog | CancelLog | CancelPacks) => Some(Kind::Stream),
+                Some(FormerNames | ControlLog | CancelLog | CancelPacks) => Some(Kind::Stream),
                 Some(DeadLetters | Schedules | Permits | PauseMarker | Intake(_)) | None => {
                     self.planned.get(queue).copied()
                 }

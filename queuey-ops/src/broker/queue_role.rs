@@ -58,7 +58,8 @@ impl QueuesByRole {
                 Some((_, ShardCounts)) => &mut roles.states,
                 Some((_, Permits)) => &mut roles.permits,
                 Some((_, CancelLog | CancelPacks)) => &mut roles.cancel_streams,
-                Some((_, Shard(..) | ShardState | Intake(_) | Schedules | ControlLog)) | None => continue,
+                Some((_, Shard(..) | ShardState | Intake(_) | Schedules | FormerNames | ControlLog))
+                | None => continue,
                 Some((_, PauseMarker | RunLock(_) | Scan | NextScan | SlowLink)) => continue,
             };
             group.push(name.clone());

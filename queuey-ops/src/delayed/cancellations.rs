@@ -5,7 +5,6 @@ use std::{collections::HashMap, time::Duration};
 use queuey_core::{
     BoxError, Envelope, Error, Result,
     cancel::{CancelledJobs, cancel_stream_names},
-    control::control_names,
     operate::Operate,
     outbox::OutboxTables,
     status::GroupState,
@@ -15,6 +14,7 @@ use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
 use super::{job::DelayedJob, places::Gap};
+use crate::fleet::renames::possible_logs;
 
 const LOG_TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -36,7 +36,7 @@ pub(super) struct Cancellations<'a> {
 /// Returns the control log of a queue's workers. `None` if they have declared no cancel log.
 pub(super) async fn find_log(backend: &dyn Operate, queue: &str) -> Result<Option<String>> {
     let Some(streams) = backend.cancel_streams() else { return Ok(None) };
-    for name in control_names(queue) {
+    for name in possible_logs(backend, queue).await? {
         let [log, _] = cancel_stream_names(&name);
         match streams.subscribe(&log, i64::MAX as u64).await {
             Ok(_) => return Ok(Some(name)),

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use futures_util::future::try_join_all;
 use queuey_core::{
     Result,
-    control::{Problem, WorkerReport, control_names},
+    control::{Problem, WorkerReport},
     operate::Operate,
 };
 
@@ -17,6 +17,7 @@ use crate::{
         policies::harmful_in_place,
         queue_role::QueuesByRole,
     },
+    fleet::renames::possible_logs,
 };
 
 /// Subject of the findings.
@@ -96,7 +97,10 @@ async fn worker_reports(
     queues: &[&QueueSeen],
     listed: &[QueueSeen],
 ) -> Result<Vec<WorkerReport>> {
-    let mut logs = BTreeSet::from_iter(queues.iter().flat_map(|queue| control_names(&queue.name)));
+    let mut logs = BTreeSet::new();
+    for queue in queues {
+        logs.extend(possible_logs(backend, &queue.name).await?);
+    }
     logs.retain(|log| listed.iter().any(|queue| queue.name == *log));
     let ask =
         |log: String| async move { Fleet::join_borrowed(backend, &log, "doctor").await?.workers().await };

@@ -115,7 +115,7 @@ fn needs(
         Some((_, DeadLetters | Schedules | Shard(..) | Permits | ShardState | ControlLog)) | None => {
             Vec::new()
         }
-        Some((_, Intake(_) | CancelLog | CancelPacks)) => Vec::new(),
+        Some((_, Intake(_) | FormerNames | CancelLog | CancelPacks)) => Vec::new(),
         // These are optional, or exist only for a moment.
         Some((_, ShardCounts | PauseMarker | RunLock(_) | Scan | NextScan | SlowLink)) => Vec::new(),
     }

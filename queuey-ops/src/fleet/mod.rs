@@ -8,7 +8,7 @@ use queuey_core::{
     backend::now_ms,
     control::{
         Answers, Change, ControlState, JobQuery, JobsReport, Member, PausedKey, Request, RunNote,
-        WorkerReport, control_names,
+        WorkerReport,
     },
     operate::Operate,
 };
@@ -16,6 +16,7 @@ use tokio::time::{Instant, timeout};
 use uuid::Uuid;
 
 pub(crate) mod queue_workers;
+pub(crate) mod renames;
 pub(crate) mod activity;
 pub(crate) mod place;
 pub(crate) mod problems;
@@ -102,7 +103,7 @@ impl Fleet {
     ///
     /// A connection error.
     pub async fn log_of(backend: &(impl Operate + ?Sized), queue: &str) -> Result<Option<String>> {
-        for log in control_names(queue) {
+        for log in renames::possible_logs(backend, queue).await? {
             match backend.level(&log).await {
                 Ok(_) => return Ok(Some(log)),
                 Err(Error::NoQueue(_)) => {}

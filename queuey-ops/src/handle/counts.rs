@@ -48,8 +48,8 @@ pub(super) async fn count(backend: &dyn Operate, target: &Target) -> Result<Queu
     let session = Session::of_command(&target.by);
     let known = std::slice::from_ref(&target.config);
     let sources = Sources { backend, management: target.management.as_ref(), known, session: &session };
-    let logs =
-        if target.has_log(backend).await? { LogChoice::Named(&target.log) } else { LogChoice::Skipped };
+    let log = target.existing_log(backend).await?;
+    let logs = log.as_deref().map_or(LogChoice::Skipped, LogChoice::Named);
     let request = Request { queue: Some(name), logs, has_rates: true, ..Request::default() };
     let surveying = async { sources.survey(sources.list().await, &request).await };
     let (mut survey, rows) = tokio::join!(surveying, async { Some(target.tables.as_ref()?.survey().await) });

@@ -4,7 +4,7 @@ use std::{fmt, sync::Arc};
 
 use queuey_core::{
     Backend, Pause, QueueConfig, QueueSet, Result,
-    control::control_name,
+    control::SetNames,
     operate::{Operable, Operate},
     store::{QueueOwner, QueueParts},
 };
@@ -20,7 +20,7 @@ pub use counts::QueueCounts;
 pub use error::QueueError;
 
 use crate::{DeadLetters, Management};
-use target::Target;
+use target::{Log, Target};
 
 /// Author of the pauses of a handle without [`by`](QueueHandle::by).
 const DEFAULT_AUTHOR: &str = "the application";
@@ -29,8 +29,7 @@ const DEFAULT_AUTHOR: &str = "the application";
 pub trait QueueAccess: QueueOwner {
     /// Returns the handle of a queue. It does no I/O. Only the handle of a store, or of its producer, reaches the database.
     fn queue(&self, queue: Self::Queues) -> QueueHandle {
-        let log = control_name(Self::Queues::all().iter().map(QueueSet::name));
-        QueueHandle::new(self.queue_parts(), queue.config(), log)
+        QueueHandle::with_log(self.queue_parts(), queue.config(), Log::OfSet(SetNames::of::<Self::Queues>()))
     }
 }
 
@@ -63,6 +62,10 @@ impl QueueHandle {
     /// Creates the handle of a queue whose workers follow the control log `log`.
     #[doc(hidden)]
     pub fn new(parts: QueueParts, config: QueueConfig, log: String) -> Self {
+        Self::with_log(parts, config, Log::Named(log))
+    }
+
+    fn with_log(parts: QueueParts, config: QueueConfig, log: Log) -> Self {
         let QueueParts { backend, tables, scope } = parts;
         let target = Target { config, log, tables, scope, management: None, by: DEFAULT_AUTHOR.to_owned() };
         QueueHandle { backend, target: Arc::new(target) }

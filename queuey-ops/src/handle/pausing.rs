@@ -8,14 +8,15 @@ use crate::Fleet;
 /// Joins the control log of a queue that exists. Each change joins again, so that no subscription has to outlast an outage.
 pub(super) async fn join_existing(backend: &dyn Operate, target: &Target) -> Result<Fleet, QueueError> {
     backend.level(target.name()).await?;
-    if !target.has_log(backend).await? {
-        return Err(QueueError::NoControlLog { queue: target.name().to_owned(), log: target.log.clone() });
-    }
-    Ok(join(backend, target).await?)
+    let Some(log) = target.existing_log(backend).await? else {
+        let log = target.log_name(backend).await?;
+        return Err(QueueError::NoControlLog { queue: target.name().to_owned(), log });
+    };
+    Ok(Fleet::join_borrowed(backend, &log, &target.by).await?)
 }
 
 pub(super) async fn join(backend: &dyn Operate, target: &Target) -> Result<Fleet> {
-    Fleet::join_borrowed(backend, &target.log, &target.by).await
+    Fleet::join_borrowed(backend, &target.log_name(backend).await?, &target.by).await
 }
 
 /// Waits until the workers follow a stored pause.
@@ -46,7 +47,8 @@ pub(super) async fn store(
 }
 
 pub(super) async fn change(fleet: &mut Fleet, target: &Target, pause: Option<Pause>) -> Result<()> {
-    let queues = vec![target.name().to_owned()];
+    // Only workers of the release before a rename may run, and those know only the former name.
+    let queues = Vec::from_iter([target.name().to_owned()].into_iter().chain(target.config.drains.clone()));
     match pause {
         Some(pause) => fleet.pause(queues, pause).await,
         None => fleet.resume(queues).await,

@@ -2,15 +2,19 @@
 
 use std::sync::Arc;
 
-use queuey_core::{Error, QueueConfig, Result, operate::Operate, outbox::OutboxTables};
+use queuey_core::{
+    Error, QueueConfig, Result,
+    control::{SetNames, find_log},
+    operate::Operate,
+    outbox::OutboxTables,
+};
 
 use crate::Management;
 
 #[derive(Clone)]
 pub(super) struct Target {
     pub(super) config: QueueConfig,
-    /// Name of the workers' control log, which may not exist.
-    pub(super) log: String,
+    pub(super) log: Log,
     pub(super) tables: Option<Arc<dyn OutboxTables>>,
     /// The scope of `tables`. `None` for all scopes.
     pub(super) scope: Option<String>,
@@ -19,16 +23,31 @@ pub(super) struct Target {
     pub(super) by: String,
 }
 
+/// The workers' control log, which may not exist.
+#[derive(Clone)]
+pub(super) enum Log {
+    Named(String),
+    OfSet(SetNames),
+}
+
 impl Target {
     pub(super) fn name(&self) -> &str {
         &self.config.name
     }
 
-    /// Returns `true` if the control log exists. Joining would create it.
-    pub(super) async fn has_log(&self, backend: &dyn Operate) -> Result<bool> {
-        match backend.level(&self.log).await {
-            Err(Error::NoQueue(_)) => Ok(false),
-            level => level.map(|_| true),
+    pub(super) async fn log_name(&self, backend: &dyn Operate) -> Result<String> {
+        match &self.log {
+            Log::Named(log) => Ok(log.clone()),
+            Log::OfSet(set) => find_log(backend, set).await,
+        }
+    }
+
+    /// Returns the name of the control log if that exists. Joining would create it.
+    pub(super) async fn existing_log(&self, backend: &dyn Operate) -> Result<Option<String>> {
+        let log = self.log_name(backend).await?;
+        match backend.level(&log).await {
+            Err(Error::NoQueue(_)) => Ok(None),
+            level => level.map(|_| Some(log)),
         }
     }
 }

@@ -7,6 +7,7 @@ use std::{
 
 use futures_util::{StreamExt, future::join_all, stream::SelectAll};
 use queuey_core::{
+    __private::FormerNames,
     backend::format_error_chain,
     control::{Answers, ControlState, JobQuery, RunNote, WorkerReport, control_names},
 };
@@ -14,7 +15,10 @@ use queuey_syntax::auxiliary::Auxiliary;
 use tokio::time::timeout;
 
 use super::sources::{Sources, find};
-use crate::{Fleet, JobSearch, QueueSeen, QueueWorkers, fleet::REPLY_IDLE_TIMEOUT};
+use crate::{
+    Fleet, JobSearch, QueueSeen, QueueWorkers,
+    fleet::{REPLY_IDLE_TIMEOUT, renames::read_record},
+};
 
 /// Further time for the workers whose consumers the broker counts, and whose reports are missing.
 const LATE_REPLY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -42,6 +46,8 @@ pub struct Logs {
     pub crash_suspects: BTreeMap<String, Vec<RunNote>>,
     /// The other logs, each with the reason.
     pub unread: BTreeMap<String, String>,
+    /// The log that a queue has kept from before a rename, by the queue.
+    pub recorded: BTreeMap<String, String>,
 }
 
 /// The control log of one queue.
@@ -59,6 +65,7 @@ pub(super) struct Inquiry<'a> {
     sources: Sources<'a>,
     questions: BTreeMap<String, Question>,
     unread: BTreeMap<String, String>,
+    recorded: BTreeMap<String, String>,
 }
 
 struct Question {
@@ -73,7 +80,7 @@ impl Logs {
         if let Some(worker) = self.reports.iter().find(|worker| worker.queues.contains_key(queue)) {
             return Log::Read(self.of_workers[&worker.id].clone());
         }
-        let candidates = control_names(queue);
+        let candidates = possible_logs(&self.recorded, queue);
         if candidates.iter().any(|log| self.unread.contains_key(log)) {
             return Log::Unread;
         }
@@ -112,7 +119,12 @@ impl<'a> Inquiry<'a> {
         is_whole_host: bool,
         choice: LogChoice<'_>,
     ) -> Self {
-        let mut inquiry = Inquiry { sources, questions: BTreeMap::new(), unread: BTreeMap::new() };
+        let mut inquiry = Inquiry {
+            sources,
+            questions: BTreeMap::new(),
+            unread: BTreeMap::new(),
+            recorded: BTreeMap::new(),
+        };
         let mut logs = BTreeSet::new();
         match choice {
             LogChoice::OfQueues => {
@@ -151,7 +163,8 @@ impl<'a> Inquiry<'a> {
 
     /// Returns the replies so far.
     pub(super) fn logs(&self) -> Logs {
-        let mut logs = Logs { unread: self.unread.clone(), ..Logs::default() };
+        let mut logs =
+            Logs { unread: self.unread.clone(), recorded: self.recorded.clone(), ..Logs::default() };
         for (log, question) in &self.questions {
             let mut reports = question.reports.clone();
             reports.sort_by_cached_key(|worker| (worker.host.clone(), worker.pid, worker.id.clone()));
@@ -177,7 +190,12 @@ impl<'a> Inquiry<'a> {
         for queue in queues {
             let is_listed = find(listed, queue).is_some();
             let mut has_log = false;
-            for log in control_names(queue) {
+            if !is_listed || find(listed, &FormerNames::stream(queue)).is_some() {
+                // Without the record, a queue with consumers and no reports shows as silent.
+                let record = self.sources.ask(read_record(self.sources.backend, queue)).await;
+                self.recorded.extend(record.ok().and_then(|record| Some((queue.clone(), record.log?))));
+            }
+            for log in possible_logs(&self.recorded, queue) {
                 if find(listed, &log).is_some() {
                     logs.insert(log.clone());
                 } else if !is_listed && probed.insert(log.clone()) {
@@ -224,6 +242,10 @@ impl Question {
         }
         true
     }
+}
+
+fn possible_logs(recorded: &BTreeMap<String, String>, queue: &str) -> Vec<String> {
+    recorded.get(queue).cloned().into_iter().chain(control_names(queue)).collect()
 }
 
 /// Returns the names of all control logs of a virtual host.

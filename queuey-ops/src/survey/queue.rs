@@ -49,7 +49,7 @@ impl SurveyedQueue {
             ..SurveyedQueue::default()
         };
         if let Log::Read(log) = &queue.log
-            && let Some(pause) = logs.read[log].paused.get(name)
+            && let Some(pause) = logs.read[log].pause_of(name)
             && pause.lasts(now_ms())
         {
             queue.pause = Some(pause.clone());

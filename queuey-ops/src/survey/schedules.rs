@@ -1,6 +1,9 @@
 //! Lists the schedules of queues, and counts their missed runs.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use futures_util::{StreamExt, stream};
 use queuey_core::{
@@ -71,7 +74,11 @@ impl Survey {
             Ok(listed) => find(listed, &Auxiliary::Schedules.name(name)).is_some(),
             Err(_) => true,
         };
-        self.queues.keys().filter(may_have_schedules).cloned().collect()
+        // A renamed queue has its schedules under its former name.
+        let reports = self.logs.reports.iter().flat_map(|worker| &worker.queues);
+        let drained = reports.filter(|(name, _)| self.queues.contains_key(*name));
+        let names = BTreeSet::from_iter(self.queues.keys().chain(drained.flat_map(|(_, it)| &it.drains)));
+        names.into_iter().filter(may_have_schedules).cloned().collect()
     }
 }
 

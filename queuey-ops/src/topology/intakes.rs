@@ -1,17 +1,22 @@
 //! Compares the intake queues and bindings of this program's jobs with those on the broker, and creates them.
 
 use queuey_core::{
+    __private::FormerNames,
     Error, QueueConfig, QueueKind, Result,
     backend::Intake,
     events::Binding,
     operate::{Level, Operate},
 };
+use queuey_syntax::auxiliary::Auxiliary;
 
 use super::{
     judge::{describe_ready, entry, name_prefix},
     report::{Plan, Planned, Standing},
 };
-use crate::broker::management::{Management, ManagementError, QueueSeen};
+use crate::{
+    broker::management::{Management, ManagementError, QueueSeen},
+    fleet::renames::read_record,
+};
 
 /// Adds the entries of intake queues and bindings to `plan`. `listed` is `None` without the management API.
 pub(super) async fn add_to_plan(
@@ -21,7 +26,10 @@ pub(super) async fn add_to_plan(
     management: Option<&Management>,
     listed: Option<&[QueueSeen]>,
 ) -> Result<()> {
-    let intakes = Vec::from_iter(known.iter().flat_map(Intake::of_queue));
+    let mut intakes = Vec::new();
+    for own in known.iter().flat_map(Intake::of_queue) {
+        intakes.push(intake_in_use(backend, own).await?);
+    }
     let (api, listed, mut unseen) =
         (management.filter(|_| listed.is_some()), listed.unwrap_or_default(), None);
     for intake in &intakes {
@@ -54,7 +62,15 @@ pub(super) async fn add_to_plan(
 /// Creates the intake queues and bindings. Marks each failure in `plan` as a problem, and continues.
 pub(super) async fn declare(plan: &mut Plan, backend: &(impl Operate + ?Sized), known: &[QueueConfig]) {
     let Some(transport) = backend.intake_transport() else { return };
-    for mut intake in known.iter().flat_map(Intake::of_queue) {
+    for own in known.iter().flat_map(Intake::of_queue) {
+        let name = own.name.clone();
+        let mut intake = match prepare_rename(backend, own).await {
+            Ok(intake) => intake,
+            Err(error) => {
+                plan.queues.push(entry(Standing::Problem, name, format!("not created: {error}")));
+                continue;
+            }
+        };
         if plan.queues.iter().any(|one| one.queue == intake.name && one.state == Standing::Change) {
             let missing = plan.queues.iter_mut().filter(|one| one.queue == intake.name);
             for one in missing.filter(|one| one.state == Standing::Create) {
@@ -82,6 +98,27 @@ pub(super) async fn declare(plan: &mut Plan, backend: &(impl Operate + ?Sized), 
     }
 }
 
+/// Returns the intake queue in use. For a former one, also creates the record that its workers write.
+async fn prepare_rename(backend: &(impl Operate + ?Sized), own: Intake) -> Result<Intake> {
+    let intake = intake_in_use(backend, own).await?;
+    if let Some(streams) = backend.cancel_streams().filter(|_| intake.is_former) {
+        streams.declare(&FormerNames::stream(&intake.queue.name)).await?;
+    }
+    Ok(intake)
+}
+
+/// Returns the intake queue that workers use for a subscription. A second queue would get each event too.
+async fn intake_in_use(backend: &(impl Operate + ?Sized), own: Intake) -> Result<Intake> {
+    let Some(drained) = &own.queue.drains else { return Ok(own) };
+    if backend.has_queue(&own.name).await? {
+        return Ok(own);
+    }
+    let job = own.name.strip_prefix(&Auxiliary::Intake("").name(&own.queue.name)).unwrap_or_default();
+    let record = read_record(backend, drained).await?;
+    let former = own.under_former_name(record.owner_in_use(Auxiliary::Intake(job)).unwrap_or(drained));
+    Ok(if backend.has_queue(&former.name).await? { former } else { own })
+}
+
 fn judge_queue(intake: &Intake, level: Option<Level>, seen: Option<&QueueSeen>) -> Planned {
     let differs = |seen: &QueueSeen| {
         seen.is_quorum() != (intake.queue.kind == QueueKind::Quorum)
@@ -89,7 +126,7 @@ fn judge_queue(intake: &Intake, level: Option<Level>, seen: Option<&QueueSeen>) 
     };
     let (state, advice) = match level {
         None => (Standing::Create, ""),
-        Some(_) if seen.is_some_and(differs) => (
+        Some(_) if !intake.is_former && seen.is_some_and(differs) => (
             Standing::Change,
             ": it needs the kind of that queue and a single active consumer; delete it once it is empty",
         ),

@@ -227,6 +227,7 @@ impl KnownQueues<'_> {
                 let count = describe_count(queue.total_messages());
                 (Standing::Unknown, format!("{count} dead letters of a queue that is gone"))
             }),
+            Some((_, FormerNames)) => None,
             Some((owner, PauseMarker)) if self.is_known(owner) => None,
             Some((_, Schedules | Permits | ShardCounts | RunLock(_) | Scan | NextScan | SlowLink)) => None,
             Some((
@@ -324,7 +325,7 @@ pub(super) fn owners_of_orphans(queues: &[QueueSeen]) -> BTreeSet<String> {
             ShardCounts => (is_record && !with_shards.contains(owner)).then_some((owner, true)),
             // These expire, or an operator retires them.
             Hold(_) | Permits | RunLock(_) | Scan | NextScan | SlowLink | DeadLetters | PauseMarker => None,
-            Shard(..) | ShardState | Intake(_) | ControlLog | CancelLog | CancelPacks => None,
+            Shard(..) | ShardState | Intake(_) | FormerNames | ControlLog | CancelLog | CancelPacks => None,
         }
     });
     let (free, needed): (Vec<_>, Vec<_>) = left.partition(|(_, is_free)| *is_free);

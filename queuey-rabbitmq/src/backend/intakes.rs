@@ -63,7 +63,7 @@ impl RabbitMqBackend {
 
     /// Returns the settings of an intake queue, and fails for a stream.
     async fn inspect_intake(&self, live: &LiveConnection, intake: &Intake) -> Result<QueueFacts> {
-        if intake.owner == IntakeOwner::Subscription {
+        if intake.owner == IntakeOwner::Subscription && !intake.is_former {
             let kind = intake.queue.kind.as_str().to_owned();
             return Ok(QueueFacts { kind, has_single_active_consumer: true });
         }

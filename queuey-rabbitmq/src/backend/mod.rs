@@ -167,10 +167,10 @@ impl Shared {
     }
 
     /// Subscribes to the schedule queue of a declared queue.
-    async fn take_seat(&self, config: &QueueConfig) -> Result<Seated> {
+    async fn take_seat(&self, config: &QueueConfig, former: Option<&str>) -> Result<Seated> {
         self.ensure_open()?;
         self.declared_config(&config.name)?;
-        take_seat(&self.services.connection, &self.context, config).await
+        take_seat(&self.services.connection, &self.context, config, former).await
     }
 
     /// Encodes a job and returns the future that publishes it. The future also reports encoding errors.
@@ -344,7 +344,19 @@ impl Backend for RabbitMqBackend {
     }
 
     fn take_seat<'a>(&'a self, queue: &'a QueueConfig) -> TakingSeat<'a> {
-        Box::pin(self.0.take_seat(queue))
+        Box::pin(self.0.take_seat(queue, None))
+    }
+
+    fn take_former_seat<'a>(&'a self, queue: &'a QueueConfig, former: &'a str) -> TakingSeat<'a> {
+        Box::pin(self.0.take_seat(queue, Some(former)))
+    }
+
+    fn has_queue<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(self.with_timeout(self.queue_exists(name)))
+    }
+
+    fn has_stream<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<bool>> {
+        Box::pin(self.with_timeout(self.stream_exists(name)))
     }
 
     fn schedules<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Listing>> {

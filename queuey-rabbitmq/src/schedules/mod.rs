@@ -13,7 +13,11 @@ use std::{
 };
 
 use futures_util::TryStreamExt;
-use lapin::{Confirmation, options::BasicAckOptions, types::ShortString};
+use lapin::{
+    Confirmation,
+    options::BasicAckOptions,
+    types::{FieldTable, ShortString},
+};
 use queuey_core::{
     BoxFuture, Envelope, Error, QueueConfig, Result,
     recurring::{Firing, Listing, Notice, Seat, Seated, Told},
@@ -60,33 +64,45 @@ struct ScheduleSubscription {
     schedules: String,
 }
 
-/// Waits until the connection accepts publishes, then declares the schedule queue and subscribes to it.
+/// Waits until the connection accepts publishes, then declares the schedule queue and subscribes to it. With `former`,
+/// subscribes to the existing schedule queue of that name instead.
 ///
 /// # Errors
 ///
-/// Fails if the connection is lost or the broker refuses a request.
+/// [`Error::NoQueue`] if the former schedule queue is missing. Also fails if the connection is lost or the broker refuses a request.
 pub(crate) async fn take_seat(
     connection: &ConnectionHandle,
     context: &BackendContext,
     config: &QueueConfig,
+    former: Option<&str>,
 ) -> Result<Seated> {
     let live = connection.ready().await?;
     let failed = |error| {
         failure(format!("cannot subscribe to the schedules of queue `{}`: {}", config.name, describe(&error)))
     };
-    // The schedule queue may have been deleted since startup.
-    let declared = context.topology.declare_schedules(&live.channels, config).await;
-    declared.map_err(|error| error.into_error(failed))?;
+    if former.is_none() {
+        // The schedule queue may have been deleted since startup.
+        let declared = context.topology.declare_schedules(&live.channels, config).await;
+        declared.map_err(|error| error.into_error(failed))?;
+    }
     let subscription = ScheduleSubscription {
         channel: live.confirm_channel().await.map_err(failed)?,
         check_channel: Mutex::default(),
         program: context.options.connection_name.clone(),
         queue: short_name(&config.name)?,
         shards: config.shard_names(),
-        schedules: schedule_queue_name(&config.name),
+        schedules: schedule_queue_name(former.unwrap_or(&config.name)),
         live,
     };
-    let consumer = subscription.consume(config).await.map_err(failed)?;
+    // The former queue may be classic, and then refuses the arguments of a quorum queue's consumer.
+    let arguments =
+        if former.is_some() { FieldTable::default() } else { schedule_consumer_arguments(config) };
+    let consumer = subscription.consume(arguments).await.map_err(|error| match Refusal::of(&error) {
+        Some(refusal) if former.is_some() && refusal.is_missing() => {
+            Error::NoQueue(subscription.schedules.clone())
+        }
+        _ => failed(error),
+    })?;
     let live = subscription.live.clone();
     let queue = config.name.clone();
     let notices = consumer
@@ -99,11 +115,11 @@ pub(crate) async fn take_seat(
 
 impl ScheduleSubscription {
     /// Sets the maximum prefetch and subscribes to the schedule queue.
-    async fn consume(&self, config: &QueueConfig) -> lapin::Result<lapin::Consumer> {
+    async fn consume(&self, arguments: FieldTable) -> lapin::Result<lapin::Consumer> {
         static NEXT: AtomicU64 = AtomicU64::new(1);
         let tag = format!("queuey.schedules.{}", NEXT.fetch_add(1, Relaxed));
         // Without an explicit prefetch, quorum queues apply their own limit.
-        self.channel.consume(&self.schedules, &tag, u16::MAX, schedule_consumer_arguments(config)).await
+        self.channel.consume(&self.schedules, &tag, u16::MAX, arguments).await
     }
 
     /// Publishes the message of a scheduled job to its shard. A job without one of `shards`, or whose shard is

@@ -44,7 +44,7 @@ pub(crate) async fn declare_intake(
         TopologyMode::Declare => refuse_new_without_exchange(channel, channels, intake).await?,
     }
     match intake.owner {
-        IntakeOwner::Subscription => {
+        IntakeOwner::Subscription if !intake.is_former => {
             let spec = intake_spec(intake).map_err(local_refusal)?;
             declare_queue(ensure_channel(channel, channels).await?, &spec).await?;
         }

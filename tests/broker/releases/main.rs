@@ -16,6 +16,8 @@ mod unique_keys;
 mod breakers;
 mod defaults_program;
 mod defaults;
+mod renames_program;
+mod renames;
 mod versions;
 
 use std::{

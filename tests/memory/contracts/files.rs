@@ -18,6 +18,7 @@ fn only_a_request_writes_the_file() {
     file.check(&first::jobs(), "update").unwrap();
     let expected = r#"{
   "format": 2,
+  "control_log": "queuey.control",
   "queues": {
     "main": {
       "arguments": {

@@ -4,3 +4,4 @@ mod handle;
 mod cancel_log_lease;
 mod job_search;
 mod pausing;
+mod renames;

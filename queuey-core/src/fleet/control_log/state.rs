@@ -1,15 +1,11 @@
-//! The pause state that all workers share, and the names of control logs. No I/O.
+//! The pause state that all workers share. No I/O.
 
 use std::collections::BTreeMap;
 
-use queuey_syntax::auxiliary::Auxiliary;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use crate::Pause;
-
-/// Prefix of the log's name if the queues have no common prefix.
-const DEFAULT_PREFIX: &str = "queuey";
 
 /// Format version of a serialized state. Later versions may only add fields.
 const FORMAT_VERSION: u32 = 1;
@@ -32,6 +28,9 @@ pub struct ControlState {
     pub by: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     starts: Option<PauseStarts>,
+    /// The queue that each queue drains. Both have one pause, which is stored under both names.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    drains: BTreeMap<String, String>,
     /// Unknown fields from newer versions, preserved when the state is republished.
     #[serde(flatten)]
     rest: Map<String, Value>,
@@ -53,6 +52,7 @@ impl Default for ControlState {
             paused: BTreeMap::new(),
             by: String::new(),
             starts: None,
+            drains: BTreeMap::new(),
             rest: Map::new(),
         }
     }
@@ -66,6 +66,9 @@ pub enum Change {
     Pause(Vec<String>, Pause),
     /// Resumes these queues.
     Resume(Vec<String>),
+    /// Names the queue that a queue drains, so that a pause or a resume of either applies to both. With `None`, the queue
+    /// keeps their pause for itself.
+    Drains(String, Option<String>),
 }
 
 impl Change {
@@ -73,6 +76,7 @@ impl Change {
     fn queues(&self) -> &[String] {
         match self {
             Change::Pause(queues, _) | Change::Resume(queues) => queues,
+            Change::Drains(queue, _) => std::slice::from_ref(queue),
         }
     }
 }
@@ -99,9 +103,15 @@ impl ControlState {
         next.paused.retain(|_, pause| pause.lasts(now_ms));
         match change {
             Change::Pause(queues, pause) => {
-                next.paused.extend(queues.iter().map(|queue| (queue.clone(), pause.clone())));
+                let names = queues.iter().flat_map(|queue| self.names_of(queue));
+                next.paused.extend(names.map(|name| (name.to_owned(), pause.clone())));
             }
-            Change::Resume(queues) => next.paused.retain(|queue, _| !queues.contains(queue)),
+            Change::Resume(queues) => {
+                for name in queues.iter().flat_map(|queue| self.names_of(queue)) {
+                    next.paused.remove(name);
+                }
+            }
+            Change::Drains(queue, former) => next.set_drains(queue, former.as_deref()),
         }
         let since = |queue: &String| {
             let has_lasted = self.paused.get(queue).is_some_and(|pause| pause.lasts(now_ms));
@@ -111,6 +121,17 @@ impl ControlState {
         let since_ms = BTreeMap::from_iter(next.paused.keys().map(since));
         next.starts = (!since_ms.is_empty()).then_some(PauseStarts { rev: next.rev, since_ms });
         next
+    }
+
+    /// Returns the pause of a queue, which may have expired. During a rename, that is the longer one of both its names.
+    pub fn pause_of(&self, queue: &str) -> Option<&Pause> {
+        let pauses = self.names_of(queue).filter_map(|name| self.paused.get(name));
+        pauses.reduce(|longest, other| if longest.outlasts(other) { longest } else { other })
+    }
+
+    /// Returns the queue that `queue` drains, as its workers have last stated.
+    pub(crate) fn drained_by(&self, queue: &str) -> Option<&str> {
+        self.drains.get(queue).map(String::as_str)
     }
 
     /// Returns a time since which `queue` has been paused, in milliseconds since the Unix epoch. Returns `None` without a
@@ -137,41 +158,26 @@ impl ControlState {
             until_ms: pause.until_ms.map(|until| until.saturating_sub(pause.spread_ms)),
             ..pause.clone()
         };
-        self.paused.get(queue).is_some_and(|known| known.outlasts(&shorter))
+        self.pause_of(queue).is_some_and(|known| known.outlasts(&shorter))
     }
-}
 
-/// Returns the name of a queue set's control log: the queues' common dot-separated prefix plus `.control`.
-///
-/// ```
-/// # extern crate queuey_core as queuey;
-/// use queuey::control::control_name;
-///
-/// assert_eq!(control_name(["myapp.emails", "myapp.reports"]), "myapp.control");
-/// assert_eq!(control_name(["emails", "reports"]), "queuey.control");
-/// ```
-pub fn control_name<'a>(queues: impl IntoIterator<Item = &'a str>) -> String {
-    let mut queues = queues.into_iter();
-    let mut common = queues.next().unwrap_or_default().rsplit_once('.').map_or("", |(prefix, _)| prefix);
-    for queue in queues {
-        while !queue.strip_prefix(common).is_some_and(|rest| rest.starts_with('.')) && !common.is_empty() {
-            common = common.rsplit_once('.').map_or("", |(shorter, _)| shorter);
+    /// Returns `queue`, and its other name during a rename.
+    fn names_of<'a>(&'a self, queue: &'a str) -> impl Iterator<Item = &'a str> {
+        let successors = self.drains.iter().filter(move |(_, former)| *former == queue);
+        [queue].into_iter().chain(self.drained_by(queue)).chain(successors.map(|(name, _)| name.as_str()))
+    }
+
+    /// Ends the earlier renames of both queues, and begins this one.
+    fn set_drains(&mut self, queue: &str, former: Option<&str>) {
+        for name in [queue].into_iter().chain(former) {
+            let pause = self.pause_of(name).cloned();
+            if let Some(ended) = self.drains.remove(name) {
+                self.paused.remove(&ended);
+                self.paused.extend(pause.map(|pause| (name.to_owned(), pause)));
+            }
         }
+        self.drains.extend(former.map(|former| (queue.to_owned(), former.to_owned())));
     }
-    Auxiliary::ControlLog.name(if common.is_empty() { DEFAULT_PREFIX } else { common })
-}
-
-/// Returns the possible names of the control log for `queue`, the most likely first.
-///
-/// ```
-/// # extern crate queuey_core as queuey;
-/// use queuey::control::control_names;
-///
-/// assert_eq!(control_names("a.b.c"), ["a.b.control", "a.control", "queuey.control"]);
-/// ```
-pub fn control_names(queue: &str) -> Vec<String> {
-    let prefixes = queue.rmatch_indices('.').map(|(end, _)| &queue[..end]).chain([DEFAULT_PREFIX]);
-    prefixes.map(|prefix| Auxiliary::ControlLog.name(prefix)).collect()
 }
 
 #[cfg(test)]
@@ -190,6 +196,24 @@ mod tests {
     }
 
     #[test]
+    fn both_names_of_a_renamed_queue_have_one_pause_which_the_new_name_keeps() {
+        let drains = |former: Option<&str>| Change::Drains("new".to_owned(), former.map(str::to_owned));
+        let pause = |queue: &str| Change::Pause(vec![queue.to_owned()], Pause::new("", ""));
+        let resume = |queue: &str| Change::Resume(vec![queue.to_owned()]);
+        let old = drains(Some("old"));
+        for (changes, paused) in [
+            (vec![old.clone(), pause("new")], "new old"),
+            (vec![pause("old"), old.clone(), resume("new")], ""),
+            (vec![pause("old"), old.clone(), drains(None)], "new"),
+            (vec![old.clone(), drains(None), pause("old")], "old"),
+            (vec![pause("old"), old, Change::Drains("newer".to_owned(), Some("new".to_owned()))], "new"),
+        ] {
+            let state = changes.iter().fold(ControlState::default(), |state, it| state.changed(it, "", 0));
+            assert_eq!(Vec::from_iter(state.paused.into_keys()).join(" "), paused, "{changes:?}");
+        }
+    }
+
+    #[test]
     fn a_state_preserves_unknown_fields() {
         let text =
             r#"{"v":1,"rev":7,"paused":{"myapp.emails":{"until_ms":5,"by":"ana@host","why":"w"}},"new":[1]}"#;
@@ -198,21 +222,6 @@ mod tests {
         assert_eq!(serde_json::to_string(&state).unwrap(), text);
         let next = state.changed(&Change::Resume(vec![]), "", 5);
         assert_eq!(serde_json::to_string(&next).unwrap(), r#"{"v":1,"rev":8,"paused":{},"new":[1]}"#);
-    }
-
-    #[test]
-    fn the_log_name_can_be_derived_from_each_queue() {
-        for (queues, name) in [
-            (vec!["a.b"], "a.control"),
-            (vec!["a.b.x", "a.b.y"], "a.b.control"),
-            (vec!["a.b.x", "a.bc"], "a.control"),
-            (vec!["a.b", "c.d"], "queuey.control"),
-            (vec!["a.b", "a"], "queuey.control"),
-            (vec![], "queuey.control"),
-        ] {
-            assert_eq!(control_name(queues.iter().copied()), name, "{queues:?}");
-            assert!(queues.iter().all(|queue| control_names(queue).contains(&name.to_owned())), "{queues:?}");
-        }
     }
 
     fn queue() -> impl Strategy<Value = String> {

@@ -14,7 +14,7 @@ use tracing::warn;
 
 use crate::{
     Backend, BackendProbe, BoxFuture, BuildError, Error, Origin, QueueConfig, QueueSet, Result, RetryPolicy,
-    control::control_name,
+    control::SetNames,
     dead_letter::ErasedHook,
     events::ErasedSource,
     handler::{extract::States, job_error::classify::duplicate_classifiers, layer::ErasedLayer},
@@ -67,6 +67,7 @@ pub(super) struct ErasedQueueSet {
     /// All queues of the set, consumed or not.
     names: Vec<&'static str>,
     queue_names: QueueNames,
+    set_names: SetNames,
     has_queue: fn(&str) -> bool,
     find_queue: fn(&str) -> Option<QueueConfig>,
     consumed: Vec<(&'static str, QueueConfig)>,
@@ -83,6 +84,7 @@ impl ErasedQueueSet {
             id: TypeId::of::<Q>(),
             names,
             queue_names: QueueNames::of::<Q>(),
+            set_names: SetNames::of::<Q>(),
             has_queue: |name| Q::from_name(name).is_some(),
             find_queue: |name| match Q::from_name(name) {
                 Some(queue) => Some(queue.config()),
@@ -161,7 +163,9 @@ impl WorkerOptions {
     ) -> BoxFuture<'static, Result<WorkerShared>> {
         Box::pin(async move {
             let Workload { queues, registry, schedules, unhandled } = self.validate(&mut set, &probe).await?;
-            let log = if self.control { Some(control_log_name(&set.names)?) } else { None };
+            if self.control {
+                check_log_name(&set)?;
+            }
             // Logged only after validation, because a build error may be the reason for a missing handler.
             warn_of_missing_handlers(&unhandled, &queues);
 
@@ -169,7 +173,8 @@ impl WorkerOptions {
             check_priorities(&*backend, set.id, &queues, &registry).await?;
             let mut consumption = self.plan_consumption(queues, registry, &set.names)?;
             consumption.prepare(&*backend, &schedules).await?;
-            let control = prepare_control(&*backend, log, self.pause_by_markers).await;
+            let log_names = self.control.then_some(&set.set_names);
+            let control = prepare_control(&*backend, log_names, self.pause_by_markers).await?;
 
             let application = self.application(set.queue_names);
             let mut settings = self.take_settings(consumption, application, set.find_queue);
@@ -365,11 +370,11 @@ impl WorkerOptions {
 impl Consumption {
     /// Prepares the broker for the queues, schedules and sources, and reads the delay step of each queue.
     async fn prepare(&mut self, backend: &dyn Backend, schedules: &[QueueSchedules]) -> Result<()> {
-        prepare_broker(backend, &self.queues, &self.registry, schedules).await?;
+        prepare_broker(backend, &mut self.queues, &self.registry, schedules).await?;
         for queue in &mut self.queues {
             queue.delay_step = backend.delay_step(&queue.config);
         }
-        prepare_sources(backend, &self.sources, &self.queues, &self.registry).await
+        prepare_sources(backend, &mut self.sources, &self.queues, &self.registry).await
     }
 }
 
@@ -385,14 +390,14 @@ fn warn_of_missing_handlers(unhandled: &[BuildError], queues: &[ConsumedQueue]) 
 /// Declares the control log, unless the worker polls for markers. Returns `None` if the worker uses neither.
 async fn prepare_control(
     backend: &dyn Backend,
-    log: Option<String>,
+    set: Option<&SetNames>,
     pause_by_markers: bool,
-) -> Option<ControlLog> {
+) -> Result<Option<ControlLog>> {
     if pause_by_markers {
-        return Some(ControlLog::new(None));
+        return Ok(Some(ControlLog::new(None)));
     }
-    let log = log?;
-    Some(ControlLog::prepare(backend, log).await)
+    let Some(set) = set else { return Ok(None) };
+    ControlLog::prepare(backend, set).await.map(Some)
 }
 
 fn apply_default_timeouts(Settings { queues, registry, .. }: &mut Settings) {
@@ -420,14 +425,14 @@ async fn check_heartbeat_file(path: Option<PathBuf>) -> Option<BuildError> {
     touched.err().map(|source| BuildError::HeartbeatFile { path, source })
 }
 
-/// Returns the name of the control log of a set. Fails if one of its queues has that name.
-fn control_log_name(queues: &[&'static str]) -> Result<String> {
-    let name = control_name(queues.iter().copied());
-    if queues.contains(&name.as_str()) {
+/// Fails if a queue of a set has the name of its control log.
+fn check_log_name(set: &ErasedQueueSet) -> Result<()> {
+    let name = set.set_names.new_log();
+    if set.names.contains(&name.as_str()) {
         let why = "the control log of its queue set has the same name: give the queue another name, or leave out `control`";
         return Err(Error::InvalidQueue { name, why: why.to_owned() });
     }
-    Ok(name)
+    Ok(())
 }
 
 /// Returns an error for each known job of a consumed queue that has no handler. Skips jobs whose handler

@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use crate::{
     Backend, Error, QueueConfig, Result,
-    backend::{BindFailure, Intake},
+    backend::{BindFailure, Intake, IntakeOwner},
     events::{ErasedSource, Reader},
     worker::{
+        former::Former,
         handlers::registry::Registry,
         settings::{ConsumedQueue, ConsumedSource},
     },
@@ -28,7 +29,7 @@ pub(super) fn collect_sources(
         }
         let intake = Intake::of_job(handler.job, queues[queue].config.clone(), handler.bindings);
         let reader = Reader::Job(handler.job, Arc::new(handler.readers.json));
-        sources.push(ConsumedSource { intake, reader, queue });
+        sources.push(ConsumedSource { intake, reader, queue, former: None });
     }
     for ErasedSource { name, bindings, owner, arguments, reader, queue } in added {
         let invalid = |why: String| Err(Error::InvalidQueue { name: name.clone(), why });
@@ -53,9 +54,16 @@ pub(super) fn collect_sources(
             },
             Reader::Celery => registry.iter().any(|handler| handler.has_order_key),
         };
-        let intake =
-            Intake { name, queue: queues[queue].config.clone(), bindings, owner, arguments, is_locked };
-        sources.push(ConsumedSource { intake, reader, queue });
+        let intake = Intake {
+            name,
+            queue: queues[queue].config.clone(),
+            bindings,
+            owner,
+            arguments,
+            is_locked,
+            is_former: false,
+        };
+        sources.push(ConsumedSource { intake, reader, queue, former: None });
     }
     Ok(sources)
 }
@@ -63,7 +71,7 @@ pub(super) fn collect_sources(
 /// Declares the intake queues, and the queues that their jobs go to.
 pub(super) async fn prepare_sources(
     backend: &dyn Backend,
-    sources: &[ConsumedSource],
+    sources: &mut [ConsumedSource],
     queues: &[ConsumedQueue],
     registry: &Registry,
 ) -> Result<()> {
@@ -87,7 +95,11 @@ pub(super) async fn prepare_sources(
     if !others.is_empty() {
         backend.declare(&others).await?;
     }
-    for ConsumedSource { intake, .. } in sources {
+    find_former_intakes(backend, sources).await?;
+    for ConsumedSource { intake, former, .. } in &*sources {
+        let former = former.as_ref().filter(|former| former.is_in_use());
+        let former = former.map(|former| intake.under_former_name(&former.owner));
+        let intake = former.as_ref().unwrap_or(intake);
         for failure in transport.try_bindings(intake).await? {
             match failure {
                 // The owner may have deleted one exchange of a working subscription. Its mover reports that.
@@ -99,6 +111,18 @@ pub(super) async fn prepare_sources(
         if intake.is_locked {
             // Checks the permission, with a name that no other worker has.
             backend.try_lock(&intake.queue.name, &uuid::Uuid::now_v7().to_string()).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Gives each subscription its intake queue from before a rename, unless the program has a source of its own for that.
+async fn find_former_intakes(backend: &dyn Backend, sources: &mut [ConsumedSource]) -> Result<()> {
+    let names = Vec::from_iter(sources.iter().map(|source| source.intake.name.clone()));
+    for ConsumedSource { intake, former, .. } in sources {
+        let drained = intake.queue.drains.as_ref().map(|drained| intake.under_former_name(drained).name);
+        if intake.owner == IntakeOwner::Subscription && drained.is_none_or(|name| !names.contains(&name)) {
+            *former = Former::find(backend, &intake.queue, intake.suffix()).await?;
         }
     }
     Ok(())

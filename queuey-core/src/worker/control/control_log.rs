@@ -6,7 +6,13 @@ use queuey_syntax::auxiliary::PAUSE_MARKER_SUFFIX;
 use tokio::time::timeout;
 use tracing::warn;
 
-use crate::{Backend, Error, clock, error::format_error_chain};
+use crate::{
+    Backend, Error, Result, clock,
+    control::SetNames,
+    error::format_error_chain,
+    fleet::former_names::Entry,
+    renames::{locate_log, patiently, record},
+};
 
 /// Maximum time that `build()` waits for the control log to be declared.
 const CONTROL_LOG_TIMEOUT: Duration = Duration::from_secs(10);
@@ -27,11 +33,34 @@ impl ControlLog {
         ControlLog { worker_id: format!("{:08x}", fastrand::u32(..)), started_ms: clock::now_ms(), name }
     }
 
+    /// Finds and declares the control log of a set, and records it for the queues whose names don't lead to it.
+    pub(crate) async fn prepare(backend: &dyn Backend, set: &SetNames) -> Result<Self> {
+        let found = patiently(|| locate_log(backend, set)).await?;
+        let log = Self::declare(backend, found.name).await;
+        let Some(name) = &log.name else { return Ok(log) };
+        let entry = Entry::Log(name.clone());
+        for queue in found.unrecorded {
+            match patiently(|| record(backend, queue, &entry)).await {
+                // Without the record, the removal of `drains` would lose the log.
+                Err(error) if set.is_renamed(queue) => return Err(error),
+                Err(error) => {
+                    let error = format_error_chain(&error);
+                    warn!(
+                        queue,
+                        error, "cannot record the queue's control log; give commands `--log {name}`"
+                    );
+                }
+                Ok(()) => {}
+            }
+        }
+        Ok(log)
+    }
+
     /// Declares the control log. After a permanent error, logs a warning and falls back to marker queues.
     ///
     /// After a timeout or a transient error the listener joins the log later. Every stream is unavailable for
     /// a moment after a broker crash.
-    pub(crate) async fn prepare(backend: &dyn Backend, log: String) -> Self {
+    async fn declare(backend: &dyn Backend, log: String) -> Self {
         match timeout(CONTROL_LOG_TIMEOUT, backend.prepare_control(&log)).await {
             Err(_)
             | Ok(Ok(()) | Err(Error::Unavailable { .. } | Error::NotConnected | Error::Blocked { .. })) => {

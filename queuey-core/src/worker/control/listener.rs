@@ -18,6 +18,7 @@ use crate::{
     error::format_error_chain,
     worker::{
         control::state::Control,
+        settings::ConsumedQueue,
         subscription::{Outages, Resubscribe, Topic},
     },
 };
@@ -84,6 +85,7 @@ async fn follow_log(
             backend: &*backend,
             member,
             pending_rate_limits,
+            unstated: control.settings.queues.iter().collect(),
             published_revision: 0,
         }
         .listen()
@@ -136,6 +138,8 @@ struct ControlListener<'a> {
     member: Member,
     /// Rate-limit pauses of this worker that the shared state doesn't cover yet, by queue name.
     pending_rate_limits: BTreeMap<&'static str, Pause>,
+    /// The queues whose `drains` the shared state has yet to show.
+    unstated: Vec<&'a ConsumedQueue>,
     /// Revision of the last published change. The next change waits until the log has reached this revision.
     published_revision: u64,
 }
@@ -144,6 +148,7 @@ impl ControlListener<'_> {
     /// Handles messages and shares rate limits until the subscription ends. Returns the last known state.
     async fn listen(mut self) -> ControlState {
         loop {
+            self.publish_drains().await;
             self.publish_rate_limit().await;
             tokio::select! {
                 biased;
@@ -162,6 +167,23 @@ impl ControlListener<'_> {
                     }
                 }
             }
+        }
+    }
+
+    /// Publishes that one queue has gained or lost its `drains`. A worker states that once for each subscription, because the
+    /// workers of another release state the opposite.
+    async fn publish_drains(&mut self) {
+        let state = self.member.state();
+        self.unstated.retain(|queue| state.drained_by(queue.name) != queue.config.drains.as_deref());
+        let Some(queue) = self.unstated.first() else { return };
+        if state.rev < self.published_revision {
+            return;
+        }
+        let revision = state.rev + 1;
+        let change = Change::Drains(queue.name.to_owned(), queue.config.drains.clone());
+        // After a failure, the next message of the log leads to another try.
+        if self.member.tell(&change, "a worker of a renamed queue").await.is_ok() {
+            self.published_revision = revision;
         }
     }
 

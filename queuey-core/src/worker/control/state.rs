@@ -16,7 +16,7 @@ use crate::{
         inquiry::{Findings, Inquiries},
         pause::state::Pauses,
         schedules::table::Schedules,
-        settings::Settings,
+        settings::{ConsumedSource, Settings},
         state::queue::{QueueState, read_counters},
     },
 };
@@ -44,7 +44,7 @@ impl Control {
             // both.
             let longest_pause = |state: &ControlState| {
                 let names = [Some(queue.name), queue.config.drains.as_deref()].into_iter().flatten();
-                let pauses = names.filter_map(|name| state.paused.get(name));
+                let pauses = names.filter_map(|name| state.pause_of(name));
                 pauses.reduce(|longest, other| if longest.outlasts(other) { longest } else { other }).cloned()
             };
             let old = longest_pause(before);
@@ -81,7 +81,7 @@ impl Control {
             let report = QueueReport {
                 stopped_consumers: (stopped > 0).then_some(stopped),
                 drains: queue.config.drains.as_deref().map(str::to_owned),
-                sources: sources.map(|source| source.intake.name.clone()).collect(),
+                sources: sources.map(ConsumedSource::name_in_use).collect(),
                 stall: stall.map(|(label, _)| label.to_owned()),
                 stall_detail: stall.map(|(_, detail)| detail.to_owned()),
                 delayed: held.as_ref().map(|held| held.delayed),

@@ -4,5 +4,6 @@ pub(crate) mod table;
 mod publishes;
 pub(crate) mod silent_locks;
 mod unserved;
+mod seat;
 mod stopped;
 pub(crate) mod task;

@@ -9,7 +9,10 @@ use crate::{
     error::format_error_chain,
     recurring::{Firing, ScheduleRule, ScheduledJob},
     signal::Signal,
-    worker::{handlers::registry::Registry, settings::Settings},
+    worker::{
+        handlers::registry::Registry,
+        settings::{ConsumedQueue, Settings},
+    },
 };
 
 /// All schedules of a worker.
@@ -41,7 +44,8 @@ impl Schedules {
     /// Creates the job that a schedule enqueues. Returns `None` if this worker doesn't have the schedule or
     /// can't create the job.
     pub(crate) fn scheduled_job(&self, queue: &str, schedule: String, tick: u64) -> Option<Envelope> {
-        let of_queue = self.by_queue.iter().filter(|entry| self.settings.queues[entry.queue].name == queue);
+        let is_named = |own: &ConsumedQueue| own.name == queue || own.schedule_owner() == queue;
+        let of_queue = self.by_queue.iter().filter(|entry| is_named(&self.settings.queues[entry.queue]));
         let scheduled = of_queue.filter_map(|entry| entry.find(&schedule)).next()?;
         let firing = Firing {
             schedule,

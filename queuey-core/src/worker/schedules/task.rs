@@ -14,10 +14,10 @@ use crate::{
     error::format_error_chain,
     observe::{Observation, Operation},
     recurring::{Firing, Leader, LeaderAction, LeaderPoll, Notice, Notices, Seat, Told},
-    signal::Signal,
     worker::{
         schedules::{
             publishes::{Publish, Publishes},
+            seat,
             stopped::Stopped,
             table::{QueueSchedules, Schedules},
             unserved,
@@ -88,17 +88,24 @@ async fn run_for_queue(
     let queue = &schedules.settings.queues[of_queue.queue];
     let mut carryover = Carryover::default();
     let mut tries = Resubscribe::new(&outages, Topic::Schedules, queue.name);
-    let watched = format!("{}{SCHEDULE_QUEUE_SUFFIX}", queue.name);
+    let watched = format!("{}{SCHEDULE_QUEUE_SUFFIX}", queue.schedule_owner());
     let mut watchdog = Watchdog::new(&outages, queue.name, watched, "its schedules stand still");
     loop {
         let (subscription, notices) = tokio::select! {
             biased;
             () = schedules.shutdown.cancelled() => return,
-            subscribed = tries.next(|| backend.take_seat(&queue.config)) => subscribed,
+            subscribed = tries.next(|| seat::take(&*backend, queue)) => subscribed,
         };
         let task =
             ScheduleTask::new(of_queue, queue, &*subscription, Publishes::new(&mut watchdog), carryover);
-        carryover = task.run(&*backend, &outages, &schedules.shutdown, notices).await;
+        let stop = async {
+            tokio::select! {
+                biased;
+                () = schedules.shutdown.cancelled() => {}
+                () = seat::outdated(&*backend, queue) => {}
+            }
+        };
+        carryover = task.run(&*backend, &outages, stop, notices).await;
     }
 }
 
@@ -179,19 +186,18 @@ impl<'a> ScheduleTask<'a> {
         task
     }
 
-    /// Drives the leader until the subscription ends or must be replaced, or the worker shuts down. Returns
+    /// Drives the leader until the subscription ends or must be replaced, or `stop` resolves. Returns
     /// the state for the next subscription.
     async fn run(
         mut self,
         backend: &dyn Backend,
         outages: &Arc<Outages>,
-        shutdown: &Signal,
+        stop: impl Future<Output = ()>,
         mut notices: Notices,
     ) -> Carryover {
-        let stop = shutdown.cancelled();
         tokio::pin!(stop);
         let mut watching =
-            Some(Box::pin(unserved::watch(backend, outages, self.queue.name, &self.schedules.rules)));
+            Some(Box::pin(unserved::watch(backend, outages, self.queue, &self.schedules.rules)));
         let mut stopped = Stopped::new(self.queue);
         while let Some(until) = self.run_due_actions().await {
             stopped.report(self.leader.stopped_schedules(clock::now_ms_floor()));

@@ -9,7 +9,10 @@ use crate::{
     Backend,
     control::{Problem, ProblemKind},
     recurring::{Listing, ScheduleRule},
-    worker::subscription::{Outages, Topic},
+    worker::{
+        settings::ConsumedQueue,
+        subscription::{Outages, Topic},
+    },
 };
 
 /// Time between two checks. Most deploys are shorter.
@@ -19,13 +22,14 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(10 * 60);
 pub(super) async fn watch(
     backend: &dyn Backend,
     outages: &Arc<Outages>,
-    queue: &str,
+    consumed: &ConsumedQueue,
     rules: &[ScheduleRule],
 ) -> Infallible {
+    let queue = consumed.name;
     let mut outage = None;
     loop {
         sleep(CHECK_INTERVAL).await;
-        let Ok(listing) = backend.schedules(queue).await else { continue };
+        let Ok(listing) = backend.schedules(consumed.schedule_owner()).await else { continue };
         let Some(leader) = &listing.leader else { continue };
         let Some(rule) = rules.iter().find(|rule| !is_served(rule, &listing)) else {
             outage = None;

@@ -25,8 +25,10 @@ use crate::{
 };
 
 mod group;
+mod renamed;
 
 use group::Turns;
+use renamed::FormerIntake;
 
 /// Interval at which bindings are renewed. The broker removes them without notice when their exchange is deleted.
 const REBIND_INTERVAL: Duration = Duration::from_secs(60);
@@ -60,9 +62,18 @@ pub(crate) fn spawn_movers(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared
         let turns = turns.clone();
         tokio::spawn(async move {
             let source = &shared.settings.sources[index];
-            Mover { backend: &*backend, transport: &*transport, shared: &shared, source, turns: &turns }
-                .run()
-                .await;
+            let mover = Mover {
+                backend: &*backend,
+                transport: &*transport,
+                shared: &shared,
+                source,
+                turns: &turns,
+                former: None,
+            };
+            match &source.former {
+                Some(former) => Box::pin(mover.run_renamed(former)).await,
+                None => mover.run().await,
+            }
             drop(guard);
         });
     }
@@ -75,6 +86,8 @@ struct Mover<'a> {
     shared: &'a WorkerShared,
     source: &'a ConsumedSource,
     turns: &'a Turns,
+    /// `None` unless `source` is the intake queue from before a rename.
+    former: Option<FormerIntake<'a>>,
 }
 
 /// The state of a mover that outlasts its subscriptions.
@@ -110,7 +123,7 @@ impl Mover<'_> {
             State { tries, bindings, rebind_at: Instant::now(), yields: 0, yielded_at: Instant::now() };
         let mut is_declared = false;
         while let Some((subscription, failed)) =
-            self.until_shutdown(state.tries.next(|| self.subscribe(take(&mut is_declared)))).await
+            self.until_end(state.tries.next(|| self.subscribe(take(&mut is_declared)))).await
         {
             if let Some(failed) = failed {
                 state.on_bound(&failed);
@@ -154,11 +167,24 @@ impl Mover<'_> {
         }
     }
 
+    /// Returns `None` at the shutdown, and when a former intake queue has been emptied.
+    async fn until_end<T>(self, future: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            Some(()) = self.emptied() => None,
+            output = self.until_shutdown(future) => output,
+        }
+    }
+
+    fn emptied(self) -> OptionFuture<impl Future<Output = ()> + use<>> {
+        self.former.map(|former| former.emptied.cancelled()).into()
+    }
+
     /// Also returns the errors of single bindings, unless the queue `is_declared` because the worker waits for its lock.
     async fn subscribe(self, is_declared: bool) -> Result<(Subscription, Option<Vec<Error>>)> {
         let intake = &self.source.intake;
         let mut lock = None;
-        let failed = if is_declared { None } else { Some(self.transport.bind_intake(intake).await?) };
+        let failed = if is_declared { None } else { Some(self.bind().await?) };
         if intake.is_locked {
             let name = format!("source {}", intake.name);
             if let Some(_turn) = self.transport.turn_to_lock(intake, &name, is_declared).await {
@@ -182,7 +208,7 @@ impl Mover<'_> {
                 biased;
                 () = self.shared.shutdown.cancelled() => return Ok(()),
                 () = sleep_until(state.rebind_at), if !intake.bindings.is_empty() => {
-                    let failed = match self.until_shutdown(self.transport.bind_intake(intake)).await {
+                    let failed = match self.until_shutdown(self.bind()).await {
                         Some(Ok(failed)) => failed,
                         Some(Err(error)) => vec![error],
                         None => Vec::new(),
@@ -191,6 +217,7 @@ impl Mover<'_> {
                     continue;
                 }
                 group = consumer.receive() => group?,
+                Some(()) = self.emptied() => return Ok(()),
                 () = sleep(MEMORY_POLL_INTERVAL), if has_problem => {
                     has_problem = report_memory(consumer, &mut memory);
                     continue;

@@ -55,10 +55,11 @@ fn failed_at(job: &Envelope) -> Option<u64> {
 /// Tries to take a lock once. A job waits for a lock that is taken if it `has_begun`, or if the holder may have failed.
 async fn try_lock(shared: &WorkerShared, index: usize, name: String, has_begun: bool) -> Result<Lock, Skip> {
     let queue = shared.settings.queues[index].name;
+    let owner = shared.settings.queues[index].schedule_owner();
     let locking = async {
         let backend = shared.backend().ok_or(Error::ShutDown)?;
-        let lock = backend.try_lock(queue, &name).await?;
-        let is_silent = lock.is_none() && !has_begun && !backend.is_lock_held(queue, &name).await;
+        let lock = backend.try_lock(owner, &name).await?;
+        let is_silent = lock.is_none() && !has_begun && !backend.is_lock_held(owner, &name).await;
         Ok::<_, Error>((lock, is_silent))
     };
     let locked = tokio::select! {
@@ -94,7 +95,8 @@ fn on_silence(shared: &WorkerShared, index: usize, lock: &str) -> Skip {
         lifetime += Duration::from_millis(next_ms.saturating_sub(now_ms));
     }
     let vhost = shared.backend().and_then(|backend| backend.virtual_host());
-    let problem = describe_silence(queue, lock, vhost.as_deref(), is_overdue);
+    let owner = shared.settings.queues[index].schedule_owner();
+    let problem = describe_silence(owner, lock, vhost.as_deref(), is_overdue);
     if shared.outages.note(Topic::Stall, (queue, lock), problem.clone(), lifetime) {
         warn!(queue, "{problem}");
     }

@@ -38,7 +38,7 @@ pub(super) async fn learn_route(shared: &WorkerShared, job: &Envelope) {
     let Settings { registry, sources, .. } = &*shared.settings;
     let Some(transport) = shared.backend().and_then(|backend| backend.intake_transport()) else { return };
     if let Some((name, message)) = unread::unwrap(job)
-        && let Some(source) = sources.iter().find(|source| source.intake.name == name)
+        && let Some(source) = sources.iter().find(|source| source.reads(&name))
     {
         source.learn_route(&message, registry, &*transport).await;
     } else if let Some(handler) = registry.find(&job.job_type)
@@ -131,7 +131,7 @@ fn waiting_since(context: &DeliveryContext<'_>, delivery: &dyn Delivery, now: u6
 /// and if this worker lacks the message's source or handler.
 fn read_again(settings: &Settings, wrapped: &Envelope) -> Option<Verdict> {
     let (name, message) = unread::unwrap(wrapped)?;
-    let source = settings.sources.iter().find(|source| source.intake.name == name)?;
+    let source = settings.sources.iter().find(|source| source.reads(&name))?;
     match source.read(&message, Some(wrapped.job_id), settings) {
         Ok((mut next, delay)) => {
             next.replays = wrapped.replays;

@@ -31,7 +31,7 @@ impl<'a> PauseGuard<'a> {
         choice: &Choice,
     ) -> Result<Self, QueueError> {
         let mut guard = PauseGuard { backend, target, state: State::NoWorkers };
-        if !target.has_log(backend).await? {
+        if target.existing_log(backend).await?.is_none() {
             return if guard.is_in_force().await? { Ok(guard) } else { Err(guard.refuse_workers()) };
         }
         let mut fleet = pausing::join(backend, target).await?;
@@ -108,7 +108,8 @@ impl<'a> PauseGuard<'a> {
     }
 
     fn stored<'f>(&self, fleet: &'f Fleet) -> Option<&'f Pause> {
-        fleet.paused().get(self.target.name()).filter(|pause| pause.lasts(now_ms()))
+        let names = [self.target.name()].into_iter().chain(self.target.config.drains.as_deref());
+        names.filter_map(|name| fleet.state().pause_of(name)).find(|pause| pause.lasts(now_ms()))
     }
 
     fn refuse_workers(&self) -> QueueError {

@@ -17,12 +17,18 @@ const RETURN_TIMEOUT: Duration = Duration::from_secs(3);
 impl ConnectionHandle {
     /// Returns `true` if a queue is certainly missing. `false` also stands for an alarm and for any failure.
     pub(crate) async fn lacks_queue(&self, queue: &str) -> bool {
+        self.routes_to(queue).await == Some(false)
+    }
+
+    /// Returns whether the broker routes a message to a queue, or `None` during an alarm and after any failure.
+    pub(crate) async fn routes_to(&self, queue: &str) -> Option<bool> {
         let asking = async {
             let live = self.state().live.filter(|live| live.accepts_publishes())?;
             let channel = live.existence_channel().await.ok()?;
-            live.publish_for_return(&channel, queue, BasicProperties::default()).await.ok()?
+            live.publish_for_return(&channel, queue, BasicProperties::default()).await.ok()
         };
-        matches!(timeout(RETURN_TIMEOUT, asking).await, Ok(Some(_)))
+        let returned = timeout(RETURN_TIMEOUT, asking).await.ok()??;
+        Some(returned.is_none())
     }
 }
 

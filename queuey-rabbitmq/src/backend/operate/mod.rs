@@ -174,7 +174,7 @@ impl Operate for RabbitMqBackend {
             KeyedLevel | Schedules => true,
             // These are listed below, expire, belong to a queue set, or have their own step in `retire`.
             Level(_) | Hold(_) | Permits | RunLock(_) | Scan | NextScan | PauseMarker | ControlLog
-            | CancelLog => false,
+            | CancelLog | FormerNames => false,
             CancelPacks | SlowLink | DeadLetters | Shard(..) | ShardState | ShardCounts | Intake(_) => false,
         });
         let levels = (0..LEVEL_COUNT).map(|level| delay_level_name(queue, level));

@@ -90,14 +90,11 @@ async fn a_pause_also_applies_to_workers_that_drain_the_queue(place: Place) {
     let mut tool = tool::<After>(&place).await;
     change(&mut tool, pause(Before::Work)).await.unwrap();
     until("it is paused", || !worker.handle.paused().is_empty()).await;
-    // A shorter pause under the new queue name must not end the first pause.
-    let soon = UNIX_EPOCH.elapsed().unwrap().as_millis() as u64 + 1_000;
-    let shorter = Change::Pause(vec![After::Work.name().to_owned()], Pause::new("", "").until_ms(soon));
-    change(&mut tool, shorter).await.unwrap();
     producer.enqueue(&Old).await.unwrap();
     tokio::time::sleep(Duration::from_secs(3)).await;
     assert_eq!(worker.stats().started, 1);
-    change(&mut tool, resume(Before::Work)).await.unwrap();
+    // Both names have one pause.
+    change(&mut tool, resume(After::Work)).await.unwrap();
     worker.until_ended(2).await;
     worker.stop().await;
     place.clear::<After>().await;

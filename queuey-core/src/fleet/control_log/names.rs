@@ -1,0 +1,188 @@
+//! The names that the control log of a queue set may have. No I/O.
+//!
+//! A set keeps the log that exists, because that has its pauses and cancellations. Only a new log is named by the prefix.
+
+use queuey_syntax::auxiliary::Auxiliary;
+
+use crate::QueueSet;
+
+/// Prefix of the log's name if the queues have no common prefix.
+const DEFAULT_PREFIX: &str = "queuey";
+
+/// The names from which the control log of a queue set follows.
+#[derive(Debug, Clone)]
+pub struct SetNames {
+    prefix: &'static str,
+    former_prefix: &'static str,
+    /// Each queue, with the queue that it drains.
+    pub(crate) queues: Vec<(&'static str, Option<String>)>,
+}
+
+impl SetNames {
+    /// Returns the names of the set `Q`.
+    pub fn of<Q: QueueSet>() -> Self {
+        let mut queues = Vec::new();
+        for queue in Q::all() {
+            queues.push((queue.name(), queue.config().drains));
+        }
+        SetNames {
+            prefix: Q::QUEUE_PREFIX,
+            former_prefix: Q::FORMER_PREFIX.unwrap_or(Q::QUEUE_PREFIX),
+            queues,
+        }
+    }
+
+    /// Returns the name of a new log.
+    pub(crate) fn new_log(&self) -> String {
+        log_of_prefix(self.prefix, &self.current())
+    }
+
+    /// Returns the logs that the set may have used so far. The first that exists is its log.
+    pub(crate) fn candidates(&self) -> Vec<String> {
+        let current = self.current();
+        let former = self.former();
+        let new_log = self.new_log();
+        let former_log = log_of_prefix(self.former_prefix, &former);
+        let mut all = vec![common_log(&current), common_log(&former), former_log.clone(), new_log.clone()];
+        // The queues had a longer common prefix before one of them was added.
+        for (queues, shortest) in [(&current, new_log), (&former, former_log)] {
+            for queue in queues {
+                all.extend(control_names(queue).into_iter().take_while(|log| *log != shortest));
+            }
+        }
+        let mut candidates = Vec::new();
+        for log in all {
+            if !candidates.contains(&log) && !current.contains(&&*log) && !former.contains(&&*log) {
+                candidates.push(log);
+            }
+        }
+        candidates
+    }
+
+    /// Returns `true` if `queue` must record `log`, because the name of the queue may not lead there, now or after the
+    /// removal of `drains`.
+    pub(crate) fn needs_record(&self, queue: &str, log: &str) -> bool {
+        if log == self.new_log() || log == common_log(&self.current()) {
+            return false;
+        }
+        self.is_renamed(queue) || control_names(queue).iter().all(|own| own != log)
+    }
+
+    pub(crate) fn is_renamed(&self, queue: &str) -> bool {
+        self.queues.iter().any(|(name, drains)| *name == queue && drains.is_some())
+    }
+
+    fn current(&self) -> Vec<&str> {
+        self.queues.iter().map(|(name, _)| *name).collect()
+    }
+
+    fn former(&self) -> Vec<&str> {
+        self.queues.iter().map(|(name, drains)| drains.as_deref().unwrap_or(name)).collect()
+    }
+}
+
+/// Returns the name of the control log that these queues suggest: their common dot-separated prefix plus `.control`.
+/// [`find_log`](crate::control::find_log) returns the log that a queue set uses.
+///
+/// ```
+/// # extern crate queuey_core as queuey;
+/// use queuey::control::control_name;
+///
+/// assert_eq!(control_name(["myapp.emails", "myapp.reports"]), "myapp.control");
+/// assert_eq!(control_name(["emails", "reports"]), "queuey.control");
+/// ```
+pub fn control_name<'a>(queues: impl IntoIterator<Item = &'a str>) -> String {
+    let mut queues = queues.into_iter();
+    let mut common = queues.next().unwrap_or_default().rsplit_once('.').map_or("", |(prefix, _)| prefix);
+    for queue in queues {
+        while !queue.strip_prefix(common).is_some_and(|rest| rest.starts_with('.')) && !common.is_empty() {
+            common = common.rsplit_once('.').map_or("", |(shorter, _)| shorter);
+        }
+    }
+    Auxiliary::ControlLog.name(if common.is_empty() { DEFAULT_PREFIX } else { common })
+}
+
+/// Returns the possible names of the control log for `queue`, the most likely first.
+///
+/// ```
+/// # extern crate queuey_core as queuey;
+/// use queuey::control::control_names;
+///
+/// assert_eq!(control_names("a.b.c"), ["a.b.control", "a.control", "queuey.control"]);
+/// ```
+pub fn control_names(queue: &str) -> Vec<String> {
+    let prefixes = queue.rmatch_indices('.').map(|(end, _)| &queue[..end]).chain([DEFAULT_PREFIX]);
+    prefixes.map(|prefix| Auxiliary::ControlLog.name(prefix)).collect()
+}
+
+/// Returns the log that `prefix` names, or that of the queues' common prefix unless they all begin with `prefix`.
+fn log_of_prefix(prefix: &str, queues: &[&str]) -> String {
+    let has_prefix = |queue: &&str| queue.strip_prefix(prefix).is_some_and(|rest| rest.starts_with('.'));
+    if !prefix.is_empty() && queues.iter().all(has_prefix) {
+        Auxiliary::ControlLog.name(prefix)
+    } else {
+        common_log(queues)
+    }
+}
+
+fn common_log(queues: &[&str]) -> String {
+    control_name(queues.iter().copied())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_log_name_can_be_derived_from_each_queue() {
+        for (queues, name) in [
+            (vec!["a.b"], "a.control"),
+            (vec!["a.b.x", "a.b.y"], "a.b.control"),
+            (vec!["a.b.x", "a.bc"], "a.control"),
+            (vec!["a.b", "c.d"], "queuey.control"),
+            (vec!["a.b", "a"], "queuey.control"),
+            (vec![], "queuey.control"),
+        ] {
+            assert_eq!(control_name(queues.iter().copied()), name, "{queues:?}");
+            assert!(queues.iter().all(|queue| control_names(queue).contains(&name.to_owned())), "{queues:?}");
+        }
+    }
+
+    /// Builds a set. `new<old` is a queue that drains another.
+    fn set(prefix: &'static str, former_prefix: &'static str, queues: &'static str) -> SetNames {
+        let split = |queue: &'static str| match queue.split_once('<') {
+            Some((new, old)) => (new, Some(old.to_owned())),
+            None => (queue, None),
+        };
+        SetNames { prefix, former_prefix, queues: queues.split(' ').map(split).collect() }
+    }
+
+    #[test]
+    fn a_set_tries_the_logs_of_its_earlier_forms_and_none_above_its_prefix() {
+        for (set, new_log, candidates) in [
+            (set("s", "s", "s.a s.b"), "s", "s"),
+            (set("s", "s", "s.m.high s.m.low"), "s", "s.m s"),
+            (set("s", "s", "s.m.high s.reports"), "s", "s s.m"),
+            (set("s", "s", "s.m.v2<s.m"), "s", "s.m s"),
+            (set("s", "old", "s.m.a<old.m.a"), "s", "s.m old.m old s"),
+            (set("s", "", "s.m<m"), "s", "s queuey"),
+            (set("", "", "app.mails"), "app", "app"),
+            (set("", "", "m.v2<m"), "m", "m queuey"),
+            (set("other", "other", "app.mails"), "app", "app"),
+            (set("s", "s", "s.m.control s.m.a"), "s", "s"),
+        ] {
+            assert_eq!(set.new_log(), format!("{new_log}.control"), "{set:?}");
+            assert_eq!(set.candidates().join(" ").replace(".control", ""), candidates, "{set:?}");
+        }
+    }
+
+    #[test]
+    fn a_log_is_recorded_only_where_the_names_may_not_lead_to_it() {
+        assert!(!set("s", "s", "s.m.v2<s.m").needs_record("s.m.v2", "s.control"));
+        assert!(!set("s", "s", "s.m.v2<s.m").needs_record("s.m.v2", "s.m.control"));
+        assert!(set("s", "old", "s.m<old.m").needs_record("s.m", "old.control"));
+        assert!(set("", "", "m.v2<m").needs_record("m.v2", "queuey.control"));
+        assert!(set("s", "s", "s.m.high s.reports").needs_record("s.reports", "s.m.control"));
+        assert!(!set("s", "s", "s.m.high s.reports").needs_record("s.m.high", "s.m.control"));
+    }
+}
