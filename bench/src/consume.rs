@@ -10,7 +10,7 @@ use crate::{
     bare,
     broker::Broker,
     enqueue::{KINDS, beside_both},
-    measure::{Effort, Measured, Stopwatch, Tally, in_turn, in_turn_beside},
+    measure::{Effort, Measured, Stopwatch, Tally, in_turn_beside},
     message::Kind,
     ours,
     table::{Bar, Row},

@@ -26,7 +26,7 @@ use Run::{InMemory, OnABroker};
 
 /// All scenarios, in output order.
 pub(crate) const SCENARIOS: [Scenario;
-    29 + cfg!(feature = "outbox") as usize + cfg!(feature = "batches") as usize] = [
+    28 + cfg!(feature = "outbox") as usize + cfg!(feature = "batches") as usize] = [
     scenario("enqueue-1", "a task that awaits each job", OnABroker(enqueue::from_1)),
     scenario("enqueue-64", "64 such tasks", OnABroker(enqueue::from_64)),
     scenario("enqueue-512", "512 such tasks", OnABroker(enqueue::from_512)),

@@ -4,11 +4,9 @@ use std::{net::TcpListener, path::PathBuf, process::Command};
 
 /// Returns the path of an example's program.
 fn program(example: &str) -> PathBuf {
-    let mut path: PathBuf = std::env::current_exe().expect("a test has a path");
-    path.pop();
-    path.pop();
-    path.push("examples");
-    path.join(example)
+    let test = std::env::current_exe().expect("a test has a path");
+    // A test is `PROFILE/build/PACKAGE/HASH/out/PROGRAM`.
+    test.ancestors().nth(5).expect("the folder of the profile").join("examples").join(example)
 }
 
 /// Runs an example and returns the lines of its standard output.

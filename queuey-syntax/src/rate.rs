@@ -17,7 +17,7 @@ pub fn parse(text: &str) -> Option<(NonZeroU32, u64)> {
     let (digits, unit) = period.trim().split_at(period.trim().find(|c: char| !c.is_ascii_digit())?);
     let (_, seconds) = UNITS.into_iter().find(|(name, _)| *name == unit.trim())?;
     let seconds = seconds.checked_mul(if digits.is_empty() { 1 } else { digits.parse().ok()? })?;
-    Some((count.trim().parse().ok()?, seconds)).filter(|_| (1..=MAX_SECONDS).contains(&seconds))
+    (1..=MAX_SECONDS).contains(&seconds).then_some((count.trim().parse().ok()?, seconds))
 }
 
 /// Formats a period in the longest unit that divides it, such as `s` or `15m`.

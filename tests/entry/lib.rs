@@ -1,7 +1,7 @@
 //! Lets a plain `cargo test` run the unit tests, the tests on the memory backend and the compile errors.
 //!
 //! Cargo unifies the features of all default members, even for `cargo run --example quickstart`. With the tests as
-//! default members, that example would build TLS, HTTP and sqlx, and need a newer Rust. This package has no
+//! default members, that example would build TLS, HTTP and sqlx. This package has no
 //! dependencies. Its test program runs cargo again, and passes its arguments on.
 
 #[cfg(test)]
@@ -29,10 +29,11 @@ fn main() -> std::io::Result<std::process::ExitCode> {
     if cfg!(target_os = "linux") && env::var_os("MALLOC_CONF").is_none() {
         cargo.env("MALLOC_CONF", "thp:always");
     }
-    // The target folder and the profile may come from options of the outer command: `TARGET/PROFILE/deps/PROGRAM`.
+    // The target folder and the profile may come from options of the outer command:
+    // `TARGET/PROFILE/build/PACKAGE/HASH/out/PROGRAM`.
     let program = env::current_exe()?;
-    cargo.arg("--target-dir").args(program.ancestors().nth(3));
-    if let Some(profile) = program.iter().nth_back(2).filter(|folder| *folder != "debug") {
+    cargo.arg("--target-dir").args(program.ancestors().nth(6));
+    if let Some(profile) = program.iter().nth_back(5).filter(|folder| *folder != "debug") {
         cargo.arg("--profile").arg(profile);
     }
     cargo.arg("--").args(env::args_os().skip(1));

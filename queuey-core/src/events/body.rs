@@ -108,12 +108,13 @@ pub(super) fn text(message: &Message) -> Result<String, String> {
         let name = truncate_for_log(name);
         format!("its encoding {name:?} is unknown; use UTF-8, UTF-16, ISO-8859-1, gzip or deflate")
     };
+    let not_utf16 = |_| "it is not UTF-16".to_owned();
     match (&*body, named.as_ref().or(charsets.first().copied()).map_or("utf-8", String::as_str)) {
-        ([0xff, 0xfe, rest @ ..], _) | (rest, "utf-16le") => utf16(rest, u16::from_le_bytes),
-        ([0xfe, 0xff, rest @ ..], _) | (rest, "utf-16be") => utf16(rest, u16::from_be_bytes),
+        ([0xff, 0xfe, rest @ ..], _) | (rest, "utf-16le") => String::from_utf16le(rest).map_err(not_utf16),
+        ([0xfe, 0xff, rest @ ..], _) | (rest, "utf-16be") => String::from_utf16be(rest).map_err(not_utf16),
         // JSON begins with an ASCII character.
-        (bytes @ [_, 0, ..], "utf-16" | "utf16") => utf16(bytes, u16::from_le_bytes),
-        (bytes, "utf-16" | "utf16") => utf16(bytes, u16::from_be_bytes),
+        (bytes @ [_, 0, ..], "utf-16" | "utf16") => String::from_utf16le(bytes).map_err(not_utf16),
+        (bytes, "utf-16" | "utf16") => String::from_utf16be(bytes).map_err(not_utf16),
         // Clients also put other words in these places, such as the content type.
         ([0xef, 0xbb, 0xbf, rest @ ..], _) | (rest, "utf-8" | "utf8" | "us-ascii" | "ascii") => {
             str::from_utf8(rest).map(str::to_owned).map_err(|error| match (rest, unknown.first()) {
@@ -130,15 +131,5 @@ pub(super) fn text(message: &Message) -> Result<String, String> {
             Ok(bytes.iter().copied().map(char::from).collect())
         }
         (_, other) => Err(is_unknown(other)),
-    }
-}
-
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, String> {
-    let pairs = bytes.chunks_exact(2);
-    let is_whole = pairs.remainder().is_empty();
-    let units: Vec<u16> = pairs.map(|pair| unit([pair[0], pair[1]])).collect();
-    match String::from_utf16(&units) {
-        Ok(text) if is_whole => Ok(text),
-        _ => Err("it is not UTF-16".to_owned()),
     }
 }

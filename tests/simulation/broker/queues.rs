@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use futures_util::StreamExt;
 use lapin::{Connection, ConnectionProperties, options::BasicConsumeOptions};
 use queuey::{
-    Envelope, QueueConfig, QueueSet,
+    Envelope, QueueSet,
     backend::shard_counts_name,
     cancel::cancel_stream_names,
     topology::{

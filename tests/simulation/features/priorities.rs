@@ -61,7 +61,7 @@ impl Feature for Priorities {
             let ahead = runs.filter(|run| run.worker == own.worker && waited.contains(&run.start)).count();
             // The job gets a place in the prefetch when one round of the backlog ends, and a slot after the next.
             if ahead > 2 * CONCURRENCY
-                && view.calm_ms(urgent, waited.clone(), &[ORDINARY, URGENT]) >= own.start - urgent.due
+                && view.calm_ms(urgent, waited, &[ORDINARY, URGENT]) >= own.start - urgent.due
             {
                 view.report(FIRST, &[urgent]);
             }

@@ -2,7 +2,7 @@
 
 use lapin::types::AMQPValue::{LongLongInt, LongString};
 use queuey::{DeadLetters, QueueKind, Settlement, operate::Operate, prelude::*};
-use queuey_broker_tests::{Admin, Node, Running, captured, eventually, queue_set, shared_broker, unique};
+use queuey_broker_tests::{Admin, Node, captured, eventually, queue_set, shared_broker, unique};
 use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{SECOND, clear, connect, dead, drain, job, next, table};

@@ -11,7 +11,7 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use queuey::{Envelope, Error, Holds, JobErrorKind, prelude::*, topology};
+use queuey::{Envelope, Error, JobErrorKind, prelude::*, topology};
 use queuey_broker_tests::{Admin, Ledger, Node, Running, eventually, is_long, queue_set, until};
 use serde_json::value::to_raw_value;
 use tokio::time::timeout;

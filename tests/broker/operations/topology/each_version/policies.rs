@@ -3,8 +3,7 @@
 use std::time::{Duration, Instant};
 
 use queuey::{
-    Backend, DeadLetterCause, DeliveryStream, Error, QueueConfig, QueueKind, RabbitMqBackend,
-    RabbitMqOptions, Settlement,
+    Backend, DeadLetterCause, DeliveryStream, Error, QueueConfig, QueueKind, RabbitMqBackend, Settlement,
 };
 use queuey_broker_tests::{Admin, Node, eventually, unique, with_hold_queues};
 use queuey_tests::simple_queue;
