@@ -47,6 +47,8 @@ pub(crate) struct Tuner {
     queues: BTreeMap<usize, TunedQueue>,
     stepped_at: Instant,
     timer: Pin<Box<Sleep>>,
+    /// True if the next step can wait for a delivery. Under a test's paused clock, the steps of an idle day would take minutes.
+    is_resting: bool,
     /// The latest round trips, the oldest first.
     round_trips: Vec<Duration>,
     next_ping: Instant,
@@ -93,6 +95,7 @@ impl Tuner {
             queues,
             stepped_at: now,
             timer: Box::pin(sleep(STEP_INTERVAL)),
+            is_resting: false,
             round_trips: Vec::new(),
             next_ping: now,
             probes: JoinSet::new(),
@@ -103,8 +106,9 @@ impl Tuner {
     pub(crate) async fn next_event(&mut self) -> Event {
         tokio::select! {
             biased;
-            () = &mut self.timer => Event::Step,
+            () = &mut self.timer, if !self.is_resting => Event::Step,
             Some(Ok(event)) = self.probes.join_next() => event,
+            else => std::future::pending().await,
         }
     }
 
@@ -132,6 +136,11 @@ impl Tuner {
     /// Shrinks the prefetch of each queue whose jobs have become too large for it. Large jobs that start at once
     /// would otherwise pile up in the buffers of the connection.
     pub(crate) fn on_arrivals(&mut self, batch: &[Received], consumers: &mut Consumers, executor: &Executor) {
+        if self.is_resting {
+            // This step covers the rest, so that the next one measures the new jobs.
+            self.step(consumers, executor);
+            self.is_resting = false;
+        }
         for Received { queue, message, .. } in batch {
             let (Some(tuned), Some(Ok(delivery))) = (self.queues.get_mut(queue), message) else { continue };
             tuned.unused_priorities.remove(delivery.envelope().priority);
@@ -153,11 +162,13 @@ impl Tuner {
     fn step(&mut self, consumers: &mut Consumers, executor: &Executor) {
         let now = Instant::now();
         self.timer.as_mut().reset(now + STEP_INTERVAL);
+        self.is_resting = true;
         for (queue, sample) in self.samples(consumers, executor, now) {
             if sample.started > 0 && now >= self.next_ping {
                 self.ping(now);
             }
             let Some(tuned) = self.queues.get_mut(&queue) else { continue };
+            self.is_resting &= tuned.controller.is_at_rest(sample);
             match tuned.controller.step(sample) {
                 None => {}
                 Some(Action::Resize(window)) => {

@@ -176,6 +176,13 @@ impl Controller {
         self.window as u16
     }
 
+    /// Returns `true` if only a delivery can cause an action: nothing starts or waits, and the window has room but no reserve to give up.
+    pub(crate) fn is_at_rest(&self, sample: Sample) -> bool {
+        let is_quiet = sample.started == 0 && sample.waiting == 0;
+        let has_reserve = self.window >= 2 * self.bounds.slots && self.window > self.bounds.min;
+        is_quiet && sample.running < self.window && !has_reserve
+    }
+
     /// Updates the estimates. Returns `None` if the worker has nothing to do.
     pub(crate) fn step(&mut self, sample: Sample) -> Option<Action> {
         let reserve_time = sample.round_trip * 2 + RESERVE_TIME;
@@ -321,6 +328,23 @@ mod tests {
                 assert!((0.9 * needed..=most).contains(&(window as f64)), "{case}");
                 assert_eq!(run(&mut controller, 1_000, round_trip_ms, job_ms, 200), (window, 0), "{case}");
             }
+        }
+    }
+
+    #[test]
+    fn a_queue_rests_once_it_is_quiet_and_has_given_up_its_reserve() {
+        let mut controller = controller();
+        let idle = Sample { elapsed: STEP, free_slots: 16, ..Sample::default() };
+        run(&mut controller, 25, 20, 0.1, 200);
+        while !controller.is_at_rest(idle) {
+            controller.step(idle);
+        }
+        assert_eq!(controller.window, 16);
+        assert!(controller.is_at_rest(Sample { running: 15, ..idle }));
+        for busy in
+            [Sample { running: 16, ..idle }, Sample { waiting: 1, ..idle }, Sample { started: 1, ..idle }]
+        {
+            assert!(!controller.is_at_rest(busy), "{busy:?}");
         }
     }
 
