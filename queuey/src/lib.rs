@@ -118,7 +118,7 @@ pub use queuey_macros::{Event, Job, Queues, handler};
 #[cfg(feature = "rabbitmq")]
 pub use queuey_rabbitmq::{RabbitMqBackend, RabbitMqOptions, topology};
 
-// The short paths of items that are documented in the modules above. They belong to the stable interface.
+// The short paths of items that are documented in the modules above.
 #[doc(hidden)]
 pub use queuey_core::{
     AckKind, AttemptError, BackendProbe, Backoff, BatchHandler, Body, BoxFuture, BuildError, Cancelled,

@@ -93,7 +93,7 @@ pub use queuey_core::store::{
     read_envelope, read_payload, readdress, repeat_success, requeue_after, sql_millis, tracking, unique_key,
 };
 
-// The items that only `queuey-sqlx` needs. They belong to the stable interface.
+// The items that only `queuey-sqlx` needs.
 #[doc(hidden)]
 pub use queuey_core::store::{
     NotUnique, QueueOwner, QueueParts, SCOPE_METADATA, StorePool, add_tag, follow_up_column, has_asker,

@@ -7,7 +7,7 @@
 //! `worker ADDRESS QUEUE chain CHAINS` enqueues chains of five jobs.
 //!
 //! With `IN_PLACE_LIMIT` in the environment, the program uses `retry_in_place` and a quorum queue with that
-//! redelivery limit. With `PRODUCTION_LIMIT`, it uses the production defaults with that limit, and waits only a moment
+//! redelivery limit. With `DEFAULTS_LIMIT`, it uses the defaults with that limit, and waits only a moment
 //! for a batch to fill. With `WAIT_FOR_BROKER`, it uses `retry_first_connect`.
 
 use std::{
@@ -28,7 +28,7 @@ enum Mine {
 
 static NAME: LazyLock<String> = LazyLock::new(|| argument(2));
 static IN_PLACE_LIMIT: LazyLock<Option<u32>> = LazyLock::new(|| number_in("IN_PLACE_LIMIT"));
-static PRODUCTION_LIMIT: LazyLock<Option<u32>> = LazyLock::new(|| number_in("PRODUCTION_LIMIT"));
+static DEFAULTS_LIMIT: LazyLock<Option<u32>> = LazyLock::new(|| number_in("DEFAULTS_LIMIT"));
 
 impl QueueSet for Mine {
     fn all() -> &'static [Self] {
@@ -40,7 +40,7 @@ impl QueueSet for Mine {
     }
 
     fn config(&self) -> QueueConfig {
-        if let Some(limit) = *PRODUCTION_LIMIT {
+        if let Some(limit) = *DEFAULTS_LIMIT {
             return QueueConfig::new(self.name()).redelivery_limit(limit);
         }
         let config = simple_queue(self.name()).prefetch(20);
@@ -125,7 +125,7 @@ async fn batch(backend: Arc<dyn Backend>, size: usize) -> queuey::Result<()> {
         print("finished");
         Ok(())
     });
-    let within = Duration::from_millis(if PRODUCTION_LIMIT.is_some() { 200 } else { 60_000 });
+    let within = Duration::from_millis(if DEFAULTS_LIMIT.is_some() { 200 } else { 60_000 });
     let worker = Worker::<Mine>::builder(backend).batch_handler(handler.within(within));
     worker.build().await?.run_until_signal().await.map(drop)
 }

@@ -18,6 +18,7 @@ const SECOND: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 enum Set {
+    #[queue(retry(max_attempts = 1))]
     Rows,
     #[queue(rate = "5/s")]
     Limited,

@@ -1,4 +1,4 @@
-//! Queues of a production set for which a worker has no handler.
+//! Queues for which a worker has no handler.
 
 use std::time::Duration;
 

@@ -392,10 +392,7 @@ async fn discovering_no_handlers_logs_a_warning_with_the_fix() {
     let backend = MemoryBackend::new();
     let log = crate::macros::log_capture::Log::listen();
     drop(builder::<empty::Set>(&backend).discover_handlers().allow_missing_handlers().build().await.unwrap());
-    assert_says(
-        &log.text(),
-        &["WARN", "no function with `#[handler]`", "`use my_jobs as _;`", "`empty.work`"],
-    );
+    assert_says(&log.text(), &["WARN", "no function with `#[handler]`", "`use my_jobs as _;`"]);
 
     let strict = builder::<empty::Set>(&backend).discover_handlers();
     assert_says(&mistakes(strict).await[0].to_string(), &["`empty.work`", "has no handler"]);

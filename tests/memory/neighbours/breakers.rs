@@ -300,7 +300,7 @@ async fn an_option_opens_the_breaker_of_a_type_at_once() {
 
 #[tokio::test]
 async fn a_breaker_that_cannot_work_is_refused() {
-    queuey_tests::queue_set!(Set { Plain: production, Ordered: |queue| production(queue).shards(2) });
+    queuey_tests::queue_set!(Set { Plain: with_defaults, Ordered: |queue| with_defaults(queue).shards(2) });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Ordered, name = "book", key = 0)]
     struct Book(u32);

@@ -8,7 +8,7 @@ use tokio::time::{Instant, sleep};
 
 use super::*;
 
-queue_set!(Set { Calls: |queue| production(queue).max_deferrals(1) });
+queue_set!(Set { Calls: |queue| with_defaults(queue).max_deferrals(1) });
 
 const PAUSE: Duration = Duration::from_secs(600);
 

@@ -1,4 +1,4 @@
-//! One queue or key is in trouble, and the others continue. All queues have the production defaults.
+//! One queue or key is in trouble, and the others continue. All queues have the defaults.
 
 mod breakers;
 mod limited_keys;
@@ -15,7 +15,7 @@ use crate::fixtures::*;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-fn production(queue: QueueConfig) -> QueueConfig {
+fn with_defaults(queue: QueueConfig) -> QueueConfig {
     QueueConfig::new(queue.name)
 }
 

@@ -8,7 +8,7 @@ use tokio::time::sleep;
 
 use super::*;
 
-queue_set!(Set { Inbox: |queue| production(queue).shards(1) });
+queue_set!(Set { Inbox: |queue| with_defaults(queue).shards(1) });
 
 const BAD: u32 = 1;
 

@@ -6,7 +6,7 @@ use tokio::time::sleep;
 
 use super::*;
 
-queue_set!(Set { Reports: production, Imports: production, Mails: production, Idle: production });
+queue_set!(Set { Reports: with_defaults, Imports: with_defaults, Mails: with_defaults, Idle: with_defaults });
 
 /// Runs for this many milliseconds. The text only takes space.
 #[derive(Serialize, Deserialize, Job)]
@@ -126,7 +126,7 @@ async fn a_queue_takes_the_slots_of_its_concurrency_within_those_of_the_worker()
 
 #[tokio::test]
 async fn the_build_warns_of_a_handlers_concurrency_that_its_queue_can_not_reach() {
-    queue_set!(Wide { Calls: production });
+    queue_set!(Wide { Calls: with_defaults });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Wide::Calls, name = "neighbours.call")]
     struct Call;

@@ -5,7 +5,7 @@ use tokio::time::sleep;
 
 use super::*;
 
-queue_set!(Set { Calls: production });
+queue_set!(Set { Calls: with_defaults });
 
 #[derive(Serialize, Deserialize, Job)]
 #[job(queue = Set::Calls, name = "neighbours.call", rate = "2/s", rate_by = 0)]

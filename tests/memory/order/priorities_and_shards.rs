@@ -26,10 +26,8 @@ async fn the_higher_priority_starts_first_among_those_that_wait_in_the_worker() 
     for number in 0..16 {
         producer.enqueue(&Task { number }).await.unwrap();
     }
-    let worker = Running::start(
-        Worker::<Set>::builder(backend.clone()).concurrency(1).job_timeout(Duration::MAX).handler(handler),
-    )
-    .await;
+    let worker =
+        Running::start(Worker::<Set>::builder(backend.clone()).concurrency(1).handler(handler)).await;
     until("all wait in the worker", || backend.unsettled(Set::Work.name()) == 16).await;
     for (number, priority) in [(16, 3), (17, 10), (18, 10)] {
         let options = EnqueueOptions::now().priority(priority);
@@ -46,7 +44,7 @@ macro_rules! overdue {
     ($name:ident, $kind:expr) => {
         #[tokio::test(start_paused = true)]
         async fn $name() {
-            queue_set!(Set { Work: |queue| queue.kind($kind) });
+            queue_set!(Set { Work: |queue| queue.kind($kind).prefetch(16) });
             #[derive(Serialize, Deserialize, Job)]
             #[job(queue = Set::Work, name = "task")]
             struct Task {
@@ -65,7 +63,7 @@ macro_rules! overdue {
                     Ok(())
                 });
             let builder = Worker::<Set>::builder(backend.clone()).concurrency(12).handler(handler);
-            let worker = Running::start(builder).await;
+            let worker = Running::start(builder.job_timeout(Duration::MAX)).await;
             worker.until_ended(40).await;
             assert!(worker.stats().requeued > 0, "nothing waited too long");
             assert_eq!(worker.stats().dead_total(), 0);

@@ -9,7 +9,7 @@ use queuey::{
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 enum AppQueues {
-    #[queue(retry(max_attempts = 3, backoff = "fixed", delay = "1h"))]
+    #[queue(retry(max_attempts = 3, backoff = "fixed", delay = "1h"), max_deferrals = 100_000)]
     Emails,
 }
 

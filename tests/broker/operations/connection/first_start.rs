@@ -1,4 +1,4 @@
-//! The start of a small program with the production defaults.
+//! The start of a small program with the defaults.
 
 use std::time::Duration;
 

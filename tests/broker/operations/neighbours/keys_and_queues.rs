@@ -11,7 +11,7 @@ use super::*;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_job_starts_beside_a_backlog_of_slow_jobs() {
-    queue_set!(Set { Reports: production, Mails: production });
+    queue_set!(Set { Reports: with_defaults, Mails: with_defaults });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Reports, name = "report")]
     struct Report;
@@ -30,7 +30,7 @@ async fn a_job_starts_beside_a_backlog_of_slow_jobs() {
     worker.cut_off().await;
 }
 
-queue_set!(Inboxes { Inbox: |queue| production(queue).shards(1) });
+queue_set!(Inboxes { Inbox: |queue| with_defaults(queue).shards(1) });
 
 #[derive(Serialize, Deserialize, Job)]
 #[job(queue = Inboxes::Inbox, name = "activity", key = actor)]
@@ -158,7 +158,7 @@ async fn large_jobs_wait_for_their_retry_in_a_file() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_thousand_limited_keys_get_no_call_through_a_change_of_the_leader() {
-    queue_set!(Set { Calls: production });
+    queue_set!(Set { Calls: with_defaults });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Calls, name = "deliver", rate = "50/s", rate_by = 0)]
     struct Deliver(u32);
@@ -189,7 +189,10 @@ async fn a_thousand_limited_keys_get_no_call_through_a_change_of_the_leader() {
 
 #[tokio::test]
 async fn only_a_job_beyond_the_real_ack_timeout_is_warned_of() {
-    queue_set!(Set { Exports: production, Mails: |queue| production(queue).ack_timeout(3_600 * SECOND) });
+    queue_set!(Set {
+        Exports: with_defaults,
+        Mails: |queue| with_defaults(queue).ack_timeout(3_600 * SECOND)
+    });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Exports, name = "export", timeout = "2h")]
     struct Export;

@@ -1,4 +1,4 @@
-//! One queue, key or subscription is in trouble, and the others continue. All queues have the production defaults.
+//! One queue, key or subscription is in trouble, and the others continue. All queues have the defaults.
 
 mod intake_memory;
 mod keys_and_queues;
@@ -11,7 +11,7 @@ use queuey_broker_tests::{Node, Running, queue_set, until};
 
 use crate::fixtures::backend_and_jobs::SECOND;
 
-fn production(queue: QueueConfig) -> QueueConfig {
+fn with_defaults(queue: QueueConfig) -> QueueConfig {
     QueueConfig::new(queue.name)
 }
 

@@ -8,9 +8,9 @@ use queuey_broker_tests::{Proxy, Starts, shared_rate};
 use super::*;
 
 queue_set!(Set {
-    Limited: |queue| shared_rate(production(queue), "10/s"),
-    Ordered: |queue| production(queue).shards(1),
-    Scheduled: production,
+    Limited: |queue| shared_rate(with_defaults(queue), "10/s"),
+    Ordered: |queue| with_defaults(queue).shards(1),
+    Scheduled: with_defaults,
 });
 
 #[derive(Serialize, Deserialize, Job)]
@@ -107,7 +107,7 @@ async fn health_names_a_schedule_a_rate_and_a_shard_without_a_leader() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_run_is_skipped_only_while_the_holder_of_its_lock_replies() {
-    queue_set!(Set { Reports: production });
+    queue_set!(Set { Reports: with_defaults });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Reports, name = "report")]
     struct Report;

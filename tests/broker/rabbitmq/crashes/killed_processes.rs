@@ -44,7 +44,7 @@ impl Process {
     fn start(scene: &Scene, arguments: &[&str], ledger: &Arc<Ledger>) -> Self {
         let mut program = Command::new(env!("CARGO_BIN_EXE_worker"));
         program.envs(scene.in_place_limit.map(|limit| ("IN_PLACE_LIMIT", limit.to_string())));
-        program.envs(scene.production_limit.map(|limit| ("PRODUCTION_LIMIT", limit.to_string())));
+        program.envs(scene.defaults_limit.map(|limit| ("DEFAULTS_LIMIT", limit.to_string())));
         let mut child = program
             .args([&scene.url, &scene.queue])
             .args(arguments)
@@ -96,8 +96,8 @@ struct Scene {
     ledger: Arc<Ledger>,
     /// Redelivery limit of a quorum queue with `retry_in_place`. `None` for a classic queue.
     in_place_limit: Option<u32>,
-    /// Redelivery limit of a queue with the production defaults. `None` for any other queue.
-    production_limit: Option<u32>,
+    /// Redelivery limit of a queue with the defaults. `None` for any other queue.
+    defaults_limit: Option<u32>,
 }
 
 impl Scene {
@@ -119,16 +119,16 @@ impl Scene {
         };
         backend.declare(&[config]).await.unwrap();
         let ledger = Arc::default();
-        Scene { url: url.to_owned(), queue, backend, ledger, in_place_limit, production_limit: None }
+        Scene { url: url.to_owned(), queue, backend, ledger, in_place_limit, defaults_limit: None }
     }
 
-    async fn production(name: &str, limit: u32) -> Self {
+    async fn with_defaults(name: &str, limit: u32) -> Self {
         let url = shared_broker();
         let queue = unique("processes", name);
         let backend = RabbitMqBackend::connect(&url).await.unwrap();
         backend.declare(&[QueueConfig::new(&queue).redelivery_limit(limit)]).await.unwrap();
         let ledger = Arc::default();
-        Scene { url, queue, backend, ledger, in_place_limit: None, production_limit: Some(limit) }
+        Scene { url, queue, backend, ledger, in_place_limit: None, defaults_limit: Some(limit) }
     }
 
     fn start(&self) -> Process {
@@ -163,7 +163,7 @@ impl Scene {
         assert_eq!(admin.ready(&self.queue).await, 0);
         self.backend.close().await.unwrap();
         admin.delete_all(&self.queue, &[Duration::from_secs(1)]).await;
-        if self.in_place_limit.or(self.production_limit).is_some() {
+        if self.in_place_limit.or(self.defaults_limit).is_some() {
             admin.delete_levels(&self.queue, 0).await;
         }
         self.ledger.assert_balanced(&[])
@@ -358,7 +358,7 @@ async fn restart_until_poison_is_dead(scene: &Scene, arguments: &[&str]) {
     }
     assert_eq!(admin.ready(&dead).await, 1, "none of its neighbours is a dead letter");
     // One crash for the first run, and one for each allowed redelivery.
-    assert_eq!(crashes, 1 + scene.production_limit.unwrap_or(4));
+    assert_eq!(crashes, 1 + scene.defaults_limit.unwrap_or(4));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -447,7 +447,7 @@ mod each_version {
 
     #[tokio::test(flavor = "multi_thread")]
     async fn the_isolation_of_a_batch_spends_no_redeliveries_of_its_healthy_jobs() {
-        let scene = Scene::production("isolated-batch", 3).await;
+        let scene = Scene::with_defaults("isolated-batch", 3).await;
         scene.enqueue(150, |number| if number == 25 { "Aborts" } else { "Succeeds" }.into()).await;
         restart_until_poison_is_dead(&scene, &["batch", "50"]).await;
         scene.end().await;

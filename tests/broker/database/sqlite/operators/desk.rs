@@ -1,4 +1,4 @@
-//! An application with a store and the production defaults, whose jobs do what their payloads say.
+//! An application with a store and the defaults, whose jobs do what their payloads say.
 
 use std::sync::{
     Mutex,
