@@ -235,7 +235,7 @@ fn the_expansion_contains_only_the_given_keys() {
                 q::__private::inventory::submit! {
                     q::__private::JobRegistration::of::<r#type>(q::__private::file!(), q::__private::line!())
                 }
-                q::__private::assert!(!q::__private::requires_name::<r#type>(), "job `type` needs a name, because its queue set has `defaults = \"production\"`: add `name = \"…\"` to `#[job(…)]`, with its former name (module path and type) if such jobs are waiting");
+                q::__private::panic!("{}", q::__private::missing_name_error(<r#type as q::__private::Job>::NAME).as_str());
             };
         "##]],
     );

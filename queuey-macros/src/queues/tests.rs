@@ -103,7 +103,7 @@ fn each_mistake_is_one_error() {
         ("expires_after = \"1m\"", "unknown key `expires_after`: it belongs in `#[job(…)]`"),
         ("concurrency = 0", "`concurrency`: expected a whole number from 1"),
         ("retry_keeps_priority = 1", "`retry_keeps_priority`: expected `true` or `false`"),
-        ("retry(retry_keeps_priority = true)", "it belongs in `#[queue(…)]`"),
+        ("retry(max_attempts = 1, retry_keeps_priority = true)", "it belongs in `#[queue(…)]`"),
         ("deferral_keeps_priority = 1", "`deferral_keeps_priority`: expected `true` or `false`"),
         ("deferrals_keep_priority = true", "did you mean `deferral_keeps_priority`?"),
         ("start_within = \"0s\"", "above zero (leave it out for no target)"),
@@ -294,7 +294,7 @@ fn the_expansion_contains_only_the_given_keys() {
                 fn config(&self) -> q::__private::QueueConfig {
                     match self {
                         Self::Mails => q::__private::QueueConfig::new("mails"),
-                        Self::r#type => q::__private::QueueConfig::new("type").durable(false),
+                        Self::r#type => q::__private::QueueConfig::new("type").durable(true),
                     }
                 }
                 fn from_name(__name: &q::__private::str) -> q::__private::Option<Self> {
@@ -312,7 +312,7 @@ fn the_expansion_contains_only_the_given_keys() {
         &expect![[r##"
             #[automatically_derived] impl q::__private::QueueSet for Set {
                 const QUEUE_PREFIX: &'static q::__private::str = "p";
-                const HIGHEST_PRIORITIES: &'static[(&'static q::__private::str, q::__private::u8)] = &[("A", 0u8)];
+                const HIGHEST_PRIORITIES: &'static[(&'static q::__private::str, q::__private::u8)] = &[("A", 10u8)];
                 fn all() -> &'static[Self] {
                     &[Self::A]
                 }

@@ -128,7 +128,7 @@ mod tests {
             (plain.clone().max_priority(3), plain.clone(), vec!["x-max-priority 3 10"]),
             (
                 plain.clone().max_priority(3).durable(false).dead_letter_expired(true),
-                plain.clone().message_ttl(ttl),
+                plain.clone().message_ttl(ttl).dead_letter_expired(false),
                 vec![
                     "durable false true",
                     "x-message-ttl none 5000",

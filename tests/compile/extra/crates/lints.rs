@@ -75,7 +75,7 @@ pub(crate) struct Call;
 #[job(queue = AppQueues::OldMails, name = "old_mail")]
 pub struct OldMail;
 
-/// Queues with the production defaults.
+/// Queues with the defaults.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 #[queues(prefix = "farm")]
 pub enum Farm {

@@ -7,7 +7,7 @@ enum Shop {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Shop::Prices)]
+#[job(queue = Shop::Prices, name = "price")]
 struct Price;
 
 #[derive(Serialize, Deserialize)]

@@ -6,7 +6,7 @@ enum Shop {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Shop::Mails)]
+#[job(queue = Shop::Mails, name = "send_email")]
 struct SendEmail;
 
 #[handler]

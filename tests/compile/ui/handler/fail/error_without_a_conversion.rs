@@ -7,15 +7,15 @@ enum Set {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Work)]
+#[job(queue = Set::Work, name = "plain")]
 struct Plain;
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Work, answer = u8)]
+#[job(queue = Set::Work, answer = u8, name = "asked")]
 struct Asked;
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Set::Work)]
+#[job(queue = Set::Work, name = "batched")]
 struct Batched;
 
 #[handler]

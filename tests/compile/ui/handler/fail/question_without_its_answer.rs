@@ -6,7 +6,7 @@ enum Shop {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Shop::Prices, answer = u32)]
+#[job(queue = Shop::Prices, answer = u32, name = "price")]
 struct Price;
 
 #[handler]

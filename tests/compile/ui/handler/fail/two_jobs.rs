@@ -6,7 +6,7 @@ enum AppQueues {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = AppQueues::Emails)]
+#[job(queue = AppQueues::Emails, name = "send_email")]
 struct SendEmail {
     to: String,
 }

@@ -11,7 +11,7 @@ enum OtherQueues {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = AppQueues::Emails)]
+#[job(queue = AppQueues::Emails, name = "send_email")]
 struct SendEmail;
 
 async fn send(producer: Producer<OtherQueues>) {

@@ -9,7 +9,7 @@ mod shop {
     }
 
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = AppQueues::Emails)]
+    #[job(queue = AppQueues::Emails, name = "send_email")]
     pub struct SendEmail;
 }
 

@@ -9,7 +9,7 @@ enum AppQueues {
 }
 
 #[derive(Job)]
-#[job(queue = AppQueues::Emails)]
+#[job(queue = AppQueues::Emails, name = "send_email")]
 struct SendEmail;
 
 fn main() {}

@@ -1,4 +1,4 @@
-// errors: 14
+// errors: 13
 use queuey::prelude::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
@@ -29,7 +29,7 @@ struct Exchanges;
 struct Keys;
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Shop::Mails, answer = u32, on(exchange = "events", key = "user.created", id = event))]
+#[job(queue = Shop::Mails, answer = u32, on(exchange = "events", key = "user.created", id = event), name = "conflicts")]
 struct Conflicts {
     event_id: u64,
 }

@@ -14,15 +14,15 @@ enum Shop {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = [Farm::Arm, Farm::X86])]
+#[job(queue = [Farm::Arm, Farm::X86], name = "build")]
 struct Build;
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = [Farm::Arm, Farm::Riscv])]
+#[job(queue = [Farm::Arm, Farm::Riscv], name = "flash")]
 struct Flash;
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = Farm::Arm)]
+#[job(queue = Farm::Arm, name = "clean")]
 struct Clean;
 
 fn queue_that_the_job_does_not_name() {

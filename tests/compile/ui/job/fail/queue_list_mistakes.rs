@@ -14,31 +14,31 @@ enum Shop {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = [])]
+#[job(queue = [], name = "empty")]
 struct Empty;
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = (Farm::Arm, Farm::X86))]
+#[job(queue = (Farm::Arm, Farm::X86), name = "tuple")]
 struct Tuple;
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = [Farm::Arm, Farm::X86, Farm::Arm])]
+#[job(queue = [Farm::Arm, Farm::X86, Farm::Arm], name = "listed_twice")]
 struct ListedTwice;
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = [Farm::Arm, Shop::Mails])]
+#[job(queue = [Farm::Arm, Shop::Mails], name = "two_sets")]
 struct TwoSets;
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = [Farm::Arm, X86])]
+#[job(queue = [Farm::Arm, X86], name = "without_its_set")]
 struct WithoutItsSet;
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = ["arm", Farm::X86])]
+#[job(queue = ["arm", Farm::X86], name = "as_text")]
 struct AsText;
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = [Farm::Arm, Farm::X68])]
+#[job(queue = [Farm::Arm, Farm::X68], name = "misspelled")]
 struct Misspelled;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
@@ -48,11 +48,11 @@ enum BuildQueue {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = [BuildQueue::Arm, BuildQueue::X86])]
+#[job(queue = [BuildQueue::Arm, BuildQueue::X86], name = "build")]
 struct Build;
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = [Farm::Arm, Farm::X86], rate = "10/s")]
+#[job(queue = [Farm::Arm, Farm::X86], rate = "10/s", name = "with_rate")]
 struct WithRate;
 
 // The uses of these jobs cause no further errors.

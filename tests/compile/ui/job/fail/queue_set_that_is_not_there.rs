@@ -6,7 +6,7 @@ enum AppQueues {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = OtherQueues::Emails)]
+#[job(queue = OtherQueues::Emails, name = "send_email")]
 struct SendEmail {
     to: String,
 }

@@ -13,11 +13,11 @@ enum AppQueues {
 
 #[derive(Serialize, Deserialize, Job)]
 #[allow(deprecated)]
-#[job(queue = AppQueues::Emails)]
+#[job(queue = AppQueues::Emails, name = "allowed")]
 struct Allowed;
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = AppQueues::Emails)]
+#[job(queue = AppQueues::Emails, name = "send_email")]
 struct SendEmail;
 
 fn main() {}

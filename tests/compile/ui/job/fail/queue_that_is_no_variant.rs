@@ -8,7 +8,7 @@ enum AppQueues {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = AppQueues::Mails)]
+#[job(queue = AppQueues::Mails, name = "send_email")]
 struct SendEmail {
     to: String,
 }

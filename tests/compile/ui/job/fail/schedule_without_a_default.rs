@@ -6,7 +6,7 @@ enum AppQueues {
 }
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = AppQueues::Reports, every = "15m")]
+#[job(queue = AppQueues::Reports, every = "15m", name = "report")]
 struct Report;
 
 fn main() {}

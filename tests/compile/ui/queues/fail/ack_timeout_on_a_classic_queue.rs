@@ -2,7 +2,7 @@ use queuey::prelude::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 enum AppQueues {
-    #[queue(ack_timeout = "2h")]
+    #[queue(kind = "classic", ack_timeout = "2h")]
     Emails,
 }
 

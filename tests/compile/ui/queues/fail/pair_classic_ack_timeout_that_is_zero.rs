@@ -4,7 +4,7 @@ use queuey::prelude::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 enum AppQueues {
-    #[queue(ack_timeout = "0s")]
+    #[queue(kind = "classic", ack_timeout = "0s")]
     Emails,
 }
 

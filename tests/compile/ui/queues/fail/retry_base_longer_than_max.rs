@@ -2,7 +2,7 @@ use queuey::prelude::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 enum AppQueues {
-    #[queue(retry(base = "10m", max = "5m"))]
+    #[queue(retry(max_attempts = 3, base = "10m", max = "5m"))]
     Emails,
 }
 

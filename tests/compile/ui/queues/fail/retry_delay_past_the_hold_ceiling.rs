@@ -2,7 +2,7 @@ use queuey::prelude::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 enum AppQueues {
-    #[queue(retry(backoff = "fixed", delay = "25d"))]
+    #[queue(retry(max_attempts = 3, backoff = "fixed", delay = "25d"))]
     Emails,
 }
 

@@ -2,7 +2,7 @@ use queuey::prelude::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 enum AppQueues {
-    #[queue(retry(give_up_after = "0m"))]
+    #[queue(retry(max_attempts = 3, give_up_after = "0m"))]
     Emails,
 }
 

@@ -2,7 +2,7 @@ use queuey::prelude::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 enum AppQueues {
-    #[queue(retry(jitter = 1))]
+    #[queue(retry(max_attempts = 3, jitter = 1))]
     Emails,
 }
 

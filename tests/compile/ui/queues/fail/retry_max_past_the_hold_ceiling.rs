@@ -2,7 +2,7 @@ use queuey::prelude::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 enum AppQueues {
-    #[queue(retry(max = "2147483648ms"))]
+    #[queue(retry(max_attempts = 3, max = "2147483648ms"))]
     Emails,
 }
 

@@ -4,7 +4,7 @@ use queuey::prelude::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 enum AppQueues {
-    #[queue(retry(base = "26d", max = "25d"))]
+    #[queue(retry(max_attempts = 3, base = "26d", max = "25d"))]
     Emails,
 }
 

@@ -4,7 +4,7 @@ use queuey::prelude::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 enum AppQueues {
-    #[queue(retry(backoff = "steps", delays = ["0s", "1x"]))]
+    #[queue(retry(max_attempts = 3, backoff = "steps", delays = ["0s", "1x"]))]
     Emails,
 }
 

@@ -4,7 +4,7 @@ use queuey::prelude::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 enum AppQueues {
-    #[queue(retry(delay = "x"))]
+    #[queue(retry(max_attempts = 3, delay = "x"))]
     Emails,
 }
 

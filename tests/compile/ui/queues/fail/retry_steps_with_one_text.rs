@@ -2,7 +2,7 @@ use queuey::prelude::*;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 enum AppQueues {
-    #[queue(retry(backoff = "steps", delays = "1s"))]
+    #[queue(retry(max_attempts = 3, backoff = "steps", delays = "1s"))]
     Emails,
 }
 

@@ -7,14 +7,14 @@ use queuey::prelude::*;
 enum AppQueues {
     #[queue(prefech = 5, durable = "no", message_ttl = "0s")]
     Emails,
-    #[queue(kind = "quorum", max_priority = 5)]
+    #[queue(kind = "quorum", max_priority = 11)]
     Images,
     Reports(u8),
 }
 
 // A job on such a queue set adds no error, nor does its use.
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = AppQueues::Emails)]
+#[job(queue = AppQueues::Emails, name = "send_email")]
 struct SendEmail;
 
 async fn send(producer: Producer<AppQueues>) -> queuey::Result<()> {

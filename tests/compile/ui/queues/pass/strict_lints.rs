@@ -40,7 +40,7 @@ struct SendMail {
 #[job(queue = Set::Reports, name = "report")]
 struct Report;
 
-/// Queues with the production defaults.
+/// Queues with the defaults.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 #[queues(prefix = "farm")]
 enum Farm {
