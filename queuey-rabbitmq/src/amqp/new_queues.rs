@@ -21,6 +21,9 @@ const SAFE_AGE: Duration = Duration::from_millis(1_200);
 /// Least time in which a node creates a quorum queue. It elects a leader, and writes to disk several times.
 const MIN_CREATION_TIME: Duration = Duration::from_millis(2);
 
+/// Multiple of the shortest round trip that the jitter of a network explains.
+const JITTER: f64 = 1.5;
+
 /// The quorum queues that a backend may have just created. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct NewQueues {
@@ -86,7 +89,7 @@ impl NewQueues {
     pub(crate) fn safe_from(&self, queue: &str, publish_timeout: Duration) -> Option<Instant> {
         let observed = self.observed.lock();
         let (declared_at, travel_time) = *observed.declares.get(queue)?;
-        if travel_time < observed.round_trip.unwrap_or_default() {
+        if travel_time < observed.round_trip.unwrap_or_default().mul_f64(JITTER) {
             return None;
         }
         Some(declared_at + SAFE_AGE.min(publish_timeout / 2)).filter(|safe| *safe > Instant::now())
@@ -126,7 +129,8 @@ mod tests {
             (&[1], 8, 1, true, false),
             (&[1], 2, 1, false, false),
             (&[50], 51, 1, false, false),
-            (&[70, 50, 90], 58, 1, false, true),
+            (&[20], 26, 1, false, false),
+            (&[30, 20, 40], 35, 1, false, true),
             (&[1], 20, 32, false, false),
             (&[1], 200, 32, false, true),
         ] {
