@@ -39,7 +39,7 @@ pub(crate) async fn a_queue_with_other_arguments_is_a_mismatch(world: World) {
     declared(&world, &config).await;
     let others = [
         (config.clone().max_priority(5), "x-max-priority"),
-        (config.clone().message_ttl(Duration::from_secs(1)), "x-message-ttl"),
+        (config.clone().message_ttl(Duration::from_secs(1)).dead_letter_expired(false), "x-message-ttl"),
         (config.clone().durable(false), "durable"),
     ];
     for (other, differs) in others {

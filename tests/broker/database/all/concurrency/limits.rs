@@ -211,7 +211,9 @@ async fn a_build_refuses_a_missing_tracker_a_batch_and_a_group_with_two_limits_o
         ),
         (tracked().handler(FnHandler::<Ping, _>::new(async |_, _| Ok(()))), "a queue with that rate"),
     ] {
-        let Err(queuey::Error::Build(errors)) = builder.build().await else { panic!("{expected}") };
+        let Err(queuey::Error::Build(errors)) = builder.allow_missing_handlers().build().await else {
+            panic!("{expected}")
+        };
         let errors = Vec::from_iter(errors.iter().map(BuildError::to_string));
         assert!(errors.len() == 1 && errors[0].contains(expected), "{errors:?}");
     }

@@ -147,7 +147,8 @@ async fn an_asker_and_a_dead_letter_hook_find_the_final_status() {
 #[tokio::test]
 async fn a_worker_without_the_tracker_neither_runs_nor_acknowledges_a_tracked_job() {
     let site = Site::new(Store::<DB>::shared().await).await;
-    let builder = || Worker::<Shop, _>::builder(site.backend.clone()).queues(&[Shop::Work]);
+    let builder =
+        || Worker::<Shop, _>::builder(site.backend.clone()).queues(&[Shop::Work]).allow_missing_handlers();
     let refused = builder().handler(FnHandler::<Export, _>::new(async |_, _| Ok(()))).build().await.err();
     let Some(Error::Build(errors)) = refused else { panic!("{refused:?}") };
     assert!(matches!(errors[..], [BuildError::MissingLayer { job: "export", .. }]), "{errors:?}");
