@@ -46,7 +46,7 @@ pub(crate) async fn locate_log(backend: &(impl Backend + ?Sized), set: &SetNames
     let name = first_existing(backend, candidates, set.new_log()).await?;
     let mut unrecorded = Vec::new();
     for ((queue, _), record) in set.queues.iter().zip(records) {
-        if record.log.map_or_else(|| set.needs_record(queue, &name), |recorded| recorded != name) {
+        if record.log.map_or_else(|| set.needs_record(&name), |recorded| recorded != name) {
             unrecorded.push(*queue);
         }
     }

@@ -16,7 +16,7 @@ use crate::Result;
 /// The control log and the auxiliary queues that a queue has taken over.
 #[derive(Debug, Default, PartialEq)]
 pub struct FormerNames {
-    /// The control log of the queue's workers. `None` if the names of the queues lead to it.
+    /// The control log of the queue's workers. `None` if the names of the queues lead there first.
     pub log: Option<String>,
     /// The former owner and the stage of each auxiliary queue, by the suffix of its name.
     queues: BTreeMap<String, (String, Stage)>,

@@ -281,6 +281,15 @@ async fn an_added_queue_keeps_an_existing_log_and_the_prefix_names_a_new_one() {
     assert_eq!(Fleet::log_of(&*scene.backend, "shop.reports").await.unwrap().unwrap(), "shop.mails.control");
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_set_keeps_its_log_when_a_neighbour_creates_a_nearer_one() {
+    let scene = Scene::default();
+    let _worker = scene.start::<Pair>().await;
+    scene.backend.prepare_control("shop.mails.control").await.unwrap();
+    assert_eq!(scene.log::<Pair>().await, "shop.control");
+    assert_eq!(Fleet::log_of(&*scene.backend, "shop.mails.low").await.unwrap().unwrap(), "shop.control");
+}
+
 #[test]
 fn the_contract_accepts_a_rename_and_refuses_the_loss_of_the_log() {
     fn check<R: Release>(path: &str, request: &str) -> Result<(), String> {

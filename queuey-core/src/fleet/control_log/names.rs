@@ -59,17 +59,16 @@ impl SetNames {
         candidates
     }
 
-    /// Returns `true` if `queue` must record `log`, because the name of the queue may not lead there, now or after the
-    /// removal of `drains`.
-    pub(crate) fn needs_record(&self, queue: &str, log: &str) -> bool {
-        if log == self.new_log() || log == common_log(&self.current()) {
-            return false;
-        }
-        self.is_renamed(queue) || control_names(queue).iter().all(|own| own != log)
+    /// Returns `true` unless `log` is the first of the candidates. Any other log must be recorded, because an earlier
+    /// candidate may appear, and a later release may lack the name that leads to it.
+    pub(crate) fn needs_record(&self, log: &str) -> bool {
+        log != common_log(&self.current())
     }
 
-    pub(crate) fn is_renamed(&self, queue: &str) -> bool {
-        self.queues.iter().any(|(name, drains)| *name == queue && drains.is_some())
+    /// Returns `true` if only a record leads `queue` to `log` after the removal of `drains`.
+    pub(crate) fn depends_on_record(&self, queue: &str, log: &str) -> bool {
+        let is_renamed = self.queues.iter().any(|(name, drains)| *name == queue && drains.is_some());
+        is_renamed && log != self.new_log()
     }
 
     fn current(&self) -> Vec<&str> {
@@ -177,12 +176,18 @@ mod tests {
     }
 
     #[test]
-    fn a_log_is_recorded_only_where_the_names_may_not_lead_to_it() {
-        assert!(!set("s", "s", "s.m.v2<s.m").needs_record("s.m.v2", "s.control"));
-        assert!(!set("s", "s", "s.m.v2<s.m").needs_record("s.m.v2", "s.m.control"));
-        assert!(set("s", "old", "s.m<old.m").needs_record("s.m", "old.control"));
-        assert!(set("", "", "m.v2<m").needs_record("m.v2", "queuey.control"));
-        assert!(set("s", "s", "s.m.high s.reports").needs_record("s.reports", "s.m.control"));
-        assert!(!set("s", "s", "s.m.high s.reports").needs_record("s.m.high", "s.m.control"));
+    fn each_log_but_the_first_candidate_is_recorded() {
+        assert!(!set("s", "s", "s.a s.b").needs_record("s.control"));
+        assert!(!set("s", "s", "s.m.v2<s.m").needs_record("s.m.control"));
+        assert!(set("s", "s", "s.m.high s.m.low").needs_record("s.control"));
+        assert!(set("s", "s", "s.m.high s.reports").needs_record("s.m.control"));
+    }
+
+    #[test]
+    fn only_a_renamed_queue_whose_prefix_names_another_log_depends_on_the_record() {
+        assert!(!set("s", "s", "s.m.v2<s.m").depends_on_record("s.m.v2", "s.control"));
+        assert!(!set("s", "s", "s.m.high s.reports").depends_on_record("s.reports", "s.m.control"));
+        assert!(set("s", "old", "s.m<old.m").depends_on_record("s.m", "old.control"));
+        assert!(set("", "", "m.v2<m").depends_on_record("m.v2", "queuey.control"));
     }
 }

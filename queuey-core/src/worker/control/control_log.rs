@@ -33,7 +33,7 @@ impl ControlLog {
         ControlLog { worker_id: format!("{:08x}", fastrand::u32(..)), started_ms: clock::now_ms(), name }
     }
 
-    /// Finds and declares the control log of a set, and records it for the queues whose names don't lead to it.
+    /// Finds and declares the control log of a set, and records it unless the names of the queues lead there first.
     pub(crate) async fn prepare(backend: &dyn Backend, set: &SetNames) -> Result<Self> {
         let found = patiently(|| locate_log(backend, set)).await?;
         let log = Self::declare(backend, found.name).await;
@@ -41,13 +41,12 @@ impl ControlLog {
         let entry = Entry::Log(name.clone());
         for queue in found.unrecorded {
             match patiently(|| record(backend, queue, &entry)).await {
-                // Without the record, the removal of `drains` would lose the log.
-                Err(error) if set.is_renamed(queue) => return Err(error),
+                Err(error) if set.depends_on_record(queue, name) => return Err(error),
                 Err(error) => {
                     let error = format_error_chain(&error);
                     warn!(
                         queue,
-                        error, "cannot record the queue's control log; give commands `--log {name}`"
+                        error, "cannot record the queue's control log, so commands may need `--log {name}`"
                     );
                 }
                 Ok(()) => {}
