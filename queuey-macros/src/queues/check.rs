@@ -38,7 +38,7 @@ impl QueueSet<'_> {
                 if retry.value.lacks_attempts() {
                     errors.push_at(
                         retry.key,
-                        "`retry` replaces the whole default policy: add its `max_attempts = 40`, or your own",
+                        "`retry` replaces the whole default policy with its 40 attempts: add `max_attempts`, as in `max_attempts = 3`",
                     );
                 }
             }
