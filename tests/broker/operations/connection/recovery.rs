@@ -216,7 +216,11 @@ async fn jobs_due_during_an_outage_run_once_and_not_early() {
     let backend = Arc::new(RabbitMqBackend::with_options(node.url(), options).await.unwrap());
     let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
     let handler = FnHandler::<One, _>::with(ledger.clone(), async |ledger, _, ctx| run(&ledger, &ctx).await);
-    let worker = Running::start(Worker::<Set>::builder(backend.clone()).handler(handler)).await;
+    let builder = Worker::<Set>::builder(backend.clone())
+        .handler(handler)
+        .handler(FnHandler::<Two, _>::new(async |_, _| Ok(())))
+        .handler(FnHandler::<Three, _>::new(async |_, _| Ok(())));
+    let worker = Running::start(builder).await;
     subscribed(&backend).await;
     let ways: &[bool] = if is_long() { &[true, false] } else { &[true] };
     for is_crash in ways {
@@ -232,7 +236,7 @@ async fn jobs_due_during_an_outage_run_once_and_not_early() {
                 ledger.enqueued(producer.enqueue_with(&One, options.clone().job_id(job)).await.unwrap());
             }
         }
-        // The hold queues were just declared, and must be on disk before the crash.
+        // The delay levels were just declared, and must be on disk before the crash.
         node.flush().await;
         if *is_crash {
             node.kill9().await;

@@ -8,8 +8,9 @@ use queuey_broker_tests::{Running, until};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 #[queues(prefix = "shop")]
 pub(super) enum Set {
+    #[queue(retry(max_attempts = 1))]
     Invoices,
-    #[queue(kind = "quorum", shards = 2)]
+    #[queue(shards = 2)]
     Ledger,
     Mails,
     Reports,

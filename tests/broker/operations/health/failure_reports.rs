@@ -253,6 +253,10 @@ mod told {
         secret: String,
     }
 
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Lost, name = "other")]
+    struct Other;
+
     async fn until_health(backend: &RabbitMqBackend, what: &str, wanted: impl Fn(&queuey::Health) -> bool) {
         eventually(what, || async { wanted(&backend.health().await) }).await;
     }
@@ -275,7 +279,8 @@ mod told {
                 gate.acquire().await.map_err(JobError::retryable)?.forget();
                 Ok(())
             });
-        let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
+        let builder = Worker::<Set, _>::builder(backend.clone()).handler(handler);
+        let worker = Running::start(builder.handler(FnHandler::<Other, _>::new(async |_, _| Ok(())))).await;
         let (work, lost) = (Set::Work.name(), Set::Lost.name());
         let consuming = |health: &queuey::Health| health.consuming == [lost, work];
         until_health(&backend, "all is well", |health| {

@@ -1,8 +1,11 @@
 //! Tests of timeouts: jobs that exceed the ack timeout, and brokers that stop replying.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicUsize, Ordering::SeqCst},
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering::SeqCst},
+    },
+    time::Duration,
 };
 
 use queuey::prelude::*;
@@ -55,7 +58,7 @@ mod run {
             Ok(())
         });
         let builder = Worker::<Set, _>::builder(backend.clone())
-            .handler(long)
+            .handler(long.timeout(Duration::MAX))
             .handler(FnHandler::<Short, _>::new(async |_, _| Ok(())));
         let worker = Running::start(builder).await;
         let ended = |queue: Set| worker.stats().queues[queue.name()].succeeded;

@@ -47,7 +47,13 @@ impl Mismatch {
 mod at_start {
     use super::*;
 
-    queue_set!(Set { Priority, Ttl: |queue| queue.message_ttl(60 * SECOND), Durable, Dead, Healthy });
+    queue_set!(Set {
+        Priority,
+        Ttl: |queue| queue.message_ttl(60 * SECOND).dead_letter_expired(false),
+        Durable,
+        Dead,
+        Healthy
+    });
 
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Healthy, name = "task")]

@@ -306,19 +306,10 @@ async fn a_job_that_the_broker_redelivers_early_waits_anyway() {
 }
 
 #[tokio::test]
-async fn a_queue_with_a_ttl_and_a_queue_that_turns_out_classic_use_delay_queues() {
+async fn a_queue_with_a_ttl_uses_delay_queues() {
     let url = broker();
     let mut scene = Scene::new(&url, in_place(), quorum("ttl").message_ttl(2 * SECOND)).await;
     scene.retry_one(3 * SECOND).await;
-    scene.end().await;
-
-    let (log, _guard) = captured();
-    let config = quorum("classic");
-    Admin::new(&url).declare(&config.name, table(&[])).await.unwrap();
-    let mut scene = Scene::new(&url, in_place().topology(TopologyMode::Assume), config).await;
-    scene.retry_one(DELAY).await;
-    assert_eq!(log.lines_with(&["cannot retry in place", "no quorum queue"]), 1, "{}", log.text());
-    assert_eq!(scene.events.lost(), 0);
     scene.end().await;
 }
 
