@@ -4,8 +4,9 @@ use std::{collections::BTreeSet, time::Duration};
 
 use futures_util::future::try_join_all;
 use queuey_core::{
+    __private::FormerNames,
     Result,
-    control::{Problem, WorkerReport},
+    control::{Problem, WorkerReport, control_names},
     operate::Operate,
 };
 
@@ -17,7 +18,7 @@ use crate::{
         policies::harmful_in_place,
         queue_role::QueuesByRole,
     },
-    fleet::renames::possible_logs,
+    fleet::renames::read_record,
 };
 
 /// Subject of the findings.
@@ -97,11 +98,12 @@ async fn worker_reports(
     queues: &[&QueueSeen],
     listed: &[QueueSeen],
 ) -> Result<Vec<WorkerReport>> {
-    let mut logs = BTreeSet::new();
-    for queue in queues {
-        logs.extend(possible_logs(backend, &queue.name).await?);
+    let is_listed = |name: &str| listed.iter().any(|queue| queue.name == name);
+    let mut logs = BTreeSet::from_iter(queues.iter().flat_map(|queue| control_names(&queue.name)));
+    for queue in queues.iter().filter(|queue| is_listed(&FormerNames::stream(&queue.name))) {
+        logs.extend(read_record(backend, &queue.name).await?.log);
     }
-    logs.retain(|log| listed.iter().any(|queue| queue.name == *log));
+    logs.retain(|log| is_listed(log));
     let ask =
         |log: String| async move { Fleet::join_borrowed(backend, &log, "doctor").await?.workers().await };
     Ok(try_join_all(logs.into_iter().map(ask)).await?.concat())
