@@ -436,7 +436,7 @@ fn check_log_name(set: &ErasedQueueSet) -> Result<()> {
 }
 
 /// Returns an error for each known job of a consumed queue that has no handler. Skips jobs whose handler
-/// lacks a `State`, which is reported separately. `discoverable` has the source locations of the functions
+/// lacks a `State` or a tracked job, which is reported separately. `discoverable` has the source locations of the functions
 /// that `discover_handlers` would register.
 fn missing_handlers(
     set: TypeId,
@@ -447,7 +447,7 @@ fn missing_handlers(
 ) -> Vec<BuildError> {
     let consumed = |name: &str| queues.iter().any(|queue| queue.name == name);
     let is_incomplete = |name| {
-        errors.iter().any(|error| matches!(error, BuildError::MissingState { job, .. } if *job == name))
+        errors.iter().any(|error| matches!(error, BuildError::MissingState { job, .. } | BuildError::Untracked { job } if *job == name))
     };
     JobRegistration::all(set)
         .filter(|job| registry.find(job.name).is_none() && !is_incomplete(job.name))
