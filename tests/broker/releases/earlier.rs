@@ -31,7 +31,7 @@ pub(crate) fn require_commit(commit: &str) {
 
 /// Returns the path of the program.
 ///
-/// The build shares this checkout's target folder, so it reuses the dependencies that both lock files have.
+/// The build shares this checkout's target folder and lock file, so it reuses the dependencies that both have.
 pub(crate) fn build_against(commit: &str, name: &str, code: &str) -> PathBuf {
     // All programs share the unpacked commit.
     static BUILD: Mutex<()> = Mutex::new(());
@@ -71,6 +71,7 @@ fn unpack(commit: &str, sources: &Path) {
     let manifest = fs::read_to_string(partial.join("Cargo.toml")).unwrap();
     let manifest = manifest.replace("\nmembers = [", "\nmembers = [\"program\", ");
     fs::write(partial.join("Cargo.toml"), manifest).unwrap();
+    fs::copy(concat!(env!("CARGO_MANIFEST_DIR"), "/../../Cargo.lock"), partial.join("Cargo.lock")).unwrap();
     fs::rename(partial, sources).unwrap();
 }
 
