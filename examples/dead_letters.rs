@@ -7,6 +7,7 @@ use queuey::prelude::*;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 #[queues(prefix = "dead_letters")]
 enum Shop {
+    #[queue(retry(max_attempts = 1))]
     Orders,
 }
 
@@ -55,6 +56,7 @@ async fn main() -> anyhow::Result<()> {
     let worker = Worker::<Shop>::builder(backend)
         .handler(FnHandler::<Charge, _>::new(charge))
         .on_dead_letter(Alarm)
+        .allow_missing_handlers()
         // By default a job waits 15 minutes for a release that has a handler for it.
         .wait_for_handler(Duration::ZERO)
         .concurrency(1)

@@ -32,8 +32,8 @@ async fn main() -> anyhow::Result<()> {
     producer.enqueue_with(&remind("second: at a time"), EnqueueOptions::at(soon)).await?;
     producer.enqueue(&remind("first: now")).await?;
 
-    let too_long = producer.enqueue_after(&remind("never"), Duration::from_secs(30 * 86_400)).await;
-    println!("refused: {}", too_long.expect_err("nothing can be held for a month"));
+    let too_long = producer.enqueue_after(&remind("never"), Duration::from_secs(400 * 86_400)).await;
+    println!("refused: {}", too_long.expect_err("no delay can last 400 days"));
 
     let worker = Worker::<Calls>::builder(backend)
         .handler(FnHandler::<Remind, _>::new(async |job, ctx: JobContext| {

@@ -8,6 +8,8 @@ use queuey::prelude::*;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 #[queues(prefix = "shutdown")]
 enum Work {
+    // The fourth job waits in the worker, although its three slots are taken.
+    #[queue(prefetch = 4)]
     Reports,
 }
 

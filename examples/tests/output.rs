@@ -98,7 +98,7 @@ fn delayed_runs_in_the_order_of_the_delays() {
     assert_eq!(
         lines,
         [
-            "refused: delay of 30d is longer than the queue allows (24d 20h 31m); it was refused rather than released early",
+            "refused: delay of 400d is longer than the queue allows (388d 8h 40m); it was refused rather than released early",
             "first: now (due 0 s ago)",
             "second: at a time (due 0 s ago)",
             "third: in two seconds (due 0 s ago)",

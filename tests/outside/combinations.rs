@@ -127,8 +127,11 @@ async fn a_worker_is_built_exactly_for_the_pairs_that_the_table_allows() {
     for (name, add) in jobs {
         let store =
             Store::<Set, _>::without_relay(pool.clone(), Arc::new(MemoryBackend::new())).await.unwrap();
-        let is_built =
-            add(store.worker()).build().await.inspect_err(|error| println!("{name}: {error}")).is_ok();
+        let is_built = add(store.worker().allow_missing_handlers())
+            .build()
+            .await
+            .inspect_err(|error| println!("{name}: {error}"))
+            .is_ok();
         found.insert(name.to_owned(), if is_built { "yes" } else { "`build()` fails" }.to_owned());
     }
     assert_eq!(found, table().into_iter().filter(|(_, cell)| cell != "compile error").collect());

@@ -108,7 +108,7 @@ async fn a_worker_that_would_never_release_the_key_is_not_built() {
 async fn a_retry_and_a_requeue_do_not_fall_below_the_usual_jobs() {
     #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
     enum Classic {
-        #[queue(priority = 5, retry(max_attempts = 2))]
+        #[queue(kind = "classic", priority = 5, retry(max_attempts = 2), retry_keeps_priority = false)]
         Work,
     }
     #[derive(Serialize, Deserialize, Job)]

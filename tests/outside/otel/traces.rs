@@ -90,6 +90,7 @@ async fn an_aborted_run_has_a_root_span_with_its_outcome() {
     Producer::<Set>::new(backend.clone()).await.unwrap().enqueue(&Hangs).await.unwrap();
     let worker = Worker::<Set>::builder(backend)
         .handler(FnHandler::<Hangs, _>::new(async |_, _| std::future::pending().await))
+        .allow_missing_handlers()
         .propagator(Traces::new())
         .build()
         .await
