@@ -61,9 +61,13 @@ pub(crate) async fn a_stop_keeps_the_expiry_of_each_unstarted_job(world: World) 
     tokio::time::sleep(SECOND / 10).await;
     let second =
         Running::start(builder().handler(FnHandler::<Code<true>, _>::new(async |_, _| Ok(())))).await;
-    let left = JOBS - noted(&handles)[0].stats().succeeded;
-    second.until_ended(left).await;
-    assert_eq!((second.stats().succeeded, second.stats().expired), (0, left));
+    let acknowledged = noted(&handles)[0].stats().succeeded;
+    second.until_ended(JOBS - acknowledged).await;
+    // A quorum queue may answer a last ack with a delivery that meets the cancelled consumer, and so counts as redelivered.
+    let in_doubt = if queuey_tests::default_kind() == QueueKind::Quorum { acknowledged } else { 0 };
+    let stats = second.stats();
+    assert!(stats.succeeded <= in_doubt, "{stats:?}");
+    assert_eq!(stats.succeeded + stats.expired, JOBS - acknowledged);
     second.stop().await;
 }
 
