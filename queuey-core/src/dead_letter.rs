@@ -35,7 +35,7 @@ impl DeadLetter {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum DeadLetterCause {
-    /// The worker that received the job has no handler for it.
+    /// The worker that received the job has no handler for it, or lacks one of its fields.
     NoHandler,
     /// The payload can't be deserialized into the job type.
     Decode,

@@ -422,9 +422,9 @@ fn owning_attribute(word: &str) -> Option<&'static str> {
         "timeout" => "`#[job(…)]` or `#[handler(…)]`",
         "concurrency" => "`#[job(…)]`, `#[handler(…)]` or `#[queue(…)]`",
         "batch" | "within" => "`#[handler(…)]`",
-        "queue" | "alias" | "expires_after" | "overlap" | "every" | "cron" | "zone" | "missed"
-        | "catch_up" | "schedule" | "rate_by" | "concurrency_by" | "concurrency_group" | "on" | "tracked"
-        | "unique" | "unique_by" | "breaker_by" => "`#[job(…)]`",
+        "queue" | "alias" | "ignores" | "expires_after" | "overlap" | "every" | "cron" | "zone"
+        | "missed" | "catch_up" | "schedule" | "rate_by" | "concurrency_by" | "concurrency_group" | "on"
+        | "tracked" | "unique" | "unique_by" | "breaker_by" => "`#[job(…)]`",
         "exchange" => "`#[job(on(…))]` or `#[event(…)]`",
         "declare" | "any_key" => "`#[job(on(…))]`",
         "allow_no_subscriber" => "`#[event(…)]`",

@@ -155,6 +155,7 @@ pub fn derive_queues(item: TokenStream) -> TokenStream {
 /// | `queue = AppQueues::Emails` | required | the queue set and its variant |
 /// | `name = "emails.send"` | required | job name in the message; selects the handler |
 /// | `alias = "send_email"` | none | former name, or a list of them; workers also run the jobs with those names |
+/// | `ignores = "coupon"` | none | removed field that workers may drop, or a list of them |
 /// | `retry(…)` | the queue's | retry policy, with the same keys as in [`Queues`] |
 /// | `timeout = "30s"` | the worker's | time limit of one attempt |
 /// | `expires_after = "1m"` | none | time after which a due job that has yet to start is dropped |

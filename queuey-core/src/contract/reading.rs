@@ -174,10 +174,12 @@ fn find_loss(of: Reader, payload: &Json, read: &Json, path: &[String], value: &J
     };
     let place = describe_place(path);
     match found {
-        None if is_ignored(value.changed()?) => Some(format!(
-            "a waiting job would run without the value of {place}; if the field was renamed, add `#[serde(alias = {:?})]`",
-            lost_name(read, path)
-        )),
+        None if is_ignored(value.changed()?) => {
+            let name = lost_name(read, path);
+            (!of.payload.ignored_fields.contains(&name)).then(|| format!(
+                "a waiting job would lose the value of {place}; if the field was renamed, add `#[serde(alias = {name:?})]`, and if the job may run without it, add `ignores = {name:?}` to `#[job(…)]`"
+            ))
+        }
         _ if is_ignored(value.changed()?) || is_rounded() => Some(format!(
             "{place} of a waiting job would change from {value} to {}; keep the former type or variant",
             found.map_or("another value".to_owned(), Json::to_string)

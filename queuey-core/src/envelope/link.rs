@@ -72,6 +72,7 @@ impl Envelope {
         self.unknown.retain(|(key, _)| changed.unknown.iter().all(|(new, _)| new != key));
         self.unknown.extend(changed.unknown);
         self.payload = changed.payload;
+        self.has_exact_fields = changed.has_exact_fields;
     }
 
     pub(crate) fn set_asker(&mut self, asker: &Asker) {

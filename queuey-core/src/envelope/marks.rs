@@ -38,7 +38,7 @@ impl<Q: QueueSet> Marks<Q> {
                 format!("its `queue_of` returns `{}`; add that queue to `OTHER_QUEUES`", self.queue.name());
             return Err(Error::InvalidOption { job_type: self.name.to_owned(), why });
         }
-        self.into_envelope(payload?)
+        Ok(Envelope { has_exact_fields: true, ..self.into_envelope(payload?)? })
     }
 
     /// Fails if the job's queue lacks the shards for its key, or its priority.

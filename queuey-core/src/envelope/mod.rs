@@ -87,6 +87,8 @@ pub struct Envelope {
     is_tracked: bool,
     /// True if the job has a [`key_limit`](Self::key_limit). Its field is in `unknown`.
     is_limited: bool,
+    /// True if a job type has written the payload, so that a worker must not drop one of its fields.
+    pub(crate) has_exact_fields: bool,
     /// Fields that this version doesn't know, in their original order.
     unknown: Vec<(String, Box<RawValue>)>,
 }
@@ -151,6 +153,7 @@ impl Envelope {
             link: None,
             is_tracked: false,
             is_limited: false,
+            has_exact_fields: false,
             unknown: Vec::new(),
         }
     }

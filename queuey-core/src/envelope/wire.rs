@@ -61,6 +61,9 @@ impl Serialize for Envelope {
             }
         }
         map.serialize_entry("payload", &self.payload)?;
+        if self.has_exact_fields {
+            map.serialize_entry("exact_fields", &true)?;
+        }
         for (key, value) in &self.unknown {
             map.serialize_entry(key, value)?;
         }
@@ -109,6 +112,7 @@ struct PartialEnvelope {
     traceparent: Option<Box<RawValue>>,
     tracestate: Option<Box<RawValue>>,
     payload: Option<Box<RawValue>>,
+    exact_fields: Option<bool>,
     unknown: Vec<(String, Box<RawValue>)>,
 }
 
@@ -132,6 +136,7 @@ impl PartialEnvelope {
             "traceparent" => read_once(&mut self.traceparent, key, map),
             "tracestate" => read_once(&mut self.tracestate, key, map),
             "payload" => read_once(&mut self.payload, key, map),
+            "exact_fields" => read_once(&mut self.exact_fields, key, map),
             _ => {
                 self.unknown.push((key.to_owned(), map.next_value()?));
                 Ok(())
@@ -167,6 +172,7 @@ impl PartialEnvelope {
             link: None,
             is_tracked: false,
             is_limited: false,
+            has_exact_fields: self.exact_fields.unwrap_or(false),
             unknown: self.unknown,
         };
         envelope.read_link();

@@ -2,7 +2,15 @@
 
 use std::{fmt, marker::PhantomData};
 
-use crate::{Envelope, Fatal, Job, JobContext, envelope::Link, handler::context::RunOutput, job::is_name_of};
+use crate::{
+    Envelope, Fatal, Job, JobContext,
+    envelope::Link,
+    handler::context::RunOutput,
+    job::{
+        is_name_of,
+        payload::{describe_dropped, read_with_dropped},
+    },
+};
 
 /// The job that follows the running job in its [`Chain`](crate::Chain).
 ///
@@ -24,7 +32,7 @@ impl<J: Job> NextJob<J> {
     ///
     /// Fails if the next job has another type or can't be decoded, or if the attempt has ended.
     pub fn get(&self) -> Result<Option<J>, Fatal> {
-        self.envelope()?.as_ref().map(decode).transpose()
+        self.envelope()?.map(|next| Ok(decode(&next)?.0)).transpose()
     }
 
     /// Changes the next job, and returns `false` if no job follows. The change takes effect only if this
@@ -35,7 +43,13 @@ impl<J: Job> NextJob<J> {
     /// As [`get`](Self::get), or if the changed job fails the [JSON round-trip check](Job#json-round-trip-check).
     pub fn change(&self, change: impl FnOnce(&mut J)) -> Result<bool, Fatal> {
         let Some(mut next) = self.envelope()? else { return Ok(false) };
-        let mut job = decode(&next)?;
+        let (mut job, dropped) = decode(&next)?;
+        if let Some(field) = dropped.filter(|_| next.has_exact_fields) {
+            return Err(Fatal::new(format!(
+                "cannot change the next job: {}",
+                describe_dropped(J::NAME, &field)
+            )));
+        }
         change(&mut job);
         next.replace_job(Envelope::new(&job).map_err(Fatal::new)?);
         self.ctx.set_output(RunOutput::NextJob(next));
@@ -89,8 +103,9 @@ impl JobContext {
 }
 
 /// Decodes the payload. The error omits serde's text, which may quote the payload.
-fn decode<J: Job>(next: &Envelope) -> Result<J, Fatal> {
-    next.decode().map_err(|error| {
+/// Returns the job, and a field that it has lost.
+fn decode<J: Job>(next: &Envelope) -> Result<(J, Option<String>), Fatal> {
+    read_with_dropped(next.payload.get()).map_err(|error| {
         Fatal::new(format!(
             "the payload of the next job `{}` does not fit at column {}",
             J::NAME,

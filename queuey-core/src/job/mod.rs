@@ -102,6 +102,10 @@ pub trait Job: Serialize + DeserializeOwned + Send + Sync + 'static {
     /// Former names. Workers run the jobs with these names as this type, too. Default: none.
     const ALIASES: &'static [&'static str] = &[];
 
+    /// The fields that a worker may drop from a payload, at any depth, because the type no longer has them. A job with any
+    /// other unknown field that isn't `null` waits for a worker that knows the field. Default: none.
+    const IGNORED_FIELDS: &'static [&'static str] = &[];
+
     /// The queue the job is enqueued to, unless [`queue_of`](Self::queue_of) chooses another.
     const QUEUE: Self::Queue;
 

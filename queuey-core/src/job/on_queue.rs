@@ -48,6 +48,7 @@ impl<J: Job> Job for OnQueue<J> {
 
     const NAME: &'static str = J::NAME;
     const ALIASES: &'static [&'static str] = J::ALIASES;
+    const IGNORED_FIELDS: &'static [&'static str] = J::IGNORED_FIELDS;
     const QUEUE: J::Queue = J::QUEUE;
     const OTHER_QUEUES: &'static [J::Queue] = J::OTHER_QUEUES;
     const HAS_ORDER_KEY: bool = J::HAS_ORDER_KEY;

@@ -14,6 +14,7 @@ pub(crate) struct PayloadType {
     /// Builds a job from generated values, and returns its JSON.
     pub(crate) generate: fn(Generator<'_>) -> Result<String, Failure>,
     pub(crate) priority: Option<u8>,
+    pub(crate) ignored_fields: &'static [&'static str],
     pub(crate) unique: Option<super::Uniqueness>,
     read: fn(&str) -> serde_json::Result<Reading>,
     variants: fn(serde_json::Value) -> Vec<Variants>,
@@ -41,6 +42,7 @@ impl PayloadType {
                 Ok(Reading { json: json.to_string(), unique_key, key: J::order_key(&job) })
             },
             priority: J::JOB_PRIORITY,
+            ignored_fields: J::IGNORED_FIELDS,
             unique: J::JOB_UNIQUE,
             variants: find_variants::<J>,
         }

@@ -33,6 +33,10 @@ impl Job<'_> {
             let names = aliases.iter().map(|(name, _)| name);
             quote!(const ALIASES: &'static [&'static #rt::str] = &[#(#names),*];)
         });
+        let ignores = self
+            .ignores
+            .value()
+            .map(|fields| quote!(const IGNORED_FIELDS: &'static [&'static #rt::str] = &[#(#fields),*];));
         let bindings = bindings::expand(&self.bindings, rt);
         let options = self.expand_options(rt);
         let keys = self.expand_keys(rt);
@@ -55,6 +59,7 @@ impl Job<'_> {
                 #queue
                 const NAME: &'static #rt::str = #name;
                 #aliases
+                #ignores
                 #tracked
                 #bindings
                 #options

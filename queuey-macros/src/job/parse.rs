@@ -27,6 +27,7 @@ pub(super) struct Job<'a> {
     pub(super) queue: Key<Queues>,
     pub(super) name: Key<String>,
     pub(super) aliases: Key<Vec<(String, Span)>>,
+    pub(super) ignores: Key<Vec<String>>,
     pub(super) answer: Key<TokenStream>,
     pub(super) tracked: Key<bool>,
     pub(super) retry: Key<Retry>,
@@ -60,6 +61,7 @@ impl<'a> Job<'a> {
             queue: keys.take("queue", Queues::read),
             name: keys.take("name", |value| value.string()),
             aliases: keys.take("alias", read_aliases),
+            ignores: keys.take("ignores", read_ignored_fields),
             answer: keys.take("answer", |value| value.type_tokens()),
             tracked: keys.take("tracked", |value| value.flag()),
             retry: keys.take_list("retry", Retry::parse),
@@ -83,6 +85,11 @@ impl<'a> Job<'a> {
             unknown: keys.finish(),
         }
     }
+}
+
+fn read_ignored_fields(value: &Value<'_>) -> syn::Result<Vec<String>> {
+    let values = value.one_or_more("a removed field such as \"coupon\", or a list of them")?;
+    values.iter().map(|value| value.text("a removed field such as \"coupon\"", Some)).collect()
 }
 
 fn read_group(value: &Value<'_>) -> syn::Result<String> {

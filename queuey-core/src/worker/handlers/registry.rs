@@ -14,7 +14,7 @@ use crate::{
     QueueSet, Rate, RetryPolicy,
     error::truncate_for_log,
     events::{Binding, JobReaders},
-    job::payload::{is_dropped, read_payload, read_with_ignored},
+    job::payload::{read_payload, read_with_dropped},
     job::priority::Priorities,
     job::{JobType, NamedQueue, named_queues},
     observe::Observers,
@@ -144,11 +144,13 @@ impl Registry {
         Some(own.map_or(first, |position| first + 1 + position))
     }
 
-    /// Does the same as [`index_of`](Self::index_of), but finds no handler for an event that only another release has bound.
+    /// Does the same as [`index_of`](Self::index_of), but finds no handler for an event that only another release has bound,
+    /// nor for a job that already waits because its type lacks a field. The runner finds such a job when it decodes the payload.
     #[inline]
     pub(crate) fn index_for(&self, job: &crate::Envelope, queue: &str) -> Option<usize> {
         self.index_of(&job.job_type, queue)
             .filter(|index| self.foreign_route(self.get(*index), job).is_none())
+            .filter(|index| job.unhandled_since_ms.is_none() || self.get(*index).unknown_field(job).is_none())
     }
 
     /// Returns the route of an event that none of the handler's bindings can have delivered, or `None` for any other job.
@@ -231,6 +233,14 @@ impl RegisteredHandler {
         catch_panic(|| read_key(&job.payload)).ok()?.ok()?
     }
 
+    /// Returns the field that keeps a job from running in this worker, if there is one.
+    pub(crate) fn unknown_field(&self, job: &crate::Envelope) -> Option<String> {
+        match catch_panic(|| self.handler.decode(job)) {
+            Ok(Err(Unreadable::UnknownField(field))) => Some(field),
+            _ => None,
+        }
+    }
+
     fn on_queue(&self, (queue, config): &NamedQueue) -> Self {
         let (policy, max_deferrals) = (self.settings_on)(config);
         RegisteredHandler { queue, policy, max_deferrals, ..self.clone() }
@@ -272,7 +282,14 @@ const fn breaker_key_reader<J: Job>() -> Option<ReadRateKey> {
 /// Type-erased [`JobHandler`].
 pub(crate) trait ErasedHandler: Send + Sync {
     /// Deserializes a payload into a job that is ready to run.
-    fn decode(&self, payload: &RawValue) -> Result<Box<dyn DecodedJob>, serde_json::Error>;
+    fn decode(&self, job: &crate::Envelope) -> Result<Box<dyn DecodedJob>, Unreadable>;
+}
+
+/// Reason why a payload doesn't become a job.
+pub(crate) enum Unreadable {
+    Invalid(serde_json::Error),
+    /// The job would run without the value of this field.
+    UnknownField(String),
 }
 
 /// A job with its handler, ready to run.
@@ -289,30 +306,25 @@ struct TypedHandler<H> {
 }
 
 impl<H: JobHandler> ErasedHandler for TypedHandler<H> {
-    fn decode(&self, payload: &RawValue) -> Result<Box<dyn DecodedJob>, serde_json::Error> {
-        let (job, ignored) = read_with_ignored::<H::Job>(payload.get())?;
-        let own = || serde_json::to_string(&job).unwrap_or_default();
-        warn_of_ignored(H::Job::NAME, ignored, payload, &self.ignored_fields, &own);
+    fn decode(&self, envelope: &crate::Envelope) -> Result<Box<dyn DecodedJob>, Unreadable> {
+        let (job, dropped) = read_with_dropped(envelope.payload.get()).map_err(Unreadable::Invalid)?;
+        match dropped {
+            Some(field) if envelope.has_exact_fields => return Err(Unreadable::UnknownField(field)),
+            Some(field) => warn_of_dropped(H::Job::NAME, &field, &self.ignored_fields),
+            None => {}
+        }
         Ok(Box::new(TypedJob { handler: self.handler.clone(), job }))
     }
 }
 
-/// Warns once of each ignored field of `payload`, unless the decoded job has that field in its `own` JSON.
-fn warn_of_ignored(
-    job_type: &str,
-    ignored: Vec<String>,
-    payload: &RawValue,
-    warned: &Warned,
-    own: &dyn Fn() -> String,
-) {
-    for field in ignored {
-        if warned.should_warn(&truncate_for_log(&field)) && is_dropped(&field, payload.get(), &own()) {
-            warn!(
-                job_type,
-                field = ?truncate_for_log(&field),
-                "the payload has a field that its job type ignores; if the field was renamed, add `#[serde(alias)]`"
-            );
-        }
+fn warn_of_dropped(job_type: &str, field: &str, warned: &Warned) {
+    let field = truncate_for_log(field);
+    if warned.should_warn(&field) {
+        warn!(
+            job_type,
+            ?field,
+            "the payload has a field that its job type ignores; if the field was renamed, add `#[serde(alias)]`"
+        );
     }
 }
 

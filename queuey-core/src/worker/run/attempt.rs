@@ -23,7 +23,7 @@ use crate::{
     worker::{
         backlog::redelivery::redelivery_count,
         delivery::{InFlight, RunningAttempt},
-        handlers::registry::{DecodedJob, RegisteredHandler},
+        handlers::registry::{DecodedJob, RegisteredHandler, Unreadable},
         log::log,
         panic::{catch_panic, panic_message},
         run::start_report::AttemptObserver,
@@ -54,16 +54,16 @@ pub(super) struct Guards<'a> {
     pub(super) lock: Option<&'a mut Lock>,
 }
 
-/// Decodes and runs a job, and records its attempt limit and run time in `context`. Returns `None` if a
+/// Runs a job, and records its attempt limit and run time in `context`. Returns `None` if a
 /// shutdown took the delivery in the meantime.
 pub(super) async fn run_attempt(
     context: &mut DeliveryContext<'_>,
     registered: &RegisteredHandler,
     in_flight: &Arc<InFlight>,
-    delivery: Box<dyn Delivery>,
+    (delivery, decoded): (Box<dyn Delivery>, Decoded),
     Guards { call: call_guard, lock }: Guards<'_>,
 ) -> Option<Attempt> {
-    let (mut job, own_policy) = match decode(registered, &*delivery) {
+    let (mut job, own_policy) = match decoded {
         Ok(decoded) => decoded,
         Err(outcome) => return Some(Attempt { delivery, outcome, own_policy: None }),
     };
@@ -108,18 +108,20 @@ pub(super) async fn run_attempt(
     Some(Attempt { delivery, outcome, own_policy })
 }
 
-/// A job, and the retry policy that its handler chose for it, if any.
-type Decoded = (Box<dyn DecodedJob>, Option<Box<RetryPolicy>>);
+/// A job, and the retry policy that its handler chose for it, if any. The error is the outcome of the attempt.
+type Decoded = Result<(Box<dyn DecodedJob>, Option<Box<RetryPolicy>>), Outcome>;
 
-/// Decodes the payload. Returns the outcome of the attempt as the error if that fails or user code panics.
-fn decode(registered: &RegisteredHandler, delivery: &dyn Delivery) -> Result<Decoded, Outcome> {
-    let payload = &delivery.envelope().payload;
-    let decoded = catch_panic(|| {
-        let job = registered.handler.decode(payload).map_err(|error| undecodable(&error))?;
-        let own_policy = job.retry_policy().map(Box::new);
-        Ok((job, own_policy))
+/// Decodes the payload. Returns `None` if the job must wait for a worker that knows all its fields.
+pub(super) fn decode(registered: &RegisteredHandler, delivery: &dyn Delivery) -> Option<Decoded> {
+    let decoded = catch_panic(|| match registered.handler.decode(delivery.envelope()) {
+        Ok(job) => {
+            let own_policy = job.retry_policy().map(Box::new);
+            Some(Ok((job, own_policy)))
+        }
+        Err(Unreadable::Invalid(error)) => Some(Err(undecodable(&error))),
+        Err(Unreadable::UnknownField(_)) => None,
     });
-    decoded.unwrap_or_else(|panic| Err(outcome_of(Err(JobError::panicked(panic)))))
+    decoded.unwrap_or_else(|panic| Some(Err(outcome_of(Err(JobError::panicked(panic))))))
 }
 
 /// Builds the context that the layers and the handler get.

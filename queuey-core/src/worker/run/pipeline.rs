@@ -19,7 +19,7 @@ use crate::{
         delivery::{Execution, InFlight, IsolationBarrier},
         handlers::registry::RegisteredHandler,
         run::{
-            attempt::{Attempt, Guards, run_attempt},
+            attempt::{Attempt, Guards, decode, run_attempt},
             mailbox::Mailbox,
             requeue::hand_back,
         },
@@ -128,15 +128,21 @@ impl Pipeline {
         };
 
         // 3. Decode the payload, and run the layers and the handler.
-        let Execution { delivery, queue, handler, call_guard, lacks_permit, .. } = job;
-        let handler = handler.expect("a job without a handler is skipped");
+        let handler = job.handler.expect("a job without a handler is skipped");
         let registered = shared.settings.registry.get(handler);
+        let Some(decoded) = decode(registered, &*job.delivery) else {
+            drop((lock, pass));
+            return Box::pin(self.skip(job, Skip::Unhandled)).await.err().unwrap_or(Disposition::Returned);
+        };
+        let Execution { delivery, queue, call_guard, lacks_permit, .. } = job;
         let context = &mut DeliveryContext::new(shared, queue, Some(registered), registered.job, &*delivery);
         if let Some(tracking) = &context.tracking {
             tracking.lacks_permit.store(lacks_permit, Relaxed);
         }
         let guards = Guards { call: call_guard, lock: lock.as_mut() };
-        let Some(attempt) = run_attempt(context, registered, &self.in_flight, delivery, guards).await else {
+        let Some(attempt) =
+            run_attempt(context, registered, &self.in_flight, (delivery, decoded), guards).await
+        else {
             return Disposition::Aborted;
         };
         drop(lock);

@@ -100,7 +100,7 @@ fn is_last_attempt(job: &Envelope, handler: &RegisteredHandler) -> bool {
 
 /// Returns the policy that the handler has for this job. `None` if it has none, or if that can't be read.
 fn own_policy(job: &Envelope, handler: &RegisteredHandler) -> Option<RetryPolicy> {
-    catch_panic(|| handler.handler.decode(&job.payload).ok()?.retry_policy()).ok()?
+    catch_panic(|| handler.handler.decode(job).ok()?.retry_policy()).ok()?
 }
 
 /// Returns the time since which the attempt has waited, in the queue and for its breaker.

@@ -39,7 +39,7 @@ pub(crate) enum Skip {
     TooLate,
     /// The job has waited longer than its `expires_after`.
     Expired,
-    /// This worker has no handler for the job.
+    /// This worker has no handler for the job, or its type lacks one of the job's fields.
     Unhandled,
     /// A copy with a higher redelivery count must replace the delivery, because the job may crash the process.
     CountRedelivery,

@@ -1,4 +1,4 @@
-//! Chooses the settlement of the jobs that this worker has no handler for.
+//! Chooses the settlement of the jobs that this worker has no handler for, or whose fields it doesn't know.
 
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use crate::{
     control::{Problem, ProblemKind},
     duration::format_short,
     events::{Failure, unread},
+    job::payload::describe_dropped,
     worker::{
         log::log,
         order::shard_of,
@@ -59,17 +60,21 @@ pub(super) fn judge_unhandled(context: &DeliveryContext<'_>, delivery: &dyn Deli
     let job_type = context.job.job_type;
     let registry = &shared.settings.registry;
     let now = clock::now_ms();
-    if registry.index_for(envelope, queue.name).is_some() {
+    let handler = registry.find(job_type);
+    let field = handler.and_then(|handler| handler.unknown_field(envelope));
+    if field.is_none() && registry.index_for(envelope, queue.name).is_some() {
         let next = envelope.unhandled(now, envelope.priority_after_deferral(&queue.config));
         let reason = "its exchange is a fanout".to_owned();
         return Verdict { settlement: Settlement::Defer { next, delay: FANOUT_DELAY }, reason };
     }
-    let handler = registry.find(job_type);
     let foreign = handler.and_then(|handler| Some((handler, registry.foreign_route(handler, envelope)?)));
     let route = foreign.map_or(String::new(), |(_, (exchange, key))| {
         format!(" with the routing key {key:?} of exchange {exchange:?}")
     });
-    let reason = format!("no handler for job `{job_type}`{route} in this worker");
+    let reason = match &field {
+        Some(field) => describe_dropped(job_type, field),
+        None => format!("no handler for job `{job_type}`{route} in this worker"),
+    };
     if let Some((handler, (exchange, key))) = foreign {
         let intake = Auxiliary::Intake(handler.job).name(handler.queue);
         let kind = ProblemKind::StaleBinding { intake, exchange: exchange.to_owned(), key: key.to_owned() };
@@ -85,10 +90,14 @@ pub(super) fn judge_unhandled(context: &DeliveryContext<'_>, delivery: &dyn Deli
     match unhandled_delay(waited, shared.settings.handler_wait) {
         Some(delay) if may_wait => {
             if shared.warned_job_types.should_warn(job_type) {
+                let (cause, lack) = match field {
+                    Some(_) => (reason.clone(), "that field"),
+                    None => (format!("this worker has no handler for the job{route}"), "a handler"),
+                };
                 log!(
                     warn,
                     context.job,
-                    "this worker has no handler for the job{route}: it waits up to {} for a worker with a handler, and then becomes a dead letter",
+                    "{cause}: it waits up to {} for a worker with {lack}, and then becomes a dead letter",
                     format_short(shared.settings.handler_wait)
                 );
             }

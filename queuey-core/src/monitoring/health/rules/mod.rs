@@ -306,7 +306,9 @@ fn check_slots(SlotUsage { total, full_for, queue }: SlotUsage) -> Finding {
 }
 
 fn check_handlers(waited: Duration, job_type: &str) -> Finding {
-    let facts = format!("jobs such as {job_type:?} wait, because this worker has no handler for them");
+    let facts = format!(
+        "jobs such as {job_type:?} wait, because this worker has no handler for them, or lacks one of their fields"
+    );
     let advice = "deploy one to every worker of the queue before they become dead letters";
     finding(Degraded, Some(waited), Problem::new(Kind::NoHandler, facts).advise(advice))
 }
