@@ -47,9 +47,10 @@ pub(super) fn decode(message: &Message, program: &dyn Program) -> Result<Decoded
 /// Replaces the objects in which Celery wraps UUIDs, times, decimals and bytes by their texts. Bytes become base64.
 fn unwrap_python_types(argument: &mut Box<RawValue>) {
     fn text_of(value: &Value) -> Option<Value> {
-        let kind = value.get("__type__")?;
-        let inner = value.get("__value__")?;
-        let inner = inner.get("hex").unwrap_or(inner);
+        let wrapper = value.as_object().filter(|fields| fields.len() == 2)?;
+        let kind = wrapper.get("__type__")?;
+        let inner = wrapper.get("__value__")?;
+        let inner = if kind == "uuid" { inner.get("hex").unwrap_or(inner) } else { inner };
         Some(match (kind.as_str(), inner.as_str()) {
             (Some("bytes"), Some(text)) => BASE64_STANDARD.encode(text).into(),
             (Some("uuid"), Some(hex)) => {

@@ -67,7 +67,7 @@ pub(crate) mod unraw;
 /// | a float in such a type, if any crate turns on serde_json's `arbitrary_precision` | use `serde_json::Number` |
 /// | `deny_unknown_fields` with `flatten` or `skip_deserializing` | remove one of the attributes |
 /// | a variant of an untagged enum that also matches an earlier variant | put the larger variant first |
-/// | `Some(None)` | use a type whose JSON distinguishes it from `None` |
+/// | `Some(None)`, `Some(())` or `Some(Value::Null)`, which become `None` | use an enum, or a `deserialize_with` that keeps the `Some` |
 ///
 /// The comparison ignores the order of keys and array elements, duplicate array elements and the last digits
 /// of floats. In strings it ignores case, white space and punctuation.
@@ -77,12 +77,12 @@ pub(crate) mod unraw;
 /// producer, which drops the result. The cost for other jobs is small.
 ///
 /// A type with dynamic field names, such as a flattened map, has unlimited shapes. After 4,096 distinct shape
-/// features or 64 MiB of checked payloads per type, only non-finite floats and nesting depth are still
+/// features or 64 MiB of checked payloads per type, only non-finite floats, `Some(None)` and nesting depth are still
 /// checked.
 ///
 /// The check can't detect:
 ///
-/// - an untagged variant or a `Some(None)` that has the same JSON as the value it turns into
+/// - an untagged variant that has the same JSON as the value it turns into
 /// - data that a `serialize_with` function omits, such as a password
 /// - an invalid value after a job of the same shape has passed, for example if `Deserialize` checks a range
 /// - a misnamed variant of an enum with `tag`, after a variant with the same fields has passed

@@ -45,6 +45,12 @@ async fn arguments_fill_the_fields_by_position_and_by_name() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn an_argument_with_further_keys_is_not_unwrapped() {
+    let to = json!({"__type__": "Address", "__value__": "a", "domain": "b"});
+    assert_eq!(run(&[task(&json!({}), &json!([[to], {}, null]))]).await.jobs(), [""; 0]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_task_waits_for_its_eta_and_never_runs_after_it_expires() {
     let (start, now) = (Instant::now(), queuey::__private::now_ms() as i64);
     let at = |seconds: i64| jiff::Timestamp::from_millisecond(now + seconds * 1_000).unwrap().to_string();

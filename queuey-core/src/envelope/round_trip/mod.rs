@@ -20,7 +20,7 @@ mod difference;
 mod shape;
 
 use difference::{JsonPath, first_difference};
-use shape::{ShapeError, new_fingerprints};
+use shape::{Scanned, ShapeError};
 
 /// Maximum number of fingerprints (hashes of payload structure) per job type. A type that reaches it probably
 /// uses data as field names, so new fingerprints no longer trigger a check.
@@ -36,7 +36,7 @@ static VERIFIED_SHAPES: RwLock<BTreeMap<TypeId, Arc<VerifiedShapes>>> = RwLock::
 /// Payload structures of one job type that passed the round-trip check.
 #[derive(Clone, Default)]
 struct VerifiedShapes {
-    /// Hashes from [`new_fingerprints`], sorted for binary search.
+    /// Hashes from [`shape::scan`], sorted for binary search.
     fingerprints: Vec<u64>,
     /// Total size of the checked payloads.
     verified_bytes: usize,
@@ -110,18 +110,16 @@ enum Flaw {
 
 /// Checks the round trip of `job`, whose JSON is `text`. `Ok` means that the check passed or was skipped.
 fn check<J: Serialize + DeserializeOwned + 'static>(job: &J, text: &RawValue) -> Result<(), Flaw> {
-    let scan = |known: &[u64]| new_fingerprints(job, known);
+    let scan = |known: &[u64]| shape::scan(job, known);
     let write = || to_raw_value(job);
-    check_erased(TypeId::of::<J>(), text, &scan, &|shape_error| {
-        verify(text, shape_error, &write, decode::<J>)
-    })
+    check_erased(TypeId::of::<J>(), text, &scan, &|scanned| verify(text, scanned, &write, decode::<J>))
 }
 
 /// A value of any type that was deserialized from its own JSON.
 trait Decoded {
     fn write(&self) -> serde_json::Result<Box<RawValue>>;
 
-    fn scan(&self) -> Result<Vec<u64>, ShapeError>;
+    fn scan(&self) -> Result<Scanned, ShapeError>;
 }
 
 impl<J: Serialize> Decoded for J {
@@ -129,8 +127,8 @@ impl<J: Serialize> Decoded for J {
         to_raw_value(self)
     }
 
-    fn scan(&self) -> Result<Vec<u64>, ShapeError> {
-        new_fingerprints(self, &[])
+    fn scan(&self) -> Result<Scanned, ShapeError> {
+        shape::scan(self, &[])
     }
 }
 
@@ -139,30 +137,28 @@ fn decode<J: Serialize + DeserializeOwned + 'static>(text: &str) -> serde_json::
 }
 
 /// A function that returns the fingerprints of a value, except the given ones.
-type Scan<'a> = &'a dyn Fn(&[u64]) -> Result<Vec<u64>, ShapeError>;
+type Scan<'a> = &'a dyn Fn(&[u64]) -> Result<Scanned, ShapeError>;
+
+/// A function that checks the round trip of a value, given the result of its scan.
+type Verify<'a> = &'a dyn Fn(&Result<Scanned, ShapeError>) -> Result<(), Flaw>;
 
 /// Does the work of [`check`], and is compiled once for all types.
-fn check_erased(
-    id: TypeId,
-    text: &RawValue,
-    scan: Scan<'_>,
-    verify: &dyn Fn(Option<&ShapeError>) -> Result<(), Flaw>,
-) -> Result<(), Flaw> {
+fn check_erased(id: TypeId, text: &RawValue, scan: Scan<'_>, verify: Verify<'_>) -> Result<(), Flaw> {
     let known = VerifiedShapes::of(id);
     // A custom `Serialize` may unwrap results that never fail with serde_json, but do fail here.
     let scanned = catch_unwind(AssertUnwindSafe(|| scan(&known.fingerprints)));
-    let new = match scanned.unwrap_or(Err(ShapeError::Inconclusive)) {
-        Ok(new) if new.is_empty() || known.is_full() => return Ok(()),
-        new => new,
+    let scanned = match scanned.unwrap_or(Err(ShapeError::Inconclusive)) {
+        Ok(found) if found.new.is_empty() || known.is_full() && found.some_nulls.is_empty() => return Ok(()),
+        scanned => scanned,
     };
     // Otherwise `Arc::make_mut` in `record` would clone the fingerprints.
     drop(known);
     // A `Deserialize` that panics here would also panic in the worker on every attempt, so reject the job.
-    catch_unwind(AssertUnwindSafe(|| verify(new.as_ref().err()))).map_err(|_| {
+    catch_unwind(AssertUnwindSafe(|| verify(&scanned))).map_err(|_| {
         Flaw::Unreadable("its type panics when it deserializes its own JSON".to_owned(), None)
     })??;
-    if let Ok(new) = new {
-        VerifiedShapes::record(id, &new, text.get().len());
+    if let Ok(found) = scanned {
+        VerifiedShapes::record(id, &found.new, text.get().len());
     }
     Ok(())
 }
@@ -170,15 +166,19 @@ fn check_erased(
 /// Deserializes `text` and serializes the result again. Fails if `text` is unreadable or a value changes.
 fn verify(
     text: &RawValue,
-    shape_error: Option<&ShapeError>,
+    scanned: &Result<Scanned, ShapeError>,
     write_again: &dyn Fn() -> serde_json::Result<Box<RawValue>>,
     decode: fn(&str) -> serde_json::Result<Box<dyn Decoded>>,
 ) -> Result<(), Flaw> {
     let decoded = decode(text.get()).map_err(|error| unreadable_error(text.get(), error))?;
-    if let Some(ShapeError::NotFinite(path)) = shape_error
+    if let Err(ShapeError::NotFinite(path)) = scanned
         && !matches!(decoded.scan(), Err(ShapeError::NotFinite(_)))
     {
         return Err(changed_error(path, "a float that is NaN or infinite is written as `null`"));
+    }
+    if let Some(path) = scanned.as_ref().ok().and_then(|sent| find_lost_some(sent, &*decoded)) {
+        let advice = "a value such as `Some(None)` is written as `null`, which is read as `None`: use an enum, or a `deserialize_with` that keeps the `Some`";
+        return Err(changed_error(path, advice));
     }
     let reencoded = decoded.write().ok();
     match reencoded.and_then(|reencoded| first_difference(text.get(), reencoded.get())) {
@@ -190,6 +190,19 @@ fn verify(
         )),
         _ => Ok(()),
     }
+}
+
+/// Returns the path of a value such as `Some(None)` that the decoded job lacks.
+fn find_lost_some<'a>(sent: &'a Scanned, decoded: &dyn Decoded) -> Option<&'a JsonPath> {
+    if sent.some_nulls.is_empty() {
+        return None;
+    }
+    let kept = decoded.scan().ok()?.some_nulls;
+    // The paths in a hash set may differ, so the number decides.
+    if kept.len() >= sent.some_nulls.len() {
+        return None;
+    }
+    sent.some_nulls.iter().find(|path| !kept.contains(path))
 }
 
 /// Builds the error for a value at `path` that the round trip changed.

@@ -30,6 +30,8 @@ const EMPTY: u64 = 7;
 const NON_EMPTY: u64 = 8;
 /// Kind of a struct or tuple.
 const FIELDS: u64 = 9;
+/// Kind of a `Some` whose content is written as `null`.
+const SOME_NULL: u64 = 10;
 /// Flag that marks a value as an enum variant in a fingerprint. The low 32 bits hold the variant index.
 const VARIANT: u64 = 1 << 32;
 
@@ -51,29 +53,38 @@ pub(super) enum ShapeError {
     Inconclusive,
 }
 
-/// Returns the fingerprints of `job` that are missing from `known`, which must be sorted.
+/// The result of [`scan`].
+#[derive(Default)]
+pub(super) struct Scanned {
+    /// The fingerprints that were unknown.
+    pub(super) new: Vec<u64>,
+    /// The paths of the values such as `Some(None)`, whose JSON is that of `None`.
+    pub(super) some_nulls: Vec<JsonPath>,
+}
+
+/// Finds the fingerprints of `job` that are missing from `known`, which must be sorted.
 ///
 /// A fingerprint hashes one path with its kind of value or its set of fields. So a type has few fingerprints,
 /// however its values are combined. The exception is a type with dynamic field names.
-pub(super) fn new_fingerprints(job: &impl Serialize, known: &[u64]) -> Result<Vec<u64>> {
-    let mut fingerprints = Fingerprints { known, new: Vec::new() };
+pub(super) fn scan(job: &impl Serialize, known: &[u64]) -> Result<Scanned> {
+    let mut fingerprints = Fingerprints { known, found: Scanned::default() };
     let kind = job.serialize(&mut Shape::new(&mut fingerprints, 0, 0))?;
     fingerprints.record(0, kind);
-    Ok(fingerprints.new)
+    Ok(fingerprints.found)
 }
 
 /// Collector of the structure hashes of one job that are missing from `known`.
 struct Fingerprints<'a> {
     known: &'a [u64],
-    new: Vec<u64>,
+    found: Scanned,
 }
 
 impl Fingerprints<'_> {
     #[inline]
     fn record(&mut self, path_hash: u64, kind: u64) {
         let fingerprint = mix(path_hash, kind);
-        if self.known.binary_search(&fingerprint).is_err() && self.new.len() < MAX_NEW_FINGERPRINTS {
-            self.new.push(fingerprint);
+        if self.known.binary_search(&fingerprint).is_err() && self.found.new.len() < MAX_NEW_FINGERPRINTS {
+            self.found.new.push(fingerprint);
         }
     }
 }
@@ -161,12 +172,18 @@ impl<'a, 'k> Shape<'a, 'k> {
         prepend: impl Fn(JsonPath) -> JsonPath,
     ) -> Result<()> {
         let path_hash = mix(self.path_hash, if self.has_fields { field } else { ENTRY_SEGMENT });
+        let earlier = self.fingerprints.found.some_nulls.len();
         let kind = value.serialize(&mut Shape::new(self.fingerprints, path_hash, self.depth + 1));
+        let variant = self.variant;
+        let prepend =
+            |path| if variant.is_empty() { prepend(path) } else { prepend(path).prepend_field(variant) };
         let kind = kind.map_err(|error| match error {
-            ShapeError::NotFinite(path) if self.variant.is_empty() => ShapeError::NotFinite(prepend(path)),
-            ShapeError::NotFinite(path) => ShapeError::NotFinite(prepend(path).prepend_field(self.variant)),
+            ShapeError::NotFinite(path) => ShapeError::NotFinite(prepend(path)),
             ShapeError::Inconclusive => error,
         })?;
+        for path in &mut self.fingerprints.found.some_nulls[earlier..] {
+            *path = prepend(std::mem::take(path));
+        }
         self.fingerprints.record(path_hash, kind);
         self.field_set_hash = self.field_set_hash.wrapping_add(path_hash);
         self.children += 1;
@@ -242,7 +259,12 @@ impl Serializer for &mut Shape<'_, '_> {
     }
 
     fn serialize_some<T: Serialize + ?Sized>(self, value: &T) -> Result<u64> {
-        value.serialize(self)
+        let kind = value.serialize(&mut *self)?;
+        if kind != NULL {
+            return Ok(kind);
+        }
+        self.fingerprints.found.some_nulls.push(JsonPath::default());
+        Ok(SOME_NULL)
     }
 
     fn serialize_newtype_struct<T: Serialize + ?Sized>(self, _: &str, value: &T) -> Result<u64> {

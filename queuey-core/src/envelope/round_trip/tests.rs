@@ -255,6 +255,11 @@ fn extreme_numbers_and_all_enum_representations_are_accepted() {
         enum Newest { Known(u8), #[serde(other)] Unknown }
         struct Empty {}
         struct Wrapped { inner: Option<Option<u8>> }
+        struct Cleared {
+            #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "present")]
+            phone: Option<Option<u8>>,
+            fax: Option<Option<u8>>,
+        }
         enum Peano { Zero, After(Box<Peano>) }
     }
     accepted(&Numbers {
@@ -297,7 +302,10 @@ fn extreme_numbers_and_all_enum_representations_are_accepted() {
     accepted(&Newest::Known(1));
     accepted(&Newest::Unknown);
     accepted(&Empty {});
-    accepted(&Wrapped { inner: Some(None) });
+    accepted(&Wrapped { inner: None });
+    refused(&Wrapped { inner: Some(None) }, &["`inner` comes back", "`Some(None)`"]);
+    accepted(&Cleared { phone: Some(None), fax: None });
+    refused(&Cleared { phone: Some(None), fax: Some(None) }, &["`fax` comes back"]);
     let peano = |levels| (0..levels).fold(Peano::Zero, |inner, _| Peano::After(inner.into()));
     accepted(&peano(100));
     // Computing the shape must not overflow the stack for a job that serde_json can serialize.
@@ -406,4 +414,8 @@ fn a_panic_in_deserialize_fails_only_that_job() {
             scope.spawn(|| accepted(&Fine { a: 1 }));
         }
     });
+}
+
+fn present<'de, D: serde::Deserializer<'de>>(field: D) -> Result<Option<Option<u8>>, D::Error> {
+    serde::Deserialize::deserialize(field).map(Some)
 }
