@@ -22,7 +22,7 @@ const CAPACITY_PER_SECOND: f64 = 10.0;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 #[queues(prefix = "bench-overload")]
 enum Limited {
-    #[queue(rate = "10/s")]
+    #[queue(rate = "10/s", rate_over = "each worker")]
     OwnRate,
     #[queue(rate = "10/s", rate_over = "all workers")]
     SharedRate,

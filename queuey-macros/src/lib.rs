@@ -65,7 +65,7 @@ use syn::DeriveInput;
 /// | `on_retry = "overtake"` | `"wait"` | lets later jobs of a key run while a job waits for its retry |
 /// | `drains_shards = 4` | none | former number of shards, whose jobs run first |
 /// | `rate = "100/s"` | no limit | limit on job starts in a period of up to a day: `/s`, `/m`, `/15m`, `/h` or `/d` |
-/// | `rate_over = "all workers"` | `"each worker"` | the workers whose starts count towards `rate` |
+/// | `rate_over = "all workers"` | required with `rate` | the workers whose starts count towards `rate` |
 /// | `drains = "img"` | none | previous `name`; workers also drain that queue |
 /// | `retry(…)` | 40 attempts in about five hours | retry policy for jobs without their own |
 /// | `retry_keeps_priority = false` | `true` | a retry has the priority of its enqueue, instead of that of its type |
@@ -77,7 +77,7 @@ use syn::DeriveInput;
 ///
 /// # `retry(…)`
 ///
-/// The key replaces the whole policy, so on a queue it needs `max_attempts`. With exponential backoff, the k-th delay is min(`max`, `base` ·
+/// The key replaces the whole policy, so it needs `max_attempts` or `give_up_after`. With exponential backoff, the k-th delay is min(`max`, `base` ·
 /// `factor`^(k-1)).
 ///
 /// | key | default | meaning |
@@ -121,7 +121,7 @@ use syn::DeriveInput;
 /// - a name that collides with another queue of the set, or with its dead-letter, hold, schedule or pause
 ///   marker queue
 /// - `ack_timeout`, `shards` or `drains_shards` on a classic queue
-/// - `shards` with `message_ttl`, `on_retry` without `shards`, and `rate_over` without `rate`
+/// - `shards` with `message_ttl`, `on_retry` without `shards`, and only one of `rate` and `rate_over`
 /// - a queue named `{prefix}.control`, and `retry(…)` without `max_attempts`
 /// - `durable = false`, an unsupported `max_priority` or `redelivery_limit = 0` on a quorum queue
 /// - in `retry(…)`: a `base` longer than `max`, a key of another backoff, `"fixed"` without `delay`, and

@@ -30,7 +30,7 @@ fn expansions_stay_small() {
         }
     };
     let job = quote! {
-        #[job(queue = AppQueues::Emails, timeout = "30s", max_deferrals = 10, retry(), crate = "::queuey")]
+        #[job(queue = AppQueues::Emails, timeout = "30s", max_deferrals = 10, retry(max_attempts = 3), crate = "::queuey")]
         struct SendEmail { to: String }
     };
     let set = tokens(crate::queues::derive(&syn::parse2(set).expect("an enum")));

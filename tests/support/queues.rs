@@ -2,7 +2,7 @@
 
 use std::{cell::Cell, sync::LazyLock};
 
-use queuey::{QueueConfig, QueueKind, RetryPolicy};
+use queuey::{QueueConfig, QueueKind, RateOver, RetryPolicy};
 use uuid::Uuid;
 
 /// Unique id of this test process.
@@ -32,7 +32,8 @@ pub fn unique(place: &str, queue: &str) -> String {
 /// runs and deliveries.
 pub fn simple_queue(name: impl Into<String>) -> QueueConfig {
     let config = QueueConfig::new(name).kind(QueueKind::Classic).prefetch(16);
-    let mut config = config.retry(RetryPolicy::none()).retry_keeps_priority(false);
+    let mut config =
+        config.retry(RetryPolicy::none()).retry_keeps_priority(false).rate_over(RateOver::EachWorker);
     config.max_deferrals = None;
     config
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{OnRetry, QueueConfig, QueueKind};
-use crate::{Backoff, RateOver, RetryPolicy};
+use crate::{Backoff, RetryPolicy};
 
 const MAX_ATTEMPTS: u32 = 40;
 
@@ -39,7 +39,7 @@ impl QueueConfig {
             ack_timeout: None,
             max_deferrals: Some(MAX_DEFERRALS),
             rate: None,
-            rate_over: RateOver::EachWorker,
+            rate_over: None,
             retry: RetryPolicy::new(MAX_ATTEMPTS, BACKOFF).jitter(JITTER),
             drains: None,
             shards: None,
@@ -56,10 +56,9 @@ impl QueueConfig {
         Self::new(name)
     }
 
-    /// Lifts the limit of attempts from a policy that has only `give_up_after`.
+    /// Shortens the longest delay of a policy that has only `give_up_after`, if this queue needs that.
     pub(crate) fn retry_until_age(&self, mut policy: RetryPolicy) -> RetryPolicy {
-        policy.max_attempts = u32::MAX;
-        // The delays now grow to their maximum, but a retry may wait in a shard for only half of the ack timeout.
+        // The delays grow to their maximum, but a retry may wait in a shard for only half of the ack timeout.
         if let Backoff::Exponential { max, .. } = &mut policy.backoff
             && let Some(ack_timeout) = self.ack_timeout
             && self.shards.is_some()

@@ -55,10 +55,10 @@ impl<'de> Deserialize<'de> for QueueConfig {
         let keys = Keys::deserialize(deserializer)?;
         let Some(name) = keys.name else { return Err(de::Error::custom("a queue needs a `name`")) };
         let config = QueueConfig::new(name);
-        if keys.retry.as_ref().is_some_and(|retry| !retry.has_attempts) {
+        if keys.retry.as_ref().is_some_and(|retry| !retry.has_limit) {
             return Err(de::Error::custom(format_args!(
-                "queue `{}`: `retry` replaces the whole default policy: set its `max_attempts` to the default of {}, or to your own",
-                config.name, config.retry.max_attempts
+                "queue `{}`: `retry` replaces the whole default policy, so it needs `max_attempts` or `give_up_after`",
+                config.name
             )));
         }
         let config = keys.kind.into_iter().fold(config, QueueConfig::kind);
@@ -76,7 +76,7 @@ impl<'de> Deserialize<'de> for QueueConfig {
             ack_timeout: keys.ack_timeout.map(|key| key.0),
             max_deferrals: keys.max_deferrals.or(config.max_deferrals),
             rate: keys.rate,
-            rate_over: keys.rate_over.unwrap_or_default(),
+            rate_over: keys.rate_over,
             retry: keys.retry.map_or(config.retry, |retry| retry.policy),
             retry_keeps_priority: keys.retry_keeps_priority.unwrap_or(config.retry_keeps_priority),
             deferral_keeps_priority: keys.deferral_keeps_priority.unwrap_or(config.deferral_keeps_priority),
@@ -110,8 +110,8 @@ impl Serialize for QueueConfig {
             ack_timeout: config.ack_timeout.map(ConfigDuration),
             max_deferrals: config.max_deferrals,
             rate: config.rate,
-            rate_over: Some(config.rate_over).filter(|over| *over != RateOver::EachWorker),
-            retry: Some(ConfigRetry { policy: config.retry, has_attempts: true }),
+            rate_over: config.rate_over,
+            retry: Some(ConfigRetry { policy: config.retry, has_limit: true }),
             retry_keeps_priority: (!config.retry_keeps_priority).then_some(false),
             deferral_keeps_priority: config.deferral_keeps_priority.then_some(true),
             start_within: config.start_within.map(ConfigDuration),

@@ -188,8 +188,8 @@ pub struct QueueConfig {
     pub max_deferrals: Option<u32>,
     /// Maximum rate at which jobs of this queue start. Default: `None`, no limit.
     pub rate: Option<Rate>,
-    /// The workers whose starts count towards `rate`. Default: each worker separately.
-    pub rate_over: RateOver,
+    /// The workers whose starts count towards `rate`. A worker refuses a `rate` without it. Default: `None`.
+    pub rate_over: Option<RateOver>,
     /// Retry policy for jobs without their own. Default: 40 attempts in about five hours.
     pub retry: RetryPolicy,
     /// Name of an old queue that this queue replaces. Workers consume both while the old queue exists.
@@ -302,22 +302,21 @@ impl QueueConfig {
     }
 
     /// Sets the maximum rate at which jobs start. The quota of 100 ms may start in one burst.
-    /// Default: no limit.
+    /// A worker also needs [`rate_over`](Self::rate_over()). Default: no limit.
     #[must_use]
     pub fn rate(self, rate: Rate) -> Self {
         Self { rate: Some(rate), ..self }
     }
 
-    /// Sets whether the [`rate`](Self::rate()) applies to each worker or to all workers together. Default: each
-    /// worker.
+    /// Sets whether the [`rate`](Self::rate()) applies to each worker or to all workers together.
     #[must_use]
     pub fn rate_over(self, rate_over: RateOver) -> Self {
-        Self { rate_over, ..self }
+        Self { rate_over: Some(rate_over), ..self }
     }
 
     /// Returns the rate if all workers share it, otherwise `None`.
     pub(crate) fn shared_rate(&self) -> Option<Rate> {
-        if self.rate_over == RateOver::AllWorkers { self.rate } else { None }
+        if self.rate_over == Some(RateOver::AllWorkers) { self.rate } else { None }
     }
 
     /// Sets the retry policy for jobs without their own. Default: 40 attempts in about five hours.

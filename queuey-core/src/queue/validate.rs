@@ -42,7 +42,7 @@ impl QueueConfig {
             }
             validate_name(old, suffixes).map_err(|why| format!("`drains`: {why}"))?;
         }
-        if self.rate_over == RateOver::AllWorkers && self.rate.is_none() {
+        if self.rate_over == Some(RateOver::AllWorkers) && self.rate.is_none() {
             return Err("`rate_over` needs a `rate`".to_owned());
         }
         if self.concurrency == Some(0) {

@@ -29,8 +29,6 @@ pub struct JobRegistration {
     pub(crate) priorities: fn(&str) -> Priorities,
     pub(crate) bindings: &'static [Binding],
     pub(crate) place: Place,
-    /// True if the job has a `retry(…)` without `max_attempts`.
-    pub(crate) lacks_max_attempts: bool,
     #[cfg(feature = "contract")]
     pub(crate) payload: payload_type::PayloadType,
     #[cfg(feature = "by-name")]
@@ -51,17 +49,11 @@ impl JobRegistration {
             priorities: Priorities::of::<J>,
             bindings: J::BINDINGS,
             place: Place { file, line },
-            lacks_max_attempts: false,
             #[cfg(feature = "contract")]
             payload: payload_type::PayloadType::of::<J>(),
             #[cfg(feature = "by-name")]
             reader: by_name::JobReader::of::<J>(),
         }
-    }
-
-    /// Records that the job has a `retry(…)` without `max_attempts`.
-    pub const fn without_max_attempts(self) -> Self {
-        JobRegistration { lacks_max_attempts: true, ..self }
     }
 
     /// Returns the first of the job's queues whose name `matches`.

@@ -137,7 +137,8 @@ impl RetryKeys {
                 max: self.max.map_or(DEFAULT_MAX_DELAY.max(base), |key| key.0),
             },
         };
-        let policy = RetryPolicy::new(self.max_attempts.unwrap_or(DEFAULT_ATTEMPTS), backoff);
+        let attempts = if self.give_up_after.is_some() { u32::MAX } else { DEFAULT_ATTEMPTS };
+        let policy = RetryPolicy::new(self.max_attempts.unwrap_or(attempts), backoff);
         let jitter = self.jitter.map_or(policy.jitter, |key| key.0);
         RetryPolicy { jitter, give_up_after: self.give_up_after.map(|key| key.0), ..policy }
     }
@@ -194,16 +195,19 @@ impl RetryKeys {
 #[serde(transparent)]
 pub(crate) struct ConfigRetry {
     pub(crate) policy: RetryPolicy,
-    /// False if the policy has the default `max_attempts` because that key is missing.
+    /// False if both `max_attempts` and `give_up_after` are missing.
     #[serde(skip)]
-    pub(crate) has_attempts: bool,
+    pub(crate) has_limit: bool,
 }
 
 impl<'de> Deserialize<'de> for ConfigRetry {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let keys = RetryKeys::deserialize(deserializer)?;
         keys.validate().map_err(de::Error::custom)?;
-        Ok(ConfigRetry { has_attempts: keys.max_attempts.is_some(), policy: keys.policy() })
+        Ok(ConfigRetry {
+            has_limit: keys.max_attempts.is_some() || keys.give_up_after.is_some(),
+            policy: keys.policy(),
+        })
     }
 }
 

@@ -21,12 +21,6 @@ const MIN_DELAY: Duration = Duration::from_nanos(1);
 /// Maximum number of delays that [`RetryPolicy::schedule`] returns.
 const MAX_LISTED_DELAYS: u32 = 1_000;
 
-/// Highest `max_attempts` that a warning suggests. A day of retries after one second each needs fewer.
-const MAX_SUGGESTED_ATTEMPTS: u32 = 200_000;
-
-/// Number of standard deviations by which the suggested attempts allow for short jitter. Fewer than one job in 30,000 has more.
-const JITTER_DEVIATIONS: f64 = 4.0;
-
 /// The maximum number of attempts of a job, and the delays between them. Default: one attempt, no retries.
 ///
 /// On RabbitMQ, each delay is rounded up to `retry_granularity` (1 s by default) after jitter and `max` are
@@ -226,28 +220,6 @@ impl RetryPolicy {
     pub fn schedule(&self) -> Vec<Duration> {
         let waits = self.max_attempts.saturating_sub(1).min(MAX_LISTED_DELAYS);
         (1..=waits).map(|k| self.backoff.delay_after(k)).collect()
-    }
-
-    /// Returns a `max_attempts` with which the retries last until `give_up_after`, even with unusually short jitter.
-    /// `None` without that limit, and if the delays are too short to reach it.
-    pub(crate) fn attempts_until_give_up(&self) -> Option<u32> {
-        let limit = self.give_up_after?.as_secs_f64();
-        let mut mean = 0.0;
-        let mut variance = 0.0;
-        let mut shortest = 0.0;
-        for retries in 1..=MAX_SUGGESTED_ATTEMPTS {
-            let delay = self.backoff.delay_after(retries);
-            let [low, high] = [0.0, 1.0]
-                .map(|random| self.jitter.apply(delay, random).min(self.backoff.max_delay()).as_secs_f64());
-            // The jitter is uniform between both.
-            mean += (low + high) / 2.0;
-            variance += (high - low).powi(2) / 12.0;
-            shortest += low;
-            if f64::max(shortest, mean - JITTER_DEVIATIONS * f64::sqrt(variance)) >= limit {
-                return Some(retries + 1);
-            }
-        }
-        None
     }
 
     pub(crate) fn is_too_old(&self, age: Duration) -> bool {

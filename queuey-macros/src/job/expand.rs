@@ -42,8 +42,6 @@ impl Job<'_> {
         let keys = self.expand_keys(rt);
         let concurrency = self.expand_concurrency(rt);
         let location = rt.location(self.item.ident.span());
-        let lacks_attempts = self.retry.value().is_some_and(|retry| retry.lacks_attempts());
-        let attempts = lacks_attempts.then(|| quote!(.without_max_attempts()));
         let schedules = (!self.schedules.is_empty()).then(|| {
             let schedules = self.schedules.iter().map(|schedule| schedule.expand(rt));
             quote! {
@@ -70,7 +68,7 @@ impl Job<'_> {
             #question
             #choice
             const _: () = {
-                #rt::inventory::submit! { #rt::JobRegistration::of::<#ident>(#location) #attempts }
+                #rt::inventory::submit! { #rt::JobRegistration::of::<#ident>(#location) }
                 #schedules
                 #priority_check
                 #name_check

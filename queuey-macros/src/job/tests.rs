@@ -240,7 +240,7 @@ fn the_expansion_contains_only_the_given_keys() {
         "##]],
     );
     assert_expands(
-        "#[job(queue = Q::A, name = \"n\", retry(), timeout = \"1m\", max_deferrals = 2)] enum J { Queue }",
+        "#[job(queue = Q::A, name = \"n\", retry(max_attempts = 3), timeout = \"1m\", max_deferrals = 2)] enum J { Queue }",
         &expect![[r##"
             #[automatically_derived] impl q::__private::Job for J {
                 type Queue = Q;
@@ -258,7 +258,7 @@ fn the_expansion_contains_only_the_given_keys() {
             }
             const _: () = {
                 q::__private::inventory::submit! {
-                    q::__private::JobRegistration::of::<J>(q::__private::file!(), q::__private::line!()).without_max_attempts()
+                    q::__private::JobRegistration::of::<J>(q::__private::file!(), q::__private::line!())
                 }
             };
         "##]],
@@ -377,7 +377,7 @@ fn macro_rules_fragments_are_accepted_as_values() {
             struct J;
         ),
         quote!(
-            #[job(queue = #set::A, retry(backoff = "steps", delays = #list))]
+            #[job(queue = #set::A, retry(max_attempts = 3, backoff = "steps", delays = #list))]
             struct J;
         ),
     ] {

@@ -31,16 +31,16 @@ impl QueueSet<'_> {
                     "`rate_over` needs a rate: add `rate = \"100/s\"`",
                 );
             }
+            if queue.rate_over.is_absent() && !queue.unknown.may_be_misspelled("rate_over") {
+                errors.push_if(
+                    queue.rate.span_if(|_| true),
+                    "`rate` needs its workers: add `rate_over = \"all workers\"` to share it, or `rate_over = \"each worker\"` to give each the whole rate",
+                );
+            }
             queue.check_shards(errors);
             queue.check_dead_letters(errors);
             if let Some(retry) = queue.retry.given() {
                 retry.value.check(retry.key, errors);
-                if retry.value.lacks_attempts() {
-                    errors.push_at(
-                        retry.key,
-                        "`retry` replaces the whole default policy with its 40 attempts: add `max_attempts`, as in `max_attempts = 3`",
-                    );
-                }
             }
         }
     }

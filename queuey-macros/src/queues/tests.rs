@@ -89,6 +89,8 @@ fn each_mistake_is_one_error() {
         ("rate = \"0/s\"", "a rate such as"),
         ("rate = 100", "a rate such as"),
         ("rate_over = \"all workers\"", "needs a rate"),
+        ("rate = \"1/s\"", "needs its workers"),
+        ("retry(base = \"2s\")", "needs a limit"),
         ("rate = \"1/s\", rate_over = \"all\"", "\"each worker\" or \"all workers\""),
         ("name = \"\"", "`name` is blank"),
         ("name = \" \\t\"", "`name` is blank"),

@@ -20,6 +20,12 @@ const NO_JITTER: f64 = 0.0;
 impl Retry {
     /// Reports missing, conflicting and out-of-range keys. `span` is the span of the word `retry`.
     pub(crate) fn check(&self, span: Span, errors: &mut Errors) {
+        if self.is_missing(&self.max_attempts, "max_attempts")
+            && self.is_missing(&self.give_up_after, "give_up_after")
+        {
+            let message = "`retry` replaces the whole policy, so it needs a limit, such as `max_attempts = 3` or `give_up_after = \"24h\"`";
+            errors.push_at(span, message);
+        }
         let (backoff, span) = match self.backoff {
             // The other keys can only be checked against a known backoff.
             Key::Invalid(_) => return,
@@ -46,10 +52,6 @@ impl Retry {
             "exponential" => self.check_exponential(errors),
             _ => {}
         }
-    }
-
-    pub(crate) fn lacks_attempts(&self) -> bool {
-        self.is_missing(&self.max_attempts, "max_attempts")
     }
 
     /// Returns `true` if `give_up_after` is the only key.

@@ -234,3 +234,13 @@ async fn a_queue_named_like_the_control_log_is_refused_if_control_is_on() {
     assert!(matches!(&refused, Error::InvalidQueue { name, .. } if name == "desk.control"), "{refused}");
     drop(builder().build().await.unwrap());
 }
+
+#[tokio::test]
+async fn a_rate_without_the_macro_needs_its_workers_too() {
+    queuey_tests::queue_set!(Rated {
+        Work: |queue| QueueConfig::new(queue.name).rate("2/s".parse().unwrap())
+    });
+    let builder = Worker::<Rated>::builder(Arc::new(MemoryBackend::new())).discover_handlers();
+    let error = builder.build().await.unwrap_err().to_string();
+    assert!(error.contains("`rate` needs `rate_over`"), "{error}");
+}

@@ -20,7 +20,7 @@ const SECOND: Duration = Duration::from_secs(1);
 enum Set {
     #[queue(retry(max_attempts = 1))]
     Rows,
-    #[queue(rate = "5/s")]
+    #[queue(rate = "5/s", rate_over = "each worker")]
     Limited,
 }
 

@@ -17,11 +17,11 @@ macro_rules! release {
         enum $set {
             Former,
             Present,
-            #[queue(rate = "5/m")]
+            #[queue(rate = "5/m", rate_over = "each worker")]
             Limited,
             #[queue(kind = "quorum", shards = 1)]
             Ordered,
-            #[queue(kind = "quorum", shards = 1, rate = "5/m")]
+            #[queue(kind = "quorum", shards = 1, rate = "5/m", rate_over = "each worker")]
             OtherOrdered,
         }
 

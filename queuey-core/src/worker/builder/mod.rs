@@ -338,7 +338,6 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     /// Logs a warning for each risky setting, such as:
     ///
     /// - a job type or a queue without a handler
-    /// - a job whose `retry(…)` lowers its attempts, or ends before its `give_up_after`, for lack of `max_attempts`
     /// - a handler or a retry override for a queue that the worker doesn't consume
     /// - a wait for a slot plus a timeout that can exceed the ack timeout
     /// - fixed prefetches whose sum is below the concurrency

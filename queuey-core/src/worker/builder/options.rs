@@ -36,9 +36,7 @@ use crate::{
             prepare::prepare_broker,
             priorities::check_priorities,
             sources::{collect_sources, prepare_sources},
-            warnings::{
-                warn_of_low_limits, warn_of_lowered_attempts, warn_of_risky_settings, warn_of_timeouts,
-            },
+            warnings::{warn_of_low_limits, warn_of_risky_settings, warn_of_timeouts},
         },
         cancel::follower::prepare_cancellations,
         control::control_log::ControlLog,
@@ -185,7 +183,7 @@ impl WorkerOptions {
                 None => None,
             };
 
-            self.warn_of_settings(&settings, set.id);
+            warn_of_risky_settings(&settings, &self.queue_overrides);
             warn_of_timeouts(&settings, &*backend).await;
             warn_of_low_limits(&settings, &*backend);
             // The default time limit is no sign of long jobs, so the warnings ignore it.
@@ -205,6 +203,7 @@ impl WorkerOptions {
         if self.handlers.is_empty() && !self.discover_handlers {
             return Err(Error::NoHandler);
         }
+        set.consumed.iter().try_for_each(|(_, config)| check_rate(config))?;
         let mut errors = take(&mut self.errors);
         let workload = self.collect_workload(set, &mut errors);
         let Workload { queues, registry, .. } = &workload;
@@ -358,13 +357,6 @@ impl WorkerOptions {
             close_backend: self.close_backend,
         }
     }
-
-    fn warn_of_settings(&self, settings: &Settings, set: TypeId) {
-        warn_of_risky_settings(settings, &self.queue_overrides);
-        warn_of_lowered_attempts(settings, set, |handler| {
-            self.queue_overrides.contains_key(handler.queue) || self.job_overrides.contains_key(handler.job)
-        });
-    }
 }
 
 impl Consumption {
@@ -423,6 +415,15 @@ async fn check_heartbeat_file(path: Option<PathBuf>) -> Option<BuildError> {
     let touching = spawn_blocking(move || touch_with_timeout(HEARTBEAT_FILE_TIMEOUT, task_path));
     let touched = touching.await.unwrap_or_else(|error| Err(error.into()));
     touched.err().map(|source| BuildError::HeartbeatFile { path, source })
+}
+
+/// Fails unless a queue with a rate says which workers share it. Tools and producers don't need to know that.
+fn check_rate(queue: &QueueConfig) -> Result<()> {
+    if queue.rate.is_some() && queue.rate_over.is_none() {
+        let why = "its `rate` needs `rate_over`, which says whether all workers share it, or each has the whole rate";
+        return Err(Error::InvalidQueue { name: queue.name.clone(), why: why.to_owned() });
+    }
+    Ok(())
 }
 
 /// Fails if a queue of a set has the name of its control log.

@@ -1,16 +1,12 @@
 //! Warnings that `build()` logs for valid but risky settings.
 
-use std::{
-    any::TypeId,
-    collections::{BTreeMap, HashMap},
-};
+use std::collections::{BTreeMap, HashMap};
 
 use tracing::warn;
 
 use crate::{
     Backend, QueueKind, RetryPolicy,
     duration::format_short,
-    registration::JobRegistration,
     worker::{
         handlers::registry::RegisteredHandler,
         settings::{ConsumedQueue, DEFAULT_ACK_TIMEOUT, Settings},
@@ -148,48 +144,6 @@ fn warn_of_unreachable_limits(settings: &Settings) {
             );
         }
     }
-}
-
-/// Warns of each job whose `retry(…)` lacks `max_attempts`, and so ends before its `give_up_after` or its queue's policy.
-pub(crate) fn warn_of_lowered_attempts(
-    settings: &Settings,
-    set: TypeId,
-    is_overridden: impl Fn(&RegisteredHandler) -> bool,
-) {
-    let lacks_key = |handler: &RegisteredHandler| {
-        JobRegistration::all(set).any(|job| job.lacks_max_attempts && job.job_type == handler.job_type)
-    };
-    for queue in &settings.queues {
-        for handler in
-            handlers(settings, queue).filter(|handler| lacks_key(handler) && !is_overridden(handler))
-        {
-            if let Some(warning) = describe_missing_attempts(&handler.policy, &queue.config.retry) {
-                warn!(job = handler.job, queue = queue.name, "{warning}");
-            }
-        }
-    }
-}
-
-/// Returns the warning for a job's policy without `max_attempts`, or `None` if the default does no harm.
-fn describe_missing_attempts(policy: &RetryPolicy, of_queue: &RetryPolicy) -> Option<String> {
-    let own = policy.max_attempts;
-    let of_queue = of_queue.max_attempts;
-    // A policy that has only `give_up_after` has no limit.
-    if own == u32::MAX {
-        return None;
-    }
-    let needed = policy.attempts_until_give_up().filter(|needed| *needed > own);
-    let remedy = needed.zip(policy.give_up_after).map(|(needed, age)| {
-        format!("to retry for its `give_up_after` of {}, set `max_attempts = {needed}`", format_short(age))
-    });
-    if own >= of_queue {
-        return remedy
-            .map(|remedy| format!("the job's `retry(...)` has the default of {own} attempts: {remedy}"));
-    }
-    let remedy = remedy.map_or(String::new(), |remedy| format!("; {remedy}"));
-    Some(format!(
-        "the job's `retry(...)` lowers its attempts from {of_queue} to {own}, because it replaces the queue's whole policy: add `max_attempts`{remedy}"
-    ))
 }
 
 fn warn_of_handlerless(queue: &ConsumedQueue) {

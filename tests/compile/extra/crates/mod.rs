@@ -146,7 +146,7 @@ enum Set {{
 }}
 
 #[derive(serde::Serialize, serde::Deserialize, Job)]
-#[job(queue = Set::Mails, name = \"send_mail\"{comma}{key}, timeout = \"30s\", retry())]
+#[job(queue = Set::Mails, name = \"send_mail\"{comma}{key}, timeout = \"30s\", retry(max_attempts = 3))]
 struct SendMail {{
     to: String,
 }}

@@ -46,7 +46,7 @@ pub enum Set {
 
 /// A job.
 #[derive(Debug, Serialize, Deserialize, Job)]
-#[job(queue = Set::Mails, name = "mails.send", timeout = "30s", retry(jitter = 0.5), max_deferrals = 4)]
+#[job(queue = Set::Mails, name = "mails.send", timeout = "30s", retry(max_attempts = 3, jitter = 0.5), max_deferrals = 4)]
 pub struct SendMail;
 
 /// Another job.

@@ -22,7 +22,7 @@ struct Unit;
 struct Tuple(u8, Option<String>);
 
 #[derive(Serialize, Deserialize, Job)]
-#[job(queue = crate::Set::Work, name = "braces", timeout = "1m", max_deferrals = 0, retry())]
+#[job(queue = crate::Set::Work, name = "braces", timeout = "1m", max_deferrals = 0, retry(max_attempts = 3))]
 struct Braces {
     list: Vec<u8>,
 }

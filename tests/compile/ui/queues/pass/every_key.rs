@@ -17,6 +17,7 @@ enum Set {
         dead_letter_expired = true,
         max_deferrals = 50,
         rate = "100/s",
+        rate_over = "each worker",
         retry(
             max_attempts = 5,
             backoff = "exponential",
@@ -67,6 +68,7 @@ fn main() {
             .dead_letter_expired(true)
             .max_deferrals(50)
             .rate("100/s".parse().unwrap())
+            .rate_over(queuey::RateOver::EachWorker)
             .retry(retry)
     );
     assert_eq!(

@@ -33,7 +33,7 @@ enum Set {
 }
 
 #[derive(::serde::Serialize, ::serde::Deserialize, ::queuey::Job)]
-#[job(queue = Set::Mails, name = "mails.send", timeout = "9s", max_deferrals = 2, retry(backoff = "none"))]
+#[job(queue = Set::Mails, name = "mails.send", timeout = "9s", max_deferrals = 2, retry(max_attempts = 3, backoff = "none"))]
 struct Send;
 
 #[derive(::serde::Serialize, ::serde::Deserialize, ::queuey::Job)]

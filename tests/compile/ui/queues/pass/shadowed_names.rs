@@ -82,7 +82,7 @@ mod shadows {
     }
 
     #[derive(::serde::Serialize, ::serde::Deserialize, ::queuey::Job)]
-    #[job(queue = Set::Mails, name = "send", timeout = "9s", max_deferrals = 2, retry(backoff = "fixed", delay = "3s"))]
+    #[job(queue = Set::Mails, name = "send", timeout = "9s", max_deferrals = 2, retry(max_attempts = 3, backoff = "fixed", delay = "3s"))]
     pub struct Send;
 
     #[derive(::serde::Serialize, ::serde::Deserialize, ::queuey::Job)]
@@ -132,7 +132,7 @@ mod clean {
     }
 
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Set::Mails, name = "send", timeout = "9s", max_deferrals = 2, retry(backoff = "fixed", delay = "3s"))]
+    #[job(queue = Set::Mails, name = "send", timeout = "9s", max_deferrals = 2, retry(max_attempts = 3, backoff = "fixed", delay = "3s"))]
     pub struct Send;
 }
 

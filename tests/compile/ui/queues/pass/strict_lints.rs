@@ -29,7 +29,7 @@ enum Set {
 
 /// A job.
 #[derive(Debug, Serialize, Deserialize, Job)]
-#[job(queue = Set::Mails, name = "send_mail", timeout = "30s", retry(backoff = "fixed", delay = "1s"), max_deferrals = 4)]
+#[job(queue = Set::Mails, name = "send_mail", timeout = "30s", retry(max_attempts = 3, backoff = "fixed", delay = "1s"), max_deferrals = 4)]
 struct SendMail {
     /// The recipient.
     to: String,
