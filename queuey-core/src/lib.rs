@@ -73,7 +73,7 @@ pub use monitoring::metrics;
 pub use monitoring::{observe, propagator};
 #[allow(deprecated, reason = "programs may still use the former name")]
 pub use producer::Batch;
-pub use producer::{BulkEnqueue, Chain, EnqueueOptions, NewJob, Producer};
+pub use producer::{BulkEnqueue, BulkResults, Chain, EnqueueOptions, NewJob, Producer};
 pub use queue::pause::Pause;
 pub use queue::rate::{Rate, RateOver};
 pub use queue::{

@@ -50,7 +50,7 @@
 //! | topic | main items | modules |
 //! |---|---|---|
 //! | Queues and jobs | [`Queues`](macro@Queues), [`Job`](macro@Job), [`QueueSet`], [`RetryPolicy`] | [`queue_settings`] |
-//! | Enqueueing | [`Producer`], [`EnqueueOptions`], [`NewJob`], [`BulkEnqueue`] | |
+//! | Enqueueing | [`Producer`], [`EnqueueOptions`], [`NewJob`], [`BulkEnqueue`], [`BulkResults`] | |
 //! | Handlers and dead letters | [`handler`](macro@handler), [`JobResult`], [`JobError`], [`JobContext`], [`State`], [`Fatal`] | [`job_handling`] |
 //! | Batch handlers | [`JobBatch`], [`BatchResult`] | [`job_handling`] |
 //! | Layers | [`Layer`], [`Next`] | |
@@ -107,8 +107,8 @@ pub mod worker_monitoring;
 #[doc(hidden)]
 pub use queuey_core::__private;
 pub use queuey_core::{
-    Backend, BatchResult, BoxError, BulkEnqueue, Chain, EnqueueOptions, Envelope, Error, Fatal, Job,
-    JobBatch, JobContext, JobError, JobResult, Layer, MemoryBackend, NewJob, Next, Producer, Question,
+    Backend, BatchResult, BoxError, BulkEnqueue, BulkResults, Chain, EnqueueOptions, Envelope, Error, Fatal,
+    Job, JobBatch, JobContext, JobError, JobResult, Layer, MemoryBackend, NewJob, Next, Producer, Question,
     QueueSet, Result, RetryPolicy, RunReport, State, Worker, WorkerBuilder, WorkerHandle, events, observe,
     outbox, propagator, recurring, status,
 };

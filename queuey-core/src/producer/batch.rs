@@ -11,7 +11,7 @@ use crate::{
     producer::{
         options::PublishMode,
         publisher::Publisher,
-        results::{log_failures, require_all},
+        results::{BulkResults, log_failures, require_all},
         rounds::Prepared,
     },
 };
@@ -81,7 +81,7 @@ impl<Q: 'static> BulkEnqueue<Q> {
     /// Enqueues all jobs, and resolves when the broker has confirmed or rejected each of them. The results
     /// have the order of the jobs. A job that fails stops only the later undelayed jobs of its key, as in
     /// [`enqueue_many`](crate::Producer::enqueue_many).
-    pub fn enqueue(self) -> BoxFuture<'static, Vec<Result<Uuid>>> {
+    pub fn enqueue(self) -> BoxFuture<'static, BulkResults> {
         let mut indices = Vec::new();
         let mut now = Vec::new();
         let mut later = Vec::new();

@@ -38,6 +38,7 @@ pub use batch::BulkEnqueue;
 pub use chain::Chain;
 pub use hooks::{Hooks, NewJob};
 pub use options::EnqueueOptions;
+pub use results::BulkResults;
 
 use options::PublishMode;
 use publisher::Publisher;
@@ -276,7 +277,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     /// After a job with a [key](Job::order_key) has failed, the later jobs of that key fail too. The exception
     /// is a failure at the broker with up to 99 of them in flight: each that is enqueued has the result `Ok`.
     /// For a minute after a queue has refused a job, this producer has only one job per key in flight.
-    pub fn enqueue_many<J>(&self, jobs: &[J]) -> BoxFuture<'static, Vec<Result<Uuid>>>
+    pub fn enqueue_many<J>(&self, jobs: &[J]) -> BoxFuture<'static, BulkResults>
     where
         J: Job,
         J::Queue: SameSet<Q>,
@@ -292,11 +293,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     /// # Errors
     ///
     /// See [`enqueue_many`](Self::enqueue_many) and [`enqueue_with`](Self::enqueue_with).
-    pub fn enqueue_many_with<J>(
-        &self,
-        jobs: &[J],
-        options: EnqueueOptions,
-    ) -> BoxFuture<'static, Vec<Result<Uuid>>>
+    pub fn enqueue_many_with<J>(&self, jobs: &[J], options: EnqueueOptions) -> BoxFuture<'static, BulkResults>
     where
         J: Job,
         J::Queue: SameSet<Q>,

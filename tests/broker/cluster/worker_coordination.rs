@@ -90,7 +90,7 @@ async fn workers_find_a_replica_of_the_streams_and_survive_each_node() {
     for node in others {
         node.ctl(&["eval", &change("add_replica")]).await;
     }
-    producer.enqueue_many(&Vec::from_iter((0..3_000).map(|_| Call))).await;
+    producer.try_enqueue_many(&Vec::from_iter((0..3_000).map(|_| Call))).await.unwrap();
     kill_each_node(&cluster).await;
 }
 

@@ -152,7 +152,7 @@ async fn run() -> queuey::Result<()> {
     while is_limited && !closed.is_finished() {
         // The backlog keeps the first job waiting until it is cancelled.
         producer.cancel(producer.enqueue(&Call { is_cancelled: true }).await?).await?;
-        producer.enqueue_many(&[(); RATE / 2].map(|()| Call { is_cancelled: false })).await;
+        let _ = producer.enqueue_many(&[(); RATE / 2].map(|()| Call { is_cancelled: false })).await;
     }
     for number in (first.parse().expect("a number")..).take_while(|_| !closed.is_finished()) {
         producer.enqueue(&Book { key: number % KEYS, number }).await?;

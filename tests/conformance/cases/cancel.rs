@@ -119,7 +119,7 @@ pub(crate) async fn a_batch_runs_without_its_cancelled_jobs(world: World) {
     let worker = Running::start(builder::<Set>(&world).batch_handler(handler.within(400 * SECOND))).await;
     let producer = producer::<Set>(&world).await;
     producer.cancel(producer.enqueue(&Task(0)).await.unwrap()).await.unwrap();
-    producer.enqueue_many(&[Task(1), Task(2)]).await;
+    producer.try_enqueue_many(&[Task(1), Task(2)]).await.unwrap();
     worker.until_ended(3).await;
     assert_eq!((noted(&calls), worker.stats().cancelled), (vec![vec![1, 2]], 1));
     worker.stop().await;

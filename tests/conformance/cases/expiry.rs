@@ -47,7 +47,7 @@ pub(crate) async fn a_stop_keeps_the_expiry_of_each_unstarted_job(world: World) 
         }
     }
     let jobs = Vec::from_iter((0..JOBS).map(|_| Code::<false>));
-    producer::<Set>(&world).await.enqueue_many(&jobs).await;
+    producer::<Set>(&world).await.try_enqueue_many(&jobs).await.unwrap();
     let handles: Log<queuey::WorkerHandle> = Log::default();
     let stopping = FnHandler::<Code<false>, _>::with(handles.clone(), async |handles, _, _| {
         noted(&handles)[0].shutdown();

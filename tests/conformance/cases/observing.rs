@@ -100,7 +100,7 @@ pub(crate) async fn aborted_and_requeued_deliveries_are_observed(world: World) {
     struct Hangs;
     let heard = Heard::default();
     let handler = FnHandler::<Hangs, _>::new(async |_, _| std::future::pending().await);
-    producer::<Set>(&world).await.enqueue_many(&[Hangs, Hangs, Hangs]).await;
+    producer::<Set>(&world).await.try_enqueue_many(&[Hangs, Hangs, Hangs]).await.unwrap();
     let builder = Worker::<Set>::builder(world.backend.clone()).handler(handler).observer(heard.clone());
     let worker = Running::start(builder.concurrency(2).shutdown_timeout(Duration::from_secs(1))).await;
     until("both slots are taken", || worker.stats().started == 2).await;

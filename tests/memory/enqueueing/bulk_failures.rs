@@ -17,12 +17,12 @@ async fn each_failed_call_is_logged_once() {
     let (log, _guard) = captured();
     let producer = Producer::<Set>::new(Arc::new(MemoryBackend::new())).await.unwrap();
     let (jobs, later) = ([Measure(1.0), Measure(2.0)], EnqueueOptions::after(Duration::from_secs(1)));
-    producer.enqueue_many(&jobs).await;
+    let _ = producer.enqueue_many(&jobs).await;
     assert_eq!(log.lines_with(&["WARN"]), 0);
     producer.backend().close().await.unwrap();
-    producer.enqueue_many(&jobs).await;
-    producer.enqueue_many_with(&jobs, later.clone()).await;
-    producer.batch().job(&jobs[0]).job_with(&jobs[1], later).enqueue().await;
+    let _ = producer.enqueue_many(&jobs).await;
+    let _ = producer.enqueue_many_with(&jobs, later.clone()).await;
+    let _ = producer.batch().job(&jobs[0]).job_with(&jobs[1], later).enqueue().await;
     assert_eq!(log.lines_with(&["WARN", "failed=2", "the backend has been closed"]), 3, "{}", log.text());
 }
 

@@ -90,9 +90,9 @@ async fn a_hook_sees_each_way_to_enqueue() {
         producer.enqueue_after(&Step(1), second).await.unwrap();
         producer.enqueue_with(&Step(2), now()).await.unwrap();
         producer.defer(&Step(3), second).await.unwrap();
-        producer.enqueue_many(&[Step(4)]).await;
-        producer.enqueue_many_with(&[Step(5)], now()).await;
-        producer.batch().job(&Step(6)).chain(Chain::of(&Step(7)).then(&Step(8))).enqueue().await;
+        producer.try_enqueue_many(&[Step(4)]).await.unwrap();
+        producer.try_enqueue_many_with(&[Step(5)], now()).await.unwrap();
+        producer.batch().job(&Step(6)).chain(Chain::of(&Step(7)).then(&Step(8))).try_enqueue().await.unwrap();
         Chain::of(&Step(9)).then(&Step(10)).enqueue(&producer).await.unwrap();
         assert_eq!(producer.ask(&Step(11), 60 * second).await.unwrap(), "acme");
     };
@@ -122,7 +122,7 @@ async fn many_jobs_share_all_options_but_an_id() {
     let options = EnqueueOptions::now().priority(4);
     let refused = producer.enqueue_many_with(&jobs, options.clone().job_id(Uuid::max())).await;
     assert!(matches!(refused[..], [Err(Error::InvalidOption { .. }), Err(Error::InvalidOption { .. })]));
-    producer.enqueue_many_with(&jobs, options).await;
+    producer.try_enqueue_many_with(&jobs, options).await.unwrap();
     assert_eq!(Vec::from_iter(backend.pending(Farm::Intel).iter().map(|job| job.priority)), [4, 4]);
 }
 

@@ -115,7 +115,12 @@ async fn a_worker_obeys_the_errors_of_a_handler_with_anyhow() {
         }
     }
     let (backend, start) = (Arc::new(MemoryBackend::new()), Instant::now());
-    Producer::<Set>::new(backend.clone()).await.unwrap().enqueue_many(&[0, 1, 2, 3].map(Case)).await;
+    Producer::<Set>::new(backend.clone())
+        .await
+        .unwrap()
+        .try_enqueue_many(&[0, 1, 2, 3].map(Case))
+        .await
+        .unwrap();
     let worker = Worker::<Set>::builder(backend.clone()).discover_handlers().build().await.unwrap();
     let stats = drain(&backend, worker).await.unwrap();
     assert_eq!((stats.retried, stats.dead_total(), stats.discarded, stats.succeeded), (0, 2, 1, 1));

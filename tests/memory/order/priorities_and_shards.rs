@@ -122,7 +122,7 @@ async fn a_short_pause_hands_the_shards_over() {
         Running::start(Worker::<Set>::builder(backend.clone()).concurrency(1).handler(handler))
     };
     let (owner, producer) = (start().await, Producer::<Set>::new(backend.clone()).await.unwrap());
-    producer.enqueue_many(&[0, 1, 2, 3].map(|key| Keyed { key })).await;
+    producer.try_enqueue_many(&[0, 1, 2, 3].map(|key| Keyed { key })).await.unwrap();
     until("the first job runs", || owner.stats().started == 1).await;
     let other = start().await;
     owner.handle.pause_for(Set::Work, Duration::from_secs(60)).unwrap();

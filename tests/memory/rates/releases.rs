@@ -37,7 +37,12 @@ release!(Third, Moved on Present, name = "call", rate = "5/m");
 
 async fn with_jobs<J: Job + Copy>(job: J, count: usize) -> (Arc<MemoryBackend>, Starts) {
     let backend = Arc::new(MemoryBackend::new());
-    Producer::<J::Queue>::new(backend.clone()).await.unwrap().enqueue_many(&vec![job; count]).await;
+    Producer::<J::Queue>::new(backend.clone())
+        .await
+        .unwrap()
+        .try_enqueue_many(&vec![job; count])
+        .await
+        .unwrap();
     (backend, Starts::default())
 }
 
@@ -53,11 +58,11 @@ async fn a_rename_and_its_rollback_keep_the_rate() {
     first.stop().await;
     let producer = Producer::<First>::new(backend.clone()).await.unwrap();
     let second = start::<Renamed>(&backend, &starts).await;
-    producer.enqueue_many(&[Call(0); 5]).await;
+    producer.try_enqueue_many(&[Call(0); 5]).await.unwrap();
     second.until_ended(5).await;
     second.stop().await;
     let rolled_back = start::<Call>(&backend, &starts).await;
-    producer.enqueue_many(&[Call(0); 5]).await;
+    producer.try_enqueue_many(&[Call(0); 5]).await.unwrap();
     sleep(10 * MINUTE).await;
     assert_eq!((starts.count(), starts.peak(MINUTE)), (25, 5));
     rolled_back.stop().await;

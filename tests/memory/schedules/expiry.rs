@@ -57,7 +57,10 @@ async fn a_delay_a_retry_and_the_earlier_jobs_of_a_chain_cause_no_expiry() {
 async fn a_job_expires_while_it_waits_for_a_slot() {
     let backend = Arc::new(MemoryBackend::new());
     let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
-    producer.enqueue_many_with(&[POLL; 4], EnqueueOptions::now().expires_after(MINUTE / 4)).await;
+    producer
+        .try_enqueue_many_with(&[POLL; 4], EnqueueOptions::now().expires_after(MINUTE / 4))
+        .await
+        .unwrap();
     let stats = drain(&backend, worker(&backend).concurrency(1).build().await.unwrap()).await.unwrap();
     assert_eq!((stats.succeeded, stats.expired), (2, 2));
 }
@@ -73,7 +76,7 @@ async fn a_stop_keeps_the_expiry_of_unstarted_jobs_and_ends_that_of_running_jobs
             struct Export(u8);
             let backend = Arc::new(MemoryBackend::new());
             let producer = Producer::<$set>::new(backend.clone()).await.unwrap();
-            producer.enqueue_many(&[Export(0), Export(1), Export(2)]).await;
+            producer.try_enqueue_many(&[Export(0), Export(1), Export(2)]).await.unwrap();
             let builder = || Worker::<$set>::builder(backend.clone()).concurrency(1);
             let hanging = FnHandler::<Export, _>::new(async |_, _| std::future::pending().await);
             let first = Running::start(builder().handler(hanging)).await;

@@ -102,7 +102,7 @@ async fn every_outcome_is_counted_as_the_statistics_count_it() {
     let (backend, queue) = (Arc::new(MemoryBackend::new()), Set::Work.name());
     let producer = Producer::<Set>::new(backend.clone()).await.unwrap().with_observer(metrics.clone());
     let ends = [End::Done, End::Discarded, End::Fatal, End::Exhausted, End::DeferredTooOften];
-    producer.enqueue_many(&ends).await;
+    producer.try_enqueue_many(&ends).await.unwrap();
     for payload in ["7", r#""Done""#] {
         let payload = serde_json::value::RawValue::from_string(payload.to_owned()).unwrap();
         let name = if payload.get() == "7" { "work" } else { "nobody.knows" };

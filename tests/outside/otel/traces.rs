@@ -115,7 +115,7 @@ async fn several_jobs_are_enqueued_in_one_span_which_says_what_went_wrong() {
     let recorded = recorded();
     let backend = Arc::new(MemoryBackend::new());
     let producer = Producer::<Set>::new(backend.clone()).await.unwrap().with_propagator(Traces::new());
-    producer.enqueue_many(&[One(1), One(2), One(3)]).await;
+    producer.try_enqueue_many(&[One(1), One(2), One(3)]).await.unwrap();
     backend.close().await.unwrap();
     let refused = producer.enqueue(&One(4)).await.unwrap_err();
     assert!(matches!(refused, Error::ShutDown), "{refused}");

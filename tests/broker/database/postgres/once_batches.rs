@@ -88,7 +88,7 @@ async fn jobs_that_wait_for_a_silent_database_leave_their_slot_to_excepted_jobs(
     let (only_connection, once) =
         (pool.acquire().await.unwrap(), Once::new(pool).except::<Plain>().lease(MOMENT * 100));
     // If each of these jobs waited for its own timeout, they would outlast the test.
-    site.producer.enqueue_many(&Vec::from_iter((0..100).map(|_| Guarded))).await;
+    site.producer.try_enqueue_many(&Vec::from_iter((0..100).map(|_| Guarded))).await.unwrap();
     site.producer.enqueue(&Plain(0)).await.unwrap();
     let mut worker = Remote::start(&site.backend, |it| {
         let guarded = FnHandler::<Guarded, _>::new(async |_, _| Ok(()));

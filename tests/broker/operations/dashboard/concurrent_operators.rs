@@ -83,7 +83,7 @@ async fn two_operators_who_confirm_at_once_replay_each_job_once_although_it_dies
     let (backend, queue) = (queuey::connect(&url).await.unwrap(), Set::Work.name());
     let handler = FnHandler::<Fails, _>::new(async |_, _| Err(JobError::fatal_msg("broken")));
     let worker = Running::start(Worker::<Set>::builder(backend.clone()).handler(handler)).await;
-    Producer::<Set>::new_undeclared(backend).enqueue_many(&[(); 10].map(|()| Fails)).await;
+    Producer::<Set>::new_undeclared(backend).try_enqueue_many(&[(); 10].map(|()| Fails)).await.unwrap();
     let servers = [(); 2].map(|()| Server::start(&url, &["--write", queue]));
     let admin = queuey_broker_tests::Admin::new(&url);
 

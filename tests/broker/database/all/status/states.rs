@@ -114,7 +114,8 @@ async fn a_job_that_is_cancelled_or_has_expired_reads_as_cancelled() {
 
     let delayed = site.producer.enqueue_after(&Export(0), HOUR).await.unwrap();
     let in_outbox = site.enqueue(&Export(0), EnqueueOptions::now()).await;
-    let [running, finished] = site.producer.enqueue_many(&[Export(1), Export(2)]).await.try_into().unwrap();
+    let [running, finished] =
+        Vec::from(site.producer.enqueue_many(&[Export(1), Export(2)]).await).try_into().unwrap();
     let ([run, other], running, finished) = (worker.take().await, running.unwrap(), finished.unwrap());
     worker.answer(other, &link(2)).await;
     site.producer.cancel_many(&[finished, running, delayed, in_outbox]).await.unwrap();
