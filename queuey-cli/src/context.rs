@@ -82,8 +82,7 @@ impl Context {
     }
 
     fn url(&self) -> Result<&str> {
-        let missing =
-            "no broker URL: set `--url`, $QUEUEY_URL or $AMQP_URL: amqp://user:password@host:5672/vhost";
+        let missing = "no broker URL: set $QUEUEY_URL or $AMQP_URL: amqp://user:password@host:5672/vhost";
         self.url.as_deref().ok_or_else(|| Failure::new(Exit::Usage, missing))
     }
 

@@ -6,6 +6,7 @@ use clap::Args;
 use queuey_core::{Error, QueueConfig, operate::Operate};
 use queuey_dashboard::{Access, Dashboard};
 use serde_json::json;
+use uuid::Uuid;
 
 use crate::{Context, Exit, Failure, Result, output::sanitize_line, signal::shutdown_signal};
 
@@ -24,7 +25,7 @@ pub(crate) struct DashboardArgs {
     #[arg(long)]
     write: bool,
     /// The password of the dashboard, at least 16 characters. Prefer the variable, because other users can
-    /// see arguments
+    /// see arguments. Default on loopback: a new token, which is printed
     #[arg(long, env = "QUEUEY_DASHBOARD_TOKEN", hide_env_values = true)]
     token: Option<String>,
     /// The address in the browser, such as http://jobs.internal:8080, if a proxy without TLS rewrites `Host`
@@ -56,22 +57,26 @@ pub(crate) async fn run(args: &DashboardArgs, context: &Context) -> Result<Exit>
         dashboard = dashboard.outbox(database.tables().await?);
     }
     let dashboard = args.origin.as_deref().into_iter().fold(dashboard, Dashboard::origin);
-    let server =
-        dashboard.bind(args.listen, args.token.as_deref().map(str::trim)).await.map_err(|error| {
-            let (exit, advice) = match error.kind() {
-                ErrorKind::InvalidInput => (Exit::Refused, "set $QUEUEY_DASHBOARD_TOKEN"),
-                _ => (Exit::Failed, "choose another address with `--listen`"),
-            };
-            Failure::new(exit, format!("cannot listen on {}: {error}; {advice}", args.listen))
-        })?;
+    // Loopback is open to each user of the machine.
+    let needs_token = args.token.is_none() && args.listen.ip().is_loopback();
+    let new_token = needs_token.then(|| Uuid::new_v4().simple().to_string());
+    let token = args.token.as_deref().map(str::trim).or(new_token.as_deref());
+    let server = dashboard.bind(args.listen, token).await.map_err(|error| {
+        let (exit, advice) = match error.kind() {
+            ErrorKind::InvalidInput => (Exit::Refused, "set $QUEUEY_DASHBOARD_TOKEN"),
+            _ => (Exit::Failed, "choose another address with `--listen`"),
+        };
+        Failure::new(exit, format!("cannot listen on {}: {error}; {advice}", args.listen))
+    })?;
     let (access, mode) = match args.write {
         true => (Access::Write, "changes are allowed"),
         false => (Access::Read, "read-only; `--write` allows changes"),
     };
     let url = format!("http://{}/", server.address());
+    let login = new_token.as_ref().map(|token| format!("; log in with any name and the password {token}"));
     context.output.report(
-        &format!("the dashboard is at {url} ({mode})"),
-        &json!({ "url": url, "write": args.write }),
+        &format!("the dashboard is at {url} ({mode}){}", login.unwrap_or_default()),
+        &json!({ "url": url, "write": args.write, "token": new_token }),
     )?;
     let checks = async {
         report_missing(&*backend, &args.queues).await;

@@ -7,17 +7,25 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 
 use crate::failure::{Failure, Result};
 
-/// Permission of one request to the dashboard. Your middleware inserts it into the request's extensions. A
-/// request without this extension has [`Access::Read`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+/// Permission of one request to the dashboard. Your middleware inserts it into the request's extensions. The
+/// dashboard refuses a request without this extension.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Access {
     /// Allows all pages and exports, including the payloads of dead letters.
-    #[default]
     Read,
     /// Also allows pausing, resuming, draining, cancelling, replaying, editing and deleting, and changing the
     /// outbox.
     Write,
+}
+
+/// Refuses a request to which the application has given no permission.
+pub(crate) fn require_access(access: Option<&Access>) -> Result<Access> {
+    access.copied().ok_or_else(|| {
+        Failure::forbidden(
+            "the dashboard shows payloads, so the application must say who may read it: after your login, call `request.extensions_mut().insert(queuey::ops::Access::Read)`",
+        )
+    })
 }
 
 /// Refuses changes without [`Access::Write`], and all requests from other sites except links. `own_origin`

@@ -15,7 +15,7 @@ use axum::{
 };
 
 use crate::{
-    access::{Access, check_request},
+    access::{check_request, require_access},
     api,
     audit::{Operator, log_changes},
     failure::Failure,
@@ -77,9 +77,9 @@ fn redirect_to_queues(request: &Request) -> Redirect {
 }
 
 async fn guard(State(origin): State<Option<Arc<str>>>, mut request: Request, next: Next) -> Response {
-    let access: Access = *request.extensions_mut().get_or_insert_default();
     let operator = request.extensions_mut().get_or_insert_default::<Operator>().clone();
-    let checked = check_request(request.method(), request.headers(), access, origin.as_deref())
+    let checked = require_access(request.extensions().get())
+        .and_then(|access| check_request(request.method(), request.headers(), access, origin.as_deref()))
         .and_then(|()| if request.method().is_safe() { Ok(()) } else { refuse_query(request.uri()) });
     let mut response = match checked {
         Ok(()) => explain_body_limit(log_changes(&operator, request, next).await),

@@ -34,10 +34,10 @@ const MIN_TOKEN_CHARS: usize = 16;
 /// Time limit for requests and operations at shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Returns the dashboard for an axum application: `app.nest("/jobs", queuey::dashboard(backend))`.
+/// Returns the dashboard for an axum application: `app.nest("/jobs", queuey::dashboard(backend).layer(login))`.
 ///
-/// The dashboard shows payloads and has no login, so nest it behind yours. It is read-only unless a request
-/// has the extension [`Access::Write`]. The extension [`Operator`] names the author of a change. [`Dashboard`]
+/// The dashboard shows payloads, so it refuses each request that your login hasn't given the extension [`Access`].
+/// The extension [`Operator`] names the author of a change. [`Dashboard`]
 /// has more options.
 ///
 /// With `nest`, axum responds to `/jobs/` with 404. `nest_service` serves both `/jobs` and `/jobs/`.

@@ -117,8 +117,7 @@ impl Database {
 
     fn driver(&self) -> Result<(Connect, String)> {
         let usage = |why: &str| Failure::new(Exit::Usage, why);
-        let missing =
-            "no database URL: set `--database` or $QUEUEY_DATABASE_URL: postgres://user:password@host/name";
+        let missing = "no database URL: set $QUEUEY_DATABASE_URL: postgres://user:password@host/name";
         let invalid = "the database URL must begin with postgres://, mysql://, mariadb:// or sqlite:";
         let url = self.url.as_deref().ok_or_else(|| usage(missing))?;
         let (feature, url) = normalize(url).ok_or_else(|| usage(invalid))?;

@@ -1,6 +1,6 @@
 //! `queuey dead rm`, `purge` and `prune`.
 
-use std::{fs::OpenOptions, path::PathBuf};
+use std::{fs::OpenOptions, os::unix::fs::OpenOptionsExt, path::PathBuf};
 
 use queuey_ops::{DeadLetters, Filter, SweepReport};
 use serde_json::json;
@@ -8,7 +8,7 @@ use serde_json::json;
 use super::{
     arguments::QueueArg,
     counted::{Counted, count_matches},
-    export::start_new_line,
+    export::{make_private, start_new_line},
     report::{describe_remaining, format_lower_bound, interrupted_or},
 };
 use crate::{Context, Exit, Failure, Result, output::format_count, signal::unless_interrupted};
@@ -76,8 +76,11 @@ pub(super) async fn remove(request: DeleteRequest, context: &Context) -> Result<
     let progress = letters.progress();
     let mut report = match export {
         Some(path) => {
-            let file = OpenOptions::new().create(true).append(true).open(&path);
-            let file = file.and_then(start_new_line).map_err(|error| Failure::of_file(&path, error))?;
+            let file = OpenOptions::new().create(true).append(true).mode(0o600).open(&path);
+            let file = file
+                .inspect(make_private)
+                .and_then(start_new_line)
+                .map_err(|error| Failure::of_file(&path, error))?;
             context.with_progress(progress, letters.export(file, filter, true)).await?
         }
         None => context.with_progress(progress, letters.remove(filter)).await?,

@@ -1,9 +1,10 @@
 //! `queuey dead export`.
 
 use std::{
-    fs::File,
+    fs::{File, Metadata, Permissions},
     io::{self, BufWriter, ErrorKind, Write},
     os::fd::AsFd,
+    os::unix::fs::PermissionsExt,
 };
 
 use queuey_ops::{Durable, Filter};
@@ -52,6 +53,14 @@ impl Durable for StdoutWriter {
     }
 }
 
+/// Takes all permissions on a regular file from other users, because an export has payloads. The file of another owner, or on
+/// a file system without permissions, stays as it is.
+pub(super) fn make_private(file: &File) {
+    if let Some(metadata) = file.metadata().ok().filter(Metadata::is_file) {
+        let _ = file.set_permissions(Permissions::from_mode(metadata.permissions().mode() & 0o700));
+    }
+}
+
 pub(super) async fn run(queue: &QueueArg, filter: Filter, remove: bool, context: &Context) -> Result<Exit> {
     let stdout = File::from(io::stdout().as_fd().try_clone_to_owned()?);
     if remove {
@@ -70,6 +79,7 @@ pub(super) async fn run(queue: &QueueArg, filter: Filter, remove: bool, context:
         uncounted = counted.unseen;
         letters = counted.restrict(&letters);
     }
+    make_private(&stdout);
     let mut writer = StdoutWriter { file: BufWriter::new(start_new_line(stdout)?), is_pipe_broken: false };
     let exported =
         context.with_progress(letters.progress(), letters.export(&mut writer, filter, remove)).await;

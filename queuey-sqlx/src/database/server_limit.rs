@@ -80,7 +80,7 @@ impl ServerLimit {
     async fn report(self: Arc<Self>, problem: Problem) {
         let checks = Vec::from_iter(self.backends.lock().iter().filter_map(|backend| backend.add_check()));
         for check in &checks {
-            check.report_problems(vec![problem.clone()], problem.to_string(), problem.to_string());
+            check.report_problems(vec![problem.clone()], problem.to_string());
         }
         while let Some(forgotten_at) = self.forget_if_old() {
             sleep_until(forgotten_at).await;

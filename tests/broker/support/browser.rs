@@ -57,6 +57,12 @@ pub fn http_client() -> Agent {
         .into()
 }
 
+/// Returns the address that `queuey dashboard --json` has printed, with its new token as the password.
+pub fn dashboard_url(report: &Value) -> String {
+    let login = report["token"].as_str().map_or(String::new(), |token| format!(":{token}@"));
+    report["url"].as_str().expect("the address").replace("://", &format!("://{login}"))
+}
+
 /// Starts the driver, and returns it with its port. Returns `None` if it has exited instead.
 fn start_driver() -> Option<(Child, String)> {
     let driver = Command::new("chromedriver").arg("--port=0").stdout(Stdio::piped()).spawn();

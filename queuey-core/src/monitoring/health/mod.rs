@@ -29,7 +29,7 @@ pub struct WorkerHealth {
     pub checks: Vec<Check>,
 }
 
-/// Result of one health check. Its texts contain no URL or password.
+/// Result of one health check. Its texts contain no URL, password or key of a job.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Check {
@@ -47,8 +47,6 @@ pub struct Check {
     /// All problems of the check, the one that decides `state` first. `detail` may lack the later ones. Empty if the check
     /// is ok.
     pub problems: Vec<Problem>,
-    /// The text for a worker's report, which a dashboard shows even if it has to hide the keys of jobs.
-    pub(crate) detail_without_keys: String,
 }
 
 impl Check {
@@ -60,11 +58,10 @@ impl Check {
         problems: Vec<Problem>,
         note: Option<&str>,
     ) -> Self {
-        let join = |texts: Vec<String>| [texts, Vec::from_iter(note.map(str::to_owned))].concat().join("; ");
-        let detail = join(problems.iter().map(Problem::to_string).collect());
-        let detail_without_keys =
-            join(problems.iter().map(|it| it.clone().without_keys().to_string()).collect());
-        Check { name: name.into(), state, since, detail, problems, detail_without_keys }
+        let problems = Vec::from_iter(problems.into_iter().map(Problem::without_keys));
+        let texts = problems.iter().map(Problem::to_string).chain(note.map(str::to_owned));
+        let detail = Vec::from_iter(texts).join("; ");
+        Check { name: name.into(), state, since, detail, problems }
     }
 
     /// Creates the check of a component beside the worker's main loop. It affects no readiness.

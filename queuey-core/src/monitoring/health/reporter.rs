@@ -41,36 +41,22 @@ impl CheckReporter {
         self.check.clone()
     }
 
-    /// Replaces the result. Returns `true` if the state has changed. The dashboard and `queuey doctor` get `detail` only
-    /// up to its first `key "`.
-    pub fn report(&self, is_degraded: bool, detail: String) -> bool {
-        let without_keys = cut_at_first_key(&detail).to_owned();
-        self.report_with_keys(is_degraded, detail, without_keys)
+    /// Replaces the result. Returns `true` if the state has changed. Health shows `detail` only up to its first `key "`.
+    pub fn report(&self, is_degraded: bool, mut detail: String) -> bool {
+        detail.truncate(cut_at_first_key(&detail).len());
+        let problem = is_degraded.then(|| Problem::from(detail.clone()));
+        self.report_problems(Vec::from_iter(problem), detail)
     }
 
-    /// Works like [`report`](Self::report), for a `detail` that names the keys of jobs. The dashboard and `queuey doctor` get
-    /// `without_keys` instead, because a dashboard may have to hide keys.
-    pub fn report_with_keys(&self, is_degraded: bool, detail: String, without_keys: String) -> bool {
-        let problem = is_degraded.then(|| Problem::from(detail.clone()).hiding_keys(without_keys.clone()));
-        self.report_problems(Vec::from_iter(problem), detail, without_keys)
-    }
-
-    /// Works like [`report_with_keys`](Self::report_with_keys). The check is degraded if there are `problems`.
+    /// Works like [`report`](Self::report). The check is degraded if there are `problems`.
     #[doc(hidden)]
-    pub fn report_problems(&self, problems: Vec<Problem>, detail: String, without_keys: String) -> bool {
+    pub fn report_problems(&self, problems: Vec<Problem>, detail: String) -> bool {
         let mut check = self.result.lock();
         let is_degraded = !problems.is_empty();
         let state = if is_degraded { CheckState::Degraded } else { CheckState::Ok };
         let has_changed = check.state != state;
         let since = is_degraded.then(|| check.since.unwrap_or_else(clock::now));
-        *check = Check {
-            name: check.name.clone(),
-            state,
-            since,
-            detail,
-            problems,
-            detail_without_keys: without_keys,
-        };
+        *check = Check { name: check.name.clone(), state, since, detail, problems };
         has_changed
     }
 }
@@ -123,11 +109,10 @@ mod tests {
     use crate::MemoryBackend;
 
     #[tokio::test]
-    async fn a_plain_report_keeps_its_keys_from_the_dashboard() {
+    async fn a_plain_report_keeps_its_keys_from_health() {
         let reporter = CheckReporter::new(&Arc::new(MemoryBackend::new()), "own".to_owned());
         reporter.report(true, r#"3 rows are late; key "acme" holds 9 jobs"#.to_owned());
         let check = reporter.check().read().unwrap();
-        assert!(check.detail.contains("acme"));
-        assert_eq!(check.detail_without_keys, "3 rows are late");
+        assert_eq!(check.detail, "3 rows are late");
     }
 }

@@ -4,9 +4,7 @@ use std::sync::{Arc, atomic::Ordering::Relaxed};
 
 use crate::{
     Check, clock,
-    control::{
-        ControlState, JobQuery, JobsReport, Problem, ProblemKind, ProblemReport, QueueReport, WorkerReport,
-    },
+    control::{ControlState, JobQuery, JobsReport, ProblemKind, ProblemReport, QueueReport, WorkerReport},
     queue::pause::PauseSource,
     signal::Signal,
     worker::{
@@ -150,10 +148,10 @@ fn problem_of(check: Check) -> Option<ProblemReport> {
     let is_in_activity = matches!(check.problems.first()?.kind, ProblemKind::Behind | ProblemKind::TypeFails);
     Some(ProblemReport {
         check: check.name,
-        detail: check.detail_without_keys,
+        detail: check.detail,
         lasted_ms,
         is_in_activity,
-        problems: check.problems.into_iter().map(Problem::without_keys).collect(),
+        problems: check.problems,
     })
 }
 

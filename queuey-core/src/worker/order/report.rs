@@ -106,7 +106,7 @@ impl<'a> Report<'a> {
         Report { queue, state, current: None, lasting: None, key: None }
     }
 
-    /// Names the key with the most followers, while they block their shard or exceed the memory budget.
+    /// Reports and logs the key with the most followers, while they block their shard or exceed the memory budget.
     pub(super) fn name_key(
         &mut self,
         outages: &Arc<Outages>,
@@ -131,9 +131,11 @@ impl<'a> Report<'a> {
             self.key = None;
             return;
         };
-        let facts = format!("key {:?} has {jobs} waiting jobs in `{shard}`", JobReport::shorten(key));
-        let mut problem =
-            Problem::new(ProblemKind::BusyKey, facts).hiding_keys("an order key has many waiting jobs");
+        if self.key.is_none() {
+            tracing::warn!(%shard, key = ?JobReport::shorten(key), jobs, "an order key has many waiting jobs");
+        }
+        let facts = format!("an order key has {jobs} waiting jobs in `{shard}`");
+        let mut problem = Problem::new(ProblemKind::BusyKey, facts);
         if let Some(excess) = excess {
             problem = problem.map_facts(|text| format!("{text}; {excess}"));
         }

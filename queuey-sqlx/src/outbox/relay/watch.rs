@@ -224,7 +224,7 @@ struct Condition {
 
 fn report(check: &CheckReporter, Condition { problems, detail, without_keys }: Condition) {
     let is_degraded = !problems.is_empty();
-    match check.report_problems(problems, detail.clone(), without_keys) {
+    match check.report_problems(problems, without_keys) {
         true if is_degraded => warn!("the outbox needs attention: {detail}"),
         true => info!("the outbox is healthy again"),
         false => {}

@@ -115,7 +115,7 @@ async fn the_dashboard_starts_without_its_broker_and_later_names_a_missing_queue
             .spawn()
             .unwrap();
     let line = BufReader::new(process.stdout.take().unwrap()).lines().next().unwrap().unwrap();
-    let address = serde_json::from_str::<Value>(&line).unwrap()["url"].as_str().unwrap().to_owned();
+    let address = queuey_broker_tests::dashboard_url(&serde_json::from_str::<Value>(&line).unwrap());
     let queues = || {
         http_client().get(format!("{address}api/queues")).call().unwrap().body_mut().read_to_string().unwrap()
     };

@@ -284,6 +284,7 @@ async fn an_export_that_is_killed_while_it_removes_loses_none() {
     }
     // The broker may still hold the scan lock of the killed process.
     eventually("one comes to its end", async || ended(export()).await.success()).await;
+    assert_eq!(std::os::unix::fs::MetadataExt::mode(&file().metadata().unwrap()) & 0o777, 0o600);
     // A kill may truncate a line. The next run exports that dead letter again.
     let lines = std::fs::read_to_string(&path).unwrap();
     let number = |line: &str| serde_json::from_str::<Value>(line).ok()?["envelope"]["payload"].as_u64();

@@ -58,7 +58,7 @@ async fn waiting_scans_block_no_other_queue_and_are_dropped_when_abandoned() {
     let backend = Arc::new(MemoryBackend::new());
     queuey::Backend::declare(&*backend, &["busy", "idle"].map(simple_queue)).await.unwrap();
     backend.put("busy.dead", &vec![Message::new(vec![b'x'; 200_000]); 200]).await;
-    let root = serve(queuey::dashboard(backend)).await;
+    let root = serve(queuey::dashboard(backend).layer(Extension(Access::Read))).await;
     // This download is never read, so the export keeps the queue.
     let _download = http_client().get(format!("{root}api/export?queue=busy&limit=200")).call().unwrap();
     let status =

@@ -178,7 +178,7 @@ async fn hostile_jobs_stay_text() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_command_checks_host_token_and_origin_and_shows_no_password() {
+async fn the_command_checks_token_and_origin_and_shows_no_password() {
     let url = shared_broker();
     let closed = queuey_broker_tests::ClosedPort::new();
     let open =
@@ -193,7 +193,9 @@ async fn the_command_checks_host_token_and_origin_and_shows_no_password() {
             .status()
             .as_u16()
     };
-    assert_eq!(["localhost", "rebound.test"].map(|host| status(&open, "host", host)), [200, 403]);
+    assert_eq!(status(&open, "host", "localhost"), 200);
+    let without_token = format!("http://{}api/export", open.url.split_once('@').unwrap().1);
+    assert_eq!(http_client().get(without_token).call().unwrap().status(), 401);
     assert_eq!(status(&open, "sec-fetch-site", "cross-site"), 403);
     assert_eq!(
         ["Bearer 0123456789abcdef", "Bearer 0"].map(|token| status(&locked, "authorization", token)),
@@ -278,7 +280,8 @@ async fn a_browser_finds_the_first_page_below_a_stripped_prefix_with_or_without_
         request
     });
     let dashboard: Router = queuey::dashboard(Arc::new(MemoryBackend::new()));
-    let app = Router::new().nest_service("/ops/q", dashboard.layer(forget_prefix));
+    let app =
+        Router::new().nest_service("/ops/q", dashboard.layer(forget_prefix).layer(Extension(Access::Read)));
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let root = format!("http://{}", listener.local_addr().unwrap());
     tokio::spawn(axum::serve(listener, app).into_future());
@@ -305,11 +308,17 @@ async fn a_nested_dashboard_in_memory_changes_only_what_is_allowed_and_confirmed
 
     let dashboard: Router = queuey::dashboard(backend.clone());
     let app = Router::new()
-        .nest("/jobs", dashboard.clone())
+        .nest("/open", dashboard.clone())
+        .nest("/jobs", dashboard.clone().layer(Extension(Access::Read)))
         .nest("/admin/jobs", dashboard.layer(Extension(Access::Write)));
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let root = format!("http://{}", listener.local_addr().unwrap());
     tokio::spawn(axum::serve(listener, app).into_future());
+    for path in ["", "/queues", &format!("/api/export?queue={queue}&limit=3")] {
+        let mut refused = http_client().get(format!("{root}/open{path}")).call().unwrap();
+        assert_eq!(refused.status(), 403);
+        assert!(refused.body_mut().read_to_string().unwrap().contains("insert(queuey::ops::Access::Read)"));
+    }
 
     assert!(get(&format!("{root}/admin/jobs")).contains(&format!("Pause {queue}?")));
     let form = format!("queue={queue}&limit=2");

@@ -9,7 +9,7 @@ use queuey_broker_tests::ClosedPort;
 use serde_json::Value;
 
 pub(super) struct Server {
-    /// The address, with a final slash.
+    /// The address, with a final slash, and with the token if the command has printed one.
     pub(super) url: String,
     process: Child,
     _closed: ClosedPort,
@@ -28,7 +28,7 @@ impl Server {
             .spawn()
             .unwrap();
         let line = BufReader::new(process.stdout.take().unwrap()).lines().next().unwrap().unwrap();
-        let url = serde_json::from_str::<Value>(&line).unwrap()["url"].as_str().unwrap().to_owned();
+        let url = queuey_broker_tests::dashboard_url(&serde_json::from_str::<Value>(&line).unwrap());
         Server { url, process, _closed: closed }
     }
 

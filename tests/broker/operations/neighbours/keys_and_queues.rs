@@ -111,7 +111,7 @@ async fn large_followers_stay_on_the_broker_and_health_names_their_key() {
     let (node, inbox) = (Node::start().await, Arc::<Inbox>::default());
     enqueue(&producer::<Inboxes>(node.url()).await, activities(1, 80, 1 << 20)).await;
     let worker = inbox.start(node.url()).await;
-    timed("health names the key", || health_says(&worker, "key \"1\" has 6")).await;
+    timed("health reports the key", || health_says(&worker, "an order key has 6")).await;
     let ready = Admin::new(node.url()).ready(&Inboxes::Inbox.config().shard_names()[0]).await;
     assert!(ready >= 80 - 64, "{ready}");
     worker.stop().await;

@@ -155,7 +155,7 @@ impl Desk {
     pub(super) fn dashboard(&self, options: &str) -> (Service, String) {
         let (server, report) =
             Service::start(&self.cli, &self.with_api(&format!("dashboard --listen 127.0.0.1:0{options}")));
-        (server, report["url"].as_str().unwrap().to_owned())
+        (server, queuey_broker_tests::dashboard_url(&report))
     }
 
     fn with_api(&self, arguments: &str) -> String {

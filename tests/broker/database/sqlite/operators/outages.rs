@@ -121,7 +121,7 @@ async fn the_doctor_and_the_page_name_each_outage_until_it_is_over() {
     .await;
 
     let (_server, report) = Service::start(&cli, &with_api("dashboard --listen 127.0.0.1:0"));
-    let url = report["url"].as_str().unwrap();
+    let url = &queuey_broker_tests::dashboard_url(&report);
     let on_page = || get(&format!("{url}api/health")).replace("},", "\n");
     eventually("the page names each outage", async || count(&on_page()) == OUTAGES.len()).await;
     look_at_pages(url);

@@ -217,7 +217,7 @@ async fn the_doctor_reports_each_red_state_and_its_advice_ends_the_silent_ones()
 
 fn look_at_pages(scene: &Scene) {
     let (_server, report) = Service::start(&scene.cli, &scene.with_api("dashboard --listen 127.0.0.1:0"));
-    let url = report["url"].as_str().unwrap();
+    let url = &queuey_broker_tests::dashboard_url(&report);
     let browser = Browser::start();
     browser.open(&format!("{url}groups"));
     for (page, number) in [

@@ -168,7 +168,7 @@ async fn enqueue(store: &Store<Sqlite>, group: Group<'_, Shop>) -> Uuid {
 pub(super) fn dashboard(cli: &Cli, options: &str) -> (Service, String) {
     let (server, report) =
         Service::start(cli, &format!("dashboard --listen 127.0.0.1:0 {}{options}", Work.name()));
-    (server, report["url"].as_str().unwrap().to_owned())
+    (server, queuey_broker_tests::dashboard_url(&report))
 }
 
 /// Returns the body of a response, and checks its status. The worker on this thread runs meanwhile.
