@@ -199,7 +199,7 @@ impl ControlPublisher {
         match confirmed {
             Ok(Ok(Confirmation::Ack(None))) => Ok(()),
             Ok(Ok(Confirmation::Ack(Some(_)))) => Err(Error::NoQueue(self.log.to_string())),
-            Ok(Ok(_)) => Err(Error::Refused { queue: self.log.to_string() }),
+            Ok(Ok(_)) => Err(Error::Refused { job_id: uuid::Uuid::nil(), queue: self.log.to_string() }),
             Ok(Err(error)) => Err(control_log_error(self.log.as_str(), &error)),
             Err(_) => Err(failure(format!(
                 "the broker did not confirm in time a control message to `{}`",

@@ -100,6 +100,8 @@ pub enum Error {
     /// The broker nacked a publish without giving a reason. The queue is full, or its node is down.
     #[error("{}", describe_refused(.queue))]
     Refused {
+        /// Id to use when enqueuing the job again, because a node that has failed may still have the job.
+        job_id: Uuid,
         /// The target queue, or `exchange:{name}` for an event. Its other subscribers may have received the event.
         queue: String,
     },

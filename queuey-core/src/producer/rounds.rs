@@ -160,7 +160,7 @@ impl Rounds {
 /// Returns the error of a job behind a failed publish. It repeats a transient cause, so that callers retry both.
 fn skipped(job: &Envelope, cause: &Error) -> Error {
     match cause {
-        Error::Refused { queue } => Error::Refused { queue: queue.clone() },
+        Error::Refused { queue, .. } => Error::Refused { job_id: job.job_id, queue: queue.clone() },
         Error::Unroutable { queue, .. } => Error::Unroutable { job_id: job.job_id, queue: queue.clone() },
         Error::Unavailable { queue, why } => Error::Unavailable { queue: queue.clone(), why: why.clone() },
         Error::Blocked { reason } => Error::Blocked { reason: reason.clone() },

@@ -123,6 +123,7 @@ impl Message {
     pub(crate) fn refused(&self) -> Error {
         let is_shared = self.purpose != Purpose::Queue && !self.exchange.as_str().is_empty();
         Error::Refused {
+            job_id: self.id,
             queue: if is_shared { format!("exchange:{}", self.exchange) } else { self.queue().to_string() },
         }
     }

@@ -146,7 +146,7 @@ impl ScheduleSubscription {
         tokio::select! {
             confirmed = self.channel.publish(&message, false) => match confirmed {
                 Ok(Confirmation::Ack(_)) => Told::Kept,
-                Ok(Confirmation::Nack(_)) => Told::Refused(Error::Refused { queue: message.key.to_string() }),
+                Ok(Confirmation::Nack(_)) => Told::Refused(Error::Refused { job_id: message.id, queue: message.key.to_string() }),
                 Ok(Confirmation::NotRequested) | Err(_) => Told::InDoubt,
             },
             () = self.live.lost.cancelled() => Told::InDoubt,

@@ -12,7 +12,7 @@ thread_local! {
 /// Fails for about half of the jobs of [`REFUSED_TYPES`].
 pub(super) fn accept(job: &Envelope) -> Result<()> {
     if REFUSED_TYPES.with_borrow(|types| types.contains(&*job.job_type)) && fastrand::bool() {
-        return Err(Error::Refused { queue: job.queue.clone() });
+        return Err(Error::Refused { job_id: job.job_id, queue: job.queue.clone() });
     }
     Ok(())
 }

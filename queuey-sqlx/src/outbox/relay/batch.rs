@@ -338,7 +338,7 @@ fn describe(error: &QueueError) -> String {
         QueueError::Unroutable { queue, .. } if !queue.starts_with(EVENT_LABEL) => {
             format!("there is no queue `{queue}`; declare it (`Producer::new`)")
         }
-        QueueError::Refused { queue } if !queue.starts_with(EVENT_LABEL) => {
+        QueueError::Refused { queue, .. } if !queue.starts_with(EVENT_LABEL) => {
             format!("the broker refused a message for queue `{queue}`: it is full, or its node is down")
         }
         QueueError::Unconfirmed { job_id } => format!("the broker has not confirmed job {job_id}"),

@@ -23,7 +23,7 @@ const MAX_FORBIDDEN_SECONDS: u64 = 30;
 
 /// Returns `true` if one subscriber has refused an event that the others may have.
 pub(super) fn is_partly_delivered(error: &Error) -> bool {
-    matches!(error, Error::Refused { queue } if queue.starts_with(EVENT_LABEL))
+    matches!(error, Error::Refused { queue, .. } if queue.starts_with(EVENT_LABEL))
 }
 
 /// Inputs of [`judge`] besides the error.

@@ -160,7 +160,10 @@ async fn a_full_queue_refuses_an_enqueue_and_keeps_a_retry_waiting() {
     scene.backend.flush(&scene.config).await.unwrap();
     scene.backend.publish(&scene.job(), None).await.unwrap();
     let error = scene.backend.publish(&scene.job(), None).await.expect_err("published");
-    assert!(matches!(&error, Error::Refused { queue } if *queue == scene.config.name), "{error}");
+    assert!(
+        matches!(&error, Error::Refused { job_id, queue } if !job_id.is_nil() && *queue == scene.config.name),
+        "{error}"
+    );
     let next = delivery.envelope().next_attempt();
     let mut settling = delivery.settle(Settlement::Retry { next, delay: Duration::ZERO });
     assert!(tokio::time::timeout(Duration::from_millis(500), &mut settling).await.is_err());

@@ -22,7 +22,7 @@ fn rule(name: &str, every: u64, missed: Missed) -> ScheduleRule {
 }
 
 fn refused() -> Told {
-    Told::Refused(Error::Refused { queue: "q".into() })
+    Told::Refused(Error::Refused { job_id: uuid::Uuid::nil(), queue: "q".into() })
 }
 
 /// A publish that awaits its confirm.

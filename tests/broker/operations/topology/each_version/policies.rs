@@ -139,7 +139,7 @@ async fn reject_publish(scene: Scene<'_>) {
         scene.publish(&number.to_string()).await.unwrap();
     }
     let error = scene.publish("one too many").await.expect_err("published");
-    assert!(matches!(&error, Error::Refused { queue } if *queue == scene.config.name), "{error}");
+    assert!(matches!(&error, Error::Refused { queue, .. } if *queue == scene.config.name), "{error}");
     let retry = Settlement::Retry { next: delivery.envelope().next_attempt(), delay: Duration::ZERO };
     let mut settling = delivery.settle(retry);
     assert!(tokio::time::timeout(SECOND, &mut settling).await.is_err(), "settled without room");
