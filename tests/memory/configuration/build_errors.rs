@@ -244,3 +244,28 @@ async fn a_rate_without_the_macro_needs_its_workers_too() {
     let error = builder.build().await.unwrap_err().to_string();
     assert!(error.contains("`rate` needs `rate_over`"), "{error}");
 }
+
+#[tokio::test]
+async fn shards_need_a_job_with_a_key() {
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+    enum Ordered {
+        #[queue(shards = 1)]
+        Keyless,
+        #[queue(shards = 1)]
+        Mixed,
+    }
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = [Ordered::Keyless, Ordered::Mixed], name = "plain")]
+    struct Plain;
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Ordered::Mixed, name = "keyed", key = 0)]
+    struct Keyed(u8);
+
+    let build = |queue| {
+        let builder = Worker::<Ordered>::builder(Arc::new(MemoryBackend::new())).queues(&[queue]);
+        builder.allow_missing_handlers().handler(FnHandler::<Plain, _>::new(async |_, _| Ok(()))).build()
+    };
+    let error = build(Ordered::Keyless).await.unwrap_err().to_string();
+    assert!(error.contains("none of its jobs has a `key`"), "{error}");
+    assert!(build(Ordered::Mixed).await.is_ok());
+}

@@ -167,11 +167,15 @@ async fn an_ignored_field_of_an_earlier_release_is_logged_once() {
 }
 
 #[tokio::test]
-async fn shards_without_a_job_with_a_key_are_logged() {
+async fn shards_whose_handwritten_job_may_lack_a_key_are_logged() {
     queue_set!(Ordered { Work: |queue| queue.kind(QueueKind::Quorum).shards(2) });
-    #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Ordered::Work, name = "booking")]
+    #[derive(Serialize, Deserialize)]
     struct Booking;
+    impl Job for Booking {
+        type Queue = Ordered;
+        const NAME: &'static str = "booking";
+        const QUEUE: Ordered = Ordered::Work;
+    }
     let ((log, _guard), handler) = (captured(), FnHandler::<Booking, _>::new(async |_, _| Ok(())));
     assert!(
         Worker::<Ordered>::builder(Arc::new(MemoryBackend::new())).handler(handler).build().await.is_ok()

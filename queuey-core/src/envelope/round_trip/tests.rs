@@ -221,7 +221,12 @@ fn normalized_values_in_a_set_are_accepted() {
         };
         let job = Calls { calls: (0..20).map(call).collect() };
         // Call `verify` directly, because `check` skips known shapes.
-        let found = verify(&to_raw_value(&job).unwrap(), None, &|| to_raw_value(&job), decode::<Calls>);
+        let found = verify(
+            &to_raw_value(&job).unwrap(),
+            &Ok(Scanned::default()),
+            &|| to_raw_value(&job),
+            decode::<Calls>,
+        );
         assert!(found.is_ok(), "{found:?}");
     }
 }

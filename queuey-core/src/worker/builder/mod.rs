@@ -341,7 +341,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     /// - a handler or a retry override for a queue that the worker doesn't consume
     /// - a wait for a slot plus a timeout that can exceed the ack timeout
     /// - fixed prefetches whose sum is below the concurrency
-    /// - `shards` without a job that has a `key`
+    /// - `shards` without a handwritten job that has `HAS_ORDER_KEY`
     /// - a handler whose concurrency is below the prefetch of a queue that it shares
     ///
     /// # Errors

@@ -224,6 +224,7 @@ impl WorkerOptions {
             return Err(Error::Build(errors));
         }
 
+        queues.iter().try_for_each(|queue| check_order(queue, set.id, registry))?;
         if registry.iter().next().is_none() && !self.allows_missing_handlers {
             return Err(Error::NoHandler);
         }
@@ -422,6 +423,20 @@ fn check_rate(queue: &QueueConfig) -> Result<()> {
     if queue.rate.is_some() && queue.rate_over.is_none() {
         let why = "its `rate` needs `rate_over`, which says whether all workers share it, or each has the whole rate";
         return Err(Error::InvalidQueue { name: queue.name.clone(), why: why.to_owned() });
+    }
+    Ok(())
+}
+
+/// Fails for an ordered queue whose jobs all lack a key. A handwritten job may have one without `HAS_ORDER_KEY`, and passes.
+fn check_order(queue: &ConsumedQueue, set: TypeId, registry: &Registry) -> Result<()> {
+    let is_own = |job: &&JobRegistration| job.find_queue(|name| name == queue.name).is_some();
+    let derived = Vec::from_iter(JobRegistration::all(set).filter(is_own));
+    let mut handlers = registry.iter().filter(|handler| handler.queue == queue.name);
+    let knows_all = handlers.all(|handler| derived.iter().any(|job| job.job_type == handler.job_type));
+    let lacks_keys = !derived.is_empty() && derived.iter().all(|job| !job.has_order_key);
+    if queue.config.shards.is_some() && knows_all && lacks_keys {
+        let why = "it has `shards`, but none of its jobs has a `key`, so they would run in any order: add `#[job(key = …)]`, or remove `shards`";
+        return Err(Error::InvalidQueue { name: queue.name.to_owned(), why: why.to_owned() });
     }
     Ok(())
 }
