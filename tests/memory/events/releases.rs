@@ -65,14 +65,13 @@ async fn an_event_waits_for_a_release_that_has_its_routing_key() {
     sleep(Duration::from_secs(60)).await;
     assert_eq!(scene.jobs(), ["Old(3)"]);
     let health = old.handle.health();
-    assert!(health.checks.iter().any(|check| check.detail.contains("user.deleted")), "{health:?}");
+    assert!(health.checks.iter().any(|check| check.detail.contains("with their routing key")), "{health:?}");
     let log = control_name(Shop::all().iter().map(QueueSet::name));
     let mut fleet = Fleet::join(&scene.backend, &log, "ana").await.unwrap();
     let check = fleet.workers().await.unwrap().remove(0).problems.remove(0);
     assert!(
         matches!(&check.problems[0].kind, ProblemKind::StaleBinding { key, .. } if key == "user.deleted")
     );
-    // A dashboard that hides keys shows the texts.
     let reported = format!("{} {}", check.detail, check.problems[0]);
     assert!(reported.contains("queuey queue unbind") && !reported.contains("user.deleted"), "{reported}");
     old.stop().await;

@@ -80,16 +80,18 @@ async fn other_keys_pass_ten_thousand_followers_which_keep_their_order_through_h
 }
 
 #[tokio::test(start_paused = true)]
-async fn large_followers_stay_within_the_budget_and_health_names_their_key() {
+async fn large_followers_stay_within_the_budget_and_only_the_log_names_their_key() {
     let (it, inbox) = (Fixture::<Set>::new().await, Arc::<Inbox>::default());
+    let (log, _guard) = queuey_tests::captured();
     it.enqueue(jobs(BAD, 100, 1 << 20)).await;
     let worker = inbox.start(&it).await;
     // Each renewal of the acknowledgement timeout is a handover.
     for wait in [10 * SECOND, 1_000 * SECOND] {
         sleep(wait).await;
         assert!((36..=40).contains(&ready(&it).await), "{}", ready(&it).await);
-        assert!(details(&worker).contains("key \"1\" has 6"), "{}", details(&worker));
+        assert!(details(&worker).contains("an order key has 6"), "{}", details(&worker));
     }
+    assert!(log.lines_with(&["an order key has many waiting jobs", r#"key="1""#]) > 0);
 }
 
 #[tokio::test(start_paused = true)]

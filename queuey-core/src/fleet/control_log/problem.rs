@@ -21,9 +21,6 @@ pub struct Problem {
     /// Duration of the problem in milliseconds. `None` if it is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lasted_ms: Option<u64>,
-    /// The facts for a dashboard that has to hide the keys of jobs. `None` if they name no key.
-    #[serde(skip)]
-    facts_without_keys: Option<String>,
     /// True if a colon precedes the advice, and false for a semicolon.
     #[serde(skip)]
     has_colon: bool,
@@ -118,14 +115,7 @@ impl ProblemKind {
 #[doc(hidden)]
 impl Problem {
     pub fn new(kind: ProblemKind, facts: impl Into<String>) -> Self {
-        Problem {
-            kind,
-            facts: facts.into(),
-            advice: None,
-            lasted_ms: None,
-            facts_without_keys: None,
-            has_colon: false,
-        }
+        Problem { kind, facts: facts.into(), advice: None, lasted_ms: None, has_colon: false }
     }
 
     /// Adds advice that follows the facts after a semicolon.
@@ -140,11 +130,10 @@ impl Problem {
         Problem { advice: Some(advice.into()), has_colon: true, ..self }
     }
 
-    /// Rewords the facts, also those without keys.
+    /// Rewords the facts.
     #[must_use]
     pub fn map_facts(self, change: impl Fn(&str) -> String) -> Self {
-        let facts_without_keys = self.facts_without_keys.as_deref().map(&change);
-        Problem { facts: change(&self.facts), facts_without_keys, ..self }
+        Problem { facts: change(&self.facts), ..self }
     }
 }
 
@@ -155,18 +144,6 @@ impl Problem {
 
     pub(crate) fn lasted(&self) -> Option<Duration> {
         self.lasted_ms.map(Duration::from_millis)
-    }
-
-    /// Sets the facts for a worker's report, because the full ones name a key.
-    pub(crate) fn hiding_keys(self, facts: impl Into<String>) -> Self {
-        Problem { facts_without_keys: Some(facts.into()), ..self }
-    }
-
-    pub(crate) fn without_keys(mut self) -> Self {
-        if let Some(facts) = self.facts_without_keys.take() {
-            self.facts = facts;
-        }
-        self
     }
 }
 

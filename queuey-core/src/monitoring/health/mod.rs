@@ -58,7 +58,6 @@ impl Check {
         problems: Vec<Problem>,
         note: Option<&str>,
     ) -> Self {
-        let problems = Vec::from_iter(problems.into_iter().map(Problem::without_keys));
         let texts = problems.iter().map(Problem::to_string).chain(note.map(str::to_owned));
         let detail = Vec::from_iter(texts).join("; ");
         Check { name: name.into(), state, since, detail, problems }

@@ -78,7 +78,7 @@ pub(super) fn judge_unhandled(context: &DeliveryContext<'_>, delivery: &dyn Deli
     if let Some((handler, (exchange, key))) = foreign {
         let intake = Auxiliary::Intake(handler.job).name(handler.queue);
         let kind = ProblemKind::StaleBinding { intake, exchange: exchange.to_owned(), key: key.to_owned() };
-        let problem = describe_unbound(kind, job_type, &reason);
+        let problem = describe_unbound(kind, job_type);
         shared.outages.note(Topic::Source, (queue.name, "unbound"), problem, UNBOUND_EVENT_TTL);
     }
     let since = waiting_since(context, delivery, now);
@@ -112,11 +112,12 @@ pub(super) fn judge_unhandled(context: &DeliveryContext<'_>, delivery: &dyn Deli
     }
 }
 
-/// Describes an event whose routing key this release hasn't bound. `reason` names that key.
-fn describe_unbound(kind: ProblemKind, job_type: &str, reason: &str) -> Problem {
-    Problem::new(kind, reason)
-        .hiding_keys(format!("no handler for job `{job_type}` with their routing key in this worker"))
-        .map_facts(|reason| format!("events wait for another release, or have a stale binding: {reason}"))
+/// Describes an event whose routing key this release hasn't bound.
+fn describe_unbound(kind: ProblemKind, job_type: &str) -> Problem {
+    let facts = format!(
+        "events wait for another release, or have a stale binding: no handler for job `{job_type}` with their routing key in this worker"
+    );
+    Problem::new(kind, facts)
         .advise(
             "remove such a binding with `queuey queue unbind`; for a fanout, `BCC` or an operator's binding, set `any_key` in `on(...)`",
         )

@@ -107,7 +107,7 @@ async fn other_keys_pass_ten_thousand_followers_which_keep_their_order_through_h
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn large_followers_stay_on_the_broker_and_health_names_their_key() {
+async fn large_followers_stay_on_the_broker_and_health_reports_them() {
     let (node, inbox) = (Node::start().await, Arc::<Inbox>::default());
     enqueue(&producer::<Inboxes>(node.url()).await, activities(1, 80, 1 << 20)).await;
     let worker = inbox.start(node.url()).await;

@@ -203,7 +203,8 @@ async fn health_names_the_fullest_key_and_a_missing_relay() {
     let watcher = App::worker_of(app.store.worker().health_check(relay.health_check())).await;
     let details =
         || String::from_iter(watcher.running.handle.health().checks.into_iter().map(|check| check.detail));
-    until("health has the key", || details().contains(r#"2 held; key "a" of account: 2 held,"#)).await;
+    until("health has the held jobs", || details().contains("2 held")).await;
+    assert!(!details().contains("key \""), "{}", details());
     until("the problem ends", || worker.problem().is_none()).await;
 }
 
