@@ -147,6 +147,8 @@ async fn rename<Old: Release, New: Release, Last: Release>(log: &str) {
     first.queue(Old::MAILS).pause("").await.unwrap();
     first.cancel(first.enqueue(&mail::<Old>(1)).await.unwrap()).await.unwrap();
     first.enqueue(&mail::<Old>(2)).await.unwrap();
+    // A scheduled run may have come before the pause.
+    let before_pause = scene.runs.lock().unwrap().len();
     scene.pass_time().await;
 
     let new = scene.start::<New>().await;
@@ -154,7 +156,7 @@ async fn rename<Old: Release, New: Release, Last: Release>(log: &str) {
     second.cancel(first.enqueue(&mail::<Old>(3)).await.unwrap()).await.unwrap();
     second.enqueue(&mail::<New>(4)).await.unwrap();
     scene.pass_time().await;
-    assert_eq!(scene.runs.lock().unwrap().len(), 0, "the pause holds");
+    assert_eq!(scene.runs.lock().unwrap().len(), before_pause, "the pause holds");
     // A command knows only the queue's name.
     let name = New::MAILS.name();
     assert_eq!(Fleet::log_of(&*scene.backend, name).await.unwrap().as_deref(), Some(log));
