@@ -23,6 +23,11 @@ enum Set {
 #[job(queue = [Set::Plain, Set::Ordered], name = "step")]
 struct Step(bool);
 
+/// Shards need a job with a key.
+#[derive(Serialize, Deserialize, Job)]
+#[job(queue = Set::Ordered, name = "keyed", key = 0)]
+struct Keyed(u8);
+
 #[tokio::test]
 async fn a_job_that_defers_until_a_delayed_job_has_run_ends() {
     let waits: [fn(Duration) -> JobError; 3] = [
@@ -45,7 +50,8 @@ async fn a_job_that_defers_until_a_delayed_job_has_run_ends() {
                 if is_open.fetch_or(opens, SeqCst) || opens { Ok(()) } else { Err(wait(HOUR)) }
             },
         );
-        let stats = store.run_all(&backend, store.worker().handler(handler)).await.unwrap();
+        let stats =
+            store.run_all(&backend, store.worker().allow_missing_handlers().handler(handler)).await.unwrap();
         assert!(stats.succeeded == 2 && stats.deferred >= 24, "{stats:?}");
     }
 }

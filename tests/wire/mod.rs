@@ -100,6 +100,12 @@ fn the_wait_behind_a_breaker_is_kept() {
 }
 
 #[test]
+fn the_mark_of_exact_fields_is_kept() {
+    let text = golden(include_str!("golden/envelope_exact_fields.json"));
+    assert_eq!(Envelope::from_bytes(text.as_bytes()).unwrap().to_bytes(), text.as_bytes());
+}
+
+#[test]
 fn the_mark_of_an_import_outlasts_a_replay() {
     let text = golden(include_str!("golden/envelope_imported.json"));
     let envelope = Envelope::from_bytes(text.as_bytes()).unwrap();
@@ -200,7 +206,7 @@ async fn a_producer_writes_the_documented_format() {
     assert_eq!(
         String::from_utf8(held.to_bytes()).unwrap(),
         format!(
-            r#"{{"job_id":"{id}","job_type":"emails.send","queue":"wire.emails","attempt":1,"enqueued_at_ms":{enqueued},"deferrals":0,"priority":3,"correlation_id":"c","due_at_ms":{due},"metadata":{{"k":"v"}},"payload":{{"big":340282366920938463463374607431768211455,"small":-170141183460469231731687303715884105728}}}}"#
+            r#"{{"job_id":"{id}","job_type":"emails.send","queue":"wire.emails","attempt":1,"enqueued_at_ms":{enqueued},"deferrals":0,"priority":3,"correlation_id":"c","due_at_ms":{due},"metadata":{{"k":"v"}},"payload":{{"big":340282366920938463463374607431768211455,"small":-170141183460469231731687303715884105728}},"exact_fields":true}}"#
         )
     );
     assert_eq!(held.decode::<Numbers>().unwrap(), job);

@@ -247,7 +247,7 @@ fn the_expansion_contains_only_the_given_keys() {
                 const QUEUE: Q = <Q>::A;
                 const NAME: &'static q::__private::str = "n";
                 fn retry_policy() -> q::__private::Option<q::__private::RetryPolicy> {
-                    q::__private::Option::Some(q::__private::RetryKeys::new().policy())
+                    q::__private::Option::Some(q::__private::RetryKeys::new().max_attempts(3u32).policy())
                 }
                 fn timeout() -> q::__private::Option<q::__private::Duration> {
                     q::__private::Option::Some(q::__private::ms(60000u64))

@@ -128,7 +128,7 @@ fn valid_input_is_accepted() {
         "message_ttl = \"45\", kind = \"classic\"",
         "kind = \"classic\", message_ttl = 4294967, max_priority = 0, redelivery_limit = 0, max_deferrals = 0",
         "kind = \"quorum\", ack_timeout = \"2h\", durable = true, redelivery_limit = 1",
-        "rate = \"10000/d\", retry_keeps_priority = true",
+        "rate = \"10000/d\", rate_over = \"each worker\", retry_keeps_priority = true",
         "r#name = \"x\"",
     ] {
         assert_eq!(errors_of_queue(keys), [""; 0], "{keys}");
@@ -308,7 +308,7 @@ fn the_expansion_contains_only_the_given_keys() {
     assert_expands(
         "#[queues(prefix = \"p\", crate = \"x\")] enum Set { #[queue(
             prefetch = 1, durable = true, message_ttl = 30, redelivery_limit = 2, kind = \"quorum\",
-            dead_letter_expired = true, ack_timeout = \"1h\", max_deferrals = 3, rate = \"9/min\", name = \"n\",
+            dead_letter_expired = true, ack_timeout = \"1h\", max_deferrals = 3, rate = \"9/min\", rate_over = \"each worker\", name = \"n\",
             retry(max_attempts = 4, backoff = \"steps\", delays = [\"1s\", 2], jitter = 0.5),
         )] A }",
         &expect![[r##"
@@ -325,7 +325,7 @@ fn the_expansion_contains_only_the_given_keys() {
                 }
                 fn config(&self) -> q::__private::QueueConfig {
                     match self {
-                        Self::A => q::__private::QueueConfig::new("p.n").kind(q::__private::QueueKind::Quorum).prefetch(1u16).durable(true).message_ttl(q::__private::ms(30000u64)).redelivery_limit(2u32).dead_letter_expired(true).ack_timeout(q::__private::ms(3600000u64)).max_deferrals(3u32).rate(q::__private::rate("9/min")).retry(q::__private::RetryKeys::new().max_attempts(4u32).backoff("steps").delays(&[q::__private::ms(1000u64), q::__private::ms(2000u64)]).jitter(q::__private::f64::from_bits(4602678819172646912u64)).policy()),
+                        Self::A => q::__private::QueueConfig::new("p.n").kind(q::__private::QueueKind::Quorum).prefetch(1u16).durable(true).message_ttl(q::__private::ms(30000u64)).redelivery_limit(2u32).dead_letter_expired(true).ack_timeout(q::__private::ms(3600000u64)).max_deferrals(3u32).rate(q::__private::rate("9/min")).rate_over(q::__private::RateOver::EachWorker).retry(q::__private::RetryKeys::new().max_attempts(4u32).backoff("steps").delays(&[q::__private::ms(1000u64), q::__private::ms(2000u64)]).jitter(q::__private::f64::from_bits(4602678819172646912u64)).policy()),
                     }
                 }
                 fn from_name(__name: &q::__private::str) -> q::__private::Option<Self> {

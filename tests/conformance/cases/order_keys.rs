@@ -284,6 +284,10 @@ pub(crate) async fn a_job_that_no_shard_accepts_passes_the_dead_letter_hook(worl
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, name = "task")]
     struct Task;
+    // Shards need a job with a key.
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, name = "keyed", key = 0)]
+    struct Keyed(u8);
     let causes: Log<queuey::DeadLetterCause> = Log::default();
     let hook_causes = causes.clone();
     let hook = queuey::FnDeadLetterHook::new(move |dead: queuey::DeadLetter| {

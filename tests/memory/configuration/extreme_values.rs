@@ -132,6 +132,10 @@ async fn a_worker_runs_with_the_largest_value_of_each_setting() {
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = [Wide::Work, Wide::Ordered], name = "slow")]
     struct Slow;
+    // Shards need a job with a key.
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Wide::Ordered, name = "keyed", key = 0)]
+    struct Keyed(u8);
     for queues in [&[Wide::Work][..], Wide::all()] {
         let backend = Arc::new(MemoryBackend::new());
         let producer = Producer::<Wide>::new(backend.clone()).await.unwrap();

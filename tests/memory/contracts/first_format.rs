@@ -85,7 +85,7 @@ fn an_update_applies_all_checks_and_keeps_the_earlier_payloads() {
     changed.push(serde_json::from_str(SHOP_SAMPLE).unwrap());
     assert_fails(
         file.check(&samples, "update"),
-        "job `refund`: a waiting job would run without the value of `/amount`",
+        "job `refund`: a waiting job would lose the value of `/amount`",
     );
     file.check(&samples, "accept:refund").unwrap();
     file.check(&samples, "").unwrap();

@@ -105,6 +105,10 @@ async fn a_queue_takes_the_slots_of_its_concurrency_within_those_of_the_worker()
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = [Limited::Wide, Limited::Narrow, Limited::Ordered], name = "neighbours.endless")]
     struct Endless;
+    // Shards need a job with a key.
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Limited::Ordered, name = "keyed", key = 0)]
+    struct Keyed(u8);
 
     for (explicit, expected) in [(None, [40, 2, 3]), (Some(100), [40, 2, 3]), (Some(25), [20, 2, 3])] {
         let it = Fixture::<Limited>::new().await;

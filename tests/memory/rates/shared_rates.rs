@@ -189,7 +189,7 @@ async fn cancelled_jobs_use_no_permits() {
 #[tokio::test]
 async fn a_job_rate_on_shards_and_a_shared_rate_of_batches_are_refused() {
     {
-        limited!(|queue| queue.kind(queuey::QueueKind::Quorum).shards(2), rate = "1/s");
+        limited!(|queue| queue.kind(queuey::QueueKind::Quorum).shards(2), rate = "1/s", key = customer);
         let builder = Worker::<Set>::builder(Arc::new(MemoryBackend::new()));
         let error = builder.handler(Starts::default().handler::<Call>()).build().await.unwrap_err();
         assert!(error.to_string().contains("would block their shard"), "{error}");
