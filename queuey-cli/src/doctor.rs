@@ -1,5 +1,7 @@
 //! `queuey doctor`.
 
+use std::collections::BTreeSet;
+
 use clap::Args;
 use queuey_ops::{Finding, Severity, examine_all};
 use serde_json::json;
@@ -10,7 +12,7 @@ const COLUMNS: [&str; 3] = ["state", "about", "detail"];
 
 #[derive(Debug, Args)]
 pub(crate) struct DoctorArgs {
-    /// Exit with 3 for a warning too
+    /// Exit with 3 for a warning too, such as a worker that is unseen although its queue has a control log
     #[arg(long)]
     strict: bool,
 }
@@ -28,5 +30,10 @@ pub(crate) async fn run(args: &DoctorArgs, context: &Context) -> Result<Exit> {
     context.output.list(&COLUMNS, findings.iter().map(object))?;
     let failing = if args.strict { Severity::Warning } else { Severity::Problem };
     let has_problem = findings.iter().any(|finding| finding.severity >= failing);
+    let unseen = findings.iter().filter(|finding| finding.severity == Severity::Unseen);
+    let unseen = Vec::from_iter(BTreeSet::from_iter(unseen.map(|finding| finding.about)));
+    if args.strict && !unseen.is_empty() {
+        message!("not checked in full: {}; the findings with the state `unseen` say why", unseen.join(", "));
+    }
     Ok(if has_problem { Exit::ProblemFound } else { Exit::Done })
 }

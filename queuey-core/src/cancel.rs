@@ -104,6 +104,6 @@ pub(crate) fn records(ids: &[Uuid], tags: &[&str], at_ms: u64) -> Result<Vec<Rec
 fn explain(error: Error) -> Error {
     let Error::NoQueue(log) = error else { return error };
     Error::CannotCancel(format!(
-        "the cancel log `{log}` does not exist; build the workers with `WorkerBuilder::control(true)`, and let their user configure and read it"
+        "the cancel log `{log}` does not exist; build a worker with `WorkerBuilder::control(true)`, and let its user configure and read it"
     ))
 }

@@ -1,6 +1,6 @@
 //! The control log, which broadcasts pauses and requests to all workers of a queue set.
 //!
-//! Workers join with [`WorkerBuilder::control`](crate::WorkerBuilder::control), and operators use the
+//! Workers join the log that [`control(true)`](crate::WorkerBuilder::control) has created, and operators use the
 //! `queuey` command. The backend stores the log; on RabbitMQ it is a stream. Reading removes no messages.
 //!
 //! ```text
@@ -17,7 +17,7 @@
 //!   affect the same queue in different ways.
 //! - **A new member reads up to its own barrier** before its worker consumes, so it sees every change that
 //!   was confirmed earlier. It then republishes the state, because the barrier carries none.
-//! - **A deleted log is recreated**, and each worker republishes the state that it knew.
+//! - **A worker with `control(true)` recreates a deleted log**, and each worker republishes the state that it knew.
 
 use std::{fmt, time::Duration};
 
@@ -74,15 +74,25 @@ pub enum Event {
 }
 
 impl Member {
-    /// Subscribes to the log `name` and reads its existing messages.
+    /// Subscribes to the log `name` and reads its existing messages. Creates the log if it is missing.
     ///
     /// `known` is the state from an earlier subscription, or the default. It restores a log that was deleted.
     ///
     /// # Errors
     ///
-    /// The errors of [`Backend::join_control`]. Also fails if a publish fails, the subscription is lost, or
+    /// The errors of [`Backend::prepare_control`] and [`Backend::join_control`]. Also fails if a publish fails, the subscription is lost, or
     /// reading takes more than 10 seconds.
     pub async fn join(backend: &(impl Backend + ?Sized), name: &str, known: ControlState) -> Result<Self> {
+        backend.prepare_control(name).await?;
+        Self::join_existing(backend, name, known).await
+    }
+
+    /// Joins like [`join`](Self::join), but needs no permission to declare the log.
+    pub(crate) async fn join_existing(
+        backend: &(impl Backend + ?Sized),
+        name: &str,
+        known: ControlState,
+    ) -> Result<Self> {
         let (publisher, entries) = backend.join_control(name).await?;
         let mut member = Member {
             name: name.to_owned(),

@@ -37,10 +37,7 @@ pub async fn find_log(backend: &(impl Backend + ?Sized), set: &SetNames) -> Resu
 }
 
 pub(crate) async fn locate_log(backend: &(impl Backend + ?Sized), set: &SetNames) -> Result<FoundLog> {
-    let mut queues = Vec::from_iter(set.queues.iter().map(|(name, _)| *name));
-    queues.extend(set.queues.iter().filter_map(|(_, drains)| drains.as_deref()));
-    let records =
-        try_join_all(Vec::from_iter(queues.iter().map(|queue| read_record(backend, queue)))).await?;
+    let records = read_records(backend, set).await?;
     let mut candidates = Vec::from_iter(records.iter().filter_map(|record| record.log.clone()));
     candidates.extend(set.candidates());
     let name = first_existing(backend, candidates, set.new_log()).await?;
@@ -51,6 +48,16 @@ pub(crate) async fn locate_log(backend: &(impl Backend + ?Sized), set: &SetNames
         }
     }
     Ok(FoundLog { name, unrecorded })
+}
+
+/// Reads the records of a set's queues, and then those of the queues that they drain.
+pub(crate) async fn read_records(
+    backend: &(impl Backend + ?Sized),
+    set: &SetNames,
+) -> Result<Vec<FormerNames>> {
+    let mut queues = Vec::from_iter(set.queues.iter().map(|(name, _)| *name));
+    queues.extend(set.queues.iter().filter_map(|(_, drains)| drains.as_deref()));
+    try_join_all(Vec::from_iter(queues.iter().map(|queue| read_record(backend, queue)))).await
 }
 
 /// Reads the record of a queue. It is empty unless the queue has taken something over.

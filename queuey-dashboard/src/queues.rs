@@ -181,7 +181,7 @@ fn describe_gaps(survey: &Survey) -> impl Iterator<Item = String> + use<> {
         }),
     };
     let control = lacking(|queue| queue.worker_count().is_none() && queue.log == Log::Missing)
-        .map(|queues| format!("Workers are missing for {queues}: only workers with `WorkerBuilder::control(true)` report and pause."));
+        .map(|queues| format!("Workers are missing for {queues}: workers report and pause once one has `WorkerBuilder::control(true)`."));
     statistics.into_iter().chain(control)
 }
 

@@ -71,26 +71,24 @@ pub(crate) async fn prepare_control(
 }
 
 /// Subscribes to a control log, and returns its publisher and its entries. The publisher uses `connection`.
-/// Declares the log first, because it may have been deleted.
 ///
 /// # Errors
 ///
-/// Fails if [`prepare_control`] or the subscribe fails.
+/// [`Error::AccessRefused`], or a failure of the subscribe.
 pub(crate) async fn join_control(
     consume_connection: &ConnectionHandle,
     other_node: &SideConnection,
     connection: &ConnectionHandle,
-    context: &BackendContext,
     log: &str,
 ) -> Result<Joined> {
     let live = consume_connection.live().await?;
-    prepare_control(&live, context, log).await?;
     let publisher =
         ControlPublisher { connection: connection.clone(), cached: Mutex::default(), log: short_name(log)? };
     let from = AMQPValue::LongString("first".into());
     let StreamConsumer { consumer, channel, live, side } =
-        consume_stream(live, other_node, log, PREFETCH, from).await.map_err(|error| {
-            failure(format!("cannot access the control log `{log}`: {}", format_error_chain(&error)))
+        consume_stream(live, other_node, log, PREFETCH, from).await.map_err(|error| match error {
+            Error::AccessRefused { .. } => error,
+            _ => failure(format!("cannot access the control log `{log}`: {}", format_error_chain(&error))),
         })?;
     let log = log.to_owned();
     let entries =

@@ -236,7 +236,11 @@ impl Program {
     pub(crate) fn builder(&self, backend: Arc<dyn Backend>) -> WorkerBuilder<Queue> {
         let (plan, release) = SETTINGS.get();
         let builder = Worker::<Queue>::builder(backend).observer(self.clone());
-        let mut builder = builder.control(plan.has_control).wait_for_handler(HANDLER_WAIT);
+        let mut builder = builder.wait_for_handler(HANDLER_WAIT);
+        // The other workers follow the logs by default.
+        if plan.has_control && self.worker.is_multiple_of(2) {
+            builder = builder.control(true);
+        }
         builder = match plan.batch {
             Some(size) => builder.batch_handler(FnBatchHandler::with(size, self.clone(), Self::run_batch)),
             None => builder.handler(FnHandler::<Task, _>::with(self.clone(), Self::run_one)),

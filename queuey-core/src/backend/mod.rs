@@ -375,11 +375,11 @@ pub trait Backend: Send + Sync + 'static {
         Box::pin(async { Err(Error::backend("this backend does not support a control log")) })
     }
 
-    /// Subscribes to a control log, starting at its oldest message.
+    /// Subscribes to an existing control log, starting at its oldest message.
     ///
     /// # Errors
     ///
-    /// As [`prepare_control`](Self::prepare_control).
+    /// [`Error::AccessRefused`] if the user may not read the log, and otherwise as [`prepare_control`](Self::prepare_control).
     fn join_control<'a>(&'a self, log: &'a str) -> Joining<'a> {
         let _ = log;
         Box::pin(async { Err(Error::backend("this backend does not support a control log")) })

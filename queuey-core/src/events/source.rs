@@ -18,8 +18,8 @@ use crate::{BoxError, Job, QueueSet, backend::IntakeOwner, job::uniqueness::NotU
 /// counts as `null`. Unknown fields are ignored, with one warning for each. A binary property arrives in hexadecimal
 /// digits.
 ///
-/// `queuey stats` counts an intake queue with the queue of its job, and also a source while a worker with
-/// `control(true)` runs.
+/// `queuey stats` counts an intake queue with the queue of its job, and also a source while a worker that follows the
+/// [control log](crate::WorkerBuilder::control) runs.
 #[must_use = "a source does nothing until it is passed to a worker"]
 pub struct Source<Q>(pub(crate) ErasedSource, PhantomData<fn() -> Q>);
 

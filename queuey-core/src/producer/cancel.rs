@@ -12,7 +12,7 @@ use crate::{
 };
 
 impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
-    /// Cancels a job in all workers with [`control(true)`](crate::WorkerBuilder::control), including workers
+    /// Cancels a job in all workers that follow the [cancel log](crate::WorkerBuilder::control), including workers
     /// that start later. The call takes about 350 ms. After `Ok`, the job no longer starts.
     ///
     /// A running job sees [`Cancelled::Requested`](crate::Cancelled::Requested) and is not retried. The call

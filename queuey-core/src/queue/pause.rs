@@ -89,13 +89,15 @@ pub(crate) enum PauseSource {
     Application,
     /// A job that was [rate limited](crate::JobError::rate_limited).
     RateLimit,
-    /// A pause that applies to all workers.
+    /// A pause that the control log applies to all workers.
     Control,
+    /// A marker queue, which applies to all workers that poll for it.
+    Marker,
 }
 
 /// The pause of each source for one queue. The queue is paused while any of them is active.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(crate) struct PauseRequests([Option<Pause>; 3]);
+pub(crate) struct PauseRequests([Option<Pause>; 4]);
 
 impl PauseRequests {
     pub(crate) fn set(&mut self, source: PauseSource, pause: Option<Pause>) {
@@ -134,10 +136,10 @@ mod tests {
     proptest! {
         #[test]
         fn a_queue_is_paused_exactly_while_any_pause_is_active(
-            wants in prop::array::uniform3(pause()), now in 0..120_u64,
+            wants in prop::array::uniform4(pause()), now in 0..120_u64,
         ) {
             let mut requests = PauseRequests::default();
-            for (source, pause) in [PauseSource::Application, PauseSource::RateLimit, PauseSource::Control].into_iter().zip(wants.clone()) {
+            for (source, pause) in [PauseSource::Application, PauseSource::RateLimit, PauseSource::Control, PauseSource::Marker].into_iter().zip(wants.clone()) {
                 requests.set(source, pause);
             }
             let wanted = wants.iter().flatten().any(|pause| pause.until_ms.is_none_or(|until| until > now));

@@ -15,6 +15,9 @@ const MAX_LATE_RENEWALS: usize = 3;
 /// Lease from the end of a round trip, so that jobs still start if every round trip outlasts the regular lease.
 const SLOW_LINK_LEASE: Duration = Duration::from_millis(100);
 
+/// End of a waived lease, whose check needs no clock.
+const WAIVED: u64 = u64::MAX;
+
 /// Permission to start jobs, shared between the jobs and the task that renews it.
 pub(crate) struct Lease {
     /// Reason to report while jobs wait for the lease.
@@ -51,7 +54,11 @@ impl Lease {
 
     /// Returns `false` if the lease has ended. Requests a renewal at half of the lease.
     pub(crate) fn is_held(&self) -> bool {
-        let left_ms = self.end_ms.load(SeqCst).saturating_sub(clock::millis(self.created_at.elapsed()));
+        let end_ms = self.end_ms.load(SeqCst);
+        if end_ms == WAIVED {
+            return true;
+        }
+        let left_ms = end_ms.saturating_sub(clock::millis(self.created_at.elapsed()));
         if left_ms < self.ahead_ms.load(SeqCst) {
             self.renewal_wanted.notify_one();
         }
@@ -109,7 +116,9 @@ impl Lease {
 
     /// Lets jobs start until the next call of [`renew`](Self::renew) or [`end`](Self::end).
     pub(crate) fn waive(&self) {
-        self.renew(clock::deadline_after(clock::FAR_FUTURE));
+        self.end_ms.store(WAIVED, SeqCst);
+        self.is_suspended.store(false, SeqCst);
+        self.renewed.notify_waiters();
     }
 
     pub(crate) fn end(&self) {

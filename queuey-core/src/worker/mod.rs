@@ -7,20 +7,19 @@
 use std::{fmt, future::Future, marker::PhantomData, sync::Arc};
 
 use futures_util::future::OptionFuture;
-use tokio::{task::JoinSet, time::Instant};
+use tokio::time::Instant;
 use tracing::info;
 
 use crate::{
     Backend, BoxFuture, Error, Job, QueueSet, Result, RetryPolicy, SameSet,
-    observe::{Observation, StallReason},
+    observe::Observation,
     stop_signals::{StopSignals, has_early_signal},
     worker::{
-        cancel::follower::{Follower, limit_waits, spawn_follower},
-        control::listener::spawn_listener,
         health::{
             heartbeat::{RunGuard, next_heartbeat},
             liveness::RunStage,
         },
+        logs::follow_logs,
         prefetch_tuner::Tuner,
         receive::{Consumers, handlerless::watch_handlerless},
         run::{executor::Executor, reconciler::PauseReconciler},
@@ -38,6 +37,7 @@ mod cancel;
 mod inquiry;
 mod lease;
 mod subscription;
+mod log_search;
 mod watchdog;
 mod threads;
 mod slots;
@@ -61,6 +61,7 @@ mod settle;
 mod start;
 mod run;
 mod prefetch_tuner;
+mod logs;
 mod handle;
 mod shutdown;
 mod builder;
@@ -280,11 +281,7 @@ impl Drop for RunObserver<'_> {
 async fn run_jobs(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) -> (Result<()>, RunReport) {
     let mut executor = Executor::new(shared.clone(), backend);
     let _observer = RunObserver::begin(shared);
-    let _listener = match &shared.control {
-        Some(control) => Some(spawn_listener(backend, control, &shared.outages).await),
-        None => None,
-    };
-    let _follower = follow_cancel_log(backend, shared).await;
+    let _followers = follow_logs(backend, shared).await;
     let mut reconciler = PauseReconciler::begin(shared.clone(), &mut executor);
     let opened = tokio::select! {
         biased;
@@ -297,9 +294,6 @@ async fn run_jobs(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) -> (Re
     };
     let queues = shared.settings.queues.iter().filter(|queue| !queue.is_handlerless);
     info!(queues = ?queues.map(|queue| queue.name).collect::<Vec<_>>(), concurrency = shared.settings.concurrency, "worker runs");
-    if shared.cancellations.is_none() {
-        info!("worker reads no cancel log, so it runs cancelled jobs; cancelling needs `control(true)`");
-    }
     shared.health.liveness.set_stage(RunStage::Working);
     let schedule_tasks = spawn_schedule_tasks(backend, &shared.schedules, &shared.outages);
     spawn_movers(backend, shared);
@@ -311,26 +305,6 @@ async fn run_jobs(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) -> (Re
     let report = drain(&**backend, shared, consumers, executor).await;
     schedule_tasks.join().await;
     (stopped, report)
-}
-
-/// Spawns the task that follows the cancel log, and waits for its first read. All queues wait meanwhile.
-async fn follow_cancel_log(backend: &Arc<dyn Backend>, shared: &WorkerShared) -> Option<JoinSet<()>> {
-    let WorkerShared { settings, states, cancellations, outages, pauses, shutdown, .. } = shared;
-    let _waits = Vec::from_iter(states.iter().map(|state| state.waits.begin(StallReason::CancelLog)));
-    let known = cancellations.as_ref()?;
-    let pauses = pauses.clone();
-    let follower = Follower {
-        backend: backend.clone(),
-        known: known.clone(),
-        observers: settings.observers.clone(),
-        stand_back: Box::new(move |stands_back| pauses.set_standing_back(stands_back)),
-    };
-    let mut tasks = spawn_follower(follower, outages, shutdown).await;
-    // Before its first read, the worker knows no cancellation at all.
-    if let Some(limit) = settings.cancel_log_wait {
-        tasks.spawn(limit_waits(known.clone(), outages.clone(), limit));
-    }
-    Some(tasks)
 }
 
 /// Runs jobs until the shutdown begins or a consumer ends.

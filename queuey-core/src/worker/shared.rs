@@ -29,9 +29,7 @@ use crate::{
         pause::state::Pauses,
         schedules::table::{QueueSchedules, Schedules},
         settings::{ConsumedQueue, Settings},
-        state::{
-            activity::Activity, breakers::Breakers, circuits::Circuits, queue::QueueState, recent::RecentJobs,
-        },
+        state::{activity::Activity, breakers::Breakers, circuits::Circuits, queue::QueueState},
         subscription::Outages,
     },
 };
@@ -53,9 +51,7 @@ pub(crate) struct WorkerShared {
     pub(crate) settings: Arc<Settings>,
     /// State of each queue, in the order of `Settings::queues`.
     pub(crate) states: Arc<[QueueState]>,
-    /// Indexes of the queues whose states have the length of their backlog.
-    pub(crate) counted_queues: Vec<usize>,
-    /// `None` if the worker has no cancel log.
+    /// `None` if the worker has opted out of the cancel log, or the backend has none.
     pub(crate) cancellations: Option<Arc<Cancellations>>,
     pub(crate) cancelled_groups: CancelledGroups,
     pub(crate) outages: Arc<Outages>,
@@ -92,18 +88,18 @@ impl WorkerShared {
         settings: Settings,
         schedules: Vec<QueueSchedules>,
         control_log: Option<ControlLog>,
-        cancellations: Option<Arc<Cancellations>>,
+        has_cancel_streams: bool,
         probe: BackendProbe,
     ) -> Self {
         let settings = Arc::new(settings);
         let shutdown = Arc::<Signal>::default();
         let pauses = Arc::new(Pauses::new(settings.queues.len()));
         let schedules = Arc::new(Schedules::new(schedules, settings.clone(), shutdown.clone()));
-        let recent = || control_log.is_some().then(|| Mutex::new(RecentJobs::new(settings.queues.len())));
+        let cancellations = (has_cancel_streams && control_log.as_ref().is_some_and(ControlLog::is_followed))
+            .then(|| Arc::new(Cancellations::new(settings.layers.clone(), settings.application.clone())));
         let state = |queue: &ConsumedQueue| QueueState {
             name: queue.name,
-            is_measured: control_log.is_some() || queue.config.start_within.is_some(),
-            recent: recent(),
+            has_target: queue.config.start_within.is_some(),
             activity: Arc::new(Mutex::new(Activity::new(
                 queue.config.start_within,
                 settings.registry.batch_sizes(queue.name),
@@ -114,8 +110,6 @@ impl WorkerShared {
         };
         let inquiries = Arc::<Inquiries>::default();
         let states: Arc<[_]> = settings.queues.iter().map(state).collect();
-        let is_counted = |queue: &usize| states[*queue].is_measured || settings.batch_queues.contains(queue);
-        let counted_queues = (0..states.len()).filter(is_counted).collect();
         let health = Arc::new(HealthMonitor::new(
             probe,
             settings.clone(),
@@ -137,11 +131,15 @@ impl WorkerShared {
                 shutdown: shutdown.clone(),
             })
         });
+        if let Some(control) = &control
+            && (control.log.name.get().is_some() || control.log.polls_markers)
+        {
+            control.begin_reporting();
+        }
         WorkerShared {
             settings,
             states,
             cancellations,
-            counted_queues,
             cancelled_groups: CancelledGroups::default(),
             outages: health.outages.clone(),
             pauses,
@@ -165,7 +163,10 @@ impl WorkerShared {
         if redeliveries < MIN_NOTED_REDELIVERIES {
             return None;
         }
-        self.control.as_ref().filter(|control| control.log.name.is_some()).map(|control| &control.run_notes)
+        self.control
+            .as_ref()
+            .filter(|control| control.log.name.get().is_some())
+            .map(|control| &control.run_notes)
     }
 
     /// Returns the backend, or `None` if it was dropped.

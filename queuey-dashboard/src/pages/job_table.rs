@@ -21,7 +21,7 @@ pub(super) fn render(view: &Activity, tracked: &Markup, access: Access) -> Marku
         (heading("Jobs", &view.missing))
         (tracked)
         @if !view.has_workers {
-            (empty("No worker reports", "Only workers with `WorkerBuilder::control(true)` list their jobs."))
+            (empty("No worker reports", "Workers list their jobs once one has `WorkerBuilder::control(true)`."))
         } @else {
             section #history {
                 h2 { "Last hour" }

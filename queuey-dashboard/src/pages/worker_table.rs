@@ -17,7 +17,7 @@ pub(super) fn render(view: &Workers, access: Access) -> Markup {
     html! {
         (heading("Workers", &view.missing))
         @if view.workers.is_empty() {
-            (empty("No worker answers", "Only running workers with `WorkerBuilder::control(true)` appear here."))
+            (empty("No worker answers", "Running workers appear here once one has `WorkerBuilder::control(true)`."))
         } @else {
             (table(COLUMNS, view.workers.iter().map(|worker| (worker.report.id.clone(), row(worker, access)))))
         }

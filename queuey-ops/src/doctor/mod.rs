@@ -1,6 +1,9 @@
 //! Checks a broker for alarms and harmful settings, and its queues for late and failing jobs.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use queuey_core::{
     Envelope, Error, Health, QueueConfig, backend::now_ms, control::Problem, operate::Operate,
@@ -41,7 +44,7 @@ use crate::{
         stuck_levels::find_stuck_levels,
         version::{major_and_minor, supports_retry_in_place},
     },
-    survey::{Request, Session, Sources, Survey},
+    survey::{Log, Request, Session, Sources, Survey},
     topology::{Stranded, find_stranded},
 };
 
@@ -121,7 +124,14 @@ async fn check_queues(sources: Sources<'_>, survey: &Survey, has_late_rows: bool
     let schedules = sources.schedules(&survey.scheduled_queues()).await;
     let reported = reports::gather(&survey.logs.reports);
     let errors = survey.uncounted.values().filter(|error| !matches!(error, Error::NoQueue(_)));
-    let gaps = BTreeSet::from_iter(errors.map(Error::to_string).chain(survey.logs.unread.values().cloned()));
+    let mut gaps = BTreeMap::from_iter(errors.map(|error| (error.to_string(), Severity::Unseen)));
+    let hides_workers =
+        survey.queues.values().any(|queue| queue.log == Log::Unread && queue.workers.silent > 0);
+    for (log, why) in &survey.logs.unread {
+        // The broker also refuses the question about a missing log, if the user has no permission on its name.
+        let is_risk = hides_workers && backend.has_stream(log).await.unwrap_or(false);
+        gaps.insert(why.clone(), if is_risk { Severity::Warning } else { Severity::Unseen });
+    }
     let mut marked = BTreeSet::new();
     for (name, _) in survey.queues.iter().filter(|(_, queue)| queue.lacks_worker()) {
         // The broker logs an error for each question about a missing queue.
@@ -134,7 +144,8 @@ async fn check_queues(sources: Sources<'_>, survey: &Survey, has_late_rows: bool
         }
     }
     let now_ms = now_ms();
-    let mut findings = Vec::from_iter(gaps.iter().map(|why| finding(Severity::Unseen, "workers", &**why)));
+    let mut findings =
+        Vec::from_iter(gaps.iter().map(|(why, severity)| finding(*severity, "workers", &**why)));
     findings.extend(survey.logs.crash_suspects.values().flat_map(|jobs| crashes::judge(jobs, now_ms)));
     findings.extend(workers::judge(&survey.queues, now_ms));
     let uncovered = reported.iter().filter(|it| !reports::is_covered(it, survey, &schedules, has_late_rows));

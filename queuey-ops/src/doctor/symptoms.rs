@@ -203,15 +203,17 @@ fn check_coverage(queues: &BTreeMap<String, SurveyedQueue>, has_gaps: bool) -> O
     let may_be_slow = partial
         .clone()
         .all(|(_, queue)| matches!(queue.log, Log::Read(_)) && queue.activity.older_workers == 0);
+    // Another warning has the workers that don't answer at all.
+    let has_older_workers = partial.clone().any(|(_, queue)| queue.activity.older_workers > 0);
     let facts = format!("{FACTS} in some or all workers of {}", quoted(partial.map(|(name, _)| &**name))?);
     let advice = if may_use_markers {
-        "they have no control log, which is normal with `pause_by_markers()`; watch their metrics and health checks instead"
+        "they have no control log, which is normal with `pause_by_markers()`; watch their metrics and health checks instead, or create the log as `pausing.md` says"
     } else if may_be_slow {
-        "try again, because they may be busy; `queuey workers` lists those that answer, which needs `control(true)`"
+        "try again, because they may be busy; `queuey workers` lists those that answer, which a worker with `control(false)` never does"
     } else {
-        "upgrade the workers, and build them with `control(true)`; `queuey workers` lists those that answer"
+        "upgrade the workers, and remove any `control(false)`; `queuey workers` lists those that answer"
     };
-    Some(advised(Unseen, ABOUT, &facts, advice.to_owned()))
+    Some(advised(if has_older_workers { Warning } else { Unseen }, ABOUT, &facts, advice.to_owned()))
 }
 
 #[cfg(test)]
@@ -235,15 +237,15 @@ mod tests {
     }
 
     #[test]
-    fn an_unknown_figure_is_neither_fine_nor_a_warning() {
+    fn an_unknown_figure_is_never_fine() {
         const EARLIER: &str = r#"{"running":0,"latency_ms":9000000}"#;
         const CURRENT: &str = r#"{"running":0,"activity":{"start_within_ms":5000}}"#;
         let mut lagging = reported(&[CURRENT]);
         lagging.activity.add_outbox_lag(Duration::from_secs(6));
         for (queue, severity, text) in [
             (reported(&[CURRENT]), Fine, "no queue is behind"),
-            (reported(&[EARLIER]), Unseen, "workers of `q`"),
-            (reported(&[EARLIER, CURRENT]), Unseen, "workers of `q`"),
+            (reported(&[EARLIER]), Warning, "workers of `q`"),
+            (reported(&[EARLIER, CURRENT]), Warning, "workers of `q`"),
             (SurveyedQueue { pause: Some(Pause::new("", "")), ..reported(&[]) }, Unseen, "unknown time"),
             (lagging, Warning, "its jobs wait 6s, and should start within 5s"),
         ] {

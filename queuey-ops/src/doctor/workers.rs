@@ -34,7 +34,8 @@ pub(super) fn judge(queues: &BTreeMap<String, SurveyedQueue>, now_ms: u64) -> Ve
                 workers.paused,
                 workers.answered + workers.silent
             );
-            let problem = Problem::from(facts).hence("check if the others lack `control(true)`");
+            let problem = Problem::from(facts)
+                .hence("check if the others have `control(false)`, or an earlier release");
             findings.push(finding(Severity::Problem, ABOUT, problem));
         }
     }

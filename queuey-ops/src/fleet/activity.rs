@@ -103,8 +103,10 @@ impl QueueActivity {
     /// Says which figures are missing, if any are. `silent` is the number of consumers without a report.
     pub fn describe_gap(&self, queue: &str, silent: u64) -> Option<String> {
         let need = match silent {
-            0 => "only upgraded workers with `control(true)` report them",
-            _ => "a worker may be busy or frozen, and only upgraded workers with `control(true)` report them",
+            0 => "only upgraded workers report them",
+            _ => {
+                "a worker may be busy or frozen, and only upgraded workers that follow a control log report them"
+            }
         };
         match (self.workers, self.older_workers + silent) {
             (0, 0) => Some(format!("the runs and waits of `{queue}` are unknown: no worker reports them")),

@@ -15,7 +15,7 @@ use crate::time::describe_time;
 pub struct QueueWorkers {
     /// Number of workers that have reported on the queue.
     pub answered: u64,
-    /// Number of consumers without a report. Their workers are frozen or cut off, or lack `control(true)`.
+    /// Number of consumers without a report. Their workers are frozen or cut off, or don't follow the control log.
     pub silent: u64,
     /// Number of workers that report a pause.
     pub paused: u64,
@@ -124,8 +124,8 @@ pub(crate) fn silent_workers<'a>(queues: impl IntoIterator<Item = (&'a str, u64)
         (_, most) => format!("some workers of {names} don't answer, up to {most} for each queue"),
     };
     Some(Problem::from(facts).hence(
-        "a busy or frozen worker answers late, so try again; one that never answers may lack `control(true)`, without which \
-         it runs cancelled jobs",
+        "a busy or frozen worker answers late, so try again; one that never answers may have `control(false)` or an earlier \
+         release, and then runs cancelled jobs",
     ))
 }
 

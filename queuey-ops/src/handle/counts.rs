@@ -25,15 +25,15 @@ pub struct QueueCounts {
     pub delayed_in_outbox: Option<u64>,
     /// Rows that the relay has set aside. It needs a store.
     pub set_aside: Option<u64>,
-    /// Jobs that run. All workers need `control(true)`.
+    /// Jobs that run. All workers must follow the control log.
     pub running: Option<u64>,
     /// Jobs that workers have received, including the running ones. It needs the management API.
     pub in_flight: Option<u64>,
     /// Dead letters.
     pub dead: Option<u64>,
-    /// Workers of the queue. All of them need `control(true)`.
+    /// Workers of the queue. All of them must follow the control log.
     pub workers: Option<u64>,
-    /// `true` if no worker starts a job, because of a pause. It needs `control(true)`, and is `None` while a worker ignores the pause.
+    /// `true` if no worker starts a job, because of a pause. It needs the control log, and is `None` while a worker ignores the pause.
     pub is_paused: Option<bool>,
     /// The stored pause of all workers, with its author and reason.
     pub pause: Option<Pause>,

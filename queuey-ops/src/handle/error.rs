@@ -8,7 +8,7 @@ use queuey_core::Error;
 pub enum QueueError {
     /// No worker has ever followed the queue's control log. Nothing was changed.
     #[error(
-        "nothing was changed, because `{queue}` has no control log `{log}`: build its workers with `control(true)`, and start one"
+        "nothing was changed, because `{queue}` has no control log `{log}`: start one of its workers with `control(true)`"
     )]
     #[non_exhaustive]
     NoControlLog {
@@ -19,7 +19,7 @@ pub enum QueueError {
     },
     /// The pause is stored, and the other workers follow it. [`resume`](super::QueueHandle::resume) ends it.
     #[error(
-        "the pause of `{queue}` is stored, but some workers don't follow it (workers: {workers}): build them with `control(true)`, \
+        "the pause of `{queue}` is stored, but some workers don't follow it (workers: {workers}): upgrade them and remove any `control(false)`, \
          or restart them if they are frozen"
     )]
     #[non_exhaustive]

@@ -380,8 +380,7 @@ impl Backend for RabbitMqBackend {
     fn join_control<'a>(&'a self, log: &'a str) -> Joining<'a> {
         Box::pin(self.with_timeout(async move {
             let consuming = self.0.consume_connection().await?;
-            join_control(consuming, &self.0.other_node, &self.0.services.connection, &self.0.context, log)
-                .await
+            join_control(consuming, &self.0.other_node, &self.0.services.connection, log).await
         }))
     }
 

@@ -2,6 +2,7 @@
 
 mod handle;
 mod cancel_log_lease;
+mod following;
 mod job_search;
 mod pausing;
 mod renames;

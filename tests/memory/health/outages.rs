@@ -282,7 +282,8 @@ async fn without_reports_the_doctor_says_that_it_does_not_know() {
     site.add(200, |_| Report(Does::Take(5))).await;
     sleep(MINUTE).await;
     assert_has_line(&site.checks(), &["queue shop.mails", "behind"]);
-    assert_has_line(&site.findings().await, &["unseen", "`shop.mails`", "`control(true)`"]);
+    assert_has_line(&site.findings().await, &["unseen", "`shop.mails`"]);
+    assert_has_line(&site.findings().await, &["warning", "`shop.mails`", "`control(false)`"]);
     let findings = examine_with(&*site.backend, None, &[]).await;
     assert!(findings.iter().any(|it| it.severity == Severity::Unseen && it.about == "jobs"), "{findings:?}");
 }

@@ -23,6 +23,7 @@ mod batches;
 mod concurrency;
 mod breakers;
 mod layers;
+mod logs;
 mod rates;
 mod prepare;
 mod sources;
@@ -265,27 +266,27 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
         self
     }
 
-    /// Sets whether this worker follows the control messages of its queue set. Default: `false`.
+    /// With `true`, creates the control log and the cancel log of the queue set. With `false`, ignores them, so the worker
+    /// **runs cancelled jobs**. By default, a worker creates no log, and follows those that exist. It finds new logs within
+    /// half a minute.
     ///
-    /// With control messages, `queuey queue pause` pauses a queue in all workers, and so does a job that hits
-    /// a [rate limit](crate::JobError::rate_limited). The worker also discards
-    /// [cancelled](crate::Producer::cancel) jobs, for which it declares two more streams.
+    /// With the logs, `queuey queue pause` pauses a queue in all workers, and so does a job that hits
+    /// a [rate limit](crate::JobError::rate_limited). The workers also discard [cancelled](crate::Producer::cancel) jobs.
     ///
-    /// The messages need a stream on the broker, named after the common prefix of the queues:
-    /// `myapp.control`. If the stream can't be declared, the worker logs a warning. It then checks every ten
-    /// seconds whether a queue `{queue}.paused` exists, and `JobError::rate_limited` pauses only this worker. A shared `rate`
-    /// needs no control messages.
+    /// The logs are three streams on the broker, named after the common prefix of the queues, such as
+    /// `myapp.control`. If the control log can't be declared, the worker logs a warning. It then also checks every ten
+    /// seconds whether a queue `{queue}.paused` exists. A shared `rate` needs no log.
     ///
     /// A worker reads all cancellations before it consumes, and keeps them in memory. [`build`](Self::build)
-    /// fails if the cancel log exists and the worker may not read it. The first job after an idle time waits
+    /// fails if the logs exist and the worker may not read them. The first job after an idle time waits
     /// for one round trip, and jobs wait while the broker doesn't reply. After a slow link, cancellations
-    /// stay slow for five minutes. A running worker writes its cancellations back into a deleted log.
+    /// stay slow for five minutes. A running worker writes its cancellations back into a recreated log.
     pub fn control(mut self, control: bool) -> Self {
-        self.options.control = control;
+        self.options.control = Some(control);
         self
     }
 
-    /// Sets how long jobs wait while a worker with [`control`](Self::control) can't read the cancel log, for example
+    /// Sets how long jobs wait while the worker can't read the [cancel log](Self::control), for example
     /// because a node is frozen. The limit is at least a second. Default: jobs wait until the log can be read.
     ///
     /// After `limit`, jobs start unless the worker already knows their cancellation, and health reports that. A job
@@ -298,8 +299,8 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
         self
     }
 
-    /// Lets operators pause this worker's queues on a broker without streams. It replaces
-    /// [`control`](Self::control), so the worker declares no stream, sends no reports and sees no cancellations.
+    /// Lets operators pause this worker's queues on a broker without streams. The worker then declares no stream, even
+    /// with [`control(true)`](Self::control). It still follows the logs that exist.
     ///
     /// The worker checks every ten seconds whether a queue `{queue}.paused` exists, as `queuey queue pause --marker`
     /// creates it. Default: off.
@@ -350,6 +351,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     /// - [`Error::Build`](crate::Error::Build) with all configuration errors
     /// - [`Error::InvalidQueue`](crate::Error::InvalidQueue) if a queue has the name of the [control
     ///   log](Self::control), or lacks the shards that the key of a handled job needs
+    /// - [`Error::AccessRefused`](crate::Error::AccessRefused) if the [logs](Self::control) exist and the worker may not read them
     /// - the errors of [`Backend::declare`], [`Backend::prepare_holds`] and [`Backend::prepare_schedules`]
     pub async fn build(self) -> Result<Worker<Q, B>> {
         let set = ErasedQueueSet::of(self.queues.as_deref());

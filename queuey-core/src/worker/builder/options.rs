@@ -32,14 +32,13 @@ use crate::{
             breakers::check_breakers,
             concurrency::{check_concurrency, watch_held_jobs},
             layers::check_layers,
+            logs::prepare_logs,
             prefetches::{apply_overrides, resolve_auto, resolve_slots},
             prepare::prepare_broker,
             priorities::check_priorities,
             sources::{collect_sources, prepare_sources},
             warnings::{warn_of_low_limits, warn_of_risky_settings, warn_of_timeouts},
         },
-        cancel::follower::prepare_cancellations,
-        control::control_log::ControlLog,
         handlers::{
             discovery::{discover, discoverable_origins},
             job_names::check_job_names,
@@ -126,7 +125,8 @@ pub(super) struct WorkerOptions {
     pub(super) close_backend: bool,
     pub(super) heartbeat_file: Option<PathBuf>,
     pub(super) handler_wait: Option<Duration>,
-    pub(super) control: bool,
+    /// `None` if the worker follows the logs that exist, and creates none.
+    pub(super) control: Option<bool>,
     pub(super) cancel_log_wait: Option<Duration>,
     pub(super) pause_by_markers: bool,
     pub(super) allows_missing_handlers: bool,
@@ -161,7 +161,7 @@ impl WorkerOptions {
     ) -> BoxFuture<'static, Result<WorkerShared>> {
         Box::pin(async move {
             let Workload { queues, registry, schedules, unhandled } = self.validate(&mut set, &probe).await?;
-            if self.control {
+            if self.control == Some(true) {
                 check_log_name(&set)?;
             }
             // Logged only after validation, because a build error may be the reason for a missing handler.
@@ -171,17 +171,11 @@ impl WorkerOptions {
             check_priorities(&*backend, set.id, &queues, &registry).await?;
             let mut consumption = self.plan_consumption(queues, registry, &set.names)?;
             consumption.prepare(&*backend, &schedules).await?;
-            let log_names = self.control.then_some(&set.set_names);
-            let control = prepare_control(&*backend, log_names, self.pause_by_markers).await?;
+            let control =
+                prepare_logs(&*backend, &set.set_names, self.control, self.pause_by_markers).await?;
 
             let application = self.application(set.queue_names);
             let mut settings = self.take_settings(consumption, application, set.find_queue);
-            let cancellations = match control.as_ref().and_then(|log| log.name.as_deref()) {
-                Some(log) => {
-                    prepare_cancellations(&*backend, log, &settings.layers, &settings.application).await?
-                }
-                None => None,
-            };
 
             warn_of_risky_settings(&settings, &self.queue_overrides);
             warn_of_timeouts(&settings, &*backend).await;
@@ -194,7 +188,7 @@ impl WorkerOptions {
             watch_held_jobs(&settings);
             probe.given = self.checks;
             probe.given.extend(store_checks(&settings));
-            Ok(WorkerShared::new(settings, schedules, control, cancellations, probe))
+            Ok(WorkerShared::new(settings, schedules, control, backend.cancel_streams().is_some(), probe))
         })
     }
 
@@ -378,19 +372,6 @@ fn warn_of_missing_handlers(unhandled: &[BuildError], queues: &[ConsumedQueue]) 
             warn!("{missing}; without one its jobs wait for another worker, and become dead letters");
         }
     }
-}
-
-/// Declares the control log, unless the worker polls for markers. Returns `None` if the worker uses neither.
-async fn prepare_control(
-    backend: &dyn Backend,
-    set: Option<&SetNames>,
-    pause_by_markers: bool,
-) -> Result<Option<ControlLog>> {
-    if pause_by_markers {
-        return Ok(Some(ControlLog::new(None)));
-    }
-    let Some(set) = set else { return Ok(None) };
-    ControlLog::prepare(backend, set).await.map(Some)
 }
 
 fn apply_default_timeouts(Settings { queues, registry, .. }: &mut Settings) {

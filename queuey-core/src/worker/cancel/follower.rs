@@ -1,4 +1,4 @@
-//! Declares the cancel log, and keeps a worker subscribed to it.
+//! Keeps a worker subscribed to the cancel log.
 
 use std::{
     sync::{
@@ -23,65 +23,20 @@ use crate::{
     cancel::{CancelStreams, cancel_stream_names},
     clock::scale_for_paused_clock,
     control::{Problem, ProblemKind},
-    error::format_error_chain,
     fleet::cancel_log::{record::CancelMessage, transport::slow_link_name},
-    handler::layer::Layers,
     observe::{Observation, Observers},
-    queue::application::Application,
     signal::Signal,
-    worker::subscription::{Outages, Resubscribe, Topic},
+    worker::{
+        log_search::wait_for_stream,
+        subscription::{Outages, Resubscribe, Topic},
+    },
 };
-
-/// Maximum time that `build()` waits for the declares.
-const DECLARE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Outage of a log without cancellations after which jobs start again.
 const MAX_UNUSED_OUTAGE: Duration = Duration::from_secs(10);
 
 /// Time within which a log must confirm a message to count as writable.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// An offset behind all messages.
-const END_OFFSET: u64 = i64::MAX as u64;
-
-/// Declares the cancel log. Returns `None` if the backend has no such log or refuses it permanently.
-///
-/// Fails if the log exists and the worker may not read it, because producers rely on the log then.
-pub(crate) async fn prepare_cancellations(
-    backend: &dyn Backend,
-    control_log: &str,
-    layers: &Layers,
-    application: &Arc<Application>,
-) -> Result<Option<Arc<Cancellations>>> {
-    let Some(streams) = backend.cancel_streams() else { return Ok(None) };
-    let mut is_unreadable = false;
-    let preparing = async {
-        // The log comes last, because its existence tells producers that workers follow it.
-        for stream in cancel_stream_names(control_log).iter().rev() {
-            streams.declare(stream).await?;
-            if let Err(error @ Error::AccessRefused { .. }) = streams.subscribe(stream, END_OFFSET).await {
-                is_unreadable = true;
-                return Err(error);
-            }
-        }
-        Ok(())
-    };
-    match timeout(DECLARE_TIMEOUT, preparing).await {
-        Ok(Err(error)) if is_unreadable && probe(&*streams, control_log).await != Probe::Missing => {
-            Err(error)
-        }
-        Ok(Err(error)) if is_permanent(&error) => {
-            let error = format_error_chain(&error);
-            warn!(control_log, error, "cannot declare the cancel log; this worker also runs cancelled jobs");
-            Ok(None)
-        }
-        _ => Ok(Some(Arc::new(Cancellations::new(
-            control_log.to_owned(),
-            layers.clone(),
-            application.clone(),
-        )))),
-    }
-}
 
 /// Result of a write to the log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -111,6 +66,9 @@ async fn probe(streams: &dyn CancelStreams, control_log: &str) -> Probe {
 /// The parts of a worker that the task of the log uses.
 pub(crate) struct Follower {
     pub(crate) backend: Arc<dyn Backend>,
+    pub(crate) control_log: String,
+    /// True if the worker recreates a missing log. Otherwise it waits until another worker does.
+    pub(crate) declares: bool,
     pub(crate) known: Arc<Cancellations>,
     pub(crate) observers: Observers,
     /// Makes the worker leave its queues to the others, or return to them.
@@ -125,8 +83,9 @@ pub(crate) async fn spawn_follower(
     shutdown: &Signal,
 ) -> JoinSet<()> {
     let known = follower.known.clone();
+    known.lease.end();
     let mut task = JoinSet::new();
-    let tries = Resubscribe::new(outages, Topic::CancelLog, &cancel_stream_names(&known.control_log)[0]);
+    let tries = Resubscribe::new(outages, Topic::CancelLog, &cancel_stream_names(&follower.control_log)[0]);
     task.spawn(follow(follower, tries));
     tokio::select! {
         biased;
@@ -139,21 +98,26 @@ pub(crate) async fn spawn_follower(
 }
 
 /// Lets jobs start with the known cancellations whenever the log has been unreadable for `limit`. Never returns.
-pub(crate) async fn limit_waits(known: Arc<Cancellations>, outages: Arc<Outages>, limit: Duration) {
+pub(crate) async fn limit_waits(
+    control_log: String,
+    known: Arc<Cancellations>,
+    outages: Arc<Outages>,
+    limit: Duration,
+) {
     let text = "the cancel log can't be read, so jobs start although they may have been cancelled meanwhile";
     loop {
         // The time counts without jobs too, because the same failure may keep them from arriving.
         while timeout(limit, known.lease.wait()).await.is_ok() {
             sleep(scale_for_paused_clock(IDLE_READ_INTERVAL)).await;
         }
-        warn!(control_log = known.control_log, "{text}");
+        warn!(control_log, "{text}");
         let _outage = outages.begin(
             Topic::CancelLog,
-            (&known.control_log, "suspended"),
+            (&control_log, "suspended"),
             Problem::new(ProblemKind::NoSubscription, text),
         );
         known.lease.suspend().await;
-        info!(control_log = known.control_log, "the worker reads the cancel log again");
+        info!(control_log, "the worker reads the cancel log again");
     }
 }
 
@@ -166,17 +130,26 @@ struct Outage {
     was_writable: AtomicBool,
 }
 
+/// Result of a try to subscribe.
+enum Opened<'a> {
+    Subscribed(Box<Subscription<'a>>),
+    /// The log is missing, and the worker doesn't declare it.
+    Missing,
+    /// The backend is closed or has given up.
+    Closed,
+}
+
 /// Resubscribes after each failure, until the backend is closed or has given up.
 ///
 /// At the broker's channel limit, a worker that can start no job stands back. Other workers then get its jobs, and the log gets
 /// the channels of its consumers.
 async fn follow(follower: Follower, mut tries: Resubscribe) {
-    let Follower { backend, known, observers, stand_back } = follower;
+    let Follower { backend, control_log, known, observers, stand_back, .. } = &follower;
     let Some(streams) = backend.cancel_streams() else { return };
     let mut outage = Outage::default();
     let stood_back = AtomicBool::new(false);
     let try_once = async |outage: &Outage| {
-        let opened = open(&*backend, &*streams, &known, &observers, outage).await;
+        let opened = open(&follower, &*streams, outage).await;
         let is_stalled = opened.is_err() && !known.lease.is_held();
         let stands_back = is_stalled && backend.health().await.channel_limit.is_some();
         if !stood_back.swap(stands_back, Relaxed) && stands_back {
@@ -187,41 +160,64 @@ async fn follow(follower: Follower, mut tries: Resubscribe) {
         stand_back(stands_back);
         opened
     };
-    while let Some(subscription) = tries.next(|| try_once(&outage)).await {
+    loop {
+        let subscription = match tries.next(|| try_once(&outage)).await {
+            Opened::Subscribed(subscription) => subscription,
+            Opened::Missing => {
+                run_without_log(&follower).await;
+                outage = Outage::default();
+                continue;
+            }
+            Opened::Closed => return,
+        };
         observers.tell(&Observation::CancelLog { is_readable: true });
         let Err(error) = subscription.follow().await;
-        tracing::debug!(control_log = known.control_log, %error, "lost the subscription to the cancel log");
+        tracing::debug!(control_log, %error, "lost the subscription to the cancel log");
         observers.tell(&Observation::CancelLog { is_readable: false });
         outage = Outage { since: Some(Instant::now()), ..Outage::default() };
     }
 }
 
-/// Subscribes to the log. Returns `None` if the backend is closed or has given up.
+/// Lets jobs start until the log exists, because every cancellation fails until then.
+async fn run_without_log(Follower { backend, control_log, known, observers, .. }: &Follower) {
+    let [log, _] = cancel_stream_names(control_log);
+    observers.tell(&Observation::CancelLog { is_readable: true });
+    known.lease.waive();
+    wait_for_stream(&**backend, &log).await;
+    known.lease.end();
+}
+
+/// Subscribes to the log.
 ///
 /// After a lasting failure, waives the lease on a log that has no cancellations and takes none, because a
 /// program that never cancels must not depend on it.
 async fn open<'a>(
-    backend: &'a dyn Backend,
+    follower: &'a Follower,
     streams: &'a dyn CancelStreams,
-    known: &'a Cancellations,
-    observers: &Observers,
     outage: &Outage,
-) -> Result<Option<Subscription<'a>>> {
+) -> Result<Opened<'a>> {
+    let Follower { backend, control_log, known, observers, .. } = follower;
+    let [log, _] = cancel_stream_names(control_log);
     let opening = async {
-        declare(streams, &known.control_log).await?;
-        Subscription::open(backend, streams, known).await
+        if follower.declares {
+            declare(streams, control_log).await?;
+        } else if !backend.has_stream(&log).await? {
+            return Ok(Opened::Missing);
+        }
+        let subscription = Subscription::open(&**backend, streams, control_log, known).await?;
+        Ok(Opened::Subscribed(Box::new(subscription)))
     };
     let error = match opening.await {
-        Err(Error::ShutDown | Error::GaveUp { .. }) => return Ok(None),
+        Err(Error::ShutDown | Error::GaveUp { .. }) => return Ok(Opened::Closed),
         Err(error) => error,
-        Ok(subscription) => return Ok(Some(subscription)),
+        Ok(opened) => return Ok(opened),
     };
     let is_lasting = is_permanent(&error) || outage.since.is_some_and(|at| at.elapsed() > MAX_UNUSED_OUTAGE);
     if is_lasting && !known.is_used() && !outage.was_writable.load(Relaxed) {
-        match probe(streams, &known.control_log).await {
-            Probe::Missing => waive(known),
+        match probe(streams, control_log).await {
+            Probe::Missing => waive(follower),
             // A log that was never read may hold cancellations.
-            Probe::Broken if outage.since.is_some() => waive(known),
+            Probe::Broken if outage.since.is_some() => waive(follower),
             probe => {
                 outage.was_writable.store(probe == Probe::Writable, Relaxed);
                 known.lease.end();
@@ -232,10 +228,10 @@ async fn open<'a>(
     Err(error)
 }
 
-fn waive(known: &Cancellations) {
+fn waive(Follower { control_log, known, .. }: &Follower) {
     if !known.lease.is_held() {
         warn!(
-            control_log = known.control_log,
+            control_log,
             "jobs start without the cancel log, in which this worker has seen no cancellation"
         );
         known.lease.waive();
@@ -248,6 +244,6 @@ async fn declare(streams: &dyn CancelStreams, control_log: &str) -> Result<()> {
     streams.declare(&log).await
 }
 
-fn is_permanent(error: &Error) -> bool {
+pub(crate) fn is_permanent(error: &Error) -> bool {
     matches!(error, Error::AccessRefused { .. } | Error::InvalidQueue { .. } | Error::QueueMismatch { .. })
 }

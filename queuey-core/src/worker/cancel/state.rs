@@ -23,7 +23,6 @@ const MAX_PASSED_AGE_MS: u64 = 3_600_000;
 
 /// Cancelled ids and tags, shared between the jobs and the task that reads the log.
 pub(crate) struct Cancellations {
-    pub(super) control_log: String,
     set: RwLock<CancelSet>,
     /// False until the first cancellation, so that other programs take no lock.
     is_used: AtomicBool,
@@ -46,12 +45,14 @@ struct Witnesses {
 }
 
 impl Cancellations {
-    pub(super) fn new(control_log: String, layers: Layers, application: Arc<Application>) -> Self {
+    /// Creates the state of a worker that has found no log yet, so that jobs start without a lease.
+    pub(crate) fn new(layers: Layers, application: Arc<Application>) -> Self {
+        let lease = Arc::new(Lease::new(LEASE, StallReason::CancelLog));
+        lease.waive();
         Cancellations {
-            control_log,
             set: RwLock::default(),
             is_used: AtomicBool::new(false),
-            lease: Arc::new(Lease::new(LEASE, StallReason::CancelLog)),
+            lease,
             extended: Notify::new(),
             witnesses: Mutex::default(),
             layers,
@@ -135,7 +136,7 @@ mod tests {
 
     fn without_layers() -> Cancellations {
         let application = Application { scope: String::new(), queues: QueueNames::UNKNOWN, tracker: None };
-        Cancellations::new(String::new(), Layers::default(), Arc::new(application))
+        Cancellations::new(Layers::default(), Arc::new(application))
     }
 
     #[tokio::test]

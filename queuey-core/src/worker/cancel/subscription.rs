@@ -45,6 +45,7 @@ const MAX_UNWRITTEN_PACKS: usize = 32;
 pub(super) struct Subscription<'a> {
     backend: &'a dyn Backend,
     streams: &'a dyn CancelStreams,
+    control_log: &'a str,
     known: &'a Cancellations,
     log: Box<dyn StreamReader>,
     packs: Box<dyn StreamReader>,
@@ -59,9 +60,10 @@ impl<'a> Subscription<'a> {
     pub(super) async fn open(
         backend: &'a dyn Backend,
         streams: &'a dyn CancelStreams,
+        control_log: &'a str,
         known: &'a Cancellations,
     ) -> Result<Self> {
-        let [log_name, packs_name] = cancel_stream_names(&known.control_log);
+        let [log_name, packs_name] = cancel_stream_names(control_log);
         known.expect_again();
         let mut packs = streams.subscribe(&packs_name, 0).await?;
         // A new subscription needs a moment for its first message. The first marker's confirm takes as long.
@@ -75,6 +77,7 @@ impl<'a> Subscription<'a> {
         let mut subscription = Self {
             backend,
             streams,
+            control_log,
             known,
             log,
             packs,
@@ -135,7 +138,7 @@ impl<'a> Subscription<'a> {
                     return Ok(());
                 }
                 Step::Prove if self.marker.is_none() => {
-                    let [log, _] = cancel_stream_names(&self.known.control_log);
+                    let [log, _] = cancel_stream_names(self.control_log);
                     self.marker = append_marker(self.backend, self.streams, &log).await?;
                 }
                 Step::Announce => self.announce().await,
@@ -145,7 +148,7 @@ impl<'a> Subscription<'a> {
     }
 
     async fn announce(&mut self) {
-        let queue = slow_link_name(&self.known.control_log);
+        let queue = slow_link_name(self.control_log);
         match self.streams.announce(&queue, ANNOUNCEMENT_TIME).await {
             Ok(true) => self.pace.on_announced(Instant::now()),
             Ok(false) => {}
@@ -183,7 +186,7 @@ impl<'a> Subscription<'a> {
     /// Appends one pack. Returns `false` if too few messages are left, or if the publish fails.
     async fn write_pack(&mut self) -> bool {
         let Some(pack) = self.unpacked.next_pack() else { return false };
-        let [_, stream] = cancel_stream_names(&self.known.control_log);
+        let [_, stream] = cancel_stream_names(self.control_log);
         let is_written = self.backend.health().await.blocked.is_none()
             && matches!(
                 timeout(PACK_TIMEOUT, self.streams.append(&stream, pack.to_bytes())).await,

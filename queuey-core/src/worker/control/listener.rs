@@ -9,15 +9,17 @@ use std::{
     time::Duration,
 };
 
-use tokio::{sync::oneshot, task::JoinHandle};
+use tokio::{sync::oneshot, task::JoinSet};
 use tracing::{info, warn};
 
 use crate::{
-    Backend, Pause, clock,
+    Backend, Pause, Result, clock,
     control::{Change, ControlState, Event, Member, Request},
     error::format_error_chain,
+    queue::pause::PauseSource,
     worker::{
         control::state::Control,
+        log_search::wait_for_stream,
         settings::ConsumedQueue,
         subscription::{Outages, Resubscribe, Topic},
     },
@@ -29,41 +31,42 @@ const INITIAL_STATE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval between checks for the marker queues `{queue}.paused`.
 const MARKER_POLL_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Handle of the listener task. Aborts the task on drop.
-pub(crate) struct ListenerTask(JoinHandle<()>);
-
-impl Drop for ListenerTask {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
-}
-
-/// Spawns the listener and waits for the initial state, so that no job of a paused queue starts. Stops
-/// waiting on shutdown or after [`INITIAL_STATE_TIMEOUT`].
+/// Spawns the listener and waits for the initial state. Dropping the result aborts the task.
 pub(crate) async fn spawn_listener(
     backend: &Arc<dyn Backend>,
     control: &Arc<Control>,
+    log: &str,
     outages: &Arc<Outages>,
-) -> ListenerTask {
+) -> JoinSet<()> {
     let (ready, is_ready) = oneshot::channel();
-    let task = ListenerTask(match &control.log.name {
-        Some(log) => {
-            let tries = Resubscribe::new(outages, Topic::ControlLog, log);
-            tokio::spawn(follow_log(backend.clone(), control.clone(), log.clone(), tries, ready))
-        }
-        None => tokio::spawn(poll_markers(backend.clone(), control.clone(), ready)),
-    });
+    let tries = Resubscribe::new(outages, Topic::ControlLog, log);
+    let mut task = JoinSet::new();
+    task.spawn(follow_log(backend.clone(), control.clone(), log.to_owned(), tries, ready));
+    wait_for_initial_state(control, is_ready).await;
+    task
+}
+
+/// Spawns the task that polls for marker queues, and waits for the initial state. Dropping the result aborts the task.
+pub(crate) async fn spawn_marker_polls(backend: &Arc<dyn Backend>, control: &Arc<Control>) -> JoinSet<()> {
+    let (ready, is_ready) = oneshot::channel();
+    let mut task = JoinSet::new();
+    task.spawn(poll_markers(backend.clone(), control.clone(), ready));
+    wait_for_initial_state(control, is_ready).await;
+    task
+}
+
+/// Waits so that no job of a paused queue starts. Stops waiting on shutdown or after [`INITIAL_STATE_TIMEOUT`].
+async fn wait_for_initial_state(control: &Control, is_ready: oneshot::Receiver<()>) {
     tokio::select! {
         biased;
         _ = is_ready => {}
         () = control.shutdown.cancelled() => {}
         () = tokio::time::sleep(INITIAL_STATE_TIMEOUT) => warn!("timed out reading which queues are paused; starting anyway"),
     }
-    task
 }
 
 /// Follows the control log, and rejoins with backoff when the subscription ends. Signals `ready` after the
-/// first join.
+/// first join, or if the log is missing.
 async fn follow_log(
     backend: Arc<dyn Backend>,
     control: Arc<Control>,
@@ -74,11 +77,17 @@ async fn follow_log(
     let mut ready = Some(ready);
     let mut state = ControlState::default();
     loop {
-        let member = tries.next(|| Member::join(&*backend, &log, state.clone())).await;
-        control.apply_shared_pauses(&state, member.state());
+        let member = tries.next(|| join(&*backend, &control, &log, state.clone())).await;
+        if let Some(member) = &member {
+            control.apply_shared_pauses(PauseSource::Control, &state, member.state());
+        }
         if let Some(ready) = ready.take() {
             let _ = ready.send(());
         }
+        let Some(member) = member else {
+            wait_for_stream(&*backend, &log).await;
+            continue;
+        };
         let pending_rate_limits = BTreeMap::new();
         state = ControlListener {
             control: &control,
@@ -93,7 +102,22 @@ async fn follow_log(
     }
 }
 
-/// Pauses each queue while its marker queue exists. This is the fallback for a worker without a control log.
+/// Joins the control log. Returns `None` if it is missing and the worker doesn't declare it.
+async fn join(
+    backend: &dyn Backend,
+    control: &Control,
+    log: &str,
+    known: ControlState,
+) -> Result<Option<Member>> {
+    if control.log.declares_control_log {
+        backend.prepare_control(log).await?;
+    } else if !backend.has_stream(log).await? {
+        return Ok(None);
+    }
+    Member::join_existing(backend, log, known).await.map(Some)
+}
+
+/// Pauses each queue while its marker queue exists.
 async fn poll_markers(backend: Arc<dyn Backend>, control: Arc<Control>, ready: oneshot::Sender<()>) {
     let mut ready = Some(ready);
     let mut state = ControlState::default();
@@ -122,7 +146,7 @@ async fn poll_markers(backend: Arc<dyn Backend>, control: Arc<Control>, ready: o
         }
         let next =
             ControlState::default().changed(&Change::Pause(paused, Pause::new("a marker queue", "")), "", 0);
-        control.apply_shared_pauses(&state, &next);
+        control.apply_shared_pauses(PauseSource::Marker, &state, &next);
         state = next;
         if let Some(ready) = ready.take() {
             let _ = ready.send(());
@@ -214,7 +238,9 @@ impl ControlListener<'_> {
 
     async fn on_event(&mut self, event: Event) {
         match event {
-            Event::Changed { before } => self.control.apply_shared_pauses(&before, self.member.state()),
+            Event::Changed { before } => {
+                self.control.apply_shared_pauses(PauseSource::Control, &before, self.member.state())
+            }
             Event::Asked(Request::Report, Some(reply_to)) => {
                 let report = self.control.worker_report(&self.backend.health().await).await;
                 self.member.answer(&reply_to, &report.to_bytes()).await;

@@ -2,6 +2,8 @@
 
 use std::sync::{Arc, atomic::Ordering::Relaxed};
 
+use parking_lot::Mutex;
+
 use crate::{
     Check, clock,
     control::{ControlState, JobQuery, JobsReport, ProblemKind, ProblemReport, QueueReport, WorkerReport},
@@ -15,7 +17,10 @@ use crate::{
         pause::state::Pauses,
         schedules::table::Schedules,
         settings::{ConsumedSource, Settings},
-        state::queue::{QueueState, read_counters},
+        state::{
+            queue::{QueueState, read_counters},
+            recent::RecentJobs,
+        },
     },
 };
 
@@ -35,8 +40,15 @@ pub(crate) struct Control {
 }
 
 impl Control {
+    /// Begins to keep the figures and the recent jobs that reports contain.
+    pub(crate) fn begin_reporting(&self) {
+        for state in &*self.states {
+            state.recent.get_or_init(|| Mutex::new(RecentJobs::new(self.states.len())));
+        }
+    }
+
     /// Applies the difference between two control states: pauses, changes or resumes each affected queue.
-    pub(super) fn apply_shared_pauses(&self, before: &ControlState, now: &ControlState) {
+    pub(super) fn apply_shared_pauses(&self, source: PauseSource, before: &ControlState, now: &ControlState) {
         for (index, queue) in self.settings.queues.iter().enumerate() {
             // A queue is consumed together with the old queue that it drains, so a pause of either applies to
             // both.
@@ -50,7 +62,7 @@ impl Control {
             if old == new {
                 continue;
             }
-            self.pauses.set(index, PauseSource::Control, new.clone());
+            self.pauses.set(index, source, new.clone());
             // An early resume for all workers also lifts this worker's own rate-limit pause.
             if new.is_none() && old.is_some_and(|old| old.lasts(clock::now_ms())) {
                 self.pauses.set(index, PauseSource::RateLimit, None);
@@ -126,7 +138,7 @@ impl Control {
         let worker = self.log.worker_id.clone();
         let mut report = JobsReport { worker, jobs, omitted, is_partial, cancelled, ..JobsReport::default() };
         for state in &*self.states {
-            let Some(recent) = state.recent.as_ref().map(|recent| recent.lock()) else { continue };
+            let Some(recent) = state.recent.get().map(|recent| recent.lock()) else { continue };
             report.jobs.extend(recent.find(&query.ids, state.name));
             if query.activity {
                 report.history.insert(state.name.to_owned(), recent.history(clock::now_ms()));

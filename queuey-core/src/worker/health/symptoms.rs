@@ -67,7 +67,8 @@ pub(super) async fn watch(monitor: Arc<HealthMonitor>) {
 /// Looks for waiting jobs of a queue that has started none. Returns `None` if the broker doesn't answer, which has its own check.
 async fn find_waiting(monitor: &HealthMonitor, queue: usize, deadline: Instant) -> Option<Waiting> {
     let state = &monitor.states[queue];
-    if !state.is_measured || monitor.shutdown.is_cancelled() || state.activity.lock().lateness.has_started() {
+    if !state.is_measured() || monitor.shutdown.is_cancelled() || state.activity.lock().lateness.has_started()
+    {
         return Some(Waiting::None);
     }
     if state.backlog.load(Relaxed) > 0 {

@@ -66,9 +66,9 @@ impl Pauses {
     /// Returns `true` if an operator has paused the queue for all workers.
     pub(crate) fn is_paused_by_operator(&self, queue: usize) -> bool {
         let requests = self.requests.lock();
-        requests[queue]
-            .active_from(PauseSource::Control, clock::now_ms())
-            .is_some_and(|pause| pause.by != RATE_LIMIT_AUTHOR)
+        let active = |source| requests[queue].active_from(source, clock::now_ms());
+        active(PauseSource::Marker).is_some()
+            || active(PauseSource::Control).is_some_and(|pause| pause.by != RATE_LIMIT_AUTHOR)
     }
 
     /// Sets whether the worker returns its waiting jobs and leaves all queues to other workers. That is no pause of the queues.

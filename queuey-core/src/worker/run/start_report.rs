@@ -34,6 +34,8 @@ pub(super) struct AttemptObserver<'a, 'b> {
     job_type: &'static str,
     redeliveries: u32,
     started_at: Option<Instant>,
+    /// True if the queue was measured when the attempt began.
+    is_measured: bool,
     /// `None` in a worker without a store.
     pending: Option<Arc<PendingReport>>,
 }
@@ -68,10 +70,11 @@ impl<'a, 'b> AttemptObserver<'a, 'b> {
         job: Subject<'static>,
         permit: Option<Arc<CallGuard>>,
     ) -> Self {
-        let is_timed = !context.observers.is_empty() || context.state.is_measured;
+        let is_measured = context.state.is_measured();
+        let is_timed = !context.observers.is_empty() || is_measured;
         let started_at = is_timed.then(Instant::now);
         let waited = if is_timed { start_latency(&*delivery) } else { None };
-        let activity = context.state.is_measured.then(|| context.state.activity.clone());
+        let activity = is_measured.then(|| context.state.activity.clone());
         let waited_for_queue =
             waited.and_then(|waited| without_own_key(&*delivery, waited, activity.as_ref()?));
         let redeliveries = redelivery_count(&*delivery);
@@ -87,7 +90,15 @@ impl<'a, 'b> AttemptObserver<'a, 'b> {
             None
         };
         *in_flight.attempt() = Some(RunningAttempt { delivery, started_at, output: None, threads: None });
-        AttemptObserver { context, in_flight, job_type: job.job_type, redeliveries, started_at, pending }
+        AttemptObserver {
+            context,
+            in_flight,
+            job_type: job.job_type,
+            redeliveries,
+            started_at,
+            is_measured,
+            pending,
+        }
     }
 
     /// Returns the number of layers after which the job has started, and the function that reports that.
@@ -117,7 +128,7 @@ impl Drop for AttemptObserver<'_, '_> {
             has_started || context.tracking.as_ref().is_some_and(|it| it.may_have_run.load(Relaxed));
         context.state.counters.leave_layers();
         if has_started {
-            if context.state.is_measured {
+            if self.is_measured {
                 context.state.activity.lock().record_stop(self.job_type, clock::now_ms());
             }
             context.ran = self.started_at.map(|started_at| started_at.elapsed());

@@ -165,7 +165,7 @@ impl<'a> DeliveryContext<'a> {
     /// Describes a job for the record of recent settlements, unless the id says all about it.
     #[inline]
     fn describe(&self, delivery: &dyn Delivery, outcome: JobOutcome) -> Option<Box<JobReport>> {
-        self.state.recent.as_ref()?;
+        self.state.recent.get()?;
         let job = delivery.envelope();
         let is_plain = outcome == JobOutcome::Succeeded && job.attempt == 1 && job.replays == 0;
         (!is_plain).then(|| Box::new(JobReport::of(job, self.queue.name, JobStage::Settled)))
@@ -174,7 +174,7 @@ impl<'a> DeliveryContext<'a> {
     /// Adds a settlement to the record, if the worker keeps one.
     #[inline]
     fn remember(&self, outcome: JobOutcome, report: Option<Box<JobReport>>) {
-        let Some(recent) = &self.state.recent else { return };
+        let Some(recent) = self.state.recent.get() else { return };
         let Subject { job_id: id, attempt, .. } = self.job;
         let now_ms = clock::now_ms();
         let report = match report {

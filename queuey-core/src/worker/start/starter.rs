@@ -444,8 +444,10 @@ impl Starter {
     fn record_waiting(&mut self) {
         let backlog = &self.scheduler.backlog;
         let states = &self.shared.states;
-        for &queue in &self.shared.counted_queues {
-            states[queue].backlog.store(backlog.count(queue) as u64, Relaxed);
+        for (queue, state) in states.iter().enumerate() {
+            if state.is_measured() || self.shared.settings.batch_queues.contains(&queue) {
+                state.backlog.store(backlog.count(queue) as u64, Relaxed);
+            }
         }
         let is_isolating = self.scheduler.is_isolating();
         if is_isolating

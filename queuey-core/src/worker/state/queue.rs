@@ -1,7 +1,7 @@
 //! The state of a consumed queue that outlives its subscriptions.
 
 use std::sync::{
-    Arc,
+    Arc, OnceLock,
     atomic::{AtomicBool, AtomicU64, Ordering::Relaxed},
 };
 
@@ -30,10 +30,10 @@ use crate::{
 pub(crate) struct QueueState {
     pub(crate) name: &'static str,
     pub(crate) counters: Arc<Counters>,
-    /// True if a target or the worker's reports need the queue's waits.
-    pub(crate) is_measured: bool,
-    /// `None` if the worker ignores control messages.
-    pub(crate) recent: Option<Mutex<RecentJobs>>,
+    /// True if the queue has a `start_within`.
+    pub(crate) has_target: bool,
+    /// Empty until the worker follows a control log or marker queues.
+    pub(crate) recent: OnceLock<Mutex<RecentJobs>>,
     pub(crate) activity: Arc<Mutex<Activity>>,
     pub(crate) waits: Arc<Waits>,
     pub(crate) key_pauses: Arc<KeyPauses>,
@@ -63,6 +63,12 @@ pub(crate) struct QueueState {
 }
 
 impl QueueState {
+    /// Returns `true` if a target or the worker's reports need the queue's waits.
+    #[inline]
+    pub(crate) fn is_measured(&self) -> bool {
+        self.has_target || self.recent.get().is_some()
+    }
+
     /// Returns the reason why the queue or a shard stands still, or why jobs wait for the queue's rate.
     pub(crate) fn stall_reason(&self) -> Option<StallReason> {
         let at_rate = || self.waits.reason(u64::MAX).filter(|reason| *reason == StallReason::Rate);

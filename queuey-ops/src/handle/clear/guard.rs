@@ -115,7 +115,7 @@ impl<'a> PauseGuard<'a> {
     fn refuse_workers(&self) -> QueueError {
         refusal(
             self.target,
-            "some of its workers would not pause: build them with `control(true)`, or stop them",
+            "some of its workers would not pause: upgrade them and remove any `control(false)`, or stop them",
         )
     }
 }

@@ -334,7 +334,7 @@ impl fmt::Display for Halt {
                 "jobs with a status, a unique key or a group need their database: take the handle from the store, or pass \
                  `--database` to the command"
             }
-            Halt::WorkersRun => "the queue was resumed during the clear, or a worker without `control(true)` has started",
+            Halt::WorkersRun => "the queue was resumed during the clear, or a worker that ignores the control log has started",
             Halt::JobsKeepArriving => "jobs from before the cut-off keep arriving, probably from chains or from a producer whose clock is behind",
             Halt::Harm(why) => why,
         })

@@ -3,7 +3,10 @@
 use std::{collections::HashMap, sync::Mutex};
 
 use futures_util::{future::join_all, stream};
-use queuey::{Envelope, cancel::cancel_stream_names};
+use queuey::{
+    CheckState, Envelope,
+    cancel::{CancelledJobs, cancel_stream_names},
+};
 use queuey_broker_tests::{Admin, Node, Proxy, eventually, is_long};
 use tokio::{sync::Notify, time::sleep};
 use uuid::Uuid;
@@ -232,6 +235,48 @@ async fn a_worker_writes_its_cancellations_back_to_a_deleted_log() {
     })
     .await;
     first.stop().await;
+    Place::broker(&url).clear::<Set>().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_default_worker_leaves_deleted_logs_missing_and_follows_new_ones() {
+    tasks!();
+    let url = shared_broker();
+    let (admin, producer) = (Admin::new(&url), producer::<Set>(&url).await);
+    let builder = || {
+        Worker::<Set>::builder(producer.backend().clone())
+            .handler(FnHandler::<Task, _>::new(async |_, _| Ok(())))
+    };
+    drop(builder().control(true).build().await.unwrap());
+    let job = Envelope::new(&Task).unwrap();
+    producer.cancel(job.job_id).await.unwrap();
+    producer.backend().publish(&job, None).await.unwrap();
+    let worker = Running::start(builder()).await;
+    worker.until_ended(1).await;
+    assert_eq!(worker.stats().cancelled, 1);
+
+    let [log, packs] = cancel_stream_names(&log_of::<Set>());
+    let streams = [log, packs, log_of::<Set>()];
+    for stream in &streams {
+        admin.delete(stream).await;
+    }
+    // The lease ends meanwhile.
+    sleep(SECOND).await;
+    producer.enqueue(&Task).await.unwrap();
+    worker.until_ended(2).await;
+    let is_healthy = || worker.handle.health().checks.iter().all(|check| check.state == CheckState::Ok);
+    eventually("the worker is healthy", async || is_healthy()).await;
+    for stream in &streams {
+        assert!(!admin.exists(stream).await, "{stream}");
+    }
+
+    drop(builder().control(true).build().await.unwrap());
+    let backend = producer.backend().cancel_streams().unwrap();
+    eventually("the worker has written its cancellation back", async || {
+        CancelledJobs::read(&*backend, &log_of::<Set>()).await.is_ok_and(|known| known.contains(&job))
+    })
+    .await;
+    worker.stop().await;
     Place::broker(&url).clear::<Set>().await;
 }
 

@@ -50,7 +50,7 @@ const RED_STATES: [(&str, &str, &str, [&str; 2]); 10] = [
     ("schedules", "[data-key=sweeps] .bad", "Stopped", ["`sweeps` of `shop.deserted`", "no worker fires"]),
     ("schedules", "[data-key=removed] .bad", "Stopped", ["`removed` of `shop.reports`", "lacks it"]),
     ("queues", ".bad", "Stands still", ["`shop.blocked` stands still", "layer"]),
-    ("queues", ".bad", "Paused on 0 of 1", ["`shop.deaf` is paused on only 0 of 1", "control(true)"]),
+    ("queues", ".bad", "Paused on 0 of 1", ["`shop.deaf` is paused on only 0 of 1", "control(false)"]),
     ("queues", ".failed", "1 silent", ["`shop.deaf`", "workers"]),
     ("queues", "td a.bad", "1", ["1 dead letter waits", "`shop.mails`"]),
     ("workers", ".failed", "no job starts", ["`shop.blocked`", "in worker "]),

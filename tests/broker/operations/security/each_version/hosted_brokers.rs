@@ -102,8 +102,9 @@ async fn a_queue_without_any_stream_passes_the_doctor_and_is_paused_by_a_marker(
     // The default policy of a cluster on Amazon MQ.
     let limit = r#"{"max-length": 500000, "overflow": "reject-publish"}"#;
     node.ctl(&["set_policy", "default", ".*", limit, "--apply-to", "queues"]).await;
-    let ran = run_for(&node, &[Plain::Mails.config()], &["doctor"]).await;
+    let ran = run_for(&node, &[Plain::Mails.config()], &["doctor", "--strict"]).await;
     assert!(ran.code == 0 && !ran.data.contains("control(true)"), "{}{}", ran.data, ran.talk);
+    assert!(ran.talk.contains("not checked in full: jobs"), "{}", ran.talk);
     assert!(ran.data.contains("pause_by_markers") && !ran.data.contains("untested"), "{}", ran.data);
     let command = async |verb| {
         run_for(&node, &[Plain::Mails.config()], &["queue", verb, queue, "--marker", "--yes"]).await

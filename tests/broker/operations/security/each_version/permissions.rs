@@ -2,7 +2,11 @@
 
 use std::{collections::BTreeSet, sync::Mutex};
 
-use queuey::{Credentials, DeliveryStream, Error, Result, TopologyMode, prelude::*};
+use queuey::{
+    Credentials, DeliveryStream, Error, Result, TopologyMode,
+    ops::{Severity, examine_with},
+    prelude::*,
+};
 use queuey_broker_tests::{
     Admin, ClosedPort, Node, Running, eventually, queue_set, unique, until, with_hold_queues,
 };
@@ -369,15 +373,50 @@ async fn a_worker_that_may_not_read_the_cancel_log_lets_no_cancellation_succeed(
     struct Call;
     let node = Node::start().await;
     let narrow = user(&node, "narrow", [".*", ".*", r"^(?!.*\.(cancel|packs)$)"]).await;
-    let build = async |url: &str| {
-        let builder = Worker::<Shop>::builder(queuey::connect(url).await.unwrap()).control(true);
-        builder.handler(FnHandler::<Call, _>::new(async |_, _| Ok(()))).build().await
+    let builder = async |url: &str| {
+        let builder = Worker::<Shop>::builder(queuey::connect(url).await.unwrap());
+        builder.handler(FnHandler::<Call, _>::new(async |_, _| Ok(())))
     };
     let producer = Producer::<Shop>::new(queuey::connect(node.url()).await.unwrap()).await.unwrap();
-    drop(build(&narrow).await.unwrap());
+    let but_logs = r"^(?!.*\.(control|cancel|packs|former-names)$)";
+    let unaware = user(&node, "unaware", [but_logs; 3]).await;
+    drop(builder(&unaware).await.build().await.unwrap());
+    assert!(!node.log().await.contains("refused for user 'unaware'"));
+    drop(builder(&narrow).await.control(true).build().await.unwrap());
     assert!(matches!(producer.cancel_tag("tag").await, Err(Error::CannotCancel(_))));
-    drop(build(node.url()).await.unwrap());
-    assert!(matches!(build(&narrow).await, Err(Error::AccessRefused { .. })));
+
+    drop(builder(node.url()).await.control(true).build().await.unwrap());
+    let deaf = user(&node, "deaf", [".*", ".*", r"^(?!.*\.control$)"]).await;
+    for url in [&narrow, &unaware, &deaf] {
+        for builder in [builder(url).await, builder(url).await.control(true)] {
+            let refused = builder.build().await.expect_err(url);
+            assert!(matches!(&refused, Error::AccessRefused { what } if what.contains("`control(false)`")));
+        }
+    }
+    drop(builder(&unaware).await.control(false).build().await.unwrap());
+
+    // The permission to read is enough.
+    let reader = user(&node, "reader", [but_logs, but_logs, ".*"]).await;
+    for builder in [builder(&reader).await, builder(&reader).await.control(true)] {
+        producer.cancel(producer.enqueue(&Call).await.unwrap()).await.unwrap();
+        let worker = Running::start(builder).await;
+        worker.until_ended(1).await;
+        assert_eq!(worker.stats().cancelled, 1);
+        worker.stop().await;
+    }
+
+    // A doctor that may not read the log sees no worker, which is a warning.
+    let worker = Running::start(builder(node.url()).await).await;
+    let backend = RabbitMqBackend::connect(&deaf).await.unwrap();
+    let admin = Admin::new(node.url());
+    eventually("the worker consumes", async || admin.queue(Shop::Work.name()).await.unwrap().consumers > 0)
+        .await;
+    let findings = examine_with(&backend, None, &[Shop::Work.config()]).await;
+    assert!(
+        findings.iter().any(|it| (it.severity, it.about) == (Severity::Warning, "workers")),
+        "{findings:?}"
+    );
+    worker.stop().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
