@@ -22,6 +22,7 @@ mod intakes;
 mod outbox;
 mod permissions;
 mod shards;
+mod sources;
 mod renewal;
 mod reports;
 mod workers;
@@ -104,6 +105,9 @@ pub async fn examine_all(
     let mut survey = sources.survey(listed.ok_or_else(String::new), &Request::default()).await;
     if let Some(Ok(outbox)) = outbox {
         survey.add_outbox(outbox);
+    }
+    if let Some(api) = management {
+        findings.extend(sources::check(api, &survey).await);
     }
     let mut of_outbox = Vec::new();
     if let Some(outbox) = outbox {

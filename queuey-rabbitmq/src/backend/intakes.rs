@@ -192,8 +192,16 @@ impl IntakeTransport for RabbitMqBackend {
                 // If the order matters, the lock of the source keeps the next consumer away.
                 _ => Barrier::Cancel(consumer.tag()),
             }));
-            let subscription =
+            let tag = consumer.tag();
+            let mut subscription =
                 IntakeSubscription::new(&intake.name, consumer, channel, side, &self.0.intake_bodies);
+            // Only a source may have a low delivery limit. An older broker counts a nack too, and loses the order.
+            if intake.owner != IntakeOwner::Subscription
+                && facts.kind == "quorum"
+                && !self.0.counts_requeues()
+            {
+                subscription.nack_at_close(tag);
+            }
             Ok(Box::new(subscription) as Box<dyn IntakeConsumer>)
         }))
     }

@@ -3,7 +3,12 @@
 use std::{io, sync::Arc, time::Duration};
 
 use futures_util::StreamExt;
-use lapin::{Consumer, message::Delivery, options::BasicAckOptions};
+use lapin::{
+    Consumer,
+    message::Delivery,
+    options::{BasicAckOptions, BasicCancelOptions, BasicNackOptions},
+    types::ShortString,
+};
 use queuey_core::{
     __private::{BodyPlace, Spill},
     BoxFuture, Error, Result,
@@ -27,6 +32,9 @@ const MAX_GROUP_BYTES: usize = 512 << 10;
 
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The delivery tag that stands for all unacknowledged messages of a channel.
+const ALL_DELIVERIES: u64 = 0;
+
 /// A delivery with the place of its body, or the reason for the end of the consumer.
 type IntakeDelivery = Result<(Delivery, BodyPlace), String>;
 
@@ -42,6 +50,8 @@ pub(crate) struct IntakeSubscription {
     reading: Option<BoxFuture<'static, io::Result<Vec<Delivery>>>>,
     /// Tag of the last message that was returned and awaits its ack.
     last_tag: Option<u64>,
+    /// Tag of the consumer if its messages are nacked before the close. `None` if the close returns them.
+    nacking_consumer: Option<ShortString>,
 }
 
 impl IntakeSubscription {
@@ -76,7 +86,35 @@ impl IntakeSubscription {
         }));
         let queue = queue.to_owned();
         let bodies = bodies.clone();
-        IntakeSubscription { queue, arrivals, task, channel, side, bodies, reading: None, last_tag: None }
+        IntakeSubscription {
+            queue,
+            arrivals,
+            task,
+            channel,
+            side,
+            bodies,
+            reading: None,
+            last_tag: None,
+            nacking_consumer: None,
+        }
+    }
+
+    /// Makes the close nack the messages of this consumer. RabbitMQ 4.3 counts no nack towards a delivery limit, unlike a closed channel.
+    pub(crate) fn nack_at_close(&mut self, consumer: ShortString) {
+        self.nacking_consumer = Some(consumer);
+    }
+
+    /// Returns the unacknowledged messages to their queue, and closes the channel.
+    async fn return_messages(&mut self) {
+        // The cancel comes first, because the broker would deliver the nacked messages again.
+        if let Some(tag) = &self.nacking_consumer
+            && self.channel.basic_cancel(tag.clone(), BasicCancelOptions::default()).await.is_ok()
+        {
+            self.channel.remove_barrier_of(tag);
+            let all = BasicNackOptions { multiple: true, requeue: true };
+            let _ = self.channel.basic_nack(ALL_DELIVERIES, all).await;
+        }
+        self.channel.close().await;
     }
 
     /// Waits for a delivery, and returns those that have arrived. Cancel safe.
@@ -148,11 +186,11 @@ impl IntakeConsumer for IntakeSubscription {
         self.bodies.failure()
     }
 
-    fn close(self: Box<Self>) -> BoxFuture<'static, ()> {
+    fn close(mut self: Box<Self>) -> BoxFuture<'static, ()> {
         Box::pin(async move {
+            let lost = self.side.live.lost.clone();
             // lapin cancels a consumer on drop, after which the next consumer would overtake this one's messages.
-            let _ =
-                timeout(CLOSE_TIMEOUT, self.side.live.lost.run_until_cancelled(self.channel.close())).await;
+            let _ = timeout(CLOSE_TIMEOUT, lost.run_until_cancelled(self.return_messages())).await;
             drop(self);
         })
     }

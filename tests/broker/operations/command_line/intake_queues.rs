@@ -191,3 +191,78 @@ async fn stats_count_the_queue_of_a_source() {
     eventually("the source counts", async || ready().await == 3).await;
     worker.stop().await;
 }
+
+mod each_version {
+    use std::collections::BTreeMap;
+
+    use lapin::types::AMQPValue;
+    use queuey::{Source, Worker};
+    use queuey_broker_tests::{broker_version, until};
+
+    use super::*;
+
+    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+    #[queues(prefix = "limited-sources")]
+    enum Counts {
+        #[queue(kind = "classic")]
+        Full,
+    }
+
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Counts::Full, name = "count")]
+    struct Count(u32);
+
+    const SOURCES: [&str; 2] = ["plain", "single"];
+
+    /// Starts a worker, and waits until it has the messages of both sources.
+    async fn start(node: &Node) -> Running {
+        let builder = Worker::<Counts>::builder(queuey::connect(node.url()).await.unwrap());
+        let mut builder = builder.control(true).handler(Starts::default().handler::<Count>());
+        for name in SOURCES {
+            builder = builder.source(Source::queue(name).json::<Count>());
+        }
+        let worker = Running::start(builder.close_backend_on_shutdown(true)).await;
+        let failures = || format!("{:?}", worker.handle.health());
+        let is_stuck = |name: &&str| failures().contains(&format!("move a message from queue `{name}`"));
+        until("the job's queue refuses the messages", || SOURCES.iter().all(is_stuck)).await;
+        worker
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn stops_use_up_no_delivery_of_a_source_or_the_doctor_reports_it() {
+        let node = Node::options().management().start().await;
+        let admin = Admin::new(node.url());
+        let full = r#"{"max-length": 0, "overflow": "reject-publish"}"#;
+        node.ctl(&["set_policy", "full", "full$", full, "--apply-to", "queues"]).await;
+        let bodies = Vec::from_iter((0..40).map(|number| number.to_string().into_bytes()));
+        for name in SOURCES {
+            let arguments = BTreeMap::from([
+                ("x-queue-type".into(), AMQPValue::LongString("quorum".into())),
+                ("x-delivery-limit".into(), AMQPValue::LongInt(2)),
+                ("x-single-active-consumer".into(), AMQPValue::Boolean(name == "single")),
+            ]);
+            admin.declare(name, arguments.into()).await.unwrap();
+            for body in &bodies {
+                admin.publish(name, body, BasicProperties::default()).await;
+            }
+        }
+
+        let worker = start(&node).await;
+        let ran = run_for(&node, &[Counts::Full.config()], &["doctor"]).await;
+        let is_reported =
+            ran.data.lines().any(|line| line.contains("`plain`") && line.contains("delivery-limit"));
+        let counts_returns = broker_version(node.url()) < (4, 3);
+        assert_eq!(is_reported, counts_returns, "{}", ran.data);
+        worker.stop().await;
+        if counts_returns {
+            return;
+        }
+        for _ in 0..2 {
+            start(&node).await.stop().await;
+        }
+        // The broker refuses `basic.get` on a queue with a single active consumer.
+        eventually("the messages are back", async || admin.ready("single").await == 40).await;
+        let left = Vec::from_iter(admin.take_all("plain").await.into_iter().map(|message| message.body));
+        assert_eq!(left, bodies);
+    }
+}
