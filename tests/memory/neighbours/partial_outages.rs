@@ -287,3 +287,45 @@ async fn jobs_with_few_attempts_survive_an_outage() {
     dead.push(trial.worker.stats().dead_total());
     assert!(dead[0] > 50 && dead[1] <= 6 && dead[2] <= 50, "{dead:?}");
 }
+
+#[derive(Clone, Copy, Serialize, Deserialize, Job)]
+#[job(queue = Shop::Work, name = "sync", breaker_by = customer)]
+struct SyncCustomer {
+    customer: u32,
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "long: scripts/test --all"]
+async fn many_failing_keys_share_one_pace_and_a_recovered_key_resumes_soon() {
+    const RECOVERING: u32 = 20;
+    let end = 3 * MINUTE;
+    let lags = Log::default();
+    let noted_lags = lags.clone();
+    let service = move |SyncCustomer { customer }, now| {
+        let recovery = end + customer * 5 * SECOND;
+        let works = customer < RECOVERING && now >= recovery;
+        if works {
+            note(&noted_lags, (customer, now - recovery));
+        }
+        (QUICK / 10, works)
+    };
+    let trial = Trial::start(GUARDED, service).await;
+    trial.fixture.enqueue((0..10_000).map(|job| SyncCustomer { customer: job % 200 })).await;
+    sleep(MINUTE / 2).await;
+    let before = trial.worker.stats().deferred;
+    sleep_until(trial.began + end).await;
+    let per_second = (trial.worker.stats().deferred - before) / 150;
+    trial.until_done(50 * RECOVERING as usize).await;
+
+    let lags = noted(&lags);
+    let first_lag = |key| lags.iter().find(|(customer, _)| *customer == key).unwrap().1;
+    let resumes = Vec::from_iter((0..RECOVERING).map(first_lag));
+    let mean = resumes.iter().sum::<Duration>() / RECOVERING;
+    let slowest = resumes.into_iter().max().unwrap();
+    let last = lags.iter().map(|(_, lag)| *lag).max().unwrap();
+    println!(
+        "{per_second} returns a second; keys resume in {mean:?}, at most {slowest:?}, and catch up in {last:?}"
+    );
+    // A key waits for the end of its pause, and then for the return of a job.
+    assert!(per_second <= 180 && slowest <= (50 + 32) * SECOND);
+}

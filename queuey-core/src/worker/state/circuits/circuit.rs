@@ -5,7 +5,10 @@ use std::{collections::BTreeSet, time::Duration};
 use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::{Attempt, Candidate, Cause, Change, Run, waiting::WaitingJobs};
+use super::{
+    Attempt, Candidate, Cause, Change, Run,
+    waiting::{TypeBacklog, WaitingJobs},
+};
 use crate::{Breaker, envelope::attempt_errors::shorten};
 
 const FIRST_PAUSE: Duration = Duration::from_secs(5);
@@ -87,11 +90,17 @@ impl Circuit {
     }
 
     /// Returns the delay of a job that has to wait.
-    pub(super) fn turn_away(&mut self, job: Candidate<'_>, now: Instant, coin: bool) -> Duration {
+    pub(super) fn turn_away(
+        &mut self,
+        job: Candidate<'_>,
+        backlog: TypeBacklog,
+        now: Instant,
+        coin: bool,
+    ) -> Duration {
         let pauses = self.pauses_for(job.attempt).filter(|pauses| !pauses.allow_trial(job.attempt, now));
         // The wait for a slot of the hanging keys has no known end.
         let pause = pauses.map_or(Duration::MAX, |pauses| pauses.of(job.attempt).length);
-        self.waiting.add(job.since_ms, pause, now, coin)
+        self.waiting.add(job.since_ms, pause, backlog, (now, coin))
     }
 
     pub(super) fn begin(&mut self, attempt: Attempt, run: Run) {

@@ -12,6 +12,7 @@ mod circuit;
 mod waiting;
 
 pub(crate) use circuit::{Circuit, Failures};
+use waiting::Pace;
 
 /// Maximum number of circuits. The jobs of further keys run unguarded until a sweep makes room.
 const MAX_CIRCUITS: usize = 10_000;
@@ -26,6 +27,8 @@ pub(crate) struct Circuits {
     settings: Breaker,
     /// The circuits with jobs that have failed or begun since their last success, by the hash of their key.
     by_key: BTreeMap<Uuid, Circuit>,
+    /// The pace at which the waiting jobs of all keys return.
+    pace: Pace,
     next_run: u64,
     /// Number of further runs that the hanging keys may begin.
     hanging_slots: usize,
@@ -105,17 +108,25 @@ impl Circuits {
     /// Creates the state of a handler that may take this number of slots.
     pub(crate) fn new(settings: Breaker, slots: usize) -> Self {
         let hanging_slots = (slots / SLOTS_PER_HANGING_RUN).max(1);
-        Circuits { settings, by_key: BTreeMap::new(), next_run: 0, hanging_slots, has_keys: false }
+        Circuits {
+            settings,
+            by_key: BTreeMap::new(),
+            pace: Pace::default(),
+            next_run: 0,
+            hanging_slots,
+            has_keys: false,
+        }
     }
 
     /// Returns `None` if the job may start. `coin` spreads the returns of a burst.
     pub(crate) fn refuse(&mut self, job: Candidate<'_>, now: Instant, coin: bool) -> Option<Refusal> {
+        let circuits = self.by_key.len();
         let circuit = self.by_key.get_mut(&job.key_id())?;
         circuit.seen_at = now;
         let lacks_slot = job.key.is_some() && circuit.hangs() && self.hanging_slots == 0;
         let cause = circuit.pauses(job.attempt, now).or(lacks_slot.then_some(Cause::HangingKeys))?;
         Some(Refusal {
-            delay: circuit.turn_away(job, now, coin),
+            delay: circuit.turn_away(job, self.pace.book_for_type(circuits, now), now, coin),
             cause,
             is_of_key: job.key.is_some(),
             stops_type: !self.has_keys && circuit.pauses(Attempt::First, now).is_some(),

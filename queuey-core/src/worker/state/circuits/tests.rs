@@ -169,7 +169,27 @@ fn the_delays_grow_with_the_backlog_of_their_own_key() {
     let mut delay = |job, coin| bench.circuits.refuse(job, bench.now, coin).unwrap().delay.as_secs();
     let delays = Vec::from_iter((0..60_000).map(|index| delay(large, index % 2 == 1)));
     assert_eq!([0, 1, 2_000, 59_998, 59_999].map(|index| delays[index]), [4, 2, 16, 512, 256]);
-    assert_eq!(delay(small, false), 4);
+    assert_eq!([(); 100].map(|()| delay(small, false)), [4; 100]);
+}
+
+#[test]
+fn many_keys_share_one_pace_and_two_jobs_of_each_return_early() {
+    let mut bench = Bench::new();
+    let keys = Vec::from_iter((0..1_000).map(|key| key.to_string()));
+    for key in &keys {
+        bench.play("fff", Some(key));
+    }
+    let mut delays_of_last = Vec::new();
+    for _ in 0..7 {
+        let mut delay = Duration::ZERO;
+        for key in &keys {
+            delay = bench.begin(Some(key)).err().unwrap().delay;
+        }
+        delays_of_last.push(delay.as_secs());
+    }
+    assert_eq!(delays_of_last, [4, 4, 16, 32, 32, 32, 64]);
+    bench.now += 4 * SECOND;
+    assert_eq!(bench.begin(Some("999")).err().unwrap().delay, 4 * SECOND);
 }
 
 #[test]
