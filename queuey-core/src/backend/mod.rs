@@ -260,7 +260,7 @@ pub trait Backend: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// A connection error.
+    /// A connection error, or a failure if the broker can't count the jobs in time.
     fn count_ready_jobs<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u64>> {
         let _ = queue;
         Box::pin(async { Ok(0) })

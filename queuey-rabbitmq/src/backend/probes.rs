@@ -1,5 +1,7 @@
 //! The frequent requests of a worker, which reuse a channel.
 
+use std::time::{Duration, Instant};
+
 use lapin::options::BasicQosOptions;
 use queuey_core::{Error, Result};
 
@@ -8,6 +10,9 @@ use crate::{
     amqp::message::short_name,
     error::{describe, failure},
 };
+
+/// Time after which RabbitMQ stops waiting for a quorum queue's leader, and replies with zero messages and zero consumers.
+const LEADER_TIMEOUT: Duration = Duration::from_millis(250);
 
 impl Shared {
     pub(super) async fn ping(&self) -> Result<()> {
@@ -24,13 +29,18 @@ impl Shared {
         Ok(ready == 0 && consumers > own as u64)
     }
 
-    /// Returns the numbers of ready messages and of consumers. Both are zero if a quorum queue's leader is late.
+    /// Returns the numbers of ready messages and of consumers. Fails if a quorum queue's leader may have been late.
     pub(super) async fn count(&self, queue: &str) -> Result<(u64, u64)> {
         let name = short_name(queue)?;
         let live = self.consume_connection().await?.live().await?;
         let channel = live.query_channel().await.map_err(|error| unanswered(&error))?;
+        let asked_at = Instant::now();
         let found = channel.declare_passive(name).await.map_err(|error| unanswered(&error))?;
-        Ok((found.message_count().into(), found.consumer_count().into()))
+        let counts = (found.message_count().into(), found.consumer_count().into());
+        if counts == (0, 0) && asked_at.elapsed() >= LEADER_TIMEOUT {
+            return Err(failure(format!("the broker didn't count the messages of queue `{queue}` in time")));
+        }
+        Ok(counts)
     }
 }
 

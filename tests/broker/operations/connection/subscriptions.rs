@@ -15,7 +15,7 @@ use queuey::{
     Backend, ConnectionEvent, Delivery, DeliveryStream, Envelope, Error, QueueConfig, RabbitMqBackend,
     RabbitMqOptions, Settlement,
 };
-use queuey_broker_tests::{Fault, Frame, Proxy, shared_broker, with_hold_queues};
+use queuey_broker_tests::{Fault, Frame, Node, Proxy, eventually, shared_broker, with_hold_queues};
 use queuey_tests::simple_queue;
 use serde_json::value::to_raw_value;
 
@@ -265,4 +265,20 @@ async fn properties_that_lapin_can_not_parse_stop_neither_a_scan_nor_a_job() {
     assert!(matches!(stream.next().await, Some(Err(Error::Malformed { .. }))));
     assert_eq!(scene.heard(|event| matches!(event, ConnectionEvent::ConnectionLost)), 0);
     scene.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_late_leader_makes_no_backlog_look_empty() {
+    let node = Node::start().await;
+    let backend = queuey::connect(node.url()).await.unwrap();
+    backend.declare(&[QueueConfig::new("late")]).await.unwrap();
+    let count = async || backend.count_ready_jobs("late").await.ok();
+    eventually("the empty queue is counted", async || count().await == Some(0)).await;
+    backend.publish(&Envelope::raw("job", "late", Default::default()), None).await.unwrap();
+
+    node.ctl(&["eval", "sys:suspend('%2F_late')."]).await;
+    let late = count().await;
+    node.ctl(&["eval", "sys:resume('%2F_late')."]).await;
+    assert_eq!(late, None);
+    eventually("the job is counted", async || count().await == Some(1)).await;
 }
