@@ -12,7 +12,7 @@ use crate::{
     enqueue::EnqueueArgs,
     exit::EXIT_CODES_HELP,
     job::JobArgs,
-    jobs::{JobsArgs, WaiveArgs},
+    jobs::{EraseArgs, JobsArgs, WaiveArgs},
     options::GlobalOptions,
     outbox::OutboxArgs,
     queue::QueueCommand,
@@ -73,6 +73,11 @@ pub(crate) enum Command {
     /// Use it for a dead member that doesn't matter, or for one that a purge has removed. Exits with 4 if it
     /// skips a job, or with 1 if it skips all
     Waive(WaiveArgs),
+    /// Deletes the marks, the status and the cursor of jobs, or groups with the statuses of their members. Needs `--database`
+    ///
+    /// Delete their dead letters first, because a replay would repeat what a job has committed. Each id of a job reads all
+    /// marks. Exits with 4 if it skips an id, or with 1 if it skips all
+    Erase(EraseArgs),
     /// Enqueues a job, after checking its payload against its type. Needs the command line in your own program
     ///
     /// The job goes straight to the broker, without the hooks of your producers. A tracked job gets its status from its worker

@@ -1,8 +1,8 @@
-//! `queuey jobs` and `queuey waive`.
+//! `queuey jobs`, `queuey waive` and `queuey erase`.
 
 use clap::Args;
 use queuey_core::{
-    outbox::OutboxTables,
+    outbox::{Erasure, OutboxTables},
     status::{JobFilter, JobState, PageToken, Status},
 };
 use queuey_ops::{StoredStatus, ensure_outbox_exists, list_jobs, parse_job_id};
@@ -48,6 +48,13 @@ pub(crate) struct JobsArgs {
 #[derive(Debug, Args)]
 pub(crate) struct WaiveArgs {
     /// The ids of the members
+    #[arg(value_name = "ID", required = true, value_parser = parse_job_id)]
+    ids: Vec<Uuid>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct EraseArgs {
+    /// The ids of jobs or groups
     #[arg(value_name = "ID", required = true, value_parser = parse_job_id)]
     ids: Vec<Uuid>,
 }
@@ -119,11 +126,37 @@ pub(crate) async fn waive(args: &WaiveArgs, context: &Context) -> Result<Exit> {
         context.output.report(&sentence, &json!({ "id": id, "waived": is_waived }))?;
         waived += usize::from(is_waived);
     }
-    Ok(match waived {
+    Ok(exit_after(waived, args.ids.len()))
+}
+
+pub(crate) async fn erase(args: &EraseArgs, context: &Context) -> Result<Exit> {
+    context.ensure_confirmable("erasing jobs")?;
+    let tables = context.database()?.tables().await?;
+    context
+        .confirm("Permanently erase these jobs or groups, so that a replay would start from the beginning?")
+        .await?;
+    let mut erased = 0;
+    for id in &args.ids {
+        let erasure = tables.erase(*id).await.map_err(database_failure)?;
+        let sentence = match erasure {
+            Erasure::Erased => format!("{id} is erased"),
+            Erasure::Unknown => format!("{id} has no mark, status or group"),
+            Erasure::Member(group) => format!("{id} stays, because it is a member: erase its group {group}"),
+            _ => format!("{id} stays, because it has yet to end: cancel it, or wait for its end"),
+        };
+        let is_erased = erasure == Erasure::Erased;
+        context.output.report(&sentence, &json!({ "id": id, "erased": is_erased }))?;
+        erased += usize::from(is_erased);
+    }
+    Ok(exit_after(erased, args.ids.len()))
+}
+
+fn exit_after(changed: usize, asked: usize) -> Exit {
+    match changed {
         0 => Exit::Failed,
-        _ if waived < args.ids.len() => Exit::PartlyDone,
+        _ if changed < asked => Exit::PartlyDone,
         _ => Exit::Done,
-    })
+    }
 }
 
 fn to_json(job: &Status, payload: bool) -> Value {

@@ -109,6 +109,7 @@ async fn execute(arguments: Arguments, known: Vec<QueueConfig>, audit: &Audit) -
         Command::Job(args) => job::run(&args, &context).await,
         Command::Jobs(args) => unless_interrupted(jobs::list(args, &context)).await,
         Command::Waive(args) => unless_interrupted(jobs::waive(&args, &context)).await,
+        Command::Erase(args) => unless_interrupted(jobs::erase(&args, &context)).await,
         Command::Cancel(args) => cancel::run(&args, &context).await,
         Command::Workers(args) => workers::list(&args, &context).await,
         Command::Worker(command) => unless_interrupted(workers::run(command, &context)).await,

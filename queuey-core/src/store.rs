@@ -2,7 +2,7 @@
 //!
 //! `queuey::store` explains how to write a store, and lists the items that one needs.
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
 use serde_json::value::RawValue;
 
@@ -62,6 +62,23 @@ pub fn application(ctx: &JobContext) -> Option<&Application> {
 /// Returns the former names of a running job's type.
 pub fn aliases(ctx: &JobContext) -> &'static [&'static str] {
     ctx.aliases
+}
+
+/// Makes a context and its later clones remember [`note_effect_mark`].
+pub fn watch_effect_mark(ctx: &mut JobContext) {
+    ctx.has_effect_mark.get_or_insert_default();
+}
+
+/// Tells the layers that the handler has asked for the mark of its effect.
+pub fn note_effect_mark(ctx: &JobContext) {
+    if let Some(has_mark) = &ctx.has_effect_mark {
+        has_mark.store(true, Relaxed);
+    }
+}
+
+/// Returns `true` after [`note_effect_mark`], if the context is [watched](watch_effect_mark).
+pub fn has_effect_mark(ctx: &JobContext) -> bool {
+    ctx.has_effect_mark.as_ref().is_some_and(|has_mark| has_mark.load(Relaxed))
 }
 
 /// Returns `true` if the layer that got `next` is the first of its worker.

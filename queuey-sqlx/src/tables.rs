@@ -5,8 +5,8 @@ use std::time::Duration;
 use queuey_core::{
     BoxError, Envelope,
     outbox::{
-        FinishedJob, HeldKey, KeyFilter, LimitedKey, OutboxSurvey, OutboxTables, RowFilter, StateCounts,
-        StoredRow, TablesReply,
+        Erasure, FinishedJob, HeldKey, KeyFilter, LimitedKey, OutboxSurvey, OutboxTables, RowFilter,
+        StateCounts, StoredRow, TablesReply,
     },
     status::{GroupStatus, JobFilter, JobPage, Status},
     store::{KeyLimit, readdress, sql_millis},
@@ -29,6 +29,7 @@ use crate::{
         tracking::{
             Statuses,
             changes::{Terms, apply_changes},
+            erasure::erase,
         },
         unique::job_key::JobKey,
         withdrawal::withdraw,
@@ -225,6 +226,10 @@ impl<DB: Database> OutboxTables for Tables<DB> {
 
     fn withdraw<'a>(&'a self, jobs: &'a [(Envelope, Option<i64>)]) -> TablesReply<'a, Vec<bool>> {
         reply(async { withdraw(&self.pool(), self.scope.as_deref(), jobs).await })
+    }
+
+    fn erase(&self, id: Uuid) -> TablesReply<'_, Erasure> {
+        reply(async move { erase(&self.pool(), self.scope.as_deref(), id).await })
     }
 }
 

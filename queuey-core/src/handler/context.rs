@@ -3,7 +3,13 @@
 //! Cancellation is lazy: [`JobContext::cancelled`] combines its causes only on demand. Most handlers never
 //! call it, so most jobs need no timer and no watch on their delivery.
 
-use std::{collections::BTreeMap, fmt, future::Future, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeMap,
+    fmt,
+    future::Future,
+    sync::{Arc, atomic::AtomicBool},
+    time::Duration,
+};
 
 use futures_util::future::OptionFuture;
 use parking_lot::Mutex;
@@ -78,6 +84,8 @@ pub struct JobContext {
     pub(crate) tracking: Option<Arc<Tracking>>,
     /// `None` unless a worker with layers runs the job.
     pub(crate) application: Option<Arc<Application>>,
+    /// True once the handler has asked for the mark of its effect. `None` unless a layer watches for that.
+    pub(crate) has_effect_mark: Option<Arc<AtomicBool>>,
     pub(crate) signals: CancelSignals,
 }
 
@@ -228,6 +236,7 @@ impl JobContext {
             payload: None,
             tracking: None,
             application: None,
+            has_effect_mark: None,
             signals: CancelSignals::new(Arc::new(TestRun::default()), 0),
         }
     }
@@ -261,6 +270,7 @@ impl JobContext {
             payload: None,
             tracking: None,
             application: None,
+            has_effect_mark: None,
             signals,
         }
     }

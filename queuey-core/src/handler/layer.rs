@@ -114,6 +114,12 @@ pub trait StoreLayer {
     /// Receives the cancellations of ids and of tags, in place of [`Layer::on_cancellations`].
     fn on_cancelled(&self, application: &Arc<Application>, cancellations: &[Cancellation]);
 
+    /// Is called before the worker discards a cancelled job that may have had a run. The call must not block. Does nothing
+    /// by default.
+    fn before_cancel_of_started(&self, ctx: &JobContext) {
+        let _ = ctx;
+    }
+
     /// Returns a future that tells whether the layer would [cancel](crate::store::cancelled) a job that is about to use
     /// a rate. The job's queue waits for it, so it must end within a second. Returns `None` by default, for no doubt.
     fn screen(&self, job: &Envelope) -> Option<BoxFuture<'static, bool>> {

@@ -124,6 +124,27 @@ pub trait OutboxTables: Send + Sync + 'static {
         let _ = jobs;
         Box::pin(async { Err("these tables can't remove delayed jobs".into()) })
     }
+
+    /// Deletes the marks, the status and the cursor of a job, or a group with the statuses of its members. A replay then counts
+    /// as a new job. The database may read all marks for that. After an error, repeat the call.
+    fn erase(&self, id: Uuid) -> TablesReply<'_, Erasure> {
+        let _ = id;
+        Box::pin(async { Err("these tables can't erase jobs".into()) })
+    }
+}
+
+/// The result of [`OutboxTables::erase`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Erasure {
+    /// The rows are deleted.
+    Erased,
+    /// The tables have no mark, status or group with this id.
+    Unknown,
+    /// Nothing is deleted, because the job or a member of the group has yet to end. An overdue job counts as ended.
+    Open,
+    /// Nothing is deleted, because the job is a member of the group with this id.
+    Member(Uuid),
 }
 
 /// The number of jobs in each of some states.

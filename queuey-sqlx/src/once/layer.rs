@@ -6,14 +6,15 @@ use queuey_core::{
     BoxFuture, DeadLetter, Envelope, JobContext, JobError, JobErrorKind, JobResult, Layer, Next,
     store::{
         Application, Cancellation, CancelledWith, StoreLayer, StorePool, Tracking, aliases, application,
-        cancelled, free_slot, is_outermost, read_envelope, requeue_after, tracking,
+        cancelled, free_slot, has_effect_mark, is_outermost, read_envelope, requeue_after, tracking,
+        watch_effect_mark,
     },
 };
 use tokio::time::{Instant, timeout};
 use tracing::warn;
 use uuid::Uuid;
 
-use super::{DEFAULT_LEASE, ORDERED_LEASE};
+use super::{DEFAULT_LEASE, ORDERED_LEASE, may_have_run};
 use crate::{
     Result,
     database::{Database, LockWait, Mode, transact},
@@ -32,6 +33,7 @@ use crate::{
     once::{LAYER_NAME, Once},
     table::{
         once::{
+            effects::EndedEffect,
             names::{Purpose, RowName, Subject, sorted_names},
             unique_keys::KeyChange,
         },
@@ -58,17 +60,16 @@ struct OnceRows {
 }
 
 impl<DB: Database> Layer for Once<DB> {
-    async fn call(&self, ctx: JobContext, next: Next) -> JobResult {
+    async fn call(&self, mut ctx: JobContext, next: Next) -> JobResult {
+        watch_effect_mark(&mut ctx);
         if self.needs_claim(&ctx) {
             // The boxes keep the futures of running jobs small.
             return Box::pin(self.run_claimed(&ctx, next)).await;
         }
-        let Some((tracking, key)) = tracking(&ctx).zip(JobKey::of_running(&ctx)) else {
-            return next.run(ctx).await;
-        };
-        tracking.exclude_redeliveries(self.lease_of(&ctx));
-        let result = RUNNING_JOB.scope(key.job_id, async { next.run(ctx).await }).await;
-        self.note_replacement(Some(key), &result);
+        let result = self.run_unclaimed(&ctx, next).await;
+        if is_finished(&result) {
+            self.shorten_later(self.effect_of_run(&ctx));
+        }
         result
     }
 
@@ -108,6 +109,10 @@ impl<DB: Database> StoreLayer for Once<DB> {
 
     fn on_cancelled(&self, application: &Arc<Application>, cancellations: &[Cancellation]) {
         self.releaser.release_cancelled(&self.scope, Some(application), cancellations);
+    }
+
+    fn before_cancel_of_started(&self, ctx: &JobContext) {
+        self.shorten_later(self.ended_effect(ctx));
     }
 
     fn failure(&self) -> Option<(u64, String)> {
@@ -174,6 +179,28 @@ impl<DB: Database> Once<DB> {
             Some(excepted) => *excepted == job_type && owner.owns(queue),
             None => owner.queue == queue,
         })
+    }
+
+    async fn run_unclaimed(&self, ctx: &JobContext, next: Next) -> JobResult {
+        let Some((tracking, key)) = tracking(ctx).zip(JobKey::of_running(ctx)) else {
+            return next.run(ctx.clone()).await;
+        };
+        tracking.exclude_redeliveries(self.lease_of(ctx));
+        let result = RUNNING_JOB.scope(key.job_id, async { next.run(ctx.clone()).await }).await;
+        self.note_replacement(Some(key), &result);
+        result
+    }
+
+    /// Returns the marks of the effect of a finished job, or `None` if it has none.
+    fn effect_of_run(&self, ctx: &JobContext) -> Option<EndedEffect> {
+        if has_effect_mark(ctx) || may_have_run(ctx) { self.ended_effect(ctx) } else { None }
+    }
+
+    /// Shortens marks without delaying their job. After a failure, they are only kept longer.
+    fn shorten_later(&self, effect: Option<EndedEffect>) {
+        if effect.is_some() && self.batches.check_outage().is_ok() {
+            self.batches.send(ClaimRequest { effect, is_of_run: true, ..ClaimRequest::default() });
+        }
     }
 
     async fn run_claimed(&self, ctx: &JobContext, next: Next) -> JobResult {
@@ -283,12 +310,12 @@ impl<DB: Database> Once<DB> {
     }
 
     /// Returns the [queues](Owner::queues) of a mark, which take long to derive.
-    fn queues_of(&self, owner: Owner<'static>) -> Arc<str> {
+    pub(super) fn queues_of(&self, owner: Owner<'static>) -> Arc<str> {
         self.queues.lock().entry(owner.queue).or_insert_with(|| owner.queues().into()).clone()
     }
 
-    /// After a final result, writes the `marks`, and releases the job's unique key and its claim. A locked key is released
-    /// later. Retries until the job is cancelled. A unique job is then requeued, because an ack would leave its key taken.
+    /// After a final result, writes the `marks`, shortens those of the job's effect, and releases its unique key and its claim. A
+    /// locked key is released later. Retries until the job is cancelled. A unique job is then requeued, because an ack would leave its key taken.
     async fn finish(
         &self,
         ctx: &JobContext,
@@ -297,11 +324,16 @@ impl<DB: Database> Once<DB> {
         result: JobResult,
     ) -> JobResult {
         let release = own_key(ctx).and_then(JobKey::change_at_end);
-        if !is_finished(&result) || marks.is_none() && release.is_none() {
+        if !is_finished(&result) {
+            return result;
+        }
+        let effect = self.effect_of_run(ctx);
+        if marks.is_none() && release.is_none() {
+            self.shorten_later(effect);
             return result;
         }
         loop {
-            match (claim.end(marks.clone(), release).await, release) {
+            match (claim.end(marks.clone(), effect.clone(), release).await, release) {
                 (Ok(false), Some(locked)) => {
                     if self.release_locked_key(ctx, locked).await {
                         return result;

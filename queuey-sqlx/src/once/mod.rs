@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use queuey_core::{
     Job, JobContext, QueueSet,
     events::BODY_HASH_KEY,
-    store::{QueueNames, aliases, application, read_payload},
+    store::{QueueNames, aliases, application, note_effect_mark, read_payload},
 };
 use tokio::time::Instant;
 
@@ -30,8 +30,12 @@ use crate::{
     },
     once::failures::Failures,
     table::{
-        once::names::{Purpose, Subject, sorted_names},
+        once::{
+            effects::EndedEffect,
+            names::{Purpose, Subject, sorted_names},
+        },
         owner::Owner,
+        time::REPLAY_WINDOW,
     },
 };
 
@@ -206,8 +210,8 @@ impl<DB: Database> Once<DB> {
 
     /// Sets the time for which duplicates of a finished job are detected. Default: 7 days.
     ///
-    /// Cover your longest backlog, and the time within which you replay dead letters. A duplicate that arrives later
-    /// runs again. Each finished job keeps a row for this long.
+    /// Cover your longest backlog, because a duplicate that arrives later runs again. Each finished job keeps a row for
+    /// this long.
     #[must_use]
     pub fn retention(self, retention: Duration) -> Self {
         Once { retention, ..self }
@@ -216,7 +220,9 @@ impl<DB: Database> Once<DB> {
     /// Marks the job inside the handler's transaction, so that the effect and the mark commit together.
     ///
     /// If another run has an open transaction with the mark, this call waits for its outcome. The mark also
-    /// holds for a replay, because a job can become a dead letter after its commit.
+    /// holds for a replay, because a job can become a dead letter after its commit. It lasts 400 days, until the job's success,
+    /// discard or cancellation in a worker with this layer shortens that to the [`retention`](Self::retention). For other jobs
+    /// with the same [`key`](Self::key), it lasts for the retention from this call.
     ///
     /// Without a [`Store`](crate::Store), give the handler a clone of the layer with `.state(once.clone())`.
     ///
@@ -230,16 +236,37 @@ impl<DB: Database> Once<DB> {
 
     pub(crate) async fn mark_effect(&self, tx: &mut Transaction<'_>, ctx: &JobContext) -> Result<Begun> {
         let identity = self.identify(ctx, || ctx.job_id.to_string())?;
+        note_effect_mark(ctx);
+        let own = identity.of_own_effect(ctx);
+        let lifetime = self.retention.max(REPLAY_WINDOW);
         let mut is_done = false;
-        for subject in self.subjects(&identity, ctx) {
-            let mark = OwnedKey::new(Purpose::Effect, subject, identity.owner, ctx.job_id, self.retention);
-            is_done |= if identity.is_by_id {
-                !mark.acquire_mark(tx).await?
-            } else {
+        for subject in self.subjects(&own, ctx) {
+            let mark = OwnedKey::new(Purpose::Effect, subject, own.owner, ctx.job_id, lifetime);
+            is_done |= if may_have_run(ctx) {
                 mark.acquire(tx).await?.holder.is_some()
+            } else {
+                !mark.acquire_mark(tx, self.retention).await?
             };
         }
+        if !is_done && !identity.is_by_id {
+            for subject in self.subjects(&identity, ctx) {
+                let mark =
+                    OwnedKey::new(Purpose::Effect, subject, identity.owner, ctx.job_id, self.retention);
+                is_done |= mark.acquire(tx).await?.holder.is_some();
+            }
+        }
         Ok(if is_done { Begun::AlreadyDone } else { Begun::First })
+    }
+
+    /// Returns the rows that only this job has for its effect, or `None` if its key can't be read.
+    fn ended_effect(&self, ctx: &JobContext) -> Option<EndedEffect> {
+        let own = self.identify(ctx, || ctx.job_id.to_string()).ok()?.of_own_effect(ctx);
+        let names = |it: Subject<'_>| [it.name(Purpose::Effect), it.spare_name(Purpose::Effect, own.owner)];
+        Some(EndedEffect {
+            names: self.subjects(&own, ctx).into_iter().flat_map(names).collect(),
+            queues: self.queues_of(own.owner),
+            retention: self.retention,
+        })
     }
 
     /// Reads the key from the job's fields. A job type without a key function gets the key `by_id`.
@@ -250,10 +277,7 @@ impl<DB: Database> Once<DB> {
         let set = own.map(|(owner, _)| owner.set).or(application(ctx).map(|it| it.queues));
         let owner = Owner { queue: ctx.queue, set: set.unwrap_or(QueueNames::UNKNOWN) };
         let Some((_, read)) = own.or(known.last()) else {
-            let parts =
-                [BODY_HASH_KEY, GENERATION_METADATA].into_iter().filter_map(|it| ctx.metadata.get(it));
-            let key = parts.fold(by_id(), |id, part| format!("{id}/{part}"));
-            return Ok(DuplicateKey { key, owner, is_by_id: true });
+            return Ok(DuplicateKey { key: qualify(by_id(), ctx), owner, is_by_id: true });
         };
         let key = read(ctx.raw_payload().ok_or(Error::MissingLayer { job })?)
             .ok_or(Error::UnreadableKey { job })?;
@@ -270,6 +294,28 @@ impl<DB: Database> Once<DB> {
     pub(crate) async fn flush(&self) {
         self.batches.flush().await;
     }
+}
+
+impl DuplicateKey {
+    /// Returns the identity of the mark that the job shares with no other job.
+    fn of_own_effect(&self, ctx: &JobContext) -> Self {
+        let key = match self.is_by_id {
+            true => self.key.clone(),
+            false => qualify(format!("{}/{}", ctx.job_id, self.key), ctx),
+        };
+        DuplicateKey { key, owner: self.owner, is_by_id: true }
+    }
+}
+
+/// Appends the parts in which jobs with the same derived id differ.
+fn qualify(id: String, ctx: &JobContext) -> String {
+    let parts = [BODY_HASH_KEY, GENERATION_METADATA].into_iter().filter_map(|it| ctx.metadata.get(it));
+    parts.fold(id, |id, part| format!("{id}/{part}"))
+}
+
+/// Returns `true` if the job's counters allow for an earlier run.
+fn may_have_run(ctx: &JobContext) -> bool {
+    ctx.attempt > 1 || ctx.deferrals > 0 || ctx.redeliveries > 0 || ctx.replays > 0
 }
 
 impl<DB: Database> fmt::Debug for Once<DB> {

@@ -9,7 +9,7 @@ use crate::{
     Error, Result,
     database::{
         Dialect, Transaction,
-        bulk::{Existing, Table, for_keys},
+        bulk::{Existing, Table, for_keys, query_keys},
         columns,
         records::Json,
         text::{from_ascii, to_ascii},
@@ -63,6 +63,11 @@ pub(crate) async fn save(tx: &mut Transaction<'_>, run: RunId, cursor: &str) -> 
 pub(crate) async fn read(tx: &mut Transaction<'_>, row: Uuid) -> Result<Option<String>> {
     let saved = tx.query_optional("select saved from queuey_cursors where id = ?", &values![row]).await?;
     Ok(saved.flatten().map(|Json(cursor)| cursor))
+}
+
+/// Returns those of the statuses that have a cursor.
+pub(crate) async fn saved_among(tx: &mut Transaction<'_>, rows: &[Uuid]) -> Result<Vec<Uuid>> {
+    query_keys(tx, "select id from queuey_cursors where id IN_KEYS and saved <> ''", rows).await
 }
 
 /// Returns a cursor as it reads after a save.

@@ -248,8 +248,8 @@ pub(crate) async fn due_for_check(tx: &mut Transaction<'_>, limit: usize) -> Res
     tx.query(&sql, &[]).await
 }
 
-pub(crate) async fn first_expired(tx: &mut Transaction<'_>) -> Result<Option<Uuid>> {
-    let sql = "select id from queuey_groups where expires_at <= NOW_MS order by expires_at limit 1";
+pub(crate) async fn first_expired(tx: &mut Transaction<'_>) -> Result<Option<GroupRow>> {
+    let sql = "select COLUMNS from queuey_groups where expires_at <= NOW_MS order by expires_at limit 1";
     tx.query_optional(sql, &[]).await
 }
 

@@ -7,6 +7,9 @@ use uuid::Uuid;
 /// A time that never comes.
 pub(crate) const NEVER: i64 = i64::MAX;
 
+/// Time for which a job that may be replayed keeps its mark, its cursor and its group.
+pub(crate) const REPLAY_WINDOW: Duration = Duration::from_secs(400 * 86_400);
+
 /// Largest difference between the time in an id and the creation of its row, for which the id orders a list.
 const MAX_ID_AGE_MS: u64 = 60_000;
 

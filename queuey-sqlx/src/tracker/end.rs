@@ -69,7 +69,7 @@ impl<DB: Database> Tracker<DB> {
         {
             warn!(
                 job_id = %job.job_id, job_type = job.job_type, %error, %group,
-                "cannot record the end of a follow-up; its group is kept for 90 days"
+                "cannot record the end of a follow-up; its group is kept for 400 days"
             );
         }
     }

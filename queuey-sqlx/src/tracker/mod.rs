@@ -161,6 +161,9 @@ impl<DB: Database> Tracker<DB> {
     /// Cover the time in which users ask for a result, and in which a duplicate can arrive. Each job keeps a row for
     /// that long, so 100,000 jobs a day need 700,000 rows by default.
     ///
+    /// A dead job with a cursor, and a group with a dead member, lose only their errors then. They stay for 400 days, so that a
+    /// replay can continue.
+    ///
     /// Within this time, the duplicate of a succeeded job repeats the stored answer and continues its chain, without a
     /// run. It does run again, from its cursor, if the handler has changed the chain's next job to more than 1 MiB.
     #[must_use]

@@ -6,8 +6,9 @@ use futures_util::FutureExt;
 use tracing::error;
 
 use crate::{
-    BoxFuture, DeadLetter, Envelope, Malformed, Settlement, Settling,
+    BoxFuture, DeadLetter, Envelope, JobContext, Malformed, Settlement, Settling,
     error::{format_error_chain, truncate_for_log},
+    handler::context::CancelSignals,
     observe::{JobOutcome, Observation},
     worker::{log::log, panic::panic_message, settle::context::DeliveryContext, shared::WorkerShared},
 };
@@ -41,6 +42,9 @@ pub(super) async fn call_hooks(
         Box::pin(call_dead_letter_hook(context, dead)).await;
     } else if matches!(settling.outcome, JobOutcome::Cancelled | JobOutcome::Expired) {
         Box::pin(call_cancel_hooks(context, settling.job)).await;
+        if settling.outcome == JobOutcome::Cancelled {
+            tell_stores_of_cancel(context, settling.job);
+        }
     }
     Ok(())
 }
@@ -86,6 +90,23 @@ async fn call_cancel_hooks(context: &DeliveryContext<'_>, job: &Envelope) {
     for layer in context.shared.settings.layers.iter() {
         if let Some(trouble) = run_hook(|| layer.cancel(job)).await {
             log!(error, context.job, "a layer's `before_cancel` {trouble}; continuing without it");
+        }
+    }
+}
+
+/// Does nothing for a job that has had no run, or has no handler here.
+fn tell_stores_of_cancel(context: &DeliveryContext<'_>, job: &Envelope) {
+    let settings = &context.shared.settings;
+    let may_have_run = context.has_run || job.has_started() || job.redeliveries > 0 || job.replays > 0;
+    if may_have_run && let Some(handler) = settings.registry.find(&job.job_type) {
+        let queue = context.queue.name;
+        let signals = CancelSignals::default();
+        let mut ctx = JobContext::from_envelope(job, handler.job, queue, context.max_attempts, signals);
+        ctx.aliases = handler.aliases;
+        ctx.payload = Some(job.payload.get().into());
+        ctx.application = Some(settings.application.clone());
+        for store in settings.layers.iter().filter_map(|layer| layer.store()) {
+            store.before_cancel_of_started(&ctx);
         }
     }
 }

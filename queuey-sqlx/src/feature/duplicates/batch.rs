@@ -19,6 +19,8 @@ use crate::{
             claim_script::{ClaimScript, SHORTCUT},
             claims,
             claims::{Holders, MarkDetails, OwnRow, names_of},
+            effects,
+            effects::EndedEffect,
             names::RowName,
             unique_keys::{KeyChange, KeyLocks},
         },
@@ -35,6 +37,8 @@ pub(crate) struct ClaimRequest {
     pub(crate) claim: Option<(Action, Arc<Contender>)>,
     /// The marks that the contender writes, unless they exist.
     pub(crate) marks: Option<Marks>,
+    /// The marks of the job's effect, which are shortened even if its key is locked.
+    pub(crate) effect: Option<EndedEffect>,
     /// The rows to read once the claim is taken.
     pub(crate) reads: Vec<RowName>,
     /// True once the claim is known to be taken. Until then, a release must stay behind the take.
@@ -118,6 +122,7 @@ async fn apply_script(
     for request in requests {
         script.taken.extend(request.claims(Action::Take));
         script.marks.extend(request.marks());
+        script.ended.extend(&request.effect);
         script.released.extend(request.claims(Action::Release));
         script.reads.extend(&request.reads);
     }
@@ -130,9 +135,12 @@ async fn apply_script(
     Ok(requests.iter().map(reply_to).collect())
 }
 
-/// In this order, two batches can't wait for each other, and none waits for the application.
+/// In this order, two batches can't wait for each other, and none waits for the application after its first step.
 async fn apply(tx: &mut Transaction<'_>, requests: &[ClaimRequest]) -> Result<Vec<ClaimReply>> {
-    // 1. Lock the unique keys that are free.
+    // 1. Shorten the marks of effects, which the transaction of a handler may have locked.
+    effects::shorten(tx, &Vec::from_iter(requests.iter().filter_map(|it| it.effect.as_ref()))).await?;
+
+    // 2. Lock the unique keys that are free.
     let key_changes = requests.iter().filter_map(|request| request.key_change).collect();
     let (mut keys, merges) = Merges::lock(tx, key_changes).await?;
     let claims_to = |action| {
@@ -140,7 +148,7 @@ async fn apply(tx: &mut Transaction<'_>, requests: &[ClaimRequest]) -> Result<Ve
         Vec::from_iter(unblocked.flat_map(|request| request.claims(action)))
     };
 
-    // 2. Insert the claims and marks. Read afterwards, because the previous holder of a claim writes its marks before its release.
+    // 3. Insert the claims and marks. Read afterwards, because the previous holder of a claim writes its marks before its release.
     let mut new = claims_to(Action::Take);
     new.extend(requests.iter().flat_map(ClaimRequest::marks));
     let renewed = claims_to(Action::Renew);
@@ -148,7 +156,7 @@ async fn apply(tx: &mut Transaction<'_>, requests: &[ClaimRequest]) -> Result<Ve
     reads.extend(requests.iter().flat_map(|request| &request.reads));
     let found = insert_and_read(tx, new, &reads).await?;
 
-    // 3. Change the own rows.
+    // 4. Change the own rows.
     claims::renew(tx, renewed).await?;
     claims::release(tx, &claims_to(Action::Release)).await?;
     let replies = Vec::from_iter(requests.iter().map(|request| found.reply_to(request, &keys)));

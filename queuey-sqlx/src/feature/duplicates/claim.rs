@@ -18,7 +18,7 @@ use crate::{
         counters::count_once,
         duplicates::batch::{Action, ClaimReply, ClaimRequest, Contender, Marks},
     },
-    table::once::{names::RowName, unique_keys::KeyChange},
+    table::once::{effects::EndedEffect, names::RowName, unique_keys::KeyChange},
 };
 
 /// Guard of a claim, which may be taken. It releases the claim on drop, as after a panic in a layer or an aborted job.
@@ -77,15 +77,16 @@ impl<'a> Claim<'a> {
         Ok(reply)
     }
 
-    /// Writes marks, changes the job's unique key, and releases the claim. Returns `false` if the key is locked, in
-    /// which case only the marks are written.
+    /// Writes marks, shortens those of the `effect`, changes the job's unique key, and releases the claim. Returns `false` if
+    /// the key is locked, in which case only the marks change.
     pub(crate) async fn end(
         &mut self,
         marks: Option<Marks>,
+        effect: Option<EndedEffect>,
         key_change: Option<KeyChange>,
     ) -> Result<bool, String> {
         self.renewed.is_ending.store(true, Relaxed);
-        let request = ClaimRequest { key_change, marks, ..self.renewed.request(Action::Release) };
+        let request = ClaimRequest { key_change, marks, effect, ..self.renewed.request(Action::Release) };
         let reply = self.batches.request_in_time(request).await?;
         self.needs_release &= reply.is_key_locked;
         Ok(!reply.is_key_locked)
@@ -95,7 +96,7 @@ impl<'a> Claim<'a> {
     pub(crate) async fn release(mut self) {
         if self.needs_release {
             let released = match self.batches.check_outage() {
-                Ok(()) => self.end(None, None).await.map(drop),
+                Ok(()) => self.end(None, None, None).await.map(drop),
                 outage => outage,
             };
             self.needs_release = false;

@@ -88,15 +88,15 @@ impl<'a> OwnedKey<'a> {
     }
 
     /// Takes a key that only its expiry frees, with one statement unless another set holds it. Returns `false` if a job
-    /// holds the key.
-    pub(crate) async fn acquire_mark(self, tx: &mut Transaction<'_>) -> Result<bool> {
+    /// holds the key. A spare row is found for the `retention`, and later only by [`acquire`](Self::acquire).
+    pub(crate) async fn acquire_mark(self, tx: &mut Transaction<'_>, retention: Duration) -> Result<bool> {
         let first = self.first_row();
         let Some(holder) = first.acquire(tx).await? else { return Ok(true) };
         if self.details.owner.owns(&holder.queues) || self.spare_row().acquire(tx).await?.is_some() {
             return Ok(false);
         }
         // The spare row is found only while the first row lasts.
-        first.outlast(tx).await?;
+        OwnedKey { lifetime: retention, ..self }.first_row().outlast(tx).await?;
         Ok(true)
     }
 

@@ -23,6 +23,7 @@ use crate::{
             names::{Purpose, RowName},
         },
         outbox,
+        time::REPLAY_WINDOW,
     },
 };
 
@@ -33,9 +34,6 @@ pub(crate) const DELAY_METADATA: &str = "queuey.follow-up-delay";
 
 /// Metadata entry that distinguishes the follow-ups of two groups with the same chosen id.
 pub(crate) const GENERATION_METADATA: &str = "queuey.generation";
-
-/// Time for which a name of added members remembers the member that has used it first.
-const NAME_LIFETIME: Duration = Duration::from_secs(30 * 86_400);
 
 /// A member's change from one state to another.
 pub(crate) struct Move {
@@ -110,7 +108,7 @@ pub(crate) async fn seed_of_members(
 ) -> Result<Uuid> {
     // Earlier versions derive the ids from the name alone. The first member with a name agrees with them.
     let seed = Uuid::new_v5(&group, format!("members {name}").as_bytes());
-    let key = Key::new(RowName::new(Purpose::Members, seed), member, NAME_LIFETIME);
+    let key = Key::new(RowName::new(Purpose::Members, seed), member, REPLAY_WINDOW);
     let first = match holder_of(tx, key.name).await? {
         Some(first) => first,
         None => key.acquire(tx).await?.map_or(member, |holder| holder.job_id),

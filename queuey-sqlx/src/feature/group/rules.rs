@@ -1,17 +1,23 @@
 //! The rules by which a group counts its members and enqueues its follow-ups. Pure: the time is a field.
 
-use queuey_core::status::{GroupState, JobState};
+use queuey_core::{
+    status::{GroupState, JobState},
+    store::sql_millis as millis,
+};
 
 use crate::{
     feature::status::rules::OPEN_RETENTION_MS,
     table::{
         groups::{FollowUp, FollowUpState, GroupRow},
-        time::{NEVER, signed},
+        time::{NEVER, REPLAY_WINDOW, signed},
     },
 };
 
 /// Time without progress after which a sweep takes over a cancellation. Side by side, both would lock and read each member.
 const TAKEOVER_MS: i64 = 2_000;
+
+/// Expiry of a group whose deletion has begun.
+const CONDEMNED: i64 = 0;
 
 impl GroupRow {
     /// Moves one member from one state to another.
@@ -68,6 +74,24 @@ impl GroupRow {
         let kept = if is_awaited { retention.max(OPEN_RETENTION_MS) } else { retention };
         self.expires_at = if self.status.has_ended() { self.now.saturating_add(kept) } else { NEVER };
         due
+    }
+
+    /// Returns `true` if the replay of a dead member could still lead to `then`, or that of a follow-up could read the answers.
+    pub(crate) fn may_await_replay(&self) -> bool {
+        let is_repairable = self.status.state == GroupState::Failed && self.status.dead > 0;
+        let is_awaited = self.follow_ups.contains(&FollowUpState::Enqueued);
+        (is_repairable || is_awaited) && self.expires_at != CONDEMNED
+    }
+
+    /// Keeps an expired group for the replays after the last change of a member, or condemns it if their time is over.
+    pub(crate) fn keep_for_replays(&mut self, changed_at: i64) {
+        let end = changed_at.max(signed(self.status.created_at_ms)).saturating_add(millis(REPLAY_WINDOW));
+        self.expires_at = if end > self.now { end } else { CONDEMNED };
+    }
+
+    /// Lets the deletion of the group begin.
+    pub(crate) fn condemn(&mut self) {
+        self.expires_at = CONDEMNED;
     }
 
     fn take_due_follow_ups(&mut self) -> Vec<FollowUp> {

@@ -28,7 +28,7 @@ use crate::{
 /// Numbers of the entries of an index that a page reads, until it is full.
 const WINDOWS: [usize; 4] = [1_024, 4_000, 15_000, 30_000];
 
-const DEFAULT_OVERDUE_AFTER: Duration = Duration::from_secs(15 * 60);
+pub(crate) const DEFAULT_OVERDUE_AFTER: Duration = Duration::from_secs(15 * 60);
 
 /// The statuses in a pool, with the options of their reader.
 #[derive(Clone)]

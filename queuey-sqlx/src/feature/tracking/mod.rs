@@ -23,6 +23,7 @@ mod shortcut;
 mod marking;
 mod cancel;
 pub(crate) mod sweep;
+pub(crate) mod erasure;
 pub(crate) mod storage;
 
 /// Name of the layer that runs these transactions.

@@ -158,7 +158,7 @@ impl Replays {
         }
     }
 
-    fn encode(self) -> i64 {
+    pub(super) fn encode(self) -> i64 {
         match self {
             Replays::Provisional => -1,
             Replays::Count(count) => count,

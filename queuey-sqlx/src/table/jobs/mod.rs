@@ -16,7 +16,7 @@ use crate::{
     },
     table::{
         cursors,
-        jobs::job_row::{JobRow, Success, parse_list},
+        jobs::job_row::{JobRow, Replays, Success, parse_list},
         key_id::KeyId,
         tags,
     },
@@ -50,6 +50,14 @@ record! {
         job_type: String,
         /// JSON.
         answer: String,
+    }
+}
+
+record! {
+    pub(crate) struct MemberAge {
+        id: Uuid,
+        updated_at: i64,
+        errors: String,
     }
 }
 
@@ -145,6 +153,22 @@ pub(crate) async fn detach(tx: &mut Transaction<'_>, ids: &[Uuid], retention_ms:
     tx.script(&for_keys(tx.dialect, &sql, ids)).await
 }
 
+/// Deletes the errors of locked rows. They tell the imports of a dead job apart, so any start then reopens its row.
+pub(crate) async fn forget_errors(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<()> {
+    let sql = format!(
+        "update queuey_jobs set errors = '', replays = case when state = 'dead' then {} else replays end where id IN_KEYS",
+        Replays::Provisional.encode()
+    );
+    tx.script(&for_keys(tx.dialect, &sql, ids)).await
+}
+
+/// Sets the expiry of each locked row.
+pub(crate) async fn keep_until(tx: &mut Transaction<'_>, ends: &[(Uuid, i64)]) -> Result<()> {
+    let update =
+        |(id, end): &(Uuid, i64)| format!("update queuey_jobs set expires_at = {end} where id = '{id}';");
+    tx.script(&String::from_iter(ends.iter().map(update))).await
+}
+
 /// Returns up to [`MAX_ROWS`] rows whose retention is over.
 pub(crate) async fn expired(tx: &mut Transaction<'_>) -> Result<Vec<Uuid>> {
     let sql =
@@ -155,6 +179,15 @@ pub(crate) async fn expired(tx: &mut Transaction<'_>) -> Result<Vec<Uuid>> {
 /// Returns up to [`MAX_ROWS`] members of a group.
 pub(crate) async fn first_members(tx: &mut Transaction<'_>, group: Uuid) -> Result<Vec<Uuid>> {
     tx.query(&members_query("id", "", MAX_ROWS), &values![group, ""]).await
+}
+
+/// Returns up to [`MAX_ROWS`] members whose ids follow `after`.
+pub(crate) async fn members(
+    tx: &mut Transaction<'_>,
+    group: Uuid,
+    after: Option<Uuid>,
+) -> Result<Vec<MemberAge>> {
+    tx.query(&members_query("COLUMNS", "", MAX_ROWS), &values![group, after]).await
 }
 
 /// Returns up to [`MAX_ROWS`] members that have yet to end, and whose ids follow `after`.

@@ -15,6 +15,7 @@ use crate::{
         once::{
             claims,
             claims::{Holders, OwnRow},
+            effects::{EndedEffect, shorten_script},
             keys::Holder,
             names::RowName,
         },
@@ -29,6 +30,7 @@ pub(crate) struct ClaimScript<'a> {
     pub(crate) taken: Vec<OwnRow<'a>>,
     /// The marks that are written unless they are live.
     pub(crate) marks: Vec<OwnRow<'a>>,
+    pub(crate) ended: Vec<&'a EndedEffect>,
     pub(crate) released: Vec<OwnRow<'a>>,
     pub(crate) reads: Vec<RowName>,
 }
@@ -36,7 +38,7 @@ pub(crate) struct ClaimScript<'a> {
 impl ClaimScript<'_> {
     /// Commits the changes, and returns the claims that were inserted and the rows that were read.
     pub(crate) async fn commit(mut self, tx: &mut Transaction<'_>, clock: &DatabaseClock) -> Result<Holders> {
-        let mut script = String::new();
+        let mut script = shorten_script(&self.ended);
         if !self.taken.is_empty() {
             // In this order, two batches can't wait for each other.
             self.taken.sort_by_key(|row| row.name);

@@ -8,6 +8,7 @@ use crate::{
 pub(crate) mod names;
 pub(crate) mod keys;
 pub(crate) mod claims;
+pub(crate) mod effects;
 pub(crate) mod claim_script;
 pub(crate) mod unique_keys;
 pub(crate) mod glance;

@@ -3,6 +3,7 @@
 mod outbox;
 pub(crate) mod once;
 pub(crate) mod once_batches;
+mod late_replays;
 mod renames;
 mod unique;
 mod unique_endings;

@@ -1,6 +1,9 @@
 //! The rules by which the row of a tracked job changes. Pure: the time is a field.
 
-use queuey_core::{status::JobState, store::push_error};
+use queuey_core::{
+    status::JobState,
+    store::{push_error, sql_millis as millis},
+};
 use uuid::Uuid;
 
 use crate::{
@@ -12,7 +15,7 @@ use crate::{
         cursors::RunId,
         jobs::job_row::{JobRow, Replays, Success, Timing},
         tags::NewestCopy,
-        time::{NEVER, signed, unsigned},
+        time::{NEVER, REPLAY_WINDOW, signed, unsigned},
     },
 };
 
@@ -63,9 +66,9 @@ impl JobRow {
         self.state == JobState::Waiting && self.run == 0 && self.group.is_none()
     }
 
-    /// Returns `true` for a job outside a group whose cancellation spares a later job with its id.
+    /// Returns `true` for a job outside a group whose end spares a later job with its id. A dead job does so after its retention.
     pub(crate) fn is_withdrawn(&self) -> bool {
-        self.state == JobState::Cancelled
+        matches!(self.state, JobState::Cancelled | JobState::Dead)
             && self.replays == Replays::Provisional
             && self.group.is_none()
             && !self.is_cancelling
@@ -84,6 +87,14 @@ impl JobRow {
     /// Returns `true` if no further enqueue of the id would run.
     pub(crate) fn has_ended_for_good(&self) -> bool {
         !self.is_open_to(0)
+    }
+
+    /// Returns the time until which an expired row stays if it has a cursor. `None` if no replay can need that cursor any more.
+    pub(crate) fn end_of_replays(&self) -> Option<i64> {
+        let may_continue = (self.state == JobState::Dead || !self.state.is_final()) && !self.is_cancelling;
+        let last_expected = self.updated_at.max(self.timing.time().unwrap_or(0));
+        let end = last_expected.saturating_add(millis(REPLAY_WINDOW));
+        (may_continue && end > self.now).then_some(end)
     }
 
     pub(crate) fn is_waived(&self) -> bool {

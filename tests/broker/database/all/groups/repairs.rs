@@ -87,9 +87,9 @@ async fn a_follow_up_has_its_options_and_its_delay_counts_from_the_end() {
     assert!(refused.unwrap_err().to_string().contains("job_id"));
 }
 
-/// Ends the retention of all groups, and waits until they are deleted.
+/// Begins the deletion of all groups, and waits until they are deleted.
 async fn delete_groups(site: &Site<DB>) {
-    site.sql("update queuey_groups set expires_at = 1").await;
+    site.sql("update queuey_groups set expires_at = 0").await;
     let relay = site.relay();
     eventually("the groups are deleted", async || site.count("queuey_groups").await == 0).await;
     relay.stop().await;

@@ -42,6 +42,11 @@ async fn the_commands_list_jobs_page_by_page_and_waive_a_dead_member() {
     let waived = cli.run(&format!("waive {dead} {running} {retrying} --yes"), 4).await.out;
     assert_has(&waived, &["counts as discarded", "its state is `running`", "no member of a group"]);
     cli.run(&format!("waive {dead} --yes"), 1).await;
+    let kept = cli.run(&format!("erase {dead} {group} {retrying} --yes"), 1).await.out;
+    assert_has(
+        &kept,
+        &[&format!("erase its group {group}"), &format!("{retrying} stays, because it has yet")],
+    );
     scene.finish().await;
 }
 
