@@ -28,7 +28,7 @@ pub use crate::{
     job::{
         is_name_of,
         payload::read_payload,
-        uniqueness::{NotUnique, unique_key},
+        uniqueness::{NotUnique, UNIQUE_METADATA, unique_key},
     },
     monitoring::health::{CheckReporter, HealthCheck},
     outbox::{
@@ -42,9 +42,6 @@ pub use crate::{
     stop_signals::watch_early_signals,
     worker::after_drain,
 };
-
-/// Metadata entry with the name of the unique key that a job releases.
-pub const UNIQUE_METADATA: &str = "queuey.unique";
 
 /// Metadata entry with the scope of a job's outbox. A worker may know no scope.
 pub const SCOPE_METADATA: &str = "queuey.scope";

@@ -39,7 +39,7 @@
 //! | [`before_dead_letter`](Layer::before_dead_letter), [`before_cancel`](Layer::before_cancel) | Free the job's unique key. These jobs may never reach `call`. |
 //! | [`as_store`](Layer::as_store) | Return a [`StoreLayer`]. It frees the keys of cancelled jobs that are still delayed, by their ids and by the [`key_of_tag`]. [`Track::record_cancelled`] does the same for a producer. |
 //! | [`layer_name`](Layer::layer_name) | Name the layer, so that the enqueue of a unique job can [require](LayerRequirement) it. |
-//! | [`releases_unique_keys`](Layer::releases_unique_keys) | Return `true`, because a type with [`Job::JOB_UNIQUE`] requires such a layer. The default is `true` for a name that ends with `::Once`. |
+//! | [`releases_unique_keys`](Layer::releases_unique_keys) | Return `true`, because a type with [`Job::JOB_UNIQUE`] requires such a layer, and a worker without one runs no job with [`UNIQUE_METADATA`]. The default is `true` for a name that ends with `::Once`. |
 //!
 //! # The tracker
 //!

@@ -211,7 +211,7 @@ impl std::fmt::Debug for Tracking {
     }
 }
 
-/// The problems of a worker's tracker.
+/// The problems of a worker's tracker, or of a layer that the worker lacks.
 #[derive(Default)]
 pub(crate) struct TrackerHealth {
     /// The latest reason for which the worker can't record jobs, with the times of its first and its last report.
@@ -245,10 +245,10 @@ impl TrackerHealth {
     }
 
     /// Returns the degraded check, or `None` without a recent problem.
-    pub(crate) fn check(&self) -> Option<Check> {
+    pub(crate) fn check(&self, name: &'static str) -> Option<Check> {
         let latest = self.latest.lock().clone().filter(|(_, at, _)| self.is_current(*at));
         let (since, detail) =
             latest.map(|(since, _, detail)| (since, detail)).or_else(|| self.lasting.lock().clone())?;
-        Some(Check::degraded("tracker", since, Problem::new(ProblemKind::Database, detail)))
+        Some(Check::degraded(name, since, Problem::new(ProblemKind::Database, detail)))
     }
 }

@@ -6,6 +6,9 @@ use serde_json::value::{RawValue, to_raw_value};
 
 use crate::Job;
 
+/// Metadata entry with the name of the unique key that a job releases.
+pub const UNIQUE_METADATA: &str = "queuey.unique";
+
 /// The time for which a job holds its unique key. Usually set with `#[job(unique)]` or `#[job(unique = "until_started")]`.
 ///
 /// Only a store can obey the rule: call `store.enqueue(&job)`, `store.on(transaction).enqueue(&job)` or one of their

@@ -39,6 +39,10 @@ pub(crate) struct Settings {
     /// True if a layer records tracked jobs.
     pub(crate) has_tracker: bool,
     pub(crate) tracker_health: Arc<TrackerHealth>,
+    /// True if a layer releases the keys of unique jobs.
+    pub(crate) releases_keys: bool,
+    /// The problem of a worker that gets unique jobs without such a layer.
+    pub(crate) key_health: Arc<TrackerHealth>,
     pub(crate) dead_letter_hook: Option<Box<dyn ErasedHook>>,
     /// Observers of the worker as a whole.
     pub(crate) observers: Observers,

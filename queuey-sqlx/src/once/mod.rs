@@ -68,7 +68,7 @@ type KeyFn = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
 /// A requeued job waits up to a second without a slot, keeps its priority, and uses up no deferral. The layer
 /// leaves a tracked job to the [`Tracker`](crate::Tracker), unless the job has a
 /// [`key`](Self::key). If a process enqueues a unique job and runs it without the layer, `build()` or
-/// `enqueue_unique` fails, whichever comes second.
+/// `enqueue_unique` fails, whichever comes second. In another process, a worker without the layer leaves the job to other workers.
 ///
 /// # Examples
 ///

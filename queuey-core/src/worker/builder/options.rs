@@ -331,6 +331,7 @@ impl WorkerOptions {
     ) -> Settings {
         let Consumption { queues, registry, sources, concurrency } = consumption;
         let has_tracker = self.layers.iter().any(|layer| layer.tracks());
+        let releases_keys = self.layers.iter().any(|layer| layer.releases_keys());
         Settings {
             queues,
             batch_queues: Vec::new(),
@@ -341,6 +342,8 @@ impl WorkerOptions {
             application: Arc::new(application),
             has_tracker,
             tracker_health: Arc::default(),
+            releases_keys,
+            key_health: Arc::default(),
             dead_letter_hook: self.hook.take(),
             observers: take(&mut self.observers),
             propagation: take(&mut self.propagation),

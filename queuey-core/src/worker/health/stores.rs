@@ -13,8 +13,12 @@ use crate::{
 /// Returns the checks `tracker` and `once`. Health shows each of them only during a problem.
 pub(crate) fn store_checks(settings: &Settings) -> [HealthCheck; 2] {
     let tracker = settings.tracker_health.clone();
+    let keys = settings.key_health.clone();
     let layers = settings.layers.clone();
-    [HealthCheck::new(move || tracker.check()), HealthCheck::new(move || first_failure(&layers))]
+    [
+        HealthCheck::new(move || tracker.check("tracker")),
+        HealthCheck::new(move || first_failure(&layers).or_else(|| keys.check("once"))),
+    ]
 }
 
 fn first_failure(layers: &Layers) -> Option<Check> {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::{
     clock,
+    job::uniqueness::UNIQUE_METADATA,
     observe::StallReason,
     worker::{
         backlog::{blocks::Block, redelivery::Admission},
@@ -34,6 +35,8 @@ pub(crate) enum StartDecision {
 pub(crate) enum Skip {
     /// The job is tracked, and this worker has no tracker.
     NoTracker,
+    /// The job holds a unique key, and this worker has its handler but no layer that releases the key.
+    NoKeyRelease,
     Cancelled,
     /// The job is a question that can't be answered in time.
     TooLate,
@@ -79,6 +82,7 @@ pub(crate) struct Facts {
     /// Reason of a lease that has ended. The worker may be missing a cancellation, or have lost the shard.
     missing_lease: Option<StallReason>,
     lacks_tracker: bool,
+    lacks_key_release: bool,
     is_cancelled: bool,
     is_too_late: bool,
     is_expired: bool,
@@ -101,6 +105,9 @@ impl Facts {
             // The lease is read first, because it covers only the cancellations that were known before.
             missing_lease: job.missing_lease(known).map(|lease| lease.reason),
             lacks_tracker: envelope.is_tracked() && !shared.settings.has_tracker,
+            lacks_key_release: !shared.settings.releases_keys
+                && job.handler.is_some()
+                && envelope.metadata.contains_key(UNIQUE_METADATA),
             is_cancelled: known.is_some_and(|known| known.contains(envelope))
                 || shared.cancelled_groups.contains(envelope, clock::now_ms),
             is_too_late: envelope
@@ -136,6 +143,7 @@ pub(crate) fn decide(facts: Facts) -> StartDecision {
     StartDecision::Skip(match facts {
         Facts { missing_lease: Some(reason), .. } => return StartDecision::Wait(Block::Lease(reason)),
         Facts { lacks_tracker: true, .. } => Skip::NoTracker,
+        Facts { lacks_key_release: true, .. } => Skip::NoKeyRelease,
         Facts { is_cancelled: true, .. } => Skip::Cancelled,
         Facts { is_too_late: true, .. } => Skip::TooLate,
         Facts { is_expired: true, .. } => Skip::Expired,
@@ -162,6 +170,7 @@ mod tests {
         let mut facts = Facts {
             missing_lease: None,
             lacks_tracker: false,
+            lacks_key_release: false,
             is_cancelled: false,
             is_too_late: false,
             is_expired: false,
@@ -172,7 +181,7 @@ mod tests {
             refusal: None,
         };
         assert_eq!(decide(facts), StartDecision::Run);
-        let rules: [(fn(&mut Facts), _); 9] = [
+        let rules: [(fn(&mut Facts), _); 10] = [
             (|facts| facts.refusal = Some(REFUSAL), Skip::Breaker(REFUSAL)),
             (|facts| facts.must_move = true, Skip::Moved),
             (|facts| facts.admission = Admission::Republish, Skip::CountRedelivery),
@@ -181,6 +190,7 @@ mod tests {
             (|facts| facts.is_expired = true, Skip::Expired),
             (|facts| facts.is_too_late = true, Skip::TooLate),
             (|facts| facts.is_cancelled = true, Skip::Cancelled),
+            (|facts| facts.lacks_key_release = true, Skip::NoKeyRelease),
             (|facts| facts.lacks_tracker = true, Skip::NoTracker),
         ];
         for (add_reason, skip) in rules {

@@ -29,8 +29,8 @@ use crate::{
 /// Delay before a job tries again to take the lock of its schedule.
 const LOCKED_DELAY: Duration = Duration::from_secs(2);
 
-/// Delay before a tracked job is offered to the workers again.
-const NO_TRACKER_DELAY: Duration = Duration::from_secs(5);
+/// Delay before a job that needs a layer of a store is offered to the workers again.
+const NO_LAYER_DELAY: Duration = Duration::from_secs(5);
 
 /// Delay before another try to send a job to its new queue.
 const UNMOVED_DELAY: Duration = Duration::from_secs(5);
@@ -59,7 +59,17 @@ pub(crate) async fn settle_skipped(
             if context.shared.settings.tracker_health.report(problem.clone()) {
                 log!(warn, context.job, "{problem}");
             }
-            postpone(&*delivery, NO_TRACKER_DELAY, "this worker has no tracker")
+            postpone(&*delivery, NO_LAYER_DELAY, "this worker has no tracker")
+        }
+        Skip::NoKeyRelease => {
+            let problem = format!(
+                "unique jobs of `{}` wait for a worker that releases their keys: build this worker with `store.worker()`, or add the layer `Once`",
+                context.job.job_type
+            );
+            if context.shared.settings.key_health.report(problem.clone()) {
+                log!(warn, context.job, "{problem}");
+            }
+            postpone(&*delivery, NO_LAYER_DELAY, "this worker can't release its unique key")
         }
         Skip::Cancelled => discard_cancelled(context),
         Skip::TooLate => {

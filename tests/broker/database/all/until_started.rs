@@ -8,7 +8,7 @@ use crate::{
     DB,
     jobs::HOUR,
     test_database::Store,
-    tracked_application::{Export, Plain, Remote, Shop, Site, late_retry},
+    tracked_application::{Export, Plain, Remote, Shop, Site, broker, late_retry, pass},
 };
 
 /// Priority of the jobs that [`fail`] enqueues.
@@ -124,4 +124,31 @@ async fn a_version_at_its_upper_bound_runs_but_is_not_retried() {
     worker.next().await.end(Err(JobError::retryable_msg("down")));
     until("the retry arrives", || !worker.is_quiet() || worker.running.stats().cancelled > 0).await;
     assert!(worker.is_quiet());
+}
+
+#[tokio::test]
+async fn a_worker_without_the_store_leaves_a_unique_job_to_another_and_runs_the_rest() {
+    let site = Site::new(Store::<DB>::shared().await).await;
+    // The store has its own backend, as in another process.
+    let store =
+        queuey_sqlx::Store::<Shop, DB>::without_relay(site.pool.clone(), broker().await).await.unwrap();
+    store.enqueue_unique(&Plain(1), key()).await.unwrap();
+    store.enqueue_unique(&Plain(2), Unique::key(2).for_(HOUR)).await.unwrap();
+    store.enqueue(&Plain(3)).await.unwrap();
+    site.publish().await;
+
+    let plain = |to| {
+        let handler = FnHandler::<Plain, _>::with(to, |to, job, ctx| pass(to, job.0, ctx));
+        Worker::builder(site.backend.clone()).queues(&[Shop::Work]).handler(handler)
+    };
+    let mut bare = Remote::of(plain).await;
+    assert_eq!(bare.take().await.map(|run| run.number), [2, 3]);
+    let check = || bare.running.handle.health().checks.into_iter().find(|check| check.name == "once");
+    until("health says why", || check().is_some()).await;
+    assert!(check().unwrap().detail.contains("`store.worker()`"));
+
+    let mut worker = Remote::of(|to| plain(to).layer(store.once.clone())).await;
+    let run = worker.next().await;
+    assert_eq!((run.number, run.ctx.attempt, run.ctx.deferrals, bare.is_quiet()), (1, 1, 0, true));
+    assert_ne!(store.enqueue_unique(&Plain(1), key()).await.unwrap().id(), run.ctx.job_id);
 }
