@@ -20,9 +20,12 @@ use crate::{
 pub(crate) struct ClearArgs {
     /// The queue, such as myapp.emails
     queue: String,
-    /// The cut-off of an earlier clear that this one finishes. Default: now
+    /// The cut-off: jobs that were enqueued later stay. Default: now
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     until: Option<SystemTime>,
+    /// Finish the unfinished clear that has this cut-off, with its own filters. `doctor` prints the command
+    #[arg(long, value_name = "TIME", value_parser = parse_time, conflicts_with_all = ["until", "SelectionArgs"])]
+    finish: Option<SystemTime>,
     /// Count all waiting jobs, regardless of filters and `--until`, without reading or removing any
     #[arg(long)]
     dry_run: bool,
@@ -35,9 +38,13 @@ pub(crate) struct ClearArgs {
 pub(super) async fn run(args: &ClearArgs, context: &Context) -> Result<Exit> {
     context.ensure_confirmable_unless(args.dry_run, "clearing a queue")?;
     // Jobs that arrive during the prompt stay.
-    let until = args.until.unwrap_or_else(SystemTime::now);
+    let until = args.finish.or(args.until).unwrap_or_else(SystemTime::now);
     let Some(queue) = unless_interrupted(prepare(args, until, context)).await? else { return Ok(Exit::Done) };
-    let options = Clear::new().until(until).filter(args.selection.filter()).any_size(context.any_size);
+    let options = match args.finish {
+        Some(cut_off) => Clear::finish(cut_off),
+        None => Clear::new().until(until).filter(args.selection.filter()),
+    };
+    let options = options.any_size(context.any_size);
     let progress = options.progress().clone();
     message!("if this command is aborted, the queue stays paused, and `queuey doctor` says how to finish");
     let report = context.with_progress(&progress, queue.clear_with(options)).await.map_err(failure)?;
@@ -53,7 +60,11 @@ pub(super) async fn run(args: &ClearArgs, context: &Context) -> Result<Exit> {
 async fn prepare(args: &ClearArgs, until: SystemTime, context: &Context) -> Result<Option<QueueHandle>> {
     let queue = open(args, context).await?;
     let counts = queue.counts().await?;
-    let jobs = if args.selection.filter().is_empty() { "the waiting jobs" } else { "the matching jobs" };
+    let jobs = match args.finish {
+        Some(_) => "the remaining jobs of the unfinished clear",
+        None if args.selection.filter().is_empty() => "the waiting jobs",
+        None => "the matching jobs",
+    };
     let subject = format!("{jobs} of {}, which has in all {}", args.queue, describe(&counts));
     if !args.dry_run {
         context.confirm(&format!("Pause the queue, and permanently remove {subject}?")).await?;

@@ -20,7 +20,6 @@ use super::{
     reports::Reported,
 };
 use crate::{
-    queue::ClearPause,
     survey::{Log, SurveyedQueue},
     time::describe_time,
 };
@@ -147,11 +146,11 @@ fn failing_type(
 }
 
 fn check_pause(name: &str, queue: &SurveyedQueue, now_ms: u64) -> Option<Finding> {
-    if let Some(clear) = queue.pause.as_ref().and_then(ClearPause::read) {
+    if let Some(clear) = &queue.clear {
         return clear.is_abandoned(now_ms).then(|| {
             let facts =
                 format!("`{name}` is paused by a clear that began {}", describe_time(clear.began_ms, now_ms));
-            advised(Warning, ABOUT, &facts, format!("if its process has ended, {}", clear.advice))
+            advised(Warning, ABOUT, &facts, format!("if its process has ended, {}", clear.advice(name)))
         });
     }
     let recorded_ms = queue.paused_since_ms.map(|since_ms| now_ms.saturating_sub(since_ms));

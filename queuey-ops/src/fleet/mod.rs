@@ -147,6 +147,16 @@ impl Fleet {
         self.member.change(&Change::Pause(queues, pause), &self.by).await
     }
 
+    /// Pauses queues like [`pause`](Self::pause), and stores the record of the clear that needs the pause.
+    pub(crate) async fn pause_for_clear(
+        &mut self,
+        queues: Vec<String>,
+        pause: Pause,
+        record: serde_json::Value,
+    ) -> Result<()> {
+        self.member.change(&Change::PauseForClear(queues, pause, record), &self.by).await
+    }
+
     /// Resumes queues on all workers.
     ///
     /// # Errors

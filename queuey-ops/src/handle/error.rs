@@ -53,7 +53,7 @@ pub enum QueueError {
     Unfinished {
         /// Name of the queue.
         queue: String,
-        /// The cut-off, which [`Clear::until`](super::Clear::until) takes for a repetition.
+        /// The cut-off, which [`Clear::finish`](super::Clear::finish) and [`Clear::until`](super::Clear::until) take.
         until: std::time::SystemTime,
         /// Number of the jobs that are known to be removed.
         removed: u64,

@@ -114,7 +114,8 @@ impl QueueHandle {
     pub async fn pause(&self, why: &str) -> Result<(), QueueError> {
         let backend = self.operate()?;
         let mut fleet = pausing::join_existing(&*backend, &self.target).await?;
-        pausing::store(&mut fleet, &self.target, Some(Pause::new(&self.target.by, why))).await?;
+        let pause = pausing::StoredPause { pause: Pause::new(&self.target.by, why), record: None };
+        pausing::store(&mut fleet, &self.target, Some(pause)).await?;
         pausing::await_workers(&*backend, &mut fleet, &self.target).await
     }
 

@@ -1,9 +1,18 @@
 //! Stores the pause of a queue, and checks that its workers follow it.
 
 use queuey_core::{Error, Pause, Result, operate::Operate};
+use serde_json::Value;
 
 use super::{error::QueueError, target::Target};
 use crate::Fleet;
+
+/// A pause as the control log has it.
+#[derive(Clone)]
+pub(super) struct StoredPause {
+    pub(super) pause: Pause,
+    /// The record of the clear that has the pause, if any.
+    pub(super) record: Option<Value>,
+}
 
 /// Joins the control log of a queue that exists. Each change joins again, so that no subscription has to outlast an outage.
 pub(super) async fn join_existing(backend: &dyn Operate, target: &Target) -> Result<Fleet, QueueError> {
@@ -37,7 +46,7 @@ pub(super) async fn await_workers(
 pub(super) async fn store(
     fleet: &mut Fleet,
     target: &Target,
-    pause: Option<Pause>,
+    pause: Option<StoredPause>,
 ) -> Result<(), QueueError> {
     match change(fleet, target, pause).await {
         Ok(()) => Ok(()),
@@ -46,11 +55,14 @@ pub(super) async fn store(
     }
 }
 
-pub(super) async fn change(fleet: &mut Fleet, target: &Target, pause: Option<Pause>) -> Result<()> {
+pub(super) async fn change(fleet: &mut Fleet, target: &Target, pause: Option<StoredPause>) -> Result<()> {
     // Only workers of the release before a rename may run, and those know only the former name.
     let queues = Vec::from_iter([target.name().to_owned()].into_iter().chain(target.config.drains.clone()));
     match pause {
-        Some(pause) => fleet.pause(queues, pause).await,
+        Some(StoredPause { pause, record: Some(record) }) => {
+            fleet.pause_for_clear(queues, pause, record).await
+        }
+        Some(StoredPause { pause, record: None }) => fleet.pause(queues, pause).await,
         None => fleet.resume(queues).await,
     }
 }

@@ -8,7 +8,7 @@ mod retire;
 pub use peek::{is_quorum, is_shard, peek, peek_with_warning, refuse_delay_queue};
 pub use retire::{Retired, retire};
 pub(crate) use {
-    clear_pause::{ClearPause, cut_off_option},
+    clear_pause::{ClearPause, ClearRecord},
     peek::{count_ready, harm_of_reading, read_limit},
     read_limit::ReadLimit,
 };

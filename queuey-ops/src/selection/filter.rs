@@ -2,6 +2,7 @@
 
 use std::time::SystemTime;
 
+use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
 use super::search::has_value_at;
@@ -55,7 +56,9 @@ const STATUS_PHRASES: [&str; 13] = [
 /// let filter = Filter::new().job_type("emails.send").payload("/order/id", "17");
 /// assert!(!filter.is_empty());
 /// ```
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+// An unfinished clear stores its filter. Without a condition of a later version, that filter would match more jobs.
+#[serde(deny_unknown_fields)]
 #[must_use]
 pub struct Filter {
     job_type: Option<String>,
@@ -74,7 +77,8 @@ pub struct Filter {
 }
 
 /// A result of [`reason_pattern`] or of [`reason_group`].
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 enum Like {
     Pattern(String),
     Group(String),

@@ -3,6 +3,7 @@
 use std::str::FromStr;
 
 use queuey_core::raw_json::{decode, members, parse_pointer, scalars};
+use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 /// Maximum nesting that a search with a path follows.
@@ -24,7 +25,8 @@ const MAX_DEPTH: usize = 64;
 /// let filter = queuey::ops::Filter::new().search("items.sku=a-17".parse()?);
 /// # Ok::<(), String>(())
 /// ```
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct Search {
     /// A JSON pointer, or field names with dots. `None` searches all values.
     path: Option<String>,

@@ -6,7 +6,7 @@ use super::{
     figures::{Counts, Figures},
     logs::{Log, Logs},
 };
-use crate::{OutboxBacklog, QueueActivity, QueueWorkers};
+use crate::{OutboxBacklog, QueueActivity, QueueWorkers, queue::ClearPause};
 
 #[derive(Debug, Clone, Default)]
 pub struct SurveyedQueue {
@@ -28,6 +28,8 @@ pub struct SurveyedQueue {
     /// The pause for all workers.
     pub pause: Option<Pause>,
     pub paused_since_ms: Option<u64>,
+    /// The clear that has that pause, if any.
+    pub(crate) clear: Option<ClearPause>,
 }
 
 impl SurveyedQueue {
@@ -53,6 +55,7 @@ impl SurveyedQueue {
             && pause.lasts(now_ms())
         {
             queue.pause = Some(pause.clone());
+            queue.clear = ClearPause::read(pause, logs.read[log].clear_of(pause));
             queue.paused_since_ms = logs.read[log].paused_since_ms(name);
         }
         queue

@@ -1,10 +1,11 @@
 //! The handle of a queue: its counts, its pause and its clear.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use queuey::{
     Pause,
     backend::now_ms,
+    control::{Change, ControlState, Member},
     ops::{Clear, Filter, Fleet, QueueAccess, QueueError, QueueHandle, Severity, examine_with},
 };
 use queuey_tests::Running;
@@ -89,6 +90,15 @@ impl Site {
 
     async fn fleet(&self) -> Fleet {
         Fleet::join(&self.backend, "admin.control", "ana").await.unwrap()
+    }
+
+    async fn member(&self) -> Member {
+        Member::join(&*self.backend, "admin.control", ControlState::default()).await.unwrap()
+    }
+
+    async fn warnings(&self) -> Vec<String> {
+        let findings = examine_with(&*self.backend, None, &[Shop::Mails.config()]).await;
+        Vec::from_iter(findings.into_iter().filter(|it| it.severity >= Severity::Warning).map(|it| it.detail))
     }
 
     async fn pause(&self) -> Option<Pause> {
@@ -193,41 +203,79 @@ async fn a_clear_restores_an_earlier_pause_and_refuses_a_second_clear() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_doctor_names_the_pause_of_a_crashed_clear_and_a_repetition_ends_it() {
+async fn the_doctor_names_the_pause_of_a_crashed_clear_which_only_its_own_filter_finishes() {
     let site = Site::new().await;
     let _worker = site.worker(true).await;
-    site.block_with(20).await;
+    site.block_with(0).await;
+    site.producer.enqueue(&Mail(3)).await.unwrap();
+    site.producer.enqueue_with(&Mail(1), EnqueueOptions::now().tag("wrong")).await.unwrap();
     let observer = async {
-        while site.pause().await.is_none() {}
-        site.pause().await.unwrap()
+        let pause = loop {
+            if let Some(pause) = site.pause().await {
+                break pause;
+            }
+        };
+        let record = site.member().await.state().clear_of(&pause).unwrap().clone();
+        Change::PauseForClear(vec![Shop::Mails.name().to_owned()], pause, record)
     };
-    let options = Clear::new().filter(Filter::new().job_type("mail"));
-    let (report, pause) = tokio::join!(site.mails.clear_with(options), observer);
-    // A crash leaves this pause.
-    site.fleet().await.pause(vec![Shop::Mails.name().to_owned()], pause).await.unwrap();
-    site.producer.enqueue(&Mail(2)).await.unwrap();
+    let filter = Filter::new().tag("wrong");
+    let (report, pause) = tokio::join!(site.mails.clear_with(Clear::new().filter(filter.clone())), observer);
+    // A crash leaves this pause, and a job from before the cut-off.
+    site.member().await.change(&pause, "ana").await.unwrap();
+    let late = site.producer.enqueue_with(&Mail(2), EnqueueOptions::now().tag("wrong")).await.unwrap();
+    let mut left = site.backend.pending(Shop::Mails).into_iter().find(|job| job.job_id == late).unwrap();
+    left.enqueued_at_ms -= 60_000;
+    site.backend.publish(&left, None).await.unwrap();
 
-    let warnings = async || {
-        let findings = examine_with(&*site.backend, None, &[Shop::Mails.config()]).await;
-        Vec::from_iter(findings.into_iter().filter(|it| it.severity >= Severity::Warning).map(|it| it.detail))
-    };
-    assert_eq!(warnings().await, [""; 0]);
+    assert_eq!(site.warnings().await, [""; 0]);
     sleep(270 * SECOND).await;
-    let [warning] = &warnings().await[..] else { panic!("{:?}", warnings().await) };
-    assert!(
-        warning.contains("`queuey queue clear admin.mails --until 20") && warning.contains("FILTERS"),
-        "{warning}"
-    );
+    let [warning] = &site.warnings().await[..] else { panic!("{:?}", site.warnings().await) };
+    assert!(warning.contains("`queuey queue clear admin.mails --finish 20"), "{warning}");
+    assert!(!site.pause().await.unwrap().why.contains("wrong"));
     // Neither another filter nor a stopped repetition ends that pause.
     let until = report.unwrap().until;
-    site.mails.clear_with(Clear::new().filter(Filter::new().job_type("empty"))).await.unwrap_err();
-    let stopped = Clear::new().until(until);
+    for other in [
+        Clear::new(),
+        Clear::new().until(until),
+        Clear::new().until(until).filter(filter.clone().job_type("empty")),
+        Clear::finish(until).filter(Filter::new().job_type("mail")),
+        Clear::finish(until - SECOND),
+    ] {
+        assert!(matches!(site.mails.clear_with(other).await, Err(QueueError::Refused { .. })));
+    }
+    let stopped = Clear::new().until(until).filter(filter);
     stopped.progress().stop();
     assert!(!site.mails.clear_with(stopped).await.unwrap().is_complete());
-    assert_eq!(warnings().await.len(), 1);
-    assert_eq!(site.mails.clear_with(Clear::new().until(until)).await.unwrap().removed, 0);
+    assert_eq!(site.warnings().await.len(), 1);
+    assert_eq!(site.mails.clear_with(Clear::finish(until)).await.unwrap().removed, 1);
     sleep(HOUR).await;
-    assert_eq!(noted(&site.finished), [60, 2]);
+    assert_eq!(noted(&site.finished), [60, 3, 2]);
+    assert!(!serde_json::to_string(site.member().await.state()).unwrap().contains("wrong"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stored_clear_is_finished_and_one_without_a_record_gets_no_command() {
+    let site = Site::new().await;
+    let _worker = site.worker(true).await;
+    let until = UNIX_EPOCH + Duration::from_secs(1_700_000_000);
+    let stored = serde_json::from_str(include_str!("../../wire/golden/control_clear.json")).unwrap();
+    Member::join(&*site.backend, "admin.control", stored).await.unwrap();
+    assert!(site.mails.clear_with(Clear::finish(until)).await.unwrap().is_complete());
+    assert_eq!(site.pause().await, None);
+
+    let why = "a clear began at 2023-11-14T22:13:20.001Z; if its process has ended, run `queuey queue clear admin.mails \
+        --until 2023-11-14T22:13:20.000Z` WITH THE SAME FILTERS";
+    site.mails.pause(why).await.unwrap();
+    let mut texts = site.warnings().await;
+    for options in [Clear::new(), Clear::new().until(until), Clear::finish(until)] {
+        texts.push(site.mails.clear_with(options).await.unwrap_err().to_string());
+    }
+    assert_eq!(texts.len(), 4);
+    for text in texts {
+        assert!(text.contains("its filter is unknown") && !text.contains("queue clear"), "{text}");
+    }
+    site.mails.pause("to repeat the clear").await.unwrap();
+    assert!(site.mails.clear_with(Clear::new().until(until)).await.unwrap().is_complete());
 }
 
 #[tokio::test(start_paused = true)]

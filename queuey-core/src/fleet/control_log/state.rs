@@ -31,6 +31,10 @@ pub struct ControlState {
     /// The queue that each queue drains. Both have one pause, which is stored under both names.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     drains: BTreeMap<String, String>,
+    /// The records of the clears that have paused queues, by the reasons of their pauses. An earlier version would drop a further
+    /// field of a pause.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    clears: BTreeMap<String, Value>,
     /// Unknown fields from newer versions, preserved when the state is republished.
     #[serde(flatten)]
     rest: Map<String, Value>,
@@ -53,6 +57,7 @@ impl Default for ControlState {
             by: String::new(),
             starts: None,
             drains: BTreeMap::new(),
+            clears: BTreeMap::new(),
             rest: Map::new(),
         }
     }
@@ -64,6 +69,8 @@ impl Default for ControlState {
 pub enum Change {
     /// Pauses these queues.
     Pause(Vec<String>, Pause),
+    /// Pauses these queues for a clear, and keeps the record of that clear as long as the pause.
+    PauseForClear(Vec<String>, Pause, Value),
     /// Resumes these queues.
     Resume(Vec<String>),
     /// Names the queue that a queue drains, so that a pause or a resume of either applies to both. With `None`, the queue
@@ -75,7 +82,7 @@ impl Change {
     /// Returns the affected queues.
     fn queues(&self) -> &[String] {
         match self {
-            Change::Pause(queues, _) | Change::Resume(queues) => queues,
+            Change::Pause(queues, _) | Change::PauseForClear(queues, ..) | Change::Resume(queues) => queues,
             Change::Drains(queue, _) => std::slice::from_ref(queue),
         }
     }
@@ -102,7 +109,7 @@ impl ControlState {
         let mut next = ControlState { rev: self.rev.saturating_add(1), by: by.to_owned(), ..self.clone() };
         next.paused.retain(|_, pause| pause.lasts(now_ms));
         match change {
-            Change::Pause(queues, pause) => {
+            Change::Pause(queues, pause) | Change::PauseForClear(queues, pause, _) => {
                 let names = queues.iter().flat_map(|queue| self.names_of(queue));
                 next.paused.extend(names.map(|name| (name.to_owned(), pause.clone())));
             }
@@ -113,6 +120,10 @@ impl ControlState {
             }
             Change::Drains(queue, former) => next.set_drains(queue, former.as_deref()),
         }
+        if let Change::PauseForClear(_, pause, record) = change {
+            next.clears.insert(pause.why.clone(), record.clone());
+        }
+        next.clears.retain(|why, _| next.paused.values().any(|pause| pause.why == *why));
         let since = |queue: &String| {
             let has_lasted = self.paused.get(queue).is_some_and(|pause| pause.lasts(now_ms));
             let known = if has_lasted { self.paused_since_ms(queue) } else { None };
@@ -127,6 +138,11 @@ impl ControlState {
     pub fn pause_of(&self, queue: &str) -> Option<&Pause> {
         let pauses = self.names_of(queue).filter_map(|name| self.paused.get(name));
         pauses.reduce(|longest, other| if longest.outlasts(other) { longest } else { other })
+    }
+
+    /// Returns the record of the clear that has this pause. Returns `None` for another pause, and for a clear of an earlier version.
+    pub fn clear_of(&self, pause: &Pause) -> Option<&Value> {
+        self.clears.get(&pause.why)
     }
 
     /// Returns the queue that `queue` drains, as its workers have last stated.

@@ -2,19 +2,14 @@
 
 use queuey_core::{backend::now_ms, operate::Operate};
 
-use super::request::{Choice, Clear};
+use super::request::Choice;
 use crate::{
     describe_database_error, ensure_outbox_exists, existing_shards,
     handle::{error::QueueError, target::Target},
     is_quorum, is_shard, refuse_delay_queue,
 };
 
-pub(super) async fn check(
-    backend: &dyn Operate,
-    target: &Target,
-    options: &Clear,
-    choice: &Choice,
-) -> Result<(), QueueError> {
+pub(super) async fn check(backend: &dyn Operate, target: &Target, choice: &Choice) -> Result<(), QueueError> {
     backend.level(target.name()).await?;
     refuse_delay_queue(backend, target.name()).await?;
     if let Some(tables) = &target.tables {
@@ -22,14 +17,14 @@ pub(super) async fn check(
             .await
             .map_err(|error| refusal(target, describe_database_error(&error)))?;
     }
-    let why = if choice.until_ms > now_ms() {
+    let why = if choice.record.until_ms > now_ms() {
         "its cut-off is in the future"
     } else if is_shard(backend, target.name()).await {
         "it is a shard: clear its ordered queue instead"
     } else if backend.health().await.blocked.is_some() {
         "the broker blocks publishers, so the workers can't be paused: end the alarm first"
     } else {
-        return check_returns(backend, target, !options.filter.is_empty()).await;
+        return check_returns(backend, target, !choice.record.filter.is_empty()).await;
     };
     Err(refusal(target, why))
 }

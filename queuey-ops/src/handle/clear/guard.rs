@@ -5,7 +5,7 @@ use queuey_core::{Pause, Result, backend::now_ms, operate::Operate};
 use super::{checks::refusal, outage::Outage, request::Choice};
 use crate::{
     Fleet,
-    handle::{error::QueueError, pausing, target::Target},
+    handle::{error::QueueError, pausing, pausing::StoredPause, target::Target},
     queue::ClearPause,
 };
 
@@ -21,7 +21,7 @@ enum State {
     /// Someone else has paused the queue without an end.
     OtherPause,
     /// `earlier` is that of an unfinished clear, or a pause with an end, during which workers may keep their prefetched jobs.
-    OwnPause { pause: Pause, earlier: Option<Pause> },
+    OwnPause { own: Box<StoredPause>, earlier: Option<Box<StoredPause>> },
 }
 
 impl<'a> PauseGuard<'a> {
@@ -39,7 +39,7 @@ impl<'a> PauseGuard<'a> {
             return Err(guard.refuse_workers());
         }
         fleet.catch_up().await;
-        guard.state = State::choose(guard.stored(&fleet), target, choice, now_ms())?;
+        guard.state = State::choose(stored_pause(&fleet, target), target, choice, now_ms())?;
         match guard.pause_despite_outages(fleet).await {
             Err(QueueError::NotObeyed { .. }) => {
                 guard.give_up().await.map_err(|source| pausing::unconfirmed(target, source))?;
@@ -53,18 +53,26 @@ impl<'a> PauseGuard<'a> {
     pub(super) async fn is_in_force(&self) -> Result<bool> {
         match self.state {
             State::NoWorkers => Ok(self.backend.level(self.target.name()).await?.consumers == 0),
-            _ => Ok(self.stored(&pausing::join(self.backend, self.target).await?).is_some()),
+            _ => Ok(stored_pause(&pausing::join(self.backend, self.target).await?, self.target).is_some()),
         }
     }
 
     /// Ends the pause after a finished clear, which also finishes an earlier one.
     pub(super) async fn end(&self) -> Result<()> {
-        self.restore(|earlier| ClearPause::read(earlier).is_none()).await
+        self.restore(|earlier| ClearPause::read(earlier, None).is_none()).await
     }
 
     /// Restores the earlier pause, even that of an unfinished clear.
     pub(super) async fn give_up(&self) -> Result<()> {
         self.restore(|_| true).await
+    }
+
+    /// Returns the step that finishes the clear after a failure. Only its own pause has its record.
+    pub(super) fn advice(&self, choice: &Choice) -> String {
+        match self.state {
+            State::OwnPause { .. } => choice.record.advice(self.target.name()),
+            State::NoWorkers | State::OtherPause => choice.record.advice_to_repeat(),
+        }
     }
 
     async fn pause_despite_outages(&self, mut fleet: Fleet) -> Result<(), QueueError> {
@@ -81,8 +89,8 @@ impl<'a> PauseGuard<'a> {
     }
 
     async fn pause(&self, fleet: &mut Fleet) -> Result<(), QueueError> {
-        if let State::OwnPause { pause, .. } = &self.state {
-            pausing::store(fleet, self.target, Some(pause.clone())).await?;
+        if let State::OwnPause { own, .. } = &self.state {
+            pausing::store(fleet, self.target, Some(StoredPause::clone(own))).await?;
         }
         pausing::await_workers(self.backend, fleet, self.target).await
     }
@@ -90,26 +98,21 @@ impl<'a> PauseGuard<'a> {
     /// Replaces the own pause by the earlier one if that `is_wanted`, and otherwise resumes the queue. Leaves a pause that
     /// someone has changed meanwhile.
     async fn restore(&self, is_wanted: fn(&Pause) -> bool) -> Result<()> {
-        let State::OwnPause { pause, earlier } = &self.state else { return Ok(()) };
-        let earlier = earlier.clone().filter(is_wanted);
+        let State::OwnPause { own, earlier } = &self.state else { return Ok(()) };
+        let earlier = earlier.as_deref().filter(|earlier| is_wanted(&earlier.pause));
         let mut outage = Outage::default();
-        while let Err(error) = self.replace(pause, earlier.clone()).await {
+        while let Err(error) = self.replace(&own.pause, earlier.cloned()).await {
             outage.wait(error).await?;
         }
         Ok(())
     }
 
-    async fn replace(&self, own: &Pause, next: Option<Pause>) -> Result<()> {
+    async fn replace(&self, own: &Pause, next: Option<StoredPause>) -> Result<()> {
         let mut fleet = pausing::join(self.backend, self.target).await?;
-        if self.stored(&fleet) != Some(own) {
+        if stored_pause(&fleet, self.target).is_none_or(|stored| stored.pause != *own) {
             return Ok(());
         }
-        pausing::change(&mut fleet, self.target, next.filter(|pause| pause.lasts(now_ms()))).await
-    }
-
-    fn stored<'f>(&self, fleet: &'f Fleet) -> Option<&'f Pause> {
-        let names = [self.target.name()].into_iter().chain(self.target.config.drains.as_deref());
-        names.filter_map(|name| fleet.state().pause_of(name)).find(|pause| pause.lasts(now_ms()))
+        pausing::change(&mut fleet, self.target, next.filter(|next| next.pause.lasts(now_ms()))).await
     }
 
     fn refuse_workers(&self) -> QueueError {
@@ -123,22 +126,36 @@ impl<'a> PauseGuard<'a> {
 impl State {
     /// Decides by the pause that the queue has. A clear takes over the pause of a clear that it finishes.
     fn choose(
-        stored: Option<&Pause>,
+        stored: Option<StoredPause>,
         target: &Target,
         choice: &Choice,
         now_ms: u64,
     ) -> Result<Self, QueueError> {
-        match (stored, stored.and_then(ClearPause::read)) {
-            (_, Some(other)) if !choice.finishes(&other, now_ms) => {
-                let why = format!("another clear has paused it; if its process has ended, {}", other.advice);
+        let clear = stored.as_ref().and_then(|it| ClearPause::read(&it.pause, it.record.as_ref()));
+        match (&stored, clear) {
+            (_, Some(other)) if !choice.record.finishes(&other, now_ms) => {
+                let why = format!(
+                    "another clear has paused it; if its process has ended, {}",
+                    other.advice(target.name())
+                );
                 Err(refusal(target, why))
             }
-            (Some(pause), None) if pause.until_ms.is_none() => Ok(State::OtherPause),
+            (Some(stored), None) if stored.pause.until_ms.is_none() => Ok(State::OtherPause),
             _ => {
-                let pause =
-                    ClearPause { began_ms: now_ms, advice: choice.advice(target) }.to_pause(&target.by);
-                Ok(State::OwnPause { pause, earlier: stored.cloned() })
+                let record = serde_json::to_value(&choice.record)
+                    .map_err(|error| refusal(target, format!("its filter can't be stored: {error}")))?;
+                let clear = ClearPause { began_ms: now_ms, record: Some(choice.record.clone()) };
+                let own =
+                    StoredPause { pause: clear.to_pause(target.name(), &target.by), record: Some(record) };
+                Ok(State::OwnPause { own: Box::new(own), earlier: stored.map(Box::new) })
             }
         }
     }
+}
+
+/// Returns the pause that the queue has now, if any.
+pub(super) fn stored_pause(fleet: &Fleet, target: &Target) -> Option<StoredPause> {
+    let names = [target.name()].into_iter().chain(target.config.drains.as_deref());
+    let pause = names.filter_map(|name| fleet.state().pause_of(name)).find(|pause| pause.lasts(now_ms()))?;
+    Some(StoredPause { pause: pause.clone(), record: fleet.state().clear_of(pause).cloned() })
 }

@@ -14,6 +14,7 @@ mod request;
 mod checks;
 mod outage;
 mod guard;
+mod unfinished;
 mod round;
 
 pub use request::{Clear, ClearReport};
@@ -42,7 +43,11 @@ pub(super) async fn run_in_task(
 ) -> Result<ClearReport, QueueError> {
     let choice = Choice::new(&options, &target, now_ms());
     let clearing = async move {
-        let result = Box::pin(run(&*backend, &target, &options, &choice)).await;
+        let result = if options.finishes {
+            Box::pin(finish(&*backend, &target, &options, &choice)).await
+        } else {
+            Box::pin(run(&*backend, &target, &options, &choice)).await
+        };
         log_result(target.name(), &result);
         result
     };
@@ -53,6 +58,21 @@ pub(super) async fn run_in_task(
     }
 }
 
+/// Runs the unfinished clear that `asked` names by its cut-off.
+async fn finish(
+    backend: &dyn Operate,
+    target: &Target,
+    options: &Clear,
+    asked: &Choice,
+) -> Result<ClearReport, QueueError> {
+    let record = unfinished::find(backend, target, &asked.record).await?;
+    let mut target = Target { scope: record.scope.clone(), ..target.clone() };
+    if !record.has_database {
+        target.tables = None;
+    }
+    Box::pin(run(backend, &target, options, &Choice { record })).await
+}
+
 async fn run(
     backend: &dyn Operate,
     target: &Target,
@@ -60,7 +80,7 @@ async fn run(
     choice: &Choice,
 ) -> Result<ClearReport, QueueError> {
     // 1. Refuse what is unsafe, and pause the workers.
-    checks::check(backend, target, options, choice).await?;
+    checks::check(backend, target, choice).await?;
     let guard = PauseGuard::begin(backend, target, choice).await?;
 
     // 2. Remove the jobs, and end the pause. After a failure, the messages of withdrawn jobs may be left, so the pause stays.
@@ -85,7 +105,7 @@ async fn run(
             queue,
             until,
             removed,
-            advice: choice.advice(target),
+            advice: guard.advice(choice),
             source: Box::new(source),
         }),
     }

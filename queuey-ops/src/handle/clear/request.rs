@@ -4,16 +4,12 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use queuey_core::{
     Envelope,
-    backend::shell_word,
     store::{SCOPE_METADATA, follow_up_column, group_of},
 };
 use uuid::Uuid;
 
 use crate::{
-    Filter, Gap, Letter, OperationProgress,
-    handle::target::Target,
-    queue::{ClearPause, cut_off_option},
-    time::epoch_ms,
+    Filter, Gap, Letter, OperationProgress, handle::target::Target, queue::ClearRecord, time::epoch_ms,
 };
 
 /// The options of [`QueueHandle::clear_with`](crate::QueueHandle::clear_with).
@@ -21,7 +17,9 @@ use crate::{
 #[must_use]
 pub struct Clear {
     until: Option<SystemTime>,
-    pub(super) filter: Filter,
+    /// True if `until` names an unfinished clear, whose record has the filter.
+    pub(super) finishes: bool,
+    filter: Filter,
     pub(super) reads_any_size: bool,
     pub(super) progress: OperationProgress,
 }
@@ -42,11 +40,7 @@ pub struct ClearReport {
 
 /// The rule for the jobs that a clear removes.
 pub(super) struct Choice {
-    pub(super) until_ms: u64,
-    /// An id from the start of the call. It orders this process's jobs within the millisecond of the cut-off.
-    newest_id: Uuid,
-    scope: Option<String>,
-    filter: Filter,
+    pub(super) record: ClearRecord,
 }
 
 impl Clear {
@@ -55,7 +49,14 @@ impl Clear {
         Self::default()
     }
 
-    /// Sets the cut-off, such as that of an unfinished clear, whose pause this one then takes over. Default: the start of the call.
+    /// Creates the options that finish the unfinished clear with this cut-off. They use that clear's stored filter and scope, and
+    /// leave out the database if it had none. The call is refused if the queue has no such clear, or if you add a filter.
+    pub fn finish(cut_off: SystemTime) -> Self {
+        Clear { until: Some(cut_off), finishes: true, ..Self::default() }
+    }
+
+    /// Sets the cut-off. With the cut-off and the filter of an unfinished clear, this one takes over its pause. Default: the start
+    /// of the call.
     pub fn until(self, cut_off: SystemTime) -> Self {
         Clear { until: Some(cut_off), ..self }
     }
@@ -88,44 +89,24 @@ impl ClearReport {
 
 impl Choice {
     pub(super) fn new(options: &Clear, target: &Target, now_ms: u64) -> Self {
-        Choice {
+        let record = ClearRecord {
             until_ms: options.until.map_or(now_ms, epoch_ms),
             newest_id: if options.until.is_some() { Uuid::max() } else { Uuid::now_v7() },
             scope: target.scope.clone(),
             filter: options.filter.clone(),
-        }
+            has_database: target.tables.is_some(),
+        };
+        Choice { record }
     }
 
     pub(super) fn until(&self) -> SystemTime {
-        UNIX_EPOCH + Duration::from_millis(self.until_ms)
+        UNIX_EPOCH + Duration::from_millis(self.record.until_ms)
     }
 
     /// Returns `false` for a job that stays, and for a message that is not a job.
     pub(super) fn removes(&self, letter: &Letter) -> bool {
         let is_chosen = |job| self.is_old(job) && self.is_of_scope(job);
-        letter.envelope.as_ref().is_some_and(is_chosen) && self.filter.matches_waiting(letter)
-    }
-
-    /// Returns `true` if this clear repeats another one, or removes all jobs that the other has abandoned.
-    pub(super) fn finishes(&self, other: &ClearPause, now_ms: u64) -> bool {
-        let covers = self.filter.is_empty() && other.until_ms() <= Some(self.until_ms);
-        other.until_ms() == Some(self.until_ms) || covers && other.is_abandoned(now_ms)
-    }
-
-    /// Returns the step that finishes this clear.
-    pub(super) fn advice(&self, target: &Target) -> String {
-        let mut command =
-            format!("queuey queue clear {}{}", shell_word(target.name()), cut_off_option(self.until_ms));
-        if let Some(scope) = &self.scope {
-            command += &format!(" --scope {}", shell_word(scope));
-        }
-        let needs = match (target.tables.is_some(), self.filter.is_empty()) {
-            (false, true) => "",
-            (true, true) => " with its `--database`",
-            (false, false) => " WITH THE SAME FILTERS",
-            (true, false) => " with its `--database` and WITH THE SAME FILTERS",
-        };
-        format!("run `{command}`{needs}")
+        letter.envelope.as_ref().is_some_and(is_chosen) && self.record.filter.matches_waiting(letter)
     }
 
     fn is_old(&self, job: &Envelope) -> bool {
@@ -133,11 +114,15 @@ impl Choice {
         let is_follow_up = group_of(job).is_some_and(|group| follow_up_column(group, job.job_id).is_some());
         let arrived_ms =
             job.due_at_ms.filter(|_| job.replays > 0 || is_follow_up).unwrap_or(job.enqueued_at_ms);
-        let is_later_id = job.job_id.get_version_num() == 7 && job.job_id > self.newest_id;
-        arrived_ms < self.until_ms || arrived_ms == self.until_ms && !is_later_id
+        let is_later_id = job.job_id.get_version_num() == 7 && job.job_id > self.record.newest_id;
+        arrived_ms < self.record.until_ms || arrived_ms == self.record.until_ms && !is_later_id
     }
 
     fn is_of_scope(&self, job: &Envelope) -> bool {
-        self.scope.as_ref().zip(job.metadata.get(SCOPE_METADATA)).is_none_or(|(own, other)| own == other)
+        self.record
+            .scope
+            .as_ref()
+            .zip(job.metadata.get(SCOPE_METADATA))
+            .is_none_or(|(own, other)| own == other)
     }
 }
