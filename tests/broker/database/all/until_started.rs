@@ -142,13 +142,18 @@ async fn a_worker_without_the_store_leaves_a_unique_job_to_another_and_runs_the_
         Worker::builder(site.backend.clone()).queues(&[Shop::Work]).handler(handler)
     };
     let mut bare = Remote::of(plain).await;
-    assert_eq!(bare.take().await.map(|run| run.number), [2, 3]);
+    for (run, number) in bare.take::<2>().await.into_iter().zip([2, 3]) {
+        assert_eq!(run.number, number);
+        run.end(Ok(()));
+    }
     let check = || bare.running.handle.health().checks.into_iter().find(|check| check.name == "once");
     until("health says why", || check().is_some()).await;
-    assert!(check().unwrap().detail.contains("`store.worker()`"));
+    assert!(check().unwrap().detail.contains("`store.worker()`") && bare.is_quiet());
+    // In memory, the first worker could get each further delivery.
+    bare.running.stop().await;
 
     let mut worker = Remote::of(|to| plain(to).layer(store.once.clone())).await;
     let run = worker.next().await;
-    assert_eq!((run.number, run.ctx.attempt, run.ctx.deferrals, bare.is_quiet()), (1, 1, 0, true));
+    assert_eq!((run.number, run.ctx.attempt, run.ctx.deferrals), (1, 1, 0));
     assert_ne!(store.enqueue_unique(&Plain(1), key()).await.unwrap().id(), run.ctx.job_id);
 }
