@@ -211,9 +211,11 @@ impl Dialect {
         numbered
     }
 
-    /// Adapts one statement to the application's transaction, whose own statements keep their isolation.
+    /// Adapts one statement to the application's transaction, whose own statements keep their isolation. A
+    /// statement that asks for the application's setting stays unchanged.
     pub(super) fn as_guest(self, statement: String) -> String {
-        if self == Dialect::MySql { format!("{PAST_SNAPSHOT}{statement}") } else { statement }
+        let passes_snapshot = self == Dialect::MySql && !statement.contains("@@innodb_snapshot_isolation");
+        if passes_snapshot { format!("{PAST_SNAPSHOT}{statement}") } else { statement }
     }
 
     /// Does the same for each statement of a script that reads or changes rows. Its literals must have no semicolon.

@@ -26,6 +26,7 @@ pub(crate) mod state_index;
 pub(crate) mod migration;
 pub(crate) mod series;
 pub(crate) mod bulk;
+mod blind;
 pub(crate) mod lease;
 pub(crate) mod batcher;
 

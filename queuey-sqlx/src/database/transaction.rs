@@ -35,6 +35,8 @@ pub(crate) struct Transaction<'a> {
     probed: Vec<(Version, bool)>,
     /// False on SQLite until the transaction has the right to write.
     may_write: bool,
+    /// True if the transaction is [blind](super::blind). `None` until a probe.
+    pub(super) blindness: Option<bool>,
 }
 
 enum Link<'a> {
@@ -254,7 +256,14 @@ impl<'a> Transaction<'a> {
     }
 
     fn new(link: Link<'a>, dialect: Dialect, schema: &'a SchemaCache) -> Self {
-        Transaction { link, dialect, schema, probed: Vec::new(), may_write: dialect.locks_rows() }
+        Transaction {
+            link,
+            dialect,
+            schema,
+            probed: Vec::new(),
+            may_write: dialect.locks_rows(),
+            blindness: None,
+        }
     }
 
     async fn query_as<R: Record>(

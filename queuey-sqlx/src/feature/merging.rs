@@ -1,4 +1,4 @@
-//! Lets a delayed job that starts take over its siblings.
+//! Lets a job that starts take over its siblings, if it was delayed or its enqueue was blind to them.
 //!
 //! A sibling that the start can lock is committed, and no open transaction relies on it. So the run follows each commit that did.
 
@@ -16,7 +16,7 @@ use crate::{
             claims,
             claims::OwnRow,
             glance,
-            glance::{Glance, Reach},
+            glance::{Glance, Reach, SeenKey},
             keys::Holder,
             names::{Purpose, RowName},
             unique_keys::{DUE_MARGIN_MS, KeyChange, KeyEffect, KeyLocks},
@@ -25,7 +25,7 @@ use crate::{
     },
 };
 
-/// The siblings of the delayed jobs that one transaction may start.
+/// The siblings of the merging jobs that one transaction may start.
 #[derive(Default)]
 pub(crate) struct Merges {
     seen: Glance,
@@ -34,11 +34,21 @@ pub(crate) struct Merges {
 impl Merges {
     /// Does what [`KeyLocks::take`] does. Siblings fall due together, so it lets only one of them start at a time.
     pub(crate) async fn lock(tx: &mut Transaction<'_>, changes: Vec<KeyChange>) -> Result<(KeyLocks, Self)> {
-        let merging = Vec::from_iter(changes.iter().filter(|it| matches!(it.effect, KeyEffect::Merge(_))));
+        let mut merging =
+            Vec::from_iter(changes.iter().filter(|it| matches!(it.effect, KeyEffect::Merge(_))));
+        // Most jobs of a blind enqueue have been taken over already. Each would read all further siblings in a backlog.
+        let is_of_blind = |change: &KeyChange| change.effect == KeyEffect::Merge(Duration::ZERO);
+        let names = Vec::from_iter(changes.iter().filter(|it| is_of_blind(it)).map(|it| it.name));
+        let own_rows = claims::read(tx, &names).await?;
+        merging.retain(|change| !is_of_blind(change) || own_rows.contains_key(&change.name));
         let mut merges = Merges::default();
         if !merging.is_empty() {
             let spans = Vec::from_iter(merging.iter().map(|change| change.name.siblings()));
             merges.seen = glance::read(tx, &spans, Reach::Always).await?;
+            // The glance has a limit.
+            for (name, holder) in own_rows.into_iter().filter(|(_, holder)| holder.is_live()) {
+                merges.seen.rows.insert(name, SeenKey { holder, is_knocked: false });
+            }
             let with_siblings = merging.into_iter().filter(|change| !merges.siblings_of(change).is_empty());
             take_turns(tx, with_siblings.collect()).await?;
         }
@@ -94,7 +104,7 @@ impl Merges {
     }
 }
 
-/// Returns `true` if the run of a job with this delay does the work of its sibling. Callers may await a job without a delay.
+/// Returns `true` if the run of a job with this delay does the work of its sibling. A sibling without a due time stays.
 fn serves(job: &Holder, delay: Duration, sibling: &Holder) -> bool {
     // An earlier sibling that is due later was passed over on purpose. Generated ids sort by their age.
     let latest_ms =

@@ -58,7 +58,7 @@ impl<Q: QueueSet> Outbox<Q> {
             return Ok(false);
         };
         let mut job = job.clone();
-        enqueue.store_key_in(&mut job, name);
+        enqueue.store_key_in(&mut job, name, tx.is_blind().await?);
         let span = self.trace(slice::from_mut(&mut job));
         let mut statuses = Enqueued::of(slice::from_ref(&job));
         statuses.postpone(enqueue.delay());

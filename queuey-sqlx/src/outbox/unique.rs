@@ -155,7 +155,8 @@ impl<Q: QueueSet> Outbox<Q> {
                     results.push(UniqueJob::Exists(holder));
                 }
                 Acquired::New(name) => {
-                    enqueue.store_key_in(&mut job, name);
+                    let is_blind = enqueue.is_plain() && tx.is_blind().await?;
+                    enqueue.store_key_in(&mut job, name, is_blind);
                     results.push(UniqueJob::Enqueued(job.job_id));
                     new.push(job);
                     holders.push((name, enqueue));

@@ -208,7 +208,11 @@ pub(crate) async fn read(tx: &mut Transaction<'_>, id: Uuid) -> Result<Option<Gr
 
 /// Returns the scope of a group, or `None` if the group is unknown.
 pub(crate) async fn scope_of(tx: &mut Transaction<'_>, id: Uuid) -> Result<Option<String>> {
-    tx.query_optional("select scope from queuey_groups where id = ?", &values![id]).await
+    if GROUPS.readable(tx, &[id]).await?.is_empty() {
+        return Ok(None);
+    }
+    let lock = tx.read_lock().await?;
+    tx.query_optional(&format!("select scope from queuey_groups where id = ? {lock}"), &values![id]).await
 }
 
 /// Returns the group's scope and a follow-up, if the group has it. The job is `None` if it is malformed.
@@ -217,7 +221,9 @@ pub(crate) async fn read_follow_up(
     id: Uuid,
     follow_up: FollowUp,
 ) -> Result<Option<(String, Option<Envelope>)>> {
-    let sql = format!("select scope, {0} from queuey_groups where id = ? and {0} <> ''", follow_up.column());
+    let column = follow_up.column();
+    let lock = tx.read_lock().await?;
+    let sql = format!("select scope, {column} from queuey_groups where id = ? and {column} <> '' {lock}");
     tx.query_optional(&sql, &values![id]).await
 }
 

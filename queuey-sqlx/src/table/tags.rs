@@ -3,7 +3,10 @@
 //! A row has the id of a status, a unique job or a group, the key of a tag, and a [`place`]. Besides the application's tags,
 //! there are the rows of an [`IndexEntry`] and of a [`Mark`]. Without the table, nothing is written or found.
 
-use std::{collections::BTreeMap, ops::Range};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::Range,
+};
 
 use queuey_core::store::{Cancellation, key_of_tag};
 use uuid::Uuid;
@@ -236,16 +239,26 @@ pub(crate) async fn times_of_holders(
 }
 
 /// Returns the tags of the holder of a unique key, each with the time of its enqueue. Omits those of earlier copies.
+/// May return none if the holder has none of the `wanted` tags.
 pub(crate) async fn of_holder(
     tx: &mut Transaction<'_>,
     name: RowName,
     holder: Uuid,
+    wanted: &BTreeSet<Uuid>,
 ) -> Result<Vec<(Uuid, u64)>> {
-    if !is_usable(tx).await? {
+    if wanted.is_empty() || !is_usable(tx).await? {
         return Ok(Vec::new());
     }
+    let is_blind = tx.is_blind().await?;
+    if is_blind {
+        let keys = Vec::from_iter(wanted.iter().map(|tag| columns! { tagged: holder, tag: *tag }));
+        if !TAGS.has_any(tx, &keys).await? {
+            return Ok(Vec::new());
+        }
+    }
     // Only a locking read sees past a snapshot of MySQL, but it also locks the neighbours.
-    let lock = if unique_keys::is_visible(tx, name, holder).await? { "" } else { tx.dialect.for_update() };
+    let is_visible = !is_blind && unique_keys::is_visible(tx, name, holder).await?;
+    let lock = if is_visible { "" } else { tx.dialect.for_update() };
     let sql = format!("select tag, tagged_at from queuey_tags where tagged = ? {lock}");
     let mut tags: Vec<(Uuid, u64)> = tx.query(&sql, &values![holder]).await?;
     if let Some(&(_, newest)) = tags.iter().find(|(tag, _)| *tag == Mark::Key(name).tag(holder)) {

@@ -42,9 +42,7 @@ impl OwnCancellations {
         holder: Uuid,
     ) -> Result<bool> {
         let mut keys = vec![(holder, 0)];
-        if self.0.lock().iter().any(|(_, it)| may_be_of_tag(it)) {
-            keys.extend(tags::of_holder(tx, name, holder).await?);
-        }
+        keys.extend(tags::of_holder(tx, name, holder, &self.tags_of(queue)).await?);
         let applies =
             |it: &Cancellation| keys.iter().any(|&(key, since_ms)| key == it.key && since_ms <= it.at_ms);
         Ok(self.0.lock().iter().any(|(queues, it)| applies(it) && queues.covers(queue)))
@@ -67,5 +65,12 @@ impl OwnCancellations {
         }
         keys.retain(|(_, (key, since_ms))| latest.get(key) >= Some(since_ms));
         Ok(keys.into_iter().map(|(holder, _)| holder).collect())
+    }
+
+    /// Returns the keys of the cancellations that may be those of tags in `queue`.
+    fn tags_of(&self, queue: &str) -> BTreeSet<Uuid> {
+        let known = self.0.lock();
+        let of_tags = known.iter().filter(|(queues, it)| may_be_of_tag(it) && queues.covers(queue));
+        of_tags.map(|(_, it)| it.key).collect()
     }
 }

@@ -97,8 +97,8 @@ impl UniqueEnqueue<'_> {
         unique_keys::postpone(tx, name, debounce.quiet, self.expires_after.is_some()).await
     }
 
-    /// Tells the workers of a job which key they release.
-    pub(crate) fn store_key_in(&self, job: &mut Envelope, name: RowName) {
+    /// Tells the workers of a job which key they release. `is_blind` is that of the enqueue's transaction.
+    pub(crate) fn store_key_in(&self, job: &mut Envelope, name: RowName, is_blind: bool) {
         if self.unique.period.is_none() {
             // A newer version would cancel the retry to which it has yielded.
             let retry = (self.unique.ends_at_start && !self.unique.replaces_retries)
@@ -110,7 +110,7 @@ impl UniqueEnqueue<'_> {
                 ends_at_start: self.unique.ends_at_start,
                 retry,
                 lifetime,
-                merge_delay: Some(self.own_delay).filter(|delay| self.is_plain() && !delay.is_zero()),
+                merge_delay: self.merge_delay(is_blind),
                 may_be_outdated: false,
             }
             .store_in(job);
@@ -221,18 +221,35 @@ impl UniqueEnqueue<'_> {
         if self.is_stale(tx, name, holder.job_id).await? {
             return Ok(false);
         }
+        if self.unique.period.is_some() || self.unique.ends_at_start && holder.job_id == self.job_id {
+            return Ok(true);
+        }
+        if self.unique.ends_at_start && !self.is_served_by(holder) {
+            return Ok(false);
+        }
+        Ok(!self.has_knocked(tx, name, holder, seen).await?)
+    }
+
+    /// Returns `true` if the holder waits to start, or has ended.
+    async fn has_knocked(
+        &self,
+        tx: &mut Transaction<'_>,
+        name: RowName,
+        holder: &Holder,
+        seen: &Glance,
+    ) -> Result<bool> {
+        if tx.is_blind().await? {
+            return knocks::has_own_knock(tx, name, holder).await;
+        }
         let knock = name.with_purpose(Purpose::Knock);
         if self.unique.ends_at_start {
-            return Ok(holder.job_id == self.job_id
-                || self.is_served_by(holder) && holder_of(tx, knock).await? != Some(holder.job_id));
+            return Ok(holder_of(tx, knock).await? == Some(holder.job_id));
         }
-        // A holder that has knocked has ended.
         let knock = match seen.holder(name) {
             Some(_) => seen.holder(knock).cloned(),
-            None if self.unique.period.is_some() => None,
             None => knocks::read_knock(tx, name).await?,
         };
-        Ok(!knock.is_some_and(|knock| knock.is_knock_of(holder)))
+        Ok(knock.is_some_and(|knock| knock.is_knock_of(holder)))
     }
 
     /// Cancels the siblings of the key, except those on which another open transaction relies.
@@ -315,7 +332,8 @@ impl UniqueEnqueue<'_> {
     }
 }
 
-/// Deletes the outbox row of a key's holder. Returns `false` if the job may have left the outbox.
+/// Deletes the outbox row of a key's holder. Returns `false` if the job may have left the outbox, or if the
+/// transaction is blind, because the search would lock other rows.
 async fn delete_delayed_row(
     tx: &mut Transaction<'_>,
     name: RowName,
@@ -325,6 +343,9 @@ async fn delete_delayed_row(
     let Some(due_at) = times.due_at.filter(|due_at| *due_at > times.now + DUE_MARGIN_MS) else {
         return Ok(false);
     };
+    if tx.is_blind().await? {
+        return Ok(false);
+    }
     let mut found = outbox::find_due_between(tx, due_at, due_at + DUE_MARGIN_MS, holder).await?;
     found.retain(|stored| {
         stored.job.as_ref().and_then(JobKey::of).is_some_and(|key| key.name == name && key.job_id == holder)

@@ -121,6 +121,9 @@ impl Unique {
     /// Without further options, the enqueue waits for no open transaction, and adds a job instead. Such jobs merge when the
     /// first starts, if they have a delay. The others then end as cancelled. Enqueues take turns if they choose their job's id,
     /// and under `serializable`.
+    ///
+    /// In your transaction on MariaDB with snapshot isolation at `repeatable read`, such an enqueue always adds a job, which
+    /// merges even without a delay.
     pub fn until_started(self) -> Self {
         Unique { period: None, ends_at_start: true, ..self }
     }

@@ -97,11 +97,17 @@ impl UniqueEnqueue<'_> {
 
     /// Returns `true` if the job may have a row of its own. A debounce and a replacement write to their key, and the copies of
     /// a chosen id must meet at one row.
-    pub(super) fn is_plain(&self) -> bool {
+    pub(crate) fn is_plain(&self) -> bool {
         self.unique.ends_at_start
             && !self.may_repeat
             && self.unique.debounce.is_none()
             && !self.unique.replaces
+    }
+
+    /// Returns the job's delay if it merges with its siblings. Callers may await a job without a delay, so that merges only if
+    /// its enqueue was blind to them.
+    pub(super) fn merge_delay(&self, is_blind: bool) -> Option<Duration> {
+        (self.is_plain() && (is_blind || !self.own_delay.is_zero())).then_some(self.own_delay)
     }
 
     /// Returns `true` for a holder that should have released its key already.
@@ -118,6 +124,11 @@ impl UniqueEnqueue<'_> {
             && known.cover(tx, self.owner.queue, name, holder).await?
         {
             return Ok(true);
+        }
+        // A blind transaction would lock the status, and so keep the holder from ending. Only a chosen id can have been spent
+        // before its enqueue, and any other holder knocks.
+        if self.tracked.is_some() && holder.get_version_num() == 7 && tx.is_blind().await? {
+            return Ok(false);
         }
         Ok(holder != self.job_id && self.is_spent(tx, holder).await?)
     }

@@ -47,7 +47,9 @@ pub(super) async fn share_or_add(
     jobs: &[&UniqueEnqueue<'_>],
     glance: &Glance,
 ) -> Result<Option<Vec<Acquired>>> {
-    if glance.isolation == Isolation::Strict || !once::has_details(tx).await? {
+    // A blind transaction has seen no row, and so tries no lock.
+    let is_blind = tx.is_blind().await?;
+    if glance.isolation == Isolation::Strict && !is_blind || !once::has_details(tx).await? {
         return Ok(None);
     }
     let mut added = Vec::new();
@@ -56,7 +58,10 @@ pub(super) async fn share_or_add(
         if let Some(holder) = holder {
             results.push(Acquired::Shared(holder));
         } else {
-            let sibling = job.request().new_sibling();
+            let mut request = job.request();
+            // A start takes over only the siblings that have a due time.
+            request.details.due_after = job.merge_delay(is_blind);
+            let sibling = request.new_sibling();
             results.push(Acquired::New(sibling.name));
             added.push(sibling);
         }

@@ -86,13 +86,15 @@ pub(crate) async fn update(tx: &mut Transaction<'_>, rows: &[JobRow]) -> Result<
     insert(tx, rows, Existing::ReplaceExcept(FIXED)).await.map(drop)
 }
 
+/// Reads rows. An enqueue must know that they exist.
 pub(crate) async fn read(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<Vec<JobRow>> {
-    select(tx, "COLUMNS", ids, "").await
+    let lock = tx.read_lock().await?;
+    select(tx, "COLUMNS", ids, lock).await
 }
 
 /// Reads rows except the malformed ones, which concern only their own jobs.
 pub(crate) async fn read_well_formed(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<Vec<JobRow>> {
-    Ok(select::<Result<JobRow>>(tx, "COLUMNS", ids, "").await?.into_iter().flatten().collect())
+    Ok(select_any::<Result<JobRow>>(tx, "COLUMNS", ids).await?.into_iter().flatten().collect())
 }
 
 pub(crate) async fn read_success(tx: &mut Transaction<'_>, id: Uuid) -> Result<Success> {
@@ -140,7 +142,7 @@ pub(crate) async fn delete(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<()>
 
 /// Deletes those of the rows that exist. On MySQL, deleting a missing row would lock its neighbours.
 pub(crate) async fn delete_existing(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<()> {
-    let existing = select(tx, "id", ids, "").await?;
+    let existing = select_any(tx, "id", ids).await?;
     delete(tx, &existing).await
 }
 
@@ -222,6 +224,13 @@ async fn select_open(tx: &mut Transaction<'_>, ids: &[Uuid], lock: &str) -> Resu
     let sql =
         format!("select COLUMNS from queuey_jobs {hint} where id IN_KEYS and {IS_OPEN} order by id {lock}");
     query_keys(tx, &sql, ids).await
+}
+
+/// Reads rows that may be missing, also for an enqueue.
+async fn select_any<R: Record>(tx: &mut Transaction<'_>, columns: &str, ids: &[Uuid]) -> Result<Vec<R>> {
+    let ids = JOBS.readable(tx, ids).await?;
+    let lock = tx.read_lock().await?;
+    select(tx, columns, &ids, lock).await
 }
 
 async fn select<R: Record>(

@@ -18,6 +18,9 @@ pub(crate) type Span = RangeInclusive<RowName>;
 /// Number of rows that PostgreSQL reads in one span. Without a limit, it would expect so many that it compiles the query.
 const MAX_SPAN_ROWS: usize = 100;
 
+/// Number of rows that MySQL reads with one statement. A backlog can have any number of siblings.
+const MAX_MYSQL_ROWS: usize = 8 * MAX_ROWS;
+
 /// The column that counts the knocks of the row `held`.
 const KNOCKS: &str = "(select count(*) from queuey_once knock \
     where knock.name = concat('knock', substr(held.name, 10)) and knock.job_id = held.job_id)";
@@ -57,7 +60,9 @@ pub(crate) enum Isolation {
 /// The transactions in which a glance finds rows.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reach {
+    /// A blind transaction finds none either.
     UnlessStrict,
+    /// A blind transaction locks the spans, skips the rows that others have written, and sees no knocks.
     Always,
 }
 
@@ -94,16 +99,24 @@ async fn read_on_mysql(tx: &mut Transaction<'_>, spans: &[Span], reach: Reach) -
     if !tx.has(Version::V2).await? {
         return Ok(glance);
     }
-    let may_read = if reach == Reach::Always { "true" } else { IS_LENIENT_ON_MYSQL };
+    let is_locking = reach == Reach::Always && tx.is_blind().await?;
+    let knocks = if is_locking { "0" } else { KNOCKS };
+    let lock = if is_locking { "lock in share mode skip locked" } else { "" };
+    let is_blind = tx.blindness_test();
+    let may_read = match reach {
+        Reach::Always => "true".to_owned(),
+        Reach::UnlessStrict => format!("{IS_LENIENT_ON_MYSQL} and not {is_blind}"),
+    };
     for spans in spans.chunks(MAX_ROWS) {
         // Each number of spans takes a place in the connection's cache of statements.
         let count = spans.len().next_power_of_two();
         let bounds = spans.iter().cycle().take(count).flat_map(|span| [*span.start(), *span.end()]);
         let in_spans = Vec::from_iter(iter::repeat_n("name between ? and ?", count)).join(" or ");
         let sql = format!(
-            "select name, job_id, token, expires_at - NOW_MS, queues, due_at - NOW_MS, {KNOCKS} \
+            "(select name, job_id, token, expires_at - NOW_MS, queues, due_at - NOW_MS, {knocks} \
              from queuey_once held force index (primary) where ({in_spans}) and expires_at > NOW_MS and {may_read} \
-             union all select '', '', '', 0, '', null, 0 from dual where {IS_LENIENT_ON_MYSQL}"
+             limit {MAX_MYSQL_ROWS} {lock}) \
+             union all select '', '', '', if({IS_LENIENT_ON_MYSQL}, 1, 0), '', null, if({is_blind}, 1, 0)"
         );
         match tx.query(&sql, &Vec::from_iter(bounds.map(Value::from))).await {
             Err(error) if is_assumed && Failure::of(&error) == Failure::MissingColumn => {
@@ -111,8 +124,9 @@ async fn read_on_mysql(tx: &mut Transaction<'_>, spans: &[Span], reach: Reach) -
                 break;
             }
             found => {
-                if glance.add(found?).is_some() {
-                    glance.isolation = Isolation::Lenient;
+                if let Some(Found { left_ms: is_lenient, knocks: is_blind, .. }) = glance.add(found?) {
+                    glance.isolation = if is_lenient > 0 { Isolation::Lenient } else { Isolation::Strict };
+                    tx.learn_blindness(is_blind > 0);
                 }
             }
         }

@@ -16,7 +16,10 @@ use crate::{
         values,
     },
     table::{
-        once::names::{RowName, Subject},
+        once::{
+            claims::ONCE,
+            names::{RowName, Subject},
+        },
         owner::Owner,
     },
 };
@@ -264,10 +267,14 @@ pub(crate) async fn lock(tx: &mut Transaction<'_>, name: RowName) -> Result<Opti
     tx.query_optional(&sql, &values![name]).await
 }
 
-/// Returns the job that holds a key, if any, without locking it.
+/// Returns the job that holds a key, if any. Only a blind transaction locks its row.
 pub(crate) async fn holder_of(tx: &mut Transaction<'_>, name: RowName) -> Result<Option<Uuid>> {
-    let sql = "select job_id from queuey_once where name = ? and expires_at > NOW_MS";
-    tx.query_optional(sql, &values![name]).await
+    if ONCE.readable(tx, &[name]).await?.is_empty() {
+        return Ok(None);
+    }
+    let lock = tx.read_lock().await?;
+    let sql = format!("select job_id from queuey_once where name = ? and expires_at > NOW_MS {lock}");
+    tx.query_optional(&sql, &values![name]).await
 }
 
 /// Returns the clause of an insert that replaces these columns of an expired key, and locks a live key.

@@ -6,12 +6,12 @@ use uuid::Uuid;
 
 use crate::{
     Result,
-    database::{MAX_ROWS, Transaction},
+    database::{Dialect, MAX_ROWS, Transaction},
     table::{
         once::{
             claims,
             claims::OwnRow,
-            keys::Holder,
+            keys::{Holder, holder_of},
             names::{Purpose, RowName},
             unique_keys::{KeyChange, change_unless_locked},
         },
@@ -25,20 +25,23 @@ const KNOCK_LIFETIME: Duration = Duration::from_secs(300);
 /// Records that jobs wait to release their keys. Leaves out the rows that are locked, or that say so already.
 pub(crate) async fn knock(tx: &mut Transaction<'_>, blocked: &[KeyChange]) -> Result<()> {
     let releases = || blocked.iter().filter(|change| change.effect.ends_key());
-    let names = releases().flat_map(|change| [change.name, change.name.with_purpose(Purpose::Knock)]);
-    let existing = claims::read(tx, &Vec::from_iter(names)).await?;
+    let keys = claims::read(tx, &Vec::from_iter(releases().map(|change| change.name))).await?;
     let mut rows = BTreeMap::new();
     for &KeyChange { name: key, job_id, .. } in releases() {
-        let Some(holder) = existing.get(&key).filter(|holder| holder.job_id == job_id) else { continue };
+        let Some(holder) = keys.get(&key).filter(|holder| holder.job_id == job_id) else { continue };
         // An ended job doesn't return to knock again.
         let lifetime =
             if key.has_purpose(Purpose::Unique) { duration_of(holder.left_ms) } else { KNOCK_LIFETIME };
         let token = holder.token.unwrap_or_default();
-        let name = key.with_purpose(Purpose::Knock);
-        if !existing.get(&name).is_some_and(|row| row.is_knock_of(holder)) {
+        let own_knock = (tx.dialect == Dialect::MySql).then(|| key.own_knock_of(token));
+        for name in own_knock.into_iter().chain([key.with_purpose(Purpose::Knock)]) {
             rows.insert(name, OwnRow { name, token, job_id, lifetime, mark: None });
         }
     }
+    let existing = claims::read(tx, &Vec::from_iter(rows.keys().copied())).await?;
+    rows.retain(|name, row| {
+        !existing.get(name).is_some_and(|it| it.is_live() && it.token == Some(row.token))
+    });
     let unlocked = claims::lock_unlocked(tx, &Vec::from_iter(rows.keys().copied())).await?;
     rows.retain(|name, _| unlocked.contains_key(name) || !existing.contains_key(name));
     claims::overwrite(tx, &Vec::from_iter(rows.into_values())).await
@@ -59,6 +62,12 @@ pub(crate) async fn release_knocked(tx: &mut Transaction<'_>) -> Result<()> {
         |(knock, job_id): (RowName, Uuid)| KeyChange::release(knock.with_purpose(Purpose::Unique), job_id);
     let releases = knocks.into_iter().map(release).collect();
     change_unless_locked(tx, releases).await.map(drop)
+}
+
+/// Returns `true` if a holder has knocked, for a blind transaction. That would lock the key's knock, which may stem from an earlier
+/// holder, and so keep this holder from knocking.
+pub(crate) async fn has_own_knock(tx: &mut Transaction<'_>, key: RowName, holder: &Holder) -> Result<bool> {
+    Ok(holder_of(tx, key.own_knock_of(holder.token.unwrap_or_default())).await?.is_some())
 }
 
 /// Reads the knock of a key. A database that locks no rows has none.

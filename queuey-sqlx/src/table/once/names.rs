@@ -140,6 +140,11 @@ impl RowName {
         Self::new(Purpose::Replaced, Uuid::new_v5(&holder, self.to_string().as_bytes()))
     }
 
+    /// Returns the name of the knock that only the holder with this token writes.
+    pub(crate) fn own_knock_of(self, token: Uuid) -> Self {
+        self.replacement_of(token).with_purpose(Purpose::Knock)
+    }
+
     /// Returns the name that a job shares with the equal jobs of this key.
     pub(crate) fn retry_of(self, job: &Envelope) -> Self {
         let tags = BTreeSet::from_iter(job.tags());

@@ -235,9 +235,11 @@ pub(crate) async fn hasten(tx: &mut Transaction<'_>, name: RowName) -> Result<()
     Ok(())
 }
 
-/// Returns the holders of these debounced keys with their due times.
+/// Returns the holders of these debounced keys with their due times. An enqueue must have locked the keys.
 pub(crate) async fn due_times(tx: &mut Transaction<'_>, names: &[RowName]) -> Result<Vec<DueTime>> {
-    query_keys(tx, "select COLUMNS from queuey_once where name IN_KEYS and due_at is not null", names).await
+    let lock = tx.read_lock().await?;
+    let sql = format!("select COLUMNS from queuey_once where name IN_KEYS and due_at is not null {lock}");
+    query_keys(tx, &sql, names).await
 }
 
 /// Returns the keys that these jobs would release. Finds no key without details.

@@ -6,7 +6,7 @@ pub(crate) mod once_batches;
 mod late_replays;
 mod renames;
 mod unique;
-mod unique_endings;
+pub(crate) mod unique_endings;
 mod reused_ids;
 mod scopes;
 mod clearing;

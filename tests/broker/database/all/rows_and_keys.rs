@@ -79,7 +79,7 @@ async fn a_row_can_be_put_back_on_another_queue_or_deleted_with_its_key() {
 
 #[tokio::test]
 async fn keys_are_found_by_text_or_job_and_released_only_for_that_job() {
-    let store = Store::<DB>::shared().await;
+    let store = Store::<DB>::never_blind().await;
     let (tables, text) = (Tables::new(store.pool.clone()), format!("🦀'\0{}", "x".repeat(300)));
     let enqueue = async || store.enqueue_unique(&Order(1), Unique::key(&text).until_started()).await.id();
     enqueue().await;

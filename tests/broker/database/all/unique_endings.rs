@@ -8,7 +8,7 @@ use uuid::Uuid;
 use crate::{
     DB,
     jobs::{HOUR, MOMENT},
-    test_database::{Db, Store},
+    test_database::{Db, Store, is_blind},
     tracked_application::{Export, Plain, Remote, Shop, Site},
 };
 
@@ -89,14 +89,17 @@ async fn the_newest_job_replaces_a_delayed_and_a_published_one_but_no_running_on
     let delayed = enqueued(replace(0, later("poll")).await);
     let published = enqueued(replace(1, EnqueueOptions::now()).await);
     site.publish().await;
-    assert_eq!(site.count("queuey_outbox").await, 0);
+    // A blind enqueue leaves the replaced row until it is due.
+    let left = usize::from(is_blind(&site.pool).await);
+    assert_eq!(site.count("queuey_outbox").await, left);
+    site.sql("update queuey_outbox set due_at = 1").await;
     assert_eq!(replace(9, EnqueueOptions::now().job_id(published)).await, UniqueJob::Exists(published));
     let newest = enqueued(replace(2, EnqueueOptions::now()).await);
     assert_eq!([site.state(delayed).await, site.state(published).await], [Some(JobState::Cancelled); 2]);
     site.publish().await;
     let mut worker = worker(&site).await;
     let run = worker.next().await;
-    until("the replaced job ends", || worker.running.stats().cancelled == 1).await;
+    until("the replaced jobs end", || worker.running.stats().cancelled == 1 + left as u64).await;
     assert_eq!((run.number, worker.is_quiet()), (2, true));
 
     enqueued(replace(3, EnqueueOptions::now()).await);
@@ -119,7 +122,7 @@ async fn a_replacement_keeps_the_upper_bound_of_a_debounce() {
         (due, site.count("queuey_outbox where envelope like '%\"payload\":2%'").await),
         (vec![1, 2, 3], 1)
     );
-    assert_eq!(site.count("queuey_outbox").await, 1);
+    assert_eq!(site.count("queuey_outbox").await, if is_blind(&site.pool).await { 3 } else { 1 });
 }
 
 #[tokio::test]

@@ -35,7 +35,7 @@ async fn fail(site: &Site<DB>, worker: &mut Remote, job: &impl Job<Queue = Shop>
 
 #[tokio::test]
 async fn only_a_higher_priority_adds_a_job() {
-    let site = Site::new(Store::<DB>::shared().await).await;
+    let site = Site::new(Store::<DB>::never_blind().await).await;
     let mut added = Vec::new();
     for priority in [1, 0, 1, 9, 9, 1] {
         let job = site.enqueue_keyed(&Plain(0), key(), EnqueueOptions::now().priority(priority)).await;

@@ -34,7 +34,7 @@ pub(crate) async fn job_with_locked_key(store: &Store<DB>) -> (Envelope, Transac
 
 #[tokio::test]
 async fn locked_keys_leave_the_pool_to_other_jobs() {
-    let store = Store::<DB>::shared().await;
+    let store = Store::<DB>::never_blind().await;
     let (backend, (log, _guard)) = (memory().await, captured());
     let key = |order: usize| if order < 4 { Unique::key(order) } else { Unique::key(order).until_started() };
     let mut open = store.pool.begin().await.unwrap();

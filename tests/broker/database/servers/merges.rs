@@ -21,7 +21,7 @@ use crate::{
     DB,
     all::extra::bad_days::{Refresh, TrackedRefresh, jobs, site_with_store},
     jobs::{HOUR, MOMENT},
-    test_database::{Db, Store, add_fact, connect},
+    test_database::{Db, Store, add_fact, connect, is_blind},
     tracked_application::{Shop, Site},
 };
 
@@ -105,19 +105,23 @@ pub(crate) async fn assert_one_digest_beside_an_import(site: &Site<DB>, url: &st
         // The last users are not in the import, and each user gets a second comment.
         for first in (0..=users).step_by(5).flat_map(|first| [first; 2]) {
             let mut comment = begin(&store.pool, level).await;
-            commented.extend(enqueue(&store, &mut comment, &jobs(first..first + 4, digest), MOMENT).await);
-            commented.extend(enqueue(&store, &mut comment, &[digest(first + 4)], MOMENT).await);
+            let mut ids = enqueue(&store, &mut comment, &jobs(first..first + 4, digest), MOMENT).await;
+            ids.extend(enqueue(&store, &mut comment, &[digest(first + 4)], MOMENT).await);
+            commented.extend((first..).zip(ids));
             comment.commit().await.unwrap();
         }
         import.commit().await.unwrap();
         let commented = BTreeSet::from_iter(commented);
-        assert_eq!(commented.len() as u64, users + 5, "{level}");
+        let is_blind = is_blind(&store.pool).await;
+        assert_eq!(commented.len() as u64, (users + 5) * if is_blind { 2 } else { 1 }, "{level}");
 
         let runs = run_all(site, url).await;
         assert_eq!(Vec::from_iter(runs.iter().map(|run| run.0)), Vec::from_iter(0..users + 5), "{level}");
-        for ((_, survivor), (one, other)) in runs.iter().zip(imported.iter().zip(&commented)) {
-            let merged = if one == survivor { other } else { one };
-            if let Some(status) = site.tracker.raw_status(*merged).await.unwrap() {
+        for (user, id) in (0..).zip(imported).chain(commented) {
+            let (_, survivor) = runs[user as usize];
+            if id != survivor
+                && let Some(status) = site.tracker.raw_status(id).await.unwrap()
+            {
                 assert_eq!(status.state, JobState::Cancelled);
                 assert!(format!("{status:?}").contains(&survivor.to_string()), "{status:?}");
             }
@@ -139,12 +143,14 @@ async fn requests_wait_for_no_open_import_and_each_user_gets_one_digest() {
 #[tokio::test]
 async fn requests_that_take_free_or_held_keys_in_opposite_orders_wait_for_no_lock() {
     let (site, store) = site_with_store(Store::<DB>::shared().await).await;
+    let is_blind = is_blind(&site.pool).await;
     let mut first = 0;
+    let mut rows = 0;
     for level in LEVELS {
         for (count, delay) in [(1, Duration::ZERO), (1, HOUR), (3, Duration::ZERO), (3, HOUR)] {
             let [one, other] = [first, first + count].map(|first| jobs(first..first + count, Refresh));
             first += 2 * count;
-            for _ in ["free", "held"] {
+            for keys in ["free", "held"] {
                 let [mut left, mut right] = [begin(&site.pool, level).await, begin(&site.pool, level).await];
                 enqueue(&store, &mut left, &one, delay).await;
                 enqueue(&store, &mut right, &other, delay).await;
@@ -152,10 +158,29 @@ async fn requests_that_take_free_or_held_keys_in_opposite_orders_wait_for_no_loc
                 enqueue(&store, &mut right, &one, delay).await;
                 left.rollback().await.unwrap();
                 right.commit().await.unwrap();
-                assert_eq!(site.count("queuey_outbox").await as u64, first, "{level} {count} {delay:?}");
+                if keys == "free" || is_blind {
+                    rows += 2 * count;
+                }
+                assert_eq!(site.count("queuey_outbox").await as u64, rows, "{level} {count} {delay:?}");
             }
         }
     }
+}
+
+#[tokio::test]
+async fn the_enqueues_of_a_key_behind_a_backlog_run_at_most_twice() {
+    async fn check<J: Job<Queue = Shop>>(job: fn(u64) -> J) {
+        let (site, store) = site_with_store(Store::<DB>::shared().await).await;
+        for _ in 0..if is_long() { 1_000 } else { 100 } {
+            let mut tx = site.pool.begin().await.unwrap();
+            enqueue(&store, &mut tx, &[job(0)], Duration::ZERO).await;
+            tx.commit().await.unwrap();
+        }
+        let runs = run_all(&site, &site.url).await.len();
+        assert!((1..=2).contains(&runs), "{}: {runs} runs", J::NAME);
+    }
+
+    tokio::join!(check(Refresh), check(TrackedRefresh));
 }
 
 #[tokio::test]
@@ -165,13 +190,21 @@ async fn a_job_merges_only_with_those_that_its_run_serves() {
         site.allow_cancelling().await;
         let mut wanted = Vec::new();
 
-        // A cancelled job leaves the other's run, and callers may await a job without a delay.
+        // A cancelled job leaves the other's run.
         for cancelled in [0, 1] {
             let twins = enqueue_twins(&store, job(cancelled as u64), MOMENT).await;
             store.producer.cancel(twins[cancelled]).await.unwrap();
             wanted.push(twins[1 - cancelled]);
         }
-        wanted.extend(enqueue_twins(&store, job(2), Duration::ZERO).await);
+
+        // Callers may await a job without a delay, so it merges only if its enqueue was blind.
+        let twins = enqueue_twins(&store, job(2), Duration::ZERO).await;
+        if is_blind(&site.pool).await {
+            assert_eq!(run_all(&site, &site.url).await.len(), wanted.len() + 1);
+            wanted.clear();
+        } else {
+            wanted.extend(twins);
+        }
 
         // A job that was to run later keeps its time. One that is enqueued meanwhile may run as early as with `Exists`.
         let mut tx = begin(&site.pool, LEVELS[0]).await;
@@ -205,7 +238,7 @@ async fn a_job_merges_only_with_those_that_its_run_serves() {
 #[tokio::test]
 async fn a_job_on_which_an_open_transaction_relies_runs_after_it_and_still_merges() {
     for level in LEVELS {
-        let (site, store) = site_with_store(Store::<DB>::shared().await).await;
+        let (site, store) = site_with_store(Store::<DB>::never_blind().await).await;
         let twins = enqueue_twins(&store, Refresh(0), MOMENT).await;
         let mut open = begin(&site.pool, level).await;
         let shared = enqueue(&store, &mut open, &[Refresh(0)], MOMENT).await[0];

@@ -17,7 +17,7 @@ use crate::{
 
 #[tokio::test]
 async fn writers_that_mix_modes_on_a_key_replace_each_other_without_a_deadlock() {
-    let site = Site::new(Store::<DB>::shared().await).await;
+    let site = Site::new(Store::<DB>::never_blind().await).await;
     let jobs =
         queuey_sqlx::Store::<Shop, DB>::without_relay(site.pool.clone(), site.backend.clone()).await.unwrap();
     let replace = async |mut tx: Transaction<'static, DB>| {
@@ -67,7 +67,7 @@ async fn outbox(site: &Site<DB>) -> Outbox<Shop> {
 #[tokio::test]
 async fn other_modes_find_a_plain_holder_and_wait_for_no_sharer_but_its_run_does() {
     for mode in ["replace", "debounce", "chosen id", "release"] {
-        let site = Site::new(Store::<DB>::shared().await).await;
+        let site = Site::new(Store::<DB>::never_blind().await).await;
         let holder = site.enqueue_keyed(&Plain(0), key(), EnqueueOptions::now()).await.id();
         let sharer = share(&site).await;
         let outbox = outbox(&site).await;
@@ -97,7 +97,7 @@ async fn other_modes_find_a_plain_holder_and_wait_for_no_sharer_but_its_run_does
 
 #[tokio::test]
 async fn writers_that_share_a_key_release_it_without_a_deadlock() {
-    let site = Site::new(Store::<DB>::shared().await).await;
+    let site = Site::new(Store::<DB>::never_blind().await).await;
     let outbox = outbox(&site).await;
     site.enqueue_keyed(&Plain(0), key(), EnqueueOptions::now()).await;
     let release = async |mut tx: Transaction<'static, DB>| {
@@ -115,7 +115,7 @@ async fn writers_that_share_a_key_release_it_without_a_deadlock() {
 
 #[tokio::test]
 async fn writers_wait_neither_for_each_other_nor_keep_the_job_from_starting() {
-    let site = Site::new(Store::<DB>::shared().await).await;
+    let site = Site::new(Store::<DB>::never_blind().await).await;
     let jobs =
         queuey_sqlx::Store::<Shop, DB>::without_relay(site.pool.clone(), site.backend.clone()).await.unwrap();
     let write = async || -> (Transaction<'_, DB>, UniqueJob) {

@@ -125,7 +125,7 @@ async fn the_status_ends_if_the_running_copy_is_cancelled_and_the_held_one_expir
 
 #[tokio::test]
 async fn a_duplicate_keeps_no_new_job_from_its_unique_key() {
-    let app = App::new(Store::<DB>::shared().await).await;
+    let app = App::new(Store::<DB>::never_blind().await).await;
     let is_passed_over = async |unique: Unique| {
         enqueue_unique(&app, 0, unique.clone(), same_id()).await;
         enqueue_unique(&app, 1, unique, EnqueueOptions::now()).await.id() != ID
@@ -171,7 +171,7 @@ async fn a_unique_copy_of_a_running_job_waits_in_the_database() {
 
 #[tokio::test]
 async fn a_unique_enqueue_leaves_the_status_of_another_scope_alone() {
-    let app = App::new(Store::<DB>::shared().await).await;
+    let app = App::new(Store::<DB>::never_blind().await).await;
     app.enqueue(&sync("a", 0), same_id()).await;
     app.sql("update queuey_jobs set owner = '=staging', state = 'succeeded'").await;
     assert_eq!(enqueue_unique(&app, 1, Unique::key(1).replace(), same_id()).await, UniqueJob::Enqueued(ID));

@@ -151,7 +151,7 @@ async fn an_expired_job_takes_no_place_and_ends_its_chain() {
 
 #[tokio::test]
 async fn a_held_unique_job_keeps_its_key_and_can_be_replaced() {
-    let app = App::new(Store::<DB>::shared().await).await;
+    let app = App::new(Store::<DB>::never_blind().await).await;
     let (mut worker, _relay) = (app.worker().await, app.relay());
     app.commit([sync("a", 0)]).await;
     let first = worker.next().await;

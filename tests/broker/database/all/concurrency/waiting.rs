@@ -54,7 +54,7 @@ async fn an_urgent_job_passes_the_reservation_of_an_ordinary_one() {
 
 #[tokio::test]
 async fn a_job_that_a_worker_holds_keeps_its_unique_key_and_is_no_start() {
-    let app = App::new(Store::<DB>::shared().await).await;
+    let app = App::new(Store::<DB>::never_blind().await).await;
     let enqueue = || enqueue_unique(&app, Unique::key(0).until_started(), EnqueueOptions::now());
     let id = enqueue().await.id();
     app.publish().await;

@@ -8,7 +8,7 @@ use queuey_sqlx::Store as Jobs;
 use crate::{
     DB,
     jobs::HOUR,
-    test_database::Store,
+    test_database::{Store, is_blind},
     tracked_application::{Shop, Site},
 };
 
@@ -41,7 +41,7 @@ pub(crate) fn jobs<J>(numbers: Range<u64>, job: fn(u64) -> J) -> Vec<J> {
 
 #[tokio::test]
 async fn a_holder_serves_only_an_enqueue_that_is_due_no_earlier() {
-    let database = Store::<DB>::shared().await;
+    let database = Store::<DB>::never_blind().await;
     let (site, store) = site_with_store(database).await;
     for (numbers, has_due_times) in [(0..1, true), (1..4, true), (4..5, false)] {
         let mut holders = BTreeSet::new();
@@ -87,10 +87,14 @@ async fn one_call_treats_free_held_and_repeated_keys_like_single_calls() {
 
     let (site, store) = site_with_store(database).await;
     site.allow_cancelling().await;
-    check(&store, Refresh).await;
     check(&store, Rebuild).await;
-    check(&store, TrackedRefresh).await;
     check(&store, TrackedRebuild).await;
-    assert_eq!(site.count("queuey_outbox").await, 4 * 6);
-    assert_eq!(site.count("queuey_jobs").await, 2 * 6);
+    let mut modes = 1;
+    if !is_blind(&site.pool).await {
+        check(&store, Refresh).await;
+        check(&store, TrackedRefresh).await;
+        modes += 1;
+    }
+    assert_eq!(site.count("queuey_outbox").await, modes * 2 * 6);
+    assert_eq!(site.count("queuey_jobs").await, modes * 6);
 }

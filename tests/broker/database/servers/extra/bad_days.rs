@@ -25,7 +25,7 @@ async fn worker(store: &Jobs<Shop, DB>) -> Running {
 
 #[tokio::test]
 async fn an_import_holds_up_only_the_jobs_that_must_follow_its_commit() {
-    let database = Store::<DB>::shared().await;
+    let database = Store::<DB>::never_blind().await;
     const KEYS: u64 = 50;
     let (site, store) = site_with_store(database).await;
     let (log, _guard) = captured();
