@@ -82,6 +82,12 @@ pub enum Error {
     /// The [scope](crate::StoreBuilder::scope) of a store doesn't fit its column.
     #[error("the name of a scope has at most 255 characters")]
     ScopeTooLong,
+    /// The store's backend has an address `memory://`, but a store or a relay with a broker has used its tables. No job was touched.
+    #[error(
+        "these tables belong to a broker, and a store on `memory://` would take their jobs and lose them: connect to the broker, or \
+         use another database; if this one is a copy, run `delete from queuey_once where name like 'relay:%'`"
+    )]
+    TablesOfBroker,
     /// The limit in [`set_concurrency`](crate::Tracker::set_concurrency) is too large.
     #[error("the concurrency of a key is at most 10000")]
     ConcurrencyTooLarge,

@@ -18,7 +18,7 @@ static MEMORY_BACKENDS: LazyLock<Mutex<HashMap<String, MemoryBackend>>> = LazyLo
 /// Connects to the backend at `url`.
 ///
 /// - `memory://name`: an in-process backend, one per name. Connecting after `close` creates a new backend.
-///   It logs a warning, because a deployed program may have fallen back to it.
+///   It logs a warning, because a deployed program may have fallen back to it. A store on it refuses the tables of a broker.
 /// - `amqp://user:password@host:port/vhost` or `amqps://…`: RabbitMQ with the default `RabbitMqOptions`
 ///   (feature `rabbitmq`, on by default). Special characters must be percent-encoded. For other options, call
 ///   `RabbitMqBackend::with_options`.
@@ -62,9 +62,9 @@ pub async fn connect(url: &str) -> Result<Arc<dyn Backend>> {
 /// Returns the backend called `name`, creating it if it is missing or closed.
 fn memory_backend(name: &str) -> MemoryBackend {
     let mut backends = MEMORY_BACKENDS.lock();
-    let backend = backends.entry(name.to_owned()).or_default();
+    let backend = backends.entry(name.to_owned()).or_insert_with(MemoryBackend::for_address);
     if backend.is_closed() {
-        *backend = MemoryBackend::new();
+        *backend = MemoryBackend::for_address();
     }
     backend.clone()
 }

@@ -115,6 +115,7 @@ hooks! {
     fn permit_transport(&self) -> Option<&dyn PermitTransport>;
     fn declared_queues(&self) -> Vec<QueueConfig>;
     fn virtual_host(&self) -> Option<String>;
+    fn has_memory_address(&self) -> bool;
     fn health(&self) -> BoxFuture<'_, Health>;
     fn close(&self) -> BoxFuture<'_, Result<()>>;
 }

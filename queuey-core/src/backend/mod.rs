@@ -466,6 +466,12 @@ pub trait Backend: Send + Sync + 'static {
         None
     }
 
+    /// Returns `true` if an address `memory://` has selected this backend, which may have happened by mistake. A store then refuses
+    /// the tables of a broker. The default is `false`.
+    fn has_memory_address(&self) -> bool {
+        false
+    }
+
     /// Returns the state of the connections and consumers. Health probes poll the future only once, so it
     /// should be ready immediately.
     fn health(&self) -> BoxFuture<'_, Health>;

@@ -113,12 +113,20 @@ struct Shared {
     exchanges: exchanges::Exchanges,
     /// Fires when the backend is closed. Unsettled deliveries are then lost.
     closed: Arc<Signal>,
+    /// See [`Backend::has_memory_address`].
+    has_address: bool,
 }
 
 impl MemoryBackend {
     /// Creates a backend without queues.
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// Creates the backend of an address `memory://`.
+    #[doc(hidden)]
+    pub fn for_address() -> Self {
+        MemoryBackend(Arc::new(Shared { has_address: true, ..Shared::default() }))
     }
 
     /// Returns the ready jobs of a queue in delivery order. Excludes delayed and in-flight jobs.
@@ -461,6 +469,10 @@ impl Backend for MemoryBackend {
 
     fn declared_queues(&self) -> Vec<QueueConfig> {
         self.0.declared.read().values().cloned().collect()
+    }
+
+    fn has_memory_address(&self) -> bool {
+        self.0.has_address
     }
 
     fn highest_strict_priority(&self, queue: &QueueConfig) -> u8 {

@@ -31,6 +31,7 @@ use crate::{
     tracker::Tracker,
 };
 
+mod broker_use;
 mod enqueue;
 mod enqueued;
 mod on_connection;
@@ -125,7 +126,7 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     ///
     /// # Errors
     ///
-    /// The errors of [`migrate`] and of [`Producer::new`].
+    /// The errors of [`migrate`] and of [`Producer::new`], and [`Error::TablesOfBroker`].
     pub async fn start(pool: sqlx::Pool<DB>, backend: Arc<dyn Backend>) -> Result<Self> {
         Self::builder(pool, backend).start().await
     }
@@ -356,7 +357,7 @@ impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
     ///
     /// # Errors
     ///
-    /// The errors of [`migrate`] and of [`Producer::new`], and [`Error::ScopeTooLong`].
+    /// The errors of [`migrate`] and of [`Producer::new`], [`Error::ScopeTooLong`] and [`Error::TablesOfBroker`].
     pub async fn start(self) -> Result<Store<Q, DB>> {
         let StoreBuilder {
             pool,
@@ -376,6 +377,7 @@ impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
         }
         migrate(&pool).await?;
         let backend = producer.backend().clone();
+        broker_use::check(&tracker.statuses.pool, &*backend).await?;
         let mut declaring = JoinSet::new();
         if waits_for_broker {
             Producer::<Q>::new(backend).await?;

@@ -2,6 +2,8 @@
 //!
 //! Each running relay renews rows in `queuey_once`. Their names have three hashes: of the scope, of the first queue of
 //! a queue set or of nothing for all queues, and of the virtual host.
+//!
+//! One further row says for good that a store with a broker has used the tables.
 
 use std::time::Duration;
 
@@ -9,7 +11,7 @@ use uuid::Uuid;
 
 use crate::{
     Result,
-    database::{Transaction, bulk::Existing, columns},
+    database::{Transaction, bulk::Existing, columns, values},
     table::once::claims::ONCE,
 };
 
@@ -18,6 +20,10 @@ const LIFETIME: Duration = Duration::from_secs(30);
 
 const PREFIX: &str = "relay:";
 const HASH_DIGITS: usize = 16;
+
+/// The row that records the use by a broker. Its name is too short for that of a running relay.
+const BROKER_ROW: &str = "relay:broker";
+const BROKER_ROW_LIFETIME: Duration = Duration::from_hours(1_000 * 365 * 24);
 
 /// Records that a relay runs. `queue` is empty if the relay takes the rows of all queues.
 pub(crate) async fn register(
@@ -33,6 +39,23 @@ pub(crate) async fn register(
         expires_at: LIFETIME,
     };
     ONCE.insert_literals(tx, &[row], Existing::ReplaceExcept(&[])).await
+}
+
+/// Records that a store with a broker uses the tables.
+pub(crate) async fn record_broker(tx: &mut Transaction<'_>) -> Result<()> {
+    let row = columns! { name: BROKER_ROW, token: Uuid::nil(), job_id: Uuid::nil(), expires_at: BROKER_ROW_LIFETIME };
+    ONCE.insert(tx, &[row], Existing::Skip).await.map(drop)
+}
+
+/// Returns `true` if a store has [recorded](record_broker) its broker.
+pub(crate) async fn has_recorded_broker(tx: &mut Transaction<'_>) -> Result<bool> {
+    tx.exists("select 1 from queuey_once where name = ?", &values![BROKER_ROW]).await
+}
+
+/// Returns `true` if a store or a relay with a broker has used the tables. Of an earlier release, only the expired row of its last
+/// relay may be left.
+pub(crate) async fn has_had_broker(tx: &mut Transaction<'_>) -> Result<bool> {
+    tx.exists("select 1 from queuey_once where name >= 'relay' and name < 'relaz' limit 1", &[]).await
 }
 
 /// Returns `true` if relays of several virtual hosts take the same rows of a scope, or of any scope with `None`.

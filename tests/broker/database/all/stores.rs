@@ -38,6 +38,33 @@ pub(crate) fn unwatched(store: &Application<DB>) -> Outbox<Work> {
 }
 
 #[tokio::test]
+async fn only_a_store_on_a_memory_address_refuses_the_tables_of_a_broker() {
+    let database = Store::<DB>::shared().await;
+    let start = async |url: &str| {
+        Application::without_relay(database.pool.clone(), queuey::connect(url).await.unwrap()).await
+    };
+    let url = shared_broker();
+    for url in ["memory://stores", "memory://stores", &url, &url] {
+        start(url).await.unwrap();
+    }
+    let refusal = start("memory://stores").await.unwrap_err().to_string();
+    assert!(refusal.contains("`memory://`"), "{refusal}");
+    Application::without_relay(database.pool.clone(), memory().await).await.unwrap();
+
+    // The printed statement frees a copy of the database.
+    database.sql(refusal.rsplit('`').nth(1).unwrap()).await;
+    start("memory://stores").await.unwrap();
+
+    // An earlier release leaves only the row of its last relay.
+    let relay = Relay::new(database.pool.clone(), queuey::connect(&url).await.unwrap()).spawn();
+    eventually("the relay has registered", async || database.count("queuey_once").await == 1).await;
+    relay.stop().await;
+    database.sql("update queuey_once set expires_at = 1").await;
+    start("memory://stores").await.unwrap_err();
+    Admin::new(&url).delete_all(Work.name(), &[]).await;
+}
+
+#[tokio::test]
 async fn a_stop_publishes_the_jobs_that_its_store_has_enqueued() {
     let database = Store::<DB>::shared().await;
     let store = start_idle(&database, memory().await).await;

@@ -1,0 +1,33 @@
+//! Keeps a store on `memory://` from the tables of a broker. Its relay would take their jobs, which would end with the process.
+
+use queuey_core::Backend;
+use tracing::debug;
+
+use crate::{
+    Error, Result,
+    database::{LockWait, Mode, Pool, transact},
+    table::once::relays,
+};
+
+/// Refuses the tables of a broker for an address `memory://`, and records a broker. Any other backend may use all tables.
+pub(super) async fn check(pool: &Pool, backend: &dyn Backend) -> Result<()> {
+    if backend.has_memory_address()
+        && transact!(pool, Mode::Read, |tx| relays::has_had_broker(tx).await).await?
+    {
+        return Err(Error::TablesOfBroker);
+    }
+    // A locked or read-only database must not fail the start, and a relay registers too.
+    if backend.virtual_host().is_some()
+        && let Err(error) = record(pool).await
+    {
+        debug!(%error, "the store cannot record that its tables belong to a broker");
+    }
+    Ok(())
+}
+
+async fn record(pool: &Pool) -> Result<()> {
+    if transact!(pool, Mode::Read, |tx| relays::has_recorded_broker(tx).await).await? {
+        return Ok(());
+    }
+    transact!(pool, Mode::Write(LockWait::Second), |tx| relays::record_broker(tx).await).await
+}
