@@ -30,8 +30,7 @@ async fn export(job: Export) -> JobResult {
 async fn main() -> anyhow::Result<()> {
     let url = std::env::var("AMQP_URL").unwrap_or_else(|_| "memory://concurrency".to_owned());
     let backend = queuey::connect(&url).await?;
-    let pool = Store::<Shop, Sqlite>::open_pool("sqlite::memory:").await?;
-    let store = Store::<Shop, Sqlite>::builder(pool, backend).immediate_transactions(true).start().await?;
+    let store = Store::<Shop, Sqlite>::connect("sqlite::memory:", backend).await?;
 
     // Bob's export is the last one, but doesn't wait for those of Ada.
     for (customer, number) in [("Ada", 1), ("Ada", 2), ("Ada", 3), ("Bob", 1)] {

@@ -47,8 +47,7 @@ async fn reindex(job: Reindex) -> JobResult {
 async fn main() -> anyhow::Result<()> {
     let url = std::env::var("AMQP_URL").unwrap_or_else(|_| "memory://outbox".to_owned());
     let backend = queuey::connect(&url).await?;
-    let pool = Jobs::open_pool("sqlite::memory:").await?;
-    let store = Jobs::builder(pool, backend).immediate_transactions(true).start().await?;
+    let store = Jobs::connect("sqlite::memory:", backend).await?;
     sqlx::raw_sql("create table orders (id); create table receipts (order_id)").execute(&store.pool).await?;
 
     for order in 1..=3 {

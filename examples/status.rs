@@ -60,8 +60,7 @@ async fn summary(
 async fn main() -> anyhow::Result<()> {
     let url = std::env::var("AMQP_URL").unwrap_or_else(|_| "memory://status".to_owned());
     let backend = queuey::connect(&url).await?;
-    let pool = Store::<Shop, Sqlite>::open_pool("sqlite::memory:").await?;
-    let store = Store::<Shop, Sqlite>::builder(pool, backend).immediate_transactions(true).start().await?;
+    let store = Store::<Shop, Sqlite>::connect("sqlite::memory:", backend).await?;
     let worker = store.worker().discover_handlers().build().await?;
     let handle = worker.handle();
 

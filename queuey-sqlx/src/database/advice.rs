@@ -13,8 +13,7 @@ const TABLE_ADVICE: &str = "connect to the database of the store, on PostgreSQL 
                             if queuey has no tables yet";
 
 /// SQLite reports an expired busy timeout with the same code, so the advice names its condition.
-const LOCK_ADVICE: &str = "if the transaction reads before it writes, start it with `begin immediate`, as `store.begin()` does \
-                           with the store's option `immediate_transactions(true)`";
+const LOCK_ADVICE: &str = "if the transaction reads before it writes, start it with `begin immediate`, as `store.begin()` does by default";
 
 /// Converts the error of a statement in the application's transaction. For a locked file, only the error's text changes.
 pub(super) fn explain(error: Error) -> Error {

@@ -182,11 +182,11 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
             relay: Some(Relay::on(shared, backend).queues::<Q>()),
             pool,
             waits_for_broker: true,
-            begins_immediately: false,
+            begins_immediately: true,
         }
     }
 
-    /// Does what [`start`](Self::start) does, but leaves the relay to another process. SQLite allows only one.
+    /// Does what [`start`](Self::start) does, but leaves the relay to another process.
     ///
     /// # Errors
     ///
@@ -208,7 +208,7 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
 
     /// Begins a transaction on the pool. If the server refuses a further connection, it takes the next one that becomes idle.
     ///
-    /// On SQLite, a transaction that reads before it writes needs [`immediate_transactions`](StoreBuilder::immediate_transactions).
+    /// On SQLite, the transaction is [immediate](StoreBuilder::immediate_transactions), so it blocks all other writers until it ends.
     ///
     /// # Errors
     ///
@@ -329,7 +329,7 @@ impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
         StoreBuilder { relay: self.relay.map(change), ..self }
     }
 
-    /// Leaves the relay to another process. SQLite allows only one.
+    /// Leaves the relay to another process.
     pub fn without_relay(self) -> Self {
         StoreBuilder { relay: None, ..self }
     }
@@ -342,7 +342,7 @@ impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
         StoreBuilder { waits_for_broker, ..self }
     }
 
-    /// Sets whether [`Store::begin`] runs `begin immediate` on SQLite. Other databases ignore it. Default: `false`.
+    /// Sets whether [`Store::begin`] runs `begin immediate` on SQLite. Other databases ignore it. Default: `true`.
     ///
     /// Without it, a transaction that reads before it writes fails with "database is locked" if a relay, a worker or another
     /// request writes in between. With it, each transaction waits for the other writers at its start, up to the busy timeout.

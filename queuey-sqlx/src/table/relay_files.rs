@@ -1,4 +1,4 @@
-//! Finds a second relay on a file of SQLite, by the locks of empty files beside it.
+//! Excludes a second relay from a file of SQLite, by the locks of empty files beside it.
 //!
 //! A lock ends with its process, so it needs no renewal and outlasts no crash. The database's own file can't have this
 //! lock, because closing a further handle of that file would release the locks of SQLite.

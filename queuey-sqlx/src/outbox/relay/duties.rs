@@ -3,7 +3,7 @@
 //! Each duty follows one rule: wait for a role that has the duty, perform it, and pause. A change of the role ends the pause.
 //! The duties run side by side, so a slow or faulty one delays no other, and none waits behind a batch.
 
-use std::{future::pending, sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
 use queuey_core::store::CheckReporter;
 use tokio::{
@@ -38,7 +38,7 @@ const COUNT_INTERVAL: Duration = Duration::from_secs(2);
 /// Number of poll intervals after which a sweep is due at the latest.
 const POLLS_PER_SWEEP: u32 = 10;
 
-/// A kind of periodic work. A relay that is [alone](Role::Alone) has the duties of a leader.
+/// A kind of periodic work. A relay that is [alone](Role::Alone) has the duties of a leader. One that [stands by](Role::Standby) only surveys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Duty {
     /// Takes or renews the lease: every 2 s as the leader, every 10 s alone, and as a follower if the lease may be free.
@@ -58,8 +58,6 @@ enum Duty {
     Sweep,
     /// Frees the keys of ended jobs and deletes expired rows of `queuey_once` as the leader, every 10 s.
     DeleteKeys,
-    /// Warns of a second relay on SQLite, and tries every 10 s to become the only one.
-    LockFiles,
 }
 
 /// The time at which a duty is next due.
@@ -69,7 +67,6 @@ pub(super) enum Next {
     AsUsual,
     /// After [`LONG_INTERVAL`].
     Late,
-    Never,
 }
 
 /// The events that change the pause of a duty.
@@ -101,7 +98,6 @@ impl Engine {
             repeat(Duty::CountDeadRows),
             repeat(Duty::Sweep),
             repeat(Duty::DeleteKeys),
-            repeat(Duty::LockFiles),
         );
     }
 
@@ -109,7 +105,6 @@ impl Engine {
     fn has(&self, duty: Duty) -> bool {
         match duty {
             Duty::Lease => self.pool.locks_rows(),
-            Duty::LockFiles => !self.pool.locks_rows(),
             Duty::Listen => self.can_listen(),
             Duty::CountDeadRows => self.pool.counts_dead_rows(),
             Duty::Poll | Duty::Survey | Duty::Sweep | Duty::DeleteKeys => true,
@@ -119,6 +114,9 @@ impl Engine {
     async fn repeat(&self, duty: Duty, check: &CheckReporter) {
         if !self.has(duty) {
             return;
+        }
+        if duty != Duty::Survey {
+            self.until_role(|role| role != Role::Standby).await;
         }
         // The first batch is a poll too. A process that only enqueues a job and exits should begin no sweep.
         match duty {
@@ -142,7 +140,6 @@ impl Engine {
             Duty::CountDeadRows => self.count_dead_rows().await,
             Duty::Sweep => self.sweep_statuses().await,
             Duty::DeleteKeys => self.delete_expired_keys().await,
-            Duty::LockFiles => self.warn_unless_only_relay().await,
         }
     }
 
@@ -153,7 +150,6 @@ impl Engine {
                 Next::AtOnce => {}
                 Next::AsUsual => self.pause_of(duty).await,
                 Next::Late => sleep(LONG_INTERVAL).await,
-                Next::Never => pending().await,
             }
         };
         tokio::select! {
@@ -178,7 +174,7 @@ impl Engine {
             }
             Duty::CountDeadRows => sleep(COUNT_INTERVAL).await,
             Duty::Sweep => sleep(LONG_INTERVAL.min(self.poll_interval.saturating_mul(POLLS_PER_SWEEP))).await,
-            Duty::Listen | Duty::DeleteKeys | Duty::LockFiles => sleep(LONG_INTERVAL).await,
+            Duty::Listen | Duty::DeleteKeys => sleep(LONG_INTERVAL).await,
         }
     }
 

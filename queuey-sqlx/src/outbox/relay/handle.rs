@@ -29,7 +29,7 @@ pub struct RelayHandle {
 
 impl Engine {
     pub(super) fn spawn(&self, check: CheckReporter) -> RelayHandle {
-        let role = if self.pool.locks_rows() { Role::Follower } else { Role::Alone };
+        let role = if self.pool.locks_rows() { Role::Follower } else { Role::Standby };
         let state = State { candidate: self.new_candidate(), role: Sender::new(role), ..State::default() };
         let relay = Engine { state: Arc::new(state), ..self.clone() };
         let stop = CancellationToken::new();
@@ -40,6 +40,7 @@ impl Engine {
         let task = tokio::spawn(async move {
             let side = |pace| relay.run_side(pace, &stopped);
             let publishing = async {
+                let Some(_locks) = relay.stand_by(&stopped).await else { return };
                 tokio::join!(relay.run_main(&stopped), side(Pace::Slow), side(Pace::Failing));
                 if is_last_wanted.load(SeqCst) {
                     relay.run_last_batches().await;

@@ -36,6 +36,7 @@ mod position;
 mod batch;
 mod duties;
 mod roles;
+mod standby;
 mod watch;
 mod upkeep;
 mod tasks;
@@ -101,6 +102,8 @@ enum Role {
     Follower,
     /// The relay does all that a leader does, because it can't use a lease.
     Alone,
+    /// The relay only counts the rows of SQLite, until it has the locks that make it their only relay.
+    Standby,
 }
 
 /// The methods of a [`Backend`] that a relay calls. A backend of an unsized type can't become a `dyn Backend`.

@@ -25,7 +25,7 @@ const MAX_BATCH_SIZE: usize = 1_000;
 /// Publishes the jobs of the [`Outbox`](crate::Outbox): at least once, under their ids, and in order per
 /// [key](queuey_core::Job::order_key).
 ///
-/// Run any number of relays on PostgreSQL and MySQL. On SQLite, a second relay causes duplicates, and warns. A relay
+/// Run any number of relays. On SQLite, a further relay of the same rows stands by until the first has ended. A relay
 /// declares no queues. It follows the renames and shards of the queues that are declared on its backend.
 ///
 /// # Examples

@@ -3,12 +3,12 @@
 //! The relay with the lease leads. A follower checks for due rows with one cheap read, and begins a batch only if the leader leaves some.
 //! An idle leader checks in the same way. A role affects only the pace, because the locks of the rows decide which relay publishes them.
 
-use std::{fs::TryLockError, future::pending, sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
 use queuey_core::store::sql_millis as millis;
 use serde_json::json;
-use tokio::time::{Instant, sleep};
-use tracing::{debug, info, warn};
+use tokio::time::Instant;
+use tracing::{debug, info};
 use uuid::Uuid;
 
 use super::{Engine, LAST_STATEMENT_TIMEOUT, Role};
@@ -19,11 +19,10 @@ use crate::{
         failure::{Failure, is_outage, within},
         transact,
     },
-    outbox::relay::duties::{LONG_INTERVAL, Next},
+    outbox::relay::duties::Next,
     table::{
         leaders,
         leaders::{Abilities, Candidate, Claim, Outlook},
-        relay_files,
     },
 };
 
@@ -33,9 +32,6 @@ const LEASE: Duration = Duration::from_secs(6);
 /// Time for which a follower leaves a due row to a leader that hears of commits. Under load, some row is always due, and
 /// the polls of all followers would take one row each.
 const HEAD_START: Duration = Duration::from_millis(50);
-
-const SECOND_RELAY: &str = "another relay takes the same rows of this SQLite file, so jobs may be published twice or out of \
-    order: start all stores except one with `Store::without_relay`";
 
 impl Engine {
     /// Returns the identity of a new relay. A leader with another pace would change the latency that its followers have set.
@@ -62,33 +58,6 @@ impl Engine {
         }
     }
 
-    /// Warns once if another relay takes the same rows of SQLite. Keeps the locks of those rows as soon as they are free.
-    pub(super) async fn warn_unless_only_relay(&self) -> Next {
-        let reading = transact!(&self.upkeep, Mode::Read, |tx| relay_files::database_path(tx).await);
-        let database = match reading.await {
-            Ok(database) if !database.is_empty() => database,
-            // The batches report an outage.
-            _ => return Next::Never,
-        };
-        let sets = self.sets.iter().filter_map(|set| set.iter().map(|queue| &*queue.name).min()).collect();
-        let mut has_warned = false;
-        let _locked = loop {
-            match relay_files::lock(&database, &self.scope, &sets) {
-                Ok(files) => break files,
-                Err(TryLockError::WouldBlock) if has_warned => {}
-                Err(TryLockError::WouldBlock) => warn!(database, "{SECOND_RELAY}"),
-                Err(TryLockError::Error(error)) => {
-                    debug!(%error, database, "the relay cannot check for other relays");
-                    return Next::Never;
-                }
-            }
-            has_warned = true;
-            sleep(LONG_INTERVAL).await;
-        };
-        debug!(database, "the relay is the only relay of its rows");
-        pending().await
-    }
-
     /// Takes or renews the lease, and assumes the role that follows.
     pub(super) async fn claim(&self) -> Next {
         let has_broker = self.has_broker().await;
@@ -111,6 +80,7 @@ impl Engine {
                 self.check_as_leader().await
             }
             Role::Leader | Role::Alone => true,
+            Role::Standby => false,
         };
         if needs_batch {
             self.wake_main();
@@ -161,6 +131,7 @@ impl Engine {
             Role::Alone => info!(
                 "the relay cannot use the table `queuey_leaders`, and so shares no work with other relays"
             ),
+            Role::Standby => {}
         }
         if former == Role::Follower || role == Role::Follower {
             self.state.leader_hears.store(false, Relaxed);

@@ -26,7 +26,6 @@ async fn enqueue(store: &Application<DB>) -> Result<UniqueJob> {
 pub(crate) async fn start_idle(database: &Store<DB>, backend: Arc<dyn Backend>) -> Application<DB> {
     database.enqueue(&Order(0), EnqueueOptions::now()).await;
     let builder = Application::builder(database.pool.clone(), backend);
-    let builder = builder.immediate_transactions(true);
     let store = builder.relay(|relay| relay.batch_size(2).poll_interval(HOUR).listen(false)).start().await;
     eventually("the first batch ends", async || database.count("queuey_outbox").await == 0).await;
     store.unwrap()

@@ -8,7 +8,7 @@ use sqlx::Sqlite;
 use tokio::time::timeout;
 
 use crate::{
-    all::stores::{start_idle, unwatched},
+    all::stores::{Application, start_idle, unwatched},
     jobs::{HOUR, MOMENT, Order, Work, memory},
     process::Process,
     test_database::{Store, connect},
@@ -20,7 +20,7 @@ use crate::{
 struct Sent;
 
 #[tokio::test]
-async fn only_a_second_relay_of_the_same_rows_warns() {
+async fn only_a_second_relay_of_the_same_rows_stands_by() {
     let database = Store::<Sqlite>::shared().await;
     let url = shared_broker();
     database.enqueue(&Order(0), EnqueueOptions::now()).await;
@@ -30,7 +30,7 @@ async fn only_a_second_relay_of_the_same_rows_warns() {
 
     let all = Relay::new(connect::<Sqlite>(&database.url), memory().await);
     let work = all.clone().queues::<Work>();
-    for (first, second, warnings) in [
+    for (first, second, standbys) in [
         (&work, &work, 1),
         (&work, &all, 1),
         (&all, &work, 1),
@@ -38,18 +38,37 @@ async fn only_a_second_relay_of_the_same_rows_warns() {
         (&all, &all.clone().scope("eu"), 0),
     ] {
         let (log, _guard) = captured_at("queuey_sqlx=debug");
-        let warned = || log.lines_with(&["WARN", "without_relay"]);
+        let standing_by = || log.lines_with(&["INFO", "stands by"]);
         let mut running = Vec::new();
         for relay in [first, second] {
             running.push(relay.spawn());
-            let checked = || log.lines_with(&["the only relay"]) + warned();
+            let checked = || log.lines_with(&["the only relay"]) + standing_by();
             until("the relay has checked for others", || checked() == running.len()).await;
         }
-        assert_eq!(warned(), warnings, "{}", log.text());
+        assert_eq!(standing_by(), standbys, "{}", log.text());
         for relay in running {
             relay.stop().await;
         }
     }
+}
+
+#[tokio::test]
+async fn a_second_store_publishes_nothing_until_the_first_relay_has_ended() {
+    let database = Store::<Sqlite>::shared().await;
+    let first = start_idle(&database, memory().await).await;
+    let backend = memory().await;
+    let start = async || {
+        let builder = Application::builder(connect::<Sqlite>(&database.url), backend.clone());
+        builder.relay(|relay| relay.poll_interval(MOMENT)).start().await.unwrap()
+    };
+    let [second, script] = [start().await, start().await];
+    script.enqueue(&Order(1)).await.unwrap();
+    script.stop().await;
+    assert_eq!(database.count("queuey_outbox").await, 1);
+
+    first.stop().await;
+    until("the second relay takes over", || backend.pending(Work).len() == 1).await;
+    second.stop().await;
 }
 
 #[tokio::test]
