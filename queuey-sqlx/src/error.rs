@@ -82,9 +82,9 @@ pub enum Error {
     /// The [scope](crate::StoreBuilder::scope) of a store doesn't fit its column.
     #[error("the name of a scope has at most 255 characters")]
     ScopeTooLong,
-    /// The store's backend has an address `memory://`, but a store or a relay with a broker has used its tables. No job was touched.
+    /// The backend has an address `memory://`, but a store or a relay with a broker has used the tables. No job was touched.
     #[error(
-        "these tables belong to a broker, and a store on `memory://` would take their jobs and lose them: connect to the broker, or \
+        "these tables belong to a broker, and a relay on `memory://` would take their jobs and lose them: connect to the broker, or \
          use another database; if this one is a copy, run `delete from queuey_once where name like 'relay:%'`"
     )]
     TablesOfBroker,

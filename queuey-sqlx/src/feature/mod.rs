@@ -10,3 +10,4 @@ pub(crate) mod group;
 pub(crate) mod tracking;
 pub(crate) mod unique;
 pub(crate) mod withdrawal;
+pub(crate) mod broker_use;

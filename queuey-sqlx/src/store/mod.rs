@@ -23,6 +23,7 @@ use tracing::warn;
 use crate::{
     Error, Result, Tables,
     database::{DEFAULT_POOL_SIZE, Database, Pool, migration::migrate, open_pool},
+    feature::broker_use,
     once::Once,
     outbox::{
         Outbox,
@@ -31,7 +32,6 @@ use crate::{
     tracker::Tracker,
 };
 
-mod broker_use;
 mod enqueue;
 mod enqueued;
 mod on_connection;

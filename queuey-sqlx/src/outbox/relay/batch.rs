@@ -22,6 +22,7 @@ use crate::{
     Result,
     database::{LockWait, Mode, TIMEOUT, Transaction, transact},
     feature::{
+        broker_use,
         concurrency::upkeep::{Applicant, withdraw},
         counters::{count_error, count_published},
         status::identity::Identity,
@@ -101,6 +102,10 @@ impl Outcomes {
 
 impl Engine {
     pub(super) async fn move_batch(&self, task: &Task, search_limit: &mut Duration) -> Result<Outcomes> {
+        if self.backend.has_memory_address() {
+            broker_use::refuse_if_recorded(&self.pool).await?;
+        }
+
         // 1. Delete the rows that an earlier batch has published.
         self.delete_undeleted().await?;
 

@@ -114,6 +114,8 @@ trait Broker: Send + Sync {
 
     fn virtual_host(&self) -> Option<String>;
 
+    fn has_memory_address(&self) -> bool;
+
     fn health(&self) -> BoxFuture<'_, Health>;
 }
 
@@ -128,6 +130,10 @@ impl<B: Backend + ?Sized> Broker for Arc<B> {
 
     fn virtual_host(&self) -> Option<String> {
         B::virtual_host(self)
+    }
+
+    fn has_memory_address(&self) -> bool {
+        B::has_memory_address(self)
     }
 
     fn health(&self) -> BoxFuture<'_, Health> {

@@ -50,6 +50,12 @@ async fn only_a_store_on_a_memory_address_refuses_the_tables_of_a_broker() {
     assert!(refusal.contains("`memory://`"), "{refusal}");
     Application::without_relay(database.pool.clone(), memory().await).await.unwrap();
 
+    // So does each batch of a relay, which may have no store, or have started first.
+    database.enqueue(&Order(0), EnqueueOptions::now()).await;
+    let in_memory = Relay::new(database.pool.clone(), queuey::connect("memory://stores").await.unwrap());
+    assert!(matches!(in_memory.run_once().await, Err(Error::TablesOfBroker)));
+    assert_eq!(Relay::new(database.pool.clone(), memory().await).run_once().await.unwrap(), 1);
+
     // The printed statement frees a copy of the database.
     database.sql(refusal.rsplit('`').nth(1).unwrap()).await;
     start("memory://stores").await.unwrap();
