@@ -52,7 +52,7 @@ async fn follow_later(backend: Arc<dyn Backend>, shared: Arc<WorkerShared>, cont
         follow_cancel_log(&backend, &shared, &control, log),
         spawn_listener(&backend, &control, log, &shared.outages),
     );
-    std::future::pending().await
+    std::future::pending::<()>().await;
 }
 
 /// Spawns the task that follows the cancel log, and waits for its first read.

@@ -239,7 +239,7 @@ impl ControlListener<'_> {
     async fn on_event(&mut self, event: Event) {
         match event {
             Event::Changed { before } => {
-                self.control.apply_shared_pauses(PauseSource::Control, &before, self.member.state())
+                self.control.apply_shared_pauses(PauseSource::Control, &before, self.member.state());
             }
             Event::Asked(Request::Report, Some(reply_to)) => {
                 let report = self.control.worker_report(&self.backend.health().await).await;
