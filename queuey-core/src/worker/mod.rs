@@ -294,6 +294,11 @@ async fn run_jobs(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) -> (Re
     };
     let queues = shared.settings.queues.iter().filter(|queue| !queue.is_handlerless);
     info!(queues = ?queues.map(|queue| queue.name).collect::<Vec<_>>(), concurrency = shared.settings.concurrency, "worker runs");
+    if shared.cancellations.is_none() {
+        info!(
+            "worker reads no cancel log, so it runs cancelled jobs; remove any `control(false)` to follow that log"
+        );
+    }
     shared.health.liveness.set_stage(RunStage::Working);
     let schedule_tasks = spawn_schedule_tasks(backend, &shared.schedules, &shared.outages);
     spawn_movers(backend, shared);
