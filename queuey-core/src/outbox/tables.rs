@@ -141,7 +141,7 @@ pub enum Erasure {
     Erased,
     /// The tables have no mark, status or group with this id.
     Unknown,
-    /// Nothing is deleted, because the job or a member of the group has yet to end. An overdue job counts as ended.
+    /// The job or the group stays, because it has yet to end. An overdue job counts as ended.
     Open,
     /// Nothing is deleted, because the job is a member of the group with this id.
     Member(Uuid),

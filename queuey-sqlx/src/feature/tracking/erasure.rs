@@ -23,7 +23,9 @@ pub(crate) async fn erase(pool: &Pool, scope: Option<&str>, id: Uuid) -> Result<
         Erasure::Unknown => {}
         Erasure::Erased => {
             while transact!(pool, Mode::WRITE, |tx| delete_members(tx, id).await).await? {}
-            return Ok(Erasure::Erased);
+            // A replay may have reopened the group meanwhile.
+            let left = transact!(pool, Mode::Read, |tx| groups::read(tx, id).await).await?;
+            return Ok(if left.is_some() { Erasure::Open } else { Erasure::Erased });
         }
         refusal => return Ok(refusal),
     }
