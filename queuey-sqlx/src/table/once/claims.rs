@@ -9,14 +9,11 @@ use crate::{
     Result,
     database::{
         Dialect, Transaction, Version,
-        bulk::{Existing, Table, for_keys, one_of, query_keys},
+        bulk::{Existing, for_keys, one_of, query_keys},
         columns,
     },
-    table::once::{keys::Holder, names::RowName},
+    table::once::{ONCE, keys::Holder, names::RowName},
 };
-
-pub(super) const ONCE: Table =
-    Table { name: "queuey_once", primary_key: &["name"], from_now: Some("expires_at") };
 
 /// A claim or a mark of one delivery.
 #[derive(Debug, Clone, Copy)]

@@ -17,7 +17,7 @@ use crate::{
     },
     table::{
         once::{
-            claims::ONCE,
+            ONCE,
             names::{RowName, Subject},
         },
         owner::Owner,

@@ -2,7 +2,7 @@
 
 use crate::{
     Result,
-    database::{Dialect, Transaction, Version, values},
+    database::{Dialect, Transaction, Version, bulk::Table, values},
 };
 
 pub(crate) mod names;
@@ -16,6 +16,8 @@ pub(crate) mod locks;
 pub(crate) mod knocks;
 pub(crate) mod held_keys;
 pub(crate) mod relays;
+
+const ONCE: Table = Table { name: "queuey_once", primary_key: &["name"], from_now: Some("expires_at") };
 
 /// Number of expired rows that one transaction deletes.
 const MAX_DELETED: usize = 1_000;

@@ -12,7 +12,7 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::{Transaction, bulk::Existing, columns, values},
-    table::once::claims::ONCE,
+    table::once::ONCE,
 };
 
 /// Time for which a relay counts as running after it has registered.
