@@ -164,8 +164,8 @@ async fn the_doctor_mentions_the_option_only_for_policies_that_conflict_with_it(
     #[job(queue = Advised::Work, name = "advised")]
     struct Task;
     #[derive(Serialize, Deserialize, Job)]
-    #[job(queue = Advised::WorkInOrder, name = "ordered")]
-    struct Ordered;
+    #[job(queue = Advised::WorkInOrder, name = "ordered", key = 0)]
+    struct Ordered(u8);
     let node = start_node().await;
     let start_worker = |backend: Arc<RabbitMqBackend>| {
         let handler = FnHandler::<Task, _>::with((), async |(), _, _: JobContext| Ok(()));
