@@ -170,6 +170,10 @@ async fn with_a_limit_on_the_wait_for_the_cancel_log_jobs_continue_beside_a_froz
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = [Set::Plain, Set::Ordered, Set::Limited], name = "tick")]
     struct Tick;
+    // Shards need a job with a key.
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Ordered, name = "keyed", key = 0)]
+    struct Keyed(u8);
     let cluster = Cluster::start().await;
     cluster.set_failover_policy().await;
     // The node of the first declares leads all queues and streams.

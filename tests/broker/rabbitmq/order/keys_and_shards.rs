@@ -45,6 +45,10 @@ async fn a_worker_that_declares_nothing_finishes_former_shards_that_are_partly_r
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, name = "late")]
     struct Late;
+    // Shards need a job with a key.
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Set::Work, name = "keyed", key = 0)]
+    struct Keyed(u8);
     let (admin, own, former) = (Admin::new(&url), Set::Work.config(), Set::Work.config().shards(2));
     let record = queuey::backend::shard_counts_name(&own.name);
     let connect = async |mode| {
