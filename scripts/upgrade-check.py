@@ -153,12 +153,14 @@ class Dependencies:
         printed = output("cargo", "clippy", *everything, *targets, as_json, "--", "-D", "warnings")
         messages = [json.loads(line) for line in printed.splitlines()]
         self.files = {it["package_id"]: it["filenames"][0] for it in messages if is_checked_library(it)}
+        # Cargo gives each library a folder of its own, and rustc also loads the indirect dependencies.
+        self.folders = {Path(file).parent for it in messages for file in it.get("filenames", [])}
 
     def options(self, package: str) -> list[str]:
         """Returns the options with which rustc finds the dependencies of the package in that folder."""
         files = {edge["name"]: self.files.get(edge["pkg"]) for edge in self.edges[CHECKOUT / package]}
-        folder = Path(next(iter(self.files.values()))).parent
-        return [f"-Ldependency={folder}"] + [f"--extern={name}={it}" for name, it in files.items() if it]
+        folders = [f"-Ldependency={folder}" for folder in self.folders]
+        return folders + [f"--extern={name}={it}" for name, it in files.items() if it]
 
 
 def is_checked_library(message: dict[str, Any]) -> bool:
