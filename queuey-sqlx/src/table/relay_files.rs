@@ -3,10 +3,7 @@
 //! A lock ends with its process, so it needs no renewal and outlasts no crash. The database's own file can't have this
 //! lock, because closing a further handle of that file would release the locks of SQLite.
 
-use std::{
-    collections::BTreeSet,
-    fs::{File, TryLockError},
-};
+use std::fs::{File, TryLockError};
 
 use uuid::Uuid;
 
@@ -20,31 +17,24 @@ pub(crate) async fn database_path(tx: &mut Transaction<'_>) -> Result<String> {
     tx.query_one("select file from pragma_database_list where name = 'main'", &[]).await
 }
 
-/// Locks the rows of a scope for one relay, until the files are dropped. `sets` has one queue of each of the relay's queue
-/// sets, and is empty if the relay takes all rows. Fails with `WouldBlock` if another relay takes some of them.
-pub(crate) fn lock(
-    database: &str,
-    scope: &str,
-    sets: &BTreeSet<&str>,
-) -> Result<Vec<LockFile>, TryLockError> {
-    let of_scope = open(database, scope, "")?;
-    if sets.is_empty() {
-        of_scope.0.try_lock()?;
-    } else {
-        of_scope.0.try_lock_shared()?;
-    }
-    let mut files = vec![of_scope];
-    for queue in sets {
-        let of_set = open(database, scope, queue)?;
-        of_set.0.try_lock()?;
-        files.push(of_set);
-    }
-    Ok(files)
+/// Locks a scope for a relay that takes all its rows, or shares it among the relays that lock their labels. Fails with
+/// `WouldBlock` if another relay is in the way.
+pub(crate) fn lock_scope(database: &str, scope: &str, is_shared: bool) -> Result<LockFile, TryLockError> {
+    let file = open(database, scope, "")?;
+    if is_shared { file.0.try_lock_shared() } else { file.0.try_lock() }?;
+    Ok(file)
+}
+
+/// Locks the rows with a label for one relay. Fails with `WouldBlock` if another relay takes them.
+pub(crate) fn lock_label(database: &str, scope: &str, label: &str) -> Result<LockFile, TryLockError> {
+    let file = open(database, scope, label)?;
+    file.0.try_lock()?;
+    Ok(file)
 }
 
 /// Opens a file for reading if it exists, because another user may own it.
-fn open(database: &str, scope: &str, queue: &str) -> Result<LockFile, TryLockError> {
-    let hash = Uuid::new_v5(&Uuid::nil(), format!("{scope}\0{queue}").as_bytes()).as_fields().0;
+fn open(database: &str, scope: &str, label: &str) -> Result<LockFile, TryLockError> {
+    let hash = Uuid::new_v5(&Uuid::nil(), format!("{scope}\0{label}").as_bytes()).as_fields().0;
     let path = format!("{database}-relay-{hash:08x}");
     File::open(&path).or_else(|_| File::create(&path)).map(LockFile).map_err(TryLockError::Error)
 }

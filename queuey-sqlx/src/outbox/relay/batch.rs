@@ -185,7 +185,7 @@ impl Engine {
         let mut entries = self.sort_out(taken, &routes, outcomes);
         entries.retain(|entry| end == End::Oldest || entry.key.is_none());
 
-        // SQLite has one relay.
+        // On SQLite, each queue has one relay.
         if self.pool.locks_rows() {
             if let Task::Side(lane) = task
                 && end == End::Oldest

@@ -40,8 +40,9 @@ impl Engine {
         let task = tokio::spawn(async move {
             let side = |pace| relay.run_side(pace, &stopped);
             let publishing = async {
-                let Some(_locks) = relay.stand_by(&stopped).await else { return };
-                tokio::join!(relay.run_main(&stopped), side(Pace::Slow), side(Pace::Failing));
+                let Some(mut locks) = relay.stand_by(&stopped).await else { return };
+                let taking_over = relay.take_over(&mut locks, &stopped);
+                tokio::join!(relay.run_main(&stopped), side(Pace::Slow), side(Pace::Failing), taking_over);
                 if is_last_wanted.load(SeqCst) {
                     relay.run_last_batches().await;
                 }

@@ -1,6 +1,7 @@
 //! The relay. Its engine lacks the types of the database and the backend, so it is compiled once instead of in each application.
 
 use std::{
+    collections::BTreeSet,
     sync::{Arc, atomic::AtomicBool},
     time::Duration,
 };
@@ -75,6 +76,8 @@ pub(crate) struct Engine {
 struct State {
     candidate: Candidate,
     role: Sender<Role>,
+    /// The labels of the relay's rows that another relay of the SQLite file takes.
+    foreign_labels: Mutex<BTreeSet<String>>,
     lanes: Mutex<Lanes>,
     admission: Mutex<Admission>,
     position: Mutex<Position>,
@@ -102,7 +105,7 @@ enum Role {
     Follower,
     /// The relay does all that a leader does, because it can't use a lease.
     Alone,
-    /// The relay only counts the rows of SQLite, until it has the locks that make it their only relay.
+    /// The relay only counts the rows of SQLite, until it has the lock of its scope.
     Standby,
 }
 
@@ -186,8 +189,10 @@ impl Engine {
     /// Selects the rows that belong to this relay.
     async fn selection(&self, tx: &mut Transaction<'_>) -> Result<Selection> {
         let mut selection = Selection::of_scope(tx, Some(&self.scope)).await?;
-        selection.only = self.own_labels();
-        selection.has_events = true;
+        let foreign = self.state.foreign_labels.lock();
+        selection.only =
+            self.own_labels().map(|labels| labels.into_iter().filter(|it| !foreign.contains(it)).collect());
+        selection.has_events = !foreign.contains(EVENT_LABEL);
         Ok(selection)
     }
 

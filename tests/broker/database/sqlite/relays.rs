@@ -12,7 +12,7 @@ use crate::{
     jobs::{HOUR, MOMENT, Order, Work, memory},
     process::Process,
     test_database::{Store, connect},
-    tracked_application::Shop,
+    tracked_application::{Plain, Shop},
 };
 
 #[derive(Serialize, Event)]
@@ -65,6 +65,29 @@ async fn a_second_store_publishes_nothing_until_the_first_relay_has_ended() {
     script.enqueue(&Order(1)).await.unwrap();
     script.stop().await;
     assert_eq!(database.count("queuey_outbox").await, 1);
+
+    first.stop().await;
+    until("the second relay takes over", || backend.pending(Work).len() == 1).await;
+    second.stop().await;
+}
+
+#[tokio::test]
+async fn a_second_relay_takes_only_the_queues_that_the_first_lacks() {
+    let database = Store::<Sqlite>::shared().await;
+    let first = start_idle(&database, memory().await).await;
+    let backend = memory().await;
+    backend.declare(&[Shop::Work.config()]).await.unwrap();
+    database.enqueue(&Order(1), EnqueueOptions::now()).await;
+    let mut tx = database.pool.begin().await.unwrap();
+    Outbox::<Work>::new().publish(&mut tx, &Sent).await.unwrap();
+    tx.commit().await.unwrap();
+    database.enqueue(&Plain(1), EnqueueOptions::now()).await;
+
+    let second = Relay::new(connect::<Sqlite>(&database.url), backend.clone()).poll_interval(MOMENT);
+    let second = second.queues::<Work>().queues::<Shop>().spawn();
+    until("the second relay takes its own queue", || backend.pending(Shop::Work).len() == 1).await;
+    eventually("its batch ends", async || database.count("queuey_outbox").await < 3).await;
+    assert_eq!(database.count("queuey_outbox where tries = 0").await, 2);
 
     first.stop().await;
     until("the second relay takes over", || backend.pending(Work).len() == 1).await;
