@@ -14,7 +14,7 @@ use crate::{
     dead_letter::ErasedHook,
     events::{Failure, JobReaders, Message, Program, Reader, unread},
     handler::{layer::Layers, tracking::TrackerHealth},
-    job::binding::subscribes,
+    job::{binding::subscribes, uniqueness::UNIQUE_METADATA},
     observe::{Observation, Observers, Operation, Scope},
     propagator::Propagation,
     queue::application::Application,
@@ -61,6 +61,18 @@ pub(crate) struct Settings {
 }
 
 impl Settings {
+    /// Returns `true` if a job is tracked, and the worker has no tracker.
+    #[inline]
+    pub(crate) fn lacks_tracker_for(&self, job: &Envelope) -> bool {
+        job.is_tracked() && !self.has_tracker
+    }
+
+    /// Returns `true` if a job holds a unique key, and no layer releases such keys.
+    #[inline]
+    pub(crate) fn lacks_key_release_for(&self, job: &Envelope) -> bool {
+        !self.releases_keys && job.metadata.contains_key(UNIQUE_METADATA)
+    }
+
     /// Returns `true` if a job shows that a queue without a handler belongs to other workers.
     #[inline]
     pub(crate) fn must_leave(&self, queue: usize, job: &Envelope) -> bool {

@@ -2,7 +2,10 @@
 
 use queuey::{
     BackendProbe, BoxError, BoxFuture, BuildError, CheckState, Settling, WorkerHealth,
-    store::{Application, Cancellation, CheckReporter, StoreLayer, StorePool, postponed, requeue_after},
+    store::{
+        Application, Cancellation, CheckReporter, StoreLayer, StorePool, UNIQUE_METADATA, postponed,
+        requeue_after,
+    },
 };
 
 use crate::fixtures::scripted_backend::*;
@@ -145,6 +148,28 @@ async fn a_layer_releases_unique_keys_by_its_declaration_or_else_by_its_name() {
         let Err(Error::Build(errors)) = builder.build().await else { panic!("the worker was built") };
         assert!(matches!(errors[..], [BuildError::MissingLayer { job: "reindex", .. }]), "{errors:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_shard_with_a_unique_job_passes_to_a_worker_that_releases_keys() {
+    queue_set!(Ordered { Work: |queue| queue.kind(QueueKind::Quorum).shards(1) });
+    #[derive(Serialize, Deserialize, Job)]
+    #[job(queue = Ordered::Work, name = "book", key = 0)]
+    struct Book(u8);
+    let backend = Arc::new(MemoryBackend::new());
+    let start = |releases| {
+        let builder = Worker::<Ordered, _>::builder(backend.clone()).layer(Keys { name: None, releases });
+        Running::start(builder.handler(FnHandler::<Book, _>::new(async |_, _| Ok(()))))
+    };
+    let bare = start(false).await;
+    let mut job = Envelope::new(&Book(1)).unwrap();
+    job.metadata.insert(UNIQUE_METADATA.to_owned(), "key".to_owned());
+    backend.publish(&job, None).await.unwrap();
+    until("the job waits for the layer", || bare.stats().deferred > 0).await;
+
+    let releasing = start(true).await;
+    tokio::time::sleep(Duration::from_secs(60)).await;
+    assert_eq!([&bare, &releasing].map(|worker| worker.stats().succeeded), [0, 1]);
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]

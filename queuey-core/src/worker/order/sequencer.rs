@@ -399,10 +399,10 @@ impl Sequencer<'_> {
         self.report.name_key(&self.shared.outages, &self.flow.lanes, &full, &self.flow.spill);
     }
 
-    /// Offers the shards above an even share, and those with a job that this worker has no handler for.
+    /// Offers the shards above an even share, and those with a job that only another worker can run.
     async fn offer_shards(&mut self) {
         let [session] = &mut self.sessions[..] else { return };
-        let unhandled = self.flow.lanes.delayed().filter(|job| has_handler(self.shared, job) == Some(false));
+        let unhandled = self.flow.lanes.delayed().filter(|job| needs_other_worker(self.shared, job));
         let mut unhandled = BTreeSet::from_iter(unhandled.map(|job| job.shard.index));
         unhandled.retain(|index| session.shards[*index].is_kept());
         let kept = session.shards.iter().filter(|shard| shard.is_kept()).count();
@@ -450,6 +450,14 @@ impl Sequencer<'_> {
             _ => {}
         }
     }
+}
+
+/// Returns `true` if this worker lacks a handler or a layer that a delayed job needs.
+fn needs_other_worker(shared: &WorkerShared, job: &ShardJob) -> bool {
+    let envelope = job.delivery.envelope();
+    has_handler(shared, job) == Some(false)
+        || shared.settings.lacks_tracker_for(envelope)
+        || shared.settings.lacks_key_release_for(envelope)
 }
 
 /// Returns `None` unless a job waits for a worker with its handler, and then `true` if this worker has the handler.

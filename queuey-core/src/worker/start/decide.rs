@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use crate::{
     clock,
-    job::uniqueness::UNIQUE_METADATA,
     observe::StallReason,
     worker::{
         backlog::{blocks::Block, redelivery::Admission},
@@ -104,10 +103,8 @@ impl Facts {
         Facts {
             // The lease is read first, because it covers only the cancellations that were known before.
             missing_lease: job.missing_lease(known).map(|lease| lease.reason),
-            lacks_tracker: envelope.is_tracked() && !shared.settings.has_tracker,
-            lacks_key_release: !shared.settings.releases_keys
-                && job.handler.is_some()
-                && envelope.metadata.contains_key(UNIQUE_METADATA),
+            lacks_tracker: shared.settings.lacks_tracker_for(envelope),
+            lacks_key_release: job.handler.is_some() && shared.settings.lacks_key_release_for(envelope),
             is_cancelled: known.is_some_and(|known| known.contains(envelope))
                 || shared.cancelled_groups.contains(envelope, clock::now_ms),
             is_too_late: envelope
