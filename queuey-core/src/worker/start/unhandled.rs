@@ -129,7 +129,7 @@ fn waiting_since(context: &DeliveryContext<'_>, delivery: &dyn Delivery, now: u6
     // Time spent behind other jobs in the queue does not count as waiting for a handler.
     let in_backlog = clock::millis(delivery.overdue().unwrap_or_default());
     let own = job.unhandled_since_ms.map_or(now, |since| since.saturating_add(in_backlog).min(now));
-    if shard_of(delivery).is_none() {
+    if shard_of(delivery).is_none() && job.key_limit().is_none() {
         return own;
     }
     let of_type = context.state.missing_handlers.lock().note(&job.job_type, own, now);

@@ -1,6 +1,6 @@
-//! The time since which the ordered jobs of a type have found no handler. Pure.
+//! The time since which the jobs of a type have found no handler, if they have an order or a concurrency. Pure.
 //!
-//! Only the first job of a key is tried. If each began a wait of its own, their key would stand still for the sum.
+//! Only the first jobs of a key are tried. If each began a wait of its own, their key would stand still for the sum.
 
 use std::collections::HashMap;
 

@@ -15,6 +15,23 @@ use crate::{
 };
 
 #[tokio::test]
+async fn the_jobs_of_a_key_share_their_wait_for_a_handler() {
+    let app = App::new(Store::<DB>::shared().await).await;
+    app.commit((0..3).map(|number| Bill("a".to_owned(), number))).await;
+    app.commit([sync("a", 3)]).await;
+    let mut worker = Remote::of(|sender| {
+        let handler = FnHandler::<Sync, _>::with(sender, |to, job, ctx| pass(to, job.1, ctx));
+        let builder = app.store.worker().queues(&[Tenants::Work]).allow_missing_handlers();
+        builder.wait_for_handler(MOMENT).handler(handler)
+    })
+    .await;
+    let _relay = app.relay();
+    assert_eq!(run_all(&mut worker, 1).await, [3]);
+    until("the others are dead", || app.backend.dead_letters(Tenants::Work).len() == 3).await;
+    assert_eq!(worker.running.stats().deferred, 1);
+}
+
+#[tokio::test]
 async fn the_members_of_a_cancelled_group_leave_a_paused_key() {
     let app = App::new(Store::<DB>::shared().await).await;
     let (mut worker, _relay, tracker) = (app.worker().await, app.relay(), &app.store.tracker);
