@@ -39,6 +39,7 @@ pub(crate) struct Envelope<'a> {
     deferrals: u32,
     priority: u8,
     pub(crate) payload: Noop,
+    exact_fields: bool,
 }
 
 impl Kind {
@@ -71,6 +72,7 @@ impl<'a> Envelope<'a> {
             deferrals: 0,
             priority: 0,
             payload,
+            exact_fields: true,
         })
     }
 

@@ -101,12 +101,8 @@ async fn a_store_enqueues_each_kind_of_job_by_itself() {
 
     assert_eq!(store.enqueued::<Mail>(&backend).await.unwrap(), [0, 1, 2, 3, 5, 8].map(Mail));
     assert_eq!(store.enqueued::<Render>(&backend).await.unwrap(), [0, 1].map(Render));
-    let worker = store
-        .worker()
-        .allow_missing_handlers()
-        .handler(succeed::<Mail>())
-        .handler(succeed::<Reindex>())
-        .handler(succeed::<Render>());
+    let worker =
+        store.worker().handler(succeed::<Mail>()).handler(succeed::<Reindex>()).handler(succeed::<Render>());
     assert_eq!(store.run_all(&backend, worker.allow_missing_handlers()).await.unwrap().succeeded, 11);
     assert_eq!(store.enqueued::<Mail>(&backend).await.unwrap(), []);
 }

@@ -124,7 +124,7 @@ async fn large_followers_behind_small_ones_wait_in_a_file() {
     enqueue(&producer::<Inboxes>(node.url()).await, jobs.chain(activities(2, 1, 10))).await;
     for is_last in [false, true] {
         let worker = inbox.start(node.url()).await;
-        let text = "key \"1\" has 349 waiting jobs";
+        let text = "an order key has 349 waiting jobs";
         timed("health names the file", || {
             health_says(&worker, text) && health_says(&worker, "are in a temporary file")
         })

@@ -36,10 +36,10 @@ pub enum AppQueues {
     )]
     Images,
     /// Reports.
-    #[queue(kind = "quorum", ack_timeout = "2h", retry(backoff = "steps", delays = ["1s", "1m"]))]
+    #[queue(kind = "quorum", ack_timeout = "2h", retry(max_attempts = 3, backoff = "steps", delays = ["1s", "1m"]))]
     Reports,
     /// Calls.
-    #[queue(retry(backoff = "fixed", delay = 5, jitter = true))]
+    #[queue(retry(max_attempts = 3, backoff = "fixed", delay = 5, jitter = true))]
     Calls,
     /// Old.
     #[deprecated(note = "use `Mails`")]

@@ -32,7 +32,7 @@ fn cases() -> Vec<(&'static str, String)> {
         ("job_on_a_field", job("#[job(queue = Set::Mails)]", "«#[job(name = \"a\")]» to: String")),
         ("key_twice", queue("prefetch = 1, «prefetch» = 2")),
         ("key_in_two_attributes", queue("prefetch = 1)]\n    #[queue(«prefetch» = 2")),
-        ("key_of_retry", queue("retry(«backof» = \"fixed\")")),
+        ("key_of_retry", queue("retry(max_attempts = 3, «backof» = \"fixed\")")),
         ("text_for_a_flag", queue("durable = «\"false\"»")),
         ("text_for_a_number", queue("prefetch = «\"10\"»")),
         ("suffix", queue("prefetch = «10u16»")),
@@ -44,7 +44,7 @@ fn cases() -> Vec<(&'static str, String)> {
         ("three_mistakes", queue("«prefech» = 5, durable = «\"no\"», retry(max_attempts = «0»)")),
         (
             "handler",
-            job("#[job(queue = Set::Mails)]", "to: String")
+            job("#[job(queue = Set::Mails, name = \"send\")]", "to: String")
                 + "#[handler(concurrency = «0», «timeuot» = 5)]\nasync fn send(job: «&SendMail», n: State<«impl» Clone>) {}\n",
         ),
         ("handler_of_no_job", "#[handler]\nasync fn send(job: «String», ctx: JobContext) {}\n".to_owned()),

@@ -37,7 +37,7 @@ use serde::{Deserialize, Serialize};
 #[queues(prefix = "strict")]
 pub enum Set {
     /// Mails.
-    #[queue(message_ttl = "30s", dead_letter_expired = true, retry(backoff = "steps", delays = ["1s", "1m"]))]
+    #[queue(message_ttl = "30s", dead_letter_expired = true, retry(max_attempts = 3, backoff = "steps", delays = ["1s", "1m"]))]
     Mails,
     /// Reports.
     #[queue(kind = "quorum", max_deferrals = 3)]

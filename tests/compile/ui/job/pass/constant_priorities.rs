@@ -10,7 +10,7 @@ mod priority {
 enum Set {
     #[queue(priority = Self::USUAL)]
     Work,
-    #[queue(max_priority = 255, priority = u8::MAX)]
+    #[queue(kind = "classic", max_priority = 255, priority = u8::MAX)]
     Widest,
 }
 

@@ -11,7 +11,7 @@ use queuey::{JobContext, handler};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, queuey::Queues)]
 #[queues(crate = "crate::vendored::deep::jobs")]
 enum Set {
-    #[queue(retry())]
+    #[queue(retry(max_attempts = 3))]
     Work,
 }
 

@@ -27,7 +27,7 @@ async fn gone(_: Nothing) {}
 
 #[cfg_attr(any(), derive(Nonsense))]
 #[derive(Serialize, Deserialize)]
-#[cfg_attr(all(), derive(Job), job(queue = Set::Paired))]
+#[cfg_attr(all(), derive(Job), job(queue = Set::Paired, name = "send"))]
 struct Send;
 
 #[cfg_attr(all(), handler(timeout = "5s"))]

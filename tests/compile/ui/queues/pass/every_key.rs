@@ -29,11 +29,11 @@ enum Set {
         )
     )]
     ImageResize,
-    #[queue(kind = "quorum", ack_timeout = "2h", redelivery_limit = 3, retry(backoff = "none"))]
+    #[queue(kind = "quorum", ack_timeout = "2h", redelivery_limit = 3, retry(max_attempts = 3, backoff = "none"))]
     Reports,
     #[queue(retry(backoff = "steps", delays = ["1s", "10s", "1m"], max_attempts = 9, jitter = 0.25))]
     HTTPCalls,
-    #[queue(retry())]
+    #[queue(retry(max_attempts = 3))]
     Defaults,
 }
 
@@ -60,6 +60,7 @@ fn main() {
     assert_eq!(
         config(Set::ImageResize),
         QueueConfig::new("myapp.img")
+            .kind(QueueKind::Classic)
             .prefetch(10)
             .durable(false)
             .message_ttl(Duration::from_secs(30))

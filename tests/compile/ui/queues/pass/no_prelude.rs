@@ -26,9 +26,9 @@ enum Set {
         retry(max_attempts = 4, base = "2s", factor = 3.0, max = "1m", jitter = 0.5, give_up_after = "1h")
     )]
     Mails,
-    #[queue(kind = "quorum", ack_timeout = "2h", retry(backoff = "fixed", delay = "1s", jitter = true))]
+    #[queue(kind = "quorum", ack_timeout = "2h", retry(max_attempts = 3, backoff = "fixed", delay = "1s", jitter = true))]
     Reports,
-    #[queue(retry(backoff = "steps", delays = ["1s", "2m"]))]
+    #[queue(retry(max_attempts = 3, backoff = "steps", delays = ["1s", "2m"]))]
     Images,
 }
 

@@ -7,9 +7,9 @@ use queuey::prelude::*;
 enum Set {
     #[queue(prefetch = 0x10, redelivery_limit = 1_000, max_priority = 0b101, message_ttl = "1h30m")]
     Odd,
-    #[queue(message_ttl = " 5s ", retry())]
+    #[queue(message_ttl = " 5s ", retry(max_attempts = 3))]
     Blanks,
-    #[queue(message_ttl = 90, retry(factor = 3, base = 1, max = 1))]
+    #[queue(message_ttl = 90, retry(max_attempts = 3, factor = 3, base = 1, max = 1))]
     Bare,
     #[queue(message_ttl = "1d 2 h 3m 4 s 5ms")]
     All,

@@ -77,7 +77,7 @@ mod shadows {
             )
         )]
         Mails,
-        #[queue(kind = "quorum", ack_timeout = "2h", retry(backoff = "steps", delays = ["1s", 2], jitter = false))]
+        #[queue(kind = "quorum", ack_timeout = "2h", retry(max_attempts = 3, backoff = "steps", delays = ["1s", 2], jitter = false))]
         Reports,
     }
 
@@ -127,7 +127,7 @@ mod clean {
             )
         )]
         Mails,
-        #[queue(kind = "quorum", ack_timeout = "2h", retry(backoff = "steps", delays = ["1s", 2], jitter = false))]
+        #[queue(kind = "quorum", ack_timeout = "2h", retry(max_attempts = 3, backoff = "steps", delays = ["1s", 2], jitter = false))]
         Reports,
     }
 
