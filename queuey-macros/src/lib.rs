@@ -122,7 +122,7 @@ use syn::DeriveInput;
 ///   marker queue
 /// - `ack_timeout`, `shards` or `drains_shards` on a classic queue
 /// - `shards` with `message_ttl`, `on_retry` without `shards`, and only one of `rate` and `rate_over`
-/// - a queue named `{prefix}.control`, and `retry(…)` without `max_attempts`
+/// - a queue named `{prefix}.control`, and `retry(…)` without `max_attempts` or `give_up_after`
 /// - `durable = false`, an unsupported `max_priority` or `redelivery_limit = 0` on a quorum queue
 /// - in `retry(…)`: a `base` longer than `max`, a key of another backoff, `"fixed"` without `delay`, and
 ///   `"steps"` without `delays`

@@ -43,7 +43,7 @@ impl DelayKind {
     /// Returns the kind with its reason. A job that shows no trace of a worker counts as scheduled.
     pub(crate) fn of(job: &Envelope) -> (Self, String) {
         if job.unhandled_since_ms.is_some() {
-            (Self::Deferral, "it waits for a worker with its handler".to_owned())
+            (Self::Deferral, "it waits for a worker with its handler and all its fields".to_owned())
         } else if let Some(reason) = job.deferral_reason() {
             (Self::Deferral, reason)
         } else if job.attempt > 1 {
