@@ -39,8 +39,11 @@ fn cases() -> Vec<(&'static str, String)> {
         ("negative", queue("prefetch = «-1»")),
         ("unit_that_is_none", queue("message_ttl = «\"5 sec\"»")),
         ("empty_duration", queue("message_ttl = «\"\"»")),
-        ("no_variant_of_the_set", job("#[job(queue = Set::«Mail»)]", "to: String")),
-        ("optional_key", job("#[job(queue = Set::Mails, key = «to»)]", "to: Option<String>")),
+        ("no_variant_of_the_set", job("#[job(queue = Set::«Mail», name = \"send\")]", "to: String")),
+        (
+            "optional_key",
+            job("#[job(queue = Set::Mails, name = \"send\", key = «to»)]", "to: Option<String>"),
+        ),
         ("three_mistakes", queue("«prefech» = 5, durable = «\"no\"», retry(max_attempts = «0»)")),
         (
             "handler",
