@@ -88,7 +88,14 @@ impl Scene {
         let (admin, proxy) = (Admin::new(url), Proxy::start(url).await);
         let policy = BackoffPolicy::new(backoff);
         let options = RabbitMqOptions::default().reconnect(policy).connect_timeout(CAP);
-        let backend = Arc::new(RabbitMqBackend::with_options(proxy.url(), options).await.unwrap());
+        // A busy machine can exceed that short timeout, and the backend repeats only later connects.
+        let began = Instant::now();
+        let backend = loop {
+            match RabbitMqBackend::with_options(proxy.url(), options.clone()).await {
+                Ok(backend) => break Arc::new(backend),
+                Err(error) => assert!(began.elapsed() < SLACK, "{error}"),
+            }
+        };
         let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
         let ledger = Arc::new(Ledger::default());
         let builder = Worker::<Set>::builder(backend)
