@@ -103,6 +103,8 @@ impl Application {
             let options = EnqueueOptions::after(DELAY).priority(9);
             producer.enqueue_with(&Task::<CASE>::Urgent, options).await.unwrap();
         }
+        // Retries that become due with those jobs would pass while the level has none of them.
+        tokio::time::sleep(DELAY / 2).await;
         producer.try_enqueue_many(&[Task::<CASE>::FailOnce; RETRIES]).await.unwrap();
         Application { backend, queue, worker, runs }
     }
