@@ -19,6 +19,7 @@ mod defaults;
 mod renames_program;
 mod renames;
 mod versions;
+mod frozen;
 
 use std::{
     cell::{Cell, RefCell},
