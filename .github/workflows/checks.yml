@@ -49,7 +49,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # Some checks build earlier releases.
+          # Some checks build the last release.
           fetch-depth: 0
       - uses: mamba-org/setup-micromamba@v2
         with:

@@ -1,11 +1,11 @@
-//! A worker of a release without breakers runs the jobs that an open breaker has left on the broker.
+//! A worker of the last release, which has no breaker here, runs the jobs that an open breaker has left on the broker.
 
 use std::{fs, sync::OnceLock, time::Duration};
 
 use queuey::{job_handling::Breaker, prelude::*};
 use queuey_broker_tests::{Admin, Running, shared_broker, until};
 
-use crate::{EE69F2D7_PROGRAM, Fleet, Release, program, with_fleet_of};
+use crate::{Fleet, Release, program, with_fleet};
 
 const JOBS: usize = 40;
 
@@ -49,9 +49,9 @@ impl Job for Call {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_worker_of_ee69f2d7_runs_each_job_that_waits_for_a_breaker_once() {
+async fn a_worker_of_the_last_release_runs_each_job_that_waits_for_a_breaker_once() {
     let name = format!("breaker-{}", program::LIMITED);
-    with_fleet_of(&EE69F2D7_PROGRAM, &name, async |fleet| share_the_jobs(fleet).await).await;
+    with_fleet(&name, async |fleet| share_the_jobs(fleet).await).await;
 }
 
 async fn share_the_jobs(fleet: &Fleet) {

@@ -20,7 +20,7 @@ use crate::{
 const CODE: &str =
     concat!(include_str!("defaults_program.rs"), "mod program {\n", include_str!("program.rs"), "}");
 
-static PROGRAM: Program = Program::new("7108741a", "defaults_program", CODE, "defaults::child_process");
+static PROGRAM: Program = Program::new("defaults_program", CODE, "defaults::child_process");
 
 /// The workers of each stage after the refusal: a start on the jobs of 0.1.1, a rolling rollback, a rolling deploy, and a
 /// rollback to the jobs that this checkout has left.

@@ -115,7 +115,7 @@ async fn enqueue(store: &Store<Shop, Postgres>, kind: &str, stage: usize) -> Res
         return Ok(store.producer.enqueue_with(&job, options).await?.to_string());
     }
     let mut tx = store.pool.begin().await?;
-    let id = store.outbox.enqueue_with(&mut tx, &job, options).await?;
+    let id = store.on(&mut tx).enqueue_with(&job, options).await?;
     tx.commit().await?;
     Ok(id.to_string())
 }

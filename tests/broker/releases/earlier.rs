@@ -1,4 +1,4 @@
-//! Builds a program against an earlier commit.
+//! Builds a program against the commit of the last release.
 
 use std::{
     env, fs,

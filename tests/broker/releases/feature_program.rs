@@ -192,7 +192,7 @@ async fn enqueue<DB: Database>(store: &Store<Shop, DB>, kind: &str) -> Result<St
         "group" => {
             let mut tx = store.pool.begin().await?;
             let group = Group::of(&[Report::Retry, Report::Retry]).then(&Summary);
-            let id = group.enqueue(&store.outbox, &mut tx).await?;
+            let id = store.on(&mut tx).enqueue_group(group).await?;
             tx.commit().await?;
             return Ok(id.to_string());
         }

@@ -7,7 +7,7 @@ use queuey_broker_tests::{Admin, DatabaseServer, eventually, shared_broker, unti
 use tokio::time::sleep;
 
 use crate::{
-    Fleet, JOBS_PER_STEP, LAST_COMMIT, Process, Program,
+    Fleet, JOBS_PER_STEP, Process, Program,
     Release::{self, New, Old},
     feature_program::{self, DELAY, EVENTS, KEYED_EVENTS, SCHEDULED, TRACKED},
     program::KEYS,
@@ -19,12 +19,7 @@ use crate::{
 const CODE: &str =
     concat!(include_str!("feature_program.rs"), "mod program {\n", include_str!("program.rs"), "}");
 
-static PROGRAM: Program = program_of("6cfd29f9");
-static LAST_PROGRAM: Program = program_of(LAST_COMMIT);
-
-const fn program_of(commit: &'static str) -> Program {
-    Program::new(commit, "feature_program", CODE, "features::child_process")
-}
+static PROGRAM: Program = Program::new("feature_program", CODE, "features::child_process");
 
 /// The workers of each stage. Each release replaces the other side by side, and after a stage without workers.
 const STAGES: [&[Release]; 9] = [&[Old], &[Old, New], &[New], &[], &[Old], &[], &[New], &[New, Old], &[Old]];
@@ -40,85 +35,37 @@ fn child_process() {
 
 #[tokio::test]
 async fn a_deploy_and_a_rollback_run_each_event() {
-    with_each_release(EVENTS, async |fleet| run_events(fleet, EVENTS).await).await;
+    with_fleet_of(&PROGRAM, EVENTS, async |fleet| run_events(fleet, EVENTS).await).await;
 }
 
 #[tokio::test]
 async fn a_deploy_and_a_rollback_run_keyed_events_in_order() {
-    with_each_release(KEYED_EVENTS, async |fleet| run_events(fleet, KEYED_EVENTS).await).await;
+    with_fleet_of(&PROGRAM, KEYED_EVENTS, async |fleet| run_events(fleet, KEYED_EVENTS).await).await;
 }
 
 #[tokio::test]
 async fn both_releases_read_the_right_statuses_after_a_deploy_and_a_rollback_on_postgres() {
     let name = format!("postgres.{TRACKED}");
-    with_each_release(&name, async |fleet| run_tracked_jobs::<sqlx::Postgres>(fleet, "postgres").await).await;
+    with_fleet_of(&PROGRAM, &name, async |fleet| run_tracked_jobs::<sqlx::Postgres>(fleet, "postgres").await)
+        .await;
 }
 
 #[tokio::test]
 async fn both_releases_read_the_right_statuses_after_a_deploy_and_a_rollback_on_mysql() {
     let name = format!("mysql.{TRACKED}");
-    with_each_release(&name, async |fleet| run_tracked_jobs::<sqlx::MySql>(fleet, "mysql").await).await;
+    with_fleet_of(&PROGRAM, &name, async |fleet| run_tracked_jobs::<sqlx::MySql>(fleet, "mysql").await).await;
 }
 
 #[tokio::test]
 async fn both_releases_read_the_right_statuses_after_a_deploy_and_a_rollback_on_sqlite() {
     let name = format!("sqlite.{TRACKED}");
-    with_each_release(&name, async |fleet| run_tracked_jobs::<sqlx::Sqlite>(fleet, "sqlite").await).await;
+    with_fleet_of(&PROGRAM, &name, async |fleet| run_tracked_jobs::<sqlx::Sqlite>(fleet, "sqlite").await)
+        .await;
 }
 
 #[tokio::test]
 async fn a_run_of_one_release_holds_back_the_other_in_a_schedule_without_overlap() {
-    with_each_release(SCHEDULED, async |fleet| share_a_schedule(fleet).await).await;
-}
-
-#[tokio::test]
-async fn the_earlier_release_runs_no_job_with_a_concurrency_and_leaves_the_held_jobs() {
-    with_fleet_of(&PROGRAM, &format!("held.{TRACKED}"), async |fleet| keep_limited_jobs(fleet).await).await;
-}
-
-async fn with_each_release(name: &str, test: impl AsyncFn(&Fleet)) {
-    for program in [&PROGRAM, &LAST_PROGRAM] {
-        with_fleet_of(program, name, &test).await;
-    }
-}
-
-async fn keep_limited_jobs(fleet: &Fleet) {
-    let url = format!("sqlite://{}/data?mode=rwc", fleet.data.display());
-    let pool = sqlx::SqlitePool::connect(&url).await.unwrap();
-    let sql = async |sql: &str| sqlx::Sqlite::run(&mut pool.acquire().await.unwrap(), sql).await.unwrap();
-    sql("pragma journal_mode = wal").await;
-    queuey_sqlx::migrate(&pool).await.unwrap();
-    fleet.database.replace(Some(url));
-    let enqueue = async || {
-        let limit = r#"{"set":"","group":"report","key":"","limit":1}"#;
-        let payload =
-            serde_json::value::to_raw_value(&serde_json::json!({ "NotBefore": std::time::UNIX_EPOCH }))
-                .unwrap();
-        let mut job = queuey::Envelope::raw(TRACKED, &fleet.queue, payload);
-        serde_json::from_str::<queuey::store::KeyLimit>(limit).unwrap().apply_to(&mut job);
-        let job = String::from_utf8(job.to_bytes()).unwrap();
-        sql(&format!("insert into queuey_outbox (due_at, envelope) values (1, '{job}')")).await;
-    };
-    // A relay of this release admits one job, which it can't publish, and holds the other.
-    tokio::join!(enqueue(), enqueue());
-    queuey_sqlx::Relay::new(pool.clone(), std::sync::Arc::new(queuey::MemoryBackend::new()))
-        .run_once()
-        .await
-        .unwrap();
-    enqueue().await;
-    let old = fleet.spawn(Old, None);
-    eventually("the relay publishes two jobs", async || {
-        sql("select 'row' from queuey_outbox").await.len() == 1
-    })
-    .await;
-    let log = fleet.folder.join(format!("{}.log", old.name));
-    until("the worker finds no handler", || fs::read_to_string(&log).unwrap().contains("limited:report"))
-        .await;
-    fleet.stop(old).await;
-    assert_eq!(lines(fleet, "", "ran").len(), 0);
-    let new = fleet.spawn(New, None);
-    until("all jobs run", || lines(fleet, "", "ran").len() == 3).await;
-    fleet.stop(new).await;
+    with_fleet_of(&PROGRAM, SCHEDULED, async |fleet| share_a_schedule(fleet).await).await;
 }
 
 async fn run_events(fleet: &Fleet, job: &str) {
@@ -254,11 +201,8 @@ async fn share_a_schedule(fleet: &Fleet) {
     for release in [New, Old] {
         let next = fleet.spawn(release, None);
         let log = fleet.folder.join(format!("{}.log", next.name));
-        // A holder of 6cfd29f9 never replies, so its lock looks like that of a failed worker.
-        let is_silent = release == New && fleet.program.commit != LAST_COMMIT;
-        let text = if is_silent { "wait for its lock" } else { "run skipped" };
-        until("the other release finds the lock taken", || fs::read_to_string(&log).unwrap().contains(text))
-            .await;
+        let has_skipped = || fs::read_to_string(&log).unwrap().contains("run skipped");
+        until("the other release finds the lock taken", has_skipped).await;
         assert!(!has_begun(&next), "{} runs beside {}", next.name, holder.name);
         fleet.stop(std::mem::replace(&mut holder, next)).await;
         until("the other release begins a run", || has_begun(&holder)).await;

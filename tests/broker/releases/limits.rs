@@ -5,7 +5,7 @@ use std::env;
 use queuey_broker_tests::{eventually, until};
 
 use crate::{
-    Fleet, LAST_COMMIT, Process, Program,
+    Fleet, Process, Program,
     Release::{self, New, Old},
     features::{command, create_database, lines},
     limits_program,
@@ -17,12 +17,7 @@ use crate::{
 const CODE: &str =
     concat!(include_str!("limits_program.rs"), "mod program {\n", include_str!("program.rs"), "}");
 
-static PROGRAMS: [Program; 4] =
-    [program_of("6f2723ef"), program_of("19ec9117"), program_of("8b7a3141"), program_of(LAST_COMMIT)];
-
-const fn program_of(commit: &'static str) -> Program {
-    Program::new(commit, "limits_program", CODE, "limits::child_process")
-}
+static PROGRAM: Program = Program::new("limits_program", CODE, "limits::child_process");
 
 /// Runs the program of this checkout. Does nothing unless [`Fleet::spawn`] started the process.
 #[test]
@@ -49,15 +44,13 @@ async fn held_tagged_and_replaced_jobs_survive_a_deploy_and_a_rollback_on_sqlite
 }
 
 async fn run_on<DB: Db>(kind: &str) {
-    for program in &PROGRAMS {
-        with_fleet_of(program, &format!("limits.{}.{kind}.work", program.commit), async |fleet| {
-            let _server = create_database::<DB>(fleet, kind).await;
-            hand_over(fleet, Old, New).await;
-            hand_over(fleet, New, Old).await;
-            fleet.delete_streams().await;
-        })
-        .await;
-    }
+    with_fleet_of(&PROGRAM, &format!("limits.{kind}.work"), async |fleet| {
+        let _server = create_database::<DB>(fleet, kind).await;
+        hand_over(fleet, Old, New).await;
+        hand_over(fleet, New, Old).await;
+        fleet.delete_streams().await;
+    })
+    .await;
 }
 
 /// Lets one release leave jobs of four customers, which the next release ends beside it or after it.

@@ -70,13 +70,13 @@ async fn run_command<DB: Database>(store: &Store<Shop, DB>, command: &str) -> Re
         ["enqueue", _, count] => {
             let mut tx = store.pool.begin().await?;
             for _ in 0..count.parse::<u8>()? {
-                store.outbox.enqueue_with(&mut tx, &job, options.clone()).await?;
+                store.on(&mut tx).enqueue_with(&job, options.clone()).await?;
             }
             tx.commit().await?;
         }
         ["replace", _] => {
             let mut tx = store.pool.begin().await?;
-            store.outbox.enqueue_unique_with(&mut tx, &job, Unique::key(customer).replace(), options).await?;
+            store.on(&mut tx).enqueue_unique_with(&job, Unique::key(customer).replace(), options).await?;
             tx.commit().await?;
         }
         ["limit", _, limit] => store.tracker.set_concurrency::<Export>(customer, limit.parse().ok()).await?,

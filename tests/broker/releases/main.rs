@@ -1,4 +1,4 @@
-//! Processes of an earlier release and of this checkout share a queue or a database.
+//! Processes of the last release and of this checkout share a queue or a database. `frozen` opens the data of all releases.
 
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
@@ -40,17 +40,10 @@ use queuey_broker_tests::{Admin, Direction, Proxy, data_folder, eventually, shar
 
 use crate::ledger::Ledger;
 
-const OLD_COMMIT: &str = "c9ca557";
-
 /// The last release, which is 0.1.1.
 const LAST_COMMIT: &str = "7108741a";
 
-static PROGRAM: Program = program_of(OLD_COMMIT);
-
-/// The program of the last release without breakers and leaders of relays.
-static EE69F2D7_PROGRAM: Program = program_of("ee69f2d7");
-
-static LAST_PROGRAM: Program = program_of(LAST_COMMIT);
+static PROGRAM: Program = Program::new("program", include_str!("program.rs"), "child_process");
 
 /// The highest delay level that most tests use.
 const HIGHEST_LEVEL: u8 = 3;
@@ -68,7 +61,6 @@ enum Release {
 
 /// A program in both releases.
 struct Program {
-    commit: &'static str,
     /// Name of the program's file.
     name: &'static str,
     /// The source for the earlier release.
@@ -79,18 +71,14 @@ struct Program {
 }
 
 impl Program {
-    const fn new(commit: &'static str, name: &'static str, code: &'static str, test: &'static str) -> Self {
-        Program { commit, name, code, test, old: OnceLock::new() }
+    const fn new(name: &'static str, code: &'static str, test: &'static str) -> Self {
+        Program { name, code, test, old: OnceLock::new() }
     }
 
-    /// Returns the build against the commit, which the first call makes.
+    /// Returns the build against the last release, which the first call makes.
     fn old(&self) -> &Path {
-        self.old.get_or_init(|| earlier::build_against(self.commit, self.name, self.code))
+        self.old.get_or_init(|| earlier::build_against(LAST_COMMIT, self.name, self.code))
     }
-}
-
-const fn program_of(commit: &'static str) -> Program {
-    Program::new(commit, "program", include_str!("program.rs"), "child_process")
 }
 
 /// Runs the program of this checkout. Does nothing unless [`Fleet::spawn`] started the process.
@@ -113,51 +101,14 @@ async fn a_deploy_and_a_rollback_that_kill_workers_keep_the_order() {
 }
 
 #[tokio::test]
-async fn a_deploy_and_a_rollback_to_6f2723ef_keep_the_order() {
-    static PROGRAM: Program = program_of("6f2723ef");
-    with_fleet_of(&PROGRAM, "6f2723ef", async |fleet| deploy_and_roll_back(fleet, false).await).await;
-}
-
-#[tokio::test]
-async fn a_deploy_and_a_rollback_to_19ec9117_keep_the_order() {
-    static PROGRAM: Program = program_of("19ec9117");
-    with_fleet_of(&PROGRAM, "19ec9117", async |fleet| deploy_and_roll_back(fleet, false).await).await;
-}
-
-#[tokio::test]
-async fn a_deploy_and_a_rollback_to_ee69f2d7_keep_the_order() {
-    with_fleet_of(&EE69F2D7_PROGRAM, "ee69f2d7", async |fleet| deploy_and_roll_back(fleet, false).await)
-        .await;
-}
-
-#[tokio::test]
-async fn a_deploy_and_a_rollback_to_8b7a3141_keep_the_order() {
-    static PROGRAM: Program = program_of("8b7a3141");
-    with_fleet_of(&PROGRAM, "8b7a3141", async |fleet| deploy_and_roll_back(fleet, false).await).await;
-}
-
-#[tokio::test]
-async fn a_deploy_and_a_rollback_to_the_last_release_keep_the_order() {
-    with_fleet_of(&LAST_PROGRAM, "last", async |fleet| deploy_and_roll_back(fleet, false).await).await;
-}
-
-#[tokio::test]
-async fn a_worker_of_ee69f2d7_reports_its_activity_and_the_time_of_a_pause() {
+async fn a_worker_of_the_last_release_reports_its_activity_and_the_time_of_a_pause() {
     let name = format!("activity-{}", program::LIMITED);
-    with_fleet_of(&EE69F2D7_PROGRAM, &name, async |fleet| read_the_activity(fleet).await).await;
+    with_fleet(&name, async |fleet| read_the_activity(fleet).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn both_releases_keep_one_rate_and_honour_all_cancellations() {
-    for program in [&PROGRAM, &LAST_PROGRAM] {
-        with_fleet_of(program, program::LIMITED, async |fleet| share_a_rate(fleet).await).await;
-    }
-}
-
-#[tokio::test]
-async fn a_worker_of_the_earlier_release_keeps_a_tracked_job_without_running_it() {
-    let name = format!("tracked-{}", program::LIMITED);
-    with_fleet(&name, async |fleet| keep_a_tracked_job(fleet).await).await;
+    with_fleet(program::LIMITED, async |fleet| share_a_rate(fleet).await).await;
 }
 
 async fn read_the_activity(fleet: &Fleet) {
@@ -189,24 +140,6 @@ async fn read_the_activity(fleet: &Fleet) {
     fleet.delete_streams().await;
 }
 
-async fn keep_a_tracked_job(fleet: &Fleet) {
-    let url = shared_broker();
-    let (backend, admin) = (queuey::connect(&url).await.unwrap(), Admin::new(&url));
-    backend.declare(&[program::config(&fleet.queue)]).await.unwrap();
-    let payload = serde_json::value::to_raw_value(&serde_json::json!({ "is_cancelled": false })).unwrap();
-    let mut job = queuey::Envelope::raw("call", &fleet.queue, payload);
-    queuey::__private::mark_tracked(&mut job);
-    backend.publish(&job, None).await.unwrap();
-    let (worker, hold) = (fleet.spawn(Release::Old, None), format!("{}.deferred.5000", fleet.queue));
-    eventually("the worker defers the job", async || admin.queue(&hold).await.is_some_and(|it| it.ready > 0))
-        .await;
-    fleet.stop(worker).await;
-    eventually("the job is back", async || admin.ready(&fleet.queue).await == 1).await;
-    let kept = queuey::Envelope::from_bytes(&admin.take_all(&fleet.queue).await[0].body).unwrap();
-    assert_eq!((kept.job_id, kept.job_type.as_str(), kept.is_tracked()), (job.job_id, "call", true));
-    assert!(!fs::read_to_string(&fleet.ledger).unwrap().contains("called"));
-}
-
 /// Lets each release lead in turn, over a link that is slow enough for shares.
 async fn share_a_rate(fleet: &Fleet) {
     let (url, config) = (shared_broker(), program::config(&fleet.queue));
@@ -235,8 +168,7 @@ async fn share_a_rate(fleet: &Fleet) {
     let time = |line: &str| line.strip_suffix(" called")?.split_once(' ')?.1.parse::<u64>().ok();
     let mut micros = Vec::from_iter(ledger.lines().filter_map(time));
     micros.sort_unstable();
-    // One worker of the earlier release runs at a time.
-    let limit = program::RATE + program::OLD_SLOTS;
+    let limit = program::RATE;
     assert_eq!(micros.windows(limit + 1).find(|run| run[limit] - run[0] < 1_000_000), None);
     Admin::new(&url).delete(&format!("{}.rate-permits", fleet.queue)).await;
     fleet.delete_streams().await;
@@ -284,7 +216,7 @@ async fn with_fleet(name: &str, test: impl AsyncFnOnce(&Fleet)) {
 /// Runs a test on a new queue, and deletes the queue. The ledger and the logs of a failed test are kept.
 async fn with_fleet_of(program: &'static Program, name: &str, test: impl AsyncFnOnce(&Fleet)) {
     let url = shared_broker();
-    earlier::require_commit(program.commit);
+    earlier::require_commit(LAST_COMMIT);
     program.old();
     // Queues with one prefix share a cancel log, which a test deletes at its end.
     let queue = unique(&format!("releases.{name}"), name);

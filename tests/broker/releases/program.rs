@@ -32,10 +32,6 @@ pub(crate) const LIMITED: &str = "limited";
 /// Starts per second of that queue.
 pub(crate) const RATE: usize = 20;
 
-/// Concurrency of the earlier release on that queue. That release counts a start before it calls the handler, so
-/// on a busy machine each of its slots can carry one call into the next second.
-pub(crate) const OLD_SLOTS: usize = 2;
-
 /// Number of keys. The key of a job is its number modulo this.
 pub(crate) const KEYS: u32 = 24;
 
@@ -133,19 +129,13 @@ async fn run() -> queuey::Result<()> {
     let closed = spawn_blocking(|| io::read_to_string(io::stdin()));
     let is_limited = Shop::Orders.name().ends_with(LIMITED);
     let Ok(first) = env::var(FIRST_JOB) else {
-        let mut builder = Worker::<Shop>::builder(backend);
-        if is_limited && variable(PROCESS).starts_with("Old") {
-            builder = builder.concurrency(OLD_SLOTS);
-        }
+        let builder = Worker::<Shop>::builder(backend);
         let builder = if is_limited {
             builder.control(true).handler(FnHandler::<Call, _>::new(call))
         } else {
             builder.handler(FnHandler::<Book, _>::new(book))
         };
-        // Only this checkout is built as a test. The oldest release lacks this method, and only warns.
-        #[cfg(test)]
-        let builder = builder.allow_missing_handlers();
-        let worker = builder.build().await?;
+        let worker = builder.allow_missing_handlers().build().await?;
         return worker.run_until(async { drop(closed.await) }).await.map(drop);
     };
     let producer = Producer::<Shop>::new(backend).await?;

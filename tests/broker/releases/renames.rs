@@ -18,11 +18,9 @@ use queuey::{
 use queuey_broker_tests::{Admin, Running, eventually, shared_broker, until};
 
 use crate::{
-    earlier,
+    LAST_COMMIT, earlier,
     renames_program::{BeforeName, BeforePrefix, LEDGER, Mail, Shop, shop, worker},
 };
-
-const COMMIT: &str = "7108741a";
 
 shop!(Renamed, "test.name", (prefix = "test.name"), (name = "mails.v2", drains = "mails"));
 shop!(AfterName, "test.name", (prefix = "test.name"), (name = "mails.v2"));
@@ -40,8 +38,8 @@ async fn a_new_prefix_keeps_cancellations_pauses_events_and_schedules() {
 }
 
 async fn rename<Old: Shop, New: Shop, Last: Shop>(prefix: &'static str) {
-    earlier::require_commit(COMMIT);
-    let program = earlier::build_against(COMMIT, "renames_program", include_str!("renames_program.rs"));
+    earlier::require_commit(LAST_COMMIT);
+    let program = earlier::build_against(LAST_COMMIT, "renames_program", include_str!("renames_program.rs"));
     let mut scene = Scene::new(prefix, [Old::MAILS.name(), New::MAILS.name()]).await;
     let mut old = Command::new(program);
     old.env("AMQP_URL", &scene.url).env(LEDGER, &scene.ledger).stdin(Stdio::piped());

@@ -1,4 +1,4 @@
-//! Processes of both releases share the tables of `queuey-sqlx` through a deploy, a migration and a rollback.
+//! Processes of both releases share the tables of `queuey-sqlx` through a deploy and a rollback.
 
 use std::{
     collections::HashMap,
@@ -15,27 +15,15 @@ use queuey_broker_tests::{Admin, DatabaseServer, data_folder, eventually, shared
 use sqlx::Pool;
 
 use crate::{
-    HIGHEST_LEVEL, LAST_COMMIT, OLD_COMMIT, Process, Program,
+    HIGHEST_LEVEL, LAST_COMMIT, Process, Program,
     Release::{self, New, Old},
     sql_program::{self, Db},
 };
 
-static PROGRAMS: [Program; 2] = [program_of(OLD_COMMIT), program_of(LAST_COMMIT)];
+static PROGRAM: Program = Program::new("sql_program", include_str!("sql_program.rs"), "sql::child_process");
 
-const fn program_of(commit: &'static str) -> Program {
-    Program::new(commit, "sql_program", include_str!("sql_program.rs"), "sql::child_process")
-}
-
-/// Each step replaces one of three processes. It has the release, and `true` if the process migrates at its start.
-const STEPS: [(usize, Release, bool); 7] = [
-    (1, New, false),
-    (2, New, true),
-    (0, Old, true),
-    (0, New, true),
-    (1, Old, true),
-    (2, Old, true),
-    (0, Old, true),
-];
+/// Each step replaces one of three processes. It has the place of that process, and the new release.
+const STEPS: [(usize, Release); 7] = [(1, New), (2, New), (0, Old), (0, New), (1, Old), (2, Old), (0, Old)];
 
 /// Number of jobs that each process enqueues, and of effects that it applies, between two steps.
 const EVENTS_PER_STEP: usize = 15;
@@ -64,17 +52,11 @@ async fn a_deploy_and_a_rollback_on_mysql_apply_each_committed_job_once() {
     run_on::<sqlx::MySql>("mysql").await;
 }
 
-async fn run_on<DB: Db>(kind: &str) {
-    for program in &PROGRAMS {
-        run_with::<DB>(program, kind).await;
-    }
-}
-
 /// Runs the test on a new database and a new queue. The logs of a failed test are kept.
-async fn run_with<DB: Db>(program: &Program, kind: &str) {
+async fn run_on<DB: Db>(kind: &str) {
     let broker = shared_broker();
-    crate::earlier::require_commit(program.commit);
-    program.old();
+    crate::earlier::require_commit(LAST_COMMIT);
+    PROGRAM.old();
     let (queue, server) = (unique("releases", kind), (kind != "sqlite").then(|| DatabaseServer::start(kind)));
     let folder = env::temp_dir().join(&queue);
     let data = data_folder().join(format!("{queue}.data"));
@@ -90,7 +72,7 @@ async fn run_with<DB: Db>(program: &Program, kind: &str) {
     };
     let pool = Pool::<DB>::connect(&url).await.unwrap();
     sql(&pool, &format!("{setup} create table ledger (line text)")).await;
-    let application = Application { broker, queue, url, pool, folder, program };
+    let application = Application { broker, queue, url, pool, folder };
     let result = AssertUnwindSafe(deploy_and_roll_back(&application)).catch_unwind().await;
     let admin = Admin::new(&application.broker);
     admin.delete_all(&application.queue, &[]).await;
@@ -100,18 +82,16 @@ async fn run_with<DB: Db>(program: &Program, kind: &str) {
     fs::remove_dir_all(&application.folder).unwrap();
 }
 
-async fn deploy_and_roll_back<DB: Db>(application: &Application<'_, DB>) {
+async fn deploy_and_roll_back<DB: Db>(application: &Application<DB>) {
     let mut processes = Vec::new();
     for place in 0..3 {
-        processes.push(application.spawn(place, place, Old, true));
+        processes.push(application.spawn(place, place, Old));
         application.wait_for_progress(&processes).await;
     }
-    for (step, (place, release, migrates)) in STEPS.into_iter().enumerate() {
+    for (step, (place, release)) in STEPS.into_iter().enumerate() {
         stop(processes.remove(place)).await;
-        processes.insert(place, application.spawn(step + 3, place, release, migrates));
+        processes.insert(place, application.spawn(step + 3, place, release));
         application.wait_for_progress(&processes).await;
-        let is_migrated = step > 0 || application.program.commit != OLD_COMMIT;
-        assert_eq!(application.count("queuey_schema where version = 2").await, usize::from(is_migrated));
     }
     for process in &processes {
         writeln!(process.child.borrow_mut().stdin.as_mut().unwrap()).unwrap();
@@ -185,30 +165,28 @@ async fn sql<DB: Db>(pool: &Pool<DB>, sql: &str) -> Vec<String> {
     DB::run(&mut pool.acquire().await.unwrap(), sql).await.unwrap()
 }
 
-struct Application<'a, DB: Db> {
+struct Application<DB: Db> {
     broker: String,
     queue: String,
     url: String,
     pool: Pool<DB>,
     folder: PathBuf,
-    program: &'a Program,
 }
 
-impl<DB: Db> Application<'_, DB> {
+impl<DB: Db> Application<DB> {
     /// Starts a process. On SQLite, only the process in the first place runs a relay.
-    fn spawn(&self, number: usize, place: usize, release: Release, migrates: bool) -> Process {
+    fn spawn(&self, number: usize, place: usize, release: Release) -> Process {
         let name = format!("{release:?}-{number}");
         let mut command = Command::new(match release {
-            Old => self.program.old().to_owned(),
+            Old => PROGRAM.old().to_owned(),
             New => env::current_exe().unwrap(),
         });
-        command.args(["--exact", self.program.test, "--ignored", "--nocapture"]).envs([
+        command.args(["--exact", PROGRAM.test, "--ignored", "--nocapture"]).envs([
             ("AMQP_URL", &self.broker),
             (sql_program::DATABASE, &self.url),
             (sql_program::QUEUE, &self.queue),
             (sql_program::PROCESS, &name),
         ]);
-        command.envs(migrates.then_some((sql_program::MIGRATES, "1")));
         command.envs((place == 0 || !self.url.starts_with("sqlite")).then_some((sql_program::RELAYS, "1")));
         command.stderr(File::create(self.folder.join(format!("{name}.log"))).unwrap());
         Process { name, child: command.stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap().into() }

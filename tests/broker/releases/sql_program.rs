@@ -1,4 +1,4 @@
-//! An application with an outbox, a relay and a worker with `Once`. It runs until its standard input closes, and adds
+//! An application with a store, its relay and its worker. It runs until its standard input closes, and adds
 //! one line per event to the table `ledger`, inside the transaction of the event. It logs to its standard error.
 //!
 //! This file is also compiled against an earlier release, so it uses only the items of that release.
@@ -10,7 +10,7 @@ use std::{
 };
 
 use queuey::{BoxFuture, prelude::*};
-use queuey_sqlx::{Begun, Database, Once, Outbox, Relay, Unique, UniqueJob, migrate};
+use queuey_sqlx::{Begun, Database, Store, Unique, UniqueJob};
 use sqlx::{AssertSqlSafe, Executor, Pool, Row, Transaction};
 use tokio::{runtime::Builder, task::spawn_blocking, time::sleep};
 
@@ -19,8 +19,7 @@ pub(crate) const DATABASE: &str = "QUEUEY_TEST_DATABASE";
 pub(crate) const QUEUE: &str = "QUEUEY_TEST_QUEUE";
 pub(crate) const PROCESS: &str = "QUEUEY_TEST_PROCESS";
 
-/// Environment variables that make the process migrate at its start, and run a relay.
-pub(crate) const MIGRATES: &str = "QUEUEY_TEST_MIGRATES";
+/// Environment variable that makes the process run a relay.
 pub(crate) const RELAYS: &str = "QUEUEY_TEST_RELAYS";
 
 const PAUSE: Duration = Duration::from_millis(20);
@@ -95,25 +94,27 @@ async fn record<DB: Db>(tx: &mut Transaction<'_, DB>, event: &str) -> sqlx::Resu
 }
 
 /// Runs one transaction of the application. The kinds of transactions take turns.
-async fn write<DB: Db>(pool: &Pool<DB>, turn: u64) -> queuey_sqlx::Result<()> {
+async fn write<DB: Db>(store: &Store<Shop, DB>, turn: u64) -> queuey_sqlx::Result<()> {
     let period = (UNIX_EPOCH.elapsed().expect("the clock is set").as_millis() / PERIOD.as_millis()) as u64;
-    let (mut tx, outbox) = (pool.begin().await?, Outbox::<Shop>::new());
+    let mut tx = store.pool.begin().await?;
     let event = match turn % 5 {
         0 => {
-            outbox.enqueue(&mut tx, &Ship).await?;
+            store.on(&mut tx).enqueue(&Ship).await?;
             return Ok(tx.rollback().await?);
         }
         1 => {
-            let id = outbox.enqueue(&mut tx, &Ship).await?;
-            outbox.enqueue_with(&mut tx, &Ship, EnqueueOptions::after(PERIOD).job_id(id)).await?;
+            let id = store.on(&mut tx).enqueue(&Ship).await?;
+            store.on(&mut tx).enqueue_with(&Ship, EnqueueOptions::after(PERIOD).job_id(id)).await?;
             format!("enqueued {id}")
         }
-        2 => outbox.enqueue(&mut tx, &Charge(period)).await.map(|_| format!("enqueued {period}"))?,
-        3 => match outbox.enqueue_unique(&mut tx, &Ship, Unique::key(period).for_(PERIOD * 10_000)).await? {
-            UniqueJob::Enqueued(id) => format!("took {id} {period}"),
-            UniqueJob::Exists(id) => format!("met {id} {period}"),
-        },
-        _ => match outbox.enqueue_unique(&mut tx, &Ship, Unique::key("until the end")).await? {
+        2 => store.on(&mut tx).enqueue(&Charge(period)).await.map(|_| format!("enqueued {period}"))?,
+        3 => {
+            match store.on(&mut tx).enqueue_unique(&Ship, Unique::key(period).for_(PERIOD * 10_000)).await? {
+                UniqueJob::Enqueued(id) => format!("took {id} {period}"),
+                UniqueJob::Exists(id) => format!("met {id} {period}"),
+            }
+        }
+        _ => match store.on(&mut tx).enqueue_unique(&Ship, Unique::key("until the end")).await? {
             UniqueJob::Enqueued(id) => format!("enqueued {id}"),
             UniqueJob::Exists(id) => format!("joined {id}"),
         },
@@ -122,10 +123,10 @@ async fn write<DB: Db>(pool: &Pool<DB>, turn: u64) -> queuey_sqlx::Result<()> {
     Ok(tx.commit().await?)
 }
 
-async fn apply<DB: Db>((pool, once): (Pool<DB>, Once<DB>), subject: String, ctx: JobContext) -> JobResult {
+async fn apply<DB: Db>(store: Store<Shop, DB>, subject: String, ctx: JobContext) -> JobResult {
     let applying = async {
-        let mut tx = pool.begin().await?;
-        if once.begin(&mut tx, &ctx).await? == Begun::First {
+        let mut tx = store.pool.begin().await?;
+        if store.on(&mut tx).begin_once(&ctx).await? == Begun::First {
             record(&mut tx, &format!("applied {subject}")).await?;
         }
         Ok(tx.commit().await?)
@@ -145,33 +146,32 @@ fn tolerate_conflict(result: queuey_sqlx::Result<()>) -> bool {
 
 async fn run<DB: Db>(url: &str) -> queuey_sqlx::Result<()> {
     let (pool, backend) = (Pool::<DB>::connect(url).await?, queuey::connect(&variable("AMQP_URL")).await?);
-    if env::var_os(MIGRATES).is_some() {
-        migrate(&pool).await?;
-    }
-    let once = Once::new(pool.clone()).lease(PERIOD * 10).key(|job: &Charge| job.0);
-    let (ships, charges) = ((pool.clone(), once.clone()), (pool.clone(), once.clone()));
+    let builder = Store::<Shop, DB>::builder(pool, backend)
+        .once(|once| once.lease(PERIOD * 10).key(|job: &Charge| job.0))
+        .relay(|relay| relay.poll_interval(PAUSE));
+    let builder = if env::var_os(RELAYS).is_some() { builder } else { builder.without_relay() };
+    let store = builder.start().await?;
+    let ships = store.clone();
+    let charges = store.clone();
     let ship = move |_, ctx: JobContext| apply(ships.clone(), ctx.job_id.to_string(), ctx);
     let charge = move |Charge(period), ctx| apply(charges.clone(), period.to_string(), ctx);
-    let builder = Worker::<Shop>::builder(backend.clone()).handler(FnHandler::<Ship, _>::new(ship));
-    let worker = builder.handler(FnHandler::<Charge, _>::new(charge)).layer(once).build().await?;
-    let relay = env::var_os(RELAYS).map(|_| Relay::new(pool.clone(), backend).poll_interval(PAUSE).spawn());
+    let builder = store.worker().handler(FnHandler::<Ship, _>::new(ship));
+    let worker = builder.handler(FnHandler::<Charge, _>::new(charge)).build().await?;
     let input = spawn_blocking(|| io::stdin().lines().next());
     let application = async {
         for turn in (0..).take_while(|_| !input.is_finished()) {
-            tolerate_conflict(write(&pool, turn).await);
+            tolerate_conflict(write(&store, turn).await);
             sleep(PAUSE).await;
         }
         let finish = async || {
-            let mut tx = pool.begin().await?;
+            let mut tx = store.pool.begin().await?;
             record(&mut tx, "finished").await?;
             Ok(tx.commit().await?)
         };
         while !tolerate_conflict(finish().await) {}
         // A line on the standard input ends only the writes.
         let _ = spawn_blocking(|| io::read_to_string(io::stdin())).await;
-        if let Some(relay) = relay {
-            relay.stop().await;
-        }
+        store.stop().await;
     };
     Ok(worker.run_until(application).await.map(drop)?)
 }

@@ -7,7 +7,7 @@ use queuey_broker_tests::{Admin, eventually, shared_broker, until};
 use sqlx::Pool;
 
 use crate::{
-    Fleet, LAST_COMMIT, Process, Program,
+    Fleet, Process, Program,
     Release::{self, New, Old},
     features::{command, create_database, lines},
     sql_program::Db,
@@ -22,12 +22,7 @@ const CODE: &str =
 /// The lowest `due_at` of a held outbox row.
 const FIRST_HELD_DUE_AT: i64 = 1 << 62;
 
-static PROGRAMS: [Program; 4] =
-    [program_of("19ec9117"), program_of("ee69f2d7"), program_of("8b7a3141"), program_of(LAST_COMMIT)];
-
-const fn program_of(commit: &'static str) -> Program {
-    Program::new(commit, "unique_keys_program", CODE, "unique_keys::child_process")
-}
+static PROGRAM: Program = Program::new("unique_keys_program", CODE, "unique_keys::child_process");
 
 /// Runs the program of this checkout. Does nothing unless [`Fleet::spawn`] started the process.
 #[test]
@@ -54,37 +49,25 @@ async fn unique_keys_and_their_retries_survive_a_deploy_and_a_rollback_on_sqlite
 }
 
 async fn run_on<DB: Db>(kind: &str) {
-    for program in &PROGRAMS {
-        deploy_and_roll_back::<DB>(program, kind).await;
-    }
-}
-
-async fn deploy_and_roll_back<DB: Db>(program: &'static Program, kind: &str) {
     for (first, next) in [(Old, New), (New, Old)] {
-        with_fleet_of(program, &format!("keys.{}.{first:?}.{kind}.work", program.commit), async |fleet| {
+        with_fleet_of(&PROGRAM, &format!("keys.{first:?}.{kind}.work"), async |fleet| {
             let _server = create_database::<DB>(fleet, kind).await;
             let url = fleet.database.borrow().clone().unwrap();
             let change = Change {
                 pool: Pool::<DB>::connect(&url).await.unwrap(),
                 first: Client::start(fleet, first).await,
                 next: Client::start(fleet, next).await,
-                old_misses_rows: kind != "sqlite" && program.commit != LAST_COMMIT,
             };
             change.keep_the_priority_of_a_key().await;
-            if program.commit != "19ec9117" {
-                change.keep_the_due_time_of_a_key().await;
-            }
+            change.keep_the_due_time_of_a_key().await;
             // An open transaction locks all of SQLite.
             if kind != "sqlite" {
                 change.share_a_key().await;
                 change.free_the_keys_of_ended_jobs().await;
             }
-            if change.old_misses_rows && program.commit != "19ec9117" && matches!(first, Old) {
-                change.merge_an_extra_job().await;
-            }
             change.take_over_waiting_jobs().await;
             // The relays of SQLite have no leader.
-            if ["8b7a3141", LAST_COMMIT].contains(&program.commit) && kind != "sqlite" {
+            if kind != "sqlite" {
                 change.pass_on_the_lead().await;
             }
             Admin::new(&shared_broker()).delete_levels(&fleet.queue, DELAY_LEVEL).await;
@@ -98,53 +81,20 @@ struct Change<'a, DB: Db> {
     pool: Pool<DB>,
     first: Client<'a>,
     next: Client<'a>,
-    /// `true` if the earlier release misses the rows of this one, as 0.1.0 does on a server.
-    old_misses_rows: bool,
 }
 
 impl<DB: Db> Change<'_, DB> {
-    /// Returns the client that takes a key, and the one that finds it.
-    fn taker_and_finder(&self) -> [&Client<'_>; 2] {
-        let is_missed = self.old_misses_rows && matches!(self.first.release, New);
-        if is_missed { [&self.next, &self.first] } else { [&self.first, &self.next] }
-    }
-
     async fn keep_the_priority_of_a_key(&self) {
-        let [taker, finder] = self.taker_and_finder();
-        assert_eq!(taker.run("change ranked 5").await, "enqueued");
-        assert_eq!(finder.run("change ranked 5").await, "exists");
-        assert_eq!(finder.run("change ranked 9").await, "enqueued");
-        assert_eq!(
-            taker.run("change ranked 9").await,
-            if self.old_misses_rows { "enqueued" } else { "exists" }
-        );
+        assert_eq!(self.first.run("change ranked 5").await, "enqueued");
+        assert_eq!(self.next.run("change ranked 5").await, "exists");
+        assert_eq!(self.next.run("change ranked 9").await, "enqueued");
+        assert_eq!(self.first.run("change ranked 9").await, "exists");
     }
 
     async fn keep_the_due_time_of_a_key(&self) {
-        let [taker, finder] = self.taker_and_finder();
-        assert_eq!(taker.run("collect digest").await, "enqueued");
-        assert_eq!(finder.run("collect digest").await, "exists");
-        assert_eq!(finder.run("change digest 0").await, "enqueued");
-    }
-
-    /// Lets a worker of this release merge the extra job of an earlier one, whose worker then drops it.
-    async fn merge_an_extra_job(&self) {
-        let [old, new] = self.taker_and_finder();
-        let set_due = async |time: i64| {
-            let sql = format!(
-                "update queuey_outbox set due_at = {time} where envelope like '%merged%' and envelope not like '%unique-delay%'"
-            );
-            DB::run(&mut self.pool.acquire().await.unwrap(), &sql).await.unwrap();
-        };
-        assert_eq!([new.run("soon merged").await, old.run("soon merged").await], ["enqueued"; 2]);
-        for (client, due_at, states) in
-            [(new, FIRST_HELD_DUE_AT / 1_024, "succeeded waiting"), (old, 1, "cancelled succeeded")]
-        {
-            set_due(due_at).await;
-            let worker = client.start_worker();
-            client.expect("list merged", states).await;
-            client.fleet.stop(worker).await;
-        }
+        assert_eq!(self.first.run("collect digest").await, "enqueued");
+        assert_eq!(self.next.run("collect digest").await, "exists");
+        assert_eq!(self.next.run("change digest 0").await, "enqueued");
     }
 
     /// Lets two jobs end while an import has locked their keys, and replaces their worker before the commit.
@@ -178,7 +128,7 @@ impl<DB: Db> Change<'_, DB> {
     /// Lets the holder of a key arrive while a transaction of the next release relies on it.
     async fn share_a_key(&self) {
         let fleet = self.first.fleet;
-        assert_eq!(self.taker_and_finder()[0].run("change shared 0").await, "enqueued");
+        assert_eq!(self.first.run("change shared 0").await, "enqueued");
         self.next.run("begin").await;
         assert_eq!(self.next.run("change shared 0").await, "exists");
         let worker = self.first.start_worker();

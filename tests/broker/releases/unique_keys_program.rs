@@ -114,7 +114,7 @@ impl<DB: Database> Client<DB> {
             ["export", key] => return self.enqueue(key, Unique::key(key), EnqueueOptions::now()).await,
             ["rebuild"] => {
                 let tx = self.open.as_mut().ok_or("no transaction")?;
-                return Ok(self.store.outbox.enqueue(tx, &Rebuild).await?.to_string());
+                return Ok(self.store.on(tx).enqueue(&Rebuild).await?.to_string());
             }
             ["list", key] => return self.list::<Reindex>(JobFilter::new().tag(key)).await,
             ["sweeps", state] => {
@@ -138,10 +138,10 @@ impl<DB: Database> Client<DB> {
         let job = Reindex { key: key.to_owned() };
         let options = options.tag(key);
         let enqueued = match &mut self.open {
-            Some(tx) => self.store.outbox.enqueue_unique_with(tx, &job, unique, options).await?,
+            Some(tx) => self.store.on(tx).enqueue_unique_with(&job, unique, options).await?,
             None => {
                 let mut tx = self.store.pool.begin().await?;
-                let enqueued = self.store.outbox.enqueue_unique_with(&mut tx, &job, unique, options).await?;
+                let enqueued = self.store.on(&mut tx).enqueue_unique_with(&job, unique, options).await?;
                 tx.commit().await?;
                 enqueued
             }

@@ -11,7 +11,7 @@ use queuey_broker_tests::{Admin, ClosedPort, eventually, http_client, shared_bro
 use serde_json::Value;
 use tokio::task::spawn_blocking;
 
-use crate::{Fleet, LAST_PROGRAM, Release, program, with_fleet_of};
+use crate::{Fleet, LAST_COMMIT, Release, program, with_fleet};
 
 /// The version of the last release. Its build appends the commit.
 const LAST_VERSION: &str = "0.1.1";
@@ -22,13 +22,13 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 async fn the_command_line_and_the_dashboard_show_both_versions_of_a_mixed_fleet() {
     assert_ne!(VERSION, LAST_VERSION);
     let name = format!("versions-{}", program::LIMITED);
-    with_fleet_of(&LAST_PROGRAM, &name, async |fleet| list_the_versions(fleet).await).await;
+    with_fleet(&name, async |fleet| list_the_versions(fleet).await).await;
 }
 
 async fn list_the_versions(fleet: &Fleet) {
     assert_eq!(run(&["--version"]).await, format!("queuey {VERSION}\n"));
     let workers = [Release::Old, Release::New].map(|release| fleet.spawn(release, None));
-    let versions = [format!("{LAST_VERSION}-{}", fleet.program.commit), VERSION.to_owned()];
+    let versions = [format!("{LAST_VERSION}-{LAST_COMMIT}"), VERSION.to_owned()];
     let log = control_name([fleet.queue.as_str()]);
     eventually("the command lists both versions", async || {
         let version = |line| serde_json::from_str::<Value>(line).unwrap()["version"].to_string();
