@@ -71,8 +71,6 @@ pub use monitoring::health::{BackendProbe, Check, CheckState, WorkerHealth};
 #[doc(hidden)]
 pub use monitoring::metrics;
 pub use monitoring::{observe, propagator};
-#[allow(deprecated, reason = "programs may still use the former name")]
-pub use producer::Batch;
 pub use producer::{BulkEnqueue, BulkResults, Chain, EnqueueOptions, NewJob, Producer};
 pub use queue::pause::Pause;
 pub use queue::rate::{Rate, RateOver};

@@ -24,8 +24,6 @@ pub use broker::management::{Activity, Management, ManagementError, QueueSeen, R
 pub use broker::shards::{Shard, existing_shards};
 pub use dead::edit::{Edit, EditWarning, check_edit};
 pub use dead::progress::OperationProgress;
-#[allow(deprecated, reason = "programs may still use the former name")]
-pub use dead::progress::Progress;
 pub use dead::{
     DeadLetters, Durable, Fingerprint, Import, ImportReport, Replay, ReplayReport, Scan, SweepReport, import,
 };
@@ -43,8 +41,6 @@ pub use selection::filter::Filter;
 pub use selection::letter::{DeadLetterInfo, Letter};
 pub use selection::{delay_kind::DelayKind, search::Search};
 pub use store::status::StoredStatus;
-#[allow(deprecated, reason = "programs may still use the former name")]
-pub use topology::prune;
 pub use topology::{
     CleanUp, Plan, Planned, Standing, clean_up, clean_up_only, declare, declare_with_jobs, plan,
     plan_with_jobs,

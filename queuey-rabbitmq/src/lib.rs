@@ -32,7 +32,3 @@ pub use credentials::Credentials;
 pub use event::ConnectionEvent;
 pub use options::{DeadLetterMode, Holds, RabbitMqOptions, TopologyMode};
 pub use reconnect::{Attempt, BackoffPolicy, Rebuilding, ReconnectPolicy};
-
-// The former name. A deprecated type alias would break programs that import a variant.
-#[doc(hidden)]
-pub use options::DeadLetterMode as DeadLetters;

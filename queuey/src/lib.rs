@@ -140,12 +140,4 @@ pub use queuey_rabbitmq::{
     TopologyMode,
 };
 
-// The former names.
-#[doc(hidden)]
-#[allow(deprecated, reason = "programs may still use the former name")]
-pub use queuey_core::Batch;
-#[cfg(feature = "rabbitmq")]
-#[doc(hidden)]
-pub use queuey_rabbitmq::DeadLetters;
-
 pub use connect::connect;

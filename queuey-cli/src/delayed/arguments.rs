@@ -96,7 +96,7 @@ pub(crate) struct FilterArgs {
     #[arg(long)]
     pub(super) cancelled: bool,
     /// Match jobs that wait for exactly this attempt
-    #[arg(long, alias = "attempts", value_name = "N")]
+    #[arg(long, value_name = "N")]
     attempt: Option<u32>,
 }
 

@@ -25,10 +25,6 @@ pub struct BulkEnqueue<Q> {
     set: PhantomData<fn() -> Q>,
 }
 
-/// Former name of [`BulkEnqueue`].
-#[deprecated(note = "use `BulkEnqueue`")]
-pub type Batch<Q> = BulkEnqueue<Q>;
-
 impl<Q: 'static> BulkEnqueue<Q> {
     pub(super) fn new(publisher: Arc<Publisher>) -> Self {
         BulkEnqueue { publisher, jobs: Vec::new(), set: PhantomData }

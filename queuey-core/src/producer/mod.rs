@@ -32,8 +32,6 @@ mod chain;
 mod ask;
 mod schedule;
 
-#[allow(deprecated, reason = "programs may still use the former name")]
-pub use batch::Batch;
 pub use batch::BulkEnqueue;
 pub use chain::Chain;
 pub use hooks::{Hooks, NewJob};

@@ -11,10 +11,6 @@ use tokio_util::sync::CancellationToken;
 #[derive(Debug, Clone, Default)]
 pub struct OperationProgress(Arc<Shared>);
 
-/// Former name of [`OperationProgress`].
-#[deprecated(note = "use `OperationProgress`")]
-pub type Progress = OperationProgress;
-
 #[derive(Debug, Default)]
 struct Shared {
     seen: AtomicU64,

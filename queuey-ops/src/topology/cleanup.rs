@@ -26,20 +26,6 @@ pub struct CleanUp {
     pub left: Vec<(String, String)>,
 }
 
-/// Calls [`clean_up`], and returns only the names of the deleted queues.
-///
-/// # Errors
-///
-/// [`Error::Backend`] if the management API can't list the queues or has no fresh statistics.
-#[deprecated(note = "use `clean_up`")]
-pub async fn prune(
-    backend: &(impl Operate + ?Sized),
-    management: &Management,
-    dry_run: bool,
-) -> Result<Vec<String>> {
-    Ok(clean_up(backend, management, dry_run).await?.deleted)
-}
-
 /// Removes the delay levels and schedule queues of deleted queues. Reports a failed deletion, and continues.
 ///
 /// Queues that contain jobs are kept, even if the jobs are due and their destination is missing. A deletion

@@ -9,8 +9,6 @@ mod stranded;
 mod cleanup;
 
 pub(crate) use cleanup::delete_companions;
-#[allow(deprecated, reason = "programs may still use the former name")]
-pub use cleanup::prune;
 pub use cleanup::{CleanUp, clean_up, clean_up_only};
 use judge::BrokerListing;
 pub use judge::is_stream;

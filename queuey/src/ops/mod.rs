@@ -96,9 +96,6 @@ pub use queuey_ops::{
     SweepReport, Ticket, TypeFigures, Whereabouts, check_edit, clean_up, declare, declare_with_jobs, examine,
     examine_all, examine_outbox, examine_with, import, peek, plan, plan_with_jobs, relocate, retire,
 };
-#[cfg(feature = "ops")]
-#[allow(deprecated, reason = "programs may still use the former names")]
-pub use queuey_ops::{Progress, prune};
 #[cfg(feature = "http")]
 pub use routes::router;
 #[cfg(feature = "http")]

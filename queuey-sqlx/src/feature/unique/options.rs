@@ -180,12 +180,6 @@ impl Unique {
         Unique { expiry, ..self }
     }
 
-    /// Calls [`free_after`](Self::free_after).
-    #[deprecated(note = "use `free_after`")]
-    pub fn expire_after(self, expiry: Duration) -> Self {
-        self.free_after(expiry)
-    }
-
     /// Returns the request that locks the key, without a job that would keep it.
     pub(crate) fn lock_request<'a>(
         &'a self,

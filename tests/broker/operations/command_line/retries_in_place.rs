@@ -8,8 +8,8 @@ use std::{
 
 use lapin::{BasicProperties, types::AMQPValue};
 use queuey::{
-    Backend, DeadLetterCause, DeadLetters, QueueConfig, QueueKind, Settlement, backend::now_ms, prelude::*,
-    topology::HEADER_NOT_BEFORE_MS,
+    Backend, DeadLetterCause, DeadLetterMode, QueueConfig, QueueKind, Settlement, backend::now_ms,
+    prelude::*, topology::HEADER_NOT_BEFORE_MS,
 };
 use queuey_broker_tests::{Admin, ClosedPort, Node, Running, eventually, require_4_3};
 use queuey_tests::simple_queue;
@@ -116,7 +116,7 @@ async fn dead_letters_that_the_broker_routed_are_listed_and_replayed() {
         "dead-letter-strategy":"at-least-once","overflow":"reject-publish"}"#;
     node.ctl(&["set_policy", "routed", "^routed$", route, "--apply-to", "queues"]).await;
     admin.declare("routed.dead", Default::default()).await.unwrap();
-    let (backend, _) = connect(node.url(), in_place().dead_letters(DeadLetters::Reject)).await;
+    let (backend, _) = connect(node.url(), in_place().dead_letters(DeadLetterMode::Reject)).await;
     backend.declare(slice::from_ref(&queue)).await.unwrap();
     backend.publish(&job(&queue, "fails"), None).await.unwrap();
     let mut stream = backend.consume(&queue).await.unwrap();

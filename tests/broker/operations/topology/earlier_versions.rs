@@ -1,13 +1,13 @@
 //! Tests of compatibility with the queues and user permissions of an older queuey version.
 
 use lapin::types::AMQPValue::{LongLongInt, LongString};
-use queuey::{DeadLetters, QueueKind, Settlement, operate::Operate, prelude::*};
+use queuey::{DeadLetterMode, QueueKind, Settlement, operate::Operate, prelude::*};
 use queuey_broker_tests::{Admin, Node, captured, eventually, queue_set, shared_broker, unique};
 use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{SECOND, clear, connect, dead, drain, job, next, table};
 
-/// The older version gave these queues a dead-letter route even with `DeadLetters::Reject`.
+/// The older version gave these queues a dead-letter route even with `DeadLetterMode::Reject`.
 #[tokio::test]
 async fn queues_with_the_old_route_are_opened_with_a_warning() {
     let url = shared_broker();
@@ -23,7 +23,7 @@ async fn queues_with_the_old_route_are_opened_with_a_warning() {
         arguments.push(("x-dead-letter-routing-key", LongString(dead(&queue.name).into())));
         admin.declare(&queue.name, table(&arguments)).await.unwrap();
     }
-    let options = RabbitMqOptions::default().dead_letters(DeadLetters::Reject);
+    let options = RabbitMqOptions::default().dead_letters(DeadLetterMode::Reject);
     let (backend, _) = connect(&url, options).await;
     for queue in [&quorum, &expiring] {
         backend.declare(std::slice::from_ref(queue)).await.unwrap();

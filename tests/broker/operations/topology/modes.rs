@@ -9,7 +9,7 @@ use lapin::{
     types::{AMQPValue, FieldTable},
 };
 use queuey::{
-    Backend, DeadLetterCause, DeadLetters, Delivery, Envelope, Error, QueueConfig, RabbitMqBackend,
+    Backend, DeadLetterCause, DeadLetterMode, Delivery, Envelope, Error, QueueConfig, RabbitMqBackend,
     RabbitMqOptions, Settlement, TopologyMode,
 };
 use queuey_broker_tests::shared_broker;
@@ -119,7 +119,8 @@ async fn assume_mode_neither_checks_nor_creates_queues() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rejected_dead_letters_take_the_route_of_the_operator() {
-    let options = RabbitMqOptions::default().topology(TopologyMode::Assume).dead_letters(DeadLetters::Reject);
+    let options =
+        RabbitMqOptions::default().topology(TopologyMode::Assume).dead_letters(DeadLetterMode::Reject);
     let scene = Scene::set("reject", options).await;
     let elsewhere = format!("{}.elsewhere", scene.config.name);
     scene.make(&elsewhere, &[]).await;

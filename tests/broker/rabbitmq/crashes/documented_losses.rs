@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use queuey::{Backend, DeadLetterCause, DeadLetters, QueueKind, RabbitMqOptions, Settlement};
+use queuey::{Backend, DeadLetterCause, DeadLetterMode, QueueKind, RabbitMqOptions, Settlement};
 use queuey_broker_tests::{Admin, Node, eventually, shared_broker, unique, with_hold_queues};
 use queuey_tests::simple_queue;
 
@@ -59,7 +59,7 @@ async fn an_expired_job_is_lost_if_the_dead_letter_queue_is_missing() {
 async fn a_rejected_job_is_lost_without_a_dead_letter_route() {
     let url = shared_broker();
     let (admin, work) = (Admin::new(&url), simple_queue(unique("losses", "rejected")));
-    let (backend, _) = connect(&url, RabbitMqOptions::default().dead_letters(DeadLetters::Reject)).await;
+    let (backend, _) = connect(&url, RabbitMqOptions::default().dead_letters(DeadLetterMode::Reject)).await;
     backend.declare(std::slice::from_ref(&work)).await.unwrap();
     backend.publish(&job(&work, "a"), None).await.unwrap();
     let mut stream = backend.consume(&work).await.unwrap();

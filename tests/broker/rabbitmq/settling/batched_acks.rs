@@ -8,8 +8,8 @@ use std::{
 
 use futures_util::{StreamExt, future::join_all};
 use queuey::{
-    Backend, ConnectionEvent, DeadLetters, Delivery, DeliveryStream, Envelope, QueueConfig, RabbitMqBackend,
-    RabbitMqOptions, SettleError,
+    Backend, ConnectionEvent, DeadLetterMode, Delivery, DeliveryStream, Envelope, QueueConfig,
+    RabbitMqBackend, RabbitMqOptions, SettleError,
 };
 use queuey_broker_tests::{Admin, Direction, Fault, Frame, Proxy, eventually, shared_broker, unique, until};
 use queuey_tests::simple_queue;
@@ -34,7 +34,7 @@ impl Scene {
         let events = Arc::new(Mutex::new(Vec::new()));
         let heard = events.clone();
         let options = RabbitMqOptions::default()
-            .dead_letters(DeadLetters::Reject)
+            .dead_letters(DeadLetterMode::Reject)
             .on_event(move |event| heard.lock().unwrap().push(event));
         let backend = RabbitMqBackend::with_options(proxy.url(), options).await.unwrap();
         let config = simple_queue(unique("acks", name)).prefetch(prefetch);

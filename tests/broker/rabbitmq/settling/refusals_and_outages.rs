@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use queuey::{ConnectionEvent, DeadLetters, Health, prelude::*};
+use queuey::{ConnectionEvent, DeadLetterMode, Health, prelude::*};
 use queuey_broker_tests::{
     Admin, Node, Proxy, Running, eventually, queue_set, shared_broker, until, with_hold_queues,
 };
@@ -255,7 +255,7 @@ async fn a_worker_holds_four_times_its_prefetch_at_most_while_nothing_can_be_set
     struct Broken;
     let (admin, queue) = (Admin::new(&url), Own::Work.name());
     // In this mode the backend does not declare the dead-letter queue, so the queue is missing.
-    let options = RabbitMqOptions::default().dead_letters(DeadLetters::Publish);
+    let options = RabbitMqOptions::default().dead_letters(DeadLetterMode::Publish);
     let (backend, _) = connect(&url, options).await;
     let producer = Producer::<Own, _>::new(backend.clone()).await.unwrap();
     for _ in 0..40 {

@@ -10,7 +10,7 @@ use std::{
 };
 
 use queuey::{
-    DeadLetters, Envelope,
+    DeadLetterMode, Envelope,
     ops::{self, Filter, Replay},
     prelude::*,
     topology::{dead_queue_name, deferred_queue_name},
@@ -287,9 +287,9 @@ impl Run<'_> {
     }
 
     async fn connect(&self, url: &str) -> Arc<RabbitMqBackend> {
-        // `DeadLetters::Publish` leaves the dead-letter queue undeclared.
+        // `DeadLetterMode::Publish` leaves the dead-letter queue undeclared.
         let dead_letters =
-            if self.scenario.beside == NoPlace { DeadLetters::Publish } else { DeadLetters::Declare };
+            if self.scenario.beside == NoPlace { DeadLetterMode::Publish } else { DeadLetterMode::Declare };
         loop {
             let options =
                 with_hold_queues().dead_letters(dead_letters).retry_in_place(self.scenario.in_place);
