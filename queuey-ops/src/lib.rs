@@ -28,13 +28,13 @@ pub use dead::{
     DeadLetters, Durable, Fingerprint, Import, ImportReport, Replay, ReplayReport, Scan, SweepReport, import,
 };
 pub use delayed::{DelayedJob, DelayedJobs, Gap, ReleaseReport, RemovalReport, Ticket};
-pub use doctor::{Finding, Severity, examine, examine_all, examine_outbox, examine_with};
+pub use doctor::{Finding, Severity, examine_all};
 pub use fleet::activity::{QueueActivity, TypeFigures};
 pub use fleet::job_search::{JobSearch, Sighting, Whereabouts};
 pub use fleet::queue_workers::QueueWorkers;
 pub use fleet::{Fleet, Reached};
 pub use handle::{Clear, ClearReport, QueueAccess, QueueCounts, QueueError, QueueHandle};
-pub use queue::{Retired, peek, retire};
+pub use queue::{Retired, retire};
 pub use queuey_core::Rate;
 pub use relocate::{Move, MoveReport, relocate};
 pub use selection::filter::Filter;
@@ -61,7 +61,7 @@ pub use {
     fleet::problems::{WorkerProblem, problems_of},
     fleet::queue_workers::{describe_silent, paused_keys},
     fleet::renames::{possible_logs, schedule_owner},
-    queue::{is_quorum, is_shard, peek_with_warning, refuse_delay_queue},
+    queue::{is_quorum, is_shard, peek, refuse_delay_queue},
     relocate::ensure_selectable,
     selection::filter::{reason_group, reason_pattern},
     selection::letter::short_reason,

@@ -165,7 +165,7 @@ pub struct MoveReport {
 /// - [`Error::Backend`] if both queues are the same, workers consume a classic source queue, or the
 ///   management API fails.
 /// - [`Error::Backend`] if the source is a delay queue, or a shard unless [`Move::reorder`] allows that.
-/// - [`Error::Backend`] for a move with a filter if [`peek`](crate::peek()) refuses the source.
+/// - [`Error::Backend`] for a move with a filter if `queuey queue peek` would refuse the source.
 /// - [`Error::InUse`] if another scan reads the queue.
 /// - A connection error.
 pub async fn relocate(

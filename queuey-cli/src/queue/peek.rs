@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use clap::{Args, value_parser};
 use queuey_core::operate::Operate;
-use queuey_ops::{peek_with_warning, total_ready};
+use queuey_ops::{peek, total_ready};
 use serde_json::json;
 
 use crate::{Context, Exit, Failure, Result, output::format_count, time::format_time};
@@ -36,7 +36,7 @@ pub(crate) async fn run(args: &PeekArgs, context: &Context) -> Result<Exit> {
     let management = context.management()?;
     let mut columns = COLUMNS.to_vec();
     columns.extend(args.payload.then_some("payload"));
-    let (letters, warning) = peek_with_warning(&backend, Some(&management), &args.queue, args.limit).await?;
+    let (letters, warning) = peek(&backend, Some(&management), &args.queue, args.limit).await?;
     // Warn first, because the reader of the output may close it early.
     if let Some(warning) = &warning {
         message!("queuey: {warning}");

@@ -1,6 +1,5 @@
 //! Reads dead letters without removing them.
 
-use futures_util::{Stream, stream};
 use queuey_core::Result;
 
 use super::{
@@ -65,21 +64,6 @@ impl Scan {
     /// [`count`](super::DeadLetters::count) may briefly be too low.
     pub async fn end(self) {
         self.pass.close().await;
-    }
-
-    /// Converts the scan into a stream of summaries. The scan ends with the stream or at the first error.
-    pub fn into_stream(self) -> impl Stream<Item = Result<DeadLetterInfo>> + Send {
-        stream::unfold(Some(self), async |scan| {
-            let mut scan = scan?;
-            match scan.next().await {
-                Ok(Some(info)) => Some((Ok(info), Some(scan))),
-                Ok(None) => {
-                    scan.end().await;
-                    None
-                }
-                Err(error) => Some((Err(error), None)),
-            }
-        })
     }
 }
 

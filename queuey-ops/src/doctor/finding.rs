@@ -29,7 +29,7 @@ impl Severity {
     }
 }
 
-/// Result of one check by [`examine`](crate::examine).
+/// Result of one check by [`examine_all`](crate::examine_all).
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Finding {

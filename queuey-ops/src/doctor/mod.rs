@@ -31,7 +31,6 @@ mod schedules;
 
 pub use finding::{Finding, Severity};
 use finding::{advised, finding, quoted};
-pub use outbox::examine_outbox;
 
 use crate::{
     broker::{
@@ -59,22 +58,11 @@ const ENABLE_MANAGEMENT: &str = "enable the plugin `rabbitmq_management`, and pa
 ///
 /// Without the management API, only the connection and alarms are checked. The rest is reported as
 /// [`Severity::Unseen`].
-pub async fn examine(backend: &dyn Operate, management: Option<&Management>) -> Vec<Finding> {
-    examine_with(backend, management, &[]).await
-}
-
-/// Checks a broker like [`examine`]. The `known` queues tell which queues and shards are current, and their shards are
-/// checked even without the management API.
-pub async fn examine_with(
-    backend: &dyn Operate,
-    management: Option<&Management>,
-    known: &[QueueConfig],
-) -> Vec<Finding> {
-    examine_all(backend, management, known, None).await
-}
-
-/// Returns the findings of `queuey doctor` and of the dashboard: those of [`examine_with`], and with an `outbox` also those of
-/// [`examine_outbox`]. The outbox's lag then counts towards the wait of its queues.
+///
+/// The `known` queues tell which queues and shards are current, and their shards are checked even without the management API.
+///
+/// With an `outbox`, the function also checks for rows that don't reach the broker, and the outbox's lag counts towards the wait of
+/// its queues. Pass the result of [`OutboxTables::survey`](queuey_core::outbox::OutboxTables::survey), with the error as a sentence.
 pub async fn examine_all(
     backend: &dyn Operate,
     management: Option<&Management>,

@@ -32,19 +32,9 @@ const EVENT_LABEL: &str = "exchange:";
 /// Maximum length of a queue name in AMQP.
 const MAX_NAME_BYTES: usize = 255;
 
-/// Checks an outbox for rows that don't reach the broker. `survey` is the result of
-/// [`OutboxTables::survey`](queuey_core::outbox::OutboxTables::survey), with the error as a sentence.
+/// Checks an outbox for rows that don't reach the broker. Leaves out the parked rows of the queues in `reported`.
 ///
 /// Rows of a missing queue pass if one of the `known` queues drains that queue, because a relay then moves them.
-pub async fn examine_outbox(
-    backend: &dyn Operate,
-    survey: Result<&OutboxSurvey, &str>,
-    known: &[QueueConfig],
-) -> Vec<Finding> {
-    examine_rows(backend, survey, known, &BTreeSet::new()).await
-}
-
-/// Works like [`examine_outbox`], but leaves out the parked rows of the queues in `reported`.
 pub(super) async fn examine_rows(
     backend: &dyn Operate,
     survey: Result<&OutboxSurvey, &str>,

@@ -5,7 +5,7 @@ mod clear_pause;
 mod peek;
 mod retire;
 
-pub use peek::{is_quorum, is_shard, peek, peek_with_warning, refuse_delay_queue};
+pub use peek::{is_quorum, is_shard, peek, refuse_delay_queue};
 pub use retire::{Retired, retire};
 pub(crate) use {
     clear_pause::{ClearPause, ClearRecord},

@@ -23,7 +23,7 @@ use crate::{
 /// the queue, but each has one more delivery, which counts as a redelivery.
 ///
 /// On a quorum queue of RabbitMQ 4.0 to 4.2, the result ends with the first job whose count nears half of its
-/// redelivery limit. The function then logs a warning, because each further call adds a redelivery to one job.
+/// redelivery limit. The function then returns a warning too, because each further call adds a redelivery to one job.
 /// It also warns if the management API, which reads a classic queue with consumers, has left out ready jobs.
 ///
 /// # Errors
@@ -36,24 +36,6 @@ use crate::{
 /// - [`Error::Backend`] for a quorum queue if the broker is older than 4.0, or its version is unknown. An
 ///   older broker would requeue the jobs at the back of the queue, and drop them at the delivery limit.
 pub async fn peek(
-    backend: &Arc<dyn Operate>,
-    management: Option<&Management>,
-    queue: &str,
-    limit: u64,
-) -> Result<Vec<Letter>> {
-    let (letters, warning) = peek_with_warning(backend, management, queue, limit).await?;
-    if let Some(warning) = warning {
-        tracing::warn!("{warning}");
-    }
-    Ok(letters)
-}
-
-/// Reads like [`peek`], but returns the warning of an early stop instead of logging it.
-///
-/// # Errors
-///
-/// The errors of [`peek`].
-pub async fn peek_with_warning(
     backend: &Arc<dyn Operate>,
     management: Option<&Management>,
     queue: &str,

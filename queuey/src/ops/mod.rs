@@ -93,8 +93,8 @@ pub use queuey_ops::{
     Letter, Management, ManagementError, Move, MoveReport, OperationProgress, Plan, Planned, QueueAccess,
     QueueActivity, QueueCounts, QueueError, QueueHandle, QueueSeen, QueueWorkers, Rate, Rates, Reached,
     ReleaseReport, RemovalReport, Replay, ReplayReport, Retired, Scan, Search, Severity, Sighting, Standing,
-    SweepReport, Ticket, TypeFigures, Whereabouts, check_edit, clean_up, declare, declare_with_jobs, examine,
-    examine_all, examine_outbox, examine_with, import, peek, plan, plan_with_jobs, relocate, retire,
+    SweepReport, Ticket, TypeFigures, Whereabouts, check_edit, clean_up, declare, declare_with_jobs,
+    examine_all, import, plan, plan_with_jobs, relocate, retire,
 };
 #[cfg(feature = "http")]
 pub use routes::router;

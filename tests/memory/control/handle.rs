@@ -6,7 +6,7 @@ use queuey::{
     Pause,
     backend::now_ms,
     control::{Change, ControlState, Member},
-    ops::{Clear, Filter, Fleet, QueueAccess, QueueError, QueueHandle, Severity, examine_with},
+    ops::{Clear, Filter, Fleet, QueueAccess, QueueError, QueueHandle, Severity, examine_all},
 };
 use queuey_tests::Running;
 use tokio::time::{sleep, timeout};
@@ -97,7 +97,7 @@ impl Site {
     }
 
     async fn warnings(&self) -> Vec<String> {
-        let findings = examine_with(&*self.backend, None, &[Shop::Mails.config()]).await;
+        let findings = examine_all(&*self.backend, None, &[Shop::Mails.config()], None).await;
         Vec::from_iter(findings.into_iter().filter(|it| it.severity >= Severity::Warning).map(|it| it.detail))
     }
 

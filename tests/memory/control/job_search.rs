@@ -6,7 +6,7 @@ use queuey::{
     QueueSet, Rate,
     backend::now_ms,
     control::{JobQuery, control_name},
-    ops::{Fleet, JobSearch, QueueWorkers, Severity, Whereabouts, examine_with},
+    ops::{Fleet, JobSearch, QueueWorkers, Severity, Whereabouts, examine_all},
 };
 use queuey_tests::{Running, queue_set};
 use tokio::time::sleep;
@@ -157,7 +157,7 @@ async fn a_job_that_blocks_a_shard_is_named_by_its_followers_the_report_and_the_
     let blocked = workers.blocked.as_ref().map(|blocked| (blocked.job, &*blocked.key, blocked.waiting));
     assert_eq!((blocked, workers.delayed), (Some((first, "7", 2)), 1));
     assert!(workers.oldest_waiting_ms > Some(60_000), "{workers:?}");
-    let findings = examine_with(&*it.backend, None, &[Set::Work.config()]).await;
+    let findings = examine_all(&*it.backend, None, &[Set::Work.config()], None).await;
     let problem = findings.iter().find(|finding| finding.severity == Severity::Problem).unwrap();
     assert!(problem.detail.contains(&format!("is blocked by job {first}")), "{findings:?}");
 }

@@ -7,7 +7,7 @@ use std::{
 
 use queuey::{
     CheckState, Pause, QueueSet,
-    ops::{Fleet, Severity, examine_with},
+    ops::{Fleet, Severity, examine_all},
 };
 use queuey_tests::{Running, captured};
 use tokio::time::sleep;
@@ -117,7 +117,7 @@ impl Site {
     /// Returns the findings that are not fine.
     async fn findings(&self) -> String {
         let known = Vec::from_iter(Shop::all().iter().map(Shop::config));
-        let mut findings = examine_with(&*self.backend, None, &known).await;
+        let mut findings = examine_all(&*self.backend, None, &known, None).await;
         findings.retain(|finding| finding.severity != Severity::Fine && finding.about != "management");
         Vec::from_iter(findings.iter().map(|it| format!("{}: {}", it.severity.as_str(), it.detail)))
             .join("\n")
@@ -284,6 +284,6 @@ async fn without_reports_the_doctor_says_that_it_does_not_know() {
     assert_has_line(&site.checks(), &["queue shop.mails", "behind"]);
     assert_has_line(&site.findings().await, &["unseen", "`shop.mails`"]);
     assert_has_line(&site.findings().await, &["warning", "`shop.mails`", "`control(false)`"]);
-    let findings = examine_with(&*site.backend, None, &[]).await;
+    let findings = examine_all(&*site.backend, None, &[], None).await;
     assert!(findings.iter().any(|it| it.severity == Severity::Unseen && it.about == "jobs"), "{findings:?}");
 }

@@ -6,7 +6,7 @@ use queuey::{
     BuildError, Error, FnBatchHandler,
     control::QueueReport,
     job_handling::Breaker,
-    ops::{Fleet, Severity, examine_with},
+    ops::{Fleet, Severity, examine_all},
 };
 use queuey_tests::captured;
 use tokio::time::{Instant, sleep};
@@ -120,7 +120,7 @@ impl Site {
     }
 
     async fn findings(&self) -> Vec<String> {
-        let mut findings = examine_with(&*self.fixture.backend, None, &[Shop::Work.config()]).await;
+        let mut findings = examine_all(&*self.fixture.backend, None, &[Shop::Work.config()], None).await;
         findings.retain(|finding| finding.severity >= Severity::Warning);
         findings.into_iter().map(|finding| finding.detail).collect()
     }

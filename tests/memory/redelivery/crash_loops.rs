@@ -7,7 +7,7 @@ use queuey::{
     Envelope, QueueSet,
     backend::now_ms,
     control::{JobQuery, control_name},
-    ops::{Fleet, Severity, examine_with},
+    ops::{Fleet, Severity, examine_all},
     store::requeue_after,
 };
 use queuey_tests::{Running, queue_set};
@@ -63,7 +63,7 @@ impl Scene {
 
     /// Returns the details of the findings that name a job.
     async fn accusations(&self) -> Vec<String> {
-        let mut findings = examine_with(&*self.0, None, &[Set::Work.config()]).await;
+        let mut findings = examine_all(&*self.0, None, &[Set::Work.config()], None).await;
         findings.retain(|finding| finding.detail.contains("killing its workers"));
         assert!(findings.iter().all(|finding| finding.severity == Severity::Warning), "{findings:?}");
         findings.into_iter().map(|finding| finding.detail).collect()

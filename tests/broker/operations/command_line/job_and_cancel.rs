@@ -109,8 +109,11 @@ async fn a_frozen_worker_is_named_instead_of_blaming_the_broker() {
     let silent = format!("1 worker of `{queue}` doesn't answer");
     let (backend, known) = (producer.backend().clone().operate().unwrap(), [Set::Work.config()]);
     let (job, stats) = (["job", &id, "--queue", queue], ["stats", queue]);
-    let (job, stats, findings) =
-        tokio::join!(run(&url, &job), run(&url, &stats), queuey::ops::examine_with(&*backend, None, &known));
+    let (job, stats, findings) = tokio::join!(
+        run(&url, &job),
+        run(&url, &stats),
+        queuey::ops::examine_all(&*backend, None, &known, None)
+    );
     assert!(job.0 == 4 && job.2.contains(&silent), "{job:?}");
     assert!(stats.1[0]["silent_workers"] == 1 && stats.2.contains(&silent), "{stats:?}");
     assert!(findings.iter().any(|finding| finding.detail.contains(&silent)), "{findings:?}");
@@ -159,7 +162,7 @@ async fn a_worker_that_runs_cancelled_jobs_is_reported_at_its_start_by_cancel_an
     let (code, _, talk) = run(&url, &["cancel", "--tag", "a", "--queue", queue, "--yes"]).await;
     assert_eq!(code, 0, "{talk}");
     let backend = queuey::connect(&url).await.unwrap().operate().unwrap();
-    let findings = queuey::ops::examine_with(&*backend, None, &[Set::Work.config()]).await;
+    let findings = queuey::ops::examine_all(&*backend, None, &[Set::Work.config()], None).await;
     let texts = [log.text(), talk, format!("{findings:?}")];
     assert_eq!(texts.each_ref().map(|text| text.contains(WARNING)), [true; 3], "{texts:#?}");
     obeying.stop().await;

@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, sync::Mutex};
 
 use queuey::{
     Credentials, DeliveryStream, Error, Result, TopologyMode,
-    ops::{Severity, examine_with},
+    ops::{Severity, examine_all},
     prelude::*,
 };
 use queuey_broker_tests::{
@@ -411,7 +411,7 @@ async fn a_worker_that_may_not_read_the_cancel_log_lets_no_cancellation_succeed(
     let admin = Admin::new(node.url());
     eventually("the worker consumes", async || admin.queue(Shop::Work.name()).await.unwrap().consumers > 0)
         .await;
-    let findings = examine_with(&backend, None, &[Shop::Work.config()]).await;
+    let findings = examine_all(&backend, None, &[Shop::Work.config()], None).await;
     assert!(
         findings.iter().any(|it| (it.severity, it.about) == (Severity::Warning, "workers")),
         "{findings:?}"

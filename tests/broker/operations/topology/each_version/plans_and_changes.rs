@@ -9,8 +9,8 @@ use lapin::{
     types::{AMQPValue, FieldTable},
 };
 use queuey::ops::{
-    Management, Move, OperationProgress, Plan, Retired, Standing, clean_up, declare, examine, plan, relocate,
-    retire,
+    Management, Move, OperationProgress, Plan, Retired, Standing, clean_up, declare, examine_all, plan,
+    relocate, retire,
 };
 use queuey::{QueueConfig, QueueKind, RabbitMqBackend, operate::Operate, prelude::*};
 use queuey_broker_tests::{Admin, Ledger, Node, Running, eventually, queue_set, until, with_hold_queues};
@@ -245,7 +245,7 @@ async fn the_doctor_reports_the_policy_that_the_broker_applies() {
     // The broker skips the first policy, because classic queues have no `delivery-limit`.
     node.ctl(&["set_policy", "skipped", "work$", r#"{"delivery-limit":50}"#, "--priority", "9"]).await;
     node.ctl(&["set_policy", "applied", "work$", r#"{"message-ttl":1000}"#]).await;
-    let findings = examine(&backend, Some(&api)).await;
+    let findings = examine_all(&backend, Some(&api), &[], None).await;
     let is_reported =
         findings.iter().any(|one| one.detail.starts_with("policy `applied` (work$) sets message-ttl"));
     assert!(is_reported, "{findings:#?}");
@@ -256,7 +256,7 @@ async fn the_doctor_detects_an_alarm_on_an_idle_connection() {
     let node = Node::start().await;
     let about = async || {
         let backend = RabbitMqBackend::with_options(node.url(), with_hold_queues()).await.unwrap();
-        let first = examine(&backend, None).await.swap_remove(0);
+        let first = examine_all(&backend, None, &[], None).await.swap_remove(0);
         backend.close().await.unwrap();
         first.about
     };
