@@ -1,6 +1,7 @@
-//! Translates the TLS parameters of a database's URL into those of sqlx, which ignores all others.
+//! Translates the documented TLS parameters of a database's URL into those of sqlx. Refuses all others, because sqlx would
+//! ignore them, and might connect in plain text.
 
-use std::{collections::BTreeMap, env};
+use std::env;
 
 use url::{Url, form_urlencoded};
 
@@ -21,17 +22,11 @@ enum Protection {
 enum Meaning {
     /// The parameter doesn't concern TLS, or sqlx follows it.
     Unchanged,
-    /// The parameter asks for nothing that sqlx lacks.
-    Ignored,
     Mode(Protection),
     /// The connection needs at least this protection.
     Demand(Protection),
-    /// An encrypted connection needs at least this protection.
-    Check(Protection),
     /// The parameter names the file of an authority.
     Authority,
-    /// The parameter names the client's certificate or key. sqlx knows it by this name.
-    ClientFile(&'static str),
 }
 
 /// The TLS settings of an address.
@@ -39,7 +34,6 @@ struct Settings {
     dialect: Dialect,
     mode: Option<Protection>,
     demand: Protection,
-    check: Protection,
     has_authority: bool,
 }
 
@@ -61,16 +55,12 @@ fn translate(address: &str, variable: impl Fn(&str) -> Option<String>) -> Result
         "mysql" | "mariadb" => Dialect::MySql,
         _ => return Ok(address.to_owned()),
     };
-    let mut settings = Settings {
-        dialect,
-        mode: None,
-        demand: Protection::Disabled,
-        check: Protection::Disabled,
-        has_authority: false,
-    };
+    let mut settings = Settings { dialect, mode: None, demand: Protection::Disabled, has_authority: false };
     let mut kept = Vec::new();
     for parameter in url.query().unwrap_or_default().split('&').filter(|text| !text.is_empty()) {
-        kept.extend(settings.add(parameter, &url)?);
+        if settings.add(parameter)? {
+            kept.push(parameter.to_owned());
+        }
     }
     if settings.mode == Some(Protection::Disabled) && settings.demand >= Protection::Encrypted {
         return Err(
@@ -87,37 +77,29 @@ fn translate(address: &str, variable: impl Fn(&str) -> Option<String>) -> Result
 }
 
 impl Settings {
-    /// Notes a parameter of `url`, and returns the text that sqlx gets in its place, if any.
-    fn add(&mut self, parameter: &str, url: &Url) -> Result<Option<String>, String> {
+    /// Notes a parameter. Returns `true` if sqlx gets it too.
+    fn add(&mut self, parameter: &str) -> Result<bool, String> {
         let (name, value) = form_urlencoded::parse(parameter.as_bytes()).next().unwrap_or_default();
-        let Some(meaning) = meaning_of(&simplify(&name), &simplify(&value), self.dialect) else {
+        let Some(meaning) = meaning_of(self.dialect, &name, &value) else {
             return Err(format!(
                 "the TLS parameter `{}` of the database's URL is not supported with this value: use `sslmode`",
                 name.escape_debug()
             ));
         };
-        let renamed = |name| Some(format!("{name}={}", parameter.split_once('=').unwrap_or_default().1));
         Ok(match meaning {
-            Meaning::Unchanged => Some(parameter.to_owned()),
-            Meaning::Ignored => None,
+            Meaning::Unchanged => true,
             Meaning::Mode(mode) => {
                 self.mode = Some(mode);
-                let is_for_sqlx = mode <= Protection::Optional && matches!(&*name, "sslmode" | "ssl-mode");
-                is_for_sqlx.then(|| parameter.to_owned())
+                mode <= Protection::Optional
             }
             Meaning::Demand(demand) => {
-                self.demand = self.demand.max(demand.min(strongest_check(url)));
-                None
-            }
-            Meaning::Check(check) => {
-                self.check = self.check.max(check);
-                None
+                self.demand = self.demand.max(demand);
+                false
             }
             Meaning::Authority => {
                 self.has_authority = true;
-                renamed("ssl-ca")
+                true
             }
-            Meaning::ClientFile(name) => renamed(name),
         })
     }
 
@@ -125,9 +107,6 @@ impl Settings {
     fn demanded_mode(&self) -> Option<&'static str> {
         let is_postgres = self.dialect == Dialect::Postgres;
         let mut protection = self.demand.max(self.mode.unwrap_or(Protection::Optional));
-        if protection >= Protection::Encrypted {
-            protection = protection.max(self.check);
-        }
         // The servers' own clients check a given authority in these cases.
         let checks_authority =
             if is_postgres { protection >= Protection::Encrypted } else { self.mode.is_none() };
@@ -144,84 +123,45 @@ impl Settings {
     }
 }
 
-/// Takes a [simplified](simplify) parameter. Returns `None` if it concerns TLS, and is unknown.
-fn meaning_of(name: &str, value: &str, dialect: Dialect) -> Option<Meaning> {
-    let concerns_tls = name.contains("ssl") || name.contains("tls") || name == "channelbinding";
-    let is_switch = matches!(name, "ssl" | "tls" | "usessl" | "requiressl" | "channelbinding");
-    let is_off =
-        matches!(value, "false" | "0" | "off" | "no" | "disable" | "disabled" | "prefer" | "preferred");
-    Some(match (name, value) {
-        ("verifyca" | "verifyservercertificate", "true") => Meaning::Check(Protection::KnownAuthority),
-        ("verifyidentity", "true") => Meaning::Check(Protection::KnownHost),
-        _ if !concerns_tls || name.starts_with("options[") => Meaning::Unchanged,
-        ("tlssniservername", _) => Meaning::Unchanged,
-        // Templates leave unused parameters empty, and libpq reads those as missing.
-        (_, "") if !is_switch && name != "sslmode" => Meaning::Ignored,
-        ("sslmode", _) => Meaning::Mode(mode_named(value)?),
-        ("sslrootcert", "system") => Meaning::Demand(Protection::KnownHost),
-        ("sslrootcert" | "sslca", _) => Meaning::Authority,
-        ("sslcert", _) => Meaning::ClientFile("sslcert"),
-        ("sslkey", _) => Meaning::ClientFile("sslkey"),
-        _ if is_switch && is_off => Meaning::Ignored,
-        ("sslsni" | "sslcompression" | "sslnegotiation", _) => Meaning::Ignored,
-        ("sslminprotocolversion", "tlsv1" | "tlsv1.1" | "tlsv1.2") => Meaning::Ignored,
-        ("sslmaxprotocolversion", "tlsv1.3") | ("sslcertmode", "allow") => Meaning::Ignored,
-        ("sslfactory", _) => meaning_of_factory(value)?,
-        ("sslverifycert", "true") => Meaning::Demand(Protection::KnownAuthority),
-        ("sslverifyidentity", "true") => Meaning::Demand(Protection::KnownHost),
+/// Returns `None` if a parameter concerns TLS, and neither sqlx nor the manual has it.
+fn meaning_of(dialect: Dialect, name: &str, value: &str) -> Option<Meaning> {
+    use Dialect::{MySql, Postgres};
+    Some(match (dialect, name, value) {
+        (_, "sslmode" | "ssl-mode", _) => Meaning::Mode(mode_named(value)?),
+        (_, "ssl", "true") => Meaning::Demand(Protection::Encrypted),
         // sqlx has no channel binding. A checked host keeps out the same attacker.
-        ("channelbinding", "require") => Meaning::Demand(Protection::KnownHost),
-        ("requiressl", "true") if dialect == Dialect::MySql => Meaning::Demand(Protection::KnownHost),
-        ("tls", "true") | ("sslaccept", "strict") => Meaning::Demand(Protection::KnownHost),
-        ("tls", "skipverify") | ("sslaccept", "acceptinvalidcerts") => Meaning::Demand(Protection::Encrypted),
-        ("ssl" | "usessl" | "requiressl", "true" | "1") => Meaning::Demand(Protection::Encrypted),
-        ("ssl", _) => Meaning::Demand(mode_named(value).or_else(|| demand_of_json(value))?),
-        _ => return None,
+        (Postgres, "channel_binding", "require")
+        | (Postgres, "sslrootcert", "system")
+        | (MySql, "require_ssl", "true")
+        | (MySql, "ssl", r#"{"rejectUnauthorized":true}"#) => Meaning::Demand(Protection::KnownHost),
+        (_, _, "") if concerns_tls(name) => return None,
+        (Postgres, "sslrootcert" | "ssl-root-cert" | "ssl-ca", _) | (MySql, "sslca" | "ssl-ca", _) => {
+            Meaning::Authority
+        }
+        (_, "sslcert" | "ssl-cert" | "sslkey" | "ssl-key", _) | (MySql, "tls-sni-servername", _) => {
+            Meaning::Unchanged
+        }
+        _ if concerns_tls(name) => return None,
+        _ => Meaning::Unchanged,
     })
 }
 
-/// Takes the class of a JDBC address. Returns `None` for a class with checks of its own.
-fn meaning_of_factory(class: &str) -> Option<Meaning> {
-    match class.strip_prefix("org.postgresql.ssl.")? {
-        "nonvalidatingfactory" | "libpqfactory" | "jdbc4.libpqfactory" => Some(Meaning::Ignored),
-        "defaultjavasslfactory" => Some(Meaning::Check(Protection::KnownHost)),
-        _ => None,
-    }
-}
-
-/// Takes the TLS options of Node.js, which checks the host by default. Returns `None` if there is any other option.
-fn demand_of_json(options: &str) -> Option<Protection> {
-    let mut options: BTreeMap<String, bool> = serde_json::from_str(options).ok()?;
-    let is_checked = options.remove("rejectunauthorized").unwrap_or(true);
-    options.is_empty().then_some(if is_checked { Protection::KnownHost } else { Protection::Encrypted })
+fn concerns_tls(name: &str) -> bool {
+    let name = name.to_ascii_lowercase();
+    // sqlx passes `options[…]` on to the server.
+    !name.starts_with("options[")
+        && ["ssl", "tls", "cert", "verify", "binding"].iter().any(|word| name.contains(word))
 }
 
 fn mode_named(name: &str) -> Option<Protection> {
-    Some(match &*simplify(name) {
+    Some(match &*name.to_ascii_lowercase() {
         "disable" | "disabled" => Protection::Disabled,
         "allow" | "prefer" | "preferred" => Protection::Optional,
-        "require" | "required" | "noverify" => Protection::Encrypted,
-        "verifyca" => Protection::KnownAuthority,
-        "verifyfull" | "verifyidentity" => Protection::KnownHost,
+        "require" | "required" => Protection::Encrypted,
+        "verify-ca" | "verify_ca" => Protection::KnownAuthority,
+        "verify-full" | "verify_identity" => Protection::KnownHost,
         _ => return None,
     })
-}
-
-/// Returns the protection that is left after the switches of the MySQL driver of diesel-async.
-fn strongest_check(url: &Url) -> Protection {
-    let is_off = |switch| url.query_pairs().any(|(name, value)| name == switch && value == "false");
-    if is_off("verify_ca") {
-        Protection::Encrypted
-    } else if is_off("verify_identity") {
-        Protection::KnownAuthority
-    } else {
-        Protection::KnownHost
-    }
-}
-
-/// Removes the differences between spellings such as `ssl-mode`, `ssl_mode` and `sslMode`.
-fn simplify(word: &str) -> String {
-    word.replace(['-', '_'], "").to_ascii_lowercase()
 }
 
 #[cfg(test)]
@@ -238,40 +178,51 @@ mod tests {
                 "?options[search_path]=a%20b&sslmode=allow",
             ),
             ("postgres", "?ssl=true", "?sslmode=require"),
-            ("postgres", "?sslrootcert=ca.crt", "?ssl-ca=ca.crt"),
-            ("postgres", "?ssl-mode=REQUIRE&ssl-root-cert=ca.crt", "?ssl-ca=ca.crt&sslmode=verify-ca"),
+            ("postgres", "?sslrootcert=ca.crt", "?sslrootcert=ca.crt"),
+            ("postgres", "?sslmode=require&sslrootcert=ca.crt", "?sslrootcert=ca.crt&sslmode=verify-ca"),
+            ("postgres", "?ssl-mode=REQUIRE&ssl-root-cert=ca.crt", "?ssl-root-cert=ca.crt&sslmode=verify-ca"),
             ("postgres", "?sslmode=verify-full&ssl=true", "?sslmode=verify-full"),
             ("postgresql", "?sslmode=verify-full&sslrootcert=system", "?sslmode=verify-full"),
             ("postgres", "?sslmode=require&channel_binding=require", "?sslmode=verify-full"),
             ("mysql", "?require_ssl=true", "?sslmode=verify_identity"),
-            ("mysql", "?verify_ca=false&require_ssl=true", "?verify_ca=false&sslmode=required"),
-            ("mysql", "?require_ssl=true&verify_identity=false", "?verify_identity=false&sslmode=verify_ca"),
-            ("mariadb", "?ssl_ca=ca.crt", "?ssl-ca=ca.crt&sslmode=verify_ca"),
-            ("mysql", "?ssl-ca=ca.crt&sslMode=REQUIRED", "?ssl-ca=ca.crt&sslmode=required"),
-            ("mysql", "?useSSL=true&verifyServerCertificate=true", "?sslmode=verify_ca"),
-            ("mysql", "?useSSL=false&verify_identity=true", ""),
+            ("mariadb", "?ssl-ca=ca.crt", "?ssl-ca=ca.crt&sslmode=verify_ca"),
+            ("mysql", "?ssl-ca=ca.crt&ssl-mode=REQUIRED", "?ssl-ca=ca.crt&sslmode=required"),
+            ("mysql", "?ssl-mode=verify_identity", "?sslmode=verify_identity"),
+            ("mysql", "?ssl=true", "?sslmode=required"),
             ("mysql", r#"?ssl={"rejectUnauthorized":true}"#, "?sslmode=verify_identity"),
-            ("mysql", "?ssl=%7B%22rejectUnauthorized%22%3A+false%7D", "?sslmode=required"),
-            ("mysql", "?ssl={}", "?sslmode=verify_identity"),
-            ("mysql", "?ssl_verify_cert=true", "?sslmode=verify_ca"),
-            ("mysql", "?ssl_verify_cert=true&ssl_verify_identity=true", "?sslmode=verify_identity"),
-            ("postgres", "?ssl=no-verify", "?sslmode=require"),
-            ("postgres", "?sslmode=no-verify", "?sslmode=require"),
-            ("postgres", "?sslmode=require&sslcertmode=allow&sslpassword=&sslcrl=", "?sslmode=require"),
+            ("mysql", "?ssl=%7B%22rejectUnauthorized%22%3Atrue%7D", "?sslmode=verify_identity"),
             (
-                "postgres",
-                "?sslmode=require&sslrootcert=&ssl_max_protocol_version=TLSv1.3",
-                "?sslmode=require",
-            ),
-            ("postgres", "?ssl=true&sslfactory=org.postgresql.ssl.NonValidatingFactory", "?sslmode=require"),
-            (
-                "postgres",
-                "?ssl=true&sslfactory=org.postgresql.ssl.DefaultJavaSSLFactory",
-                "?sslmode=verify-full",
+                "mysql",
+                "?ssl-cert=a&sslkey=b&tls-sni-servername=c",
+                "?ssl-cert=a&sslkey=b&tls-sni-servername=c",
             ),
         ] {
             let address = |query| format!("{scheme}://app:p%3Fw@host/shop{query}");
             assert_eq!(translate(&address(parameters), |_| None), Ok(address(translated)));
+        }
+    }
+
+    #[test]
+    fn each_other_tls_parameter_is_refused() {
+        for address in [
+            "postgres://host?ssl=1",
+            "postgres://host?sslmode=no-verify",
+            "postgres://host?sslrootcert=",
+            "postgres://host?sslca=ca.crt",
+            "postgres://host?require_ssl=true",
+            "postgres://host?channelBinding=require",
+            "mysql://host?sslrootcert=ca.crt",
+            "mysql://host?sslMode=REQUIRED",
+            "mysql://host?ssl_mode=required",
+            "mysql://host?useSSL=true",
+            "mysql://host?tls=true",
+            "mysql://host?verify_identity=true",
+            "mysql://host?serverCertificate=ca.crt",
+        ] {
+            assert!(
+                translate(address, |_| None).is_err_and(|why| why.contains("TLS parameter")),
+                "{address}"
+            );
         }
     }
 

@@ -7,8 +7,9 @@ use crate::{all::extra::addresses::open, servers::extra::addresses::check, test_
 #[tokio::test]
 async fn mysql_is_never_reached_without_the_tls_that_an_address_demands() {
     let in_json = r#"ssl={"rejectUnauthorized":true}"#;
-    let demanding = ["require_ssl=true", "ssl_mode=verify_identity", "sslaccept=strict", "tls=true", in_json];
-    check(&demanding, &[r#"ssl={"ca":"ca.pem"}"#], &["require_ssl=false"]).await;
+    let demanding = ["require_ssl=true", "ssl-mode=verify_identity", in_json];
+    let unknown = [r#"ssl={"ca":"ca.pem"}"#, "ssl_mode=verify_identity", "sslaccept=strict", "tls=true"];
+    check(&demanding, &unknown, &["ssl-mode=preferred"]).await;
 
     let database = Store::<MySql>::shared().await;
     match open(&format!("{}&ssl=true", database.url)).await {
