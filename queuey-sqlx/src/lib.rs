@@ -32,13 +32,13 @@ pub mod connection {
     };
 }
 
+#[doc(hidden)]
+pub use database::with_demanded_tls;
 pub use database::{
     Database,
     migration::{add_state_index, migrate},
     schema::Schema,
 };
-#[doc(hidden)]
-pub use database::{advise_on_certificates, with_demanded_tls};
 pub use error::{Error, Result};
 pub use feature::unique::options::{Unique, UniqueJob};
 pub use once::{Begun, Once};

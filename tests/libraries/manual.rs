@@ -87,7 +87,7 @@ async fn a_wrong_address_gets_its_cause_without_its_password() {
         (format!("mysql://app:secret@localhost/shop?{socket}"), "`postgres://`"),
         (format!("postgres://app:secret#1@localhost/shop?{socket}"), "`%23`"),
         (format!("postgres://app:secret@/shop?{socket}"), "`localhost` for a socket"),
-        (format!(" postgres://app:secret@localhost/shop?{socket}\n"), "file doesn't exist"),
+        (format!(" postgres://app:secret@localhost/shop?{socket}\n"), "No such file"),
     ] {
         let error = Jobs::open_pool(&address).await.unwrap_err().to_string();
         assert!(error.contains(cause) && !error.contains("secret"), "{error}");

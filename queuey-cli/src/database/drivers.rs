@@ -4,7 +4,7 @@ use std::{fmt::Display, str::FromStr, sync::Arc, time::Duration};
 
 use queuey_core::{BoxError, BoxFuture, outbox::OutboxTables};
 use queuey_rabbitmq::RabbitMqBackend;
-use queuey_sqlx::{Database, Relay, Tables, advise_on_certificates, with_demanded_tls};
+use queuey_sqlx::{Database, Relay, Tables, with_demanded_tls};
 use sqlx::{Connection, pool::PoolOptions};
 use tokio::time::timeout;
 use tracing_subscriber::{
@@ -60,16 +60,18 @@ async fn connect<DB: Database>(options: <DB::Connection as Connection>::Options)
         let _ = connection.close().await;
         Ok::<_, sqlx::Error>(())
     };
-    let (why, advice) = match timeout(CONNECT_TIMEOUT, probe).await {
+    let why = match timeout(CONNECT_TIMEOUT, probe).await {
         Ok(Ok(())) => {
             let pool = PoolOptions::<DB>::new().acquire_timeout(CONNECT_TIMEOUT).idle_timeout(IDLE_TIMEOUT);
             return Ok(Box::new(pool.connect_lazy_with(options)));
         }
-        Ok(Err(error)) => (sanitize_line(&error.to_string()), advise_on_certificates(&error)),
-        Err(_) => (format!("no reply within {} s", CONNECT_TIMEOUT.as_secs()), None),
+        Ok(Err(error)) => sanitize_line(&error.to_string()),
+        Err(_) => format!("no reply within {} s", CONNECT_TIMEOUT.as_secs()),
     };
-    let advice = advice.unwrap_or("check the server and the URL");
-    Err(Failure::new(Exit::NoAccess, format!("cannot connect to the database: {why}; {advice}")))
+    Err(Failure::new(
+        Exit::NoAccess,
+        format!("cannot connect to the database: {why}; check the server and the URL"),
+    ))
 }
 
 impl<DB: Database> Pool for sqlx::Pool<DB> {

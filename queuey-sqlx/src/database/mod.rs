@@ -34,7 +34,7 @@ pub(crate) use bulk::{MAX_ROWS, columns};
 pub(crate) use connection::{Value, values};
 pub(crate) use dialect::{Dialect, LockWait, Mode, constant, with_literals};
 pub(crate) use driver::{DEFAULT_POOL_SIZE, Heard, open_pool};
-pub use driver::{Database, advise_on_certificates, with_demanded_tls};
+pub use driver::{Database, with_demanded_tls};
 pub(crate) use failure::TIMEOUT;
 pub(crate) use pool::Pool;
 pub(crate) use records::record;

@@ -26,7 +26,6 @@ mod sea_orm_adapter;
 mod tls_address;
 mod own_pool;
 
-pub use own_pool::advise_on_certificates;
 pub(crate) use own_pool::{DEFAULT_POOL_SIZE, open_pool};
 pub use tls_address::with_demanded_tls;
 

@@ -1,6 +1,6 @@
 //! Opens the pool of a store from an address. No error repeats the address, because it may have a password.
 
-use std::{io::ErrorKind::NotFound, time::Duration};
+use std::time::Duration;
 
 use queuey_core::store::watch_early_signals;
 use sqlx::{Connection, pool::PoolOptions};
@@ -49,7 +49,7 @@ async fn open_file<DB: Database>(url: &str, size: u32) -> Result<sqlx::Pool<DB>>
         // sqlx closes a connection if the wait for it is dropped during the ping, as at the stop of a relay.
         options = options.max_connections(1).test_before_acquire(false);
     }
-    let pool = options.connect(url).await.map_err(advise_on_file)?;
+    let pool = options.connect(url).await?;
     // A file keeps its journal mode. The backups of an existing file may rely on its mode.
     let mut connection = pool.acquire().await?;
     let pages = DB::fetch_script(&mut connection, "pragma page_count".to_owned()).await?;
@@ -79,7 +79,11 @@ async fn open_server<DB: Database>(url: &str, size: u32) -> Result<sqlx::Pool<DB
             within(TIMEOUT, async { Ok(DB::Connection::connect(url).await?) }).await?;
             Err(sqlx::Error::PoolTimedOut.into())
         }
-        opened => opened.map_err(advise),
+        Err(sqlx::Error::Configuration(cause)) if cause.is::<url::ParseError>() => Err(invalid(format!(
+            "{cause}: the database's URL needs exactly one host, which is `localhost` for a socket, and a password with `#`, `?` or \
+             `/` needs `%23`, `%3F` or `%2F`"
+        ))),
+        opened => Ok(opened?),
     }
 }
 
@@ -88,62 +92,6 @@ fn skips_ping() -> bool {
     SKIPPED_PING.try_with(|skipped| skipped.set(true)).is_ok()
 }
 
-fn advise(error: sqlx::Error) -> Error {
-    match &error {
-        sqlx::Error::Configuration(cause) if !cause.to_string().contains("ssl") => invalid(format!(
-            "{cause}: the database's URL needs exactly one host, which is `localhost` for a socket, and a password with `#`, `?` or \
-             `/` needs `%23`, `%3F` or `%2F`"
-        )),
-        _ if error.to_string().contains("built without TLS") => {
-            invalid("the database's URL demands TLS: enable the feature `tls` of queuey-sqlx".to_owned())
-        }
-        _ => match advise_on_certificates(&error) {
-            Some(advice) => invalid(format!("{error}: {advice}")),
-            None => error.into(),
-        },
-    }
-}
-
-/// Returns the remedy for a connection that has failed because of a certificate, or `None` for another cause.
-pub fn advise_on_certificates(error: &sqlx::Error) -> Option<&'static str> {
-    let text = error.to_string();
-    if matches!(error, sqlx::Error::Io(cause) if cause.kind() == NotFound) {
-        Some("the database's URL names a certificate, a key or a socket whose file doesn't exist")
-    } else if text.contains("CaUsedAsEndEntity") {
-        Some(
-            "the database's certificate is that of an authority: issue it with `basicConstraints=CA:FALSE` and a `subjectAltName`",
-        )
-    } else if text.contains("UnsupportedCertVersion") {
-        Some("the database's certificate has X.509 version 1: issue it again with a `subjectAltName`")
-    } else if text.contains("UnknownIssuer") {
-        Some(
-            "the authority of the database's TLS certificate is unknown: install the package `ca-certificates` for a public one, or name \
-             your own in the URL, with `sslrootcert` or on MySQL with `ssl-ca`",
-        )
-    } else {
-        None
-    }
-}
-
-fn advise_on_file(error: sqlx::Error) -> Error {
-    if error.to_string().contains("unable to open database file") {
-        return invalid(format!("{error}: check its path, or add `?mode=rwc` to the address to create it"));
-    }
-    error.into()
-}
-
 fn invalid(why: String) -> Error {
     sqlx::Error::InvalidArgument(why).into()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_unknown_issuer_has_a_remedy_for_a_public_and_for_an_own_authority() {
-        let error = sqlx::Error::Tls("invalid peer certificate: UnknownIssuer".into());
-        let advice = advise_on_certificates(&error).unwrap_or_default();
-        assert!(advice.contains("`ca-certificates`") && advice.contains("`sslrootcert`"), "{advice}");
-    }
 }
