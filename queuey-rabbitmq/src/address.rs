@@ -1,4 +1,4 @@
-//! Strict parser for `amqp://user:password@host:port/vhost?parameters`. Unencoded special characters are errors.
+//! The broker's address: `amqp://user:password@host:port/vhost?parameters`.
 
 use std::{fmt, time::Duration};
 
@@ -11,6 +11,7 @@ use queuey_core::{
     Error, Result,
     backend::{CertificateFiles, trim_address},
 };
+use url::{Host, Url};
 
 use crate::{credentials::Credentials, error::failure};
 
@@ -52,16 +53,49 @@ impl Address {
     ///
     /// [`Error::InvalidAddress`], which never shows the address: it may hold a password.
     pub(crate) fn parse(text: &str) -> Result<Self> {
-        let address = trim_address(text)
-            .and_then(Parts::split)
-            .and_then(|parts| parts.parse())
-            .map_err(|why| Error::InvalidAddress { why: format!("{why}; {FORMAT_HINT}") })?;
+        let invalid = |why: &str| Error::InvalidAddress { why: format!("{why}; {FORMAT_HINT}") };
+        let url =
+            Url::parse(trim_address(text).map_err(invalid)?).map_err(|error| invalid(&error.to_string()))?;
+        let address = Self::of(&url).map_err(invalid)?;
         if address.tls && !cfg!(any(feature = "rustls-no-provider", feature = "native-tls")) {
             let why =
                 "`amqps://` needs the feature `rustls` or `native-tls`; the connection is never downgraded";
             return Err(Error::InvalidAddress { why: why.to_owned() });
         }
         Ok(address)
+    }
+
+    /// Decodes and validates the components, and fills in the defaults.
+    fn of(url: &Url) -> Result<Self, &'static str> {
+        let (tls, default_port) = match url.scheme() {
+            "amqp" => (false, 5672),
+            "amqps" => (true, 5671),
+            _ => return Err("it must begin with `amqp://` or `amqps://`"),
+        };
+        if url.fragment().is_some() {
+            return Err("`#` is not allowed unless encoded");
+        }
+        let (user, password) = match (url.username(), url.password()) {
+            ("", None) => ("guest".to_owned(), "guest".to_owned()),
+            (user, password) => (decode(user)?, decode(password.unwrap_or_default())?),
+        };
+        let host = match url.host().ok_or("its host is missing")? {
+            Host::Ipv6(address) => address.to_string(),
+            name => decode(&name.to_string())?,
+        };
+        let port = url.port().unwrap_or(default_port);
+        if port == 0 {
+            return Err("invalid port number");
+        }
+        Ok(Address {
+            tls,
+            user,
+            password,
+            host,
+            port,
+            vhost: vhost_of(url)?,
+            parameters: Parameters::of(url)?,
+        })
     }
 
     /// Returns `host:port` for errors and logs.
@@ -136,65 +170,15 @@ fn require_pkcs8(key: &str) -> Result<(), String> {
     if key.starts_with("-----BEGIN PRIVATE KEY-----") { Ok(()) } else { Err(advice.to_owned()) }
 }
 
-/// Components of an address, still percent-encoded.
-struct Parts<'a> {
-    tls: bool,
-    login: Option<&'a str>,
-    host: &'a str,
-    path: Option<&'a str>,
-    query: &'a str,
-}
-
-impl<'a> Parts<'a> {
-    fn split(text: &'a str) -> Result<Self, &'static str> {
-        let (scheme, rest) = text.split_once("://").ok_or("it has no `amqp://` or `amqps://`")?;
-        let tls = match scheme.to_ascii_lowercase().as_str() {
-            "amqp" => false,
-            "amqps" => true,
-            _ => return Err("it must begin with `amqp://` or `amqps://`"),
-        };
-        if rest.contains('#') {
-            return Err("`#` is not allowed unless encoded");
-        }
-        let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
-        let (authority, path) = match rest.split_once('/') {
-            // Celery writes the default virtual host as `//`.
-            Some((authority, "/")) => (authority, None),
-            Some((authority, path)) => (authority, Some(path)),
-            None => (rest, None),
-        };
-        if path.is_some_and(|path| path.contains(['/', '@', ':'])) || authority.matches('@').count() > 1 {
-            return Err("`/`, `@` or `:` is not allowed in this position unless encoded");
-        }
-        let (login, host) = match authority.split_once('@') {
-            Some((login, host)) => (Some(login), host),
-            None => (None, authority),
-        };
-        Ok(Parts { tls, login, host, path, query })
-    }
-
-    /// Decodes and validates the components, and fills in the defaults.
-    fn parse(&self) -> Result<Address, &'static str> {
-        let parameters = self.parameters()?;
-        let (user, password) = match self.login.map(|login| login.split_once(':').unwrap_or((login, ""))) {
-            Some((user, password)) => (decode(user)?, decode(password)?),
-            None => ("guest".to_owned(), "guest".to_owned()),
-        };
-        let (host, port) = self.host_and_port()?;
-        let vhost = self.path.map_or(Ok("/".to_owned()), decode)?;
-        if vhost.len() > u8::MAX.into() {
-            return Err("its virtual host has more than 255 bytes");
-        }
-        Ok(Address { tls: self.tls, user, password, host, port, vhost, parameters })
-    }
-
-    fn parameters(&self) -> Result<Parameters, &'static str> {
+impl Parameters {
+    fn of(url: &Url) -> Result<Self, &'static str> {
         const UNKNOWN: &str = "`?` is not allowed unless encoded, or before the parameters `heartbeat`, `connection_timeout`, `certfile`, `keyfile`, `cacertfile`, `verify=verify_peer` and `auth_mechanism=external`";
         let mut read = Parameters::default();
-        for parameter in self.query.split('&').filter(|parameter| !parameter.is_empty()) {
+        // `query_pairs` would read the `+` of a path as a space.
+        for parameter in url.query().unwrap_or_default().split('&').filter(|parameter| !parameter.is_empty())
+        {
             let (name, value) = parameter.split_once('=').ok_or(UNKNOWN)?;
-            let value =
-                percent_decode_str(value).decode_utf8().map_err(|_| "its percent-encoding is not UTF-8")?;
+            let value = decode(value)?;
             let number = value.parse().ok().filter(|number| *number > 0);
             match (name, &*value.to_ascii_lowercase()) {
                 ("heartbeat", _) => {
@@ -213,7 +197,7 @@ impl<'a> Parts<'a> {
                 _ => return Err(UNKNOWN),
             }
         }
-        if !read.files.is_empty() && !self.tls {
+        if !read.files.is_empty() && url.scheme() != "amqps" {
             return Err("its certificates need `amqps://`");
         }
         if read.is_external && !read.files.has_identity() {
@@ -221,56 +205,26 @@ impl<'a> Parts<'a> {
         }
         Ok(read)
     }
-
-    fn host_and_port(&self) -> Result<(String, u16), &'static str> {
-        let (host, port) = match self.host.strip_prefix('[') {
-            Some(rest) => {
-                let (host, port) = rest.split_once(']').ok_or("its `[` has no `]`")?;
-                host.parse::<std::net::Ipv6Addr>()
-                    .map_err(|_| "the host in `[...]` is not an IPv6 address")?;
-                if !(port.is_empty() || port.starts_with(':')) {
-                    return Err("only `:port` may follow its `]`");
-                }
-                (host.to_owned(), port.strip_prefix(':').unwrap_or(port))
-            }
-            None => {
-                let (host, port) = self.host.split_once(':').unwrap_or((self.host, ""));
-                (decode(host)?, port)
-            }
-        };
-        if host.is_empty() {
-            return Err("its host is missing");
-        }
-        match port {
-            "" => Ok((host, if self.tls { 5671 } else { 5672 })),
-            port => {
-                // `parse` accepts a leading `+`.
-                let number = port.parse().ok().filter(|number| *number > 0 && !port.starts_with('+'));
-                Ok((host, number.ok_or("its port is not a number from 1 to 65535")?))
-            }
-        }
-    }
 }
 
-/// Decodes percent-encoding. Fails on unencoded special characters, bad escapes and invalid UTF-8.
-fn decode(text: &str) -> Result<String, &'static str> {
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.as_bytes();
-    while let Some((first, after)) = rest.split_first() {
-        rest = after;
-        match first {
-            b'%' => {
-                let hex = after.get(..2).and_then(|hex| std::str::from_utf8(hex).ok());
-                let byte =
-                    hex.filter(|hex| !hex.starts_with('+')).and_then(|hex| u8::from_str_radix(hex, 16).ok());
-                bytes.push(byte.ok_or("a `%` is not followed by two hexadecimal digits")?);
-                rest = &after[2..];
-            }
-            byte if byte.is_ascii_alphanumeric() || b"-._~!$&'()*+,;=:".contains(byte) => bytes.push(*byte),
-            _ => return Err("a character is not allowed unless encoded"),
+fn vhost_of(url: &Url) -> Result<String, &'static str> {
+    let vhost = match url.path().strip_prefix('/') {
+        // Celery writes the default virtual host as `//`.
+        None | Some("/") => "/".to_owned(),
+        // After a password with `/`, a part of the login would be the host and the port.
+        Some(path) if path.contains(['/', '@']) => {
+            return Err("`/` or `@` is not allowed in this position unless encoded");
         }
+        Some(path) => decode(path)?,
+    };
+    if vhost.len() > u8::MAX.into() {
+        return Err("its virtual host has more than 255 bytes");
     }
-    String::from_utf8(bytes).map_err(|_| "its percent-encoding is not UTF-8")
+    Ok(vhost)
+}
+
+fn decode(text: &str) -> Result<String, &'static str> {
+    percent_decode_str(text).decode_utf8().map(String::from).map_err(|_| "its percent-encoding is not UTF-8")
 }
 
 #[cfg(test)]
@@ -299,6 +253,8 @@ mod tests {
             ("amqp://u:p@[::1]", own("u", "p", "::1", 5672, "/")),
             (" amqp://h:1\n", own("guest", "guest", "h", 1, "/")),
             ("amqp://a%40b:p%40ss%23%2F%3A%25%24%3F%C3%A9@h", own("a@b", "p@ss#/:%$?é", "h", 5672, "/")),
+            ("amqp://:token@h", own("", "token", "h", 5672, "/")),
+            ("amqp://a@b:p@ss:é%@h/ü", own("a@b", "p@ss:é%", "h", 5672, "ü")),
         ];
         for (text, expected) in table {
             assert_eq!(parse(text), expected, "{text}");
@@ -312,15 +268,16 @@ mod tests {
             "localhost",
             "http://secret@h",
             "amqp://",
-            "amqp://a@b:secret@h",
             "amqp://u:p@secret#/:%$?é@h",
             "amqp://u:secret#@h",
             "amqp://u:secret/@h",
             "amqp://u:secret?@h",
-            "amqp://u:secret%@h",
-            "amqp://u:secret%zz@h",
-            "amqp://u:secreté@h",
+            "amqp://u:1#secret@h",
+            "amqp://u:1/secret@h",
+            "amqp://u:1?secret@h",
+            "amqp://u:p@secret/x@h",
             "amqp://u:secret%ff@h",
+            "amqp:secret",
             "amqp://h/secret/b",
             "amqp://h:secret",
             "amqp://h:99999",
@@ -332,7 +289,6 @@ mod tests {
             "amqp://h?certfile=secret",
             "amqps://h?auth_mechanism=external",
             "amqps://h?verify=verify_none",
-            "amqp://h/ü-secret",
         ] {
             let error = Address::parse(text).expect_err(text).to_string();
             assert!(error.contains("percent-encoded") && !error.contains("secret"), "{text}: {error}");
@@ -348,15 +304,24 @@ mod tests {
     }
 
     #[test]
+    fn the_path_of_a_certificate_keeps_its_plus() {
+        let mut files = CertificateFiles::default();
+        files.set("certfile", "/a+b c.pem");
+        let read =
+            Url::parse("amqps://h?certfile=/a+b%20c.pem").map(|url| Parameters::of(&url).map(|it| it.files));
+        assert_eq!(read, Ok(Ok(files)));
+    }
+
+    #[test]
     fn an_invalid_port_is_refused() {
         for port in ["0", "+5672", "-1", "65536", "56 72", "0x10"] {
             for host in ["h", "[::1]"] {
                 let error = Address::parse(&format!("amqp://{host}:{port}")).expect_err(port).to_string();
-                assert!(error.contains("its port is not a number from 1 to 65535"), "{host}:{port}: {error}");
+                assert!(error.contains("invalid port number"), "{host}:{port}: {error}");
             }
         }
         let error = Address::parse("amqp://[::1]5672").expect_err("taken").to_string();
-        assert!(error.contains("only `:port` may follow its `]`"), "{error}");
+        assert!(error.contains("invalid IPv6 address"), "{error}");
         assert_eq!(parse("amqp://h:05672").3, 5672);
     }
 

@@ -53,8 +53,7 @@ impl RabbitMqBackend {
     /// The first connect is retried only with [`RabbitMqOptions::retry_first_connect`]. The backend reconnects
     /// if it loses a connection later.
     ///
-    /// The user, the password and the virtual host may contain letters, digits and `-._~!$&'()*+,;=`
-    /// unencoded. An IPv6 host stands in brackets. Surrounding white space is ignored, but quotes are errors.
+    /// An IPv6 host stands in brackets. Surrounding white space is ignored, but quotes are errors.
     /// A trailing `/` selects the virtual host `/` only after the broker has refused the virtual host with an
     /// empty name. The parameter `verify=verify_peer` is accepted. If the features `rustls` and `native-tls`
     /// are both on, the backend uses rustls.

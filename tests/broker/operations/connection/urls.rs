@@ -164,14 +164,12 @@ async fn an_address_that_is_not_encoded_is_refused_with_a_hint() {
     let (user, password) = (ENCODED_USER, ENCODED_PASSWORD);
     let mut urls = vec![
         format!("amqp://{USER}:{PASSWORD}@{at}"),
-        format!("amqp://{USER}:{password}@{at}"),
         format!("amqp://{user}:{PASSWORD}@{at}"),
         format!("amqp://{user}:{password}@{at}///"),
         format!("amqp://{user}:{password}@{at}/a/b"),
-        format!("amqp://{user}:{password}@{at}/ü"),
     ];
-    // `:` and `$` are valid in a password without encoding.
-    urls.extend(["@", "#", "/", "%", "?", "é"].map(|odd| format!("amqp://{user}:p%40ss{odd}@{at}")));
+    // These characters would end the password.
+    urls.extend(["#", "/", "?"].map(|odd| format!("amqp://{user}:p%40ss{odd}@{at}")));
     for url in &urls {
         let error = queuey::connect(url).await.err().expect("connected");
         assert!(matches!(error, Error::InvalidAddress { .. }), "{url}: {error}");
