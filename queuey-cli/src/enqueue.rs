@@ -1,6 +1,6 @@
 //! `enqueue`, which only an application's own command line can run.
 
-use std::{io, path::PathBuf};
+use std::{fs::File, io, path::PathBuf};
 
 use clap::{Args, builder::NonEmptyStringValueParser};
 use queuey_core::{
@@ -10,7 +10,7 @@ use queuey_core::{
     raw_json::{members, pointer},
     store::add_tag,
 };
-use queuey_ops::{other_format, without_mark};
+use queuey_ops::as_utf8;
 use serde_json::{Value, json};
 
 use crate::{Context, Exit, Failure, Result, output::sanitize_line};
@@ -42,7 +42,7 @@ pub(crate) struct EnqueueArgs {
 
 pub(crate) async fn run(args: &EnqueueArgs, context: &Context) -> Result<Exit> {
     let reader = find_type(args, context).map_err(|why| Failure::new(Exit::Usage, sanitize_line(&why)))?;
-    let mut job = read(reader, without_mark(&payload_of(args)?).trim()).map_err(|why| {
+    let mut job = read(reader, payload_of(args)?.trim()).map_err(|why| {
         Failure::new(Exit::Usage, sanitize_line(&format!("the payload doesn't fit `{}`: {why}", reader.name)))
     })?;
     args.tag.iter().for_each(|tag| add_tag(&mut job, tag));
@@ -70,17 +70,16 @@ pub(crate) async fn run(args: &EnqueueArgs, context: &Context) -> Result<Exit> {
 }
 
 fn payload_of(args: &EnqueueArgs) -> Result<String> {
-    let Some(path) = &args.file else { return Ok(args.new_payload.clone().unwrap_or_default()) };
-    let bytes = if path.as_os_str() == "-" {
-        io::read_to_string(io::stdin()).map(String::into_bytes)
-    } else {
-        std::fs::read(path)
+    let Some(path) = &args.file else {
+        // `"$(cat FILE)"` keeps the file's byte-order mark.
+        return Ok(args.new_payload.as_deref().unwrap_or_default().trim_start_matches('\u{feff}').to_owned());
     };
-    let bytes = bytes.map_err(|error| Failure::of_file(path, error))?;
-    match other_format(&bytes) {
-        Some(advice) => Err(Failure::of_file(path, advice)),
-        None => String::from_utf8(bytes).map_err(|error| Failure::of_file(path, error)),
-    }
+    let text = if path.as_os_str() == "-" {
+        io::read_to_string(as_utf8(io::stdin()))
+    } else {
+        File::open(path).map(as_utf8).and_then(io::read_to_string)
+    };
+    text.map_err(|error| Failure::of_file(path, error))
 }
 
 fn find_type(args: &EnqueueArgs, context: &Context) -> Result<JobReader, String> {

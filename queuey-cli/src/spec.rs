@@ -1,9 +1,9 @@
 //! The `--spec` file, which lists an application's queues as JSON.
 
-use std::path::Path;
+use std::{io, path::Path};
 
 use queuey_core::QueueConfig;
-use queuey_ops::{other_format, without_mark};
+use queuey_ops::as_utf8;
 use serde::{Deserialize, Serialize};
 
 use crate::{Failure, Result};
@@ -29,14 +29,9 @@ pub(crate) fn extend_from_file(mut known: Vec<QueueConfig>, file: Option<&Path>)
     Ok(known)
 }
 
-/// Parses the file. It may begin with a byte-order mark.
 fn parse(bytes: &[u8]) -> Result<Spec, String> {
-    if let Some(format) = other_format(bytes) {
-        return Err(format.to_owned());
-    }
-    let text = std::str::from_utf8(bytes).map_err(|_| "it is not valid UTF-8".to_owned())?;
-    serde_json::from_str(without_mark(text))
-        .map_err(|error| format!("it is not what `topology print` writes: {error}"))
+    let text = io::read_to_string(as_utf8(bytes)).map_err(|error| error.to_string())?;
+    serde_json::from_str(&text).map_err(|error| format!("it is not what `topology print` writes: {error}"))
 }
 
 /// Serializes queues as a spec file.
@@ -73,11 +68,11 @@ mod tests {
                 .message_ttl(Duration::from_secs(5)),
         ];
         let text = to_json(&queues);
-        for saved in [text.clone(), format!("\u{feff}{}", text.replace('\n', "\r\n"))] {
-            let spec = parse(saved.as_bytes()).unwrap();
+        let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        let utf_16 = Vec::from_iter(windows.encode_utf16().flat_map(u16::to_le_bytes));
+        for saved in [text.as_bytes(), windows.as_bytes(), &utf_16] {
+            let spec = parse(saved).unwrap();
             assert_eq!((spec.v, &spec.queues[..]), (1, &queues[..]));
         }
-        let utf_16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        assert!(parse(&utf_16).unwrap_err().contains("UTF-16"));
     }
 }

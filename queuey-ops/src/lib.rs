@@ -53,7 +53,7 @@ pub use {
     broker::intakes::find_intakes,
     broker::scan_memory::max_unacknowledged,
     broker::shards::{find_shards, recorded_shards, total_ready},
-    dead::encoding::{other_format, without_mark},
+    dead::encoding::as_utf8,
     delayed::{DelayedGroup, DelayedMatches, RemovalMeans},
     fleet::count_silent,
     fleet::job_search::{dead_job, parse_job_id},

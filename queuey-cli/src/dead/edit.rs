@@ -1,8 +1,8 @@
 //! `queuey dead replay --new-payload` and `--new-order-key`.
 
-use std::path::Path;
+use std::{fs::File, io, path::Path};
 
-use queuey_ops::{DeadLetters, Filter, Replay, check_edit};
+use queuey_ops::{DeadLetters, Filter, Replay, as_utf8, check_edit};
 use serde_json::value::RawValue;
 
 use super::{arguments::ReplayArgs, counted::Counted, report::describe_unseen};
@@ -71,7 +71,7 @@ impl<'a> EditRequest<'a> {
 }
 
 fn read_payload(path: &Path) -> Result<Box<RawValue>> {
-    let text = std::fs::read_to_string(path).map_err(|error| Failure::of_file(path, error))?;
-    serde_json::from_str(text.trim_start_matches('\u{feff}'))
+    let text = File::open(path).map(as_utf8).and_then(io::read_to_string);
+    serde_json::from_str(&text.map_err(|error| Failure::of_file(path, error))?)
         .map_err(|error| Failure::of_file(path, format_args!("the payload is not valid JSON: {error}")))
 }

@@ -1,26 +1,12 @@
-//! Detects text files that are not plain UTF-8.
+//! Reads text files.
 
 use std::io::{self, BufRead, Read};
 
-/// Editors and shells on Windows put this mark before a text in UTF-8.
-const BYTE_ORDER_MARK: char = '\u{feff}';
+use encoding_rs_io::DecodeReaderBytesBuilder;
 
-/// Detects UTF-16, gzip or zstd from the `first` bytes of a file, and returns an error message with advice.
-/// Returns `None` for any other content.
-pub fn other_format(first: &[u8]) -> Option<&'static str> {
-    match first {
-        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [0, _, ..] | [_, 0, ..] => {
-            Some("it is UTF-16, as `>` writes it in Windows PowerShell: save it as UTF-8")
-        }
-        [0x1f, 0x8b, ..] => Some("it is compressed with gzip: unpack it first"),
-        [0x28, 0xb5, 0x2f, 0xfd, ..] => Some("it is compressed with zstd: unpack it first"),
-        _ => None,
-    }
-}
-
-/// Removes the byte-order mark before a text.
-pub fn without_mark(text: &str) -> &str {
-    text.trim_start_matches(BYTE_ORDER_MARK)
+/// Removes a byte-order mark, and converts the text to UTF-8 if the mark is that of UTF-16. Other bytes stay unchanged.
+pub fn as_utf8(reader: impl Read) -> impl Read {
+    DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(reader)
 }
 
 /// Reads lines like [`BufRead::lines`], but fails for one of `max_bytes` or more before it can fill the memory.
@@ -36,22 +22,6 @@ pub(crate) fn lines(mut reader: impl BufRead, max_bytes: u64) -> impl Iterator<I
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn utf_16_and_compressed_files_are_detected() {
-        for text in ["", "{", "{\"v\":1}", "\u{feff}{}", "é"] {
-            assert_eq!(other_format(text.as_bytes()), None, "{text}");
-        }
-        for (bytes, name) in [
-            (&b"\xff\xfe{\0"[..], "UTF-16"),
-            (b"\xfe\xff\0{", "UTF-16"),
-            (b"{\0\"\0", "UTF-16"),
-            (b"\x1f\x8b\x08", "gzip"),
-            (b"\x28\xb5\x2f\xfd\0", "zstd"),
-        ] {
-            assert!(other_format(bytes).unwrap().contains(name), "{bytes:?}");
-        }
-    }
 
     #[test]
     fn an_endless_line_is_refused() {

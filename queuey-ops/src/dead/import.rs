@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeSet, HashSet},
-    io::{self, BufRead, ErrorKind},
+    io::{self, BufRead, BufReader, ErrorKind},
     time::SystemTime,
 };
 
@@ -191,13 +191,15 @@ pub struct ImportReport {
 
 /// Publishes each line of an export to its queue, and stops at the first line that fails.
 ///
+/// The export may be UTF-8, or UTF-16 with a byte-order mark.
+///
 /// The report contains that failure and always counts the messages that the broker confirmed.
 ///
 /// The calling task reads, because `reader` may be borrowed. To import a file beside other tasks, run this future with
 /// `Handle::block_on` in `spawn_blocking`.
 pub async fn import(
     backend: &(impl Operate + ?Sized),
-    mut reader: impl BufRead + Send,
+    reader: impl BufRead + Send,
     options: Import,
 ) -> ImportReport {
     let batch_size = options.rate.map_or(MAX_BATCH_SIZE, |rate| rate.batch(MAX_BATCH_SIZE));
@@ -206,13 +208,8 @@ pub async fn import(
         LineValidator { backend, options: &options, existing_queues: BTreeSet::new(), seen: HashSet::new() };
     let mut report =
         ImportReport { last_line: options.from_line.saturating_sub(1), ..ImportReport::default() };
-    // An error is ignored here, because reading the first line returns it again.
-    if let Some(format) = reader.fill_buf().ok().and_then(encoding::other_format) {
-        report.stopped = Some((1, format.to_owned()));
-        return report;
-    }
     let (mut failure, mut last, mut is_cut_off) = (None, report.last_line, false);
-    let mut texts = (1..).zip(encoding::lines(reader, MAX_LINE_BYTES));
+    let mut texts = (1..).zip(lines_of(reader));
     while let Some((number, text)) = texts.next() {
         let text = match text {
             Ok(text) => text,
@@ -223,14 +220,12 @@ pub async fn import(
                 break;
             }
         };
-        // Joined files have a byte-order mark in the middle.
-        let text = encoding::without_mark(&text);
         if number < options.from_line {
-            lines.skip(text);
+            lines.skip(&text);
             continue;
         }
         if !text.trim().is_empty() {
-            match lines.read(text).await {
+            match lines.read(&text).await {
                 Ok(Some(letter)) => {
                     if letter.info.size > DEFAULT_MAX_MESSAGE_BYTES {
                         report.large_line.get_or_insert(number);
@@ -272,6 +267,12 @@ pub async fn import(
     report
 }
 
+fn lines_of(export: impl BufRead) -> impl Iterator<Item = io::Result<String>> {
+    let lines = encoding::lines(BufReader::new(encoding::as_utf8(export)), MAX_LINE_BYTES);
+    // Joined files have a byte-order mark in the middle.
+    lines.map(|line| Ok(line?.trim_start_matches('\u{feff}').to_owned()))
+}
+
 /// Adds advice to `reason` if the line is truncated. Also returns `true` if the line can be skipped, which
 /// requires a truncated line followed by a complete one.
 fn diagnose_truncation(
@@ -282,7 +283,7 @@ fn diagnose_truncation(
         return (reason, false);
     }
     let next = later_lines.map_while(Result::ok).find(|text| !text.trim().is_empty());
-    match next.is_some_and(|text| export_record::read(encoding::without_mark(&text), true).is_ok()) {
+    match next.is_some_and(|text| export_record::read(&text, true).is_ok()) {
         true => (format!("{reason}, probably because an export was killed"), true),
         false => (
             format!(
@@ -466,7 +467,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn import_accepts_bom_and_crlf_and_names_unsupported_formats() {
+    async fn import_accepts_bom_crlf_and_utf_16_and_names_unsupported_formats() {
         let text = exported(&["1", "2"]).concat();
         let marked = format!("\u{feff}{text}");
         for same in [marked.clone(), text.replace('\n', "\r\n"), text.trim_end().to_owned()] {
@@ -476,12 +477,14 @@ mod tests {
         // Two files that were joined.
         let other = format!("{marked}\u{feff}{}", exported(&["3"])[0]);
         assert_eq!(import(&backend().await, other.as_bytes(), Import::as_jobs()).await.imported, 3);
-        let utf_16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        // `>` of Windows PowerShell writes this.
+        let utf_16 = Vec::from_iter(marked.replace('\n', "\r\n").encode_utf16().flat_map(u16::to_le_bytes));
+        let report = import(&backend().await, &utf_16[..], Import::as_jobs()).await;
+        assert_eq!((report.imported, report.stopped), (2, None));
         let array = format!("[{}]", text.trim_end().replace('\n', ","));
         let pretty = text.replacen('{', "{\n", 1);
         for (bytes, name) in [
-            (&utf_16[..], "UTF-16"),
-            (b"\x1f\x8b\x08\0", "gzip"),
+            (&b"\x1f\x8b\x08\0"[..], "UTF-8"),
             (array.as_bytes(), "jq -c '.[]'"),
             (pretty.as_bytes(), "jq -c"),
         ] {
