@@ -2,26 +2,13 @@
 
 use std::{borrow::Cow, io::Read};
 
+use encoding_rs::{Encoding, UTF_8, UTF_16BE, UTF_16LE, WINDOWS_1252};
 use flate2::read::{DeflateDecoder, MultiGzDecoder, ZlibDecoder};
 
 use super::{MAX_BODY_BYTES, Message};
 use crate::error::truncate_for_log;
 
 const COMPRESSIONS: [&str; 5] = ["gzip", "x-gzip", "deflate", "zlib", "application/x-gzip"];
-
-const CHARSETS: [&str; 11] = [
-    "utf-8",
-    "utf8",
-    "us-ascii",
-    "ascii",
-    "utf-16",
-    "utf16",
-    "utf-16le",
-    "utf-16be",
-    "iso-8859-1",
-    "latin1",
-    "latin-1",
-];
 
 /// Returns the words of `content-encoding`, in which clients name a compression, a character set, or both. Celery
 /// names the compression in a header.
@@ -100,36 +87,35 @@ pub(super) fn text(message: &Message) -> Result<String, String> {
     let body = unpack(message)?;
     let content_type = message.content_type.as_deref().unwrap_or_default().to_ascii_lowercase();
     let named = content_type.split(';').find_map(|part| part.trim().strip_prefix("charset="));
-    let named = named.map(|name| name.trim_matches('"').to_owned());
-    let words = Vec::from_iter(encodings(message).filter(|word| !COMPRESSIONS.contains(&word.as_str())));
-    let (charsets, unknown): (Vec<_>, Vec<_>) =
-        words.iter().partition(|word| CHARSETS.contains(&word.as_str()));
+    let words = encodings(message).filter(|word| !COMPRESSIONS.contains(&word.as_str()));
+    // Clients also put other words in these places, such as the content type.
+    let (charsets, unknown): (Vec<_>, Vec<_>) = words.partition(|word| charset_named(word, &body).is_some());
+    let name =
+        named.map(|name| name.trim_matches('"')).or(charsets.first().map(String::as_str)).unwrap_or("utf-8");
     let is_unknown = |name: &str| {
         let name = truncate_for_log(name);
         format!("its encoding {name:?} is unknown; use UTF-8, UTF-16, ISO-8859-1, gzip or deflate")
     };
-    let not_utf16 = |_| "it is not UTF-16".to_owned();
-    match (&*body, named.as_ref().or(charsets.first().copied()).map_or("utf-8", String::as_str)) {
-        ([0xff, 0xfe, rest @ ..], _) | (rest, "utf-16le") => String::from_utf16le(rest).map_err(not_utf16),
-        ([0xfe, 0xff, rest @ ..], _) | (rest, "utf-16be") => String::from_utf16be(rest).map_err(not_utf16),
-        // JSON begins with an ASCII character.
-        (bytes @ [_, 0, ..], "utf-16" | "utf16") => String::from_utf16le(bytes).map_err(not_utf16),
-        (bytes, "utf-16" | "utf16") => String::from_utf16be(bytes).map_err(not_utf16),
-        // Clients also put other words in these places, such as the content type.
-        ([0xef, 0xbb, 0xbf, rest @ ..], _) | (rest, "utf-8" | "utf8" | "us-ascii" | "ascii") => {
-            str::from_utf8(rest).map(str::to_owned).map_err(|error| match (rest, unknown.first()) {
-                (_, Some(word)) => is_unknown(word),
-                ([0x1f, 0x8b, ..], _) => "it looks like gzip, but has no `content-encoding`".to_owned(),
-                _ => format!("it is not UTF-8 ({error})"),
-            })
-        }
-        (bytes, "iso-8859-1" | "latin1" | "latin-1") => Ok(bytes.iter().copied().map(char::from).collect()),
-        (bytes, name)
-            if bytes.is_ascii()
-                && ["windows-", "iso-8859-"].iter().any(|family| name.starts_with(family)) =>
-        {
-            Ok(bytes.iter().copied().map(char::from).collect())
-        }
-        (_, other) => Err(is_unknown(other)),
+    let (text, charset, is_malformed) =
+        charset_named(name, &body).ok_or_else(|| is_unknown(name))?.decode(&body);
+    if !is_malformed {
+        return Ok(text.into_owned());
+    }
+    Err(match (&*body, unknown.first()) {
+        (_, Some(word)) => is_unknown(word),
+        ([0x1f, 0x8b, ..], _) => "it looks like gzip, but has no `content-encoding`".to_owned(),
+        _ => format!("it is not {}", charset.name()),
+    })
+}
+
+/// Returns the character set of a label. The exceptions are those in which other clients differ from browsers.
+fn charset_named(label: &str, body: &[u8]) -> Option<&'static Encoding> {
+    match label {
+        // As Windows-1252, UTF-8 under these labels would be garbled without an error.
+        "us-ascii" | "ascii" => Some(UTF_8),
+        "latin-1" => Some(WINDOWS_1252),
+        // Without a mark, RFC 2781 and .NET use opposite byte orders. JSON begins with an ASCII character.
+        "utf-16" | "utf16" => Some(if matches!(body, [_, 0, ..]) { UTF_16LE } else { UTF_16BE }),
+        _ => Encoding::for_label_no_replacement(label.as_bytes()),
     }
 }

@@ -41,6 +41,9 @@ async fn each_usual_encoding_gives_the_same_job() {
         typed("text/plain", BODY),
         typed("application/json; Charset=\"UTF-8\"", BODY),
         typed("application/json;charset=ISO-8859-1", Vec::from_iter(BODY.chars().map(|c| c as u8))),
+        typed("application/json; charset=windows-1252", Vec::from_iter(BODY.chars().map(|c| c as u8))),
+        typed("application/json; charset=us-ascii", BODY),
+        encoded("latin-1", Vec::from_iter(BODY.chars().map(|c| c as u8))),
         encoded("UTF-8", BODY),
         encoded("gzip", gzip(BODY.as_bytes())),
         encoded("gzip:UTF-8", gzip(BODY.as_bytes())),
@@ -59,7 +62,7 @@ async fn each_usual_encoding_gives_the_same_job() {
     let scene = Scene::default();
     scene.run(scene.builder(), &messages).await;
     scene.assert_dead(&[]);
-    assert_eq!(scene.jobs(), [r#"Welcome { user: 9007199254740993, name: "Zoë" }"#; 14]);
+    assert_eq!(scene.jobs(), [r#"Welcome { user: 9007199254740993, name: "Zoë" }"#; 17]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -68,6 +71,8 @@ async fn a_dead_letter_names_the_cause() {
         (typed("text/xml", "<user/>"), r#"content type is "text/xml""#),
         (created(r#"{"name":"Ada"}"#), "missing field `user`"),
         (created(*b"\xe9"), "not UTF-8"),
+        (typed("application/json; charset=shift_jis", *b"\x81"), "not Shift_JIS"),
+        (typed("application/json; charset=ebcdic", BODY), r#"encoding "ebcdic" is unknown"#),
         (created(gzip(b"{}")), "looks like gzip"),
         (encoded("gzip", BODY), "neither gzip nor zlib"),
         (encoded("br", *b"\x8b\x03"), r#"encoding "br" is unknown"#),
