@@ -13,15 +13,6 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
     length.try_into().ok().filter(|length: &Duration| !length.is_zero()).ok_or_else(invalid)
 }
 
-/// Formats a duration, rounded down to one unit: `45s`, `12m`, `3h`.
-pub(crate) fn format_duration(length: Duration) -> String {
-    match length.as_secs() {
-        seconds @ 0..120 => format!("{seconds}s"),
-        seconds @ 120..7_200 => format!("{}m", seconds / 60),
-        seconds => format!("{}h", seconds / 3_600),
-    }
-}
-
 /// Formats a time as RFC 3339 in UTC. `None` if it is out of range.
 pub(crate) fn format_time(time: SystemTime) -> Option<String> {
     Timestamp::try_from(time).ok().map(|time| time.to_string())

@@ -11,13 +11,13 @@ use queuey_core::{
     control::{QueueReport, WorkerReport},
     observe::StallReason,
 };
+use queuey_ops::format_duration;
 use serde_json::{Value, json};
 
 use crate::{
     Context, Exit, Failure, Result,
     fleet::{self, ControlLogArg},
     stats::show_if_blocked,
-    time::format_duration,
 };
 
 /// Time limit for a worker to begin its shutdown.
@@ -62,8 +62,7 @@ pub(crate) async fn list(args: &WorkersArgs, context: &Context) -> Result<Exit> 
     };
     for worker in &workers {
         context.output.row_with(&COLUMNS, &worker_to_json(worker), |object| {
-            object["oldest"] =
-                worker.oldest_ms.map(|millis| format_duration(Duration::from_millis(millis))).into();
+            object["oldest"] = worker.oldest_ms.map(format_duration).into();
             let names = worker.queues.keys().cloned().collect::<Vec<_>>().join(", ");
             let pauses = worker.queues.iter().filter_map(|(name, queue)| {
                 Some(format!("{name} is {}", queue.paused.as_ref()?.told(now_ms())))

@@ -3,6 +3,7 @@
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use jiff::Timestamp;
+pub(crate) use queuey_ops::format_duration as duration;
 
 /// Formats a number with thousands separators.
 pub(crate) fn count(number: u64) -> String {
@@ -21,16 +22,6 @@ pub(crate) fn bounded_count(number: u64, is_lower_bound: bool) -> String {
 /// Formats a number with a noun: `1 job`, `2 jobs`.
 pub(crate) fn counted(number: u64, noun: &str) -> String {
     format!("{} {noun}{}", count(number), if number == 1 { "" } else { "s" })
-}
-
-/// Formats a duration, in one unit. It rounds to the nearest day, and other units down.
-pub(crate) fn duration(ms: u64) -> String {
-    match ms / 1_000 {
-        seconds @ 0..120 => format!("{seconds} s"),
-        seconds @ 120..7_200 => format!("{} min", seconds / 60),
-        seconds @ 7_200..172_800 => format!("{} h", seconds / 3_600),
-        seconds => format!("{} days", count((seconds + 43_200) / 86_400)),
-    }
 }
 
 /// Formats a time as RFC 3339 in whole seconds. The text is empty if the time is out of range.

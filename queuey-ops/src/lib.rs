@@ -72,6 +72,6 @@ pub use {
     },
     store::status::{describe_group, describe_status},
     store::tagged::{count_tagged, list_jobs},
-    time::parse_time,
+    time::{describe_time, format_duration, parse_time},
     topology::{delayed_in_place, held_for, is_stream},
 };

@@ -42,19 +42,33 @@ pub(crate) fn epoch_ms(time: SystemTime) -> u64 {
     time.duration_since(UNIX_EPOCH).unwrap_or_default().as_millis().try_into().unwrap_or(u64::MAX)
 }
 
-/// Describes a time relative to `now_ms`, rounded down to one unit: `45s ago`, `in 12m`.
-pub(crate) fn describe_time(at_ms: u64, now_ms: u64) -> String {
-    let distance = match now_ms.abs_diff(at_ms) / 1_000 {
+/// Describes a time relative to `now_ms`: `45s ago`, `in 12m`.
+pub fn describe_time(at_ms: u64, now_ms: u64) -> String {
+    let distance = format_duration(now_ms.abs_diff(at_ms));
+    if at_ms > now_ms { format!("in {distance}") } else { format!("{distance} ago") }
+}
+
+/// Formats a duration in one unit: `45s`, `12m`, `3h`, `5d`. Rounds to the nearest day, and other units down.
+pub fn format_duration(ms: u64) -> String {
+    match ms / 1_000 {
         seconds @ 0..120 => format!("{seconds}s"),
         seconds @ 120..7_200 => format!("{}m", seconds / 60),
-        seconds => format!("{}h", seconds / 3_600),
-    };
-    if at_ms > now_ms { format!("in {distance}") } else { format!("{distance} ago") }
+        seconds @ 7_200..172_800 => format!("{}h", seconds / 3_600),
+        seconds => format!("{}d", (seconds + 43_200) / 86_400),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_distance_has_one_unit() {
+        for (seconds, text) in [(119, "119s"), (179, "2m"), (7_200, "2h"), (172_799, "47h"), (259_199, "3d")]
+        {
+            assert_eq!(describe_time(0, seconds * 1_000), format!("{text} ago"));
+        }
+    }
 
     #[test]
     fn a_time_of_day_is_no_age_and_a_zone_is_never_ignored() {

@@ -31,7 +31,7 @@ pub(super) fn of_runs(queue: &str, minutes: &[Minute]) -> Markup {
         figure .card.chart data-key=(queue) {
             figcaption { strong { (queue) } (runs.legend()) }
             (runs.bars(runs.peak))
-            div .axis { small { "1 h ago" } small { "peak " (count(runs.peak)) " per minute" } small { "now" } }
+            div .axis { small { "1h ago" } small { "peak " (count(runs.peak)) " per minute" } small { "now" } }
         }
     }
 }
@@ -58,7 +58,7 @@ pub(super) fn of_queue(
                 Err(why) => p .muted { (sentence(&format!("its history is missing: {why}."))) },
             }
             @if runs.is_ok() || backlog.is_ok() {
-                div .axis { @for time in ["1 h ago", "45 min", "30 min", "15 min", "now"] { small { (time) } } }
+                div .axis { @for time in ["1h ago", "45m", "30m", "15m", "now"] { small { (time) } } }
             }
             small { "A failure is a retry or a dead letter. The runs of stopped workers are missing." }
         }

@@ -69,8 +69,8 @@ fn average_and_longest(times_ms: Option<(u64, u64)>) -> Markup {
 /// Formats a duration that may be shorter than a second.
 fn precise(ms: u64) -> String {
     match ms {
-        0..1_000 => format!("{ms} ms"),
-        1_000..10_000 => format!("{:.1} s", ms as f64 / 1_000.0),
+        0..1_000 => format!("{ms}ms"),
+        1_000..10_000 => format!("{:.1}s", ms as f64 / 1_000.0),
         _ => duration(ms),
     }
 }

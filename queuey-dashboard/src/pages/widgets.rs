@@ -2,10 +2,11 @@
 
 use maud::{Markup, Render, html};
 use queuey_core::{AttemptError, backend::now_ms, status::Fraction};
+use queuey_ops::describe_time;
 use uuid::Uuid;
 
 use crate::{
-    format::{capitalize, count, duration, timestamp},
+    format::{capitalize, count, timestamp},
     params::Params,
 };
 
@@ -99,9 +100,7 @@ pub(super) fn number(number: Option<u64>) -> Markup {
 
 /// Renders a time relative to now, with the exact time as its tooltip.
 pub(super) fn time(at_ms: u64) -> Markup {
-    let now = now_ms();
-    let distance = duration(now.abs_diff(at_ms));
-    let text = if at_ms > now { format!("in {distance}") } else { format!("{distance} ago") };
+    let text = describe_time(at_ms, now_ms());
     html! { time datetime=(timestamp(at_ms)) title=(timestamp(at_ms)) { (text) } }
 }
 

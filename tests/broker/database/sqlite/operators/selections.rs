@@ -276,5 +276,5 @@ async fn each_listed_job_has_a_page_and_the_page_removes_what_it_has_counted() {
 
     let distant = desk.remind(EnqueueOptions::after(HOUR * 72 - Duration::from_secs(360))).await;
     let page = || get(&format!("{url}delayed?queue=desk.calls&id={distant}&read_after=0"));
-    until("the days are rounded", || page().contains("in 3 days")).await;
+    until("the days are rounded", || page().contains("in 3d")).await;
 }
