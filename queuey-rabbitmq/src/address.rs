@@ -167,7 +167,7 @@ impl Address {
 /// Refuses the formats of keys that the system's TLS library can't read.
 fn require_pkcs8(key: &str) -> Result<(), String> {
     let advice = "cannot use the `keyfile`: `native-tls` needs a key in PKCS#8; convert it with `openssl pkey -in old.key -out new.key`";
-    if key.starts_with("-----BEGIN PRIVATE KEY-----") { Ok(()) } else { Err(advice.to_owned()) }
+    if key.contains("-----BEGIN PRIVATE KEY-----") { Ok(()) } else { Err(advice.to_owned()) }
 }
 
 impl Parameters {
@@ -359,7 +359,7 @@ mod tests {
 
     #[test]
     fn a_key_that_native_tls_refuses_gets_the_command_that_converts_it() {
-        assert_eq!(require_pkcs8("-----BEGIN PRIVATE KEY-----\n"), Ok(()));
+        assert_eq!(require_pkcs8("-----END CERTIFICATE-----\n-----BEGIN PRIVATE KEY-----\n"), Ok(()));
         assert!(require_pkcs8("-----BEGIN RSA PRIVATE KEY-----\n").unwrap_err().contains("openssl pkey"));
     }
 }

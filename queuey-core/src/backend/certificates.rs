@@ -10,7 +10,7 @@ pub struct CertificateFiles {
     authority: Option<PathBuf>,
 }
 
-/// The contents of [`CertificateFiles`].
+/// The whole contents of [`CertificateFiles`], from which the TLS library selects its blocks.
 #[derive(Default)]
 #[non_exhaustive]
 pub struct Certificates {
@@ -51,13 +51,13 @@ impl CertificateFiles {
     pub fn read(&self) -> Result<Certificates, String> {
         let identity = match (&self.certificate, &self.key) {
             (Some(certificate), key) => Some((
-                read_blocks("certfile", certificate, "CERTIFICATE")?,
-                read_blocks("keyfile", key.as_ref().unwrap_or(certificate), "PRIVATE KEY")?,
+                read_pem("certfile", certificate, "CERTIFICATE")?,
+                read_pem("keyfile", key.as_ref().unwrap_or(certificate), "PRIVATE KEY")?,
             )),
             (None, Some(_)) => return Err("`keyfile` needs a `certfile`".to_owned()),
             (None, None) => None,
         };
-        let authority = self.authority.as_ref().map(|path| read_blocks("cacertfile", path, "CERTIFICATE"));
+        let authority = self.authority.as_ref().map(|path| read_pem("cacertfile", path, "CERTIFICATE"));
         Ok(Certificates { identity, authority: authority.transpose()? })
     }
 }
@@ -68,29 +68,24 @@ impl std::fmt::Debug for Certificates {
     }
 }
 
-fn read_blocks(parameter: &str, path: &Path, label: &str) -> Result<String, String> {
-    let bytes = std::fs::read(path).map_err(|error| error.to_string());
-    let blocks = bytes.and_then(|bytes| select_blocks(&String::from_utf8_lossy(&bytes), label));
-    blocks.map_err(|why| format!("cannot use the `{parameter}` {}: {why}", path.display()))
+fn read_pem(parameter: &str, path: &Path, label: &str) -> Result<String, String> {
+    let unusable = |why: String| format!("cannot use the `{parameter}` {}: {why}", path.display());
+    let bytes = std::fs::read(path).map_err(|error| unusable(error.to_string()))?;
+    // rustls skips a block after a byte-order mark, or after a joined file that lacks its last line break.
+    let text = String::from_utf8_lossy(&bytes).replace("-----BEGIN ", "\n-----BEGIN ");
+    require_block(&text, label).map_err(unusable)?;
+    Ok(text)
 }
 
-/// Returns the PEM blocks whose label ends in `label`, without the text around them.
-fn select_blocks(text: &str, label: &str) -> Result<String, String> {
-    let mut selected = String::new();
-    for block in text.split("-----BEGIN ").skip(1) {
-        let Some((name, _)) = block.split_once("-----").filter(|(name, _)| name.ends_with(label)) else {
-            continue;
-        };
-        if name.starts_with("ENCRYPTED") || block.contains(",ENCRYPTED") {
-            return Err("its key has a password; remove that with `openssl pkey`".to_owned());
-        }
-        let (content, _) = block.split_once("-----END ").ok_or("it ends in the middle of a block")?;
-        selected += &format!("-----BEGIN {}-----END {name}-----\n", content.replace('\r', ""));
-    }
-    if selected.is_empty() {
+/// Fails unless a block has a label that ends in `label`, because the TLS libraries would ignore such a file, or not name it.
+fn require_block(text: &str, label: &str) -> Result<(), String> {
+    if !text.contains(&format!("{label}-----")) {
         return Err(format!("it has no line `-----BEGIN {label}-----`; convert it to PEM"));
     }
-    Ok(selected)
+    if label == "PRIVATE KEY" && text.contains("ENCRYPTED") {
+        return Err("its key has a password; remove that with `openssl pkey`".to_owned());
+    }
+    Ok(())
 }
 
 #[cfg(test)]
@@ -101,20 +96,12 @@ mod tests {
     const KEY: &str = "-----BEGIN EC PRIVATE KEY-----\nQg==\n-----END EC PRIVATE KEY-----\n";
 
     #[test]
-    fn a_file_may_have_both_kinds_of_blocks_crlf_and_a_byte_order_mark() {
-        let text = format!("\u{feff}{CERTIFICATE}subject=a\n{KEY}{CERTIFICATE}").replace('\n', "\r\n");
-        assert_eq!(select_blocks(&text, "CERTIFICATE"), Ok(CERTIFICATE.repeat(2)));
-        assert_eq!(select_blocks(&text, "PRIVATE KEY").as_deref(), Ok(KEY));
-    }
-
-    #[test]
     fn the_error_names_the_cause() {
         for (text, cause) in [
             (CERTIFICATE, "has no line `-----BEGIN PRIVATE KEY-----`"),
             (&KEY.replace("EC", "ENCRYPTED"), "has a password"),
-            (&KEY[..36], "ends in the middle"),
         ] {
-            let error = select_blocks(text, "PRIVATE KEY").unwrap_err();
+            let error = require_block(text, "PRIVATE KEY").unwrap_err();
             assert!(error.contains(cause), "{error}");
         }
     }

@@ -16,7 +16,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use queuey::{Error, ops::Management, prelude::*};
+use queuey::{Backend, Error, ops::Management, prelude::*};
 use queuey_broker_tests::{Node, Running, broker_version, eventually, until};
 
 use crate::{
@@ -156,6 +156,23 @@ async fn the_management_client_reads_its_certificate_for_each_request() {
     fs::remove_file(&scene.key).unwrap();
     let error = api.queues().await.unwrap_err().to_string();
     assert!(error.contains(scene.key.to_str().unwrap()), "{error}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_file_may_have_the_certificate_and_the_key() {
+    let scene = Scene::start().await;
+    let [certificate, key] = [&scene.certificate, &scene.key].map(|file| fs::read_to_string(file).unwrap());
+    let url =
+        format!("{}&certfile={}&auth_mechanism=external", scene.anonymous_url(), scene.certificate.display());
+    for joined in [
+        format!("subject=CN=first\n{certificate}{key}"),
+        format!("{}{certificate}", key.trim_end()),
+        format!("\u{feff}{certificate}\u{feff}{key}").replace('\n', "\r\n"),
+    ] {
+        fs::write(&scene.certificate, &joined).unwrap();
+        RabbitMqBackend::connect(&url).await.expect(&joined).close().await.unwrap();
+        Management::new(&url, Some(&scene.api())).unwrap().queues().await.expect(&joined);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]
