@@ -11,7 +11,7 @@ use std::{
 };
 
 use clap::{ArgMatches, Command, parser::ValueSource};
-use queuey_core::__private::hostname;
+use queuey_core::{__private::hostname, backend::shell_word};
 use queuey_ops::{AUDIT_TARGET, OperationProgress, log_change};
 use tracing::{Level, Metadata, Subscriber};
 use tracing_subscriber::{
@@ -58,7 +58,7 @@ impl Audit {
     /// Creates the record of the command that `matches` selects in `program`.
     pub(crate) fn new(program: &Command, matches: &ArgMatches, options: &GlobalOptions) -> Self {
         let (action, mut words) = describe_command(program, matches);
-        words.extend(options.scope.iter().map(|scope| format!("--scope {}", quote(scope))));
+        words.extend(options.scope.iter().map(|scope| format!("--scope {}", shell_word(scope))));
         let variable = || std::env::var_os("QUEUEY_AUDIT_LOG").filter(|path| !path.is_empty());
         let path = options.audit_log.clone().or_else(|| variable().map(PathBuf::from));
         Audit { action, subject: words.join(" "), path, change: Arc::default() }
@@ -172,19 +172,10 @@ fn describe_command(mut command: &Command, mut matches: &ArgMatches) -> (String,
         if !is_payload && matches.value_source(id) == Some(ValueSource::CommandLine) {
             words.extend(argument.get_long().map(|long| format!("--{long}")));
             let values = matches.get_raw(id).filter(|_| argument.get_action().takes_values());
-            words.extend(values.into_iter().flatten().map(|value| quote(&value.to_string_lossy())));
+            words.extend(values.into_iter().flatten().map(|value| shell_word(&value.to_string_lossy())));
         }
     }
     (names.join(" "), words)
-}
-
-/// Adds single quotes to a value that could be mistaken for several arguments, or for an option.
-fn quote(value: &str) -> String {
-    let needs_quotes = |character: char| character.is_whitespace() || character == '\'';
-    match value.is_empty() || value.starts_with('-') || value.contains(needs_quotes) {
-        true => format!("'{}'", value.replace('\'', r"'\''")),
-        false => value.to_owned(),
-    }
 }
 
 /// Creates a subscriber that writes one line for each change and each warning of queuey.

@@ -25,7 +25,7 @@ pub(crate) fn truncate_for_log(text: &str) -> Cow<'_, str> {
     if text.len() <= MAX_LOGGED_BYTES {
         return Cow::Borrowed(text);
     }
-    let end = (0..=MAX_LOGGED_BYTES).rev().find(|end| text.is_char_boundary(*end)).unwrap_or(0);
+    let end = text.floor_char_boundary(MAX_LOGGED_BYTES);
     Cow::Owned(format!("{}… (cut for the log from {} bytes)", &text[..end], text.len()))
 }
 

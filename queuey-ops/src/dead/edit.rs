@@ -123,8 +123,7 @@ impl Edit {
 }
 
 fn truncate(text: &str, max_bytes: usize) -> String {
-    let end = (0..=max_bytes.min(text.len())).rfind(|end| text.is_char_boundary(*end));
-    text[..end.unwrap_or_default()].to_owned()
+    text[..text.floor_char_boundary(max_bytes)].to_owned()
 }
 
 /// Changes the `job` that replays `letter`, and records the edit. Equal values are no edit.

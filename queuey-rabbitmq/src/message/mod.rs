@@ -267,8 +267,7 @@ fn text(value: &str) -> AMQPValue {
 
 /// Truncates `value` to at most `max` bytes, at a character boundary.
 pub(crate) fn truncate(value: &str, max: usize) -> &str {
-    let end = (0..=max.min(value.len())).rev().find(|end| value.is_char_boundary(*end)).unwrap_or(0);
-    &value[..end]
+    &value[..value.floor_char_boundary(max)]
 }
 
 #[cfg(test)]
