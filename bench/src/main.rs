@@ -25,7 +25,6 @@ mod stalled;
 mod sweeps;
 mod start_up;
 mod cancellations;
-mod in_place;
 #[cfg(feature = "batches")]
 mod batches;
 mod knobs;

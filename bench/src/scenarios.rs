@@ -3,8 +3,8 @@
 use anyhow::Result;
 
 use crate::{
-    arguments::Known, broker::Broker, cancellations, consume, enqueue, in_place, knobs, measure::Effort,
-    memory, observed, retry, round_trip, scan, soak, stalled, start_up, sweeps, table::Row,
+    arguments::Known, broker::Broker, cancellations, consume, enqueue, knobs, measure::Effort, memory,
+    observed, retry, round_trip, scan, soak, stalled, start_up, sweeps, table::Row,
 };
 
 /// A named benchmark.
@@ -26,7 +26,7 @@ use Run::{InMemory, OnABroker};
 
 /// All scenarios, in output order.
 pub(crate) const SCENARIOS: [Scenario;
-    28 + cfg!(feature = "outbox") as usize + cfg!(feature = "batches") as usize] = [
+    26 + cfg!(feature = "outbox") as usize + cfg!(feature = "batches") as usize] = [
     scenario("enqueue-1", "a task that awaits each job", OnABroker(enqueue::from_1)),
     scenario("enqueue-64", "64 such tasks", OnABroker(enqueue::from_64)),
     scenario("enqueue-512", "512 such tasks", OnABroker(enqueue::from_512)),
@@ -55,8 +55,6 @@ pub(crate) const SCENARIOS: [Scenario;
         OnABroker(crate::overload::answered),
     ),
     scenario("retry", "20,000 jobs fail once, backoff 1 s", OnABroker(retry::storm)),
-    scenario("in-place-consume", "consuming a quorum queue over AMQP 1.0", OnABroker(in_place::consume)),
-    scenario("in-place-retry", "retries in place beside delay levels", OnABroker(in_place::retry)),
     scenario(
         "stalled-queue",
         "enqueue beside a queue that never confirms",

@@ -24,11 +24,7 @@ pub use serde::Serialize;
 
 pub use crate::{
     __assert_free_function as assert_free_function, __path as path,
-    envelope::{
-        attempt_errors::{raw_attempt_errors, set_raw_attempt_errors},
-        deferral::without_deferral,
-        import::mark_imported,
-    },
+    envelope::{attempt_errors::set_raw_attempt_errors, import::mark_imported},
     fleet::{
         former_names::FormerNames,
         recurring::{Missed, Schedule, ScheduleRegistration},

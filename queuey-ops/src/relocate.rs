@@ -15,17 +15,16 @@ use queuey_core::{
 use crate::{
     Filter, Letter, OperationProgress,
     broker::{
-        management::{Management, ManagementError},
+        management::Management,
         scan_memory::max_unacknowledged,
         shards::{existing_shards, total_ready},
-        version::supports_retry_in_place,
     },
     dead::{
         History, LetterProcessor, MAX_BATCH_SIZE, PublishFailure, Selection, SourceQueue, publish_with_retry,
         rate::Throttle, sweep,
     },
     delayed::{MovedAll, WholeMove, with_delivery_mode},
-    delayed_in_place, is_quorum, is_shard,
+    is_quorum, is_shard,
     queue::{ReadLimit, harm_of_reading, read_limit, refuse_delay_queue},
 };
 
@@ -129,20 +128,16 @@ pub struct MoveReport {
     /// Number of delayed jobs that were moved. They keep their remaining delay.
     pub held: u64,
     /// Number of ready jobs left on the source queue after a failed publish, a stop or new arrivals.
-    /// Includes the jobs left on delay queues, `delayed_in_place` and
-    /// `in_shards`.
+    /// Includes the jobs left on delay queues, and `in_shards`.
     pub remaining: u64,
     /// Number of ready jobs that stay in the shards of the source queue, because a move would reorder them.
     pub in_shards: u64,
-    /// Number of jobs that stay because they wait inside the source queue, where the broker delivers them only
-    /// when they are due. Counted only if delayed jobs were to be moved.
-    pub delayed_in_place: u64,
     /// Number of jobs that were sent but not confirmed, because the connection broke or the move was stopped.
     /// They stay, and may be on the other queue as well. Includes messages without an id that equal a moved
     /// message after a broker error.
     pub unconfirmed: u64,
-    /// The first error of reading a delay queue or of a publish that definitely failed, or else that of counting
-    /// `delayed_in_place`. A warning that a repetition would endanger jobs comes first.
+    /// The first error of reading a delay queue or of a publish that definitely failed.
+    /// A warning that a repetition would endanger jobs comes first.
     pub refused: Option<String>,
     /// Number of ready jobs that the [filter](Move::filter) has skipped. They count as `remaining` until a worker takes them.
     pub skipped: u64,
@@ -151,8 +146,8 @@ pub struct MoveReport {
 }
 
 /// Moves all jobs of a queue to another queue, preserving priorities and headers. Ready jobs stay ready. If
-/// `holds` is given, delayed jobs are moved too and keep their remaining delay. Jobs that `retry_in_place`
-/// delays stay. Counting them takes 12 s or [longer](Management::refreshed) for a quorum queue on RabbitMQ 4.3.
+/// `holds` is given, delayed jobs are moved too and keep their remaining delay.
+/// Jobs that [wait inside the queue](crate::delayed_in_place) stay, and the report omits them.
 ///
 /// A delay queue stays as it is if the broker [lacks the memory](Move::any_size) to read it, or if it is a level with more
 /// than 500,000 jobs. [`MoveReport::refused`] says so.
@@ -265,13 +260,6 @@ pub async fn relocate(
                 is_partial,
                 ..MoveReport::default()
             };
-            if let Some(api) = holds {
-                tokio::select! {
-                    biased;
-                    () = progress.stopped() => {}
-                    added = add_delayed_in_place(&**backend, api, &request.from, &mut report) => added?,
-                }
-            }
             // Count last, because workers move jobs from the queue to its shards.
             match existing_shards(&**backend, &request.from, request.shards.clone()).await {
                 Ok(shards) => report.in_shards = total_ready(&shards),
@@ -300,39 +288,6 @@ pub async fn ensure_selectable(
         "{why}. Instead, cancel jobs by their tag, or move all jobs without a filter to a classic queue, and fetch the urgent \
          ones back from there. The runbook has the steps under \"One job type floods a queue\""
     )))
-}
-
-/// Adds the jobs that wait inside `queue` to `report`, or the reason why their number is unknown.
-async fn add_delayed_in_place(
-    backend: &dyn Operate,
-    api: &Management,
-    queue: &str,
-    report: &mut MoveReport,
-) -> Result<()> {
-    match count_delayed_in_place(api, queue).await {
-        Ok(None) => {}
-        Ok(Some(jobs)) => {
-            // Count the ready jobs again, because delayed jobs may have become due in the meantime.
-            report.remaining = jobs + backend.level(queue).await?.ready;
-            report.delayed_in_place = jobs;
-        }
-        Err(error) => {
-            report.refused.get_or_insert(format!("delayed jobs may still wait inside `{queue}`: {error}"));
-        }
-    }
-    Ok(())
-}
-
-/// Counts the jobs that wait inside `queue` with fresh statistics. `None` if the queue can't have such jobs.
-async fn count_delayed_in_place(api: &Management, queue: &str) -> Result<Option<u64>, ManagementError> {
-    let is_quorum = api.queues().await?.iter().any(|seen| seen.name == queue && seen.is_quorum());
-    if !is_quorum || !api.overview().await?.rabbitmq_version.as_deref().is_none_or(supports_retry_in_place) {
-        return Ok(None);
-    }
-    api.refreshed().await?;
-    let uncounted =
-        || ManagementError::NoFigures { why: "the broker does not report their number".to_owned() };
-    delayed_in_place(&api.queues().await?, queue).map(Some).ok_or_else(uncounted)
 }
 
 /// Processor that republishes ready jobs to the destination queue and counts the results.

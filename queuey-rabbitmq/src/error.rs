@@ -201,7 +201,7 @@ pub(crate) fn dial_error(host: &str, error: &lapin::Error) -> Error {
     match Refusal::of(error) {
         // Users, virtual hosts and nodes can each have a connection limit.
         Some(Refusal { text, .. }) if text.contains("connection limit") => failure(format!(
-            "the broker at {host} takes no more connections ({text}); raise that limit: a worker needs two, and more for ordered queues, shared rates, events and retries in place"
+            "the broker at {host} takes no more connections ({text}); raise that limit: a worker needs two, and more for ordered queues, shared rates and events"
         )),
         Some(Refusal { code: ACCESS_REFUSED, text }) if text.contains("EXTERNAL") => Error::AccessRefused {
             what: format!(

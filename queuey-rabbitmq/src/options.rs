@@ -3,7 +3,7 @@
 use std::{fmt, sync::Arc, time::Duration};
 
 use queuey_core::{
-    Error, MAX_DELAY, QueueConfig, QueueKind, Result,
+    Error, MAX_DELAY, Result,
     backend::QueueSuffixes,
     observe::{Observer, Observers},
 };
@@ -48,6 +48,14 @@ pub enum DeadLetterMode {
     /// policy the broker drops the message.** Malformed messages are rejected too.
     Reject,
 }
+
+/// Bound that no argument of `retry_in_place` meets.
+#[diagnostic::on_unimplemented(
+    message = "queuey 0.2 has no option `retry_in_place`",
+    label = "delete this call",
+    note = "retries wait in delay levels, and the jobs that already wait inside their queue still run when they are due"
+)]
+pub trait RemovedOption {}
 
 /// Kind of queue in which delayed jobs wait.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -95,7 +103,6 @@ pub struct RabbitMqOptions {
     pub(crate) punctual_delays: Option<bool>,
     pub(crate) replicated_permits: bool,
     pub(crate) visible_while_paused: bool,
-    retry_in_place: bool,
     pub(crate) retry_granularity: Duration,
     pub(crate) deferred_granularity: Duration,
     pub(crate) publish_channels: u16,
@@ -123,7 +130,6 @@ impl Default for RabbitMqOptions {
             punctual_delays: None,
             replicated_permits: false,
             visible_while_paused: false,
-            retry_in_place: false,
             retry_granularity: Duration::from_secs(1),
             deferred_granularity: Duration::from_secs(1),
             publish_channels: 2,
@@ -246,59 +252,15 @@ impl RabbitMqOptions {
         Self { punctual_delays: Some(enabled), ..self }
     }
 
-    /// Lets retries and deferrals of up to five minutes wait in their own queue, without copies. Applies to
-    /// workers of quorum queues without a `message_ttl`, and needs RabbitMQ 4.3. Default: `false`.
+    /// Fails to compile, with an error that says what to do.
     ///
-    /// Due retries run before all ready jobs, so failing jobs can starve a queue. The jobs of a frozen worker
-    /// return after three of the broker's heartbeats, whatever [`heartbeat`](Self::heartbeat) says. Due times
-    /// rely on synchronized clocks.
-    ///
-    /// **A length limit on such a queue needs `overflow = reject-publish`.** Otherwise RabbitMQ 4.3.6 hangs
-    /// the queue permanently once the waiting jobs exceed the limit.
-    ///
-    /// The worker consumes these queues over a connection whose name ends in `(in place)`, and opens more at
-    /// the broker's limit of sessions. If the broker delivers a job up to 250 ms too soon, the worker waits
-    /// itself. If more time remains, it uses the delay queues. With [`DeadLetterMode::Reject`], the worker adds
-    /// the cause, the reason, the attempts and the time to a rejected job.
-    ///
-    /// # Exceptions
-    ///
-    /// The worker consumes over AMQP 1.0, and logs `retrying in place`. If that connection fails, the broker redelivers
-    /// its running jobs. The worker logs `AMQP 1.0 has failed`, and works without the option for five minutes. Known
-    /// causes are:
-    ///
-    /// - A message has a decimal header. Each worker that receives the message counts a redelivery.
-    /// - An OAuth 2 token is larger than 8 kB, or expires during an alarm.
-    ///
-    /// The worker still publishes a copy in these cases, so a crash can leave a duplicate:
-    ///
-    /// - The delay exceeds five minutes, or the message has an `expiration`.
-    /// - A handler returns `JobError::requeue()`.
-    /// - The job's envelope changes in more than its counters and errors.
-    /// - The broker's delivery count has reached `redelivery_limit`.
-    /// - The job becomes a dead letter. A malformed message then loses headers that are tables or lists.
-    ///
-    /// With `DeadLetterMode::Reject`, the broker routes dead letters instead. Create the dead-letter queue, and set a
-    /// policy that routes at least once:
-    ///
-    /// ```sh
-    /// rabbitmqctl set_policy orders '^shop\.orders$' --apply-to quorum_queues \
-    ///   '{"dead-letter-exchange": "", "dead-letter-routing-key": "shop.orders.dead",
-    ///     "dead-letter-strategy": "at-least-once", "overflow": "reject-publish"}'
+    /// ```compile_fail,E0277
+    /// let _ = queuey_rabbitmq::RabbitMqOptions::default().retry_in_place(true);
     /// ```
-    ///
-    /// # Commands
-    ///
-    /// | Command | Jobs that wait inside the queue |
-    /// |---|---|
-    /// | `stats` | appear under `DELAYED` |
-    /// | `queue wait --empty` | keep the command waiting; without the management API, it warns and ignores them |
-    /// | `queue retire` | prevent the deletion; **without that API, `--blind` deletes them** |
-    /// | `queue move --holds` | stay, and the command exits with 4 |
-    /// | `queue peek` | are invisible until they are due |
+    #[doc(hidden)]
     #[must_use]
-    pub fn retry_in_place(self, enabled: bool) -> Self {
-        Self { retry_in_place: enabled, ..self }
+    pub fn retry_in_place(self, _: impl RemovedOption) -> Self {
+        self
     }
 
     /// Sets the step to which hold queues round up retries and delayed jobs. Zero means 1 ms. Default: 1 s.
@@ -395,11 +357,6 @@ impl RabbitMqOptions {
         Self { observers: self.observers.with(observer), ..self }
     }
 
-    /// Returns `true` if the jobs of a queue are retried in place. A TTL would expire them during the delay.
-    pub(crate) fn retries_in_place(&self, config: &QueueConfig) -> bool {
-        self.retry_in_place && config.kind == QueueKind::Quorum && config.message_ttl.is_none()
-    }
-
     /// Returns the delay before the next attempt, which is zero before the first failure. `None` if the
     /// policy gives up or reconnecting is off.
     pub(crate) fn reconnect_delay(&self, last: Attempt<'_>) -> Option<Duration> {
@@ -467,7 +424,6 @@ impl fmt::Debug for RabbitMqOptions {
             .field("punctual_delays", &self.punctual_delays)
             .field("replicated_permits", &self.replicated_permits)
             .field("visible_while_paused", &self.visible_while_paused)
-            .field("retry_in_place", &self.retry_in_place)
             .field("retry_granularity", &self.retry_granularity)
             .field("deferred_granularity", &self.deferred_granularity)
             .field("publish_channels", &self.publish_channels)

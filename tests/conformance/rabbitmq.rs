@@ -1,4 +1,4 @@
-//! The conformance suite on RabbitMQ: on classic queues with hold queues, on quorum queues, and on those with `retry_in_place`.
+//! The conformance suite on RabbitMQ: on classic queues with hold queues, and on quorum queues.
 
 #[macro_use]
 mod suite;
@@ -19,7 +19,7 @@ macro_rules! on_rabbitmq {
                 $(#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
                 async fn $case() {
                     let url = queuey_broker_tests::shared_broker();
-                    let world = queuey_broker_tests::rabbit_world(&url, false).await;
+                    let world = queuey_broker_tests::rabbit_world(&url).await;
                     crate::conformance::$group::$file::$case(world.clone()).await;
                     queuey_broker_tests::clean_up(&world, &url).await;
                 })+
@@ -34,16 +34,7 @@ suite!(on_rabbitmq);
 macro_rules! on_quorum_queues {
     ($($group:ident :: $file:ident $pace:ident { $($case:ident),+ $(,)? })+) => {
         mod quorum {
-            $(mod $file { $(unless_exempt!($case $pace $group::$file, false);)+ })+
-        }
-    };
-}
-
-/// Runs those cases with `retry_in_place`, in the long run.
-macro_rules! in_place {
-    ($($group:ident :: $file:ident $pace:ident { $($case:ident),+ $(,)? })+) => {
-        mod in_place {
-            $(mod $file { $(unless_exempt!($case slow $group::$file, true);)+ })+
+            $(mod $file { $(unless_exempt!($case $pace $group::$file);)+ })+
         }
     };
 }
@@ -63,11 +54,11 @@ macro_rules! unless_exempt {
     ($case:ident slow $($rest:tt)+) => {
         unless_exempt!($case fast #[ignore = "long: scripts/test --all"] $($rest)+);
     };
-    ($case:ident fast $(#[$attribute:meta])? $group:ident :: $file:ident, $in_place:literal) => {
+    ($case:ident fast $(#[$attribute:meta])? $group:ident :: $file:ident) => {
         #[test]
         $(#[$attribute])?
         fn $case() {
-            crate::conformance::run_on_quorum_queues($in_place, |world| {
+            crate::conformance::run_on_quorum_queues(|world| {
                 Box::pin(crate::conformance::$group::$file::$case(world))
             });
         }
@@ -76,11 +67,7 @@ macro_rules! unless_exempt {
 
 suite!(on_quorum_queues);
 
-mod extra {
-    suite!(in_place);
-}
-
-fn run_on_quorum_queues(in_place: bool, case: fn(World) -> LocalBoxFuture<'static, ()>) {
+fn run_on_quorum_queues(case: fn(World) -> LocalBoxFuture<'static, ()>) {
     let url = shared_broker();
     let use_quorum_queues = || set_default_kind(QueueKind::Quorum);
     use_quorum_queues();
@@ -88,7 +75,7 @@ fn run_on_quorum_queues(in_place: bool, case: fn(World) -> LocalBoxFuture<'stati
     runtime.worker_threads(2).enable_all().on_thread_start(use_quorum_queues);
     runtime.build().unwrap().block_on(async {
         require_4_3(&url);
-        let (world, admin) = (rabbit_world(&url, in_place).await, Admin::new(&url));
+        let (world, admin) = (rabbit_world(&url).await, Admin::new(&url));
         case(world.clone()).await;
         clean_up(&world, &url).await;
         for queue in world.operator.made() {

@@ -2,7 +2,7 @@
 
 /// Calls the macro `$run` with all cases, grouped by file.
 ///
-/// `scripts/test` repeats the `fast` files on quorum queues. `scripts/test --all` adds the `slow` files, and `retry_in_place`.
+/// `scripts/test` repeats the `fast` files on quorum queues. `scripts/test --all` adds the `slow` files.
 macro_rules! suite {
     ($run:ident) => {
         $run! {

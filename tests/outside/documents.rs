@@ -192,9 +192,6 @@ mod recurring {}
 #[doc = include_str!("../../docs/reference/retries.md")]
 mod retries {}
 
-#[doc = include_str!("../../docs/reference/retry-in-place.md")]
-mod retry_in_place {}
-
 #[doc = include_str!("../../docs/reference/status.md")]
 mod status {}
 

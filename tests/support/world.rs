@@ -16,8 +16,6 @@ pub struct World {
     /// Extra lateness that timing assertions tolerate: zero on a paused clock, and generous on a real clock
     /// because the machine may be busy. Early events are never tolerated.
     pub slack: Duration,
-    /// True if the queues are quorum queues and the backend has the option `retry_in_place`.
-    pub in_place: bool,
     /// True if delayed jobs wait in hold queues.
     pub has_hold_queues: bool,
     /// Major and minor version of RabbitMQ. `None` for the memory backend.
@@ -45,7 +43,6 @@ impl World {
             operable: of_tools,
             operator: Arc::new(backend),
             slack: Duration::ZERO,
-            in_place: false,
             has_hold_queues: false,
             broker_version: None,
         }

@@ -17,10 +17,7 @@ pub(crate) struct MoveArgs {
     pub(super) from: String,
     /// The destination queue, which must exist. `FROM.parked` is created if it is missing, and no worker consumes it
     pub(super) to: String,
-    /// Also move delayed jobs, keeping their remaining delay. Jobs that `retry_in_place` delays stay.
-    /// Needs the management API
-    ///
-    /// On a quorum queue of RabbitMQ 4.3, counting the jobs that wait in place takes 12 s or longer
+    /// Also move delayed jobs, keeping their remaining delay. Needs the management API
     #[arg(long)]
     pub(super) holds: bool,
     /// The maximum rate: 50/s, 100/m, 10/h

@@ -79,7 +79,7 @@ pub(crate) async fn run(args: MoveArgs, context: &Context) -> Result<Exit> {
         Ok::<_, Failure>(relocate(&backend, management.as_ref(), &request, &progress).await?)
     };
     let report = context.with_progress(&progress, moved).await?;
-    let remaining = report.remaining + outbox.remaining;
+    let remaining = report.remaining + in_place + outbox.remaining;
     let sentence = format!(
         "{} jobs moved, {} of them delayed{}; {} are left{}",
         format_count(report.moved + report.held),
@@ -95,10 +95,10 @@ pub(crate) async fn run(args: MoveArgs, context: &Context) -> Result<Exit> {
     outbox.add_to(&mut object);
     context.output.report(&sentence, &object)?;
     outbox.explain();
-    explain_delayed_in_place(&args.from, report.delayed_in_place);
+    explain_delayed_in_place(&args.from, in_place);
     explain_shards(&args.from, report.in_shards);
     let has_failed = progress.is_stopped() || report.refused.is_some() || report.unconfirmed > 0;
-    if !context.assume_yes && !has_failed && report.remaining > report.in_shards + report.delayed_in_place {
+    if !context.assume_yes && !has_failed && report.remaining > report.in_shards {
         message!("queuey: jobs that arrived after the count stay: repeat the move, or pass `--yes`");
     }
     explain_failures(&report);

@@ -13,7 +13,7 @@ pub(crate) struct RetireArgs {
     /// The queue, such as myapp.emails
     queue: String,
     /// Delete the queue even if publish statistics or the management API are unavailable. Without that API,
-    /// delayed jobs of a classic queue, or of a queue that retries in place, go undetected and are lost,
+    /// delayed jobs of a classic queue, and jobs that wait inside a quorum queue, go undetected and are lost,
     /// and intake queues may stay bound
     #[arg(long)]
     blind: bool,

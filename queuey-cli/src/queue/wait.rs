@@ -10,7 +10,7 @@ use queuey_core::{
     operate::{Level, Operate},
 };
 use queuey_ops::{
-    Fleet, Management, QueueWorkers, delayed_in_place, existing_shards, held_for, is_quorum,
+    Fleet, Management, QueueWorkers, delayed_in_place, existing_shards, held_for,
     survey::{Parts, count_in_flight, count_ready, has_ready_part},
 };
 use queuey_rabbitmq::RabbitMqBackend;
@@ -48,7 +48,7 @@ struct Workers {
 #[derive(Clone, Copy)]
 struct UnreadyJobs {
     in_flight: u64,
-    /// Jobs that `retry_in_place` delays. `None` if the source can't count them.
+    /// Jobs that wait inside the queue. `None` if the source can't count them.
     in_place: Option<u64>,
 }
 
@@ -61,12 +61,6 @@ pub(crate) async fn run(
     let database = context.optional_database()?;
     let backend = Arc::new(context.connect().await?);
     let mut source = InFlightSource::find(&backend, queue, control, context).await?;
-    if matches!(source, InFlightSource::Workers(_)) && is_quorum(&*backend, None, queue).await.unwrap_or(true)
-    {
-        message!(
-            "jobs that `retry_in_place` delays inside {queue} are not counted: this needs the management API"
-        );
-    }
     let (listed, workers) = match &mut source {
         InFlightSource::Management(api) => (api.queues().await.unwrap_or_default(), Vec::new()),
         InFlightSource::Workers(workers) => (Vec::new(), workers.fleet.workers().await.unwrap_or_default()),

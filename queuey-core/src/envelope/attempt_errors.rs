@@ -9,7 +9,7 @@ use super::Envelope;
 
 const FIELD: &str = "attempt_errors";
 
-/// Maximum number of errors in a job. With a retry in place, they must fit into one frame.
+/// Maximum number of errors in a job.
 const MAX_ERRORS: usize = 8;
 
 const MAX_MESSAGE_BYTES: usize = 200;
@@ -65,7 +65,7 @@ pub fn push_error(errors: &mut Vec<AttemptError>, attempt: u32, at_ms: u64, reas
 }
 
 /// Returns the errors as JSON, or `None` if the job has none.
-pub fn raw_attempt_errors(job: &Envelope) -> Option<&RawValue> {
+fn raw_attempt_errors(job: &Envelope) -> Option<&RawValue> {
     job.unknown.iter().find(|(name, _)| name == FIELD).map(|(_, errors)| &**errors)
 }
 

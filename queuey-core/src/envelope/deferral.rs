@@ -31,7 +31,7 @@ impl Envelope {
 }
 
 /// Returns a copy without the reason of a deferral.
-pub fn without_deferral(job: &Envelope) -> Envelope {
+pub(super) fn without_deferral(job: &Envelope) -> Envelope {
     let mut job = job.clone();
     job.unknown.retain(|(name, _)| name != FIELD);
     job

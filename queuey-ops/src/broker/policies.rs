@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use queuey_core::{cancel::CANCEL_RETENTION, control::Problem};
 use queuey_syntax::auxiliary::Auxiliary;
-use regex::Regex;
 use serde_json::{Map, Value};
 
 use crate::broker::{
@@ -244,37 +243,4 @@ fn find_harms(
         (name.clone(), Problem::from(format!("{setting} on {count} {kind}: {harm}")).advise(advice))
     });
     described.collect()
-}
-
-/// Effect of a length limit. RabbitMQ 4.3.6 loops forever if `drop-head` finds only delayed jobs to drop.
-const LENGTH_LIMIT_IN_PLACE: &str = "delayed jobs count towards the limit, and can hang the queue permanently unless overflow is reject-publish";
-
-/// Policy keys that are harmful with `retry_in_place`, with their effects.
-const HARMFUL_IN_PLACE: [(&str, &str); 3] = [
-    ("message-ttl", "the TTL includes all delays and attempts, so delayed jobs expire"),
-    ("max-length", LENGTH_LIMIT_IN_PLACE),
-    ("max-length-bytes", LENGTH_LIMIT_IN_PLACE),
-];
-
-/// Describes the policies that harm jobs which wait inside the quorum queue `queue`.
-pub(crate) fn harmful_in_place(policies: &[Policy], queue: &str) -> Vec<Problem> {
-    let matches = |policy: &&Policy| {
-        !["exchanges", "streams", "classic_queues"].contains(&&*policy.apply_to)
-            && Regex::new(&policy.pattern).is_ok_and(|matcher| matcher.is_match(queue))
-    };
-    let matching: Vec<_> = policies.iter().filter(matches).collect();
-    let mut harms = Vec::new();
-    let applying = matching.iter().filter(|policy| !matching.iter().any(|other| other.outranks(policy)));
-    for Policy { name, definition, .. } in applying {
-        harms.extend(HARMFUL_IN_PLACE.iter().filter_map(|(key, harm)| {
-            let overflow = effective_overflow(definition, queue, false);
-            let is_inert = key.starts_with("max-length") && is_ample_limit(definition, overflow);
-            let value = definition.get(*key).filter(|_| !is_inert)?;
-            Some(
-                Problem::from(format!("policy `{name}` sets {key} {value} on `{queue}`: {harm}"))
-                    .advise(NARROW),
-            )
-        }));
-    }
-    harms
 }

@@ -5,8 +5,3 @@ pub(crate) fn major_and_minor(version: &str) -> Option<(u32, u32)> {
     let mut numbers = version.split('.').map_while(|part| part.parse().ok());
     numbers.next().zip(numbers.next())
 }
-
-/// Returns `true` for RabbitMQ 4.3 and later, whose quorum queues can delay the jobs that they contain.
-pub(crate) fn supports_retry_in_place(version: &str) -> bool {
-    major_and_minor(version).is_some_and(|version| version >= (4, 3))
-}

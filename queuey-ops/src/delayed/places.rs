@@ -160,7 +160,7 @@ impl<'a> Places<'a> {
             Ok(listed) => {
                 if let Some(jobs @ 1..) = delayed_in_place(listed, self.queue) {
                     gaps.push(Gap::new(format!(
-                        "retries in place are out of reach until they are due (jobs: {jobs})"
+                        "jobs that wait inside the queue are out of reach until they are due (jobs: {jobs})"
                     )));
                 }
                 if let Some(api) = self.management {
@@ -175,9 +175,7 @@ impl<'a> Places<'a> {
             }
             Err(_) if self.backend.broker_name().is_none() => {}
             Err(error) => gaps.push(Gap {
-                text: format!(
-                    "hold queues and retries in place are left out without the management API: {error}"
-                ),
+                text: format!("hold queues are left out without the management API: {error}"),
                 misses_jobs: !is_quorum(self.backend, None, self.queue).await.unwrap_or(false),
             }),
         }

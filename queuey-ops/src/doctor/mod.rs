@@ -17,7 +17,6 @@ mod finding;
 mod parking;
 mod cluster;
 mod crashes;
-mod in_place;
 mod intakes;
 mod outbox;
 mod permissions;
@@ -42,7 +41,7 @@ use crate::{
         policy_scope::PolicyScope,
         queue_role::QueuesByRole,
         stuck_levels::find_stuck_levels,
-        version::{major_and_minor, supports_retry_in_place},
+        version::major_and_minor,
     },
     survey::{Log, Request, Session, Sources, Survey},
     topology::{Stranded, find_stranded},
@@ -54,7 +53,7 @@ const ALARM_PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 const ENABLE_MANAGEMENT: &str = "enable the plugin `rabbitmq_management`, and pass its address to `--mgmt-url` or `Dashboard::management`";
 
 /// Checks a broker's alarms, version, queue settings and policies, and the user's permissions. Also asks the
-/// workers if jobs are late or fail and if schedules run, and on RabbitMQ 4.3 and later if they support `retry_in_place`.
+/// workers if jobs are late or fail and if schedules run.
 ///
 /// Without the management API, only the connection and alarms are checked. The rest is reported as
 /// [`Severity::Unseen`].
@@ -180,13 +179,7 @@ async fn check_broker(
         Ok(vhost) => vec![check_default_queue_type(vhost.default_queue_type.as_deref())],
         Err(error) => unseen("default queue type", error),
     });
-    let queues = api.queues().await;
-    if let Ok(queues) = &queues
-        && known_version.as_deref().is_some_and(supports_retry_in_place)
-    {
-        findings.extend(in_place::check(backend, api, queues).await);
-    }
-    let queues = queues.map(|queues| {
+    let queues = api.queues().await.map(|queues| {
         findings.extend(check_dead_letter_replication(&queues, &backend.dead_letter_queue("")));
         findings.extend(check_ack_timeouts(&queues, known_version.as_deref()));
         findings.extend(check_durability(&queues, &backend.dead_letter_queue("")));

@@ -96,7 +96,7 @@ impl UsageErrors {
 /// queue is then kept, unless `blind` is set.
 ///
 /// `blind` also allows deletion without the management API. Delayed jobs and retries of a classic queue then
-/// go undetected and are lost, and so are the jobs that `retry_in_place` delays. If the API responds but
+/// go undetected and are lost, and so are the jobs that wait inside a quorum queue. If the API responds but
 /// omits their count, the queue is always kept. Without the API, intake queues are detected only if this program
 /// has their jobs on `queue`.
 ///

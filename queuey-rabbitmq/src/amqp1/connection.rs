@@ -1,10 +1,6 @@
 //! Opens connections on demand, and runs the task that reads and writes each of them.
 
-use std::{
-    convert::Infallible,
-    sync::{Arc, Weak},
-    time::Duration,
-};
+use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
@@ -23,19 +19,14 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    fallback::Fallback,
-    handshake::{DELAYED_RETURNS, MANAGEMENT, OpenError, handshake, reason},
-    management::{QueueFacts, queue_facts, update_password},
-    session::{Session, Sessions},
+    handshake::{MANAGEMENT, handshake, reason},
+    management::{QueueFacts, queue_facts},
+    session::Sessions,
 };
 use crate::{
     amqp::connection::{Dialler, LiveConnection},
-    credentials::Credentials,
     error::format_error_chain,
 };
-
-/// Purpose of these connections, in their names and in the log.
-const LABEL: &str = "in place";
 
 /// Step in which idle time is counted. Counting steps avoids a false timeout after the runtime was blocked.
 const IDLE_STEP: Duration = Duration::from_millis(500);
@@ -46,50 +37,19 @@ const MAX_CONCURRENT_QUESTIONS: usize = 16;
 /// Time limit for closing a connection.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Number of sessions that a connection keeps free for renewing its password.
-const RESERVED_SESSIONS: u16 = 1;
-
 /// A frame without a body, which serves as a heartbeat.
 const EMPTY_FRAME: &[u8] = &[0, 0, 0, 8, 2, 0, 0, 0];
 
-/// The AMQP 1.0 connections of a backend. One is enough until the broker's limit of sessions is reached.
-pub(crate) struct Connections {
-    pub(crate) fallback: Fallback,
+/// Opens the AMQP 1.0 connections of one purpose.
+pub(crate) struct Connector {
     dialler: Dialler,
-    open: Mutex<Vec<(Weak<LiveConnection>, Arc<Sessions>)>>,
     type_turn: Mutex<()>,
 }
 
-impl Connections {
-    pub(crate) fn new(dialler: &Dialler) -> Self {
-        Self::named(dialler, LABEL)
-    }
-
-    /// Creates connections with another `purpose` in their names.
-    pub(super) fn named(dialler: &Dialler, purpose: &str) -> Self {
-        Connections {
-            fallback: Fallback::default(),
-            dialler: dialler.named(purpose),
-            open: Mutex::default(),
-            type_turn: Mutex::default(),
-        }
-    }
-
-    /// Begins a session on a connection that belongs to `live`.
-    pub(super) async fn session(&self, live: &Arc<LiveConnection>) -> Result<Session, OpenError> {
-        let mut open = self.open.lock().await;
-        open.retain(|(_, sessions)| !sessions.is_closed());
-        let mut candidates = open.iter().filter(|(owner, _)| owner.as_ptr() == Arc::as_ptr(live));
-        if let Some(session) = candidates.find_map(|(_, sessions)| sessions.begin(RESERVED_SESSIONS)) {
-            return Ok(session);
-        }
-        let late = |_| OpenError::Lost(format!("no answer within {:?}", self.dialler.timeout));
-        let sessions =
-            timeout(self.dialler.timeout, self.connect(live, DELAYED_RETURNS, live.lost.child_token()))
-                .await
-                .map_err(late)??;
-        open.push((Arc::downgrade(live), sessions.clone()));
-        sessions.begin(0).ok_or_else(|| OpenError::Lost("the connection is closed".to_owned()))
+impl Connector {
+    /// Creates a connector whose connections have `purpose` in their names.
+    pub(crate) fn new(dialler: &Dialler, purpose: &str) -> Self {
+        Connector { dialler: dialler.named(purpose), type_turn: Mutex::default() }
     }
 
     /// Asks for the settings of queues, on a connection of its own. Returns those that the broker tells within `limit`.
@@ -109,9 +69,9 @@ impl Connections {
         let asking = async {
             // The lock keeps a worker with many sources from opening as many connections at once.
             let _turn = self.type_turn.lock().await;
-            let Ok(sessions) = &self.connect(live, MANAGEMENT, closed).await else { return };
+            let Ok(sessions) = &self.connect(live, closed).await else { return };
             let ask = |queue: String| async move {
-                let facts = queue_facts(sessions.begin(0)?, &queue).await?;
+                let facts = queue_facts(sessions.begin()?, &queue).await?;
                 Some((queue, facts))
             };
             let mut answers =
@@ -124,18 +84,17 @@ impl Connections {
         known
     }
 
-    /// Connects to the address of `live`, and spawns the tasks of a connection that ends when `closed` fires.
+    /// Connects to the address of `live`, and spawns the task of a connection that ends when `closed` fires.
     pub(super) async fn connect(
         &self,
         live: &LiveConnection,
-        min_version: (u32, u32),
         closed: CancellationToken,
-    ) -> Result<Arc<Sessions>, OpenError> {
-        let lost = |error| OpenError::Lost(format_error_chain(&error));
+    ) -> Result<Arc<Sessions>, String> {
+        let lost = |error| format_error_chain(&error);
         let credentials = self.dialler.current_credentials().await.map_err(lost)?;
         let address = live.peer.address.with_credentials(credentials.as_ref());
         let stream = live.peer.connect().await.map_err(lost)?;
-        let (transport, open) = handshake(stream, &address, &self.dialler, min_version).await?;
+        let (transport, open) = handshake(stream, &address, &self.dialler).await?;
 
         let (sender, outgoing) = mpsc::unbounded_channel();
         let sessions = Sessions::new(&open, sender);
@@ -148,14 +107,7 @@ impl Connections {
             max_silence: heartbeat * 2,
             heartbeat_interval: required.unwrap_or(heartbeat) / 2,
         };
-        self.dialler.closers.spawn(driver.run(closed.clone()));
-
-        let login = credentials.and_then(Credentials::into_expiring_login);
-        let renewed = sessions.clone();
-        self.dialler.spawn_password_renewal(LABEL, login, closed, move |password| {
-            let session = renewed.begin(0).ok_or("the broker allows no further session");
-            async move { update_password(session?, &password).await }
-        });
+        self.dialler.closers.spawn(driver.run(closed));
         Ok(sessions)
     }
 }

@@ -24,12 +24,6 @@ const REQUESTS: u32 = 0;
 /// Handle of the link that carries the reply.
 const REPLIES: u32 = 1;
 
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum OnAlarm {
-    Wait,
-    Fail,
-}
-
 /// Failure of a request about a queue.
 #[derive(Debug)]
 pub(crate) enum RequestError {
@@ -65,13 +59,6 @@ impl fmt::Display for RequestError {
     }
 }
 
-/// Sends a renewed password or token over a new session, and waits for the reply.
-pub(super) async fn update_password(session: Session, password: &str) -> Result<(), String> {
-    let body = Value::Binary(password.to_owned().into());
-    let reply = call(session, request("PUT", "/auth/tokens".to_owned(), body), OnAlarm::Wait).await;
-    reply.map(drop).map_err(|error| error.to_string())
-}
-
 /// Returns `true` if `exchange` is bound to `queue` with `key`. It is no error if either is missing.
 pub(super) async fn has_binding(
     session: Session,
@@ -81,7 +68,7 @@ pub(super) async fn has_binding(
 ) -> Result<bool, RequestError> {
     let [exchange, queue, key] = [exchange, queue, key].map(|it| utf8_percent_encode(it, NON_ALPHANUMERIC));
     let path = format!("/bindings?src={exchange}&dstq={queue}&key={key}");
-    match call(session, request("GET", path, Value::Null), OnAlarm::Fail).await? {
+    match call(session, path).await? {
         Body::Value(Value::List(bindings)) => Ok(!bindings.is_empty()),
         _ => Err("the broker's list of bindings is unreadable".to_owned().into()),
     }
@@ -97,7 +84,7 @@ pub(crate) struct QueueFacts {
 /// Reads the settings of a queue. Returns `None` if the request fails.
 pub(super) async fn queue_facts(session: Session, queue: &str) -> Option<QueueFacts> {
     let path = format!("/queues/{}", utf8_percent_encode(queue, NON_ALPHANUMERIC));
-    let Ok(Body::Value(reply)) = call(session, request("GET", path, Value::Null), OnAlarm::Fail).await else {
+    let Ok(Body::Value(reply)) = call(session, path).await else {
         return None;
     };
     let Value::String(kind) = field(&reply, "type")? else { return None };
@@ -117,25 +104,25 @@ fn field<'a>(map: &'a Value, name: &str) -> Option<&'a Value> {
     })
 }
 
-fn request(method: &str, path: String, body: Value) -> Message {
-    let mut request = Message::value(body);
+fn get_request(path: String) -> Message {
+    let mut request = Message::value(Value::Null);
     request.properties = Some(Properties {
         message_id: Some(MessageId::Ulong(0)),
         to: Some(path),
-        subject: Some(method.to_owned()),
+        subject: Some("GET".to_owned()),
         reply_to: Some("$me".to_owned()),
         ..Properties::default()
     });
     request
 }
 
-/// Sends a request over a new session, and returns the body of its reply.
-async fn call(mut session: Session, request: Message, on_alarm: OnAlarm) -> Result<Body, RequestError> {
+/// Sends a `GET` request over a new session, and returns the body of its reply.
+async fn call(mut session: Session, path: String) -> Result<Body, RequestError> {
     session.queue(&attach(REQUESTS, Role::Sender), None);
     session.queue(&attach(REPLIES, Role::Receiver), None);
     let mut window = 0;
     let mut has_credit = false;
-    let mut unsent = Some(request);
+    let mut unsent = Some(get_request(path));
     loop {
         // The broker keeps the window of a session at zero during an alarm.
         if has_credit
@@ -146,7 +133,7 @@ async fn call(mut session: Session, request: Message, on_alarm: OnAlarm) -> Resu
         }
         session.send();
         match session.receive().await? {
-            (Performative::Begin(begin), _) if begin.incoming_window == 0 && on_alarm == OnAlarm::Fail => {
+            (Performative::Begin(begin), _) if begin.incoming_window == 0 => {
                 return Err("the broker has an alarm".to_owned().into());
             }
             (Performative::Begin(begin), _) => window = begin.incoming_window,

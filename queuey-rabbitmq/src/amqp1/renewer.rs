@@ -15,8 +15,8 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    connection::Connections,
-    handshake::{MANAGEMENT, OpenError},
+    connection::Connector,
+    handshake::MANAGEMENT,
     management::{RequestError, has_binding},
     session::{Session, Sessions},
 };
@@ -33,7 +33,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A connection for renewals, which opens at the first request and closes on drop.
 pub(crate) struct Renewer {
-    connections: Connections,
+    connector: Connector,
     live: Arc<LiveConnection>,
     /// The latest connect. After a failure, no further one is tried.
     connected: Option<Result<Arc<Sessions>, String>>,
@@ -45,7 +45,7 @@ impl Renewer {
     pub(crate) fn new(dialler: &Dialler, live: Arc<LiveConnection>) -> Option<Self> {
         let is_rabbitmq = live.node_property("product")?.contains("RabbitMQ");
         (is_rabbitmq && live.node_version()? >= MANAGEMENT).then(|| Renewer {
-            connections: Connections::named(dialler, "renewal"),
+            connector: Connector::new(dialler, "renewal"),
             closed: live.lost.child_token(),
             connected: None,
             live,
@@ -72,15 +72,14 @@ impl Renewer {
             None => self.connect().await,
         };
         let sessions = self.connected.insert(connected).clone()?;
-        sessions.begin(0).ok_or_else(|| "the broker allows no further session".to_owned())
+        sessions.begin().ok_or_else(|| "the broker allows no further session".to_owned())
     }
 
     async fn connect(&self) -> Result<Arc<Sessions>, String> {
-        let connecting = self.connections.connect(&self.live, MANAGEMENT, self.closed.child_token());
+        let connecting = self.connector.connect(&self.live, self.closed.child_token());
         let why = match timeout(REQUEST_TIMEOUT, connecting).await {
             Ok(Ok(sessions)) => return Ok(sessions),
-            Ok(Err(OpenError::Lost(why) | OpenError::Unsupported(why))) => why,
-            Ok(Err(OpenError::Refused(refusal))) => refusal.text,
+            Ok(Err(why)) => why,
             Err(_) => format!("no answer within {REQUEST_TIMEOUT:?}"),
         };
         Err(format!("cannot connect over AMQP 1.0: {why}"))

@@ -20,11 +20,9 @@ pub(super) type Frame = (Performative, Option<Bytes>);
 pub(super) struct Sessions {
     slots: Mutex<Vec<Slot>>,
     max_channel: u16,
-    /// Size of the largest frame that the broker accepts.
-    max_frame_bytes: u32,
     /// Reason that the connection has failed.
     failure: OnceLock<String>,
-    /// Encoded frames for the connection to write. Each answers a delivery, so the credit bounds the queue.
+    /// Encoded frames for the connection to write. A session sends only a few, so the sessions bound the queue.
     outgoing: mpsc::UnboundedSender<Bytes>,
 }
 
@@ -41,20 +39,19 @@ impl Sessions {
         Arc::new(Sessions {
             slots: Mutex::default(),
             max_channel: open.channel_max,
-            max_frame_bytes: open.max_frame_size,
             failure: OnceLock::new(),
             outgoing,
         })
     }
 
-    /// Begins a session without waiting for the reply. Returns `None` if the connection is closed, or if at
-    /// most `reserved` channel numbers are free.
-    pub(super) fn begin(self: &Arc<Self>, reserved: u16) -> Option<Session> {
+    /// Begins a session without waiting for the reply. Returns `None` if the connection is closed, or if it
+    /// has no free channel number.
+    pub(super) fn begin(self: &Arc<Self>) -> Option<Session> {
         let mut slots = self.slots.lock();
         let is_free = |slot: &Slot| slot.incoming.is_none() && !slot.is_open_here;
         let index = slots.iter().position(is_free).unwrap_or(slots.len());
         let channel = u16::try_from(index).ok()?;
-        if channel > self.max_channel.saturating_sub(reserved) || self.is_closed() {
+        if channel > self.max_channel || self.is_closed() {
             return None;
         }
         if index == slots.len() {
@@ -99,7 +96,7 @@ impl Sessions {
     }
 }
 
-/// One session. Dropping it ends the session, and the broker requeues its unsettled deliveries.
+/// One session. Dropping it ends the session.
 pub(super) struct Session {
     sessions: Arc<Sessions>,
     channel: u16,
@@ -111,11 +108,6 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// Returns the size of the largest frame that the broker accepts.
-    pub(super) fn max_frame_bytes(&self) -> usize {
-        self.sessions.max_frame_bytes as usize
-    }
-
     /// Adds a frame to the next [`send`](Self::send).
     pub(super) fn queue(&mut self, performative: &Performative, payload: Option<&[u8]>) {
         encode_amqp_frame(&mut self.buffer, self.channel, performative, payload);

@@ -295,9 +295,7 @@ impl Backend for RabbitMqBackend {
         stop: BoxFuture<'static, ()>,
         resizes: Resizes,
     ) -> BoxFuture<'a, Result<DeliveryStream>> {
-        // A link of AMQP 1.0 needs no channel, so the worker may replace it.
-        let resizes = if self.0.context.options.retries_in_place(queue) { None } else { Some(resizes) };
-        Box::pin(self.0.consume(queue, None, Controls { stop, resizes }))
+        Box::pin(self.0.consume(queue, None, Controls { stop, resizes: Some(resizes) }))
     }
 
     fn announce_pause(&self, queue: &str) {

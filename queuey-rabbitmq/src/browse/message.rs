@@ -91,7 +91,7 @@ fn text(headers: &FieldTable, name: &str) -> Option<String> {
 fn time(value: &AMQPValue) -> Option<SystemTime> {
     match value {
         AMQPValue::Timestamp(seconds) => UNIX_EPOCH.checked_add(Duration::from_secs(*seconds)),
-        // The broker turns an annotation of AMQP 1.0 into a plain number.
+        // A worker of 0.1.1 with `retry_in_place` has written a plain number.
         AMQPValue::LongLongInt(seconds) => {
             UNIX_EPOCH.checked_add(Duration::from_secs((*seconds).try_into().ok()?))
         }

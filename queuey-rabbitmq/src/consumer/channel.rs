@@ -10,13 +10,12 @@ use std::{
 
 use futures_util::future::try_join;
 use lapin::types::ShortString;
-use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::protocol::{Consumer, Started};
+use super::amqp_consumer::Consumer;
 use crate::{
     amqp::{
-        acks::{ChannelSignals, Stopping},
+        acks::{AckSender, ChannelSignals, Stopping},
         barrier::Barrier,
         connection::{LiveConnection, not_connected},
     },
@@ -31,15 +30,13 @@ pub(super) const CANCEL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum length of a consumer tag, which is an AMQP short string.
 const MAX_TAG_BYTES: usize = 255;
 
-/// A consumer and its channel, which in AMQP 1.0 is a session.
+/// A consumer, and the state with which its deliveries are settled.
 pub(super) struct ConsumerChannel {
     pub(super) live: Arc<LiveConnection>,
     pub(super) consumer: Consumer,
     pub(super) source: Arc<DeliverySource>,
     /// Fires when all deliveries are dropped and their acks have reached the broker, or the channel is lost.
     pub(super) ended: CancellationToken,
-    /// Time at which to try AMQP 1.0 again. `None` unless this consumer replaces one that has failed.
-    pub(super) fallback_until: Option<Instant>,
     /// Fires before the consumer is cancelled.
     cancelling: CancellationToken,
     /// Fires when the consumer is cancelled and the broker has stopped delivering.
@@ -63,50 +60,43 @@ impl ConsumerChannel {
             stopping: stopping.clone(),
             cancelling: cancelling.clone(),
             consumer_stopped: consumer_stopped.clone(),
-            live: live.clone(),
+            _live: live.clone(),
         };
-        let Started { consumer, acks, ended, fallback_until } =
-            Consumer::start(services, target, &tag, signals).await?;
-        let source = DeliverySource::new(services.clone(), target, acks, &live, lost);
-        Ok(ConsumerChannel {
-            live,
-            consumer,
-            source: Arc::new(source),
-            ended,
-            fallback_until,
-            cancelling,
-            consumer_stopped,
-        })
+        let consumer = Consumer::start(&live, target, &tag)
+            .await
+            .map_err(|error| DeclareError::of(error, target.queue()))?;
+        let (acks, ended) = AckSender::start(consumer.channel.clone(), target.config.prefetch, signals);
+        let source = DeliverySource::new(services.clone(), target, Acks::Channel(acks), &live, lost);
+        Ok(ConsumerChannel { live, consumer, source: Arc::new(source), ended, cancelling, consumer_stopped })
     }
 
     /// Returns a future that starts a consumer with the prefetch of `target` on the same channel, because a new
-    /// prefetch applies only to new consumers. `None` for AMQP 1.0.
+    /// prefetch applies only to new consumers.
     pub(super) fn start_successor(
         &self,
         target: ConsumeTarget,
-    ) -> Option<impl Future<Output = lapin::Result<Self>> + Send + use<>> {
-        let Consumer::Channel(channel, _, arguments) = &self.consumer else { return None };
-        let Acks::Channel(acks) = &self.source.acks else { return None };
+    ) -> impl Future<Output = lapin::Result<Self>> + Send + use<> {
+        let Acks::Channel(acks) = &self.source.acks else { unreachable!("only a shard has other acks") };
         let prefetch = target.config.prefetch;
         acks.set_prefetch(prefetch);
         let services = self.source.services.clone();
         let tag = unique_tag(&services.context.options.connection_name, target.queue());
         let acks = Acks::Channel(acks.clone());
         let source = DeliverySource::new(services, &target, acks, &self.live, self.source.lost.clone());
-        let channel = channel.clone();
-        let arguments = arguments.clone();
+        let channel = self.consumer.channel.clone();
+        let arguments = self.consumer.arguments.clone();
         let live = self.live.clone();
         let ended = self.ended.clone();
         let cancelling = self.cancelling.clone();
         let consumer_stopped = self.consumer_stopped.clone();
-        Some(async move {
+        async move {
             let consuming = channel.consume(target.queue(), tag.as_str(), prefetch, arguments.clone());
-            let consumer = source.lost.run_until_cancelled(consuming).await.ok_or_else(not_connected)??;
+            let deliveries = source.lost.run_until_cancelled(consuming).await.ok_or_else(not_connected)??;
             channel.set_barrier(Some(Barrier::Cancel(tag)));
-            let consumer = Consumer::Channel(channel, consumer, arguments);
+            let consumer = Consumer { channel, deliveries, arguments };
             let source = Arc::new(source);
-            Ok(Self { live, consumer, source, ended, fallback_until: None, cancelling, consumer_stopped })
-        })
+            Ok(Self { live, consumer, source, ended, cancelling, consumer_stopped })
+        }
     }
 
     /// Puts `successor` in the place of this consumer, and returns this consumer. Only the cancel of a channel's
@@ -167,7 +157,7 @@ impl ConsumerChannel {
         self.source.lost.cancel();
         // The channel may still be open, and the broker requeues its messages only when it closes.
         tokio::spawn(async move {
-            let _ = tokio::time::timeout(CANCEL_TIMEOUT, self.consumer.close()).await;
+            let _ = tokio::time::timeout(CANCEL_TIMEOUT, self.consumer.channel.close()).await;
         });
     }
 }

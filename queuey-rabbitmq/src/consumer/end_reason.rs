@@ -22,8 +22,6 @@ pub(super) enum EndReason {
     ChannelClosed(String),
     /// Slow settlements occupy at least half of the channel's prefetch.
     SlowSettlements,
-    /// The period in which AMQP 0-9-1 replaces AMQP 1.0 is over.
-    FallbackOver,
 }
 
 /// Classifies the end of the consumer's stream. `error` is its last item, if that was an error.

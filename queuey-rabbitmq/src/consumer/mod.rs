@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use queuey_core::{DeliveryStream, Result};
 use tokio_util::sync::CancellationToken;
 
-mod protocol;
+mod amqp_consumer;
 mod channel;
 mod end_reason;
 mod subscription;

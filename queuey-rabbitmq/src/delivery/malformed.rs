@@ -38,7 +38,7 @@ pub(crate) async fn dead_letter_malformed(
     let death =
         Death { queue: &queue, route, cause: "malformed", reason: DEATH_REASON, detail: Some(&detail) };
     let settled = if route.is_rejected {
-        ack_handle.reject(&death, None).await
+        ack_handle.settle(AckMethod::Reject).await
     } else {
         match Message::malformed(foreign, &death) {
             Ok(message) => ack_handle.publish_then_ack(Successor::DeadLetter(message)).await,

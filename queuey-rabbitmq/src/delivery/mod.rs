@@ -2,7 +2,6 @@
 //!
 //! To settle a delivery is to ack, requeue or reject it. A retry, deferral, dead letter or copy first
 //! publishes a *successor*. The original is acked only after the broker has confirmed the successor.
-//! [`in_place`] describes the exception.
 //!
 //! # Settlements that fail
 //!
@@ -39,7 +38,7 @@ mod source;
 mod ack_handle;
 mod malformed;
 mod chain;
-mod in_place;
+mod early;
 
 pub(crate) use ack_handle::{AckHandle, SettleFailure};
 pub(crate) use malformed::dead_letter_malformed;
@@ -60,26 +59,16 @@ pub(crate) struct RabbitMqDelivery {
     ack_handle: AckHandle,
     envelope: Envelope,
     headers: ReceivedHeaders,
-    /// True if this process has returned the message before, but the return was lost with its connection.
-    has_lost_return: bool,
 }
 
 impl RabbitMqDelivery {
-    pub(crate) fn new(ack_handle: AckHandle, mut envelope: Envelope, mut headers: ReceivedHeaders) -> Self {
+    pub(crate) fn new(ack_handle: AckHandle, envelope: Envelope, mut headers: ReceivedHeaders) -> Self {
         let source = ack_handle.source();
         // Only quorum queues count deliveries. On a classic queue, the header comes from the publisher.
         if let Some(counts_deliveries) = source.counts_deliveries {
             headers.delivery_count = counts_deliveries.then_some(headers.delivery_count.unwrap_or(0));
         }
-        let key = if headers.redelivered { ack_handle.key() } else { None };
-        let lost_return = key.and_then(|key| source.recently_settled.lost_return(key));
-        let has_lost_return = lost_return.is_some();
-        if let Some(state) = lost_return {
-            state.counters.apply_to(&mut envelope);
-            headers.counters = Some(state.counters);
-            headers.not_before_ms = state.not_before_ms;
-        }
-        RabbitMqDelivery { ack_handle, envelope, headers, has_lost_return }
+        RabbitMqDelivery { ack_handle, envelope, headers }
     }
 
     /// Requeues a delivery that never reached the worker, without waiting for the write.
@@ -156,10 +145,10 @@ impl RabbitMqDelivery {
     async fn publish_dead_letter(&self, cause: &str, reason: &str) -> Result<(), SettleFailure> {
         let source = self.ack_handle.source();
         let route = &source.services.dead_route(&source.config);
-        let death = Death { queue: &source.config.name, route, cause, reason, detail: None };
         if route.is_rejected {
-            return self.ack_handle.reject(&death, Some(self.envelope.attempt)).await;
+            return self.ack_handle.settle(AckMethod::Reject).await;
         }
+        let death = Death { queue: &source.config.name, route, cause, reason, detail: None };
         let message = Message::dead_letter(&self.envelope, &death).map_err(SettleFailure::Permanent)?;
         self.ack_handle.publish_then_ack(Successor::DeadLetter(message)).await
     }
@@ -189,7 +178,7 @@ impl Delivery for RabbitMqDelivery {
     }
 
     fn redelivered(&self) -> bool {
-        // The broker also flags a retry in place.
+        // The broker also flags a job that a worker of 0.1.1 has retried in place.
         self.headers.redelivered && (self.headers.counters.is_none() || self.delivery_count() != Some(0))
     }
 
@@ -209,9 +198,6 @@ impl Delivery for RabbitMqDelivery {
             let settled = match settlement {
                 Settlement::Ack => self.ack_handle.ack(),
                 // Boxed, so that the future of a successful job stays small.
-                _ if self.ack_handle.source().acks.is_in_place() => {
-                    Box::pin(self.apply_in_place(settlement)).await
-                }
                 _ => Box::pin(self.apply(settlement)).await,
             };
             settled.map_err(|failure| self.into_error(failure))

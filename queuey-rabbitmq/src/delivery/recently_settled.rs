@@ -8,18 +8,15 @@
 //! nonce and redelivery count were already settled is acked without running. The job id can't replace the
 //! nonce, because two enqueues may use the same id.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 
 use parking_lot::Mutex;
 use queuey_core::Envelope;
 
-use crate::message::{ReceivedHeaders, Return};
+use crate::message::ReceivedHeaders;
 
 /// Maximum number of remembered messages per queue. The oldest are forgotten.
 const MAX_REMEMBERED: usize = 16_384;
-
-/// Number of returns whose errors are remembered, at up to 4 KiB each. An earlier return that is lost loses its last error.
-const MAX_REMEMBERED_ERRORS: usize = 1_024;
 
 /// Deduplication key of a message: its random `x-nonce` header and its redelivery count. Each enqueue gets a
 /// new nonce. A job that is republished to raise its redelivery count keeps the nonce.
@@ -40,10 +37,6 @@ impl MessageKey {
 #[derive(Debug, Default)]
 pub(crate) struct RecentlySettled {
     acked: Mutex<VecDeque<MessageKey>>,
-    /// Retries in place, in a newer and an older half. A full newer half replaces the older half.
-    returned: Mutex<[HashMap<MessageKey, Return>; 2]>,
-    /// The errors of the latest returns, the oldest first.
-    errors: Mutex<VecDeque<(MessageKey, String)>>,
 }
 
 impl RecentlySettled {
@@ -64,31 +57,6 @@ impl RecentlySettled {
             recently_settled.nonce == key.nonce && recently_settled.redeliveries >= key.redeliveries
         };
         may_be_left_over && self.acked.lock().iter().any(covers)
-    }
-
-    /// Remembers the state with which a message was returned to its queue.
-    pub(super) fn remember_return(&self, key: MessageKey, mut state: Return) {
-        if let Some(errors) = state.counters.errors.take() {
-            let mut latest = self.errors.lock();
-            if latest.len() == MAX_REMEMBERED_ERRORS {
-                latest.pop_front();
-            }
-            latest.push_back((key, errors));
-        }
-        let [newer, older] = &mut *self.returned.lock();
-        if newer.len() == MAX_REMEMBERED / 2 {
-            *older = std::mem::take(newer);
-        }
-        newer.insert(key, state);
-    }
-
-    /// Returns the state that a redelivered message should have, if its return was lost. A return that
-    /// reaches the broker changes the key.
-    pub(super) fn lost_return(&self, key: MessageKey) -> Option<Return> {
-        let mut state = self.returned.lock().iter().find_map(|half| half.get(&key).cloned())?;
-        state.counters.errors =
-            self.errors.lock().iter().rfind(|(of, _)| *of == key).map(|(_, errors)| errors.clone());
-        Some(state)
     }
 }
 
@@ -124,19 +92,5 @@ mod tests {
         (0..=MAX_REMEMBERED as i64).for_each(|nonce| recently_settled.remember(key(nonce, 0)));
         assert_eq!(recently_settled.acked.lock().len(), MAX_REMEMBERED);
         assert!(!recently_settled.contains(key(0, 0), true) && recently_settled.contains(key(1, 0), true));
-    }
-
-    #[test]
-    fn the_latest_lost_returns_keep_their_errors() {
-        let settled = RecentlySettled::default();
-        let state = |text: &str| Return {
-            counters: crate::message::Counters::parse(text).unwrap(),
-            not_before_ms: 9,
-        };
-        for nonce in 0..=MAX_REMEMBERED_ERRORS as i64 {
-            settled.remember_return(key(nonce, 0), state(&format!("2 0 0 0 0 0 7 [{nonce}]")));
-        }
-        assert_eq!(settled.lost_return(key(1, 0)), Some(state("2 0 0 0 0 0 7 [1]")));
-        assert_eq!(settled.lost_return(key(0, 0)), Some(state("2 0 0 0 0 0 7")));
     }
 }

@@ -18,7 +18,7 @@ use crate::{
         message::Message,
         publisher::Publisher,
     },
-    amqp1::Connections,
+    amqp1::Connector,
     blocked_settlements::BlockedSettlements,
     context::BackendContext,
     delay::{DelayQueues, DelayRequest, LateDelays},
@@ -43,8 +43,8 @@ pub(crate) struct SettleServices {
     /// The publish connection.
     pub(crate) connection: ConnectionHandle,
     pub(crate) publisher: Publisher,
-    /// Connections for retries in place.
-    pub(crate) amqp1: Connections,
+    /// Connections that ask for the settings of queues.
+    pub(crate) amqp1: Connector,
     pub(crate) delay_queues: DelayQueues,
     pub(crate) late_delays: LateDelays,
     pub(crate) blocked_settlements: BlockedSettlements,
@@ -72,7 +72,7 @@ impl SettleServices {
             context,
             connection,
             publisher,
-            amqp1: Connections::new(dialler),
+            amqp1: Connector::new(dialler, "queue settings"),
             delay_queues,
             late_delays: LateDelays::default(),
             blocked_settlements,

@@ -20,7 +20,6 @@ use crate::{
         channels::Channel,
         connection::LiveConnection,
     },
-    amqp1::LinkSender,
     delay::has_priority_classes,
     message::ReceivedHeaders,
 };
@@ -106,7 +105,6 @@ impl DeliverySource {
         self.settle_tasks.wait().await;
         match &self.acks {
             Acks::Channel(channel) => channel.flush().await,
-            Acks::Link(link) => link.flush().await,
             // The broker replies only after all earlier frames.
             Acks::Shard(channel, _) => {
                 drop(channel.basic_qos(self.config.prefetch, BasicQosOptions::default()).await);
@@ -117,25 +115,18 @@ impl DeliverySource {
 
 /// Handle that writes the settlements of one consumer.
 pub(crate) enum Acks {
-    /// AMQP 0-9-1.
+    /// The batched acks of a work queue.
     Channel(AckSender),
-    /// AMQP 1.0.
-    Link(LinkSender),
-    /// AMQP 0-9-1 on a shard, whose acks must reach the broker in order.
+    /// The channel of a shard, whose acks must reach the broker in order.
     Shard(Channel, Arc<LiveConnection>),
 }
 
 impl Acks {
-    /// Returns `true` if jobs can be retried in place.
-    pub(super) fn is_in_place(&self) -> bool {
-        matches!(self, Acks::Link(link) if !link.is_queue_deleted())
-    }
-
     /// Settles a delivery. On a channel, also waits for the write. Returns false if the consumer is lost.
     pub(super) async fn send(&self, tag: u64, method: AckMethod) -> bool {
         match self {
             Acks::Channel(channel) => channel.send(tag, method).await,
-            Acks::Shard(..) | Acks::Link(_) => self.send_now(tag, method),
+            Acks::Shard(..) => self.send_now(tag, method),
         }
     }
 
@@ -144,7 +135,6 @@ impl Acks {
         match self {
             Acks::Channel(channel) => channel.send_now(tag, method),
             Acks::Shard(channel, live) => settle_on_shard(channel, live, tag, method),
-            Acks::Link(link) => link.send_now(tag, method),
         }
     }
 }

@@ -16,9 +16,8 @@ mod foreign;
 mod events;
 mod received;
 
-pub(crate) use counters::{Counters, Return};
 pub(crate) use events::read_foreign;
-pub(crate) use received::{ForeignMessage, LevelExit, Received, ReceivedHeaders, count, is_drop_by_level};
+pub(crate) use received::{ForeignMessage, LevelExit, Received, ReceivedHeaders, count};
 
 use crate::{
     amqp::{

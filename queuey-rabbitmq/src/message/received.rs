@@ -1,4 +1,4 @@
-//! A received message, independent of the protocol that delivered it.
+//! A received message, and the headers that a worker reads.
 
 use lapin::{BasicProperties, message::Delivery, types::AMQPValue};
 use queuey_core::{Envelope, EnvelopeError};
@@ -36,9 +36,7 @@ pub(crate) struct ReceivedHeaders {
     pub(crate) available_at_ms: Option<u64>,
     pub(crate) not_before_ms: u64,
     pub(crate) counters: Option<Counters>,
-    /// True if the message has a TTL of its own. Only AMQP 1.0 sets this field.
-    pub(crate) expires: bool,
-    /// `None` unless the message comes from a delay level. Only AMQP 0-9-1 sets this field.
+    /// `None` unless the message comes from a delay level.
     pub(crate) level_exit: Option<LevelExit>,
 }
 
@@ -52,43 +50,31 @@ pub(crate) struct LevelExit {
     pub(crate) left_ms: u64,
 }
 
-impl Received {
-    /// Parses `body`. Calls `foreign` only for a malformed message.
-    pub(crate) fn new(
-        tag: u64,
-        mut headers: ReceivedHeaders,
-        body: &[u8],
-        foreign: impl FnOnce() -> ForeignMessage,
-    ) -> Self {
-        let mut content = Envelope::from_bytes(body).map_err(|error| Box::new((foreign(), error)));
-        if let (Ok(envelope), Some(counters)) = (&mut content, &headers.counters) {
-            counters.apply_to(envelope);
-            headers.nonce = headers.nonce.map(|nonce| counters.derive_nonce(nonce));
-            headers.available_at_ms = None;
-        }
-        Received { tag, headers, content }
-    }
-}
-
 impl From<Delivery> for Received {
     fn from(
         Delivery { delivery_tag, redelivered, properties, data, exchange, routing_key, .. }: Delivery,
     ) -> Self {
-        let headers = ReceivedHeaders { redelivered, ..ReceivedHeaders::of(&properties) };
-        Received::new(delivery_tag, headers, &data, || {
+        let mut headers = ReceivedHeaders { redelivered, ..ReceivedHeaders::of(&properties) };
+        let mut content = Envelope::from_bytes(&data).map_err(|error| {
             let mut table = properties.headers().clone().unwrap_or_default();
             // The default exchange leads to the queue itself.
             if !exchange.as_str().is_empty() {
                 table.insert(HEADER_EXCHANGE.into(), AMQPValue::LongString(exchange.as_str().into()));
                 table.insert(HEADER_ROUTING_KEY.into(), AMQPValue::LongString(routing_key.as_str().into()));
             }
-            ForeignMessage { properties: properties.with_headers(table), body: data.clone() }
-        })
+            Box::new((ForeignMessage { properties: properties.with_headers(table), body: data }, error))
+        });
+        if let (Ok(envelope), Some(counters)) = (&mut content, &headers.counters) {
+            counters.apply_to(envelope);
+            headers.nonce = headers.nonce.map(|nonce| counters.derive_nonce(nonce));
+            headers.available_at_ms = None;
+        }
+        Received { tag: delivery_tag, headers, content }
     }
 }
 
 impl ReceivedHeaders {
-    /// Reads the headers of an AMQP 0-9-1 message.
+    /// Reads the headers of a message.
     pub(crate) fn of(properties: &BasicProperties) -> Self {
         let mut headers = ReceivedHeaders::default();
         let mut was_dropped = false;
@@ -107,10 +93,7 @@ impl ReceivedHeaders {
                 }
                 (HEADER_DELIVERY_COUNT, value) => headers.delivery_count = count(value),
                 ("x-death", AMQPValue::FieldArray(deaths)) => {
-                    was_dropped = deaths
-                        .as_slice()
-                        .iter()
-                        .any(|death| is_drop_by_level(|name| text_field(death, name)));
+                    was_dropped = deaths.as_slice().iter().any(is_drop_by_level);
                     left_levels_ms = deaths.as_slice().iter().filter_map(level_exit_ms).max();
                 }
                 _ => {}
@@ -121,21 +104,17 @@ impl ReceivedHeaders {
             headers.level_exit = Some(LevelExit { priority, due_ms, left_ms });
         }
         if was_dropped {
-            headers.await_due_time();
+            // The job must not start before the due time that its publisher has recorded.
+            headers.not_before_ms = headers.not_before_ms.max(headers.available_at_ms.unwrap_or(0));
         }
         headers
-    }
-
-    /// Keeps a job from starting before the due time that its publisher has recorded.
-    pub(crate) fn await_due_time(&mut self) {
-        self.not_before_ms = self.not_before_ms.max(self.available_at_ms.unwrap_or(0));
     }
 }
 
 /// Returns `true` if a delay level has released a message early, because too many of its readers have crashed.
-/// `text` reads a field of one of the message's deaths.
-pub(crate) fn is_drop_by_level<'a>(text: impl Fn(&str) -> Option<&'a str>) -> bool {
-    text("reason") == Some("delivery_limit") && text("queue").is_some_and(|queue| queue.contains(LEVEL_INFIX))
+fn is_drop_by_level(death: &AMQPValue) -> bool {
+    text_field(death, "reason") == Some("delivery_limit")
+        && text_field(death, "queue").is_some_and(|queue| queue.contains(LEVEL_INFIX))
 }
 
 /// Returns the time of a death in a delay level, or `None` for a death in another queue.

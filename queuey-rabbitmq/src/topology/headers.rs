@@ -8,9 +8,7 @@ pub const HEADER_DEFERRALS: &str = "x-deferrals";
 pub const HEADER_AVAILABLE_AT_MS: &str = "x-available-at-ms";
 /// Due time of a job that may reach a worker earlier, in milliseconds since the Unix epoch. Workers enforce it.
 pub const HEADER_NOT_BEFORE_MS: &str = "x-not-before-ms";
-/// Counters of a job that was retried in place. They override the envelope.
-///
-/// The worker writes them as an AMQP 1.0 message annotation, and the body stays unchanged.
+/// Counters of a job that a worker of 0.1.1 or earlier has retried in place. They override the envelope.
 pub const HEADER_COUNTERS: &str = "x-counters";
 /// Human-readable reason for a dead letter.
 pub const HEADER_DEATH_REASON: &str = "x-death-reason";
@@ -22,9 +20,9 @@ pub const HEADER_DEATH_DETAIL: &str = "x-death-detail";
 pub const HEADER_ORIGINAL_QUEUE: &str = "x-original-queue";
 /// The `message-id` that a malformed message had. Its dead letter has a unique one.
 pub const HEADER_ORIGINAL_MESSAGE_ID: &str = "x-original-message-id";
-/// The exchange that a malformed message was published to. The broker uses the same name over AMQP 1.0.
+/// The exchange that a malformed message was published to.
 pub const HEADER_EXCHANGE: &str = "x-exchange";
-/// The routing key that a malformed message was published with. The broker uses the same name over AMQP 1.0.
+/// The routing key that a malformed message was published with.
 pub const HEADER_ROUTING_KEY: &str = "x-routing-key";
 /// Number of the last attempt of a dead letter.
 pub const HEADER_ATTEMPTS: &str = "x-attempts";

@@ -11,7 +11,7 @@ use std::{
 
 use futures_util::future::join_all;
 use queuey::{Error, prelude::*};
-use queuey_broker_tests::{Admin, Cluster, Ledger, Node, Running, node_release, queue_set, require, until};
+use queuey_broker_tests::{Admin, Cluster, Ledger, Node, Running, node_release, queue_set, until};
 use tokio::time::{interval_at, sleep, timeout, timeout_at};
 use uuid::Uuid;
 
@@ -108,13 +108,7 @@ pub(crate) async fn load(kind: QueueKind, faults: &[Fault]) {
     let has_partition = faults.iter().any(|fault| matches!(fault, Fault::Partition(..)));
     let cluster = if has_partition { Cluster::start_with_proxies().await } else { Cluster::start().await };
     println!("a cluster in {:.1?}", start.elapsed());
-    run_load(Scene::set(cluster, kind, false).await, faults).await;
-}
-
-/// Runs jobs like [`load`] with `retry_in_place`, and injects `faults` one after another.
-pub(crate) async fn load_in_place(faults: &[Fault]) {
-    require(node_release() == "4.3", "RabbitMQ 4.3");
-    run_load(Scene::set(Cluster::start().await, QueueKind::Quorum, true).await, faults).await;
+    run_load(Scene::set(cluster, kind).await, faults).await;
 }
 
 async fn run_load(scene: Scene, faults: &[Fault]) {
@@ -147,14 +141,13 @@ struct Scene {
 }
 
 impl Scene {
-    async fn set(cluster: Cluster, kind: QueueKind, in_place: bool) -> Self {
+    async fn set(cluster: Cluster, kind: QueueKind) -> Self {
         let [first, second, home] = cluster.members() else { panic!("three members") };
-        let options = || RabbitMqOptions::default().retry_in_place(in_place);
         // The node on which a queue is declared becomes its leader.
-        let elsewhere = Arc::new(RabbitMqBackend::with_options(home.url(), options()).await.unwrap());
+        let elsewhere = Arc::new(RabbitMqBackend::connect(home.url()).await.unwrap());
         Producer::<Set, _>::new(elsewhere.clone()).await.unwrap();
         elsewhere.close().await.unwrap();
-        let options = options().connection_name(NAME).heartbeat(5 * SECOND);
+        let options = RabbitMqOptions::default().connection_name(NAME).heartbeat(5 * SECOND);
         let options = options.with_addresses([second.url()]);
         let backend = Arc::new(RabbitMqBackend::with_options(first.url(), options).await.unwrap());
         let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();

@@ -20,7 +20,7 @@ use queuey::QueueKind::{Classic, Quorum};
 use queuey::{control::control_name, prelude::*};
 use queuey_broker_tests::{Cluster, Node, Running, eventually, is_long, queue_set, until};
 
-use crate::load::{Fault, Which, load, load_in_place};
+use crate::load::{Fault, Which, load};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -78,17 +78,6 @@ long_loads! {
         Fault::Freeze(Which::Leader, 40 * SECOND), Fault::Freeze(Which::Ours, 40 * SECOND);
     jobs_finish_when_each_node_restarts: Quorum, Fault::RestartEach;
     jobs_finish_when_the_node_of_a_classic_queue_fails: Classic, Fault::Crash(Which::Leader, 15 * SECOND);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn jobs_that_retry_in_place_finish_when_nodes_fail() {
-    let nodes = [Which::Leader, Which::Consumer];
-    let mut faults = nodes.map(|which| Fault::Crash(which, 10 * SECOND)).to_vec();
-    if is_long() {
-        faults.extend(nodes.map(|which| Fault::Freeze(which, 40 * SECOND)));
-        faults.push(Fault::RestartEach);
-    }
-    load_in_place(&faults).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,11 +2,11 @@
 //! survives a crash.
 //!
 //! `worker ADDRESS QUEUE work` runs jobs until it gets a signal. `worker ADDRESS QUEUE enqueue JOBS` enqueues
-//! jobs and exits immediately. `worker ADDRESS QUEUE fail` is like `work`, but retries every job for ever.
+//! jobs and exits immediately.
 //! `worker ADDRESS QUEUE batch SIZE` runs the jobs in batches.
 //! `worker ADDRESS QUEUE chain CHAINS` enqueues chains of five jobs.
 //!
-//! With `IN_PLACE_LIMIT` in the environment, the program uses `retry_in_place` and a quorum queue with that
+//! With `QUORUM_LIMIT` in the environment, the program uses a quorum queue with that
 //! redelivery limit. With `DEFAULTS_LIMIT`, it uses the defaults with that limit, and waits only a moment
 //! for a batch to fill. With `WAIT_FOR_BROKER`, it uses `retry_first_connect`.
 
@@ -27,7 +27,7 @@ enum Mine {
 }
 
 static NAME: LazyLock<String> = LazyLock::new(|| argument(2));
-static IN_PLACE_LIMIT: LazyLock<Option<u32>> = LazyLock::new(|| number_in("IN_PLACE_LIMIT"));
+static QUORUM_LIMIT: LazyLock<Option<u32>> = LazyLock::new(|| number_in("QUORUM_LIMIT"));
 static DEFAULTS_LIMIT: LazyLock<Option<u32>> = LazyLock::new(|| number_in("DEFAULTS_LIMIT"));
 
 impl QueueSet for Mine {
@@ -44,7 +44,7 @@ impl QueueSet for Mine {
             return QueueConfig::new(self.name()).redelivery_limit(limit);
         }
         let config = simple_queue(self.name()).prefetch(20);
-        match *IN_PLACE_LIMIT {
+        match *QUORUM_LIMIT {
             Some(limit) => config.kind(QueueKind::Quorum).redelivery_limit(limit),
             None => config.redelivery_limit(4),
         }
@@ -79,15 +79,12 @@ fn number_in(variable: &str) -> Option<u32> {
 
 #[tokio::main]
 async fn main() -> queuey::Result<()> {
-    let options = RabbitMqOptions::default()
-        .retry_in_place(IN_PLACE_LIMIT.is_some())
-        .retry_first_connect(env::var_os("WAIT_FOR_BROKER").is_some());
+    let options = RabbitMqOptions::default().retry_first_connect(env::var_os("WAIT_FOR_BROKER").is_some());
     let backend = Arc::new(RabbitMqBackend::with_options(&argument(1), options).await?);
     match argument(3).as_str() {
         "work" => work(backend).await,
         "batch" => batch(backend, argument(4).parse().expect("a size")).await,
         "chain" => chain(backend, argument(4).parse().expect("a number of chains")).await,
-        "fail" => fail(backend).await,
         "enqueue" => enqueue(backend, argument(4).parse().expect("a number of jobs")).await,
         other => panic!("nothing is called {other}"),
     }
@@ -127,16 +124,6 @@ async fn batch(backend: Arc<dyn Backend>, size: usize) -> queuey::Result<()> {
     });
     let within = Duration::from_millis(if DEFAULTS_LIMIT.is_some() { 200 } else { 60_000 });
     let worker = Worker::<Mine>::builder(backend).batch_handler(handler.within(within));
-    worker.build().await?.run_until_signal().await.map(drop)
-}
-
-async fn fail(backend: Arc<dyn Backend>) -> queuey::Result<()> {
-    let handler = FnHandler::<Task, _>::new(async |_, ctx: JobContext| {
-        println!("began {0}\n{0} {1}", ctx.job_id, ctx.attempt);
-        Err(JobError::retryable_msg("again"))
-    });
-    let policy = RetryPolicy::fixed(1_000_000, Duration::from_millis(10));
-    let worker = Worker::<Mine>::builder(backend).handler(handler).job_retry_override::<Task>(policy);
     worker.build().await?.run_until_signal().await.map(drop)
 }
 

@@ -16,6 +16,8 @@ mod unique_keys;
 mod breakers;
 mod defaults_program;
 mod defaults;
+mod in_place_program;
+mod in_place;
 mod renames_program;
 mod renames;
 mod versions;

@@ -23,15 +23,10 @@ pub fn shared_broker() -> String {
     })
 }
 
-/// Returns true if the broker at `url` is RabbitMQ 4.3 or later, without TLS.
-pub fn can_retry_in_place(url: &str) -> bool {
-    broker_version(url) >= (4, 3)
-}
-
 /// Ends the test as not run unless the broker at `url` is RabbitMQ 4.3 or later, without TLS.
 #[track_caller]
 pub fn require_4_3(url: &str) {
-    require(can_retry_in_place(url), "RabbitMQ 4.3");
+    require(broker_version(url) >= (4, 3), "RabbitMQ 4.3");
 }
 
 /// Returns the major and minor version of the broker at `url`, or `(0, 0)` for a URL with TLS.

@@ -23,10 +23,9 @@ use queuey_tests::{DeadBody, Hooked, Hooks, Operator, World, default_kind, event
 const HOLDS: [u32; 11] =
     [1_000, 2_000, 3_000, 4_000, 5_000, 6_000, 8_000, 10_000, 20_000, 30_000, topology::MAX_DEFERRAL_MS];
 
-/// Connects to the broker at `url` and returns a test environment for it. `in_place` sets the option
-/// `retry_in_place`. Classic queues use hold queues.
-pub async fn rabbit_world(url: &str, in_place: bool) -> World {
-    let options = crate::with_hold_queues().retry_in_place(in_place);
+/// Connects to the broker at `url` and returns a test environment for it. Classic queues use hold queues.
+pub async fn rabbit_world(url: &str) -> World {
+    let options = crate::with_hold_queues();
     let has_levels = default_kind() == QueueKind::Quorum;
     let backend = RabbitMqBackend::with_options(url, options).await.expect("the broker is there");
     let operable = Arc::new(backend.clone());
@@ -38,7 +37,6 @@ pub async fn rabbit_world(url: &str, in_place: bool) -> World {
         operable,
         operator,
         slack: Duration::from_secs(20),
-        in_place,
         has_hold_queues: !has_levels,
         broker_version: Some(crate::broker_version(url)),
     }

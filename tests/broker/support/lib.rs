@@ -19,7 +19,7 @@ mod dead_letter_queue;
 mod conformance_world;
 
 pub use admin::{Admin, Message, QueueState};
-pub use broker::{broker_version, can_retry_in_place, require_4_3, shared_broker, with_hold_queues};
+pub use broker::{broker_version, require_4_3, shared_broker, with_hold_queues};
 pub use browser::{Browser, dashboard_url, http_client};
 pub use clients::Client;
 pub use cluster::Cluster;

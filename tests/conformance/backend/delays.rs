@@ -48,13 +48,7 @@ pub(crate) async fn a_deferred_job_comes_back_ahead_of_the_backlog(world: World)
     world.backend.defer(&deferred, SECOND).await.unwrap();
     queuey_tests::eventually("the delay is over", || async { world.operator.held(&config.name).await == 0 })
         .await;
-    if world.in_place {
-        // AMQP doesn't count the jobs that wait in the queue itself.
-        tokio::time::sleep(4 * SECOND).await;
-    } else {
-        queuey_tests::eventually("it is back", || async { world.operator.ready(&config.name).await == 3 })
-            .await;
-    }
+    queuey_tests::eventually("it is back", || async { world.operator.ready(&config.name).await == 3 }).await;
     settle(first, Settlement::Ack).await;
     assert_eq!(drain(&mut stream, 3).await, ["deferred", "second", "third"]);
 }

@@ -142,7 +142,6 @@ impl Rabbit {
         let options = RabbitMqOptions::default()
             .observer(republishes.clone())
             .holds(if scenario.seed % 5 < 2 { queuey::Holds::AsQueue } else { queuey::Holds::Replicated })
-            .retry_in_place(scenario.seed.is_multiple_of(3))
             .replicated_permits(scenario.seed % 4 < 2);
         Rabbit {
             database: database::create(scenario).await,

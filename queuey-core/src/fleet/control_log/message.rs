@@ -116,10 +116,9 @@ pub struct WorkerReport {
     /// True if the worker is shutting down.
     #[serde(default)]
     pub drains: bool,
-    /// True if the worker reads the counters and due times that RabbitMQ's `retry_in_place` option writes,
-    /// with that option on or off. False if the report omits the field.
+    /// Always true. Without this field, the `doctor` of 0.1.1 reports that the worker runs jobs early.
     #[serde(default)]
-    pub understands_retry_in_place: bool,
+    pub(crate) understands_retry_in_place: bool,
     /// Status of each consumed queue, by name.
     pub queues: BTreeMap<String, QueueReport>,
     /// The queues that the worker leaves to others, because it has no handler for them.

@@ -18,7 +18,6 @@ use url::Url;
 
 mod error;
 mod client;
-mod in_place;
 mod responses;
 mod statistics;
 mod activity;

@@ -58,8 +58,9 @@ fn keep_null<'de, D: Deserializer<'de>>(field: D) -> Result<Option<Value>, D::Er
 }
 
 impl QueueSeen {
-    /// Returns the number of jobs that wait inside a quorum queue because of `retry_in_place`. Includes dead
-    /// letters that the broker has yet to route. `None` if the counts of a quorum queue are unknown.
+    /// Returns the number of jobs that wait inside a quorum queue, because of a policy `delayed-retry-type` or the
+    /// option `retry_in_place` of 0.1.1. Includes dead letters that the broker has yet to route. `None` if the counts of a
+    /// quorum queue are unknown.
     pub fn delayed_in_place(&self) -> Option<u64> {
         if !self.is_quorum() {
             return Some(0);

@@ -158,7 +158,7 @@ pub(crate) struct ChannelSignals {
     /// Fires when the consumer has ended and receives no more deliveries.
     pub(crate) consumer_stopped: CancellationToken,
     /// Keeps a replaced connection open until all settlements are written.
-    pub(crate) live: Arc<LiveConnection>,
+    pub(crate) _live: Arc<LiveConnection>,
 }
 
 impl ChannelSignals {

@@ -44,7 +44,7 @@ impl Dialler {
 
     /// Spawns a task that passes each new password to `update` until `lost` fires. Does nothing if
     /// `login` is `None`.
-    pub(crate) fn spawn_password_renewal<F: Future<Output = Result<(), String>> + Send>(
+    fn spawn_password_renewal<F: Future<Output = Result<(), String>> + Send>(
         &self,
         label: &'static str,
         login: Option<ExpiringLogin>,

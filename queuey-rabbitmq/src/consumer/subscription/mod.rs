@@ -31,10 +31,7 @@ use super::{
     end_reason::{EndReason, end_reason, end_reason_after_failed_ack},
 };
 use crate::{
-    amqp::{
-        acks::{Stopping, sleep_until},
-        connection::ConnectionHandle,
-    },
+    amqp::{acks::Stopping, connection::ConnectionHandle},
     delivery::{
         AckHandle, ConsumeTarget, DeliverySource, MessageKey, RabbitMqDelivery, SettleServices,
         dead_letter_malformed,
@@ -170,7 +167,6 @@ impl Subscription {
     ) -> ControlFlow<EndReason, Resize> {
         let mut stop = self.stopping.clone();
         let mut publisher_closed = pin!(self.services.connection.closed());
-        let mut fallback_over = pin!(sleep_until(active.fallback_until));
         loop {
             let received = tokio::select! {
                 biased;
@@ -181,7 +177,6 @@ impl Subscription {
                 () = active.live.lost.cancelled() => return Break(EndReason::ConnectionLost),
                 () = active.source.lost.cancelled() => return Break(end_reason_after_failed_ack(active).await),
                 () = self.needs_extra_channel(&active.source) => return Break(EndReason::SlowSettlements),
-                () = fallback_over.as_mut() => return Break(EndReason::FallbackOver),
                 Some(resize) = next_resize(resizes) => return Continue(resize),
                 received = active.consumer.next() => received,
             };

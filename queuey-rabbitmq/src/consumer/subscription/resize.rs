@@ -26,8 +26,7 @@ impl Subscription {
         items: &mpsc::Sender<Item>,
     ) -> lapin::Result<()> {
         self.prefetch.store(prefetch, SeqCst);
-        let Some(starting) = active.start_successor(self.current_target()) else { return Ok(()) };
-        let mut starting = pin!(starting);
+        let mut starting = pin!(active.start_successor(self.current_target()));
         let successor = loop {
             tokio::select! {
                 biased;

@@ -74,9 +74,8 @@ impl Subscription {
                     active.abandon();
                     Some(reason)
                 }
-                EndReason::SlowSettlements | EndReason::FallbackOver => {
-                    let is_slow = matches!(end_reason, EndReason::SlowSettlements);
-                    debug!(queue = self.target.queue(), is_slow, "subscribing on an additional channel");
+                EndReason::SlowSettlements => {
+                    debug!(queue = self.target.queue(), "subscribing on an additional channel");
                     // A requeue of the buffered messages would make them count as redelivered.
                     self.stop_and_forward_rest(active, &items).await;
                     match self.open_extra_channel().await {

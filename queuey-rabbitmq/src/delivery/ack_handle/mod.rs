@@ -15,15 +15,10 @@ use queuey_core::{BoxFuture, Error, Result};
 
 mod successor;
 
-use super::{
-    recently_settled::MessageKey,
-    source::{Acks, DeliverySource},
-};
+use super::{recently_settled::MessageKey, source::DeliverySource};
 use crate::{
     amqp::acks::{AckMethod, sleep_until},
-    amqp1::{dead_letter_outcome, return_outcome},
     error::failure,
-    message::{Death, Return},
     topology::consumer_timeout,
 };
 
@@ -97,29 +92,12 @@ impl AckHandle {
     /// If the channel closes before the write, the broker redelivers the message. This process then
     /// recognizes and acks it. Another process runs the job again.
     pub(crate) fn ack(&self) -> Result<(), SettleFailure> {
-        self.0.settle_with(|tag| self.0.source.acks.send_now(tag, AckMethod::Ack))?;
+        self.0.settled.store(true, SeqCst);
+        if self.0.is_lost() || !self.0.source.acks.send_now(self.0.tag, AckMethod::Ack) {
+            return Err(self.0.lost_error());
+        }
         self.0.remember();
         Ok(())
-    }
-
-    /// Returns the message to its queue with new counters, without waiting for the write. Fails if the
-    /// delivery is lost or came over AMQP 0-9-1.
-    pub(crate) fn return_to_queue(&self, state: Return) -> Result<(), SettleFailure> {
-        let Acks::Link(link) = &self.0.source.acks else { return Err(self.0.lost_error()) };
-        self.0.settle_with(|tag| link.send_outcome(tag, return_outcome(&state)))?;
-        if let Some(key) = self.0.key {
-            self.0.source.recently_settled.remember_return(key, state);
-        }
-        Ok(())
-    }
-
-    /// Rejects the delivery, so that the broker's dead-letter policy applies. Only AMQP 1.0 can attach
-    /// `death` and `attempts`. Fails if the delivery is lost.
-    pub(crate) async fn reject(&self, death: &Death<'_>, attempts: Option<u32>) -> Result<(), SettleFailure> {
-        let Acks::Link(link) = &self.0.source.acks else { return self.settle(AckMethod::Reject).await };
-        self.0.settle_with(|tag| {
-            link.send_outcome(tag, dead_letter_outcome(death, attempts, link.max_frame_bytes))
-        })
     }
 
     /// Returns `true` if the delivery can no longer be settled, so that the broker redelivers it.
@@ -135,13 +113,6 @@ impl AckHandle {
 }
 
 impl AckState {
-    /// Marks the delivery as settled and passes its tag to `send`, unless the delivery is lost. Fails if the
-    /// delivery is lost or `send` returns false.
-    fn settle_with(&self, send: impl FnOnce(u64) -> bool) -> Result<(), SettleFailure> {
-        self.settled.store(true, SeqCst);
-        if !self.is_lost() && send(self.tag) { Ok(()) } else { Err(self.lost_error()) }
-    }
-
     /// Records the message as settled, to detect its redelivery. Returns false if the message has no key.
     fn remember(&self) -> bool {
         let Some(key) = self.key else { return false };

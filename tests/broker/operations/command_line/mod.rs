@@ -14,6 +14,6 @@ mod prompts;
 pub(crate) mod queues_and_workers;
 mod release_checks;
 mod restored_messages;
-mod retries_in_place;
+mod delayed_in_place;
 
 pub(crate) use crate::fixtures::command_line::{Ran, program, run, run_for};

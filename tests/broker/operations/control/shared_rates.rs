@@ -48,7 +48,7 @@ impl Member {
 }
 
 async fn fill<J: Job + Default>(url: &str, jobs: usize) -> World {
-    let world = rabbit_world(url, false).await;
+    let world = rabbit_world(url).await;
     world.backend.declare(&[J::QUEUE.config()]).await.unwrap();
     for _ in 0..jobs.div_ceil(500) {
         let jobs: Vec<_> = (0..500).map(|_| Envelope::new(&J::default()).unwrap()).collect();

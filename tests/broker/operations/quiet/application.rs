@@ -119,8 +119,7 @@ async fn child_process() {
     let Ok(role) = env::var("CHILD_ROLE") else { return };
     let filter = "queuey=warn,lapin=warn";
     tracing_subscriber::fmt().with_env_filter(filter).with_ansi(false).with_writer(std::io::stderr).init();
-    let options = RabbitMqOptions::default().retry_in_place(role == "worker in place");
-    let backend = RabbitMqBackend::with_options(&env::var("AMQP_URL").unwrap(), options).await.unwrap();
+    let backend = RabbitMqBackend::connect(&env::var("AMQP_URL").unwrap()).await.unwrap();
     let backend: Arc<dyn Backend> = Arc::new(backend);
     let pool = sqlx::PgPool::connect(&env::var("CHILD_DATABASE").unwrap()).await.unwrap();
     queuey_sqlx::migrate(&pool).await.unwrap();

@@ -67,9 +67,9 @@ async fn only_certificates_that_the_system_trusts_are_accepted() {
     assert!(output.status.success() && said.contains("1 passed"), "{said}");
 }
 
-/// Runs in the child process, which trusts the node's certificate authority. A quorum queue uses AMQP 1.0.
+/// Runs in the child process, which trusts the node's certificate authority.
 async fn jobs_go_over_tls(url: &str, kind: QueueKind) {
-    let (backend, events) = connect(url, RabbitMqOptions::default().retry_in_place(true)).await;
+    let (backend, events) = connect(url, RabbitMqOptions::default()).await;
     let config = simple_queue(unique("tls", "jobs")).kind(kind);
     backend.declare(std::slice::from_ref(&config)).await.unwrap();
     let mut stream = backend.consume(&config).await.unwrap();

@@ -13,7 +13,7 @@ use std::{
 
 use queuey::{Backend, Envelope, QueueConfig, QueueKind, RabbitMqBackend};
 use queuey_broker_tests::{
-    Admin, Ledger, Node, can_retry_in_place, eventually, is_long, require_4_3, shared_broker, unique, until,
+    Admin, Ledger, Node, broker_version, eventually, is_long, require_4_3, shared_broker, unique, until,
 };
 use queuey_tests::simple_queue;
 use serde_json::value::{RawValue, to_raw_value};
@@ -43,7 +43,7 @@ impl Drop for Process {
 impl Process {
     fn start(scene: &Scene, arguments: &[&str], ledger: &Arc<Ledger>) -> Self {
         let mut program = Command::new(env!("CARGO_BIN_EXE_worker"));
-        program.envs(scene.in_place_limit.map(|limit| ("IN_PLACE_LIMIT", limit.to_string())));
+        program.envs(scene.quorum_limit.map(|limit| ("QUORUM_LIMIT", limit.to_string())));
         program.envs(scene.defaults_limit.map(|limit| ("DEFAULTS_LIMIT", limit.to_string())));
         let mut child = program
             .args([&scene.url, &scene.queue])
@@ -94,8 +94,8 @@ struct Scene {
     queue: String,
     backend: RabbitMqBackend,
     ledger: Arc<Ledger>,
-    /// Redelivery limit of a quorum queue with `retry_in_place`. `None` for a classic queue.
-    in_place_limit: Option<u32>,
+    /// Redelivery limit of a quorum queue. `None` for a classic queue.
+    quorum_limit: Option<u32>,
     /// Redelivery limit of a queue with the defaults. `None` for any other queue.
     defaults_limit: Option<u32>,
 }
@@ -105,21 +105,21 @@ impl Scene {
         Self::on(&shared_broker(), name, None).await
     }
 
-    async fn in_place(name: &str) -> Self {
+    async fn quorum(name: &str) -> Self {
         let url = shared_broker();
         require_4_3(&url);
-        Self::on(&url, &format!("{name}-in-place"), Some(4)).await
+        Self::on(&url, &format!("{name}-quorum"), Some(4)).await
     }
 
-    async fn on(url: &str, name: &str, in_place_limit: Option<u32>) -> Self {
+    async fn on(url: &str, name: &str, quorum_limit: Option<u32>) -> Self {
         let (queue, backend) = (unique("processes", name), RabbitMqBackend::connect(url).await.unwrap());
-        let config = match in_place_limit {
+        let config = match quorum_limit {
             Some(limit) => simple_queue(&queue).kind(QueueKind::Quorum).redelivery_limit(limit),
             None => simple_queue(&queue),
         };
         backend.declare(&[config]).await.unwrap();
         let ledger = Arc::default();
-        Scene { url: url.to_owned(), queue, backend, ledger, in_place_limit, defaults_limit: None }
+        Scene { url: url.to_owned(), queue, backend, ledger, quorum_limit, defaults_limit: None }
     }
 
     async fn with_defaults(name: &str, limit: u32) -> Self {
@@ -128,7 +128,7 @@ impl Scene {
         let backend = RabbitMqBackend::connect(&url).await.unwrap();
         backend.declare(&[QueueConfig::new(&queue).redelivery_limit(limit)]).await.unwrap();
         let ledger = Arc::default();
-        Scene { url, queue, backend, ledger, in_place_limit: None, defaults_limit: Some(limit) }
+        Scene { url, queue, backend, ledger, quorum_limit: None, defaults_limit: Some(limit) }
     }
 
     fn start(&self) -> Process {
@@ -163,7 +163,7 @@ impl Scene {
         assert_eq!(admin.ready(&self.queue).await, 0);
         self.backend.close().await.unwrap();
         admin.delete_all(&self.queue, &[Duration::from_secs(1)]).await;
-        if self.in_place_limit.or(self.defaults_limit).is_some() {
+        if self.quorum_limit.or(self.defaults_limit).is_some() {
             admin.delete_levels(&self.queue, 0).await;
         }
         self.ledger.assert_balanced(&[])
@@ -177,8 +177,8 @@ async fn workers_that_are_killed_under_load_lose_no_job() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn workers_that_retry_in_place_and_are_killed_lose_no_job() {
-    let scene = Scene::in_place("killed").await;
+async fn workers_of_a_quorum_queue_that_are_killed_lose_no_job() {
+    let scene = Scene::quorum("killed").await;
     kill_workers_under_load(scene).await;
 }
 
@@ -275,8 +275,8 @@ async fn a_deploy_loses_nothing_and_repeats_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_deploy_with_retry_in_place_loses_nothing_and_repeats_nothing() {
-    let scene = Scene::in_place("stopped").await;
+async fn a_deploy_on_a_quorum_queue_loses_nothing_and_repeats_nothing() {
+    let scene = Scene::quorum("stopped").await;
     deploy_repeatedly(scene).await;
 }
 
@@ -309,8 +309,8 @@ async fn a_job_that_takes_its_process_down_is_a_dead_letter_and_its_neighbours_f
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_poison_job_is_a_dead_letter_with_retry_in_place() {
-    let scene = Scene::in_place("aborting").await;
+async fn a_poison_job_is_a_dead_letter_on_a_quorum_queue() {
+    let scene = Scene::quorum("aborting").await;
     run_a_poison_job(scene).await;
 }
 
@@ -326,9 +326,9 @@ async fn run_a_poison_job(scene: Scene) {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_job_that_aborts_the_process_costs_its_batch_two_repetitions() {
     let size = if is_long() { 200 } else { 20 };
-    let in_place =
-        if can_retry_in_place(&shared_broker()) { Some(Scene::in_place("batch").await) } else { None };
-    for scene in [Scene::set("batch").await].into_iter().chain(in_place) {
+    let quorum =
+        if broker_version(&shared_broker()) >= (4, 3) { Some(Scene::quorum("batch").await) } else { None };
+    for scene in [Scene::set("batch").await].into_iter().chain(quorum) {
         scene.enqueue(size, |number| if number == size / 2 { "Aborts" } else { "Succeeds" }.into()).await;
         restart_until_poison_is_dead(&scene, &["batch", &size.to_string()]).await;
         assert_eq!(scene.ledger.runs(), 3 * (size - 1) + 5, "{}", scene.queue);
@@ -371,44 +371,6 @@ async fn confirmed_jobs_survive_an_immediate_exit_of_the_producer() {
     until("all have ended", || scene.ledger.open() == 0).await;
     worker.signal("-TERM");
     worker.end().await;
-    assert_eq!(scene.end().await, 0);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn workers_that_are_killed_while_they_retry_in_place_leave_no_duplicate() {
-    let node = Node::start().await;
-    require_4_3(node.url());
-    let scene = Scene::on(node.url(), "retrying", Some(1_000)).await;
-    let (jobs, kills) = (100, if is_long() { 25 } else { 6 });
-    scene.enqueue(jobs, |_| "Succeeds".into()).await;
-    let (mut attempts, mut repeated) = (HashMap::new(), 0);
-    for kill in 0..kills {
-        let enough = scene.ledger.runs() + fastrand::usize(jobs..3 * jobs);
-        let worker = Process::start(&scene, &["fail"], &scene.ledger);
-        until("jobs are retried", || scene.ledger.runs() > enough).await;
-        worker.signal("-KILL");
-        for line in worker.end().await.1 {
-            let (job, attempt) = line.split_once(' ').unwrap();
-            let attempt: u32 = attempt.parse().unwrap();
-            let (last, last_kill) = attempts.insert(job.to_owned(), (attempt, kill)).unwrap_or_default();
-            // Only a job's last attempt in a killed worker may run again.
-            let was_in_flight = attempt == last && last_kill < kill;
-            assert!(attempt == last + 1 || was_in_flight, "{job}: attempt {attempt} after {last}");
-            repeated += usize::from(was_in_flight);
-        }
-    }
-    // A duplicate would now finish a second time, or remain on the queue.
-    let last = scene.start();
-    until("all have ended", || scene.ledger.open() == 0).await;
-    last.signal("-TERM");
-    assert!(last.end().await.0.success());
-    let mut queues = node.queues().await;
-    queues.sort_unstable();
-    // The start declares the lowest level, to check the permissions.
-    let level = queuey::topology::delay_level_name(&scene.queue, 0);
-    assert_eq!(queues, [scene.queue.clone(), dead(&scene.queue), level]);
-    println!("{kills} workers killed: {repeated} of {} runs repeated an attempt", scene.ledger.runs());
-    assert!(repeated <= kills * usize::from(PREFETCH));
     assert_eq!(scene.end().await, 0);
 }
 

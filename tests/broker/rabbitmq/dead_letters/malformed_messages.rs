@@ -14,8 +14,7 @@ use crate::{
 #[tokio::test(flavor = "multi_thread")]
 async fn a_malformed_message_keeps_its_id_and_route_and_has_its_reason_once() {
     let node = Node::options().management().start().await;
-    // With this option, a quorum queue uses AMQP 1.0 if the broker supports that.
-    let (backend, _) = connect(node.url(), RabbitMqOptions::default().retry_in_place(true)).await;
+    let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
     let admin = Admin::new(node.url());
     for kind in [QueueKind::Classic, QueueKind::Quorum] {
         let work = [simple_queue(format!("foreign.{kind:?}")).kind(kind)];

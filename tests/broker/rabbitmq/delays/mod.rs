@@ -10,6 +10,6 @@ mod each_version {
 
 mod extra {
     mod hold_queue_expiry;
-    mod retries_in_place;
+    mod due_times;
     mod simultaneous_retries;
 }

@@ -87,20 +87,18 @@ mod extra {
         let node = Node::start().await;
         let ((log, _guard), admin) = (captured(), Admin::new(node.url()));
         node.ctl(&["add_user", "narrow", "secret"]).await;
-        let write = r"^(amq\.default|.*\.delay\..*|levels|inside)$";
+        let write = r"^(amq\.default|.*\.delay\..*|levels)$";
         node.ctl(&["set_permissions", "narrow", ".*", write, ".*"]).await;
         let url = node.url().replace("guest:guest", "narrow:secret");
-        for (case, in_place) in [("levels", false), ("inside", true)] {
-            let config = simple_queue(case).kind(QueueKind::Quorum).shards(1);
-            let (backend, _) = connect(&url, RabbitMqOptions::default().retry_in_place(in_place)).await;
-            backend.declare(std::slice::from_ref(&config)).await.unwrap();
-            for _ in 0..2 {
-                backend.publish(&keyed(&config), Some(SECOND)).await.unwrap();
-            }
-            eventually("the jobs are in the queue", async || admin.ready(case).await == 2).await;
-            assert_eq!(log.lines_with(&["WARN", "through the workers", case]), 1, "{}", log.text());
-            backend.close().await.unwrap();
+        let config = simple_queue("levels").kind(QueueKind::Quorum).shards(1);
+        let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
+        backend.declare(std::slice::from_ref(&config)).await.unwrap();
+        for _ in 0..2 {
+            backend.publish(&keyed(&config), Some(SECOND)).await.unwrap();
         }
+        eventually("the jobs are in the queue", async || admin.ready("levels").await == 2).await;
+        assert_eq!(log.lines_with(&["WARN", "through the workers", "levels"]), 1, "{}", log.text());
+        backend.close().await.unwrap();
         assert_eq!(log.lines_with(&["wait in classic queues"]), 0);
     }
 }

@@ -4,7 +4,7 @@
 //! method gets one fault. `QUEUEY_SWEEP_SAMPLE` adds that many random points, by default 400 in a long run. With
 //! 100000, every frame gets every fault.
 //!
-//! `QUEUEY_SWEEP="retry 1>basic.publish#2 CutAfter"` selects one point, and `QUEUEY_SWEEP=in-place` the
+//! `QUEUEY_SWEEP="retry 1>basic.publish#2 CutAfter"` selects one point, and `QUEUEY_SWEEP=events` the
 //! scenarios whose names start so.
 //! `QUEUEY_SWEEP_DONE` names a file that records passed points, which later runs skip.
 
@@ -15,7 +15,7 @@ mod events;
 use std::{collections::HashSet, env, fs, io::Write, panic::AssertUnwindSafe, path::PathBuf, time::Instant};
 
 use futures_util::{FutureExt, StreamExt, stream};
-use queuey_broker_tests::{Node, is_long, require_4_3};
+use queuey_broker_tests::{Node, is_long};
 use tokio::time::sleep;
 
 use crate::sweep::{
@@ -34,17 +34,10 @@ const RACE: (&str, usize) = ("replay 3>channel.close-ok#1 CutBefore", 500);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn every_job_finishes_despite_a_fault_at_any_frame() {
-    sweep_on_own_nodes(false).await;
-}
-
-async fn sweep_on_own_nodes(in_place: bool) {
     let (calm, alarmed) = (Node::start().await, Node::start().await);
-    if in_place {
-        require_4_3(calm.url());
-    }
     let brokers = Brokers { calm: calm.url(), alarmed: alarmed.url() };
     tokio::select! {
-        () = sweep(brokers, in_place) => {}
+        () = sweep(brokers) => {}
         () = alarm_again_and_again(&alarmed) => {}
     }
 }
@@ -70,18 +63,18 @@ async fn alarm_again_and_again(node: &Node) {
     }
 }
 
-async fn sweep(brokers: Brokers<'_>, in_place: bool) {
+async fn sweep(brokers: Brokers<'_>) {
     let start = Instant::now();
     let only = env::var("QUEUEY_SWEEP").unwrap_or_default();
     let done = Done::read();
-    let scenarios = SCENARIOS.iter().filter(|scenario| {
-        scenario.in_place == in_place && scenario.name.starts_with(only.split(' ').next().unwrap_or_default())
-    });
+    let scenarios = SCENARIOS
+        .iter()
+        .filter(|scenario| scenario.name.starts_with(only.split(' ').next().unwrap_or_default()));
     let record =
         async |scenario: &'static Scenario| (scenario, scenario.run(brokers.of(scenario), None).await.frames);
     let recorded: Vec<_> = stream::iter(scenarios).map(record).buffered(AT_ONCE / 4).collect().await;
     let mut all = points(&recorded, sample());
-    if is_long() && !in_place && RACE.0.starts_with(&only) {
+    if is_long() && RACE.0.starts_with(&only) {
         all.extend((0..RACE.1).map(|_| RACE.0.parse::<Point>().unwrap()));
     }
     let all = only.parse().map_or(all, |point| vec![point]);
@@ -149,14 +142,5 @@ impl Done {
             let file = fs::OpenOptions::new().create(true).append(true).open(path);
             writeln!(file.unwrap(), "{point}").unwrap();
         }
-    }
-}
-
-mod extra {
-    use super::*;
-
-    #[tokio::test(flavor = "multi_thread")]
-    async fn retries_in_place_finish_despite_a_fault_at_any_frame() {
-        sweep_on_own_nodes(true).await;
     }
 }

@@ -48,10 +48,10 @@ pub(crate) fn points(recorded: &[(&Scenario, Vec<Frame>)], sample: usize) -> Vec
     fixed
 }
 
-/// Returns true if the frame belongs to AMQP 1.0, or carries, confirms or settles a job.
+/// Returns true if the frame carries, confirms or settles a job.
 fn concerns_a_job(frame: &Frame) -> bool {
     let is_setup = ["basic.qos", "basic.consume"].iter().any(|name| frame.name.starts_with(name));
-    frame.name.starts_with("amqp1.") || (frame.name.starts_with("basic.") && !is_setup)
+    frame.name.starts_with("basic.") && !is_setup
 }
 
 impl fmt::Display for Point {

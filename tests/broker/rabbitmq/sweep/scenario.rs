@@ -39,8 +39,6 @@ pub(crate) struct Scenario {
     kind: QueueKind,
     jobs: &'static [How],
     beside: Beside,
-    /// True if the backends have the option `retry_in_place`.
-    pub(crate) in_place: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -82,7 +80,7 @@ enum Beside {
 use Beside::{Alarms, Loss, Moved, NoJob, NoPlace, Nothing, OneCall, Redelivered, Replayed, Stop};
 use QueueKind::{Classic, Quorum};
 
-pub(crate) static SCENARIOS: [Scenario; 28] = [
+pub(crate) static SCENARIOS: [Scenario; 19] = [
     scenario("success", Classic, &[How::Succeeds, How::Succeeds], Nothing),
     scenario("one-call", Classic, &[How::Succeeds; 5], OneCall),
     scenario("a-delay", Classic, &[How::IsDelayed], Nothing),
@@ -100,25 +98,12 @@ pub(crate) static SCENARIOS: [Scenario; 28] = [
     scenario("levels", Quorum, &[How::IsDelayed, How::FailsOnce], Nothing),
     scenario("quorum", Quorum, &[How::Succeeds, How::IsFatal], Redelivered),
     scenario("replay", Classic, &[How::IsFatal; 3], Replayed),
-    in_place("in-place-retry", &[How::FailsOnce], Nothing),
-    in_place("in-place-deferral", &[How::DefersOnce], Nothing),
-    in_place("in-place-a-delay", &[How::IsDelayed], Nothing),
-    in_place("in-place-requeue", &[How::GoesBackOnce], Nothing),
-    in_place("in-place-no-job", &[How::IsDiscarded], NoJob),
-    in_place("in-place-dead-letter", &[How::Succeeds, How::IsFatal], Redelivered),
-    in_place("in-place-alarms", &[How::Succeeds, How::FailsOnce], Alarms),
-    in_place("in-place-stop", &[How::IsSlow; 3], Stop),
-    in_place("in-place-recovery", &[How::IsSlow], Loss),
     scenario("events", Classic, &[], Moved),
     scenario("events-quorum", Quorum, &[], Moved),
 ];
 
 const fn scenario(name: &'static str, kind: QueueKind, jobs: &'static [How], beside: Beside) -> Scenario {
-    Scenario { name, kind, jobs, beside, in_place: false }
-}
-
-const fn in_place(name: &'static str, jobs: &'static [How], beside: Beside) -> Scenario {
-    Scenario { name, kind: Quorum, jobs, beside, in_place: true }
+    Scenario { name, kind, jobs, beside }
 }
 
 /// Result of one run of a scenario.
@@ -151,7 +136,7 @@ impl Scenario {
         if let Some((frame, fault)) = fault {
             proxy.plan(frame, fault);
             // The connections can reconnect in any order, so plan the fault on each.
-            let reconnected = if self.in_place { 4..=6 } else { 3..=4 };
+            let reconnected = 3..=4;
             if reconnected.contains(&frame.connection) {
                 reconnected.for_each(|connection| proxy.plan(Frame { connection, ..frame }, fault));
             }
@@ -269,21 +254,8 @@ impl Run<'_> {
         assert_eq!(there.contains(&Uuid::nil()), self.scenario.beside == NoJob);
         let fatal = self.fatal.lock().unwrap().clone();
         assert!(fatal.iter().all(|job| there.contains(job)), "a dead letter was lost");
-        if self.scenario.in_place {
-            self.assert_in_place();
-        }
         let twice = self.ledger.assert_balanced(&[]);
         Ran { frames: self.proxy.frames(), struck: !self.proxy.struck().is_empty(), twice }
-    }
-
-    /// Asserts that the backend used AMQP 1.0 unless a fault struck, and that a lost `modified` repeated no attempt.
-    fn assert_in_place(&self) {
-        let has_used_amqp1 = self.proxy.frames().iter().any(|frame| frame.name == "amqp1.transfer");
-        assert!(has_used_amqp1 || !self.proxy.struck().is_empty());
-        let is_hit = self.proxy.struck().iter().any(|(frame, _)| frame.name == "amqp1.modified");
-        if is_hit && matches!(self.scenario.jobs, [How::FailsOnce | How::DefersOnce]) {
-            assert_eq!(self.ledger.runs(), 2, "an attempt ran twice");
-        }
     }
 
     async fn connect(&self, url: &str) -> Arc<RabbitMqBackend> {
@@ -291,8 +263,7 @@ impl Run<'_> {
         let dead_letters =
             if self.scenario.beside == NoPlace { DeadLetterMode::Publish } else { DeadLetterMode::Declare };
         loop {
-            let options =
-                with_hold_queues().dead_letters(dead_letters).retry_in_place(self.scenario.in_place);
+            let options = with_hold_queues().dead_letters(dead_letters);
             match RabbitMqBackend::with_options(url, options).await {
                 Ok(backend) => {
                     // A renewal's connection would change the numbers of the later connections.

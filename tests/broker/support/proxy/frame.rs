@@ -21,7 +21,7 @@ pub struct Frame {
     /// Direction in which the frame travels.
     pub direction: Direction,
     /// The method, or `content.header`, `content.body`, `heartbeat`, `protocol.header` or `other`. In AMQP
-    /// 1.0 the performative, such as `amqp1.flow`, or the outcome of a disposition, such as `amqp1.modified`.
+    /// 1.0 the performative, such as `amqp1.flow`.
     pub name: &'static str,
     /// Position among the frames with the same name, connection and direction, from 1.
     pub ordinal: usize,
@@ -62,7 +62,7 @@ fn parse(text: &str) -> Option<Frame> {
     let direction = if text[at..].starts_with('>') { Direction::ToBroker } else { Direction::ToClient };
     let (name, ordinal) = text[at + 1..].split_once('#')?;
     let names = METHODS.iter().map(|&(_, _, name)| name).chain([HEADER, BODY, HEARTBEAT, PROTOCOL, OTHER]);
-    let names = names.chain(PERFORMATIVES.iter().chain(OUTCOMES).map(|&(_, name)| name));
+    let names = names.chain(PERFORMATIVES.iter().map(|&(_, name)| name));
     Some(Frame {
         connection: text[..at].parse().ok()?,
         direction,
@@ -140,21 +140,17 @@ fn amqp1_head(bytes: &[u8]) -> Head {
 }
 
 fn amqp1_name(body: &[u8]) -> &'static str {
-    match described(body, PERFORMATIVES) {
-        // Only numbers and flags precede the outcome. A delivery id below 0x5324 can't resemble a descriptor.
-        Some(DISPOSITION) => {
-            (0..body.len()).find_map(|at| described(&body[at..], OUTCOMES)).unwrap_or(DISPOSITION)
-        }
+    match performative(body) {
         Some(name) => name,
         None if body.is_empty() => HEARTBEAT,
         None => OTHER,
     }
 }
 
-/// Returns the name of the descriptor at the start of `bytes`, or `None` if `names` doesn't list it.
-fn described(bytes: &[u8], names: &[(u8, &'static str)]) -> Option<&'static str> {
+/// Returns the name of the performative at the start of `bytes`, or `None` if it is unknown.
+fn performative(bytes: &[u8]) -> Option<&'static str> {
     let ([0, 0x53, code, ..] | [0, 0x80, 0, 0, 0, 0, 0, 0, 0, code, ..]) = bytes else { return None };
-    names.iter().find(|known| known.0 == *code).map(|known| known.1)
+    PERFORMATIVES.iter().find(|known| known.0 == *code).map(|known| known.1)
 }
 
 const HEADER: &str = "content.header";
@@ -162,7 +158,6 @@ const BODY: &str = "content.body";
 const HEARTBEAT: &str = "heartbeat";
 const PROTOCOL: &str = "protocol.header";
 const OTHER: &str = "other";
-const DISPOSITION: &str = "amqp1.disposition";
 
 /// Descriptor codes and names of the frames of AMQP 1.0.
 const PERFORMATIVES: &[(u8, &str)] = &[
@@ -171,7 +166,7 @@ const PERFORMATIVES: &[(u8, &str)] = &[
     (0x12, "amqp1.attach"),
     (0x13, "amqp1.flow"),
     (0x14, "amqp1.transfer"),
-    (0x15, DISPOSITION),
+    (0x15, "amqp1.disposition"),
     (0x16, "amqp1.detach"),
     (0x17, "amqp1.end"),
     (0x18, "amqp1.close"),
@@ -181,10 +176,6 @@ const PERFORMATIVES: &[(u8, &str)] = &[
     (0x43, "amqp1.sasl-response"),
     (0x44, "amqp1.sasl-outcome"),
 ];
-
-/// Descriptor codes and names of the outcomes in a disposition.
-const OUTCOMES: &[(u8, &str)] =
-    &[(0x24, "amqp1.accepted"), (0x25, "amqp1.rejected"), (0x26, "amqp1.released"), (0x27, "amqp1.modified")];
 
 /// Class, method and name, from the XML of AMQP 0-9-1 and RabbitMQ's extensions to it.
 const METHODS: &[(u16, u16, &str)] = &[
@@ -254,7 +245,7 @@ mod tests {
             "12<basic.ack#1",
             "3>protocol.header#1",
             "1<heartbeat#30",
-            "3>amqp1.modified#1",
+            "3>amqp1.disposition#1",
         ] {
             assert_eq!(text.parse::<Frame>().unwrap().to_string(), text);
         }
@@ -273,7 +264,7 @@ mod tests {
     fn a_frame_ends_where_its_size_says() {
         let ack = [1, 0, 1, 0, 0, 0, 4, 0, 60, 0, 80, END];
         let heartbeat = [8, 0, 0, 0, 0, 0, 0, END];
-        let modified =
+        let disposition =
             [0, 0, 0, 22, 2, 0, 0, 0, 0, 0x53, 0x15, 0xC0, 9, 5, 0x41, 0x43, 0x40, 0x41, 0, 0x53, 0x27, 0x45];
         let mut damaged = ack;
         damaged[11] = 0;
@@ -288,9 +279,9 @@ mod tests {
             (&[1, 0, 1, 0, 0, 0, 1, 0, END], Head::Frame("other", 9)),
             (b"AMQP\0\0\x09", Head::Part),
             (b"AMQP\0\0\x09\x01", Head::Frame("protocol.header", 8)),
-            (&modified[..5], Head::Part),
-            (&modified[..21], Head::Part),
-            (&modified, Head::Frame("amqp1.modified", 22)),
+            (&disposition[..5], Head::Part),
+            (&disposition[..21], Head::Part),
+            (&disposition, Head::Frame("amqp1.disposition", 22)),
             (&[0, 0, 0, 12, 2, 0, 0, 0, 0, 0x53, 0x18, 0x45, 0], Head::Frame("amqp1.close", 12)),
             (&[0, 0, 0, 8, 2, 0, 0, 0], Head::Frame("heartbeat", 8)),
             (&[0; 8], Head::Foreign),

@@ -139,7 +139,7 @@ async fn the_first_page_shows_the_waits_behind_breakers_and_tells_their_keys_apa
 async fn the_doctor_reports_failing_runs_and_advertises_no_option() {
     let desk = Desk::open().await;
     let worker = desk.worker().await;
-    let calm = desk.run("doctor", 0).await.out;
+    desk.run("doctor", 0).await;
     for (failures, code) in [(3, 0), (20, 3)] {
         for _ in worker.stats().dead_total()..failures {
             desk.add(&call(Does::Die), JobState::Dead).await;
@@ -156,7 +156,6 @@ async fn the_doctor_reports_failing_runs_and_advertises_no_option() {
             "a heading and one finding: {findings}"
         );
     }
-    assert!(!calm.contains("retry_in_place"), "{calm}");
     worker.stop().await;
 }
 

@@ -42,7 +42,7 @@ async fn a_healthy_fleet_degrades_no_check_and_logs_no_warning() {
 
     fleet.spawn("producer for 15").end().await;
     for worker in &mut workers {
-        std::mem::replace(worker, fleet.start_worker("worker in place").await).stop().await;
+        std::mem::replace(worker, fleet.start_worker("worker").await).stop().await;
     }
     fleet.until_all_have_run().await;
     for worker in workers {

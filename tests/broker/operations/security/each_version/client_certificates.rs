@@ -86,13 +86,11 @@ impl Scene {
         self.node.management_tls_url().replace("://", "://guest:guest@")
     }
 
-    /// Waits until `user` has all connections, which include one of AMQP 1.0 if the broker retries in place.
+    /// Waits until `user` has all connections.
     async fn until_only(&self, user: &str) {
         eventually("one user has all connections", async || {
             let listed = self.node.ctl(&["list_connections", "user", "protocol"]).await;
-            listed.lines().all(|line| line.starts_with(user))
-                && listed.contains("{0,9,1}")
-                && (listed.contains("{1,0}") || broker_version(self.node.url()) < (4, 3))
+            listed.lines().all(|line| line.starts_with(user)) && listed.contains("{0,9,1}")
         })
         .await;
     }
@@ -106,7 +104,7 @@ fn fixture(name: &str) -> PathBuf {
 async fn worker_producer_and_command_line_run_through_the_renewal_of_their_certificate() {
     let scene = Scene::start().await;
     let (url, api) = (scene.url(), scene.api());
-    let (consuming, _) = connect(&url, RabbitMqOptions::default().retry_in_place(true)).await;
+    let (consuming, _) = connect(&url, RabbitMqOptions::default()).await;
     let (publishing, events) = connect(&url, RabbitMqOptions::default()).await;
     let handler = FnHandler::<Call, _>::new(async |_, ctx: JobContext| match ctx.attempt {
         1 => Err(JobError::retryable_msg("not yet")),
@@ -127,6 +125,14 @@ async fn worker_producer_and_command_line_run_through_the_renewal_of_their_certi
         }
     };
     run_as("first").await;
+    if broker_version(scene.node.url()) >= (4, 0) {
+        let is_renewal =
+            |line: &str| line.contains("(renewal)") && line.contains("user 'first' authenticated");
+        eventually("the renewal logs in over AMQP 1.0", async || {
+            scene.node.log().await.lines().any(is_renewal)
+        })
+        .await;
+    }
 
     scene.add_user("second").await;
     scene.install("second");

@@ -3,9 +3,7 @@
 use std::time::Duration;
 
 use queuey::{QueueKind, prelude::*};
-use queuey_broker_tests::{
-    Admin, Direction, Ledger, Proxy, Running, eventually, queue_set, require_4_3, shared_broker,
-};
+use queuey_broker_tests::{Admin, Direction, Ledger, Proxy, Running, eventually, queue_set, shared_broker};
 use tokio::{sync::watch, time::sleep};
 
 use crate::fixtures::backend_and_jobs::{clear, connect, in_own_process, memory};
@@ -17,7 +15,6 @@ const LARGE_JOBS: u16 = 150;
 queue_set!(Set {
     Classic: |queue| queue.kind(QueueKind::Classic).auto_prefetch(),
     Quorum: |queue| queue.kind(QueueKind::Quorum).auto_prefetch(),
-    InPlace: |queue| queue.kind(QueueKind::Quorum).auto_prefetch(),
     Large: |queue| queue.kind(QueueKind::Classic).prefetch(LARGE_JOBS),
 });
 
@@ -27,7 +24,7 @@ struct Task<const QUEUE: usize>;
 impl<const QUEUE: usize> Job for Task<QUEUE> {
     type Queue = Set;
     const NAME: &'static str = "task";
-    const QUEUE: Set = [Set::Classic, Set::Quorum, Set::InPlace][QUEUE];
+    const QUEUE: Set = [Set::Classic, Set::Quorum][QUEUE];
 }
 
 /// Lets the jobs be short, then endless, then short again.
@@ -47,8 +44,7 @@ async fn grows_and_shrinks<J: Job<Queue = Set>>(url: &str, job: J) {
             ledger.finished(ctx.job_id);
             Ok(())
         });
-    let (far, _) =
-        connect(proxy.url(), RabbitMqOptions::default().retry_in_place(J::QUEUE == Set::InPlace)).await;
+    let (far, _) = connect(proxy.url(), RabbitMqOptions::default()).await;
     let builder = Worker::<Set, _>::builder(far.clone())
         .queues(&[J::QUEUE])
         .handler(handler)
@@ -86,13 +82,6 @@ async fn the_prefetch_follows_the_jobs_of_a_classic_queue() {
 async fn the_prefetch_follows_the_jobs_of_a_quorum_queue() {
     let url = shared_broker();
     grows_and_shrinks(&url, Task::<1>).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn the_prefetch_follows_the_jobs_of_a_queue_that_retries_in_place() {
-    let url = shared_broker();
-    require_4_3(&url);
-    grows_and_shrinks(&url, Task::<2>).await;
 }
 
 #[test]

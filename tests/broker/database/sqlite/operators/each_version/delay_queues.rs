@@ -288,25 +288,22 @@ async fn a_job_that_crashed_readers_push_out_of_its_level_does_not_arrive_early(
         .node
         .ctl(&["set_policy", "levels", r"\.delay\.\d+$", r#"{"delivery-limit":1}"#, "--priority", "9"])
         .await;
-    for is_in_place in [false, true] {
-        let options = RabbitMqOptions::default().retry_in_place(is_in_place);
-        let backend = RabbitMqBackend::with_options(broker.node.url(), options).await.unwrap();
-        let queue = quorum_queue();
-        backend.declare(std::slice::from_ref(&queue)).await.unwrap();
-        let due_ms = now_ms() + 3_000;
-        backend.publish(&job("quorum"), Some(Duration::from_secs(3))).await.unwrap();
-        while broker.admin.ready("quorum").await == 0 {
-            let reader = Admin::new(broker.node.url());
-            let channel = reader.channel().await;
-            channel.basic_get("quorum.delay.01".into(), Default::default()).await.unwrap();
-            channel.close(200, "".into()).await.unwrap();
-        }
-        let mut deliveries = backend.consume(&queue).await.unwrap();
-        let delivery = deliveries.next().await.unwrap().unwrap();
-        assert!(now_ms() >= due_ms, "in place: {is_in_place}");
-        delivery.ack().await.unwrap();
-        backend.close().await.unwrap();
+    let backend = RabbitMqBackend::connect(broker.node.url()).await.unwrap();
+    let queue = quorum_queue();
+    backend.declare(std::slice::from_ref(&queue)).await.unwrap();
+    let due_ms = now_ms() + 3_000;
+    backend.publish(&job("quorum"), Some(Duration::from_secs(3))).await.unwrap();
+    while broker.admin.ready("quorum").await == 0 {
+        let reader = Admin::new(broker.node.url());
+        let channel = reader.channel().await;
+        channel.basic_get("quorum.delay.01".into(), Default::default()).await.unwrap();
+        channel.close(200, "".into()).await.unwrap();
     }
+    let mut deliveries = backend.consume(&queue).await.unwrap();
+    let delivery = deliveries.next().await.unwrap().unwrap();
+    assert!(now_ms() >= due_ms);
+    delivery.ack().await.unwrap();
+    backend.close().await.unwrap();
 }
 
 /// The level has more jobs than one consumer can take.
