@@ -267,45 +267,6 @@ tests:
     promql_expr_test:
       - { eval_time: 22m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
 
-  - name: all jobs fail in a worker without the gauge
-    interval: 1m
-    input_series:
-      - series: queuey_jobs_settled_total{instance="a", queue="app.mails", job_type="welcome", outcome="retried"}
-        values: 0+600x20 12000x19
-      - series: queuey_job_type_failing{instance="b", queue="app.mails", job_type="welcome"}
-        values: 0x40
-    alert_rule_test:
-      - eval_time: 7m
-        alertname: QueueyJobTypeFails
-        exp_alerts:
-          - exp_labels: { severity: critical, job_type: welcome, queue: app.mails }
-            exp_annotations:
-              summary: 'Jobs of the type welcome on app.mails keep failing'
-              runbook: docs/operating/runbook.md#queueyjobtypefails
-    promql_expr_test:
-      - { eval_time: 5m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
-      - { eval_time: 32m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
-
-  - name: one type in twenty fails in a worker without the gauge
-    interval: 1m
-    input_series:
-      - series: queuey_jobs_settled_total{instance="a", queue="app.mails", job_type="welcome", outcome="succeeded"}
-        values: 0+1140x40
-      - series: queuey_jobs_settled_total{instance="a", queue="app.mails", job_type="digest", outcome="retried"}
-        values: 0+60x20 1200x19
-      - series: queuey_jobs_settled_total{instance="a", queue="app.mails", job_type="digest", outcome="succeeded"}
-        values: 0x20 60+60x19
-    alert_rule_test:
-      - eval_time: 7m
-        alertname: QueueyJobTypeFails
-        exp_alerts:
-          - exp_labels: { severity: critical, job_type: digest, queue: app.mails }
-            exp_annotations:
-              summary: 'Jobs of the type digest on app.mails keep failing'
-              runbook: docs/operating/runbook.md#queueyjobtypefails
-    promql_expr_test:
-      - { eval_time: 28m, expr: 'ALERTS{alertstate="firing"}', exp_samples: [] }
-
   - name: one job in fifty fails quietly
     interval: 1m
     input_series:
@@ -317,14 +278,6 @@ tests:
         values: 5x40
       - series: queuey_worker_jobs{instance="a", queue="app.mails", state="running"}
         values: 16x40
-    promql_expr_test:
-      - { eval_time: 40m, expr: 'count_over_time(ALERTS{alertstate="firing"}[1d])', exp_samples: [] }
-
-  - name: one broken job retries quietly in a worker without the gauge
-    interval: 1m
-    input_series:
-      - series: queuey_jobs_settled_total{instance="a", queue="app.mails", job_type="welcome", outcome="retried"}
-        values: 0 5 6 7 7 8x3 9x8 10x9 11x9
     promql_expr_test:
       - { eval_time: 40m, expr: 'count_over_time(ALERTS{alertstate="firing"}[1d])', exp_samples: [] }
 

@@ -46,19 +46,8 @@ groups:
             {{- with printf "topk(1, sum by (job_type) (sum_over_time(queuey_jobs_running{queue=%[1]q}[5m])) > 0) unless on () max(avg_over_time(queuey_queue_slots_full{queue=%[1]q}[5m])) < 0.5" $labels.queue | query -}}
             ; {{ . | first | label "job_type" }} uses the most slots{{ end }}
           runbook: docs/operating/runbook.md#queueynothingends
-      # The second part covers workers without the gauge. Its floor exceeds the 40 attempts that one job has by default.
       - alert: QueueyJobTypeFails
-        expr: |
-          max by (queue, job_type) (queuey_job_type_failing) == 1
-          or
-          sum by (queue, job_type) (
-            increase(queuey_jobs_settled_total{outcome=~"retried|dead", job_type!="_OTHER"}[10m])
-            unless ignoring (outcome, cause) last_over_time(queuey_job_type_failing[10m])
-          ) > 50
-          >= 0.5 * sum by (queue, job_type) (
-            increase(queuey_jobs_settled_total{outcome=~"succeeded|discarded|retried|dead"}[10m])
-            unless ignoring (outcome, cause) last_over_time(queuey_job_type_failing[10m])
-          )
+        expr: max by (queue, job_type) (queuey_job_type_failing) == 1
         for: 5m
         labels: { severity: critical }
         annotations:

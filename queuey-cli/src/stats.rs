@@ -281,7 +281,7 @@ impl Row {
         let to_json = |figures| {
             let mut object = json!(figures);
             object["queue"] = json!(name);
-            object["missing_workers"] = (activity.older_workers + workers.silent).into();
+            object["missing_workers"] = workers.silent.into();
             object
         };
         activity.types().into_iter().map(to_json).collect()

@@ -195,24 +195,20 @@ fn check_coverage(queues: &BTreeMap<String, SurveyedQueue>, has_gaps: bool) -> O
         let advice = "name the queues with `--spec`, or use the management API".to_owned();
         return Some(advised(Unseen, ABOUT, &format!("{FACTS}, because no queue was found"), advice));
     }
-    let partial = queues.iter().filter(|(_, queue)| queue.activity.older_workers + queue.workers.silent > 0);
+    let partial = queues.iter().filter(|(_, queue)| queue.workers.silent > 0);
     // Workers with markers leave no trace on the broker, and their broker may not support the streams of a control log.
-    let may_use_markers =
-        partial.clone().all(|(_, queue)| queue.log == Log::Missing && queue.activity.older_workers == 0);
-    let may_be_slow = partial
-        .clone()
-        .all(|(_, queue)| matches!(queue.log, Log::Read(_)) && queue.activity.older_workers == 0);
-    // Another warning has the workers that don't answer at all.
-    let has_older_workers = partial.clone().any(|(_, queue)| queue.activity.older_workers > 0);
+    let may_use_markers = partial.clone().all(|(_, queue)| queue.log == Log::Missing);
+    let may_be_slow = partial.clone().all(|(_, queue)| matches!(queue.log, Log::Read(_)));
     let facts = format!("{FACTS} in some or all workers of {}", quoted(partial.map(|(name, _)| &**name))?);
     let advice = if may_use_markers {
         "they have no control log, which is normal with `pause_by_markers()`; watch their metrics and health checks instead, or create the log as `pausing.md` says"
     } else if may_be_slow {
         "try again, because they may be busy; `queuey workers` lists those that answer, which a worker with `control(false)` never does"
     } else {
-        "upgrade the workers, and remove any `control(false)`; `queuey workers` lists those that answer"
+        "remove any `control(false)`; `queuey workers` lists those that answer"
     };
-    Some(advised(if has_older_workers { Warning } else { Unseen }, ABOUT, &facts, advice.to_owned()))
+    // Another warning has the workers that don't answer at all.
+    Some(advised(Unseen, ABOUT, &facts, advice.to_owned()))
 }
 
 #[cfg(test)]
@@ -237,14 +233,14 @@ mod tests {
 
     #[test]
     fn an_unknown_figure_is_never_fine() {
-        const EARLIER: &str = r#"{"running":0,"latency_ms":9000000}"#;
-        const CURRENT: &str = r#"{"running":0,"activity":{"start_within_ms":5000}}"#;
-        let mut lagging = reported(&[CURRENT]);
+        const REPORT: &str = r#"{"running":0,"activity":{"start_within_ms":5000}}"#;
+        let mut lagging = reported(&[REPORT]);
         lagging.activity.add_outbox_lag(Duration::from_secs(6));
+        let mut partial = reported(&[REPORT]);
+        partial.workers.silent = 1;
         for (queue, severity, text) in [
-            (reported(&[CURRENT]), Fine, "no queue is behind"),
-            (reported(&[EARLIER]), Warning, "workers of `q`"),
-            (reported(&[EARLIER, CURRENT]), Warning, "workers of `q`"),
+            (reported(&[REPORT]), Fine, "no queue is behind"),
+            (partial, Unseen, "workers of `q`"),
             (SurveyedQueue { pause: Some(Pause::new("", "")), ..reported(&[]) }, Unseen, "unknown time"),
             (lagging, Warning, "its jobs wait 6s, and should start within 5s"),
         ] {

@@ -34,8 +34,7 @@ pub(super) fn judge(queues: &BTreeMap<String, SurveyedQueue>, now_ms: u64) -> Ve
                 workers.paused,
                 workers.answered + workers.silent
             );
-            let problem = Problem::from(facts)
-                .hence("check if the others have `control(false)`, or an earlier release");
+            let problem = Problem::from(facts).hence("check if the others have `control(false)`");
             findings.push(finding(Severity::Problem, ABOUT, problem));
         }
     }

@@ -14,8 +14,6 @@ const DEFAULT_TARGET_MS: u64 = 15 * 60_000;
 pub struct QueueActivity {
     /// Number of workers whose figures are included. If it is zero, the figures are unknown.
     pub workers: u64,
-    /// Number of further workers, whose version reports no such figures.
-    pub older_workers: u64,
     /// The sums, with the longest wait and the shortest target.
     pub sum: ActivityReport,
 }
@@ -57,17 +55,10 @@ impl QueueActivity {
     /// Sums up the reports on `queue`. `now_ms` is the current time in milliseconds since the Unix epoch.
     pub fn of(queue: &str, reports: &[WorkerReport], now_ms: u64) -> Self {
         let mut all = QueueActivity::default();
-        for worker in reports {
-            let Some(report) = worker.queues.get(queue) else { continue };
-            let Some(activity) = &report.activity else {
-                all.older_workers += 1;
-                continue;
-            };
-            let looks_full = report.running >= worker.slots as u64 && report.stall.is_none();
-            all.sum.has_full_slots = all.sum.has_full_slots.max(activity.has_full_slots.or(Some(looks_full)));
+        let activities = reports.iter().filter_map(|worker| worker.queues.get(queue)?.activity.as_ref());
+        for activity in activities.clone() {
             all.add_worker(activity);
         }
-        let activities = reports.iter().filter_map(|worker| worker.queues.get(queue)?.activity.as_ref());
         for (name, sum) in &mut all.sum.types {
             sum.latest = combine(
                 activities.clone().filter_map(|activity| Some(&activity.types.get(name)?.latest)),
@@ -102,13 +93,8 @@ impl QueueActivity {
 
     /// Says which figures are missing, if any are. `silent` is the number of consumers without a report.
     pub fn describe_gap(&self, queue: &str, silent: u64) -> Option<String> {
-        let need = match silent {
-            0 => "only upgraded workers report them",
-            _ => {
-                "a worker may be busy or frozen, and only upgraded workers that follow a control log report them"
-            }
-        };
-        match (self.workers, self.older_workers + silent) {
+        let need = "a worker may be busy or frozen, and only workers that follow a control log report them";
+        match (self.workers, silent) {
             (0, 0) => Some(format!("the runs and waits of `{queue}` are unknown: no worker reports them")),
             (0, _) => Some(format!("the runs and waits of `{queue}` are unknown: {need}")),
             (_, 0) => None,
@@ -121,6 +107,7 @@ impl QueueActivity {
 
     fn add_worker(&mut self, activity: &ActivityReport) {
         self.workers += 1;
+        self.sum.has_full_slots = self.sum.has_full_slots.max(activity.has_full_slots);
         self.sum.start_within_ms = self.sum.start_within_ms.into_iter().chain(activity.start_within_ms).min();
         self.sum.wait_ms = self.sum.wait_ms.max(activity.wait_ms);
         self.sum.paused_ms = self.sum.paused_ms.max(activity.paused_ms);

@@ -1,7 +1,7 @@
 //! The problems that workers report about themselves. No I/O.
 
 use queuey_core::{
-    control::{Problem, ProblemKind, ProblemReport, QueueReport, WorkerReport},
+    control::{Problem, ProblemKind, QueueReport, WorkerReport},
     observe::StallReason,
 };
 
@@ -27,16 +27,12 @@ pub struct WorkerProblem {
     pub needs_attention: bool,
 }
 
-/// Returns all problems of a worker of any version.
+/// Returns all problems of a worker.
 pub fn problems_of(worker: &WorkerReport) -> Vec<WorkerProblem> {
     let mut all = Vec::new();
     for report in &worker.problems {
         let queue = report.check.strip_prefix("queue ").and_then(|name| worker.queues.get_key_value(name));
-        let mut problems = report.problems.clone();
-        if problems.is_empty() {
-            problems.push(read_released(report, queue.map(|(_, queue)| queue)));
-        }
-        for (index, mut problem) in problems.into_iter().enumerate() {
+        for (index, mut problem) in report.problems.iter().cloned().enumerate() {
             problem.lasted_ms = problem.lasted_ms.or(report.lasted_ms.filter(|_| index == 0));
             all.push(WorkerProblem {
                 check: report.check.clone(),
@@ -48,25 +44,6 @@ pub fn problems_of(worker: &WorkerReport) -> Vec<WorkerProblem> {
         }
     }
     all
-}
-
-/// Finds the kind of a problem whose worker is too old to name it. No other code reads the text of a problem.
-fn read_released(report: &ProblemReport, queue: Option<&QueueReport>) -> Problem {
-    let ProblemReport { check, detail, .. } = report;
-    let stall = queue.and_then(|queue| queue.stall_detail.as_ref());
-    let failures = detail.strip_suffix(" runs failed").and_then(|text| text.split_once(' ')?.0.parse().ok());
-    let kind = if report.is_in_activity {
-        if queue.is_some() { ProblemKind::Behind } else { ProblemKind::TypeFails }
-    } else if check == "slots" {
-        ProblemKind::SlotsFull
-    } else if stall.is_some_and(|stall| detail.contains(stall)) {
-        ProblemKind::Stall
-    } else if detail.starts_with("its jobs wait: this worker has no handler for them") {
-        ProblemKind::NoWorker
-    } else {
-        failures.map_or(ProblemKind::Other, ProblemKind::runs_fail)
-    };
-    Problem::new(kind, detail)
 }
 
 fn needs_attention(problem: &Problem, worker: &WorkerReport, queue: Option<&QueueReport>) -> bool {
@@ -109,22 +86,9 @@ mod tests {
     fn taken_slots_need_attention_only_without_a_target() {
         for target in [None, Some(3_600_000)] {
             let queue = json!({ "running": 2, "activity": { "start_within_ms": target } });
-            let slots = json!({ "check": "slots", "detail": "all 2 are taken", "lasted_ms": 600_000 });
+            let problems = [Problem::new(ProblemKind::SlotsFull, "all 2 are taken")];
+            let slots = json!({ "check": "slots", "detail": "", "lasted_ms": 600_000, "problems": problems });
             assert_eq!(only_problem(&queue, &slots).needs_attention, target.is_none());
-        }
-    }
-
-    #[test]
-    fn the_text_of_a_released_worker_gives_its_kind() {
-        for (detail, is_in_activity, kind) in [
-            ("30 of the last 40 runs failed", false, ProblemKind::runs_fail(30)),
-            ("no job starts: it waits; cannot subscribe", false, ProblemKind::Stall),
-            ("it is behind: its jobs wait 9s", true, ProblemKind::Behind),
-            ("it has no consumer", false, ProblemKind::Other),
-        ] {
-            let problem = json!({ "check": "queue q", "detail": detail, "is_in_activity": is_in_activity });
-            let found = only_problem(&json!({ "running": 1, "stall_detail": "it waits" }), &problem);
-            assert_eq!(found.problem.kind, kind, "{detail}");
         }
     }
 }

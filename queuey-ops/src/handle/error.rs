@@ -19,7 +19,7 @@ pub enum QueueError {
     },
     /// The pause is stored, and the other workers follow it. [`resume`](super::QueueHandle::resume) ends it.
     #[error(
-        "the pause of `{queue}` is stored, but some workers don't follow it (workers: {workers}): upgrade them and remove any `control(false)`, \
+        "the pause of `{queue}` is stored, but some workers don't follow it (workers: {workers}): remove any `control(false)`, \
          or restart them if they are frozen"
     )]
     #[non_exhaustive]

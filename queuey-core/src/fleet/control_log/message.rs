@@ -140,8 +140,9 @@ pub struct ProblemReport {
     /// Duration of the problem in milliseconds. `None` if it is unknown.
     pub lasted_ms: Option<u64>,
     /// True for a queue that is behind and for a failing type, which [`QueueReport::activity`] shows too.
+    /// The tools ignore it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_in_activity: bool,
+    pub(crate) is_in_activity: bool,
     /// All problems of the check, the one that decides its state first. Empty from an earlier version.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub problems: Vec<Problem>,

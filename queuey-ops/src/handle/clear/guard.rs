@@ -116,10 +116,7 @@ impl<'a> PauseGuard<'a> {
     }
 
     fn refuse_workers(&self) -> QueueError {
-        refusal(
-            self.target,
-            "some of its workers would not pause: upgrade them and remove any `control(false)`, or stop them",
-        )
+        refusal(self.target, "some of its workers would not pause: remove any `control(false)`, or stop them")
     }
 }
 
