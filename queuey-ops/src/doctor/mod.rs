@@ -253,13 +253,10 @@ fn check_version(version: Option<&str>) -> Finding {
     let Some(version) = version else {
         return finding(Severity::Unseen, "version", "the broker does not report its version");
     };
-    let untested =
-        format!("RabbitMQ {version} is untested: queuey is tested with 3.10, 3.13, 4.0, 4.2 and 4.3");
+    let untested = format!("RabbitMQ {version} is untested: queuey is tested with 3.13, 4.0, 4.2 and 4.3");
     match major_and_minor(version) {
-        Some((3, 10 | 13) | (4, 0 | 2 | 3)) => {
-            finding(Severity::Fine, "version", format!("RabbitMQ {version}"))
-        }
-        Some((3, 11..) | (4, _)) => finding(Severity::Fine, "version", untested),
+        Some((3, 13) | (4, 0 | 2 | 3)) => finding(Severity::Fine, "version", format!("RabbitMQ {version}")),
+        Some((3, 10..) | (4, _)) => finding(Severity::Fine, "version", untested),
         _ => advised(Severity::Problem, "version", &untested, "use a tested version of RabbitMQ"),
     }
 }
@@ -629,7 +626,7 @@ mod tests {
 
     #[test]
     fn only_untested_broker_versions_are_called_untested() {
-        for (text, is_untested) in [("3.12.1", true), ("3.13.7", false), ("4.1.8", true), ("4.2.0", false)] {
+        for (text, is_untested) in [("3.10.8", true), ("3.13.7", false), ("4.1.8", true), ("4.2.0", false)] {
             assert_eq!(check_version(Some(text)).detail.contains("untested"), is_untested, "{text}");
         }
     }

@@ -62,7 +62,7 @@ use crate::{
 /// Time that `close` waits for pending acks to reach the broker, which can take several round trips.
 const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// A [`Backend`] for RabbitMQ, tested with versions 3.10, 3.13, 4.0, 4.2 and 4.3.
+/// A [`Backend`] for RabbitMQ, tested with versions 3.13, 4.0, 4.2 and 4.3.
 ///
 /// Clones share the connections. They close when the backend is closed or its last clone is dropped.
 ///

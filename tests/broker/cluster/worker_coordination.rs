@@ -229,7 +229,7 @@ async fn with_a_limit_on_the_wait_for_the_cancel_log_jobs_continue_beside_a_froz
             let gap = times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap();
             println!("{queue:?}: longest gap {gap:.1?}");
             // The broker keeps a single active consumer until the consumer's node counts as down. For as long,
-            // a new channel of RabbitMQ 3.10 can't publish to or consume a queue whose leader has frozen.
+            // a new channel of RabbitMQ 3 may not publish to or consume a queue whose leader has frozen.
             let may_wait = *queue != Set::Plain || is_before_4;
             // On later versions, a channel that opens before the election waits 30 s for the frozen leader.
             // A reconnect may precede and follow that.
@@ -253,7 +253,7 @@ async fn with_a_limit_on_the_wait_for_the_cancel_log_jobs_continue_beside_a_froz
             frozen.resume().await;
             until_all_run().await;
             print_gaps();
-            // A dropped node of RabbitMQ 3.10 rejoins its cluster only after a restart.
+            // A dropped node of RabbitMQ 3 may rejoin its cluster only after a restart.
             if is_before_4 {
                 frozen.kill9().await;
                 frozen.restart().await;

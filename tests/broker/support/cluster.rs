@@ -8,8 +8,8 @@ use crate::{
 
 const MEMBERS: usize = 3;
 
-/// The only setting that differs from the defaults, and only on 3.10. After a crash, a delay level of that
-/// version stalls until it repeats its unconfirmed jobs, which can take six minutes by default.
+/// The only setting that differs from the defaults, and only on RabbitMQ 3. After a crash, a delay level of that
+/// version can stall until it repeats its unconfirmed jobs, which can take six minutes by default.
 const SHORT_REPEAT: &str = "[{rabbit, [{dead_letter_worker_publisher_confirm_timeout, 5000}]}].";
 
 /// Erlang code that lists the processes which send a stream to a replica.

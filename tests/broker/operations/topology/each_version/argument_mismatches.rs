@@ -356,10 +356,10 @@ mod transient {
 
     use crate::fixtures::backend_and_jobs::connect;
 
-    /// Official packages of RabbitMQ 4.3 have this setting by default; 3.10 does not know it.
+    /// Official packages of RabbitMQ 4.3 have this setting by default. The system's installation may not know it.
     #[tokio::test(flavor = "multi_thread")]
     async fn a_queue_that_is_not_durable_is_refused_with_what_to_do() {
-        require(!["host", "3.10"].contains(&node_release()), "RabbitMQ 4.3");
+        require(node_release() != "host", "RabbitMQ 4.3");
         let options = Node::options().conf("deprecated_features.permit.transient_nonexcl_queues = false");
         let node = options.start().await;
         let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
