@@ -210,17 +210,6 @@ impl BindFailure {
             Self::MissingExchange(error) | Self::Refused(error) => error,
         }
     }
-
-    /// Classifies an error of a backend that implements only [`IntakeTransport::bind_intake`].
-    fn from_untyped(intake: &Intake, error: Error) -> Self {
-        let text = error.to_string();
-        let is_missing = |binding| intake.missing_exchange(binding).to_string() == text;
-        if intake.bindings.iter().any(is_missing) {
-            Self::MissingExchange(error)
-        } else {
-            Self::Refused(error)
-        }
-    }
 }
 
 /// A backend's access to exchanges and intake queues.
@@ -234,34 +223,14 @@ pub trait IntakeTransport: Send + Sync {
 
     /// Creates or checks an intake queue and its exchanges, and adds its bindings. Idempotent.
     ///
+    /// If the queue has existed before, the call tries each binding, and returns the failures. A new queue isn't created
+    /// if one of its exchanges is missing.
+    ///
     /// # Errors
     ///
     /// [`Error::InvalidQueue`] if a queue or an exchange of another program is missing, or
     /// as [`Backend::declare`](crate::Backend::declare).
-    fn declare_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<()>>;
-
-    /// Does the same as [`declare_intake`](Self::declare_intake), which the default calls. If the queue has existed
-    /// before, it tries each binding, and returns the errors of those that fail.
-    ///
-    /// # Errors
-    ///
-    /// As `declare_intake`. A new queue isn't created if one of its exchanges is missing.
-    fn bind_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Vec<Error>>> {
-        Box::pin(async { self.declare_intake(intake).await.map(|()| Vec::new()) })
-    }
-
-    /// Does the same as [`bind_intake`](Self::bind_intake), and returns the kind of each failure. The default calls that
-    /// method, and recognizes the errors of [`Intake::missing_exchange`].
-    ///
-    /// # Errors
-    ///
-    /// As `bind_intake`.
-    fn try_bindings<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Vec<BindFailure>>> {
-        Box::pin(async {
-            let errors = self.bind_intake(intake).await?;
-            Ok(errors.into_iter().map(|error| BindFailure::from_untyped(intake, error)).collect())
-        })
-    }
+    fn try_bindings<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Vec<BindFailure>>>;
 
     /// Checks that workers can share the messages of an existing queue. The default accepts each queue.
     ///
@@ -352,18 +321,4 @@ pub trait IntakeConsumer: Send {
 
     /// Ends the subscription, and waits until the broker has its acknowledgements.
     fn close(self: Box<Self>) -> BoxFuture<'static, ()>;
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_missing_exchange_is_recognized_among_untyped_errors() {
-        let bindings = [Binding::new("events", "key")];
-        let intake = Intake::of_job("job", QueueConfig::new("work"), &bindings);
-        let classify = |error| BindFailure::from_untyped(&intake, error);
-        assert!(matches!(classify(intake.missing_exchange(&bindings[0])), BindFailure::MissingExchange(_)));
-        assert!(matches!(classify(intake.missing_queue()), BindFailure::Refused(_)));
-    }
 }

@@ -46,28 +46,13 @@ pub trait ShardTransport: Send + Sync {
         Box::pin(async { Ok(Vec::new()) })
     }
 
-    /// Returns the largest prefetch with which the ordered queue `queue` was ever declared. The result is 0 if
-    /// there is no record, which is the default.
+    /// Records that a shard of `queue` is about to get the prefetch `grown`, unless that is 0. Returns the largest
+    /// prefetch with which the queue was ever declared, and the largest of all. Both are 0 if there is no record.
     ///
     /// # Errors
     ///
     /// A connection error.
-    fn largest_prefetch<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u16>> {
-        let _ = queue;
-        Box::pin(async { Ok(0) })
-    }
-
-    /// Records that a shard of `queue` is about to get the prefetch `grown`, unless that is 0. Returns the
-    /// [largest declared prefetch](Self::largest_prefetch), and the largest of all. The default records nothing, so
-    /// no prefetch grows.
-    ///
-    /// # Errors
-    ///
-    /// A connection error.
-    fn record_prefetch<'a>(&'a self, queue: &'a str, grown: u16) -> BoxFuture<'a, Result<(u16, u16)>> {
-        let _ = grown;
-        Box::pin(async move { self.largest_prefetch(queue).await.map(|largest| (largest, largest)) })
-    }
+    fn record_prefetch<'a>(&'a self, queue: &'a str, grown: u16) -> BoxFuture<'a, Result<(u16, u16)>>;
 
     /// Returns the same as [`shard_level`](Self::shard_level), which the default calls. Workers call this every few
     /// seconds, so it should be cheap. Zero consumers may also mean that the shard doesn't respond.
@@ -92,23 +77,8 @@ pub trait ShardConsumer: Send {
     /// Polls for the next message. `None` means that the subscription and its deliveries are lost.
     fn poll_message(&mut self, cx: &mut Context<'_>) -> Poll<Option<ShardMessage>>;
 
-    /// Returns the state of a shard, which is empty if none was saved.
-    ///
-    /// # Errors
-    ///
-    /// The broker's refusal, or a connection error.
-    fn load_state(&mut self, shard: usize) -> BoxFuture<'_, Result<Vec<u8>>>;
-
     /// Returns the number of consumers of the queue itself, or `None` if the broker fails to report it.
     fn count_workers(&mut self) -> BoxFuture<'_, Option<usize>>;
-
-    /// Hands one shard over, and subscribes to it again behind its other consumers. Afterwards the caller must
-    /// drop the shard's unsettled deliveries.
-    ///
-    /// # Errors
-    ///
-    /// The broker's refusal, or a connection error. The whole subscription is then lost.
-    fn resubscribe(&mut self, shard: usize) -> BoxFuture<'_, Result<()>>;
 
     /// Waits until all acks have reached the broker, or the subscription is lost.
     fn flush(&mut self) -> BoxFuture<'_, ()>;
@@ -119,52 +89,27 @@ pub trait ShardConsumer: Send {
         self.flush()
     }
 
-    /// Loads the states of shards that have begun to deliver. Afterwards, each message that such a shard has
-    /// delivered at once is ready to be polled. The default calls [`load_state`](Self::load_state).
+    /// Loads the states of shards that have begun to deliver. A state is empty if none was saved. Afterwards, each message
+    /// that such a shard has delivered at once is ready to be polled.
+    ///
+    /// Meanwhile, the call may pass arriving messages to `receive`, so that they don't pile up in memory.
     ///
     /// # Errors
     ///
     /// The broker's refusal, or a connection error.
-    fn take_over<'a>(&'a mut self, shards: &'a [usize]) -> BoxFuture<'a, Result<Vec<LoadedState>>> {
-        Box::pin(async move {
-            let mut states = Vec::new();
-            for &shard in shards {
-                states.push((self.load_state(shard).await?, false));
-            }
-            Ok(states)
-        })
-    }
-
-    /// Does the same as [`take_over`](Self::take_over), which the default calls. Meanwhile, it may pass arriving
-    /// messages to `receive`, so that they don't pile up in memory.
-    ///
-    /// # Errors
-    ///
-    /// As `take_over`.
     fn take_over_receiving<'a>(
         &'a mut self,
         shards: &'a [usize],
         receive: &'a mut (dyn FnMut(ShardMessage) + Send),
-    ) -> BoxFuture<'a, Result<Vec<LoadedState>>> {
-        let _ = receive;
-        self.take_over(shards)
-    }
+    ) -> BoxFuture<'a, Result<Vec<LoadedState>>>;
 
-    /// Hands shards over like [`resubscribe`](Self::resubscribe), each with the prefetch of its next subscription.
-    /// With `None`, the shard stays unsubscribed. `Ok(false)` means that all of them stay unsubscribed, so the
-    /// caller needs a new consumer. The default ignores the prefetch.
+    /// Hands shards over, and subscribes to each again behind its other consumers, with the given prefetch. With `None`,
+    /// the shard stays unsubscribed. Afterwards the caller must drop the unsettled deliveries of these shards.
     ///
     /// # Errors
     ///
     /// The broker's refusal, or a connection error. The whole subscription is then lost.
-    fn hand_over<'a>(&'a mut self, shards: &'a [(usize, Option<u16>)]) -> BoxFuture<'a, Result<bool>> {
-        Box::pin(async move {
-            for &(shard, _) in shards {
-                self.resubscribe(shard).await?;
-            }
-            Ok(true)
-        })
-    }
+    fn hand_over<'a>(&'a mut self, shards: &'a [(usize, Option<u16>)]) -> BoxFuture<'a, Result<()>>;
 
     /// Makes a round trip which proves that the broker still had this subscription after the call. The default
     /// succeeds at once.

@@ -214,17 +214,6 @@ impl IntakeTransport for MemoryBackend {
         Box::pin(async move { self.0.ensure_open().map(|()| self.add_exchange(name, kind)) })
     }
 
-    fn declare_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async { self.bind_intake(intake).await?.into_iter().next().map_or(Ok(()), Err) })
-    }
-
-    fn bind_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Vec<Error>>> {
-        Box::pin(async {
-            let failures = self.try_bindings(intake).await?;
-            Ok(failures.into_iter().map(BindFailure::into_error).collect())
-        })
-    }
-
     fn try_bindings<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Vec<BindFailure>>> {
         Box::pin(async {
             self.0.ensure_open().and_then(|()| change(&self.0.exchanges, |state| state.declare(intake)))

@@ -21,7 +21,6 @@ use crate::{
 pub(super) struct MemoryShardConsumer {
     backend: MemoryBackend,
     owner: Arc<MemoryQueue>,
-    prefetch: u16,
     /// Each shard with its channel, which is `None` once the consumer has left the shard.
     shards: Vec<(Arc<Shard>, Option<Channel>)>,
     waker: Arc<AtomicWaker>,
@@ -61,8 +60,7 @@ impl MemoryShardConsumer {
         let shards = queue.shard_names().into_iter().map(|name| Ok((backend.0.shard(&name)?, None)));
         let shards = shards.collect::<Result<_>>()?;
         let backend = backend.clone();
-        let mut new =
-            Self { backend, owner, prefetch: queue.prefetch, shards, waker: Arc::default(), last: 0 };
+        let mut new = Self { backend, owner, shards, waker: Arc::default(), last: 0 };
         for index in 0..new.shards.len() {
             new.replace_channel(index, Some(queue.prefetch));
         }
@@ -106,11 +104,11 @@ impl ShardConsumer for MemoryShardConsumer {
         Poll::Pending
     }
 
-    fn load_state(&mut self, shard: usize) -> BoxFuture<'_, Result<Vec<u8>>> {
-        Box::pin(async move { Ok(self.shards[shard].0.load_state().0) })
-    }
-
-    fn take_over<'a>(&'a mut self, shards: &'a [usize]) -> BoxFuture<'a, Result<Vec<LoadedState>>> {
+    fn take_over_receiving<'a>(
+        &'a mut self,
+        shards: &'a [usize],
+        _: &'a mut (dyn FnMut(ShardMessage) + Send),
+    ) -> BoxFuture<'a, Result<Vec<LoadedState>>> {
         Box::pin(async move { Ok(shards.iter().map(|shard| self.shards[*shard].0.load_state()).collect()) })
     }
 
@@ -118,14 +116,9 @@ impl ShardConsumer for MemoryShardConsumer {
         Box::pin(std::future::ready(Some(self.owner.consumers())))
     }
 
-    fn resubscribe(&mut self, shard: usize) -> BoxFuture<'_, Result<()>> {
-        self.replace_channel(shard, Some(self.prefetch));
-        Box::pin(async { Ok(()) })
-    }
-
-    fn hand_over<'a>(&'a mut self, shards: &'a [(usize, Option<u16>)]) -> BoxFuture<'a, Result<bool>> {
+    fn hand_over<'a>(&'a mut self, shards: &'a [(usize, Option<u16>)]) -> BoxFuture<'a, Result<()>> {
         shards.iter().for_each(|&(shard, prefetch)| self.replace_channel(shard, prefetch));
-        Box::pin(async { Ok(true) })
+        Box::pin(async { Ok(()) })
     }
 
     fn flush(&mut self) -> BoxFuture<'_, ()> {

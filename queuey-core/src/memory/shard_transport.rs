@@ -87,10 +87,6 @@ impl ShardTransport for MemoryBackend {
         Box::pin(async move { Ok(self.0.shard_record(queue)?.0) })
     }
 
-    fn largest_prefetch<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u16>> {
-        Box::pin(async move { Ok(self.0.shard_record(queue)?.1.0) })
-    }
-
     fn record_prefetch<'a>(&'a self, queue: &'a str, prefetch: u16) -> BoxFuture<'a, Result<(u16, u16)>> {
         Box::pin(async move {
             if let Some((_, (_, grown))) = self.0.shard_counts.write().get_mut(queue) {

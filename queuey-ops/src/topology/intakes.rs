@@ -3,7 +3,7 @@
 use queuey_core::{
     __private::FormerNames,
     Error, QueueConfig, QueueKind, Result,
-    backend::Intake,
+    backend::{BindFailure, Intake},
     events::Binding,
     operate::{Level, Operate},
 };
@@ -89,7 +89,11 @@ pub(super) async fn declare(plan: &mut Plan, backend: &(impl Operate + ?Sized), 
             }
             let mut part = intake.clone();
             part.bindings.extend(binding.clone());
-            if let Err(error) = transport.declare_intake(&part).await {
+            let error = match transport.try_bindings(&part).await {
+                Ok(failures) => failures.into_iter().next().map(BindFailure::into_error),
+                Err(error) => Some(error),
+            };
+            if let Some(error) = error {
                 plan.queues.retain(|one| !is_this(one));
                 let failed = entry(Standing::Problem, part.name, format!("not created: {error}"));
                 plan.queues.push(Planned { binding, ..failed });

@@ -99,23 +99,6 @@ impl IntakeTransport for RabbitMqBackend {
         }))
     }
 
-    fn declare_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<()>> {
-        Box::pin(async {
-            let errors = self.bind_intake(intake).await?;
-            match errors.into_iter().next() {
-                Some(first) => Err(first),
-                None => Ok(()),
-            }
-        })
-    }
-
-    fn bind_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Vec<Error>>> {
-        Box::pin(async {
-            let failures = self.try_bindings(intake).await?;
-            Ok(failures.into_iter().map(BindFailure::into_error).collect())
-        })
-    }
-
     fn try_bindings<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Vec<BindFailure>>> {
         Box::pin(self.with_timeout(async {
             let side = self.connection_of(intake).get().await?;

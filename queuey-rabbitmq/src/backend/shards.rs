@@ -81,10 +81,6 @@ impl ShardTransport for RabbitMqBackend {
         Box::pin(async move { Ok(self.read_shard_counts(queue).await?.in_order()) })
     }
 
-    fn largest_prefetch<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u16>> {
-        Box::pin(async move { Ok(self.read_shard_counts(queue).await?.prefetches().0) })
-    }
-
     fn record_prefetch<'a>(&'a self, queue: &'a str, grown: u16) -> BoxFuture<'a, Result<(u16, u16)>> {
         Box::pin(async move { Ok(self.record_grown_prefetch(queue, grown).await?.prefetches()) })
     }

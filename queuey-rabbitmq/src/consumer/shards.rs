@@ -215,18 +215,6 @@ impl ShardConsumer for ShardSubscription {
         }
     }
 
-    fn load_state(&mut self, shard: usize) -> BoxFuture<'_, Result<Vec<u8>>> {
-        Box::pin(async move {
-            let mut states = self.take_over(&[shard]).await?;
-            let (state, _) = states.pop().unwrap_or_default();
-            Ok(state)
-        })
-    }
-
-    fn take_over<'a>(&'a mut self, shards: &'a [usize]) -> BoxFuture<'a, Result<Vec<LoadedState>>> {
-        self.load_states(shards)
-    }
-
     fn take_over_receiving<'a>(
         &'a mut self,
         shards: &'a [usize],
@@ -258,11 +246,7 @@ impl ShardConsumer for ShardSubscription {
         Box::pin(async move { timeout(COUNT_TIMEOUT, self.count_consumers()).await.ok()?.ok() })
     }
 
-    fn resubscribe(&mut self, shard: usize) -> BoxFuture<'_, Result<()>> {
-        Box::pin(async move { self.hand_over(&[(shard, Some(self.target.config.prefetch))]).await.map(drop) })
-    }
-
-    fn hand_over<'a>(&'a mut self, shards: &'a [(usize, Option<u16>)]) -> BoxFuture<'a, Result<bool>> {
+    fn hand_over<'a>(&'a mut self, shards: &'a [(usize, Option<u16>)]) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let live = self.live.clone();
             let replacements = shards.iter().map(|&(index, prefetch)| {
@@ -281,7 +265,7 @@ impl ShardConsumer for ShardSubscription {
             for (index, consuming, name) in replacing.await?.into_iter().flatten() {
                 self.shards[index] = self.add(index, name, consuming);
             }
-            Ok(true)
+            Ok(())
         })
     }
 

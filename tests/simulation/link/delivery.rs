@@ -224,21 +224,21 @@ impl ShardConsumer for RemoteShards {
     fn poll_message(&mut self, cx: &mut Context<'_>) -> Poll<Option<ShardMessage>> {
         self.messages.poll_next_unpin(cx)
     }
-    fn load_state(&mut self, _: usize) -> BoxFuture<'_, Result<Vec<u8>>> {
-        unreachable!("workers call `take_over`")
-    }
     fn count_workers(&mut self) -> BoxFuture<'_, Option<usize>> {
         let counting = self.call(|channels| Ok(channels.consumer.count_workers().now_or_never().unwrap()));
         Box::pin(async { tokio::time::timeout(Duration::from_secs(1), counting).await.ok()?.ok()? })
     }
-    fn resubscribe(&mut self, _: usize) -> BoxFuture<'_, Result<()>> {
-        unreachable!("workers call `hand_over`")
-    }
-    fn take_over<'a>(&'a mut self, shards: &'a [usize]) -> BoxFuture<'a, Result<Vec<LoadedState>>> {
+    fn take_over_receiving<'a>(
+        &'a mut self,
+        shards: &'a [usize],
+        _: &'a mut (dyn FnMut(ShardMessage) + Send),
+    ) -> BoxFuture<'a, Result<Vec<LoadedState>>> {
         let shards = shards.to_vec();
-        self.call(move |channels| channels.consumer.take_over(&shards).now_or_never().unwrap())
+        self.call(move |channels| {
+            channels.consumer.take_over_receiving(&shards, &mut drop).now_or_never().unwrap()
+        })
     }
-    fn hand_over<'a>(&'a mut self, shards: &'a [(usize, Option<u16>)]) -> BoxFuture<'a, Result<bool>> {
+    fn hand_over<'a>(&'a mut self, shards: &'a [(usize, Option<u16>)]) -> BoxFuture<'a, Result<()>> {
         let (shards, all_lost) = (shards.to_vec(), self.lost.clone());
         self.call(move |channels| {
             for &(shard, _) in &shards {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use queuey::backend::{
-    BoxFuture, Error, ExchangeKind, Intake, IntakeConsumer, IntakeTransport, Message, Result,
+    BindFailure, BoxFuture, Error, ExchangeKind, Intake, IntakeConsumer, IntakeTransport, Message, Result,
 };
 use tokio::sync::mpsc;
 
@@ -14,12 +14,8 @@ impl IntakeTransport for Link {
         self.broker.declare_exchange(name, kind)
     }
 
-    fn declare_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<()>> {
-        self.broker.declare_intake(intake)
-    }
-
-    fn bind_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Vec<queuey::Error>>> {
-        self.broker.bind_intake(intake)
+    fn try_bindings<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Vec<BindFailure>>> {
+        self.broker.try_bindings(intake)
     }
 
     fn consume_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Box<dyn IntakeConsumer>>> {

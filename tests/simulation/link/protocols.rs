@@ -198,9 +198,6 @@ impl ShardTransport for Link {
     fn shard_counts<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Vec<u16>>> {
         Box::pin(self.call(self.broker.shard_counts(queue)))
     }
-    fn largest_prefetch<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u16>> {
-        Box::pin(self.call(self.broker.largest_prefetch(queue)))
-    }
     fn record_prefetch<'a>(&'a self, queue: &'a str, grown: u16) -> BoxFuture<'a, Result<(u16, u16)>> {
         Box::pin(self.call(self.broker.record_prefetch(queue, grown)))
     }

@@ -95,7 +95,6 @@ pub(crate) fn consume_shards(
             survey: Survey::default(),
             next_survey: None,
             holds_up: false,
-            next_prefetch: 0,
             sessions: Vec::new(),
         };
         sequencer.run().await;
@@ -127,8 +126,6 @@ struct Sequencer<'a> {
     next_survey: Option<BoxFuture<'static, Result<Survey>>>,
     /// True if later shards have jobs that wait for this worker's shards.
     holds_up: bool,
-    /// Lowest prefetch of the next subscription.
-    next_prefetch: u16,
     /// The subscription, and a second one to the own shards after [`Step::Extend`]. The field is last, because
     /// deliveries must be dropped first.
     sessions: Vec<Session>,
@@ -167,13 +164,11 @@ impl Sequencer<'_> {
         loop {
             let surveyor = &*self.surveyor;
             let transport = &self.transport;
-            let prefetch = self.next_prefetch.max(self.queue.config.prefetch);
-            let config = QueueConfig { prefetch, ..self.queue.config.clone() };
+            let config = &self.queue.config;
             let (survey, session) =
                 tries.next(|| try_subscribe(surveyor, transport, &self.state.waits, config.clone())).await;
             self.survey = survey;
             if let Some(session) = session {
-                self.next_prefetch = 0;
                 self.holds_up = self.survey.step(session.count(), false) != Step::Stay;
                 self.report.update(self.holds_up.then_some(Obstacle::OtherShards));
                 self.balance = Balance::new(Instant::now());
@@ -316,7 +311,6 @@ impl Sequencer<'_> {
                 }
                 session.save_drained(&mut self.flow.lanes, timed_out);
                 if !session.release_saved(&mut self.flow.lanes).await? {
-                    self.next_prefetch = session.next_prefetch;
                     self.sessions.remove(index).close(&mut self.flow.lanes);
                     continue;
                 }

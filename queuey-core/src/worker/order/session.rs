@@ -79,8 +79,6 @@ pub(super) struct Session {
     /// The queue, with the number of shards of this subscription.
     pub(super) config: QueueConfig,
     pub(super) is_leaving: bool,
-    /// Prefetch for the next subscription, if this one has failed to widen a shard. Otherwise zero.
-    pub(super) next_prefetch: u16,
     /// False if no shard is being taken over or handed over.
     pub(super) is_changing: bool,
     pub(super) transport: Arc<dyn ShardTransport>,
@@ -113,7 +111,6 @@ impl Session {
             consumer,
             config,
             is_leaving: false,
-            next_prefetch: 0,
             is_changing: false,
             transport,
             lease,
@@ -312,21 +309,14 @@ impl Session {
             self.consumer.close().await;
             return Ok(false);
         }
-        let is_subscribed = saved.is_empty() || self.consumer.hand_over(&saved).await?;
-        for &(index, prefetch) in &saved {
-            let must_widen =
-                self.shards[index].handover.is_some_and(|it| matches!(it.reason, Reason::Widen(_)));
-            self.shards[index].close(lanes);
-            match prefetch {
-                Some(prefetch) if is_subscribed => {
-                    self.shards[index] = Shard::new(self.shards[index].state.successor(), prefetch);
-                }
-                Some(prefetch) if must_widen => self.next_prefetch = self.next_prefetch.max(prefetch),
-                _ => {}
-            }
+        if !saved.is_empty() {
+            self.consumer.hand_over(&saved).await?;
         }
-        if !is_subscribed {
-            self.leave();
+        for &(index, prefetch) in &saved {
+            self.shards[index].close(lanes);
+            if let Some(prefetch) = prefetch {
+                self.shards[index] = Shard::new(self.shards[index].state.successor(), prefetch);
+            }
         }
         self.is_changing = self.is_leaving || self.shards.iter().any(Shard::is_changing);
         Ok(true)

@@ -52,13 +52,15 @@ impl Mover<'_> {
     /// Renews the bindings, unless the intake queue has been replaced. Returns the errors of single bindings.
     pub(super) async fn bind(self) -> Result<Vec<Error>> {
         let intake = &self.source.intake;
-        let Some(FormerIntake { former, .. }) = self.former else {
-            return self.transport.bind_intake(intake).await;
+        let bind = async || {
+            let failures = self.transport.try_bindings(intake).await?;
+            Ok(failures.into_iter().map(BindFailure::into_error).collect())
         };
+        let Some(FormerIntake { former, .. }) = self.former else { return bind().await };
         if !former.is_in_use() {
             return Ok(Vec::new());
         }
-        let bound = self.transport.bind_intake(intake).await;
+        let bound = bind().await;
         if bound.is_err() && !self.backend.has_queue(&intake.name).await? {
             former.give_up();
         }

@@ -47,7 +47,7 @@ async fn the_commands_create_check_and_count_intake_queues() {
 
     let removed = Intake::of_job("removed", Shop::Mails.config(), &[]);
     for intake in [&welcome, &removed] {
-        transport.declare_intake(intake).await.unwrap();
+        transport.try_bindings(intake).await.unwrap();
     }
     assert_eq!(topology("verify").await, ExitCode::SUCCESS);
     let plan = plan_with_jobs(&backend, &known, Some(&api)).await.unwrap();
@@ -90,7 +90,7 @@ async fn a_queue_is_retired_only_after_its_intake_queues() {
     let intakes = [Welcome::NAME, "daily", "daily.cron", "daily.dead"]
         .map(|job| Intake::of_job(job, mails.clone(), &[Binding::new("amq.topic", job)]));
     for intake in &intakes {
-        backend.intake_transport().unwrap().declare_intake(intake).await.unwrap();
+        backend.intake_transport().unwrap().try_bindings(intake).await.unwrap();
     }
     let [welcome, daily, cron, dead] = intakes.map(|intake| intake.name);
     admin.publish(&welcome, b"{}", BasicProperties::default()).await;
@@ -139,7 +139,7 @@ async fn prune_keeps_intake_queues_that_are_named_like_schedule_queues() {
         ("gone", "orders.cron", &[]),
     ] {
         let intake = Intake::of_job(job, simple_queue(queue), bindings);
-        backend.intake_transport().unwrap().declare_intake(&intake).await.unwrap();
+        backend.intake_transport().unwrap().try_bindings(&intake).await.unwrap();
     }
     eventually("the broker has counted all messages", async || {
         api.queues().await.unwrap().iter().all(|queue| queue.messages_unacknowledged.is_some())
@@ -155,7 +155,7 @@ async fn the_doctor_reports_a_policy_and_a_permission_that_break_a_subscription(
     backend.declare(&known).await.unwrap();
     node.ctl(&["set_policy", "short", "intake", r#"{"max-length":9}"#]).await;
     let intake = Intake::of_job("welcome", known[0].clone(), &[Binding::new("amq.topic", "key")]);
-    backend.intake_transport().unwrap().declare_intake(&intake).await.unwrap();
+    backend.intake_transport().unwrap().try_bindings(&intake).await.unwrap();
     node.ctl(&["set_permissions", "guest", ".*", ".*", "^work"]).await;
     let ran = run_for(&node, &known, &["doctor", "--json"]).await;
     node.ctl(&["set_permissions", "guest", ".*", ".*", ".*"]).await;

@@ -70,11 +70,11 @@ fn the_heap_stays_level_while_bindings_are_renewed() {
         let bindings = Vec::from_iter((0..20).map(|key| Binding::new("amq.direct", format!("{key:0250}"))));
         let intake = Intake::of_job("any", simple_queue(unique("intake", "renewals")), &bindings);
         let transport = backend.intake_transport().unwrap();
-        transport.declare_intake(&intake).await.unwrap();
+        transport.try_bindings(&intake).await.unwrap();
         let _consumer = transport.consume_intake(&intake).await.unwrap();
         let renew = async |renewals: usize| {
             for _ in 0..renewals / bindings.len() {
-                transport.declare_intake(&intake).await.unwrap();
+                transport.try_bindings(&intake).await.unwrap();
             }
             heap_kib()
         };

@@ -240,7 +240,7 @@ mod extra {
             transport.save_shard_state(&shard, vec![state]).await.unwrap();
         }
         let mut consumer = transport.subscribe_shards(&config).await.unwrap();
-        assert_eq!(consumer.take_over(&[0]).await.unwrap(), [(vec![7], true)]);
-        assert_eq!(consumer.take_over(&[0]).await.unwrap(), [(vec![7], false)]);
+        assert_eq!(consumer.take_over_receiving(&[0], &mut drop).await.unwrap(), [(vec![7], true)]);
+        assert_eq!(consumer.take_over_receiving(&[0], &mut drop).await.unwrap(), [(vec![7], false)]);
     }
 }

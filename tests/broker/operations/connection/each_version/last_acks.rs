@@ -99,7 +99,7 @@ async fn a_subscription_and_a_source_that_close_leave_no_message() {
     let (proxy, admin) = (gathering_proxy(&url).await, Admin::new(&url));
     let transport = queuey::connect(proxy.url()).await.unwrap().intake_transport().unwrap();
     let mut intake = Intake::of_job("any", quorum(simple_queue(unique("last-acks", "intake"))), &[]);
-    transport.declare_intake(&intake).await.unwrap();
+    transport.try_bindings(&intake).await.unwrap();
     let publisher = admin.channel().await;
     for owner in [IntakeOwner::Subscription, IntakeOwner::Other].repeat(2) {
         intake.owner = owner;
