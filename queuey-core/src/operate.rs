@@ -73,11 +73,7 @@ pub trait Operate: Backend {
     }
 
     /// Returns the permanent places in which the delayed jobs of `queue` may wait, in the order in which jobs pass them.
-    /// Default: none.
-    fn delay_queues(&self, queue: &str) -> Vec<String> {
-        let _ = queue;
-        Vec::new()
-    }
+    fn delay_queues(&self, queue: &str) -> Vec<String>;
 
     /// Starts an exclusive pass over a delay queue. Each message has its due time in the header [`DUE_HEADER`], and stays
     /// delayed at least until the pass ends. Read all messages before you remove any, and [end](Reading::end) the pass.
@@ -86,15 +82,12 @@ pub trait Operate: Backend {
     ///
     /// # Errors
     ///
-    /// The errors of [`read`](Self::read). Also fails if the pass could make jobs run early. The default always fails.
+    /// The errors of [`read`](Self::read). Also fails if the pass could make jobs run early.
     fn read_delayed<'a>(
         &'a self,
         delay_queue: &'a str,
         delivery_limit: Option<i64>,
-    ) -> BoxFuture<'a, Result<Box<dyn Reading>>> {
-        let _ = (delay_queue, delivery_limit);
-        Box::pin(async { Err(Error::backend("this backend can't read its delayed jobs")) })
-    }
+    ) -> BoxFuture<'a, Result<Box<dyn Reading>>>;
 
     /// Republishes dead letters as jobs. Returns one result for each, in order.
     fn replay<'a>(&'a self, jobs: &'a [Replayed]) -> BoxFuture<'a, Vec<Result<()>>>;

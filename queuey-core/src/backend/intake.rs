@@ -242,7 +242,7 @@ pub trait IntakeTransport: Send + Sync {
         Box::pin(async { Ok(()) })
     }
 
-    /// Returns whether an exchange is a fanout, or `None` if the broker doesn't tell, which is the default. The request may be
+    /// Returns whether an exchange is a fanout, or `None` if the broker doesn't tell. The request may be
     /// cheaper if the exchange has the `expected` kind.
     ///
     /// # Errors
@@ -252,20 +252,14 @@ pub trait IntakeTransport: Send + Sync {
         &'a self,
         exchange: &'a str,
         expected: ExchangeKind,
-    ) -> BoxFuture<'a, Result<Option<bool>>> {
-        let _ = (exchange, expected);
-        Box::pin(async { Ok(None) })
-    }
+    ) -> BoxFuture<'a, Result<Option<bool>>>;
 
     /// Removes a binding of a queue. A missing binding is no error.
     ///
     /// # Errors
     ///
-    /// [`Error::AccessRefused`], or a connection error. The default always fails.
-    fn unbind<'a>(&'a self, queue: &'a str, binding: &'a Binding) -> BoxFuture<'a, Result<()>> {
-        let _ = (queue, binding);
-        Box::pin(async { Err(Error::backend("this backend can't remove bindings")) })
-    }
+    /// [`Error::AccessRefused`], or a connection error.
+    fn unbind<'a>(&'a self, queue: &'a str, binding: &'a Binding) -> BoxFuture<'a, Result<()>>;
 
     /// Returns a guard under which this worker should try the `lock` of a source, or `None` if the try would be refused. If the
     /// worker `has_waited` a moment ago, a cheap sign of another worker suffices. The default always returns a guard.

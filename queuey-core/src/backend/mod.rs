@@ -64,7 +64,7 @@ pub use {crate::fleet::control_log::shell_word, lock::lock_queue_name};
 
 /// A client of a message broker, or a substitute such as [`MemoryBackend`](crate::MemoryBackend).
 ///
-/// Every call must finish in bounded time. Methods added in later versions will have a default.
+/// Every call must finish in bounded time.
 pub trait Backend: Send + Sync + 'static {
     /// Declares the queues and their dead-letter queues. Idempotent.
     ///
@@ -99,17 +99,8 @@ pub trait Backend: Send + Sync + 'static {
     /// - An error of the broker or the connection.
     fn publish<'a>(&'a self, envelope: &'a Envelope, delay: Option<Duration>) -> BoxFuture<'a, Result<()>>;
 
-    /// Publishes several envelopes and returns one result for each, in order. The default publishes
-    /// sequentially.
-    fn publish_many<'a>(&'a self, envelopes: &'a [Envelope]) -> BoxFuture<'a, Vec<Result<()>>> {
-        Box::pin(async move {
-            let mut results = Vec::with_capacity(envelopes.len());
-            for envelope in envelopes {
-                results.push(self.publish(envelope, None).await);
-            }
-            results
-        })
-    }
+    /// Publishes several envelopes and returns one result for each, in order.
+    fn publish_many<'a>(&'a self, envelopes: &'a [Envelope]) -> BoxFuture<'a, Vec<Result<()>>>;
 
     /// Publishes an envelope that enters its queue after `delay`, at its own priority. Zero means the
     /// shortest delay that the backend supports.
@@ -127,11 +118,8 @@ pub trait Backend: Send + Sync + 'static {
     }
 
     /// Returns the priority up to which the broker delivers the messages of this queue strictly by priority. A worker uses it
-    /// for [`Delivery::return_to_place`]. The default is 0, which means that the queue has no such order.
-    fn highest_strict_priority(&self, queue: &QueueConfig) -> u8 {
-        let _ = queue;
-        0
-    }
+    /// for [`Delivery::return_to_place`]. The value 0 means that the queue has no such order.
+    fn highest_strict_priority(&self, queue: &QueueConfig) -> u8;
 
     /// Returns the priorities that the broker's quorum queues tell apart. The default is [`QuorumPriorities::Strict`].
     ///
@@ -176,17 +164,14 @@ pub trait Backend: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// [`Error::NoQueue`] if `old` doesn't exist, and always by default. [`Error::UnknownQueue`] if `queue`
+    /// [`Error::NoQueue`] if `old` doesn't exist. [`Error::UnknownQueue`] if `queue`
     /// was not declared on this backend, or a connection error.
     fn consume_old<'a>(
         &'a self,
         queue: &'a QueueConfig,
         old: &'a str,
         stop: BoxFuture<'static, ()>,
-    ) -> BoxFuture<'a, Result<DeliveryStream>> {
-        let _ = (queue, stop);
-        Box::pin(async move { Err(Error::NoQueue(old.to_owned())) })
-    }
+    ) -> BoxFuture<'a, Result<DeliveryStream>>;
 
     /// Subscribes to a queue until `stop` resolves. The consumer is then cancelled, and the stream ends after
     /// yielding the deliveries that the broker has already sent.
@@ -245,26 +230,20 @@ pub trait Backend: Send + Sync + 'static {
     }
 
     /// Returns `false` if a queue has ready jobs or only one consumer. No other worker then waits for a job, so a
-    /// worker with [`Prefetch::Auto`](crate::Prefetch::Auto) keeps its waiting jobs. The default returns `true`.
+    /// worker with [`Prefetch::Auto`](crate::Prefetch::Auto) keeps its waiting jobs.
     ///
     /// # Errors
     ///
     /// A connection error.
-    fn may_have_idle_consumer<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>> {
-        let _ = queue;
-        Box::pin(async { Ok(true) })
-    }
+    fn may_have_idle_consumer<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>>;
 
     /// Returns the number of a queue's ready jobs, without reading any. A worker that runs jobs and starts none uses it to tell
-    /// whether the queue is behind. The default returns 0.
+    /// whether the queue is behind.
     ///
     /// # Errors
     ///
     /// A connection error, or a failure if the broker can't count the jobs in time.
-    fn count_ready_jobs<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u64>> {
-        let _ = queue;
-        Box::pin(async { Ok(0) })
-    }
+    fn count_ready_jobs<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u64>>;
 
     /// Declares the schedule queues of these queues.
     ///
@@ -273,55 +252,40 @@ pub trait Backend: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// [`Error::AccessRefused`], [`Error::QueueMismatch`], or a connection error. The default always fails.
-    fn prepare_schedules<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
-        let _ = queues;
-        Box::pin(async { Err(Error::backend("this backend does not support schedules")) })
-    }
+    /// [`Error::AccessRefused`], [`Error::QueueMismatch`], or a connection error.
+    fn prepare_schedules<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>>;
 
     /// Subscribes to the queue that stores the schedule state of `queue`. One subscriber at a time is the
     /// leader, which enqueues the scheduled jobs.
     ///
     /// # Errors
     ///
-    /// [`Error::UnknownQueue`], or a connection error. The default always fails.
-    fn take_seat<'a>(&'a self, queue: &'a QueueConfig) -> TakingSeat<'a> {
-        let _ = queue;
-        Box::pin(async { Err(Error::backend("this backend does not support schedules")) })
-    }
+    /// [`Error::UnknownQueue`], or a connection error.
+    fn take_seat<'a>(&'a self, queue: &'a QueueConfig) -> TakingSeat<'a>;
 
     /// Subscribes like [`take_seat`](Self::take_seat) to the schedule queue of `former`, which `queue`
     /// [replaces](QueueConfig::drains), without declaring it. The jobs go to `queue`.
     ///
     /// # Errors
     ///
-    /// [`Error::NoQueue`] if that schedule queue doesn't exist, and always by default. Otherwise as `take_seat`.
-    fn take_former_seat<'a>(&'a self, queue: &'a QueueConfig, former: &'a str) -> TakingSeat<'a> {
-        let _ = queue;
-        Box::pin(async move { Err(Error::NoQueue(format!("{former}{SCHEDULE_QUEUE_SUFFIX}"))) })
-    }
+    /// [`Error::NoQueue`] if that schedule queue doesn't exist. Otherwise as `take_seat`.
+    fn take_former_seat<'a>(&'a self, queue: &'a QueueConfig, former: &'a str) -> TakingSeat<'a>;
 
     /// Returns `true` if a schedule queue or an intake queue has this name. After a rename, a worker keeps using those of the
-    /// former queue. The default returns `false`.
+    /// former queue.
     ///
     /// # Errors
     ///
     /// A connection error.
-    fn has_queue<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<bool>> {
-        let _ = name;
-        Box::pin(async { Ok(false) })
-    }
+    fn has_queue<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<bool>>;
 
     /// Returns `true` if a control log or one of the [`CancelStreams`] has this name. Most of the streams that a program asks
-    /// for are missing. The call may append an empty message. The default returns `false`.
+    /// for are missing. The call may append an empty message.
     ///
     /// # Errors
     ///
     /// A connection error.
-    fn has_stream<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<bool>> {
-        let _ = name;
-        Box::pin(async { Ok(false) })
-    }
+    fn has_stream<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<bool>>;
 
     /// Lists the schedules of a queue with their last and next runs, and the current leader.
     ///
@@ -337,22 +301,16 @@ pub trait Backend: Send + Sync + 'static {
     ///
     /// # Errors
     ///
-    /// A connection error. The default always fails.
-    fn schedules<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Listing>> {
-        let _ = queue;
-        Box::pin(async { Err(Error::backend("this backend does not support schedules")) })
-    }
+    /// A connection error.
+    fn schedules<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Listing>>;
 
     /// Takes the lock `name` of a queue, for all clients of the broker. Returns `None` if the lock is taken. The
     /// broker must release the lock of a client that has lost its connection.
     ///
     /// # Errors
     ///
-    /// [`Error::AccessRefused`], or a connection error. The default always fails.
-    fn try_lock<'a>(&'a self, queue: &'a str, name: &'a str) -> BoxFuture<'a, Result<Option<Lock>>> {
-        let _ = (queue, name);
-        Box::pin(async { Err(Error::backend("this backend does not support `overlap = false`")) })
-    }
+    /// [`Error::AccessRefused`], or a connection error.
+    fn try_lock<'a>(&'a self, queue: &'a str, name: &'a str) -> BoxFuture<'a, Result<Option<Lock>>>;
 
     /// Asks the holder of a lock that [`try_lock`](Self::try_lock) found taken. Returns `false` if no holder replies
     /// within about a second, because a lock can outlast its holder for a while. The default returns `true`.
@@ -369,26 +327,18 @@ pub trait Backend: Send + Sync + 'static {
     /// # Errors
     ///
     /// [`Error::Unavailable`] or [`Error::NotConnected`] if the failure is transient. Other errors are
-    /// permanent. The default always fails.
-    fn prepare_control<'a>(&'a self, log: &'a str) -> BoxFuture<'a, Result<()>> {
-        let _ = log;
-        Box::pin(async { Err(Error::backend("this backend does not support a control log")) })
-    }
+    /// permanent.
+    fn prepare_control<'a>(&'a self, log: &'a str) -> BoxFuture<'a, Result<()>>;
 
     /// Subscribes to an existing control log, starting at its oldest message.
     ///
     /// # Errors
     ///
     /// [`Error::AccessRefused`] if the user may not read the log, and otherwise as [`prepare_control`](Self::prepare_control).
-    fn join_control<'a>(&'a self, log: &'a str) -> Joining<'a> {
-        let _ = log;
-        Box::pin(async { Err(Error::backend("this backend does not support a control log")) })
-    }
+    fn join_control<'a>(&'a self, log: &'a str) -> Joining<'a>;
 
     /// Returns the streams that store cancellations. With the default, `None`, jobs can't be cancelled.
-    fn cancel_streams(&self) -> Option<Arc<dyn CancelStreams>> {
-        None
-    }
+    fn cancel_streams(&self) -> Option<Arc<dyn CancelStreams>>;
 
     /// Returns true if the marker queue `{queue}.paused` exists. Workers without a control log pause `queue`
     /// while the marker exists. The default returns false.
@@ -403,62 +353,47 @@ pub trait Backend: Send + Sync + 'static {
 
     /// Returns the interface for [ordered queues](QueueConfig::shards). The default returns `None`, which
     /// makes `build()` refuse such queues. An implementation also publishes to [`Envelope::shard`].
-    fn shard_transport(&self) -> Option<Arc<dyn ShardTransport>> {
-        None
-    }
+    fn shard_transport(&self) -> Option<Arc<dyn ShardTransport>>;
 
     /// Returns the interface for the messages of other services. The default returns `None`, which makes `build()`
     /// refuse them. An implementation also publishes each envelope that has an [event's route](Envelope::event_route).
-    fn intake_transport(&self) -> Option<Arc<dyn IntakeTransport>> {
-        None
-    }
+    fn intake_transport(&self) -> Option<Arc<dyn IntakeTransport>>;
 
     /// Returns the inbox for the replies to new questions. The backend closes an inbox whose connection is
     /// lost, and returns a new inbox afterwards.
     ///
     /// # Errors
     ///
-    /// [`Error::AccessRefused`], or a connection error. The default always fails.
-    fn reply_inbox(&self) -> BoxFuture<'_, Result<Arc<Inbox>>> {
-        Box::pin(async { Err(Error::backend("this backend does not support answers")) })
-    }
+    /// [`Error::AccessRefused`], or a connection error.
+    fn reply_inbox(&self) -> BoxFuture<'_, Result<Arc<Inbox>>>;
 
     /// Publishes the reply to a question to the [`Inbox`] with this address. Returns `false` if the asker is
     /// known to be gone.
     ///
     /// # Errors
     ///
-    /// [`Error::TooLarge`], or a connection error. The default always fails.
+    /// [`Error::TooLarge`], or a connection error.
     fn publish_reply<'a>(
         &'a self,
         address: &'a str,
         job_id: Uuid,
         body: Vec<u8>,
-    ) -> BoxFuture<'a, Result<bool>> {
-        let _ = (address, job_id, body);
-        Box::pin(async { Err(Error::backend("this backend does not support answers")) })
-    }
+    ) -> BoxFuture<'a, Result<bool>>;
 
-    /// Returns the queue administration interface as a boxed `Arc<dyn Operate>`. The default returns `None`,
-    /// which means that the backend has no such interface.
+    /// Returns the queue administration interface as a boxed `Arc<dyn Operate>`. `None` means that the
+    /// backend has no such interface.
     ///
     /// An implementation of [`Operate`](crate::operate::Operate) returns `Some(Box::new(self as Arc<dyn
     /// Operate>))`, so that operators can use the backend that `queuey::connect` returns.
-    fn operator(self: Arc<Self>) -> Option<Box<dyn Any>> {
-        None
-    }
+    fn operator(self: Arc<Self>) -> Option<Box<dyn Any>>;
 
     /// Returns the access to [permit queues](crate::permits). The default returns `None`, which means that
     /// workers on this backend can't share a rate.
-    fn permit_transport(&self) -> Option<&dyn PermitTransport> {
-        None
-    }
+    fn permit_transport(&self) -> Option<&dyn PermitTransport>;
 
     /// Returns the latest configuration of each queue that was declared on this backend. An outbox relay follows
-    /// their renames and shards. The default returns none.
-    fn declared_queues(&self) -> Vec<QueueConfig> {
-        Vec::new()
-    }
+    /// their renames and shards.
+    fn declared_queues(&self) -> Vec<QueueConfig>;
 
     /// Returns the name of the broker's virtual host, by which outbox relays recognize the relays of another
     /// application. The default, `None`, means that the backend has none.

@@ -36,15 +36,12 @@ pub trait ShardTransport: Send + Sync {
 
     /// Returns the numbers of shards with which `queue` was ever declared, in the order of their first
     /// declaration. The latest `drains_shards` comes before its `shards`. The shards of a listed number may be
-    /// deleted by now. The list is empty if there is no record, which is the default.
+    /// deleted by now. The list is empty if there is no record.
     ///
     /// # Errors
     ///
     /// A connection error.
-    fn shard_counts<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Vec<u16>>> {
-        let _ = queue;
-        Box::pin(async { Ok(Vec::new()) })
-    }
+    fn shard_counts<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Vec<u16>>>;
 
     /// Records that a shard of `queue` is about to get the prefetch `grown`, unless that is 0. Returns the largest
     /// prefetch with which the queue was ever declared, and the largest of all. Both are 0 if there is no record.

@@ -52,8 +52,8 @@ impl CancelStreams for MemoryStreams {
     }
 
     /// The queue is an ordinary stream, and never expires.
-    fn announce<'a>(&'a self, queue: &'a str, _: Duration) -> BoxFuture<'a, Result<bool>> {
-        Box::pin(async move { self.declare(queue).await.map(|()| true) })
+    fn announce<'a>(&'a self, queue: &'a str, _: Duration) -> BoxFuture<'a, Result<()>> {
+        self.declare(queue)
     }
 
     fn append<'a>(&'a self, stream: &'a str, body: Vec<u8>) -> BoxFuture<'a, Result<()>> {

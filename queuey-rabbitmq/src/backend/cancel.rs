@@ -94,7 +94,7 @@ impl CancelStreams for Streams {
         })
     }
 
-    fn announce<'a>(&'a self, queue: &'a str, time: Duration) -> BoxFuture<'a, Result<bool>> {
+    fn announce<'a>(&'a self, queue: &'a str, time: Duration) -> BoxFuture<'a, Result<()>> {
         Box::pin(async move {
             let failed = |error| stream_error(queue, &error);
             let declaring = async {
@@ -104,7 +104,7 @@ impl CancelStreams for Streams {
                     .await
                     .map_err(|error| error.into_error(failed))
             };
-            timeout(ANNOUNCE_TIMEOUT, declaring).await.map_err(|_| Error::NotConnected)?.map(|()| true)
+            timeout(ANNOUNCE_TIMEOUT, declaring).await.map_err(|_| Error::NotConnected)?
         })
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use queuey::backend::{
     BindFailure, BoxFuture, Error, ExchangeKind, Intake, IntakeConsumer, IntakeTransport, Message, Result,
 };
+use queuey::events::Binding;
 use tokio::sync::mpsc;
 
 use super::{Link, connection::Connection};
@@ -16,6 +17,18 @@ impl IntakeTransport for Link {
 
     fn try_bindings<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Vec<BindFailure>>> {
         self.broker.try_bindings(intake)
+    }
+
+    fn is_fanout<'a>(
+        &'a self,
+        exchange: &'a str,
+        expected: ExchangeKind,
+    ) -> BoxFuture<'a, Result<Option<bool>>> {
+        self.broker.is_fanout(exchange, expected)
+    }
+
+    fn unbind<'a>(&'a self, queue: &'a str, binding: &'a Binding) -> BoxFuture<'a, Result<()>> {
+        self.broker.unbind(queue, binding)
     }
 
     fn consume_intake<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Box<dyn IntakeConsumer>>> {

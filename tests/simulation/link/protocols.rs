@@ -128,7 +128,7 @@ impl CancelStreams for Link {
     fn declare<'a>(&'a self, stream: &'a str) -> BoxFuture<'a, Result<()>> {
         Box::pin(self.call(async move { self.broker.cancel_streams().unwrap().declare(stream).await }))
     }
-    fn announce<'a>(&'a self, queue: &'a str, time: Duration) -> BoxFuture<'a, Result<bool>> {
+    fn announce<'a>(&'a self, queue: &'a str, time: Duration) -> BoxFuture<'a, Result<()>> {
         Box::pin(self.call(async move { self.broker.cancel_streams().unwrap().announce(queue, time).await }))
     }
     fn append<'a>(&'a self, stream: &'a str, body: Vec<u8>) -> BoxFuture<'a, Result<()>> {

@@ -40,11 +40,8 @@ pub trait CancelStreams: Send + Sync {
     fn subscribe<'a>(&'a self, stream: &'a str, offset: u64) -> BoxFuture<'a, Result<Box<dyn StreamReader>>>;
 
     /// Makes a queue exist for at least `time`, so that an [`append`](Self::append) to it no longer fails with
-    /// `NoQueue`. The queue may drop its messages. Returns `false` if that is unsupported, which is the default.
-    fn announce<'a>(&'a self, queue: &'a str, time: Duration) -> BoxFuture<'a, Result<bool>> {
-        let _ = (queue, time);
-        Box::pin(async { Ok(false) })
-    }
+    /// `NoQueue`. The queue may drop its messages.
+    fn announce<'a>(&'a self, queue: &'a str, time: Duration) -> BoxFuture<'a, Result<()>>;
 
     /// Fails with `NoQueue` only if the queue of an [announcement](Self::announce) is missing. The default tries an append.
     fn probe<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<()>> {

@@ -150,8 +150,7 @@ impl<'a> Subscription<'a> {
     async fn announce(&mut self) {
         let queue = slow_link_name(self.control_log);
         match self.streams.announce(&queue, ANNOUNCEMENT_TIME).await {
-            Ok(true) => self.pace.on_announced(Instant::now()),
-            Ok(false) => {}
+            Ok(()) => self.pace.on_announced(Instant::now()),
             Err(error) => {
                 let error = format_error_chain(&error);
                 warn!(
