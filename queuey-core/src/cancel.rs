@@ -77,8 +77,6 @@ pub(crate) fn append_records(
     let streams = backend.cancel_streams();
     let slow_link = slow_link_name(control_log);
     Box::pin(async move {
-        let streams =
-            streams.ok_or_else(|| Error::CannotCancel("this backend has no cancel log".to_owned()))?;
         for records in records?.chunks(MAX_RECORDS) {
             streams.append(&log, CancelMessage::new(records.to_vec()).to_bytes()).await.map_err(explain)?;
         }

@@ -62,19 +62,14 @@ pub(crate) async fn read_records(
 
 /// Reads the record of a queue. It is empty unless the queue has taken something over.
 pub(crate) async fn read_record(backend: &(impl Backend + ?Sized), queue: &str) -> Result<FormerNames> {
-    match backend.cancel_streams() {
-        Some(streams) if backend.has_stream(&FormerNames::stream(queue)).await? => {
-            FormerNames::read(&*streams, queue).await
-        }
-        _ => Ok(FormerNames::default()),
+    if !backend.has_stream(&FormerNames::stream(queue)).await? {
+        return Ok(FormerNames::default());
     }
+    FormerNames::read(&*backend.cancel_streams(), queue).await
 }
 
 pub(crate) async fn record(backend: &dyn Backend, queue: &str, entry: &Entry) -> Result<()> {
-    let streams = backend.cancel_streams();
-    let why = || "this backend has no streams, in which it could record the rename".to_owned();
-    let streams = streams.ok_or_else(|| Error::InvalidQueue { name: queue.to_owned(), why: why() })?;
-    entry.append(&*streams, queue).await
+    entry.append(&*backend.cancel_streams(), queue).await
 }
 
 /// Repeats an idempotent request until it succeeds, the broker refuses it, or [`PATIENCE`] has passed.

@@ -23,7 +23,7 @@ pub use crate::{
         job_error::{CancelledWith, cancelled, held, postponed, requeue_after},
         layer::{StoreLayer, StorePool},
         required_layers::LayerRequirement,
-        tracking::{ProblemReporter, TRACKER_SUFFIX, Tracking},
+        tracking::{ProblemReporter, Tracking},
     },
     job::{
         is_name_of,

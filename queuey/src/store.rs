@@ -39,7 +39,7 @@
 //! | [`before_dead_letter`](Layer::before_dead_letter), [`before_cancel`](Layer::before_cancel) | Free the job's unique key. These jobs may never reach `call`. |
 //! | [`as_store`](Layer::as_store) | Return a [`StoreLayer`]. It frees the keys of cancelled jobs that are still delayed, by their ids and by the [`key_of_tag`]. [`Track::record_cancelled`] does the same for a producer. |
 //! | [`layer_name`](Layer::layer_name) | Name the layer, so that the enqueue of a unique job can [require](LayerRequirement) it. |
-//! | [`releases_unique_keys`](Layer::releases_unique_keys) | Return `true`, because a type with [`Job::JOB_UNIQUE`] requires such a layer, and a worker without one runs no job with [`UNIQUE_METADATA`]. The default is `true` for a name that ends with `::Once`. |
+//! | [`releases_unique_keys`](Layer::releases_unique_keys) | Return `true`, because a type with [`Job::JOB_UNIQUE`] requires such a layer, and a worker without one runs no job with [`UNIQUE_METADATA`]. |
 //!
 //! # The tracker
 //!
@@ -87,10 +87,10 @@ use queuey_core::{Backend, EnqueueOptions, Envelope, Job, JobContext, Layer, Wor
 pub use queuey_core::store::{
     Application, Cancellation, CancelledWith, CheckReporter, GROUP_KEY, HandlerArg, HealthCheck, Hooks,
     KeyLimit, LayerRequirement, OutboxRow, OutboxTables, ProblemReporter, QueueNames, Source, States,
-    StoreLayer, TRACKER_SUFFIX, Track, Tracking, UNIQUE_METADATA, after_drain, aliases, application,
-    cancelled, changed_next_job, expires_after, follow_up_id, free_slot, group_of, held, imported_at_ms,
-    is_name_of, is_outermost, key_of_tag, mark_tracked, now_ms, paused_now_ms, postponed, push_error,
-    read_envelope, read_payload, readdress, repeat_success, requeue_after, sql_millis, tracking, unique_key,
+    StoreLayer, Track, Tracking, UNIQUE_METADATA, after_drain, aliases, application, cancelled,
+    changed_next_job, expires_after, follow_up_id, free_slot, group_of, held, imported_at_ms, is_name_of,
+    is_outermost, key_of_tag, mark_tracked, now_ms, paused_now_ms, postponed, push_error, read_envelope,
+    read_payload, readdress, repeat_success, requeue_after, sql_millis, tracking, unique_key,
 };
 
 // The items that only `queuey-sqlx` needs.

@@ -133,7 +133,7 @@ async fn no_leader_resigns_because_the_broker_is_slow() {
 async fn an_idle_worker_asks_its_leader_once_a_minute() {
     limited!("3/s");
     let broker = fill::<Call>(0).await;
-    let (permits, config) = (broker.permit_transport().unwrap(), Set::Work.config());
+    let (permits, config) = (broker.permit_transport(), Set::Work.config());
     permits.prepare_permits(std::slice::from_ref(&config)).await.unwrap();
     let (leader, mut requests) = permits.join_permits(&config).await.unwrap();
     let _worker =

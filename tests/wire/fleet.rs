@@ -89,7 +89,7 @@ async fn the_golden_records_of_a_rename_are_read() {
     use queuey::Backend;
     use queuey_syntax::auxiliary::Auxiliary::{Intake, Schedules};
 
-    let streams = queuey::MemoryBackend::new().cancel_streams().unwrap();
+    let streams = queuey::MemoryBackend::new().cancel_streams();
     streams.declare("shop.mails.former-names").await.unwrap();
     for line in include_str!("golden/former_names.jsonl").lines() {
         streams.append("shop.mails.former-names", line.into()).await.unwrap();

@@ -97,14 +97,14 @@ impl<B: Backend + ?Sized> Backend for Erased<B> {
         fn is_lock_held<'a>(&'a self, queue: &'a str, name: &'a str) -> BoxFuture<'a, bool>;
         fn prepare_control<'a>(&'a self, log: &'a str) -> BoxFuture<'a, Result<()>>;
         fn join_control<'a>(&'a self, log: &'a str) -> Joining<'a>;
-        fn cancel_streams(&self) -> Option<Arc<dyn CancelStreams>>;
+        fn cancel_streams(&self) -> Arc<dyn CancelStreams>;
         fn is_marked<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>>;
-        fn shard_transport(&self) -> Option<Arc<dyn ShardTransport>>;
-        fn intake_transport(&self) -> Option<Arc<dyn IntakeTransport>>;
+        fn shard_transport(&self) -> Arc<dyn ShardTransport>;
+        fn intake_transport(&self) -> Arc<dyn IntakeTransport>;
         fn reply_inbox(&self) -> BoxFuture<'_, Result<Arc<Inbox>>>;
         fn publish_reply<'a>(&'a self, address: &'a str, job_id: Uuid, body: Vec<u8>)
             -> BoxFuture<'a, Result<bool>>;
-        fn permit_transport(&self) -> Option<&dyn PermitTransport>;
+        fn permit_transport(&self) -> &dyn PermitTransport;
         fn declared_queues(&self) -> Vec<QueueConfig>;
         fn virtual_host(&self) -> Option<String>;
         fn has_memory_address(&self) -> bool;

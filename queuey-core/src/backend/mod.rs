@@ -20,8 +20,10 @@ use std::{any::Any, sync::Arc, time::Duration, time::SystemTime};
 use futures_util::StreamExt;
 use uuid::Uuid;
 
+#[cfg(doc)]
+use crate::Error;
 use crate::{
-    BoxFuture, Envelope, Error, QueueConfig, Result,
+    BoxFuture, Envelope, QueueConfig, Result,
     cancel::CancelStreams,
     control::Joining,
     permits::PermitTransport,
@@ -59,6 +61,7 @@ pub use priorities::QuorumPriorities;
 pub use queuey_syntax::queue::{SHARD_COUNTS_SUFFIX, shard_counts_name, shard_owner, shard_state_name};
 pub use retry_pause::RetryPause;
 pub use shards::{LoadedState, ShardConsumer, ShardMessage, ShardTransport};
+pub(crate) use weak::WeakBackend;
 #[doc(hidden)]
 pub use {crate::fleet::control_log::shell_word, lock::lock_queue_name};
 
@@ -337,8 +340,8 @@ pub trait Backend: Send + Sync + 'static {
     /// [`Error::AccessRefused`] if the user may not read the log, and otherwise as [`prepare_control`](Self::prepare_control).
     fn join_control<'a>(&'a self, log: &'a str) -> Joining<'a>;
 
-    /// Returns the streams that store cancellations. With the default, `None`, jobs can't be cancelled.
-    fn cancel_streams(&self) -> Option<Arc<dyn CancelStreams>>;
+    /// Returns the streams that store cancellations.
+    fn cancel_streams(&self) -> Arc<dyn CancelStreams>;
 
     /// Returns true if the marker queue `{queue}.paused` exists. Workers without a control log pause `queue`
     /// while the marker exists. The default returns false.
@@ -351,13 +354,13 @@ pub trait Backend: Send + Sync + 'static {
         Box::pin(async { Ok(false) })
     }
 
-    /// Returns the interface for [ordered queues](QueueConfig::shards). The default returns `None`, which
-    /// makes `build()` refuse such queues. An implementation also publishes to [`Envelope::shard`].
-    fn shard_transport(&self) -> Option<Arc<dyn ShardTransport>>;
+    /// Returns the interface for [ordered queues](QueueConfig::shards).
+    /// The backend also publishes to [`Envelope::shard`].
+    fn shard_transport(&self) -> Arc<dyn ShardTransport>;
 
-    /// Returns the interface for the messages of other services. The default returns `None`, which makes `build()`
-    /// refuse them. An implementation also publishes each envelope that has an [event's route](Envelope::event_route).
-    fn intake_transport(&self) -> Option<Arc<dyn IntakeTransport>>;
+    /// Returns the interface for the messages of other services.
+    /// The backend also publishes each envelope that has an [event's route](Envelope::event_route).
+    fn intake_transport(&self) -> Arc<dyn IntakeTransport>;
 
     /// Returns the inbox for the replies to new questions. The backend closes an inbox whose connection is
     /// lost, and returns a new inbox afterwards.
@@ -387,9 +390,8 @@ pub trait Backend: Send + Sync + 'static {
     /// Operate>))`, so that operators can use the backend that `queuey::connect` returns.
     fn operator(self: Arc<Self>) -> Option<Box<dyn Any>>;
 
-    /// Returns the access to [permit queues](crate::permits). The default returns `None`, which means that
-    /// workers on this backend can't share a rate.
-    fn permit_transport(&self) -> Option<&dyn PermitTransport>;
+    /// Returns the access to [permit queues](crate::permits).
+    fn permit_transport(&self) -> &dyn PermitTransport;
 
     /// Returns the latest configuration of each queue that was declared on this backend. An outbox relay follows
     /// their renames and shards.

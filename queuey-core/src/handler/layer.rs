@@ -7,15 +7,11 @@ use std::{fmt, future::Future, sync::Arc, time::Duration};
 
 use uuid::Uuid;
 
-use super::tracking::{ProblemReporter, TRACKER_SUFFIX, Tracking};
+use super::tracking::{ProblemReporter, Tracking};
 use crate::{
     BoxError, BoxFuture, DeadLetter, Envelope, Job, JobContext, JobResult, Settlement,
     envelope::tags::Cancellation, observe::JobOutcome, queue::application::Application,
 };
-
-/// End of the name by which a layer [releases unique keys](Layer::releases_unique_keys) by default. Stores that are
-/// older than that method rely on this suffix.
-const ONCE_SUFFIX: &str = "::Once";
 
 /// Middleware around every job of a worker. The layer that is added first is the outermost.
 ///
@@ -88,15 +84,15 @@ pub trait Layer: Send + Sync + 'static {
 
     /// Returns `true` if the layer releases the keys of unique jobs. A worker
     /// needs such a layer for a type with [`Job::JOB_UNIQUE`]. A layer that wraps another should forward this call.
-    /// Default: `true` if the layer's [name](Self::layer_name) ends with `::Once`.
+    /// Default: `false`.
     fn releases_unique_keys(&self) -> bool {
-        self.layer_name().is_some_and(|name| name.ends_with(ONCE_SUFFIX))
+        false
     }
 
     /// Returns `true` if the layer records tracked jobs. A layer that wraps a tracker should
-    /// forward this call. Default: `true` if the layer's [name](Self::layer_name) ends with [`TRACKER_SUFFIX`].
+    /// forward this call. Default: `false`.
     fn is_tracker(&self) -> bool {
-        self.layer_name().is_some_and(|name| name.ends_with(TRACKER_SUFFIX))
+        false
     }
 
     /// Returns the layer as a part of a store (see `queuey::store`). A layer that wraps another should forward this call.

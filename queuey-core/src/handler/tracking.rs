@@ -21,9 +21,6 @@ use crate::{
     status::JobState,
 };
 
-/// End of the [name](crate::Layer::layer_name) by which a layer [is a tracker](crate::Layer::is_tracker) by default.
-pub const TRACKER_SUFFIX: &str = "::Tracker";
-
 /// Time for which health reports a problem for which no settlement waits.
 const PROBLEM_LIFETIME: Duration = Duration::from_secs(15);
 

@@ -437,12 +437,12 @@ impl Backend for MemoryBackend {
         })
     }
 
-    fn shard_transport(&self) -> Option<Arc<dyn ShardTransport>> {
-        Some(Arc::new(self.clone()))
+    fn shard_transport(&self) -> Arc<dyn ShardTransport> {
+        Arc::new(self.clone())
     }
 
-    fn intake_transport(&self) -> Option<Arc<dyn IntakeTransport>> {
-        Some(Arc::new(self.clone()))
+    fn intake_transport(&self) -> Arc<dyn IntakeTransport> {
+        Arc::new(self.clone())
     }
 
     fn reply_inbox(&self) -> BoxFuture<'_, Result<Arc<Inbox>>> {
@@ -453,18 +453,18 @@ impl Backend for MemoryBackend {
         Box::pin(async move { check_size(body.len()).map(|()| self.0.inbox.deliver(job_id, body)) })
     }
 
-    fn cancel_streams(&self) -> Option<Arc<dyn CancelStreams>> {
+    fn cancel_streams(&self) -> Arc<dyn CancelStreams> {
         let streams = self.0.cancel_streams.clone();
         let closed = self.0.closed.clone();
-        Some(Arc::new(cancel::MemoryStreams { streams, closed }))
+        Arc::new(cancel::MemoryStreams { streams, closed })
     }
 
     fn operator(self: Arc<Self>) -> Option<Box<dyn Any>> {
         Some(Box::new(self as Arc<dyn Operate>))
     }
 
-    fn permit_transport(&self) -> Option<&dyn PermitTransport> {
-        Some(&self.0.permits)
+    fn permit_transport(&self) -> &dyn PermitTransport {
+        &self.0.permits
     }
 
     fn declared_queues(&self) -> Vec<QueueConfig> {

@@ -52,10 +52,6 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     ///
     /// [`Error::AccessRefused`], or a connection error.
     pub async fn declare_exchange(&self, name: &str, kind: ExchangeKind) -> Result<()> {
-        let transport = self.publisher.backend.intake_transport();
-        transport
-            .ok_or_else(|| Error::backend("this backend has no exchanges"))?
-            .declare_exchange(name, kind)
-            .await
+        self.publisher.backend.intake_transport().declare_exchange(name, kind).await
     }
 }

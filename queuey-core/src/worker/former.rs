@@ -72,7 +72,7 @@ impl Former {
 
     /// Waits until the worker's own queue replaces the former one.
     pub(crate) async fn replaced(&self, backend: &dyn Backend) {
-        let Some(streams) = backend.cancel_streams() else { return self.replaced.cancelled().await };
+        let streams = backend.cancel_streams();
         let following = async {
             while let Err(error) = self.follow_record(&*streams).await {
                 debug!(queue = self.queue, %error, "lost the subscription to the record of a rename");

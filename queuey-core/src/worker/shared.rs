@@ -88,14 +88,15 @@ impl WorkerShared {
         settings: Settings,
         schedules: Vec<QueueSchedules>,
         control_log: Option<ControlLog>,
-        has_cancel_streams: bool,
         probe: BackendProbe,
     ) -> Self {
         let settings = Arc::new(settings);
         let shutdown = Arc::<Signal>::default();
         let pauses = Arc::new(Pauses::new(settings.queues.len()));
         let schedules = Arc::new(Schedules::new(schedules, settings.clone(), shutdown.clone()));
-        let cancellations = (has_cancel_streams && control_log.as_ref().is_some_and(ControlLog::is_followed))
+        let cancellations = control_log
+            .as_ref()
+            .is_some_and(ControlLog::is_followed)
             .then(|| Arc::new(Cancellations::new(settings.layers.clone(), settings.application.clone())));
         let state = |queue: &ConsumedQueue| QueueState {
             name: queue.name,

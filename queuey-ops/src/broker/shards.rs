@@ -62,10 +62,7 @@ pub async fn recorded_shards(backend: &(impl Operate + ?Sized), queue: &str) -> 
 }
 
 pub(crate) async fn recorded_counts(backend: &(impl Operate + ?Sized), queue: &str) -> Result<Vec<u16>> {
-    match backend.shard_transport() {
-        Some(transport) => transport.shard_counts(queue).await,
-        None => Ok(Vec::new()),
-    }
+    backend.shard_transport().shard_counts(queue).await
 }
 
 /// Returns the existing shards of `queue`: from `listed` if the management API works, otherwise from the record.

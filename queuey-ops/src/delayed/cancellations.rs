@@ -35,7 +35,7 @@ pub(super) struct Cancellations<'a> {
 
 /// Returns the control log of a queue's workers. `None` if they have declared no cancel log.
 pub(super) async fn find_log(backend: &dyn Operate, queue: &str) -> Result<Option<String>> {
-    let Some(streams) = backend.cancel_streams() else { return Ok(None) };
+    let streams = backend.cancel_streams();
     for name in possible_logs(backend, queue).await? {
         let [log, _] = cancel_stream_names(&name);
         match streams.subscribe(&log, i64::MAX as u64).await {
@@ -55,9 +55,9 @@ impl<'a> Cancellations<'a> {
         queue: &str,
     ) -> Self {
         let reading = async {
-            match (find_log(backend, queue).await?, backend.cancel_streams()) {
-                (Some(log), Some(streams)) => Ok(CancelledJobs::read(&*streams, &log).await?),
-                _ => Ok(CancelledJobs::default()),
+            match find_log(backend, queue).await? {
+                Some(log) => Ok(CancelledJobs::read(&*backend.cancel_streams(), &log).await?),
+                None => Ok(CancelledJobs::default()),
             }
         };
         let mut known = Cancellations { tables, time_for_groups: GROUPS_TIMEOUT, ..Self::default() };

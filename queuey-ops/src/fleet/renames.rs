@@ -26,7 +26,7 @@ pub async fn schedule_owner(backend: &(impl Operate + ?Sized), queue: &str) -> R
 
 /// Reads the record of a queue. It is empty if the stream is missing, or if the user may not ask for that.
 pub(crate) async fn read_record(backend: &(impl Operate + ?Sized), queue: &str) -> Result<FormerNames> {
-    let Some(streams) = backend.cancel_streams() else { return Ok(FormerNames::default()) };
+    let streams = backend.cancel_streams();
     match backend.level(&FormerNames::stream(queue)).await {
         Ok(_) => FormerNames::read(&*streams, queue).await,
         Err(Error::NoQueue(_) | Error::AccessRefused { .. } | Error::InvalidQueue { .. }) => {

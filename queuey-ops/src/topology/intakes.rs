@@ -61,7 +61,7 @@ pub(super) async fn add_to_plan(
 
 /// Creates the intake queues and bindings. Marks each failure in `plan` as a problem, and continues.
 pub(super) async fn declare(plan: &mut Plan, backend: &(impl Operate + ?Sized), known: &[QueueConfig]) {
-    let Some(transport) = backend.intake_transport() else { return };
+    let transport = backend.intake_transport();
     for own in known.iter().flat_map(Intake::of_queue) {
         let name = own.name.clone();
         let mut intake = match prepare_rename(backend, own).await {
@@ -105,8 +105,8 @@ pub(super) async fn declare(plan: &mut Plan, backend: &(impl Operate + ?Sized), 
 /// Returns the intake queue in use. For a former one, also creates the record that its workers write.
 async fn prepare_rename(backend: &(impl Operate + ?Sized), own: Intake) -> Result<Intake> {
     let intake = intake_in_use(backend, own).await?;
-    if let Some(streams) = backend.cancel_streams().filter(|_| intake.is_former) {
-        streams.declare(&FormerNames::stream(&intake.queue.name)).await?;
+    if intake.is_former {
+        backend.cancel_streams().declare(&FormerNames::stream(&intake.queue.name)).await?;
     }
     Ok(intake)
 }

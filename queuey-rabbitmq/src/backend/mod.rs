@@ -382,20 +382,20 @@ impl Backend for RabbitMqBackend {
         }))
     }
 
-    fn cancel_streams(&self) -> Option<Arc<dyn CancelStreams>> {
-        Some(Arc::new(cancel::Streams(self.clone())))
+    fn cancel_streams(&self) -> Arc<dyn CancelStreams> {
+        Arc::new(cancel::Streams(self.clone()))
     }
 
     fn is_marked<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>> {
         Box::pin(self.with_publish_timeout(self.has_pause_marker(queue)))
     }
 
-    fn shard_transport(&self) -> Option<Arc<dyn ShardTransport>> {
-        Some(Arc::new(self.clone()))
+    fn shard_transport(&self) -> Arc<dyn ShardTransport> {
+        Arc::new(self.clone())
     }
 
-    fn intake_transport(&self) -> Option<Arc<dyn IntakeTransport>> {
-        Some(Arc::new(self.clone()))
+    fn intake_transport(&self) -> Arc<dyn IntakeTransport> {
+        Arc::new(self.clone())
     }
 
     fn reply_inbox(&self) -> BoxFuture<'_, Result<Arc<Inbox>>> {
@@ -415,8 +415,8 @@ impl Backend for RabbitMqBackend {
         Some(Box::new(self as Arc<dyn Operate>))
     }
 
-    fn permit_transport(&self) -> Option<&dyn PermitTransport> {
-        Some(self)
+    fn permit_transport(&self) -> &dyn PermitTransport {
+        self
     }
 
     fn declared_queues(&self) -> Vec<QueueConfig> {

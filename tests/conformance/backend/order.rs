@@ -69,7 +69,7 @@ pub(crate) async fn two_consumers_share_a_queue(world: World) {
 
 pub(crate) async fn shard_counts_are_listed_in_the_order_of_their_first_declaration(world: World) {
     let config = queue("counts").kind(queuey::QueueKind::Quorum);
-    let transport = world.backend.shard_transport().unwrap();
+    let transport = world.backend.shard_transport();
     declared(&world, &config).await;
     assert_eq!(transport.shard_counts(&config.name).await.unwrap(), [0; 0]);
     for shards in [2, 1, 2] {
@@ -87,7 +87,7 @@ pub(crate) async fn a_shard_puts_returned_jobs_behind_those_returned_earlier(wor
         fields["order_key"] = serde_json::json!({ "key": "k", "shards": 1 });
         publish(&world, &Envelope::from_bytes(fields.to_string().as_bytes()).unwrap()).await;
     }
-    let (transport, shard) = (world.backend.shard_transport().unwrap(), &config.shard_names()[0]);
+    let (transport, shard) = (world.backend.shard_transport(), &config.shard_names()[0]);
     let mut received = Vec::new();
     for prefetch in [4, 2, 5] {
         let mut consumer = transport.subscribe_shards(&config.clone().prefetch(prefetch)).await.unwrap();

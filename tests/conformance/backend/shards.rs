@@ -99,7 +99,7 @@ pub(crate) async fn a_replay_never_enters_former_shards(world: World) {
     declared(&world, &new).await;
     replay(&world, &old, &["b"]).await;
     until_ready(&world, [&old, &new], [1, 1, 0]).await;
-    let mut consumer = world.backend.shard_transport().unwrap().subscribe_shards(&new).await.unwrap();
+    let mut consumer = world.backend.shard_transport().subscribe_shards(&new).await.unwrap();
     replay(&world, &old, &["c", "d", "e"]).await;
     until_ready(&world, [&old, &old], [1, 1, 1]).await;
     for expected in ["c", "d", "e"] {

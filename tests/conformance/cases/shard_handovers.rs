@@ -93,7 +93,7 @@ fn numbers(runs: &Log<Run>, key: u32) -> Vec<u32> {
 /// Receives a whole prefetch from the only shard and returns it, as a worker does that is leaving.
 async fn pass_through(world: &World, config: QueueConfig) {
     world.backend.declare(std::slice::from_ref(&config)).await.unwrap();
-    let transport = world.backend.shard_transport().unwrap();
+    let transport = world.backend.shard_transport();
     let (mut consumer, mut held) = (transport.subscribe_shards(&config).await.unwrap(), Vec::new());
     for _ in 0..config.prefetch {
         held.push(poll_fn(|cx| consumer.poll_message(cx)).await.unwrap());

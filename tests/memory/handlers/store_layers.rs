@@ -98,14 +98,13 @@ impl Layer for Named {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_layer_is_a_tracker_by_its_declaration_or_by_its_name() {
+async fn a_layer_is_a_tracker_only_by_its_declaration() {
     let builder = || {
         let handler = FnHandler::<Export, _>::new(async |_, _| Ok(()));
         Worker::<Set, _>::builder(Arc::new(MemoryBackend::new())).allow_missing_handlers().handler(handler)
     };
     drop(builder().layer(Declared).build().await.unwrap());
-    drop(builder().layer(Named("other::Tracker")).build().await.unwrap());
-    let built = builder().layer(Named("other::Once")).build().await;
+    let built = builder().layer(Named("other::Tracker")).build().await;
     let Err(Error::Build(errors)) = built else { panic!("the worker was built") };
     assert!(matches!(errors[..], [BuildError::MissingLayer { job: "export", .. }]), "{errors:?}");
 }
@@ -134,17 +133,16 @@ impl Layer for Keys {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_layer_releases_unique_keys_by_its_declaration_or_else_by_its_name() {
+async fn a_layer_releases_unique_keys_only_by_its_declaration() {
     let builder = || {
         let handler = FnHandler::<Reindex, _>::new(async |_, _| Ok(()));
         Worker::<Set, _>::builder(Arc::new(MemoryBackend::new())).allow_missing_handlers().handler(handler)
     };
     drop(builder().layer(Keys { name: None, releases: true }).build().await.unwrap());
-    drop(builder().layer(Named("other::Once")).build().await.unwrap());
 
-    let with_other_name = builder().layer(Named("other::Tracker"));
+    let with_name_only = builder().layer(Named("other::Once"));
     let with_denial = builder().layer(Keys { name: Some("other::Once"), releases: false });
-    for builder in [with_other_name, with_denial] {
+    for builder in [with_name_only, with_denial] {
         let Err(Error::Build(errors)) = builder.build().await else { panic!("the worker was built") };
         assert!(matches!(errors[..], [BuildError::MissingLayer { job: "reindex", .. }]), "{errors:?}");
     }

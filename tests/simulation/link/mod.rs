@@ -248,8 +248,8 @@ impl Hooks for Link {
     fn delay_step(&self, _: &QueueConfig) -> Duration {
         DELAY_STEP
     }
-    fn intake_transport(&self) -> Option<Arc<dyn queuey::backend::IntakeTransport>> {
-        Some(Arc::new(self.clone()))
+    fn intake_transport(&self) -> Arc<dyn queuey::backend::IntakeTransport> {
+        Arc::new(self.clone())
     }
     fn take_seat<'a>(&'a self, queue: &'a QueueConfig) -> TakingSeat<'a> {
         Box::pin(async move {
@@ -263,14 +263,14 @@ impl Hooks for Link {
             Ok((Box::new(remote) as Box<dyn Line>, entries as _))
         })
     }
-    fn cancel_streams(&self) -> Option<Arc<dyn CancelStreams>> {
-        Some(Arc::new(self.clone()))
+    fn cancel_streams(&self) -> Arc<dyn CancelStreams> {
+        Arc::new(self.clone())
     }
-    fn shard_transport(&self) -> Option<Arc<dyn ShardTransport>> {
-        Some(Arc::new(self.clone()))
+    fn shard_transport(&self) -> Arc<dyn ShardTransport> {
+        Arc::new(self.clone())
     }
-    fn permit_transport(&self) -> Option<&dyn PermitTransport> {
-        Some(self)
+    fn permit_transport(&self) -> &dyn PermitTransport {
+        self
     }
     fn publish_reply<'a>(&'a self, to: &'a str, job_id: Uuid, body: Vec<u8>) -> BoxFuture<'a, Result<bool>> {
         Box::pin(self.confirmed(async move { self.broker.publish_reply(to, job_id, body).await }))

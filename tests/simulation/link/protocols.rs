@@ -39,13 +39,12 @@ impl<H: ?Sized + Send + Sync> Remote<H> {
 
 impl PermitTransport for Link {
     fn prepare_permits<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
-        self.broker.permit_transport().unwrap().prepare_permits(queues)
+        self.broker.permit_transport().prepare_permits(queues)
     }
     fn join_permits<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<Subscription>> {
         Box::pin(async move {
-            let (remote, incoming) = self
-                .subscribe(&queue.name, self.broker.permit_transport().unwrap().join_permits(queue))
-                .await?;
+            let (remote, incoming) =
+                self.subscribe(&queue.name, self.broker.permit_transport().join_permits(queue)).await?;
             Ok((Box::new(remote) as Box<dyn PermitLink>, incoming))
         })
     }
@@ -126,19 +125,17 @@ impl Remote<dyn Seat> {
 
 impl CancelStreams for Link {
     fn declare<'a>(&'a self, stream: &'a str) -> BoxFuture<'a, Result<()>> {
-        Box::pin(self.call(async move { self.broker.cancel_streams().unwrap().declare(stream).await }))
+        Box::pin(self.call(async move { self.broker.cancel_streams().declare(stream).await }))
     }
     fn announce<'a>(&'a self, queue: &'a str, time: Duration) -> BoxFuture<'a, Result<()>> {
-        Box::pin(self.call(async move { self.broker.cancel_streams().unwrap().announce(queue, time).await }))
+        Box::pin(self.call(async move { self.broker.cancel_streams().announce(queue, time).await }))
     }
     fn append<'a>(&'a self, stream: &'a str, body: Vec<u8>) -> BoxFuture<'a, Result<()>> {
-        Box::pin(
-            self.confirmed(async move { self.broker.cancel_streams().unwrap().append(stream, body).await }),
-        )
+        Box::pin(self.confirmed(async move { self.broker.cancel_streams().append(stream, body).await }))
     }
     fn subscribe<'a>(&'a self, stream: &'a str, offset: u64) -> BoxFuture<'a, Result<Box<dyn StreamReader>>> {
         Box::pin(async move {
-            let (connection, streams) = (self.connected().await, self.broker.cancel_streams().unwrap());
+            let (connection, streams) = (self.connected().await, self.broker.cancel_streams());
             if self.is_at_channel_limit.get() {
                 return Err(Error::Unavailable {
                     queue: stream.to_owned(),

@@ -35,7 +35,7 @@ pub(super) async fn prepare_logs(
     if control == Some(true) && !pause_by_markers {
         create_logs(backend, set, &mut log).await?;
     }
-    if control != Some(false) && !log.declares_control_log && backend.cancel_streams().is_some() {
+    if control != Some(false) && !log.declares_control_log {
         match patiently(|| find_logs(backend, set)).await.map_err(explain)? {
             Some(name) => log.name = name.into(),
             None => log.awaited = Some(set.clone()),
@@ -100,9 +100,9 @@ async fn record_log(backend: &dyn Backend, set: &SetNames, queue: &str, log: &st
     Ok(())
 }
 
-/// Declares the cancel log. Returns `false` if the backend has no such log, or refuses to declare or deliver it permanently.
+/// Declares the cancel log. Returns `false` if the backend refuses to declare or deliver it permanently.
 async fn declare_cancel_log(backend: &dyn Backend, control_log: &str) -> bool {
-    let Some(streams) = backend.cancel_streams() else { return false };
+    let streams = backend.cancel_streams();
     let declaring = async {
         // The log comes last, because its existence tells producers that workers follow it.
         for stream in cancel_stream_names(control_log).iter().rev() {
@@ -126,10 +126,8 @@ async fn declare_cancel_log(backend: &dyn Backend, control_log: &str) -> bool {
 /// Subscribes to each log that exists. Skips a cancel log that `declare_cancel_log` has tried.
 async fn try_reading(backend: &dyn Backend, control_log: &str, has_tried_cancel_log: bool) -> Result<()> {
     let [cancel_log, packs] = cancel_stream_names(control_log);
-    if !has_tried_cancel_log
-        && let Some(streams) = backend.cancel_streams()
-        && backend.has_stream(&cancel_log).await?
-    {
+    if !has_tried_cancel_log && backend.has_stream(&cancel_log).await? {
+        let streams = backend.cancel_streams();
         streams.subscribe(&cancel_log, END_OFFSET).await?;
         streams.subscribe(&packs, END_OFFSET).await?;
     }

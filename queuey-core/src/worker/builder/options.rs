@@ -188,7 +188,7 @@ impl WorkerOptions {
             watch_held_jobs(&settings);
             probe.given = self.checks;
             probe.given.extend(store_checks(&settings));
-            Ok(WorkerShared::new(settings, schedules, control, backend.cancel_streams().is_some(), probe))
+            Ok(WorkerShared::new(settings, schedules, control, probe))
         })
     }
 

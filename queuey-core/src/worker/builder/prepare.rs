@@ -20,12 +20,6 @@ pub(super) async fn prepare_broker(
         queue.config.check_name_matches(queue.name)?;
     }
     let mut configs: Vec<QueueConfig> = queues.iter().map(|queue| queue.config.clone()).collect();
-    if let Some(ordered) = configs.iter().find(|config| config.shards.is_some())
-        && backend.shard_transport().is_none()
-    {
-        let why = "this backend does not support `shards`".to_owned();
-        return Err(Error::InvalidQueue { name: ordered.name.clone(), why });
-    }
     for config in configs.iter().filter(|config| config.shards.is_none()) {
         if let Some(keyed) =
             registry.iter().find(|handler| handler.has_order_key && handler.queue == config.name)

@@ -23,11 +23,10 @@ pub(super) async fn prepare_rates(
         }
         configs.push(queue.config.clone());
     }
-    let Some(first) = configs.first() else { return Ok(()) };
-    let Some(transport) = backend.permit_transport() else {
-        let why = "this backend does not support rates over all workers".to_owned();
-        return Err(Error::InvalidQueue { name: first.name.clone(), why });
-    };
+    if configs.is_empty() {
+        return Ok(());
+    }
+    let transport = backend.permit_transport();
     for config in &configs {
         warn_of_fresh_quota(transport, &config.name, registry).await;
     }

@@ -79,8 +79,6 @@ pub(super) async fn prepare_sources(
         return Ok(());
     }
     let transport = backend.intake_transport();
-    let transport =
-        transport.ok_or_else(|| Error::backend("this backend does not support events and sources"))?;
     let is_fed = |job: &str| {
         sources.iter().any(|source| !matches!(source.reader, Reader::Job(name, _) if name != job))
     };

@@ -145,7 +145,7 @@ enum Opened<'a> {
 /// the channels of its consumers.
 async fn follow(follower: Follower, mut tries: Resubscribe) {
     let Follower { backend, control_log, known, observers, stand_back, .. } = &follower;
-    let Some(streams) = backend.cancel_streams() else { return };
+    let streams = backend.cancel_streams();
     let mut outage = Outage::default();
     let stood_back = AtomicBool::new(false);
     let try_once = async |outage: &Outage| {

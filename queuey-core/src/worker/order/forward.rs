@@ -121,7 +121,7 @@ async fn publish_and_ack(
 
 /// Returns the latest number of shards that is in use, or `None` if the broker fails to report it.
 async fn latest_count(backend: &dyn Backend, config: &QueueConfig) -> Option<u16> {
-    Surveyor::new(backend.shard_transport()?, config).survey().await.ok()?.latest()
+    Surveyor::new(backend.shard_transport(), config).survey().await.ok()?.latest()
 }
 
 /// Addresses a job to one of `shards`. A producer that doesn't know the key has left it in the payload.

@@ -63,10 +63,10 @@ pub(crate) fn consume_shards(
     let config = &shared.settings.queues[queue].config;
     let state = &shared.states[queue];
     let may_have_shards = config.kind == QueueKind::Quorum && !state.never_had_shards.load(Relaxed);
-    let transport = backend.shard_transport()?;
     if !may_have_shards {
         return None;
     }
+    let transport = backend.shard_transport();
     let (output, mut jobs) = mpsc::unbounded_channel();
     let task_guard = state.order_tasks.subscribe();
     let stop_guard = stop.clone().drop_guard();

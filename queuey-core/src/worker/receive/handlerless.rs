@@ -74,7 +74,7 @@ async fn has_former_queues(backend: &dyn Backend, config: &QueueConfig) -> bool 
     if config.drains.is_some() || config.drains_shards.is_some() {
         return true;
     }
-    let Some(transport) = backend.shard_transport() else { return false };
+    let transport = backend.shard_transport();
     let Ok(counts) = transport.shard_counts(&config.name).await else { return true };
     counts.into_iter().any(|count| Some(count) != config.shards)
 }

@@ -51,7 +51,7 @@ const YIELDS_RETURN_AFTER: Duration = Duration::from_secs(3_600);
 
 /// Starts the tasks, which end at the shutdown.
 pub(crate) fn spawn_movers(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) {
-    let Some(transport) = backend.intake_transport() else { return };
+    let transport = backend.intake_transport();
     let turns = Arc::new(Turns::new());
     for (index, source) in shared.settings.sources.iter().enumerate() {
         // The shutdown waits for the holders of this guard.

@@ -59,7 +59,7 @@ struct Term {
 impl PermitTask {
     /// Keeps a subscription until the task is aborted.
     pub(super) async fn run(mut self, backend: &dyn Backend, config: &QueueConfig, mut tries: Resubscribe) {
-        let Some(transport) = backend.permit_transport() else { return };
+        let transport = backend.permit_transport();
         let mut has_rejoined = false;
         loop {
             let subscription = tries.next(|| transport.join_permits(config)).await;

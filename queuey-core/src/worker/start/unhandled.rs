@@ -37,7 +37,7 @@ const UNBOUND_EVENT_TTL: Duration = Duration::from_secs(6 * 60);
 /// Finds out whether a job without a handler is the event of a fanout.
 pub(super) async fn learn_route(shared: &WorkerShared, job: &Envelope) {
     let Settings { registry, sources, .. } = &*shared.settings;
-    let Some(transport) = shared.backend().and_then(|backend| backend.intake_transport()) else { return };
+    let Some(transport) = shared.backend().map(|backend| backend.intake_transport()) else { return };
     if let Some((name, message)) = unread::unwrap(job)
         && let Some(source) = sources.iter().find(|source| source.reads(&name))
     {

@@ -29,7 +29,7 @@ struct Welcome;
 async fn the_commands_create_check_and_count_intake_queues() {
     let node = Node::options().management().start().await;
     let (backend, admin) = (RabbitMqBackend::connect(node.url()).await.unwrap(), Admin::new(node.url()));
-    let (transport, api_url) = (backend.intake_transport().unwrap(), node.management_url());
+    let (transport, api_url) = (backend.intake_transport(), node.management_url());
     let (known, api) = ([Shop::Mails.config()], Management::new(node.url(), Some(&api_url)).unwrap());
     let welcome = Intake::of_job(Welcome::NAME, Shop::Mails.config(), &[Binding::new("users", "former")]);
     let topology = async |command: &str| {
@@ -90,7 +90,7 @@ async fn a_queue_is_retired_only_after_its_intake_queues() {
     let intakes = [Welcome::NAME, "daily", "daily.cron", "daily.dead"]
         .map(|job| Intake::of_job(job, mails.clone(), &[Binding::new("amq.topic", job)]));
     for intake in &intakes {
-        backend.intake_transport().unwrap().try_bindings(intake).await.unwrap();
+        backend.intake_transport().try_bindings(intake).await.unwrap();
     }
     let [welcome, daily, cron, dead] = intakes.map(|intake| intake.name);
     admin.publish(&welcome, b"{}", BasicProperties::default()).await;
@@ -139,7 +139,7 @@ async fn prune_keeps_intake_queues_that_are_named_like_schedule_queues() {
         ("gone", "orders.cron", &[]),
     ] {
         let intake = Intake::of_job(job, simple_queue(queue), bindings);
-        backend.intake_transport().unwrap().try_bindings(&intake).await.unwrap();
+        backend.intake_transport().try_bindings(&intake).await.unwrap();
     }
     eventually("the broker has counted all messages", async || {
         api.queues().await.unwrap().iter().all(|queue| queue.messages_unacknowledged.is_some())
@@ -155,7 +155,7 @@ async fn the_doctor_reports_a_policy_and_a_permission_that_break_a_subscription(
     backend.declare(&known).await.unwrap();
     node.ctl(&["set_policy", "short", "intake", r#"{"max-length":9}"#]).await;
     let intake = Intake::of_job("welcome", known[0].clone(), &[Binding::new("amq.topic", "key")]);
-    backend.intake_transport().unwrap().try_bindings(&intake).await.unwrap();
+    backend.intake_transport().try_bindings(&intake).await.unwrap();
     node.ctl(&["set_permissions", "guest", ".*", ".*", "^work"]).await;
     let ran = run_for(&node, &known, &["doctor", "--json"]).await;
     node.ctl(&["set_permissions", "guest", ".*", ".*", ".*"]).await;
@@ -180,7 +180,7 @@ async fn stats_count_the_queue_of_a_source() {
     for _ in 0..4 {
         admin.publish("legacy", b"null", BasicProperties::default()).await;
     }
-    backend.intake_transport().unwrap().declare_exchange("users", ExchangeKind::Topic).await.unwrap();
+    backend.intake_transport().declare_exchange("users", ExchangeKind::Topic).await.unwrap();
     let builder = queuey::Worker::<Shop>::builder(backend)
         .control(true)
         .handler(Starts::default().handler::<Welcome>());

@@ -116,7 +116,7 @@ async fn a_read_reaches_the_end_only_after_all_confirmed_messages() {
     queue_set!(Set { Work });
     let url = shared_broker();
     let (place, [log, _]) = (Place::broker(&url), cancel_stream_names(&log_of::<Set>()));
-    let streams = place.backend().await.cancel_streams().unwrap();
+    let streams = place.backend().await.cancel_streams();
     streams.declare(&log).await.unwrap();
     let mut reader = streams.subscribe(&log, 0).await.unwrap();
     for count in [1, 127, 128, 129, 1_000, 0, 1] {
@@ -144,7 +144,7 @@ async fn a_new_worker_reads_the_packs_and_the_rest_of_even_a_recreated_log() {
     let jobs: Vec<_> = (0..2_200).map(|_| Envelope::new(&Task).unwrap()).collect();
     let ids: Vec<_> = jobs.iter().map(|job| job.job_id).collect();
     join_all(ids.chunks(10).map(|ids| producer.cancel_many(ids))).await.into_iter().for_each(Result::unwrap);
-    let streams = producer.backend().cancel_streams().unwrap();
+    let streams = producer.backend().cancel_streams();
     let mut reader = streams.subscribe(&packs, 1).await.unwrap();
     tokio::time::timeout(60 * SECOND, reader.readable()).await.expect("a pack is written");
     first.stop().await;
@@ -226,7 +226,7 @@ async fn a_worker_writes_its_cancellations_back_to_a_deleted_log() {
     Admin::new(&url).delete(&log).await;
     eventually("the log has the cancellation again", async || {
         let mut messages = Vec::new();
-        let Ok(mut reader) = producer.backend().cancel_streams().unwrap().subscribe(&log, 0).await else {
+        let Ok(mut reader) = producer.backend().cancel_streams().subscribe(&log, 0).await else {
             return false;
         };
         sleep(SECOND / 5).await;
@@ -271,7 +271,7 @@ async fn a_default_worker_leaves_deleted_logs_missing_and_follows_new_ones() {
     }
 
     drop(builder().control(true).build().await.unwrap());
-    let backend = producer.backend().cancel_streams().unwrap();
+    let backend = producer.backend().cancel_streams();
     eventually("the worker has written its cancellation back", async || {
         CancelledJobs::read(&*backend, &log_of::<Set>()).await.is_ok_and(|known| known.contains(&job))
     })

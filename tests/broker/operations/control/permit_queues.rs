@@ -14,7 +14,7 @@ async fn replicated_permits_give_a_classic_queue_a_quorum_permit_queue() {
     for (is_replicated, kind) in [(false, "classic"), (true, "quorum")] {
         let queues = [shared_rate(simple_queue(unique("permits", kind)), "1/s")];
         let (backend, _) = connect(&url, RabbitMqOptions::default().replicated_permits(is_replicated)).await;
-        backend.permit_transport().unwrap().prepare_permits(&queues).await.unwrap();
+        backend.permit_transport().prepare_permits(&queues).await.unwrap();
         let permits = format!("{}.rate-permits", queues[0].name);
         assert!(admin.exists(&permits).await);
         // The broker accepts a second declare only with equal arguments.

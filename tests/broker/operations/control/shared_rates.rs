@@ -152,9 +152,9 @@ async fn limited_queues_share_one_connection_whatever_the_kind_of_their_permit_q
     let name = |number| queuey_broker_tests::unique("rates", &format!("queue-{number}"));
     let queues = Vec::from_iter((0..20).map(|number| shared_rate(simple_queue(name(number)), "1/s")));
     let replicated = RabbitMqBackend::with_options(&url, RabbitMqOptions::default().replicated_permits(true));
-    replicated.await.unwrap().permit_transport().unwrap().prepare_permits(&queues[..1]).await.unwrap();
+    replicated.await.unwrap().permit_transport().prepare_permits(&queues[..1]).await.unwrap();
     let backend = RabbitMqBackend::connect(proxy.url()).await.unwrap();
-    let joins = queues.iter().map(|queue| backend.permit_transport().unwrap().join_permits(queue));
+    let joins = queues.iter().map(|queue| backend.permit_transport().join_permits(queue));
     let subscriptions = futures_util::future::try_join_all(joins).await.unwrap();
     assert_eq!(proxy.open(), 2);
     drop(subscriptions);

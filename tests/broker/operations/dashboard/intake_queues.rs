@@ -14,7 +14,7 @@ async fn intake_queues_are_listed_and_counted_with_the_queue_of_their_jobs() {
     backend.declare(std::slice::from_ref(&mails)).await.unwrap();
     for job in ["welcome", "mark.dead"] {
         let intake = Intake::of_job(job, mails.clone(), &[]);
-        backend.intake_transport().unwrap().try_bindings(&intake).await.unwrap();
+        backend.intake_transport().try_bindings(&intake).await.unwrap();
     }
     for queue in ["mails", "mails.intake.welcome", "mails.intake.welcome"] {
         admin.publish(queue, b"{}", Default::default()).await;

@@ -26,7 +26,7 @@ fn without_a_temporary_folder_a_backlog_stays_on_the_broker() {
         let (admin, backend) =
             (Admin::new(&shared_broker()), queuey::connect(&shared_broker()).await.unwrap());
         let intake = fill_intake(&admin, 50, 2_000).await;
-        let mut consumer = backend.intake_transport().unwrap().consume_intake(&intake).await.unwrap();
+        let mut consumer = backend.intake_transport().consume_intake(&intake).await.unwrap();
         consumer.receive().await.unwrap();
         assert_eq!(admin.ready(&intake.name).await, 50 - 16);
         admin.delete(&intake.name).await;
@@ -43,7 +43,7 @@ fn the_memory_alarm_of_a_quiet_source_ends_with_the_backlog_of_its_neighbour() {
         let (admin, backend) =
             (Admin::new(&shared_broker()), queuey::connect(&shared_broker()).await.unwrap());
         let (large, quiet) = (fill_intake(&admin, 10, 1 << 20).await, unique("intake", "quiet"));
-        let neighbour = backend.intake_transport().unwrap().consume_intake(&large).await.unwrap();
+        let neighbour = backend.intake_transport().consume_intake(&large).await.unwrap();
         until("the bodies exceed their budget", || neighbour.problem().is_some()).await;
         let builder = Worker::<Set>::builder(backend).handler(Starts::default().handler::<Small>());
         let worker = Running::start(builder.source(Source::queue(&quiet).json::<Small>().declare())).await;
@@ -69,7 +69,7 @@ fn the_heap_stays_level_while_bindings_are_renewed() {
         let backend = queuey::connect(&shared_broker()).await.unwrap();
         let bindings = Vec::from_iter((0..20).map(|key| Binding::new("amq.direct", format!("{key:0250}"))));
         let intake = Intake::of_job("any", simple_queue(unique("intake", "renewals")), &bindings);
-        let transport = backend.intake_transport().unwrap();
+        let transport = backend.intake_transport();
         transport.try_bindings(&intake).await.unwrap();
         let _consumer = transport.consume_intake(&intake).await.unwrap();
         let renew = async |renewals: usize| {

@@ -101,7 +101,7 @@ async fn a_slow_link_is_announced_with_the_golden_arguments() {
     admin.declare(&queue, arguments).await.unwrap();
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
     let time = std::time::Duration::from_millis(golden["arguments"]["x-expires"].as_u64().unwrap());
-    backend.cancel_streams().unwrap().announce(&queue, time).await.unwrap();
+    backend.cancel_streams().announce(&queue, time).await.unwrap();
     backend.close().await.unwrap();
     admin.delete(&queue).await;
 }

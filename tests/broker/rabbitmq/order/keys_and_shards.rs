@@ -90,9 +90,7 @@ async fn concurrent_programs_keep_all_shard_counts_in_one_message() {
     join_all([1, 2, 1, 1].map(declare)).await;
     let record = format!("{queue}.shard-counts");
     let readers = join_all([(); 3].map(|()| connect())).await;
-    let read = async |reader: &RabbitMqBackend| {
-        reader.shard_transport().unwrap().shard_counts(&queue).await.unwrap()
-    };
+    let read = async |reader: &RabbitMqBackend| reader.shard_transport().shard_counts(&queue).await.unwrap();
     eventually("one message has both counts", async || {
         if join_all(readers.iter().map(read)).await != [[2, 1]; 3] {
             return false;
@@ -235,7 +233,7 @@ mod extra {
         let config = simple_queue(unique("ordered", "policy")).kind(QueueKind::Quorum).shards(1);
         let backend = RabbitMqBackend::connect(node.url()).await.unwrap();
         backend.declare(std::slice::from_ref(&config)).await.unwrap();
-        let (transport, shard) = (backend.shard_transport().unwrap(), config.shard_names().remove(0));
+        let (transport, shard) = (backend.shard_transport(), config.shard_names().remove(0));
         for state in 0..8 {
             transport.save_shard_state(&shard, vec![state]).await.unwrap();
         }

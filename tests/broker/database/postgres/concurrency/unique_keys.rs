@@ -25,6 +25,10 @@ impl Layer for Other {
     fn layer_name(&self) -> Option<&'static str> {
         Some("other::Tracker")
     }
+
+    fn is_tracker(&self) -> bool {
+        true
+    }
 }
 
 /// Returns an application with a published unique job.

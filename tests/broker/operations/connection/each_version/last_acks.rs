@@ -97,7 +97,7 @@ async fn a_backend_that_closes_with_an_active_consumer_leaves_no_job() {
 async fn a_subscription_and_a_source_that_close_leave_no_message() {
     let url = shared_broker();
     let (proxy, admin) = (gathering_proxy(&url).await, Admin::new(&url));
-    let transport = queuey::connect(proxy.url()).await.unwrap().intake_transport().unwrap();
+    let transport = queuey::connect(proxy.url()).await.unwrap().intake_transport();
     let mut intake = Intake::of_job("any", quorum(simple_queue(unique("last-acks", "intake"))), &[]);
     transport.try_bindings(&intake).await.unwrap();
     let publisher = admin.channel().await;

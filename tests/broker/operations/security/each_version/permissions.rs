@@ -134,9 +134,8 @@ async fn an_ordered_queue_is_declared_even_if_its_shard_count_cannot_be_recorded
         assert_eq!(events.lost(), 0);
         backend
     };
-    let counts = async |backend: &RabbitMqBackend| {
-        backend.shard_transport().unwrap().shard_counts(&queue.name).await.unwrap()
-    };
+    let counts =
+        async |backend: &RabbitMqBackend| backend.shard_transport().shard_counts(&queue.name).await.unwrap();
     let all_but_the_record = "^(?!.*shard-counts$)";
     let limited = user(&node, "no-record", [all_but_the_record; 3]).await;
     assert_eq!(counts(&*declare(&limited, 1).await).await, [1]);
@@ -327,7 +326,7 @@ async fn the_connection_for_a_shared_rate_gets_new_passwords_as_well() {
     let work = queuey_tests::shared_rate(simple_queue(unique("permissions", "rates")), "1/s");
     backend.declare(std::slice::from_ref(&work)).await.unwrap();
     let _stream = backend.consume(&work).await.unwrap();
-    let _subscription = backend.permit_transport().unwrap().join_permits(&work).await.unwrap();
+    let _subscription = backend.permit_transport().join_permits(&work).await.unwrap();
     eventually("the password is renewed", async || *calls.lock().unwrap() == 4).await;
 }
 

@@ -210,7 +210,7 @@ async fn a_killed_removal_leaves_all_other_jobs_in_their_order() {
     let broker = Broker::start().await;
     for (queue, delay_queue) in [("quorum", "quorum.delay.12"), ("classic", "classic.deferred.7200000")] {
         for stream in cancel_stream_names(&control_names(queue)[0]) {
-            broker.backend.cancel_streams().unwrap().declare(&stream).await.unwrap();
+            broker.backend.cancel_streams().declare(&stream).await.unwrap();
         }
         let jobs = mixed_jobs(queue);
         for batch in jobs.chunks(3) {

@@ -48,7 +48,7 @@ async fn create_deployment(backend: &Arc<RabbitMqBackend>, admin: &Admin) -> Pro
         admin.declare(queue, FieldTable::default()).await.unwrap();
     }
     assert!(refusal().await.contains("`dead_letter_exchange`, `named-dlx`, is missing"));
-    let transport = queuey::Backend::intake_transport(&**backend).unwrap();
+    let transport = queuey::Backend::intake_transport(&**backend);
     transport.declare_exchange("named-dlx", ExchangeKind::Direct).await.unwrap();
     Producer::new(backend.clone()).await.unwrap()
 }
