@@ -46,7 +46,7 @@ async fn measure(url: String, count: u64, rounds: usize) -> Result<Vec<(f64, f64
     for round in 0..=rounds {
         let (begin, before) = (Instant::now(), resident_mebibytes().unwrap_or(0.0));
         let builder =
-            Worker::<BenchQueue, _>::builder(backend.clone()).queues(&[BenchQueue::Plain]).control(true);
+            Worker::<BenchQueue>::builder(backend.clone()).queues(&[BenchQueue::Plain]).control(true);
         let worker =
             builder.handler(FnHandler::<Noop, _>::new(|_, _| std::future::ready(Ok(())))).build().await?;
         let handle = worker.handle();
@@ -55,7 +55,7 @@ async fn measure(url: String, count: u64, rounds: usize) -> Result<Vec<(f64, f64
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
         if round == 0 {
-            cancel(Producer::new_undeclared(backend.clone()).into_dyn(), count).await?;
+            cancel(Producer::new_undeclared(backend.clone()), count).await?;
         } else {
             measured
                 .push((begin.elapsed().as_secs_f64() * 1e3, resident_mebibytes().unwrap_or(0.0) - before));

@@ -74,7 +74,7 @@ async fn queuey(url: String, knob: Knob, jobs: u64) -> Result<[Measured; 2]> {
         _ => RabbitMqOptions::default(),
     };
     let backend = Arc::new(RabbitMqBackend::with_options(&url, options).await?);
-    let producer = Producer::<Tuned, _>::new(backend.clone()).await?;
+    let producer = Producer::<Tuned>::new(backend.clone()).await?;
     let enqueue = move |number: u64| {
         let enqueued = producer.enqueue(&Any(number.into()));
         async move { Ok(enqueued.await.map(drop)?) }
@@ -89,7 +89,7 @@ async fn queuey(url: String, knob: Knob, jobs: u64) -> Result<[Measured; 2]> {
         tally.one();
         std::future::ready(Ok(()))
     });
-    let worker = Worker::<Tuned, _>::builder(backend.clone()).handler(handler).concurrency(PREFETCH.into());
+    let worker = Worker::<Tuned>::builder(backend.clone()).handler(handler).concurrency(PREFETCH.into());
     let worker = worker.build().await?;
     let stopwatch = Stopwatch::start();
     worker.run_until(ours::all_of(tally)).await?;

@@ -56,7 +56,7 @@ pub(crate) fn over_backlogs(effort: Effort) -> Result<Vec<Row>> {
 /// Jobs per second through a producer and a worker, with `backlog` jobs waiting all the while.
 async fn queuey(backlog: u64, jobs: u64) -> Result<f64> {
     let backend = Arc::new(MemoryBackend::new());
-    let producer = Producer::<MemoryQueues, _>::new(backend.clone()).await?;
+    let producer = Producer::<MemoryQueues>::new(backend.clone()).await?;
     for number in 0..backlog {
         producer.enqueue(&InMemory(number.into())).await?;
     }
@@ -66,7 +66,7 @@ async fn queuey(backlog: u64, jobs: u64) -> Result<f64> {
         tally.one();
         std::future::ready(Ok(()))
     });
-    let worker = Worker::<MemoryQueues, _>::builder(backend).handler(handler).concurrency(CONCURRENCY);
+    let worker = Worker::<MemoryQueues>::builder(backend).handler(handler).concurrency(CONCURRENCY);
     let worker = worker.build().await?;
     let start = Instant::now();
     let running = tokio::spawn(worker.run_until(ours::all_of(tally)));
@@ -127,7 +127,7 @@ pub(crate) fn endurance(effort: Effort) -> Result<Vec<Row>> {
 async fn residence(jobs: u64) -> Result<Vec<f64>> {
     const WAITING: usize = 1_000;
     let backend = Arc::new(MemoryBackend::new());
-    let producer = Producer::<MemoryQueues, _>::new(backend.clone()).await?;
+    let producer = Producer::<MemoryQueues>::new(backend.clone()).await?;
     let (room, tally) = (Arc::new(Semaphore::new(WAITING)), Arc::new(Tally::of(jobs)));
     let (handled, residents) = (AtomicU64::new(0), Arc::new(Mutex::new(Vec::new())));
     let (leaves, counts, sees) = (room.clone(), tally.clone(), residents.clone());
@@ -141,7 +141,7 @@ async fn residence(jobs: u64) -> Result<Vec<f64>> {
         counts.one();
         std::future::ready(Ok(()))
     });
-    let worker = Worker::<MemoryQueues, _>::builder(backend).handler(handler).concurrency(CONCURRENCY);
+    let worker = Worker::<MemoryQueues>::builder(backend).handler(handler).concurrency(CONCURRENCY);
     let running = tokio::spawn(worker.build().await?.run_until(ours::all_of(tally)));
     for number in 0..jobs {
         room.acquire().await?.forget();

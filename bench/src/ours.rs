@@ -14,7 +14,7 @@ use crate::{
 /// Number of tasks that fill a queue before a measurement.
 const FILLING: u64 = 512;
 
-pub(crate) type BenchProducer = Producer<BenchQueue, RabbitMqBackend>;
+pub(crate) type BenchProducer = Producer<BenchQueue>;
 
 pub(crate) async fn connect(url: &str) -> Result<Arc<RabbitMqBackend>> {
     // The baselines delay the jobs of classic queues in hold queues too.
@@ -69,10 +69,7 @@ where
 }
 
 /// Builds a worker for `J` with the same concurrency as the lapin baseline.
-pub(crate) async fn worker<J, F, Fut>(
-    backend: &Arc<RabbitMqBackend>,
-    handle: F,
-) -> Result<Worker<BenchQueue, RabbitMqBackend>>
+pub(crate) async fn worker<J, F, Fut>(backend: &Arc<RabbitMqBackend>, handle: F) -> Result<Worker<BenchQueue>>
 where
     J: Job<Queue = BenchQueue>,
     F: Fn(J, JobContext) -> Fut + Send + Sync + 'static,
@@ -82,16 +79,13 @@ where
 }
 
 /// Returns the builder behind [`worker`], for further configuration.
-pub(crate) fn builder<J, F, Fut>(
-    backend: &Arc<RabbitMqBackend>,
-    handle: F,
-) -> WorkerBuilder<BenchQueue, RabbitMqBackend>
+pub(crate) fn builder<J, F, Fut>(backend: &Arc<RabbitMqBackend>, handle: F) -> WorkerBuilder<BenchQueue>
 where
     J: Job<Queue = BenchQueue>,
     F: Fn(J, JobContext) -> Fut + Send + Sync + 'static,
     Fut: Future<Output = JobResult> + Send + 'static,
 {
-    Worker::<BenchQueue, _>::builder(backend.clone())
+    Worker::<BenchQueue>::builder(backend.clone())
         .queues(&[J::QUEUE])
         .handler(FnHandler::<J, _>::new(handle))
         .concurrency(J::QUEUE.config().prefetch.into())

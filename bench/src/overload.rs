@@ -69,10 +69,10 @@ async fn queuey<const QUEUE: usize>(url: String, asks: u32) -> Result<f64> {
         sleep(run_time).await;
         Ok(())
     });
-    let builder = Worker::<Limited, _>::builder(working.clone()).queues(&[queue]).concurrency(slots);
+    let builder = Worker::<Limited>::builder(working.clone()).queues(&[queue]).concurrency(slots);
     let worker = builder.handler(handler).build().await?;
     let (handle, running) = (worker.handle(), tokio::spawn(worker.run()));
-    let producer = &Producer::<Limited, _>::new_undeclared(asking.clone());
+    let producer = &Producer::<Limited>::new_undeclared(asking.clone());
     let ask = |number| async move {
         sleep(SECOND * number / ASKS_PER_SECOND).await;
         u32::from(producer.ask(&Price::<QUEUE>, SECOND).await.is_ok())

@@ -93,7 +93,7 @@ fn round(broker: &Broker) -> Result<Seen> {
 async fn callers(url: String, told: std::sync::mpsc::Receiver<Instant>) -> Result<Seen> {
     let backend = ours::connect(&url).await?;
     backend.declare(&[BenchQueue::Plain.config(), BenchQueue::Stalled.config()]).await?;
-    let producer = Producer::<BenchQueue, _>::new_undeclared(backend.clone());
+    let producer = Producer::<BenchQueue>::new_undeclared(backend.clone());
     let (calls, stop) = (Arc::new(Mutex::new(Vec::new())), Arc::new(AtomicBool::new(false)));
     let mut running = JoinSet::new();
     for task in 0..HEALTHY {
@@ -125,7 +125,7 @@ async fn callers(url: String, told: std::sync::mpsc::Receiver<Instant>) -> Resul
 }
 
 async fn call_in_a_loop(
-    producer: Producer<BenchQueue, RabbitMqBackend>,
+    producer: Producer<BenchQueue>,
     task: u64,
     calls: Arc<Mutex<Vec<Call>>>,
     stop: Arc<AtomicBool>,

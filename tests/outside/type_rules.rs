@@ -99,7 +99,7 @@ async fn the_outbox_returns_the_existing_job_and_keeps_the_order_of_the_others()
 
 #[tokio::test]
 async fn a_worker_that_would_never_release_the_key_is_not_built() {
-    let builder = Worker::<Set, _>::builder(Arc::new(MemoryBackend::new()));
+    let builder = Worker::<Set>::builder(Arc::new(MemoryBackend::new()));
     let built = builder.handler(FnHandler::<Export, _>::new(async |_, _| Ok(()))).build().await;
     assert!(format!("{:?}", built.unwrap_err()).contains("queuey_sqlx::Once"));
 }
@@ -116,14 +116,14 @@ async fn a_retry_and_a_requeue_do_not_fall_below_the_usual_jobs() {
     struct Flaky;
 
     let backend = Arc::new(MemoryBackend::new());
-    let producer = Producer::<Classic, _>::new(backend.clone()).await.unwrap();
+    let producer = Producer::<Classic>::new(backend.clone()).await.unwrap();
     producer.enqueue_with(&Flaky, EnqueueOptions::now().priority(9)).await.unwrap();
     let handler = FnHandler::<Flaky, _>::new(async |_, ctx| match ctx.priority {
         9 => Err(JobError::retryable_msg("down")),
         7 => Err(JobError::requeue()),
         _ => Ok(()),
     });
-    let worker = Worker::<Classic, _>::builder(backend.clone()).handler(handler).build().await.unwrap();
+    let worker = Worker::<Classic>::builder(backend.clone()).handler(handler).build().await.unwrap();
     let stats = queuey::testing::drain(&backend, worker).await.unwrap();
     assert_eq!((stats.requeued, backend.succeeded(Classic::Work)[0].priority), (1, 5));
 }

@@ -1,6 +1,6 @@
 //! Background workers for tests.
 
-use queuey::{Backend, BoxFuture, QueueSet, Result, RunReport, Stats, Worker, WorkerBuilder, WorkerHandle};
+use queuey::{BoxFuture, QueueSet, Result, RunReport, Stats, Worker, WorkerBuilder, WorkerHandle};
 use tokio::task::JoinHandle;
 
 /// A worker that runs in a task of its own.
@@ -13,12 +13,12 @@ pub struct Running {
 
 impl Running {
     /// Builds and starts a worker. It may lack handlers, because tests share their queue sets.
-    pub async fn start<Q: QueueSet, B: Backend + ?Sized>(builder: WorkerBuilder<Q, B>) -> Self {
+    pub async fn start<Q: QueueSet>(builder: WorkerBuilder<Q>) -> Self {
         Self::start_built(builder.allow_missing_handlers().build().await.expect("the worker is built"))
     }
 
     /// Starts a worker that was built.
-    pub fn start_built<Q: QueueSet, B: Backend + ?Sized>(worker: Worker<Q, B>) -> Self {
+    pub fn start_built<Q: QueueSet>(worker: Worker<Q>) -> Self {
         Self::spawn(worker.handle(), Box::pin(worker.run()))
     }
 

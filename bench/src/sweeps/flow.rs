@@ -157,12 +157,12 @@ pub(crate) async fn worker<F, Fut>(
     backend: &Arc<RabbitMqBackend>,
     queues: &[OneOfMany],
     handle: F,
-) -> Result<Worker<OneOfMany, RabbitMqBackend>>
+) -> Result<Worker<OneOfMany>>
 where
     F: Fn(Spread) -> Fut + Send + Sync + 'static,
     Fut: Future<Output = JobResult> + Send + 'static,
 {
-    let worker = Worker::<OneOfMany, _>::builder(backend.clone())
+    let worker = Worker::<OneOfMany>::builder(backend.clone())
         .queues(queues)
         .handler(FnHandler::<Spread, _>::new(move |job, _ctx| handle(job)))
         .concurrency(PREFETCH.into());
@@ -175,7 +175,7 @@ pub(crate) struct Running {
     worker: JoinHandle<queuey::Result<queuey::RunReport>>,
 }
 
-pub(crate) fn start<Q: QueueSet>(worker: Worker<Q, RabbitMqBackend>) -> Running {
+pub(crate) fn start<Q: QueueSet>(worker: Worker<Q>) -> Running {
     let stop = Arc::new(Notify::new());
     let stopped = stop.clone();
     let worker = tokio::spawn(worker.run_until(async move { stopped.notified().await }));

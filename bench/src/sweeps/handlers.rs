@@ -75,7 +75,7 @@ impl<J: Job> JobHandler for Counts<J> {
     }
 }
 
-type Builder = WorkerBuilder<HandlerQueues, MemoryBackend>;
+type Builder = WorkerBuilder<HandlerQueues>;
 
 /// A job name and the function that registers its handler.
 type Known = (&'static str, fn(Builder, Arc<Tally>) -> Builder);
@@ -112,7 +112,7 @@ async fn micros(handlers: u64, jobs: u64) -> Result<f64> {
     known.truncate(handlers as usize);
     let backend = Arc::new(MemoryBackend::new());
     let tally = Arc::new(Tally::of(jobs));
-    let none = Worker::<HandlerQueues, _>::builder(backend.clone()).concurrency(CONCURRENCY);
+    let none = Worker::<HandlerQueues>::builder(backend.clone()).concurrency(CONCURRENCY);
     let worker = known.iter().fold(none, |builder, (_, add)| add(builder, tally.clone())).build().await?;
     let queue = HandlerQueues::Handled.name();
     let start = Instant::now();

@@ -37,11 +37,11 @@ mod inbox;
 pub(crate) mod intake;
 pub(crate) mod spill;
 mod lock;
-mod erased;
 mod priorities;
 pub(crate) mod resize;
 mod retry_pause;
 mod shards;
+mod weak;
 
 pub use crate::{
     backend::address::trim_address,
@@ -52,7 +52,6 @@ pub use crate::{
 };
 pub use certificates::{CertificateFiles, Certificates};
 pub use delivery::{Continuation, Delivery, DeliveryStream, SettleError, Settlement};
-pub(crate) use erased::{WeakBackend, erase};
 pub use inbox::Inbox;
 pub(crate) use inbox::{Reply, Unexpectable};
 pub use intake::{BindFailure, INTAKE_PREFETCH, Intake, IntakeConsumer, IntakeOwner, IntakeTransport};
@@ -68,7 +67,7 @@ pub use {crate::fleet::control_log::shell_word, lock::lock_queue_name};
 /// A client of a message broker, or a substitute such as [`MemoryBackend`](crate::MemoryBackend).
 ///
 /// Every call must finish in bounded time.
-pub trait Backend: Send + Sync + 'static {
+pub trait Backend: Upcast + Send + Sync + 'static {
     /// Declares the queues and their dead-letter queues. Idempotent.
     ///
     /// # Errors
@@ -419,6 +418,19 @@ pub trait Backend: Send + Sync + 'static {
     ///
     /// Fails if a connection could not be closed cleanly. The backend is closed anyway.
     fn close(&self) -> BoxFuture<'_, Result<()>>;
+}
+
+/// Converts a backend that may be a trait object already. A reference to its `Arc` has no such coercion.
+#[doc(hidden)]
+pub trait Upcast {
+    /// Returns the same allocation as a trait object.
+    fn upcast(self: Arc<Self>) -> Arc<dyn Backend>;
+}
+
+impl<B: Backend> Upcast for B {
+    fn upcast(self: Arc<Self>) -> Arc<dyn Backend> {
+        self
+    }
 }
 
 /// State of a backend's connections and consumers.

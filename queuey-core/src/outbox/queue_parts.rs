@@ -26,9 +26,13 @@ pub struct QueueParts {
 }
 
 /// Gives the producer of a store its tables, with their scope.
-pub fn with_tables<Q>(mut producer: Producer<Q>, tables: impl OutboxTables, scope: &str) -> Producer<Q> {
+pub fn with_tables<Q: QueueSet>(
+    mut producer: Producer<Q>,
+    tables: impl OutboxTables,
+    scope: &str,
+) -> Producer<Q> {
     let parts = QueueParts {
-        backend: producer.erased_backend(),
+        backend: producer.backend().clone(),
         tables: Some(Arc::new(tables)),
         scope: Some(scope.to_owned()),
     };
@@ -36,11 +40,11 @@ pub fn with_tables<Q>(mut producer: Producer<Q>, tables: impl OutboxTables, scop
     producer
 }
 
-impl<Q: QueueSet, B: Backend + ?Sized> QueueOwner for Producer<Q, B> {
+impl<Q: QueueSet> QueueOwner for Producer<Q> {
     type Queues = Q;
 
     fn queue_parts(&self) -> QueueParts {
-        let without_store = || QueueParts { backend: self.erased_backend(), tables: None, scope: None };
+        let without_store = || QueueParts { backend: self.backend().clone(), tables: None, scope: None };
         self.attached().cloned().unwrap_or_else(without_store)
     }
 }

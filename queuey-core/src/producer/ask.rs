@@ -6,8 +6,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::{sleep_until, timeout_at};
 
 use crate::{
-    Backend, BoxFuture, EnqueueOptions, Envelope, Error, Producer, Question, QueueSet, Result, SameSet,
-    Unanswered,
+    BoxFuture, EnqueueOptions, Envelope, Error, Producer, Question, QueueSet, Result, SameSet, Unanswered,
     backend::{Reply, Unexpectable},
     clock,
     envelope::Asker,
@@ -17,7 +16,7 @@ use crate::{
     producer::{options::PublishMode, publisher::Publisher},
 };
 
-impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
+impl<Q: QueueSet> Producer<Q> {
     /// Enqueues a job, and returns the answer of its handler. `limit` counts from the first poll, and covers
     /// the enqueue and all attempts. A worker discards the job if it would start later, or under overload if
     /// it would probably end later.

@@ -4,14 +4,14 @@ use tracing::warn;
 use uuid::Uuid;
 
 use crate::{
-    Backend, BoxFuture, Producer, QueueSet, Result,
+    BoxFuture, Producer, QueueSet, Result,
     cancel::{append_records, records},
     clock::now_ms,
     control::{SetNames, find_log},
     queue::application::QueueNames,
 };
 
-impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
+impl<Q: QueueSet> Producer<Q> {
     /// Cancels a job in all workers that follow the [cancel log](crate::WorkerBuilder::control), including workers
     /// that start later. The call takes about 350 ms. After `Ok`, the job no longer starts.
     ///
@@ -61,7 +61,7 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     }
 
     fn cancel_jobs(&self, ids: &[Uuid], tags: &[&str]) -> BoxFuture<'static, Result<()>> {
-        let backend = self.backend.clone();
+        let backend = self.backend().clone();
         let known_log = self.control_log.clone();
         let records = records(ids, tags, now_ms());
         let tracked =

@@ -5,8 +5,7 @@ use std::{fmt, iter, marker::PhantomData, mem::take, time::Duration};
 use uuid::Uuid;
 
 use crate::{
-    Backend, BoxFuture, EnqueueOptions, Envelope, Error, Job, MAX_DELAY, Producer, QueueSet, Result, SameSet,
-    clock,
+    BoxFuture, EnqueueOptions, Envelope, Error, Job, MAX_DELAY, Producer, QueueSet, Result, SameSet, clock,
     envelope::ChainStep,
     envelope::tags::TAG_PREFIX,
     fleet::cancel_log::record::{MAX_CANCEL_DELAY, id_with_due_time},
@@ -116,10 +115,7 @@ impl<Q: QueueSet> Chain<Q> {
     /// # Cancel safety
     ///
     /// See [`Producer`].
-    pub fn enqueue<B: Backend + ?Sized>(
-        self,
-        producer: &Producer<Q, B>,
-    ) -> BoxFuture<'static, Result<Vec<Uuid>>> {
+    pub fn enqueue(self, producer: &Producer<Q>) -> BoxFuture<'static, Result<Vec<Uuid>>> {
         let (first, mode, ids) = self.assemble();
         let first = producer.publisher.hooks.apply(first);
         let publisher = producer.publisher.clone();

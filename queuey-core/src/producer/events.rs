@@ -4,11 +4,11 @@ use uuid::Uuid;
 
 use super::{EnqueueOptions, Producer, options::PublishMode};
 use crate::{
-    Backend, BoxFuture, Error, QueueSet, Result,
+    BoxFuture, Error, QueueSet, Result,
     job::binding::{Event, ExchangeKind},
 };
 
-impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
+impl<Q: QueueSet> Producer<Q> {
     /// Publishes an event as plain, persistent JSON. Returns its `message-id` when the broker has confirmed it.
     ///
     /// The producer's hooks also see events. Errors name `exchange:{name}` in place of a queue.

@@ -12,7 +12,6 @@ use uuid::Uuid;
 
 use crate::{
     Backend, BoxError, BoxFuture, Envelope, Job, QueueConfig, QueueSet, Result, SameSet,
-    backend::erase,
     job::uniqueness::NotUnique,
     job::{NamedQueue, name_queues},
     monitoring::{observe::Observer, propagator::Propagator},
@@ -94,22 +93,21 @@ use rounds::Prepared;
 ///
 /// Nothing is published until the future is polled. If the future is dropped after that, the job may or may
 /// not be enqueued. The call itself serializes the job, so the future borrows nothing and can be spawned.
-pub struct Producer<Q, B: Backend + ?Sized = dyn Backend> {
-    backend: Arc<B>,
+pub struct Producer<Q> {
     publisher: Arc<Publisher>,
     /// The name of the control log, once a cancellation has reached that log.
     control_log: Arc<OnceLock<String>>,
     set: PhantomData<fn() -> Q>,
 }
 
-impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
+impl<Q: QueueSet> Producer<Q> {
     /// Creates a producer and declares all queues of the set.
     ///
     /// # Errors
     ///
     /// [`Error::InvalidQueue`](crate::Error::InvalidQueue) if an implementation of [`QueueSet`] is
     /// inconsistent, and the errors of [`Backend::declare`].
-    pub async fn new(backend: Arc<B>) -> Result<Self> {
+    pub async fn new(backend: Arc<dyn Backend>) -> Result<Self> {
         let configs = check_queues(TypeId::of::<Q>(), name_queues(Q::all()))?;
         backend.declare(&configs).await?;
         Ok(Self::new_undeclared(backend))
@@ -120,9 +118,9 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     /// A job for a missing queue fails with [`Error::Unroutable`](crate::Error::Unroutable). A delayed job
     /// fails with [`Error::UnknownQueue`](crate::Error::UnknownQueue) if its queue was never declared on this
     /// backend.
-    pub fn new_undeclared(backend: Arc<B>) -> Self {
-        let publisher = Publisher::new(erase(backend.clone()));
-        Producer { backend, publisher, control_log: Arc::default(), set: PhantomData }
+    pub fn new_undeclared(backend: Arc<dyn Backend>) -> Self {
+        let publisher = Publisher::new(backend);
+        Producer { publisher, control_log: Arc::default(), set: PhantomData }
     }
 
     /// Adds an observer for the enqueues of this producer and of its future clones. Default: none.
@@ -347,12 +345,12 @@ impl<Q: QueueSet, B: Backend + ?Sized> Producer<Q, B> {
     }
 
     /// Returns the producer's backend.
-    pub fn backend(&self) -> &Arc<B> {
-        &self.backend
+    pub fn backend(&self) -> &Arc<dyn Backend> {
+        &self.publisher.backend
     }
 }
 
-impl<Q, B: Backend + ?Sized> Producer<Q, B> {
+impl<Q> Producer<Q> {
     /// Attaches a value of the producer's store.
     pub(crate) fn attach(&mut self, value: Arc<dyn Any + Send + Sync>) {
         Arc::make_mut(&mut self.publisher).attached = Some(value);
@@ -360,10 +358,6 @@ impl<Q, B: Backend + ?Sized> Producer<Q, B> {
 
     pub(crate) fn attached<T: Any>(&self) -> Option<&T> {
         self.publisher.attached.as_ref()?.downcast_ref()
-    }
-
-    pub(crate) fn erased_backend(&self) -> Arc<dyn Backend> {
-        self.publisher.backend.clone()
     }
 }
 
@@ -387,26 +381,13 @@ fn warn_of_keys_without_shards(set: TypeId) {
     }
 }
 
-impl<Q: QueueSet, B: Backend> Producer<Q, B> {
-    /// Erases the backend's type, converting it to `dyn Backend`.
-    pub fn into_dyn(self) -> Producer<Q> {
-        let Producer { backend, publisher, control_log, set } = self;
-        Producer { backend, publisher, control_log, set }
-    }
-}
-
-impl<Q, B: Backend + ?Sized> Clone for Producer<Q, B> {
+impl<Q> Clone for Producer<Q> {
     fn clone(&self) -> Self {
-        Producer {
-            backend: self.backend.clone(),
-            publisher: self.publisher.clone(),
-            control_log: self.control_log.clone(),
-            set: self.set,
-        }
+        Producer { publisher: self.publisher.clone(), control_log: self.control_log.clone(), set: self.set }
     }
 }
 
-impl<Q, B: Backend + ?Sized> fmt::Debug for Producer<Q, B> {
+impl<Q> fmt::Debug for Producer<Q> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Producer").finish_non_exhaustive()
     }

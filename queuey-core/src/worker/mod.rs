@@ -120,13 +120,13 @@ pub use run::attempt::run_with_timeout;
 /// # }
 /// ```
 #[must_use = "a worker does nothing until it is run"]
-pub struct Worker<Q, B: Backend + ?Sized = dyn Backend> {
+pub struct Worker<Q> {
     backend: Arc<dyn Backend>,
     shared: Arc<WorkerShared>,
-    types: PhantomData<fn(&B) -> Q>,
+    set: PhantomData<fn() -> Q>,
 }
 
-impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {
+impl<Q: QueueSet> Worker<Q> {
     /// Returns a handle to stop, pause and inspect the worker. It works before, during and after
     /// [`run`](Self::run).
     pub fn handle(&self) -> WorkerHandle {
@@ -355,7 +355,7 @@ async fn main_loop(
     Ok(())
 }
 
-impl<Q, B: Backend + ?Sized> fmt::Debug for Worker<Q, B> {
+impl<Q> fmt::Debug for Worker<Q> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Worker")
             .field("concurrency", &self.shared.settings.concurrency)

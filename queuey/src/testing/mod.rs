@@ -28,8 +28,8 @@ use assertions::BackendDump;
 
 use crate::{
     __private::{IntoJobResult, recorded_answer, run_with_timeout, with_payload},
-    Backend, Envelope, Job, JobContext, JobError, JobHandler, JobResult, MemoryBackend, Question,
-    QueueConfig, QueueSet, Result, RetryPolicy, Stats, Worker, WorkerHandle,
+    Envelope, Job, JobContext, JobError, JobHandler, JobResult, MemoryBackend, Question, QueueConfig,
+    QueueSet, Result, RetryPolicy, Stats, Worker, WorkerHandle,
 };
 
 /// Time limit of [`drain`] on tokio's clock. It exceeds the longest single delay.
@@ -233,10 +233,7 @@ where
 /// # Ok(())
 /// # }
 /// ```
-pub async fn drain<Q: QueueSet, B: Backend + ?Sized>(
-    backend: &MemoryBackend,
-    worker: Worker<Q, B>,
-) -> Result<Stats> {
+pub async fn drain<Q: QueueSet>(backend: &MemoryBackend, worker: Worker<Q>) -> Result<Stats> {
     let handle = worker.handle();
     let queues = Q::all().iter().map(|queue| (queue.name(), queue.config())).collect();
     worker.run_until(until_idle(backend, &handle, queues)).await?;

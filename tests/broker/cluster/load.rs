@@ -133,7 +133,7 @@ async fn run_load(scene: Scene, faults: &[Fault]) {
 struct Scene {
     cluster: Cluster,
     kind: QueueKind,
-    producer: Producer<Set, RabbitMqBackend>,
+    producer: Producer<Set>,
     worker: Running,
     ledger: Arc<Ledger>,
     /// Behavior of each job, including jobs whose enqueue failed.
@@ -145,12 +145,12 @@ impl Scene {
         let [first, second, home] = cluster.members() else { panic!("three members") };
         // The node on which a queue is declared becomes its leader.
         let elsewhere = Arc::new(RabbitMqBackend::connect(home.url()).await.unwrap());
-        Producer::<Set, _>::new(elsewhere.clone()).await.unwrap();
+        Producer::<Set>::new(elsewhere.clone()).await.unwrap();
         elsewhere.close().await.unwrap();
         let options = RabbitMqOptions::default().connection_name(NAME).heartbeat(5 * SECOND);
         let options = options.with_addresses([second.url()]);
         let backend = Arc::new(RabbitMqBackend::with_options(first.url(), options).await.unwrap());
-        let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+        let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
         let ledger = Arc::new(Ledger::default());
         let worker = Running::start(worker(backend, &ledger)).await;
         Scene { cluster, kind, producer, worker, ledger, tasks: Mutex::default() }
@@ -340,13 +340,13 @@ fn assert_ended_as_they_should(tasks: &HashMap<Uuid, How>, ledger: &Ledger, dead
     assert!(wrong.is_empty(), "{} jobs ended otherwise: {wrong:?}", wrong.len());
 }
 
-fn worker(backend: Arc<RabbitMqBackend>, ledger: &Arc<Ledger>) -> WorkerBuilder<Set, RabbitMqBackend> {
+fn worker(backend: Arc<RabbitMqBackend>, ledger: &Arc<Ledger>) -> WorkerBuilder<Set> {
     let dead = ledger.clone();
     let hook = FnDeadLetterHook::new(move |letter: DeadLetter| {
         dead.dead(letter.envelope.job_id);
         std::future::ready(())
     });
-    Worker::<Set, _>::builder(backend)
+    Worker::<Set>::builder(backend)
         .handler(FnHandler::<SafeTask, _>::with(ledger.clone(), async |ledger, task: SafeTask, ctx| {
             run(&ledger, task.0, &ctx)
         }))

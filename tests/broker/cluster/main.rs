@@ -114,7 +114,7 @@ async fn a_worker_starts_without(go_away: impl AsyncFn(&Node)) {
     let [ours, _, theirs] = cluster.members() else { panic!("three members") };
     // A queue lives on the node on which it was declared.
     let elsewhere = Arc::new(RabbitMqBackend::connect(theirs.url()).await.unwrap());
-    let there = Producer::<Shop, _>::new(elsewhere.clone()).await.unwrap();
+    let there = Producer::<Shop>::new(elsewhere.clone()).await.unwrap();
     there.enqueue(&There).await.unwrap();
     // The same applies to the hold queues, the schedule queue and the control log.
     elsewhere.prepare_holds(&[Shop::There.config()]).await.unwrap();
@@ -123,8 +123,8 @@ async fn a_worker_starts_without(go_away: impl AsyncFn(&Node)) {
     elsewhere.close().await.unwrap();
     go_away(theirs).await;
     let backend = Arc::new(RabbitMqBackend::connect(ours.url()).await.unwrap());
-    let producer = Producer::<Shop, _>::new(backend.clone()).await.unwrap();
-    let builder = Worker::<Shop, _>::builder(backend.clone())
+    let producer = Producer::<Shop>::new(backend.clone()).await.unwrap();
+    let builder = Worker::<Shop>::builder(backend.clone())
         .control(true)
         .handler(FnHandler::<Here, _>::new(async |_, _| Ok(())))
         .handler(FnHandler::<There, _>::new(async |_, _| Ok(())));

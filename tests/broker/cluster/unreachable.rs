@@ -135,7 +135,7 @@ impl Scene {
         worker
     }
 
-    async fn worker(&self, node: &Node, other: Option<&Node>) -> WorkerBuilder<Set, RabbitMqBackend> {
+    async fn worker(&self, node: &Node, other: Option<&Node>) -> WorkerBuilder<Set> {
         let options = RabbitMqOptions::default().connection_name(NAME).with_addresses(other.map(Node::url));
         let backend = Arc::new(RabbitMqBackend::with_options(node.url(), options).await.unwrap());
         let handler = FnHandler::<Call, _>::with(self.runs.clone(), async |runs: Arc<Runs>, _, ctx| {

@@ -102,8 +102,8 @@ async fn kill_each_node(cluster: &Cluster) {
         Ok(())
     });
     let backend = connect_at(cluster, &cluster.members()[0]).await;
-    let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
-    let builder = Worker::<Set, _>::builder(backend).control(true).handler(book);
+    let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
+    let builder = Worker::<Set>::builder(backend).control(true).handler(book);
     let worker =
         Running::start(builder.handler(calls.handler::<Call>()).handler(sweeps.handler::<Sweep>())).await;
     let book_each_key = async || {
@@ -196,8 +196,8 @@ async fn with_a_limit_on_the_wait_for_the_cancel_log_jobs_continue_beside_a_froz
     .await
     .stop()
     .await;
-    let producer = Producer::<Set, _>::new(connect_at(&cluster, &cluster.members()[1]).await).await.unwrap();
-    let builder = Worker::<Set, _>::builder(connect_at(&cluster, frozen).await).control(true);
+    let producer = Producer::<Set>::new(connect_at(&cluster, &cluster.members()[1]).await).await.unwrap();
+    let builder = Worker::<Set>::builder(connect_at(&cluster, frozen).await).control(true);
     let worker = Running::start(builder.wait_for_cancel_log(5 * SECOND).handler(handler())).await;
     let enqueue = async {
         loop {

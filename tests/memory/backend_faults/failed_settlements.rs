@@ -159,12 +159,14 @@ async fn the_worker_enforces_the_prefetch_if_the_backend_ignores_it() {
     enqueue(&backend, false, 100).await;
     let most: Log<usize> = Log::default();
     let state = (most.clone(), backend.inner.clone());
-    let handler =
-        FnHandler::<Task, _>::with(state, async |(most, inner): (Log<usize>, MemoryBackend), _job, _ctx| {
+    let handler = FnHandler::<Task, _>::with(
+        state,
+        async |(most, inner): (Log<usize>, Arc<MemoryBackend>), _job, _ctx| {
             tokio::time::sleep(Duration::from_millis(10)).await;
             note(&most, inner.unsettled(Set::Work.name()));
             Ok(())
-        });
+        },
+    );
     let builder = Worker::<Set>::builder(Arc::new(Hooked(backend.clone()))).handler(handler).concurrency(2);
     let worker = Running::start(builder).await;
     worker.until_ended(100).await;

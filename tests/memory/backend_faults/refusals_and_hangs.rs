@@ -8,7 +8,7 @@ queue_set!(Set { Work: |queue| queue.prefetch(4) });
 struct Task;
 
 async fn enqueue(backend: &Odd, n: usize) {
-    let p = Producer::<Set>::new(Arc::new(backend.inner.clone())).await.unwrap();
+    let p = Producer::<Set>::new(backend.inner.clone()).await.unwrap();
     for _ in 0..n {
         p.enqueue(&Task).await.unwrap();
     }
@@ -87,7 +87,7 @@ fn lost_at_once_does_not_hog_the_thread() {
 #[tokio::test(start_paused = true)]
 async fn missing_publish_results_are_not_successes() {
     let backend = Odd { short_results: true, ..Odd::plain() };
-    let p = Producer::<Set, Hooked<Odd>>::new(Arc::new(Hooked(backend.clone()))).await.unwrap();
+    let p = Producer::<Set>::new(Arc::new(Hooked(backend.clone()))).await.unwrap();
     let results = p.enqueue_many(&[Task, Task]).await;
     let there = backend.inner.pending(Set::Work.name()).len();
     assert_eq!(results.iter().filter(|r| r.is_ok()).count(), there);
@@ -142,7 +142,7 @@ async fn a_second_signal_stops_at_once_in_the_flush_too() {
         assert!(std::process::Command::new("kill").args(["-TERM", &id]).status().unwrap().success());
     }
     let backend = Odd { hangs: true, ..Odd::plain() };
-    let p = Producer::<Set>::new(Arc::new(backend.inner.clone())).await.unwrap();
+    let p = Producer::<Set>::new(backend.inner.clone()).await.unwrap();
     let worker = Worker::<Set>::builder(Arc::new(Hooked(backend.clone())))
         .shutdown_timeout(Duration::from_secs(8))
         .handler(FnHandler::<Task, _>::new(async |_, _| Ok(())))

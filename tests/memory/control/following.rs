@@ -69,7 +69,7 @@ fn followers() -> [fn(Arc<MemoryBackend>) -> WorkerBuilder<Shop>; 3] {
 /// Returns the numbers of runs and of discards after a cancelled job has met a new worker.
 async fn cancel_before_start(builder: fn(Arc<MemoryBackend>) -> WorkerBuilder<Shop>) -> (u64, u64) {
     let backend = Arc::new(MemoryBackend::new());
-    let producer = Producer::<Shop, _>::new(backend.clone()).await.unwrap();
+    let producer = Producer::<Shop>::new(backend.clone()).await.unwrap();
     create_logs(&backend).await;
     producer.cancel(producer.enqueue(&MAIL).await.unwrap()).await.unwrap();
     let worker = Running::start(builder(backend)).await;
@@ -89,7 +89,7 @@ async fn only_a_worker_that_opts_out_runs_a_cancelled_job() {
 async fn a_worker_creates_no_log_and_follows_a_new_one_within_half_a_minute() {
     for follower in followers() {
         let backend = Arc::new(MemoryBackend::new());
-        let producer = Producer::<Shop, _>::new(backend.clone()).await.unwrap();
+        let producer = Producer::<Shop>::new(backend.clone()).await.unwrap();
         let worker = Running::start(follower(backend.clone())).await;
         let running = producer.enqueue(&Mail { runs_until_cancelled: true }).await.unwrap();
         sleep(2 * HALF_MINUTE).await;

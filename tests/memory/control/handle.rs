@@ -47,7 +47,7 @@ struct Book {
 
 struct Site {
     backend: Arc<MemoryBackend>,
-    producer: Producer<Shop, MemoryBackend>,
+    producer: Producer<Shop>,
     mails: QueueHandle,
     /// The seconds of each job that has finished.
     finished: Log<u64>,

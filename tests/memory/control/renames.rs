@@ -104,7 +104,7 @@ impl Scene {
         })
     }
 
-    async fn producer<R: Release>(&self) -> Producer<R, MemoryBackend> {
+    async fn producer<R: Release>(&self) -> Producer<R> {
         Producer::new(self.backend.clone()).await.unwrap()
     }
 

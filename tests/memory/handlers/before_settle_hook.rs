@@ -47,7 +47,7 @@ impl Layer for Recorder {
     }
 }
 
-fn builder(backend: &Arc<MemoryBackend>) -> WorkerBuilder<Set, MemoryBackend> {
+fn builder(backend: &Arc<MemoryBackend>) -> WorkerBuilder<Set> {
     let play = async |job: Play, ctx: JobContext| match &*job.0 {
         "fail" => Err(JobError::retryable_msg("no")),
         "discard" => Err(JobError::discard_msg("no")),

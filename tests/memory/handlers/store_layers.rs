@@ -56,7 +56,7 @@ async fn health_shows_each_part_of_a_store_once_and_in_order() {
     let backend = Arc::new(MemoryBackend::new());
     let given = CheckReporter::new(&backend, "given".to_owned());
     let handler = FnHandler::<Plain, _>::new(async |_, _| Ok(()));
-    let builder = Worker::<Set, _>::builder(backend.clone()).handler(handler);
+    let builder = Worker::<Set>::builder(backend.clone()).handler(handler);
     let worker = Running::start(builder.layer(Down).health_check(given.check())).await;
     let later = CheckReporter::new(&backend, "later".to_owned());
     given.report(true, String::new());
@@ -101,7 +101,7 @@ impl Layer for Named {
 async fn a_layer_is_a_tracker_only_by_its_declaration() {
     let builder = || {
         let handler = FnHandler::<Export, _>::new(async |_, _| Ok(()));
-        Worker::<Set, _>::builder(Arc::new(MemoryBackend::new())).allow_missing_handlers().handler(handler)
+        Worker::<Set>::builder(Arc::new(MemoryBackend::new())).allow_missing_handlers().handler(handler)
     };
     drop(builder().layer(Declared).build().await.unwrap());
     let built = builder().layer(Named("other::Tracker")).build().await;
@@ -136,7 +136,7 @@ impl Layer for Keys {
 async fn a_layer_releases_unique_keys_only_by_its_declaration() {
     let builder = || {
         let handler = FnHandler::<Reindex, _>::new(async |_, _| Ok(()));
-        Worker::<Set, _>::builder(Arc::new(MemoryBackend::new())).allow_missing_handlers().handler(handler)
+        Worker::<Set>::builder(Arc::new(MemoryBackend::new())).allow_missing_handlers().handler(handler)
     };
     drop(builder().layer(Keys { name: None, releases: true }).build().await.unwrap());
 
@@ -156,7 +156,7 @@ async fn a_shard_with_a_unique_job_passes_to_a_worker_that_releases_keys() {
     struct Book(u8);
     let backend = Arc::new(MemoryBackend::new());
     let start = |releases| {
-        let builder = Worker::<Ordered, _>::builder(backend.clone()).layer(Keys { name: None, releases });
+        let builder = Worker::<Ordered>::builder(backend.clone()).layer(Keys { name: None, releases });
         Running::start(builder.handler(FnHandler::<Book, _>::new(async |_, _| Ok(()))))
     };
     let bare = start(false).await;
@@ -191,7 +191,7 @@ async fn a_postponed_job_waits_on_the_broker_and_uses_no_attempt() {
         FnHandler::<J, _>::new(async |_, _| Err(postponed(Duration::from_secs(8), "its key is locked")))
     }
     let backend = Arc::new(MemoryBackend::new());
-    let builder = Worker::<Kinds, _>::builder(backend.clone());
+    let builder = Worker::<Kinds>::builder(backend.clone());
     let worker =
         Running::start(builder.handler(postpone::<OnClassic>()).handler(postpone::<OnQuorum>())).await;
     backend.publish(&Envelope::new(&OnClassic).unwrap(), None).await.unwrap();
@@ -255,7 +255,7 @@ impl StorePool for Starved {
 async fn a_worker_leaves_a_queue_whichever_layer_first_notices_the_exhausted_pool() {
     for (once, tracker) in [(17, 18), (18, 17)] {
         let backend = Arc::new(MemoryBackend::new());
-        let builder = Worker::<Set, _>::builder(backend.clone())
+        let builder = Worker::<Set>::builder(backend.clone())
             .handler(FnHandler::<Plain, _>::new(async |_, _| Ok(())))
             .handler(FnHandler::<Export, _>::new(async |_, _| Ok(())))
             .layer(Starved { notices_after: Duration::from_secs(once), is_tracker: false })

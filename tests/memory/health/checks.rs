@@ -27,14 +27,14 @@ struct Task {
 
 const SECOND: Duration = Duration::from_secs(1);
 
-fn builder<B: Backend>(backend: &Arc<B>) -> WorkerBuilder<Set, B> {
+fn builder(backend: &Arc<impl Backend>) -> WorkerBuilder<Set> {
     let handler =
         FnHandler::<Task, _>::new(
             async |job: Task, _| {
                 if job.fails { Err(JobError::fatal_msg("broken")) } else { Ok(()) }
             },
         );
-    Worker::<Set, B>::builder(backend.clone()).queues(&[Set::Work]).handler(handler)
+    Worker::<Set>::builder(backend.clone()).queues(&[Set::Work]).handler(handler)
 }
 
 /// Returns the name, state and detail of each check that isn't `Ok`.
@@ -104,7 +104,7 @@ async fn a_hanging_dispatcher_or_drain_fails_liveness() {
     assert_eq!(why, ["dispatcher failed: unresponsive; look for code that blocks its thread"]);
     run_until("it goes on", &|| handle.health().ready).await;
 
-    Producer::<Set, _>::new(backend).await.unwrap().enqueue(&Task { fails: false }).await.unwrap();
+    Producer::<Set>::new(backend).await.unwrap().enqueue(&Task { fails: false }).await.unwrap();
     run_until("a job runs", &|| handle.stats().in_flight == 1).await;
     handle.shutdown();
     assert!(is(&handle, true, false));
@@ -145,7 +145,7 @@ async fn a_task_panic_degrades_health_and_the_worker_continues() {
         assert!(!panics.swap(false, SeqCst), "on purpose");
         Fate::Passes
     });
-    let producer = Producer::<Set>::new(Arc::new(backend.inner.clone())).await.unwrap();
+    let producer = Producer::<Set>::new(backend.inner.clone()).await.unwrap();
     let worker = Running::start(builder(&Arc::new(Hooked(backend)))).await;
     producer.enqueue(&Task { fails: true }).await.unwrap();
     let panicked = "worker degraded: a task panicked; its job was requeued, and other jobs are unaffected";

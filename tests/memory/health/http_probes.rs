@@ -14,13 +14,13 @@ queue_set!(Set { Work });
 struct Task;
 
 /// A worker whose jobs wait for the gate.
-async fn worker(backend: &Arc<MemoryBackend>, gate: &Arc<Semaphore>) -> Worker<Set, MemoryBackend> {
+async fn worker(backend: &Arc<MemoryBackend>, gate: &Arc<Semaphore>) -> Worker<Set> {
     let opened = gate.clone();
     let handler = FnHandler::<Task, _>::with(opened, async |opened: Arc<Semaphore>, _, _| {
         opened.acquire().await.unwrap().forget();
         Ok(())
     });
-    Worker::<Set, _>::builder(backend.clone()).handler(handler).build().await.unwrap()
+    Worker::<Set>::builder(backend.clone()).handler(handler).build().await.unwrap()
 }
 
 const ANY: &str = "127.0.0.1:0";
@@ -47,7 +47,7 @@ async fn a_worker_is_probed_from_its_start_until_its_drain_is_over() {
     let queue = format!("queue {}", Set::Work.name());
     assert_eq!(names, ["worker", "dispatcher", "connection", "alarm", "slots", &queue]);
 
-    Producer::<Set, _>::new(backend).await.unwrap().enqueue(&Task).await.unwrap();
+    Producer::<Set>::new(backend).await.unwrap().enqueue(&Task).await.unwrap();
     until("it runs", || worker.stats().in_flight == 1).await;
     worker.handle.shutdown();
     assert_eq!(

@@ -59,7 +59,7 @@ struct Book(Does, u32);
 
 struct Site {
     backend: Arc<MemoryBackend>,
-    producer: Producer<Shop, MemoryBackend>,
+    producer: Producer<Shop>,
     workers: Vec<Running>,
     is_repaired: Arc<AtomicBool>,
 }
@@ -75,7 +75,7 @@ impl Site {
 
     async fn add_workers(&mut self, has_control: bool) {
         for _ in 0..2 {
-            let builder = Worker::<Shop, _>::builder(self.backend.clone())
+            let builder = Worker::<Shop>::builder(self.backend.clone())
                 .control(has_control)
                 .handler(self.handler(|job: Reset| job.0))
                 .handler(self.handler(|job: Report| job.0))

@@ -7,15 +7,15 @@ use queuey_tests::Running;
 
 use crate::macros::log_capture::Log;
 
-async fn refusal<Q: QueueSet>(builder: WorkerBuilder<Q, MemoryBackend>) -> Vec<String> {
+async fn refusal<Q: QueueSet>(builder: WorkerBuilder<Q>) -> Vec<String> {
     match builder.build().await.expect_err("it was built") {
         Error::Build(mistakes) => mistakes.iter().map(ToString::to_string).collect(),
         other => panic!("{other}"),
     }
 }
 
-fn builder<Q: QueueSet>() -> WorkerBuilder<Q, MemoryBackend> {
-    Worker::<Q, _>::builder(Arc::new(MemoryBackend::new()))
+fn builder<Q: QueueSet>() -> WorkerBuilder<Q> {
+    Worker::<Q>::builder(Arc::new(MemoryBackend::new()))
 }
 
 macro_rules! set_with_two_types_of_a_name {

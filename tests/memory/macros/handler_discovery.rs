@@ -9,15 +9,15 @@ use queuey::{BuildError, Error, prelude::*};
 use queuey_tests::Running;
 
 /// Asserts that the build fails, and returns its errors.
-async fn mistakes<Q: QueueSet>(builder: WorkerBuilder<Q, MemoryBackend>) -> Vec<BuildError> {
+async fn mistakes<Q: QueueSet>(builder: WorkerBuilder<Q>) -> Vec<BuildError> {
     match builder.build().await.expect_err("it was built") {
         Error::Build(mistakes) => mistakes,
         other => panic!("{other}"),
     }
 }
 
-fn builder<Q: QueueSet>(backend: &MemoryBackend) -> WorkerBuilder<Q, MemoryBackend> {
-    Worker::<Q, _>::builder(Arc::new(backend.clone()))
+fn builder<Q: QueueSet>(backend: &MemoryBackend) -> WorkerBuilder<Q> {
+    Worker::<Q>::builder(Arc::new(backend.clone()))
 }
 
 /// Asserts that `text` contains all `parts`.
@@ -62,7 +62,7 @@ mod given {
 #[tokio::test(start_paused = true)]
 async fn a_discovered_handler_gets_its_job_its_context_and_its_states() {
     let (backend, seen) = (MemoryBackend::new(), Seen::default());
-    let producer = Producer::<given::Set, _>::new(Arc::new(backend.clone())).await.unwrap();
+    let producer = Producer::<given::Set>::new(Arc::new(backend.clone())).await.unwrap();
     producer.enqueue(&given::Send { to: "ada".into() }).await.unwrap();
     let builder = builder::<given::Set>(&backend).state("bob").discover_handlers().state(seen.clone());
     let running = Running::start(builder.require_all_handlers()).await;
@@ -74,7 +74,7 @@ async fn a_discovered_handler_gets_its_job_its_context_and_its_states() {
 #[tokio::test(start_paused = true)]
 async fn an_explicit_handler_overrides_a_discovered_one_and_its_states() {
     let (backend, seen) = (MemoryBackend::new(), Seen::default());
-    let producer = Producer::<given::Set, _>::new(Arc::new(backend.clone())).await.unwrap();
+    let producer = Producer::<given::Set>::new(Arc::new(backend.clone())).await.unwrap();
     producer.enqueue(&given::Send { to: "ada".into() }).await.unwrap();
     let fake = FnHandler::<given::Send, _>::with(seen.clone(), async |seen: Seen, job: given::Send, _| {
         seen.push(format!("fake to {}", job.to));
@@ -309,7 +309,7 @@ mod answers {
 #[tokio::test(start_paused = true)]
 async fn an_anyhow_error_is_retried_and_a_fatal_one_in_it_is_not() {
     let backend = MemoryBackend::new();
-    let producer = Producer::<answers::Set, _>::new(Arc::new(backend.clone())).await.unwrap();
+    let producer = Producer::<answers::Set>::new(Arc::new(backend.clone())).await.unwrap();
     producer.enqueue(&answers::OfAnyhow { is_fatal: false }).await.unwrap();
     producer.enqueue(&answers::OfAnyhow { is_fatal: true }).await.unwrap();
     producer.enqueue(&answers::Deferred).await.unwrap();
@@ -359,7 +359,7 @@ mod limited {
 #[tokio::test(start_paused = true)]
 async fn handler_attributes_set_timeout_and_concurrency() {
     let (backend, most) = (MemoryBackend::new(), Arc::new(Mutex::new((0_u8, 0_u8))));
-    let producer = Producer::<limited::Set, _>::new(Arc::new(backend.clone())).await.unwrap();
+    let producer = Producer::<limited::Set>::new(Arc::new(backend.clone())).await.unwrap();
     producer.enqueue(&limited::Slow).await.unwrap();
     for result in producer.enqueue_many(&[const { limited::Counted }; 6]).await {
         result.unwrap();

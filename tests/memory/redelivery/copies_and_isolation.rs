@@ -39,7 +39,7 @@ async fn a_copy_delivered_before_the_ack_does_not_stall_the_worker() {
             }
         })
     });
-    let producer = Producer::<Set>::new(Arc::new(backend.inner.clone())).await.unwrap();
+    let producer = Producer::<Set>::new(backend.inner.clone()).await.unwrap();
     backend.inner.publish(&suspect(&Task { n: 0 }, 2), None).await.unwrap();
     hand_out_and_drop(&backend.inner, &Set::Work.config(), 1).await;
     for n in 1..5 {
@@ -376,7 +376,7 @@ async fn innocent_waits(redeliveries: u32, lost: bool) -> Duration {
     let token = tokio_util::sync::CancellationToken::new();
     let t = token.clone();
     let backend = Odd { lost: Arc::new(move || Box::pin(t.clone().cancelled_owned())), ..Odd::plain() };
-    let producer = Producer::<Gone>::new(Arc::new(backend.inner.clone())).await.unwrap();
+    let producer = Producer::<Gone>::new(backend.inner.clone()).await.unwrap();
     producer.enqueue(&Innocent { long: true }).await.unwrap();
     let log: Log<Instant> = Log::default();
     let worker = Running::start(

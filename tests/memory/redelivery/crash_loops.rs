@@ -41,7 +41,7 @@ impl Scene {
         job.job_id
     }
 
-    fn builder(&self) -> WorkerBuilder<Set, MemoryBackend> {
+    fn builder(&self) -> WorkerBuilder<Set> {
         let handler = FnHandler::<Import, _>::new(async |Import(seconds), _| {
             match seconds {
                 Some(seconds) => sleep(seconds * SECOND).await,

@@ -76,7 +76,7 @@ async fn a_lock_whose_holder_stays_silent_is_reported_with_its_remedy_until_it_i
     let (log, _guard) = captured();
     let memory = Arc::new(MemoryBackend::new());
     let lock = memory.try_lock(Set::Work.name(), "report").await.unwrap().unwrap();
-    let builder = Worker::<Set, _>::builder(Arc::new(Hooked(DeadHolder(memory))))
+    let builder = Worker::<Set>::builder(Arc::new(Hooked(DeadHolder(memory))))
         .handler(FnHandler::<Report, _>::new(async |_, _| Ok(())))
         .schedule(Schedule::every(60 * MINUTE).overlap(false).job(|_| Report));
     let worker = Running::start(builder).await;

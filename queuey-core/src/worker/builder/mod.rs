@@ -5,7 +5,6 @@ use std::{fmt, marker::PhantomData, panic::Location, path::PathBuf, sync::Arc, t
 use crate::{
     Backend, BackendProbe, BatchHandler, DeadLetterHook, Job, JobHandler, Layer, Origin, QueueSet, Result,
     RetryPolicy, SameSet,
-    backend::erase,
     events::Source,
     observe::Observer,
     propagator::{Propagation, Propagator},
@@ -31,9 +30,9 @@ mod prefetches;
 mod priorities;
 mod options;
 
-impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {
+impl<Q: QueueSet> Worker<Q> {
     /// Returns a builder for a worker that uses `backend`.
-    pub fn builder(backend: Arc<B>) -> WorkerBuilder<Q, B> {
+    pub fn builder(backend: Arc<dyn Backend>) -> WorkerBuilder<Q> {
         WorkerBuilder::new(backend)
     }
 }
@@ -41,14 +40,14 @@ impl<Q: QueueSet, B: Backend + ?Sized> Worker<Q, B> {
 /// Builder of a [`Worker`], whose documentation has an example. [`build`](Self::build) validates the handlers
 /// and settings, and reports all errors together.
 #[must_use = "a worker is made by `build()`"]
-pub struct WorkerBuilder<Q, B: Backend + ?Sized = dyn Backend> {
-    backend: Arc<B>,
+pub struct WorkerBuilder<Q> {
+    backend: Arc<dyn Backend>,
     queues: Option<Vec<Q>>,
     options: WorkerOptions,
 }
 
-impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
-    pub(crate) fn new(backend: Arc<B>) -> Self {
+impl<Q: QueueSet> WorkerBuilder<Q> {
+    pub(crate) fn new(backend: Arc<dyn Backend>) -> Self {
         WorkerBuilder { backend, queues: None, options: WorkerOptions::default() }
     }
 
@@ -353,16 +352,15 @@ impl<Q: QueueSet, B: Backend + ?Sized> WorkerBuilder<Q, B> {
     ///   log](Self::control), or lacks the shards that the key of a handled job needs
     /// - [`Error::AccessRefused`](crate::Error::AccessRefused) if the [logs](Self::control) exist and the worker may not read them
     /// - the errors of [`Backend::declare`], [`Backend::prepare_holds`] and [`Backend::prepare_schedules`]
-    pub async fn build(self) -> Result<Worker<Q, B>> {
+    pub async fn build(self) -> Result<Worker<Q>> {
         let set = ErasedQueueSet::of(self.queues.as_deref());
-        let backend = erase(self.backend.clone());
         let probe = BackendProbe::new(&self.backend);
-        let shared = self.options.build(set, backend.clone(), probe).await?;
-        Ok(Worker { backend, shared: Arc::new(shared), types: PhantomData })
+        let shared = self.options.build(set, self.backend.clone(), probe).await?;
+        Ok(Worker { backend: self.backend, shared: Arc::new(shared), set: PhantomData })
     }
 }
 
-impl<Q, B: Backend + ?Sized> fmt::Debug for WorkerBuilder<Q, B> {
+impl<Q> fmt::Debug for WorkerBuilder<Q> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let jobs: Vec<_> = self.options.handlers.iter().map(|handler| handler.job).collect();
         f.debug_struct("WorkerBuilder").field("handlers", &jobs).finish_non_exhaustive()

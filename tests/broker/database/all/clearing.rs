@@ -114,7 +114,7 @@ async fn a_handle_without_the_database_removes_no_job_that_has_a_key() {
     let (site, store) = site_with_store(Store::<DB>::shared().await).await;
     store.enqueue(&Rebuild(1)).await.unwrap();
     site.publish().await;
-    let queue = Producer::<Shop, _>::new_undeclared(site.backend.clone()).queue(Shop::Work);
+    let queue = Producer::<Shop>::new_undeclared(site.backend.clone()).queue(Shop::Work);
     let refused = queue.clear().await.unwrap_err();
     assert!(matches!(&refused, QueueError::Refused { why, .. } if why.contains("database")), "{refused}");
     assert_eq!(queue.counts().await.unwrap().held, None);

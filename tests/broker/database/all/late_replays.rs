@@ -56,7 +56,7 @@ async fn a_mark_outlasts_the_retention_until_its_job_succeeds_or_is_discarded_or
         if has_key {
             once = once.key(|job: &Plain| job.0);
         }
-        let add = |it: WorkerBuilder<_, _>| it.layer(once.clone()).layer(site.tracker.clone()).control(true);
+        let add = |it: WorkerBuilder<_>| it.layer(once.clone()).layer(site.tracker.clone()).control(true);
         let mut worker = Remote::start(&site.backend, add).await;
         for number in 0..4 {
             match is_tracked {

@@ -56,7 +56,7 @@ async fn a_duplicate_in_a_chain_has_the_outcome_of_the_first_run() {
         })
     });
     let running = Running::start(worker.layer(Once::new(store.pool.clone()))).await;
-    let producer = Producer::<Work, _>::new_undeclared(backend.clone());
+    let producer = Producer::<Work>::new_undeclared(backend.clone());
     for case in 0..3 {
         let same_id = EnqueueOptions::now().job_id(envelope(case).job_id);
         for _ in 0..2 {
@@ -124,7 +124,7 @@ async fn a_second_chain_with_the_same_key_ends_at_its_first_job() {
     let (backend, running, gate) =
         gated(Once::new(store.pool.clone()).key(|order: &Order| order.0), || Ok(())).await;
     gate.open();
-    let producer = Producer::<Work, _>::new_undeclared(backend.clone());
+    let producer = Producer::<Work>::new_undeclared(backend.clone());
     for next in 1..=2 {
         Chain::of(&Order(0)).then(&Order(next)).enqueue(&producer).await.unwrap();
         until("the chain has ended", || backend.is_idle(&[Work])).await;

@@ -37,7 +37,7 @@ async fn counting<J: Job>(
         }
     });
     (
-        Running::start(Worker::<J::Queue, _>::builder(backend.clone()).handler(handler).layer(once.clone()))
+        Running::start(Worker::<J::Queue>::builder(backend.clone()).handler(handler).layer(once.clone()))
             .await,
         runs,
     )

@@ -45,7 +45,7 @@ async fn workers_free_the_key_and_end_the_status_of_a_cancelled_tag() {
     let first = worker(&site).await;
     let poll = async |key| site.enqueue_keyed(&Export(0), Unique::key(key), later("poll")).await;
     let (cancelled, without_tracker) =
-        (poll(1).await.id(), Producer::<Shop, _>::new_undeclared(site.backend.clone()));
+        (poll(1).await.id(), Producer::<Shop>::new_undeclared(site.backend.clone()));
     without_tracker.cancel_tag("poll").await.unwrap();
     site.until_state(cancelled, JobState::Cancelled).await;
     eventually("the key is free", async || poll(1).await.id() != cancelled).await;
@@ -230,7 +230,7 @@ async fn a_tag_frees_the_key_of_a_job_that_commits_after_the_cancellation() {
         queuey_sqlx::Store::<Shop, DB>::without_relay(site.pool.clone(), site.backend.clone()).await.unwrap();
     let mut tx = site.pool.begin().await.unwrap();
     parts.outbox.enqueue_unique_with(&mut tx, &Plain(0), Unique::key(1), later("poll")).await.unwrap();
-    Producer::<Shop, _>::new_undeclared(site.backend.clone()).cancel_tag("poll").await.unwrap();
+    Producer::<Shop>::new_undeclared(site.backend.clone()).cancel_tag("poll").await.unwrap();
     tx.commit().await.unwrap();
     eventually("the key is free", async || site.count("queuey_once where key_mode is not null").await == 0)
         .await;

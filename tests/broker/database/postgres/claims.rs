@@ -18,8 +18,7 @@ reindex_on!(Ledger Book "waits.ledger", |queue| queue.kind(QueueKind::Quorum).sh
 async fn crash<J: Job>(store: &Store<Postgres>, backend: &Arc<MemoryBackend>, claims: usize) {
     let pool = crate::test_database::connect::<Postgres>(&store.url);
     let handler = FnHandler::<J, _>::new(async |_, _| pending().await);
-    let worker =
-        Worker::<J::Queue, _>::builder(backend.clone()).handler(handler).layer(Once::new(pool.clone()));
+    let worker = Worker::<J::Queue>::builder(backend.clone()).handler(handler).layer(Once::new(pool.clone()));
     let running = Running::start(worker).await;
     eventually("the jobs run", async || store.count("queuey_once").await == claims).await;
     pool.close().await;
@@ -34,7 +33,7 @@ async fn the_claims_of_a_crashed_worker_hold_up_no_other_job_of_a_batch_queue() 
     crash::<Order>(&store, &backend, 16).await;
     store.sql("update queuey_once set expires_at = expires_at + 3600000").await;
     let handler = FnBatchHandler::<Order, _>::new(20, async |_: JobBatch<Order>| Ok(())).within(MOMENT);
-    let worker = Worker::<Work, _>::builder(backend).batch_handler(handler);
+    let worker = Worker::<Work>::builder(backend).batch_handler(handler);
     let running = Running::start(worker.layer(Once::new(store.pool.clone()))).await;
     running.until_ended(84).await;
     store.sql("delete from queuey_once where name like 'claim:%'").await;

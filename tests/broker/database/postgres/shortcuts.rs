@@ -95,7 +95,7 @@ async fn play<DB: Db>(jobs: &[Envelope]) -> Vec<Vec<Vec<String>>> {
             job.redeliveries = random.u32(..2);
             backend.publish(&job, None).await.unwrap();
             let mut worker = Remote::of(|sender| {
-                Worker::<Shop, _>::builder(backend)
+                Worker::<Shop>::builder(backend)
                     .queues(&[Shop::Work])
                     .layer(once.clone())
                     .layer(tracker.clone())

@@ -210,8 +210,8 @@ async fn stats_reports_rates_and_queue_wait_waits_for_running_jobs() {
         }
         Ok(())
     });
-    let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
-    let producer = Producer::<Set, _>::new(backend).await.unwrap();
+    let worker = Running::start(Worker::<Set>::builder(backend.clone()).handler(handler)).await;
+    let producer = Producer::<Set>::new(backend).await.unwrap();
     let arguments = ["stats", Set::Work.name(), "--json", "--mgmt-url", &api];
     eventually("both rates are told", async || {
         for _ in 0..100 {

@@ -205,10 +205,10 @@ async fn a_connection_limit_is_reported_and_the_worker_starts_once_it_is_raised(
     let Err(error) = RabbitMqBackend::connect(&url).await else { panic!("there were two") };
     let error = format!("{error:?}");
     assert!(error.contains("takes no more connections") && !error.contains("encoded"), "{error}");
-    let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+    let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
     producer.enqueue(&Task).await.unwrap();
     let handler = FnHandler::<Task, _>::new(async |_, _| Ok(()));
-    let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
+    let worker = Running::start(Worker::<Set>::builder(backend.clone()).handler(handler)).await;
     eventually("it says that it can't consume", || async {
         let health = backend.health().await;
         !health.connected && health.reconnecting.is_some_and(|why| why.reason.contains("no more connections"))

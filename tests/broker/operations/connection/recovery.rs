@@ -78,7 +78,7 @@ const MOST_CUTS: usize = 3;
 struct Scene {
     proxy: Proxy,
     admin: Admin,
-    producer: Producer<Set, RabbitMqBackend>,
+    producer: Producer<Set>,
     worker: Running,
     ledger: Arc<Ledger>,
 }
@@ -96,9 +96,9 @@ impl Scene {
                 Err(error) => assert!(began.elapsed() < SLACK, "{error}"),
             }
         };
-        let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+        let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
         let ledger = Arc::new(Ledger::default());
-        let builder = Worker::<Set>::builder(backend)
+        let builder = Worker::<Set>::builder(backend.clone())
             .handler(FnHandler::<One, _>::with(ledger.clone(), async |ledger, _, ctx| {
                 run(&ledger, &ctx).await
             }))
@@ -109,7 +109,7 @@ impl Scene {
                 run(&ledger, &ctx).await
             }));
         let worker = Running::start(builder.concurrency(concurrency)).await;
-        subscribed(producer.backend()).await;
+        subscribed(&backend).await;
         Scene { proxy, admin, producer, worker, ledger }
     }
 
@@ -221,7 +221,7 @@ async fn jobs_due_during_an_outage_run_once_and_not_early() {
     let ledger = Arc::new(Ledger::default());
     let options = RabbitMqOptions::default().reconnect(BackoffPolicy::new(Backoff::Fixed(CAP)));
     let backend = Arc::new(RabbitMqBackend::with_options(node.url(), options).await.unwrap());
-    let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+    let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
     let handler = FnHandler::<One, _>::with(ledger.clone(), async |ledger, _, ctx| run(&ledger, &ctx).await);
     let builder = Worker::<Set>::builder(backend.clone())
         .handler(handler)

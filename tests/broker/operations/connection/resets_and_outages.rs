@@ -59,7 +59,7 @@ mod reset {
         // The heartbeat interval is too long to keep the connection alive.
         let options = RabbitMqOptions::default().heartbeat(600 * SECOND);
         let (backend, events) = connect(proxy.url(), options).await;
-        let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+        let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
         let cuts = AtomicUsize::new(0);
         let enqueue = async {
             let mut jobs = BTreeSet::new();
@@ -93,7 +93,7 @@ mod away {
 
     const LIMIT: Duration = Duration::from_secs(5);
 
-    async fn timed(producer: &Producer<Set, RabbitMqBackend>) -> (Result<Uuid>, Duration) {
+    async fn timed(producer: &Producer<Set>) -> (Result<Uuid>, Duration) {
         let start = Instant::now();
         let enqueued = tokio::time::timeout(LIMIT + SLACK, producer.enqueue(&Task)).await;
         (enqueued.expect("it is bounded"), start.elapsed())
@@ -108,7 +108,7 @@ mod away {
             .publish_timeout(LIMIT)
             .reconnect(BackoffPolicy::new(Backoff::Fixed(SECOND)));
         let (backend, events) = connect(proxy.url(), options).await;
-        let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+        let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
         proxy.refuse_new().await;
         proxy.cut();
         until("the loss is noticed", || events.lost() > 0).await;

@@ -18,7 +18,7 @@ struct Task;
 async fn worker(url: &str) -> Running {
     let backend = Arc::new(RabbitMqBackend::connect(url).await.unwrap());
     let handler = FnHandler::<Task, _>::new(async |_, _| Ok(()));
-    Running::start(Worker::<Set, _>::builder(backend).control(true).handler(handler)).await
+    Running::start(Worker::<Set>::builder(backend).control(true).handler(handler)).await
 }
 
 fn is_paused(worker: &Running) -> bool {

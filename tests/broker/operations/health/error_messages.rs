@@ -37,9 +37,9 @@ impl Busy {
             ctx.cancelled().await;
             Ok(())
         });
-        let builder = Worker::<Set, _>::builder(backend.clone()).handler(handler).queues(&[J::QUEUE]);
+        let builder = Worker::<Set>::builder(backend.clone()).handler(handler).queues(&[J::QUEUE]);
         let worker = Running::start(builder).await;
-        let producer = Producer::<Set, _>::new_undeclared(backend.clone());
+        let producer = Producer::<Set>::new_undeclared(backend.clone());
         for job in jobs {
             producer.enqueue(job).await.unwrap();
         }
@@ -151,9 +151,9 @@ async fn the_warning_for_a_blocked_settlement_names_the_job() {
     let (log, _guard) = captured_at("warn");
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
     let broken = FnHandler::<Stuck, _>::new(async |_job, _ctx| Err(JobError::fatal_msg("broken")));
-    let builder = Worker::<Set, _>::builder(backend.clone()).handler(broken).queues(&[Stuck::QUEUE]);
+    let builder = Worker::<Set>::builder(backend.clone()).handler(broken).queues(&[Stuck::QUEUE]);
     let worker = Running::start(builder).await;
-    let id = Producer::<Set, _>::new_undeclared(backend.clone()).enqueue(&Stuck).await.unwrap();
+    let id = Producer::<Set>::new_undeclared(backend.clone()).enqueue(&Stuck).await.unwrap();
     let (job, queue) = (format!("job_id={id} job_type=\"{}\"", Stuck::NAME), Set::Stuck.name());
     let said = ["WARN", &job, &format!("queue=\"{queue}\" attempt=1"), "can't be settled now; retrying"];
     eventually("it is told", || async { log.lines_with(&["settled now; retrying"]) == 1 }).await;
@@ -171,9 +171,9 @@ async fn a_graceful_shutdown_logs_no_error() {
     for _ in 0..20 {
         let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
         let ok = FnHandler::<Orderly, _>::new(async |_job, _ctx| Ok(()));
-        let builder = Worker::<Set, _>::builder(backend.clone()).handler(ok).queues(&[Set::Orderly]);
+        let builder = Worker::<Set>::builder(backend.clone()).handler(ok).queues(&[Set::Orderly]);
         let worker = Running::start(builder.close_backend_on_shutdown(true)).await;
-        Producer::<Set, _>::new_undeclared(backend).enqueue(&Orderly).await.unwrap();
+        Producer::<Set>::new_undeclared(backend).enqueue(&Orderly).await.unwrap();
         worker.until_ended(1).await;
         worker.stop().await;
         // Also cover a producer that drops its backend without closing it.

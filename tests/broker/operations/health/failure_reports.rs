@@ -76,9 +76,9 @@ mod huge_reasons {
         let url = shared_broker();
         let (admin, dead) = (Admin::new(&url), dead(Set::Work.name()));
         let (backend, events) = connect(&url, RabbitMqOptions::default()).await;
-        let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+        let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
         let handler = FnHandler::<Task, _>::new(async |job: Task, _| fail(job).await);
-        let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
+        let worker = Running::start(Worker::<Set>::builder(backend.clone()).handler(handler)).await;
         let mut jobs = Vec::new();
         for (how, length) in [
             (How::Fatal, 1_000),
@@ -198,7 +198,7 @@ mod foreign_headers {
             1 | 2 => Err(JobError::retryable_msg("not yet")),
             _ => Err(JobError::fatal_msg("broken")),
         });
-        let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
+        let worker = Running::start(Worker::<Set>::builder(backend.clone()).handler(handler)).await;
         let envelope = queuey::Envelope::raw("task", queue, serde_json::value::to_raw_value(&Task).unwrap());
         for timestamp in [0, 1 << 55] {
             admin.publish(queue, &envelope.to_bytes(), properties(timestamp)).await;
@@ -272,14 +272,14 @@ mod told {
         let url = proxy.url().replace("guest:guest", "mailer:hunter2-pass");
         let options = RabbitMqOptions::default().blocked_timeout(SECOND).publish_timeout(6 * SECOND);
         let (backend, _) = connect(&url, options).await;
-        let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+        let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
         let gate = Arc::new(tokio::sync::Semaphore::new(0));
         let handler =
             FnHandler::<Task, _>::with(gate.clone(), async |gate: Arc<tokio::sync::Semaphore>, _, _| {
                 gate.acquire().await.map_err(JobError::retryable)?.forget();
                 Ok(())
             });
-        let builder = Worker::<Set, _>::builder(backend.clone()).handler(handler);
+        let builder = Worker::<Set>::builder(backend.clone()).handler(handler);
         let worker = Running::start(builder.handler(FnHandler::<Other, _>::new(async |_, _| Ok(())))).await;
         let (work, lost) = (Set::Work.name(), Set::Lost.name());
         let consuming = |health: &queuey::Health| health.consuming == [lost, work];

@@ -85,14 +85,14 @@ mod outage {
     async fn a_worker_is_live_through_an_alarm_and_an_outage() {
         let node = Node::start().await;
         let (backend, events) = connect(node.url(), RabbitMqOptions::default()).await;
-        let builder = Worker::<Set, _>::builder(backend.clone());
+        let builder = Worker::<Set>::builder(backend.clone());
         let worker = Running::start(builder.handler(FnHandler::<Task, _>::new(async |_, _| Ok(())))).await;
         let prober = Prober::start(&worker.handle, &backend).await;
         prober.until("all is well", [200; 4]).await;
 
         node.memory_alarm(true).await;
         // The broker reports an alarm only to connections that publish.
-        let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+        let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
         let enqueued = tokio::spawn(async move { producer.enqueue(&Task).await });
         let blocked = |event: &ConnectionEvent| matches!(event, ConnectionEvent::Blocked { .. });
         until("the alarm is known", || events.count(blocked) > 0).await;
@@ -174,7 +174,7 @@ mod deleted {
             gate.acquire().await.unwrap().forget();
             Ok(())
         });
-        let builder = Worker::<Set, _>::builder(backend.clone())
+        let builder = Worker::<Set>::builder(backend.clone())
             .handler(FnHandler::<OnDeleted, _>::new(async |_, _| Ok(())))
             .handler(slow);
         let worker = Running::start(builder).await;
@@ -202,7 +202,7 @@ mod deleted {
         admin.delete(name).await;
         prober.until("it is consumed again", [200; 4]).await;
 
-        Producer::<Set, _>::new(backend.clone()).await.unwrap().enqueue(&Slow).await.unwrap();
+        Producer::<Set>::new(backend.clone()).await.unwrap().enqueue(&Slow).await.unwrap();
         until("it runs", || worker.stats().in_flight == 1).await;
         worker.handle.shutdown();
         assert_eq!(prober.codes().await, [200, 503, 200, 200], "it drains");

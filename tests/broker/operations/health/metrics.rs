@@ -77,8 +77,8 @@ async fn metrics_match_the_statistics_and_the_ledger_despite_connection_cuts() {
     let (proxy, heard, ledger) = (Proxy::start(&url).await, Heard::default(), Arc::<Ledger>::default());
     let options = RabbitMqOptions::default().observer(Metrics::new()).observer(heard.clone());
     let (backend, events) = connect(proxy.url(), options).await;
-    let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap().with_observer(Metrics::new());
-    let builder = Worker::<Set, _>::builder(backend.clone())
+    let producer = Producer::<Set>::new(backend.clone()).await.unwrap().with_observer(Metrics::new());
+    let builder = Worker::<Set>::builder(backend.clone())
         .wait_for_handler(Duration::ZERO)
         .handler(FnHandler::<Task, _>::with(ledger.clone(), run))
         .handler(FnHandler::<Old, _>::with(ledger.clone(), async |ledger: Arc<Ledger>, _, ctx| {

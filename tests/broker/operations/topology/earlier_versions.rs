@@ -55,11 +55,11 @@ async fn a_quorum_queue_never_falls_back_to_hold_queues() {
     node.ctl(&["set_permissions", "older", &own, &own, &own]).await;
     let url = node.url().replace("guest:guest", "older:secret");
     let (backend, _) = connect(&url, queuey_broker_tests::with_hold_queues()).await;
-    let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+    let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
     let error = producer.enqueue_after(&Task, SECOND).await.expect_err("delayed");
     assert!(matches!(error, queuey::Error::AccessRefused { .. }), "{error}");
     let handler = FnHandler::<Task, _>::new(async |_, _| Ok(()));
-    let error = Worker::<Set, _>::builder(backend).handler(handler).build().await.expect_err("built");
+    let error = Worker::<Set>::builder(backend).handler(handler).build().await.expect_err("built");
     assert!(error.to_string().contains(&format!("write to `{}`", Set::Work.name())), "{error}");
 }
 

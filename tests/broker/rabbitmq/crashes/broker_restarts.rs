@@ -196,7 +196,7 @@ async fn enqueue_all(node: &Node, book: &Book, jobs: usize, next: &AtomicUsize) 
     // The timeout is shorter than a restart, so that some enqueues fail.
     let options = RabbitMqOptions::default().publish_timeout(WAIT * 2);
     let backend = Arc::new(RabbitMqBackend::with_options(node.url(), options).await.unwrap());
-    let producer = Producer::<Set, _>::new(backend).await.unwrap();
+    let producer = Producer::<Set>::new(backend).await.unwrap();
     let enqueue_some = async || {
         while let number = next.fetch_add(1, Ordering::Relaxed)
             && number < jobs
@@ -208,7 +208,7 @@ async fn enqueue_all(node: &Node, book: &Book, jobs: usize, next: &AtomicUsize) 
 }
 
 /// Enqueues a job under a new id, so that a failed attempt is distinguishable from its retry.
-async fn enqueue(producer: &Producer<Set, RabbitMqBackend>, book: &Book, number: usize) -> Result<(), Error> {
+async fn enqueue(producer: &Producer<Set>, book: &Book, number: usize) -> Result<(), Error> {
     let (job, how, is_safe) = (Uuid::now_v7(), How::of(number), number % 2 == 1);
     book.tasks.lock().unwrap().insert(job, how);
     let options = match how {

@@ -31,7 +31,7 @@ async fn a_worker_starts_although_a_declare_loses_its_connection() {
     proxy.plan("1>queue.declare#1".parse().unwrap(), Fault::CutBefore);
     let (backend, _) = connect(proxy.url(), RabbitMqOptions::default()).await;
     let handler = FnHandler::with((), async |(), _: Task<0>, _: JobContext| Ok(()));
-    let built = Worker::<Set, _>::builder(backend.clone()).queues(&[Set::Cut]).handler(handler).build().await;
+    let built = Worker::<Set>::builder(backend.clone()).queues(&[Set::Cut]).handler(handler).build().await;
     assert_eq!(built.err().map(|error| error.to_string()), None);
     assert_eq!(proxy.struck().len(), 1);
     clear(&backend, &Admin::new(&url), &[Set::Cut.name()], &[]).await;
@@ -43,7 +43,7 @@ async fn fifty_workers_start_at_once_on_an_empty_broker() {
     let node = Node::start().await;
     let start = async || {
         let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
-        let builder = Worker::<Set, _>::builder(backend)
+        let builder = Worker::<Set>::builder(backend)
             .queues(&[Set::First, Set::Second])
             .handler(FnHandler::with((), async |(), _: Task<1>, _: JobContext| Ok(())))
             .handler(FnHandler::with((), async |(), _: Task<2>, _: JobContext| Ok(())));

@@ -16,7 +16,7 @@ async fn valid_jobs_run_behind_malformed_and_poison_messages_that_cannot_be_dead
     let node = Node::start().await;
     let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
     let (admin, queue, dead) = (Admin::new(node.url()), Set::Work.name(), dead(Set::Work.name()));
-    let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+    let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
     let full = r#"{"max-length": 0, "overflow": "reject-publish"}"#;
     node.ctl(&["set_policy", "full", r"\.dead$", full, "--apply-to", "queues"]).await;
     for _ in 0..Set::Work.config().prefetch {
@@ -29,7 +29,7 @@ async fn valid_jobs_run_behind_malformed_and_poison_messages_that_cannot_be_dead
         producer.enqueue(&Task).await.unwrap();
     }
     let handler = FnHandler::<Task, _>::new(async |_, _| Ok(()));
-    let worker = Worker::<Set, _>::builder(backend.clone()).handler(handler).build().await.unwrap();
+    let worker = Worker::<Set>::builder(backend.clone()).handler(handler).build().await.unwrap();
     let worker = Running::start_built(worker);
     eventually("the good ones are done", async || worker.stats().succeeded == 100).await;
     assert_eq!((worker.stats().dead_total(), worker.stats().malformed), (0, 0));

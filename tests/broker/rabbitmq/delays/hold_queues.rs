@@ -61,13 +61,13 @@ mod without_a_worker {
         let url = shared_broker();
         let (admin, queue) = (Admin::new(&url), Set::Work.name());
         let (backend, _) = connect(&url, with_hold_queues()).await;
-        let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+        let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
         producer.enqueue_after(&Task, 2 * SECOND).await.unwrap();
         backend.close().await.unwrap();
         eventually("it is due", || async { admin.ready(queue).await == 1 }).await;
         let (backend, _) = connect(&url, with_hold_queues()).await;
         let handler = FnHandler::<Task, _>::new(async |_, _| Ok(()));
-        let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
+        let worker = Running::start(Worker::<Set>::builder(backend.clone()).handler(handler)).await;
         worker.until_ended(1).await;
         assert_eq!(worker.stats().succeeded, 1);
         worker.stop().await;
@@ -90,9 +90,9 @@ mod deleted {
         let (log, _guard) = captured();
         let (admin, queue) = (Admin::new(&url), Set::Work.name());
         let (backend, _) = connect(&url, with_hold_queues()).await;
-        let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+        let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
         let handler = FnHandler::<Task, _>::new(async |_, _| Ok(()));
-        let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
+        let worker = Running::start(Worker::<Set>::builder(backend.clone()).handler(handler)).await;
         eventually("it is consumed", || async { backend.health().await.consuming == [queue] }).await;
         producer.enqueue_after(&Task, 8 * SECOND).await.unwrap();
         admin.delete(queue).await;
@@ -134,8 +134,8 @@ mod outage {
                 runs.lock().unwrap().push((job.number, ctx.attempt, Instant::now()));
                 Ok(())
             });
-        let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
-        let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
+        let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
+        let worker = Running::start(Worker::<Set>::builder(backend.clone()).handler(handler)).await;
         let mut begun = Vec::new();
         for number in 0..9 {
             begun.push(Instant::now());
@@ -226,8 +226,8 @@ mod extra {
                     Err(JobError::retryable_msg("never works"))
                 });
             let (backend, _) = connect(node.url(), with_hold_queues()).await;
-            let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
-            let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
+            let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
+            let worker = Running::start(Worker::<Set>::builder(backend.clone()).handler(handler)).await;
             let all: Vec<_> = (0..jobs).map(|number| Task { number }).collect();
             assert!(producer.enqueue_many(&all).await.iter().all(Result::is_ok));
             let mut seen = BTreeSet::new();
@@ -305,9 +305,9 @@ mod extra {
                 .advanced("[{rabbit, [{channel_tick_interval, 1000}]}].");
             let node = options.start().await;
             let (backend, events) = connect(node.url(), with_hold_queues()).await;
-            let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+            let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
             let ended = Ended::default();
-            let worker = Worker::<Set, _>::builder(backend.clone())
+            let worker = Worker::<Set>::builder(backend.clone())
                 .handler(FnHandler::<OnClassic, _>::with(
                     ended.clone(),
                     async |ended, job: OnClassic, ctx| run(ended, job.0, ctx).await,

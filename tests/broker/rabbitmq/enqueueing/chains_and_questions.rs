@@ -20,12 +20,12 @@ async fn an_ask_ends_with_its_answer_or_a_true_error_despite_a_cut_at_any_frame(
     let url = shared_broker();
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
     let handler = FnHandler::<Echo, _>::answering(async |job: Echo, _| Ok(job.0));
-    let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
+    let worker = Running::start(Worker::<Set>::builder(backend.clone()).handler(handler)).await;
     // Returns the frames of the first `ask`, and `true` if it reported the loss.
     let ask_with = async |fault| {
         let proxy = Proxy::start(&url).await;
         let (asking, _) = connect(proxy.url(), RabbitMqOptions::default()).await;
-        let (producer, known) = (Producer::<Set, _>::new_undeclared(asking.clone()), proxy.frames().len());
+        let (producer, known) = (Producer::<Set>::new_undeclared(asking.clone()), proxy.frames().len());
         if let Some((frame, fault)) = fault {
             proxy.plan(frame, fault);
         }
@@ -63,9 +63,9 @@ async fn answers_arrive_while_the_connections_of_the_worker_are_cut() {
     let proxy = Proxy::start(&url).await;
     let (working, _) = connect(proxy.url(), RabbitMqOptions::default()).await;
     let handler = FnHandler::<Echo, _>::answering(async |job: Echo, _| Ok(job.0));
-    let worker = Running::start(Worker::<Set, _>::builder(working).handler(handler)).await;
+    let worker = Running::start(Worker::<Set>::builder(working).handler(handler)).await;
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
-    let producer = Producer::<Set, _>::new_undeclared(backend.clone());
+    let producer = Producer::<Set>::new_undeclared(backend.clone());
     let count = if is_long() { 1_200 } else { 300 };
     let mut answers =
         stream::iter(0..count).map(|number| producer.ask(&Echo(number), 3 * SLACK)).buffered(30);
@@ -88,14 +88,14 @@ async fn an_answer_for_a_closed_connection_disturbs_no_other_answer() {
     let url = shared_broker();
     let (admin, heard) = (Admin::new(&url), Heard::default());
     let (asking, _) = connect(&url, RabbitMqOptions::default()).await;
-    tokio::spawn(Producer::<Set, _>::new(asking.clone()).await.unwrap().ask(&Ping, 9 * SLACK));
+    tokio::spawn(Producer::<Set>::new(asking.clone()).await.unwrap().ask(&Ping, 9 * SLACK));
     eventually("the question is enqueued", async || admin.ready(Set::Work.name()).await == 1).await;
     asking.close().await.unwrap();
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
-    let builder = Worker::<Set, _>::builder(backend.clone()).observer(heard.clone());
+    let builder = Worker::<Set>::builder(backend.clone()).observer(heard.clone());
     let worker = Running::start(builder.handler(FnHandler::<Ping, _>::answering(async |_, _| Ok(1)))).await;
     worker.until_ended(1).await;
-    Producer::<Set, _>::new_undeclared(backend.clone()).ask(&Ping, SLACK).await.unwrap();
+    Producer::<Set>::new_undeclared(backend.clone()).ask(&Ping, SLACK).await.unwrap();
     worker.stop().await;
     assert_eq!((heard.count("QuestionEnded dropped"), heard.count("QuestionEnded replied")), (0, 2));
     assert!(backend.publish_reply(Set::Work.name(), Default::default(), Vec::new()).await.is_err());
@@ -117,9 +117,8 @@ async fn a_chain_survives_missing_queues_and_shows_in_its_dead_letter() {
         async |job: First, _| if job.0 { Ok(()) } else { Err(JobError::fatal_msg("no")) },
     );
     let worker =
-        Running::start(Worker::<Set, _>::builder(backend.clone()).queues(&[Set::Work]).handler(handler))
-            .await;
-    let (producer, second) = (Producer::<Set, _>::new_undeclared(backend.clone()), Second("secret".into()));
+        Running::start(Worker::<Set>::builder(backend.clone()).queues(&[Set::Work]).handler(handler)).await;
+    let (producer, second) = (Producer::<Set>::new_undeclared(backend.clone()), Second("secret".into()));
     Chain::of(&First(true)).then(&second).enqueue(&producer).await.unwrap();
     eventually("the settlement is blocked", async || !backend.health().await.held_up.is_empty()).await;
     assert_eq!(worker.ended(), 0);
@@ -158,9 +157,9 @@ mod extra {
         let (backend, events) =
             connect(&node.url().replace("%2f", "limited"), RabbitMqOptions::default()).await;
         let handler = FnHandler::<Ping, _>::answering(async |_, _| Ok(1));
-        let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
+        let worker = Running::start(Worker::<Set>::builder(backend.clone()).handler(handler)).await;
         node.ctl(&["set_vhost_limits", "-p", "limited", r#"{"max-queues": 1}"#]).await;
-        let answer = Producer::<Set, _>::new_undeclared(backend.clone()).ask(&Ping, SLACK).await;
+        let answer = Producer::<Set>::new_undeclared(backend.clone()).ask(&Ping, SLACK).await;
         assert_eq!((answer.unwrap(), events.lost()), (1, 0));
         worker.stop().await;
         backend.close().await.unwrap();

@@ -81,7 +81,7 @@ async fn a_redelivered_job_succeeds_once_though_no_acknowledgement_gets_through_
     let url = shared_broker();
     let (admin, proxy) = (Admin::new(&url), Proxy::start(&url).await);
     let (backend, _) = connect(proxy.url(), RabbitMqOptions::default()).await;
-    let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+    let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
     producer.enqueue(&Task).await.unwrap();
     // From now on the broker flags the job as redelivered, so that the worker replaces it by a copy.
     assert_eq!(admin.look_at_all(Set::Work.name()).await.len(), 1);
@@ -91,7 +91,7 @@ async fn a_redelivered_job_succeeds_once_though_no_acknowledgement_gets_through_
     (1..=last).for_each(|connection| plan_cut(&proxy, connection));
 
     let handler = FnHandler::<Task, _>::new(async |_, _| Ok(()));
-    let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
+    let worker = Running::start(Worker::<Set>::builder(backend.clone()).handler(handler)).await;
     until("an acknowledgement is through", || {
         proxy.frames().iter().any(|frame| frame.connection > last && frame.name == ACK)
     })

@@ -64,7 +64,7 @@ async fn jobs_keep_running_exactly_once_while_dead_letters_are_refused() {
     for fault in ["full", "forbidden"] {
         let (url, backend, events) = on_vhost(&node, fault).await;
         let (admin, dead) = (Admin::new(&url), dead(Set::Work.name()));
-        let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+        let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
         for number in 0..100 {
             producer.enqueue(&Task { fatal: number % 5 < 2 }).await.unwrap();
         }
@@ -73,7 +73,7 @@ async fn jobs_keep_running_exactly_once_while_dead_letters_are_refused() {
             count(runs, &ctx).await;
             if job.fatal { Err(JobError::fatal_msg("broken")) } else { Ok(()) }
         });
-        let worker = Worker::<Set, _>::builder(backend.clone()).queues(&[Set::Work]).handler(handler);
+        let worker = Worker::<Set>::builder(backend.clone()).queues(&[Set::Work]).handler(handler);
         let worker = worker.build().await.unwrap();
         if fault == "full" {
             let policy = r#"{"max-length": 0, "overflow": "reject-publish"}"#;
@@ -125,13 +125,13 @@ async fn failing_once(backend: &Arc<RabbitMqBackend>, jobs: usize) -> (Running, 
         count(runs, &ctx).await;
         if ctx.attempt == 1 { Err(JobError::retryable_msg("not yet")) } else { Ok(()) }
     });
-    let worker = Worker::<Set, _>::builder(backend.clone())
+    let worker = Worker::<Set>::builder(backend.clone())
         .allow_missing_handlers()
         .handler(handler)
         .build()
         .await
         .unwrap();
-    let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+    let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
     for _ in 0..jobs {
         producer.enqueue(&Patient).await.unwrap();
     }
@@ -142,7 +142,7 @@ async fn failing_once(backend: &Arc<RabbitMqBackend>, jobs: usize) -> (Running, 
 async fn a_temporary_queue_limit_loses_no_job() {
     let node = Node::start().await;
     let (_, backend, events) = on_vhost(&node, "limited").await;
-    drop(Producer::<Set, _>::new(backend.clone()).await.unwrap());
+    drop(Producer::<Set>::new(backend.clone()).await.unwrap());
     // The limit equals the number of existing queues, so declaring a hold queue fails.
     node.ctl(&["set_vhost_limits", "-p", "limited", r#"{"max-queues": 4}"#]).await;
     let (worker, runs) = failing_once(&backend, 20).await;
@@ -171,7 +171,7 @@ async fn a_retry_skips_a_mismatched_hold_queue() {
     let (worker, _) = failing_once(&backend, 5).await;
     worker.until_ended(5).await;
     assert_eq!((worker.stats().succeeded, held_up(&events)), (5, (0, 0)));
-    let producer = Producer::<Set, _>::new_undeclared(backend.clone());
+    let producer = Producer::<Set>::new_undeclared(backend.clone());
     let error = producer.enqueue_after(&Patient, SECOND).await.expect_err("held");
     assert!(matches!(error, queuey::Error::QueueMismatch { .. }), "{error}");
     worker.stop().await;
@@ -184,7 +184,7 @@ async fn jobs_still_run_after_a_connection_cut_during_an_alarm() {
     let node = Node::start().await;
     let proxy = Proxy::start(node.url()).await;
     let (backend, _) = connect(proxy.url(), RabbitMqOptions::default()).await;
-    let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+    let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
     for _ in 0..20 {
         producer.enqueue(&Task { fatal: false }).await.unwrap();
     }
@@ -198,7 +198,7 @@ async fn jobs_still_run_after_a_connection_cut_during_an_alarm() {
             }
         },
     );
-    let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
+    let worker = Running::start(Worker::<Set>::builder(backend.clone()).handler(handler)).await;
     until("the prefetch is in hand", || worker.stats().in_flight == 16).await;
     node.memory_alarm(true).await;
     // The broker blocks a connection once it publishes.
@@ -220,7 +220,7 @@ async fn a_job_redelivered_during_an_alarm_runs_once() {
     // A republished copy would arrive after the alarm and run the job again.
     let node = Node::start().await;
     let (first, _) = connect(node.url(), RabbitMqOptions::default()).await;
-    let producer = Producer::<Set, _>::new(first.clone()).await.unwrap();
+    let producer = Producer::<Set>::new(first.clone()).await.unwrap();
     for _ in 0..10 {
         producer.enqueue(&Task { fatal: false }).await.unwrap();
     }
@@ -234,11 +234,11 @@ async fn a_job_redelivered_during_an_alarm_runs_once() {
     first.close().await.unwrap();
     let (second, _) = connect(node.url(), RabbitMqOptions::default()).await;
     let handler = FnHandler::<Task, _>::new(async |_, _| Ok(()));
-    let worker = Running::start(Worker::<Set, _>::builder(second.clone()).handler(handler)).await;
+    let worker = Running::start(Worker::<Set>::builder(second.clone()).handler(handler)).await;
     until("all are done, alarm or not", || worker.stats().succeeded >= 10).await;
     node.memory_alarm(false).await;
     // Once this enqueue is confirmed, the broker has read all earlier publishes.
-    Producer::<Set, _>::new(second.clone()).await.unwrap().enqueue(&Task { fatal: false }).await.unwrap();
+    Producer::<Set>::new(second.clone()).await.unwrap().enqueue(&Task { fatal: false }).await.unwrap();
     worker.until_ended(11).await;
     tokio::time::sleep(2 * SECOND).await;
     assert_eq!(worker.stats().succeeded, 11);
@@ -257,12 +257,12 @@ async fn a_worker_holds_four_times_its_prefetch_at_most_while_nothing_can_be_set
     // In this mode the backend does not declare the dead-letter queue, so the queue is missing.
     let options = RabbitMqOptions::default().dead_letters(DeadLetterMode::Publish);
     let (backend, _) = connect(&url, options).await;
-    let producer = Producer::<Own, _>::new(backend.clone()).await.unwrap();
+    let producer = Producer::<Own>::new(backend.clone()).await.unwrap();
     for _ in 0..40 {
         producer.enqueue(&Broken).await.unwrap();
     }
     let handler = FnHandler::<Broken, _>::new(async |_, _| Err(JobError::fatal_msg("broken")));
-    let worker = Running::start(Worker::<Own, _>::builder(backend.clone()).handler(handler)).await;
+    let worker = Running::start(Worker::<Own>::builder(backend.clone()).handler(handler)).await;
     eventually("it takes no more", async || admin.ready(queue).await == 40 - 4 * 4).await;
     until("the delivered jobs have started", || worker.stats().started >= 4 * 4).await;
     tokio::time::sleep(if is_long() { 35 * SECOND } else { 3 * SECOND }).await;
@@ -284,7 +284,7 @@ async fn a_run_that_ends_around_the_deadline_is_settled_or_not_and_never_half() 
     let (rounds, mut busy) = (if is_long() { 150 } else { 24 }, 0);
     for round in 0..rounds {
         let (backend, events) = connect(&url, RabbitMqOptions::default()).await;
-        let producer = Producer::<Own, _>::new(backend.clone()).await.unwrap();
+        let producer = Producer::<Own>::new(backend.clone()).await.unwrap();
         for _ in 0..8 {
             producer.enqueue(&Brief).await.unwrap();
         }
@@ -296,7 +296,7 @@ async fn a_run_that_ends_around_the_deadline_is_settled_or_not_and_never_half() 
             tokio::time::sleep(limit - Duration::from_millis(2) + offset).await;
             Err(JobError::retryable_msg("stopped"))
         });
-        let builder = Worker::<Own, _>::builder(backend)
+        let builder = Worker::<Own>::builder(backend)
             .concurrency(6)
             .shutdown_timeout(limit)
             .close_backend_on_shutdown(true)
@@ -364,7 +364,7 @@ async fn a_job_that_blocks_its_thread_past_the_heartbeat_stays_one_job() {
     struct Quick;
     let (admin, runs) = (Admin::new(&url), Runs::default());
     let (backend, events) = connect(&url, RabbitMqOptions::default().heartbeat(SECOND)).await;
-    let producer = Producer::<Own, _>::new(backend.clone()).await.unwrap();
+    let producer = Producer::<Own>::new(backend.clone()).await.unwrap();
     let mut enqueued = producer.enqueue_many(&[const { Rude }; RUDE]).await;
     enqueued.extend(producer.enqueue_many(&[const { Quick }; QUICK]).await);
     assert!(enqueued.iter().all(Result::is_ok), "{enqueued:?}");
@@ -377,7 +377,7 @@ async fn a_job_that_blocks_its_thread_past_the_heartbeat_stays_one_job() {
         count(runs, &ctx).await;
         Ok(())
     });
-    let builder = Worker::<Own, _>::builder(backend.clone()).handler(rude).handler(quick);
+    let builder = Worker::<Own>::builder(backend.clone()).handler(rude).handler(quick);
     let worker = Running::start(builder).await;
     worker.until_ended(enqueued.len() as u64).await;
     eventually("it was cut off", || async { events.lost() > 0 }).await;
@@ -457,10 +457,10 @@ async fn a_broker_that_is_silent_for_some_seconds_makes_no_job_run_twice() {
             Err(JobError::retryable_msg("at first"))
         },
     );
-    let worker = Running::start(Worker::<Few, _>::builder(backend.clone()).handler(handler)).await;
+    let worker = Running::start(Worker::<Few>::builder(backend.clone()).handler(handler)).await;
     // Enqueue over a direct connection, so that the stall cannot delay the confirm.
     let (producing, _) = connect(&url, RabbitMqOptions::default()).await;
-    Producer::<Few, _>::new(producing).await.unwrap().enqueue(&FailsOnce).await.unwrap();
+    Producer::<Few>::new(producing).await.unwrap().enqueue(&FailsOnce).await.unwrap();
     until("it has failed", || most_runs(&runs) == 1).await;
     // Longer than the subscribe timeout, and shorter than the publish timeout.
     tokio::time::sleep(10 * SECOND).await;

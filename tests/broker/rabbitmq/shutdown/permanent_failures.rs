@@ -27,8 +27,8 @@ async fn a_worker_that_cannot_publish_stops_and_runs_no_deferred_job_early() {
         cut.notified().await;
         Err(JobError::deferred(Duration::from_secs(3_600)))
     });
-    Producer::<Own, _>::new(backend.clone()).await.unwrap().enqueue(&Later).await.unwrap();
-    let builder = Worker::<Own, _>::builder(backend).handler(handler);
+    Producer::<Own>::new(backend.clone()).await.unwrap().enqueue(&Later).await.unwrap();
+    let builder = Worker::<Own>::builder(backend).handler(handler);
     let worker = Running::start(builder.shutdown_timeout(Duration::from_secs(3))).await;
     until("it runs", || worker.stats().in_flight == 1).await;
     node.ctl(&["eval", CUT]).await;
@@ -54,11 +54,11 @@ async fn deleting_a_paused_queue_does_not_affect_other_queues() {
     struct Second;
     let admin = Admin::new(&url);
     let owner = Arc::new(RabbitMqBackend::connect(&url).await.unwrap());
-    let producer = Producer::<Own, _>::new(owner.clone()).await.unwrap();
+    let producer = Producer::<Own>::new(owner.clone()).await.unwrap();
     // In `Verify` mode the worker cannot recreate the queue.
     let options = RabbitMqOptions::default().topology(TopologyMode::Verify);
     let backend = Arc::new(RabbitMqBackend::with_options(&url, options).await.unwrap());
-    let builder = Worker::<Own, _>::builder(backend).handler(FnHandler::<First, _>::new(async |_, _| Ok(())));
+    let builder = Worker::<Own>::builder(backend).handler(FnHandler::<First, _>::new(async |_, _| Ok(())));
     let worker = Running::start(builder.handler(FnHandler::<Second, _>::new(async |_, _| Ok(())))).await;
     let has_consumers = async |count| admin.queue(Own::Gone.name()).await.unwrap().consumers == count;
     // A queue that is missing at the first subscribe ends the worker.

@@ -37,7 +37,7 @@ struct Unused;
 /// `NeverEnds` job.
 async fn busy(url: &str, ledger: &Arc<Ledger>) -> (Running, Uuid) {
     let (backend, _) = connect(url, RabbitMqOptions::default()).await;
-    let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+    let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
     let mut jobs = Vec::new();
     for job in [Task::NeverEnds, Task::Succeeds, Task::Fails].repeat(2) {
         jobs.push(producer.enqueue(&job).await.unwrap());
@@ -54,7 +54,7 @@ async fn busy(url: &str, ledger: &Arc<Ledger>) -> (Running, Uuid) {
             Task::Fails => Err(JobError::retryable_msg("stopped")),
         }
     });
-    let builder = Worker::<Set, _>::builder(backend)
+    let builder = Worker::<Set>::builder(backend)
         .queues(&[Set::Work])
         .handler(handler)
         .concurrency(3)
@@ -74,7 +74,7 @@ async fn finish(url: &str, ledger: &Arc<Ledger>) {
         ledger.finished(ctx.job_id);
         Ok(())
     });
-    let builder = Worker::<Set, _>::builder(backend.clone()).queues(&[Set::Work]).handler(handler);
+    let builder = Worker::<Set>::builder(backend.clone()).queues(&[Set::Work]).handler(handler);
     let worker = Running::start(builder).await;
     until("all that was left is run", || ledger.open() == 0).await;
     worker.stop().await;
@@ -150,7 +150,7 @@ async fn an_idle_worker_stops_promptly_in_any_connection_state() {
         let seldom = BackoffPolicy::new(Backoff::Fixed(600 * SECOND));
         let (backend, _) = connect(proxy.url(), RabbitMqOptions::default().reconnect(seldom)).await;
         let handler = FnHandler::<Nothing, _>::new(async |_, _| Ok(()));
-        let builder = Worker::<Set, _>::builder(backend.clone()).queues(&[Set::Idle]).handler(handler);
+        let builder = Worker::<Set>::builder(backend.clone()).queues(&[Set::Idle]).handler(handler);
         let worker = builder.close_backend_on_shutdown(true).build().await.unwrap();
         // Consumers have a connection of their own.
         let consume: Frame = "2>basic.consume#1".parse().unwrap();
@@ -198,7 +198,7 @@ async fn a_cancelled_connect_or_declare_leaks_no_connection() {
     let (backend, _) = connect(proxy.url(), RabbitMqOptions::default()).await;
     proxy.plan("2>queue.declare#1".parse().unwrap(), Fault::Stall(5 * SECOND));
     let handler = FnHandler::<Unused, _>::new(async |_, _| Ok(()));
-    let builder = Worker::<Set, _>::builder(backend.clone()).queues(&[Set::Unused]).handler(handler);
+    let builder = Worker::<Set>::builder(backend.clone()).queues(&[Set::Unused]).handler(handler);
     let building = tokio::spawn(builder.build());
     until("it has asked", || !proxy.struck().is_empty()).await;
     building.abort();

@@ -71,10 +71,7 @@ impl Events {
     }
 
     /// Adds the source and the handler of its job.
-    pub(crate) fn add_to(
-        &self,
-        worker: WorkerBuilder<Queue, RabbitMqBackend>,
-    ) -> WorkerBuilder<Queue, RabbitMqBackend> {
+    pub(crate) fn add_to(&self, worker: WorkerBuilder<Queue>) -> WorkerBuilder<Queue> {
         let handler =
             FnHandler::<Announced, _>::with(self.clone(), async |events: Events, job, ctx: JobContext| {
                 events.ids.lock().unwrap().insert((job.event, ctx.job_id));

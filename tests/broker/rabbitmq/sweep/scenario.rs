@@ -396,7 +396,7 @@ impl Run<'_> {
                 hook.dead(letter.envelope.job_id);
                 std::future::ready(())
             });
-            let mut worker = Worker::<Queue, _>::builder(backend.clone())
+            let mut worker = Worker::<Queue>::builder(backend.clone())
                 .queues(&[self.queue])
                 .handler(handler)
                 .on_dead_letter(hook);

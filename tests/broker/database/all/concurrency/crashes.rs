@@ -167,7 +167,7 @@ async fn serve(pool: Pool<DB>) {
     let _relay =
         has_relay.then(|| Relay::new(pool.clone(), backend.clone()).poll_interval(MOMENT * 10).spawn());
     let tracker = Tracker::new(pool).lease(LEASE);
-    Worker::<Work, _>::builder(backend)
+    Worker::<Work>::builder(backend)
         .layer(tracker)
         .handler(handler)
         .build()

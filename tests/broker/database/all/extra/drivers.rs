@@ -66,8 +66,8 @@ pub(crate) async fn check(store: &Store<DB>, scope: &str) {
         steps.lock().unwrap().1.push((ctx.order_key().is_some(), job.step));
         async { Ok(()) }
     });
-    let notes = Running::start(Worker::<Work, _>::builder(backend.clone()).handler(notes)).await;
-    let steps = Running::start(Worker::<Bank, _>::builder(backend.clone()).handler(steps)).await;
+    let notes = Running::start(Worker::<Work>::builder(backend.clone()).handler(notes)).await;
+    let steps = Running::start(Worker::<Bank>::builder(backend.clone()).handler(steps)).await;
     let before = store.count("queuey_outbox").await;
     let relay = Relay::new(store.pool.clone(), backend.clone()).scope(scope).poll_interval(MOMENT).spawn();
     tokio::join!(notes.until_ended(4), steps.until_ended(5));

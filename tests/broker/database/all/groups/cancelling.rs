@@ -78,7 +78,7 @@ async fn a_cancelled_tag_spares_on_failure_and_finally() {
         job.add_tag("ana");
         Ok(())
     });
-    let mails = Worker::<Shop, _>::builder(site.backend.clone()).queues(&[Shop::Mails]).control(true);
+    let mails = Worker::<Shop>::builder(site.backend.clone()).queues(&[Shop::Mails]).control(true);
     let mails = Running::start(mails.handler(FnHandler::<Mail, _>::new(async |_, _| Ok(())))).await;
     site.start_group(Group::of(&[Plain(0)])).await;
     site.producer.cancel_tag("ana").await.unwrap();
@@ -153,7 +153,7 @@ async fn the_members_of_a_cancelled_group_use_no_rate() {
     let id = members.enqueue(&queuey_sqlx::Outbox::<Limited>::new(), &mut tx).await.unwrap();
     tx.commit().await.unwrap();
     site.tracker.cancel_group(id).await.unwrap();
-    let worker = Worker::<Limited, _>::builder(site.backend.clone()).layer(site.tracker.clone());
+    let worker = Worker::<Limited>::builder(site.backend.clone()).layer(site.tracker.clone());
     let worker = Running::start(worker.handler(FnHandler::<Call, _>::new(async |_, _| Ok(())))).await;
     site.publish().await;
     until("all members end", || worker.stats().cancelled + worker.stats().discarded == 30).await;

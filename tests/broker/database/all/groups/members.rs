@@ -91,7 +91,7 @@ async fn the_answers_of_one_type_are_read_over_several_pages() {
         _ => Ok(link(number)),
     });
     let plain = FnHandler::<Plain, _>::answering(async |Plain(number), _| Ok(number));
-    let worker = Worker::<Shop, _>::builder(site.backend.clone()).queues(&[Shop::Work]).prefetch(256);
+    let worker = Worker::<Shop>::builder(site.backend.clone()).queues(&[Shop::Work]).prefetch(256);
     let _running = Running::start(worker.handler(export).handler(plain).layer(site.tracker.clone())).await;
     site.tracker.wait_group(id, PATIENCE).await.unwrap();
     assert_eq!(site.counts(id).await, "failed of 769: 768 succeeded, 1 dead");

@@ -106,7 +106,7 @@ async fn a_job_without_a_row_gets_one_at_its_start() {
 #[tokio::test]
 async fn an_enqueue_that_can_write_no_row_refuses_a_tracked_job() {
     let backend = broker().await;
-    let producer = Producer::<Shop, _>::new_undeclared(backend.clone());
+    let producer = Producer::<Shop>::new_undeclared(backend.clone());
     let tracked_later = || Chain::of(&Plain(0)).then(&Export(0));
     let errors = [
         producer.enqueue(&Export(0)).await.err(),

@@ -59,7 +59,7 @@ async fn two_applications_each_run_a_job_with_the_same_id_and_name_once() {
         assert_eq!(once.begin(&mut tx, &ctx).await?, Begun::AlreadyDone);
         Ok(tx.commit().await?)
     };
-    let other = Worker::<Billing, _>::builder(site.backend.clone())
+    let other = Worker::<Billing>::builder(site.backend.clone())
         .handler(FnHandler::<OtherExport, _>::answering(async |_, _| Ok(2)))
         .handler(FnHandler::<OtherPlain, _>::with((site.pool.clone(), once.clone()), effect));
     let other = Running::start(other.layer(once).layer(site.tracker.clone())).await;
@@ -130,7 +130,7 @@ async fn a_cancellation_spares_the_job_of_another_scope() {
     let site = Site::new(Store::<DB>::shared().await).await;
     site.producer.enqueue_with(&Export(0), with_id()).await.unwrap();
     let (staging, _worker) = in_scope(&site, "staging").await;
-    Producer::<Shop, _>::new_undeclared(staging).cancel(ID).await.unwrap();
+    Producer::<Shop>::new_undeclared(staging).cancel(ID).await.unwrap();
     site.until_state(ID, Cancelled).await;
     assert!(has_started(&site.worker().await).await);
 }
@@ -219,7 +219,7 @@ async fn another_scope_leaves_the_unstarted_statuses_of_an_application_without_a
     let group = site.commit(Group::new().job_with(&Plain(2), tagged())).await;
 
     let (backend, mut worker) = in_scope(&site, "staging").await;
-    let staging = Producer::<Shop, _>::new_undeclared(backend)
+    let staging = Producer::<Shop>::new_undeclared(backend)
         .with_tracker(Tracker::new(site.pool.clone()).scope("staging"));
     let witness = staging.enqueue_with(&Export(3), tagged()).await.unwrap();
     staging.enqueue_with(&Export(0), with_id()).await.unwrap();

@@ -87,7 +87,7 @@ async fn an_untracked_job_causes_no_database_call() {
             pool.close().await;
         }
         let tracker = Tracker::new(pool.clone());
-        let producer = Producer::<Shop, _>::new_undeclared(backend.clone()).with_tracker(tracker.clone());
+        let producer = Producer::<Shop>::new_undeclared(backend.clone()).with_tracker(tracker.clone());
         let mut worker = Remote::start(&backend, |it| it.layer(tracker)).await;
         producer.enqueue(&Plain(0)).await.unwrap();
         producer.enqueue_many(&[Plain(1)]).await.remove(0).unwrap();

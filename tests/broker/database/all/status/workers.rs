@@ -70,7 +70,7 @@ async fn each_job_of_a_batch_has_its_own_status() {
         Ok(())
     });
     let worker =
-        Worker::<Shop, _>::builder(site.backend.clone()).queues(&[Shop::Work]).layer(site.tracker.clone());
+        Worker::<Shop>::builder(site.backend.clone()).queues(&[Shop::Work]).layer(site.tracker.clone());
     Running::start(worker.batch_handler(handler.within(PATIENCE / 4))).await.until_ended(3).await;
     for ((number, id), state) in (0..).zip(ids).zip([Succeeded, Dead, Succeeded]) {
         let status = site.status(id.unwrap()).await;
@@ -98,13 +98,13 @@ async fn an_ordered_queue_keeps_its_order_through_a_retry() {
     let store = Store::<DB>::shared().await;
     let (site, order) = (Site::new(store).await, Arc::new(Mutex::new(Vec::new())));
     let producer =
-        Producer::<Bank, _>::new(site.backend.clone()).await.unwrap().with_tracker(site.tracker.clone());
+        Producer::<Bank>::new(site.backend.clone()).await.unwrap().with_tracker(site.tracker.clone());
     let ids = producer.enqueue_many(&[0, 1, 2].map(|number| Booking { account: 0, number })).await;
     let handler = FnHandler::<Booking, _>::with(order.clone(), async |order, job, ctx| {
         order.lock().unwrap().push(job.number);
         if (job.number, ctx.attempt) == (1, 1) { Err(JobError::retry_after(MOMENT, "busy")) } else { Ok(()) }
     });
-    let worker = Worker::<Bank, _>::builder(site.backend.clone()).layer(site.tracker.clone());
+    let worker = Worker::<Bank>::builder(site.backend.clone()).layer(site.tracker.clone());
     Running::start(worker.handler(handler)).await.until_ended(3).await;
     assert_eq!(*order.lock().unwrap(), [0, 1, 1, 2]);
     for (id, runs) in ids.into_iter().zip([1, 2, 1]) {
@@ -148,7 +148,7 @@ async fn an_asker_and_a_dead_letter_hook_find_the_final_status() {
 async fn a_worker_without_the_tracker_neither_runs_nor_acknowledges_a_tracked_job() {
     let site = Site::new(Store::<DB>::shared().await).await;
     let builder =
-        || Worker::<Shop, _>::builder(site.backend.clone()).queues(&[Shop::Work]).allow_missing_handlers();
+        || Worker::<Shop>::builder(site.backend.clone()).queues(&[Shop::Work]).allow_missing_handlers();
     let refused = builder().handler(FnHandler::<Export, _>::new(async |_, _| Ok(()))).build().await.err();
     let Some(Error::Build(errors)) = refused else { panic!("{refused:?}") };
     assert!(matches!(errors[..], [BuildError::MissingLayer { job: "export", .. }]), "{errors:?}");

@@ -185,7 +185,7 @@ fn repair_script() -> String {
 async fn the_repair_in_the_manual_keeps_the_held_jobs_and_the_keys_of_both_schemas() {
     let mut database = with_version(4).await;
     let backend = Arc::new(MemoryBackend::new());
-    Producer::<Tenants, _>::new(backend.clone()).await.unwrap();
+    Producer::<Tenants>::new(backend.clone()).await.unwrap();
     let mut holders = Vec::new();
     for (first, key) in [(0, "hidden"), (6, "visible")] {
         if key == "visible" {
@@ -210,7 +210,7 @@ async fn the_repair_in_the_manual_keeps_the_held_jobs_and_the_keys_of_both_schem
     for (key, holder) in holders {
         assert_eq!(database.enqueue_unique(&Order(0), Unique::key(key)).await, UniqueJob::Exists(holder));
     }
-    Producer::<Work, _>::new(backend.clone()).await.unwrap();
+    Producer::<Work>::new(backend.clone()).await.unwrap();
     let store = queuey_sqlx::Store::<Tenants, _>::start(database.pool.clone(), backend).await.unwrap();
     assert_eq!(count_tables(&database, "app").await, 0);
     let mut worker = Remote::of(|sender| {

@@ -33,12 +33,12 @@ macro_rules! application {
             struct Report;
 
             pub(super) async fn enqueue(backend: &Arc<RabbitMqBackend>) {
-                let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+                let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
                 producer.try_enqueue_many(&[Task; JOBS]).await.unwrap();
             }
 
             pub(super) async fn run(backend: &Arc<RabbitMqBackend>, has_control: bool) -> Running {
-                let builder = Worker::<Set, _>::builder(backend.clone())
+                let builder = Worker::<Set>::builder(backend.clone())
                     .control(has_control)
                     .handler(FnHandler::<Task, _>::new(async |_, _| Ok(())))
                     .handler(FnHandler::<Report, _>::new(async |_, _| Ok(())));

@@ -49,7 +49,7 @@ mod run {
     async fn a_job_that_exceeds_the_ack_timeout_runs_again_and_blocks_no_other_job() {
         let node = impatient().await;
         let (backend, _) = connect(node.url(), RabbitMqOptions::default()).await;
-        let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+        let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
         let runs = Arc::new(AtomicUsize::new(0));
         let long = FnHandler::<Long, _>::with(runs.clone(), async |runs: Arc<AtomicUsize>, job: Long, _| {
             if job.outlasts && runs.fetch_add(1, SeqCst) == 0 {
@@ -57,7 +57,7 @@ mod run {
             }
             Ok(())
         });
-        let builder = Worker::<Set, _>::builder(backend.clone())
+        let builder = Worker::<Set>::builder(backend.clone())
             .handler(long.timeout(Duration::MAX))
             .handler(FnHandler::<Short, _>::new(async |_, _| Ok(())));
         let worker = Running::start(builder).await;
@@ -101,8 +101,8 @@ mod run {
             tokio::time::sleep(4 * SECOND).await;
             Ok(())
         });
-        let worker = Running::start(Worker::<Unset, _>::builder(backend.clone()).handler(handler)).await;
-        Producer::<Unset, _>::new(backend.clone()).await.unwrap().enqueue(&Lasts).await.unwrap();
+        let worker = Running::start(Worker::<Unset>::builder(backend.clone()).handler(handler)).await;
+        Producer::<Unset>::new(backend.clone()).await.unwrap().enqueue(&Lasts).await.unwrap();
         worker.until_ended(1).await;
         worker.stop().await;
         backend.close().await.unwrap();
@@ -129,8 +129,8 @@ mod run {
             tokio::time::sleep(3 * LIMIT * SECOND).await;
             Err(JobError::retryable_msg("too late"))
         });
-        let worker = Running::start(Worker::<Paused, _>::builder(backend.clone()).handler(handler)).await;
-        Producer::<Paused, _>::new(backend.clone()).await.unwrap().enqueue(&Fails).await.unwrap();
+        let worker = Running::start(Worker::<Paused>::builder(backend.clone()).handler(handler)).await;
+        Producer::<Paused>::new(backend.clone()).await.unwrap().enqueue(&Fails).await.unwrap();
         until("it runs", || runs.load(SeqCst) == 1).await;
         worker.handle.pause(Paused::Work).unwrap();
         tokio::time::sleep((3 * LIMIT + 1) * SECOND).await;
@@ -158,7 +158,7 @@ mod answer {
         let url = shared_broker();
         let (proxy, ledger) = (Proxy::start(&url).await, Arc::new(Ledger::default()));
         let (backend, events) = connect(proxy.url(), RabbitMqOptions::default().heartbeat(SECOND)).await;
-        let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+        let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
         let handler =
             FnHandler::<Task, _>::with(ledger.clone(), async |ledger: Arc<Ledger>, _, ctx: JobContext| {
                 ledger.started(ctx.job_id);
@@ -166,7 +166,7 @@ mod answer {
                 ledger.finished(ctx.job_id);
                 Ok(())
             });
-        let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
+        let worker = Running::start(Worker::<Set>::builder(backend.clone()).handler(handler)).await;
         ledger.enqueued(producer.enqueue(&Task).await.unwrap());
         until("it runs", || ledger.runs() == 1).await;
         proxy.stall();

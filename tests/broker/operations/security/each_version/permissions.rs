@@ -31,12 +31,12 @@ async fn user(node: &Node, name: &str, [configure, write, read]: [&str; 3]) -> S
     node.url().replace("guest:guest", &format!("{name}:secret"))
 }
 
-async fn build(backend: &Arc<RabbitMqBackend>) -> Result<Worker<Set, RabbitMqBackend>> {
+async fn build(backend: &Arc<RabbitMqBackend>) -> Result<Worker<Set>> {
     let handler = FnHandler::<Task, _>::new(async |_, ctx: JobContext| match ctx.deferrals {
         0 => Err(JobError::deferred(SECOND)),
         _ => Ok(()),
     });
-    Worker::<Set, _>::builder(backend.clone()).handler(handler).build().await
+    Worker::<Set>::builder(backend.clone()).handler(handler).build().await
 }
 
 async fn holds(node: &Node) -> BTreeSet<String> {
@@ -56,7 +56,7 @@ async fn building_a_worker_fails_without_permission_to_declare_hold_queues() {
             assert!(what.contains(word), "{mode:?}: {what}");
         }
         // A plain enqueue still works, and a delayed enqueue returns an error.
-        let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+        let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
         producer.enqueue(&Task).await.unwrap();
         let error = producer.enqueue_after(&Task, SECOND).await.expect_err("held");
         assert!(matches!(error, Error::AccessRefused { .. }), "{mode:?}: {error}");
@@ -430,9 +430,8 @@ async fn a_pause_and_a_wait_for_running_jobs_need_no_permission_for_locks() {
         may_end.notified().await;
         Ok(())
     });
-    let worker =
-        Running::start(Worker::<Set, _>::builder(backend.clone()).control(true).handler(handler)).await;
-    Producer::<Set, _>::new_undeclared(backend).enqueue(&Task).await.unwrap();
+    let worker = Running::start(Worker::<Set>::builder(backend.clone()).control(true).handler(handler)).await;
+    Producer::<Set>::new_undeclared(backend).enqueue(&Task).await.unwrap();
     until("the job runs", || worker.stats().in_flight == 1).await;
 
     let (queue, closed) = (Set::Handled.name(), ClosedPort::new());

@@ -76,9 +76,9 @@ mod at_start {
         ]
     }
 
-    async fn build(backend: &Arc<RabbitMqBackend>, queues: &[Set]) -> Result<Worker<Set, RabbitMqBackend>> {
+    async fn build(backend: &Arc<RabbitMqBackend>, queues: &[Set]) -> Result<Worker<Set>> {
         let handler = FnHandler::<Task, _>::new(async |_, _| Ok(()));
-        Worker::<Set, _>::builder(backend.clone()).handler(handler).queues(queues).build().await
+        Worker::<Set>::builder(backend.clone()).handler(handler).queues(queues).build().await
     }
 
     #[tokio::test(flavor = "multi_thread")]
@@ -98,13 +98,13 @@ mod at_start {
                 assert!(text.contains(word), "{text}");
             }
         }
-        let error = Producer::<Set, _>::new(backend.clone()).await.expect_err("made");
+        let error = Producer::<Set>::new(backend.clone()).await.expect_err("made");
         assert_eq!(Mismatch::of(&error), made[0].1);
         // The same backend serves the matching queue, without further declares.
         let declares = || proxy.frames().iter().filter(|frame| frame.name == "queue.declare").count();
         let worker = Running::start_built(build(&backend, &[Set::Healthy]).await.unwrap());
         let before = declares();
-        Producer::<Set, _>::new_undeclared(backend.clone()).enqueue(&Task).await.unwrap();
+        Producer::<Set>::new_undeclared(backend.clone()).enqueue(&Task).await.unwrap();
         worker.until_ended(1).await;
         assert_eq!((declares(), events.lost()), (before, 0));
         worker.stop().await;
@@ -228,8 +228,8 @@ mod at_a_reconnect {
         let (log, _guard) = captured();
         let (admin, proxy) = (Admin::new(&url), Proxy::start(&url).await);
         let (backend, _) = connect(proxy.url(), RabbitMqOptions::default()).await;
-        let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
-        let worker = Worker::<Set, _>::builder(backend.clone())
+        let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
+        let worker = Worker::<Set>::builder(backend.clone())
             .handler(FnHandler::<OnChanged, _>::new(async |_, _| Ok(())))
             .handler(FnHandler::<OnHealthy, _>::new(async |_, _| Ok(())));
         let worker = Running::start(worker).await;
@@ -287,12 +287,12 @@ mod migration {
         fails: bool,
     }
 
-    fn worker(backend: &Arc<RabbitMqBackend>) -> WorkerBuilder<Set, RabbitMqBackend> {
+    fn worker(backend: &Arc<RabbitMqBackend>) -> WorkerBuilder<Set> {
         let handler = FnHandler::<Task, _>::new(async |job, _| match job.fails {
             true => Err(JobError::fatal_msg("broken")),
             false => Ok(()),
         });
-        Worker::<Set, _>::builder(backend.clone()).handler(handler)
+        Worker::<Set>::builder(backend.clone()).handler(handler)
     }
 
     /// Follows the migration steps in docs/operating/runbook.md.
@@ -302,7 +302,7 @@ mod migration {
         let admin = Admin::new(&url);
         let (queue, held) = (Set::Work.name(), hold(Set::Work.name(), 2 * SECOND));
         let (first, _) = connect(&url, with_hold_queues()).await;
-        let producer = Producer::<Set, _>::new(first.clone()).await.unwrap();
+        let producer = Producer::<Set>::new(first.clone()).await.unwrap();
         for _ in 0..3 {
             producer.enqueue_after(&Task { fails: false }, 2 * SECOND).await.unwrap();
             producer.enqueue(&Task { fails: false }).await.unwrap();
@@ -325,7 +325,7 @@ mod migration {
         admin.delete(queue).await;
         // 4. The new version starts.
         let new = Running::start(worker(&second)).await;
-        let producer = Producer::<Set, _>::new(second.clone()).await.unwrap();
+        let producer = Producer::<Set>::new(second.clone()).await.unwrap();
         producer.enqueue(&Task { fails: true }).await.unwrap();
         new.until_ended(1).await;
         new.stop().await;

@@ -51,11 +51,7 @@ mod again_and_again {
     }
 
     /// Runs one job at a time on the other queue until `is_over`. Returns the highest latency.
-    async fn work_on(
-        producer: &Producer<Set, RabbitMqBackend>,
-        worker: &Running,
-        is_over: impl Fn() -> bool,
-    ) -> Duration {
+    async fn work_on(producer: &Producer<Set>, worker: &Running, is_over: impl Fn() -> bool) -> Duration {
         let mut slowest = Duration::ZERO;
         while !is_over() {
             let (ended, enqueued) = (worker.stats().succeeded, Instant::now());
@@ -74,8 +70,8 @@ mod again_and_again {
         let (log, _guard) = captured();
         let (admin, proxy) = (Admin::new(&url), Proxy::start(&url).await);
         let (backend, events) = connect(proxy.url(), RabbitMqOptions::default()).await;
-        let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
-        let builder = Worker::<Set, _>::builder(backend.clone())
+        let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
+        let builder = Worker::<Set>::builder(backend.clone())
             .handler(FnHandler::<OnDeleted, _>::new(async |_, _| Ok(())))
             .handler(FnHandler::<OnOther, _>::new(async |_, _| Ok(())));
         let worker = Running::start(builder).await;
@@ -117,7 +113,7 @@ mod again_and_again {
         let (stranger, _) = connect(&url, RabbitMqOptions::default()).await;
         let ended = worker.stats().succeeded;
         producer.enqueue(&OnDeleted).await.unwrap();
-        Producer::<Set, _>::new(stranger.clone()).await.unwrap().enqueue(&OnDeleted).await.unwrap();
+        Producer::<Set>::new(stranger.clone()).await.unwrap().enqueue(&OnDeleted).await.unwrap();
         worker.until_ended(ended + 2).await;
         worker.stop().await;
         stranger.close().await.unwrap();
@@ -143,7 +139,7 @@ mod paused {
             events.count(|event| matches!(event, ConnectionEvent::ConsumerResumed { queue } if queue == name))
         };
         let handler = FnHandler::<Task, _>::new(async |_, _| Ok(()));
-        let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
+        let worker = Running::start(Worker::<Set>::builder(backend.clone()).handler(handler)).await;
         let consumers = async || admin.queue(name).await.map_or(0, |queue| queue.consumers);
         eventually("it is consumed", async || consumers().await == 1).await;
         // Repeat if the worker won the race: it may have just redeclared the queue, and then consumes this
@@ -213,7 +209,7 @@ mod while_stopping {
         let (deleted, other) = (Set::Deleted.name(), Set::Other.name());
         let (gate, ended) = (Gate::new(Semaphore::new(0)), Arc::new(Mutex::new(Vec::new())));
         let (backend, events) = connect(url, RabbitMqOptions::default()).await;
-        let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+        let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
         let state = (gate.clone(), ended.clone());
         let on_deleted =
             FnHandler::<OnDeleted, _>::with(gate.clone(), async |gate: Gate, job: OnDeleted, _| {
@@ -232,7 +228,7 @@ mod while_stopping {
                 Ok(())
             },
         );
-        let builder = Worker::<Set, _>::builder(backend.clone()).handler(on_deleted).handler(on_other);
+        let builder = Worker::<Set>::builder(backend.clone()).handler(on_deleted).handler(on_other);
         let worker = Running::start(builder).await;
         for how in [How::Succeeds, How::Fails, How::IsFatal] {
             producer.enqueue(&OnDeleted(how)).await.unwrap();

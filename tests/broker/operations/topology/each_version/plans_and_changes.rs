@@ -280,7 +280,7 @@ async fn jobs_that_are_moved_under_load_are_neither_lost_nor_early() {
     let ledger = Arc::new(Ledger::default());
     let backend = Arc::new(RabbitMqBackend::with_options(node.url(), with_hold_queues()).await.unwrap());
     backend.declare(&[To::Work.config()]).await.unwrap();
-    let producer = Producer::<From, _>::new(backend.clone()).await.unwrap();
+    let producer = Producer::<From>::new(backend.clone()).await.unwrap();
     let enqueue = async |number: u32| {
         let delay = if number.is_multiple_of(10) { 8 * SECOND } else { Duration::ZERO };
         let id = Uuid::now_v7();
@@ -318,7 +318,7 @@ async fn jobs_that_are_moved_under_load_are_neither_lost_nor_early() {
         ledger.finished(run.job_id);
         Ok(())
     });
-    let worker = Running::start(Worker::<To, _>::builder(backend.clone()).handler(handler)).await;
+    let worker = Running::start(Worker::<To>::builder(backend.clone()).handler(handler)).await;
     until("all have run", || ledger.open() == 0).await;
     worker.stop().await;
     println!("{} done twice", ledger.assert_balanced(&[]));

@@ -67,7 +67,7 @@ async fn start_worker(backend: &Arc<RabbitMqBackend>) -> (Running, Runs) {
             Task::Dies => Err(JobError::fatal("broken")),
         })
     });
-    let builder = Worker::<Set, _>::builder(backend.clone())
+    let builder = Worker::<Set>::builder(backend.clone())
         .handler(task)
         .handler(FnHandler::<Keyed, _>::new(async |_, _: JobContext| Ok(())))
         .handler(FnHandler::<Plain, _>::new(async |_, _: JobContext| Ok(())));
@@ -110,7 +110,7 @@ async fn under_an_expiry_no_job_or_dead_letter_is_lost_and_none_is_early() {
             worker.handle.pause(queue).unwrap();
         }
         until("the queues are paused", || worker.handle.paused().len() == 2).await;
-        let producer = Producer::<Set, _>::new(other.clone()).await.unwrap();
+        let producer = Producer::<Set>::new(other.clone()).await.unwrap();
         producer.enqueue(&Task::Dies).await.unwrap();
         producer.enqueue_after(&Keyed { account: 1 }, SECOND).await.unwrap();
         producer.enqueue_after(&Plain, SECOND).await.unwrap();
@@ -181,7 +181,7 @@ async fn a_refused_renewal_degrades_health_only_if_every_worker_needs_the_permis
     }
     let health = worker.handle.health();
     assert!(health.live && health.ready, "{health:?}");
-    Producer::<Set, _>::new(backend.clone()).await.unwrap().enqueue(&Task::Succeeds).await.unwrap();
+    Producer::<Set>::new(backend.clone()).await.unwrap().enqueue(&Task::Succeeds).await.unwrap();
     until("the job runs", || runs.lock().unwrap().len() == 1).await;
 
     allow_reading(documented).await;

@@ -26,7 +26,7 @@ async fn counted_requeues_are_forgiven_in_an_isolation_and_make_a_low_limit_of_a
     let counts_requeues = broker_version(&url) < (4, 3);
     let admin = Admin::new(&url);
     let (backend, _) = connect(&url, RabbitMqOptions::default()).await;
-    let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+    let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
     assert!(producer.enqueue_many(&[Task, Task]).await.iter().all(Result::is_ok));
     for _crash in 0..4 {
         let mut stream = backend.consume(&Set::Work.config()).await.unwrap();
@@ -42,7 +42,7 @@ async fn counted_requeues_are_forgiven_in_an_isolation_and_make_a_low_limit_of_a
         counts.lock().unwrap().push(ctx.redeliveries);
         Ok(())
     });
-    let builder = Worker::<Set, _>::builder(backend.clone()).handler(handler);
+    let builder = Worker::<Set>::builder(backend.clone()).handler(handler);
     let worker =
         Running::start(builder.batch_handler(FnBatchHandler::<Row, _>::new(10, async |_| Ok(())))).await;
     worker.until_ended(2).await;

@@ -336,7 +336,7 @@ async fn stall_now_and_then(proxy: &Proxy, end: Instant) -> usize {
 /// Enqueues delayed jobs just when the hold queue is about to expire, until `end`.
 async fn enqueue_on_schedule(backend: Arc<RabbitMqBackend>, ledger: &Ledger, end: Instant) {
     let start = Instant::now();
-    let producer = Producer::<Busy, _>::new(backend).await.unwrap();
+    let producer = Producer::<Busy>::new(backend).await.unwrap();
     for round in 0.. {
         for at in [0.0, 3.0, 3.5, 3.9] {
             let at = start + Duration::from_secs_f64(7.8 * f64::from(round) + at);
@@ -350,7 +350,7 @@ async fn enqueue_on_schedule(backend: Arc<RabbitMqBackend>, ledger: &Ledger, end
 }
 
 async fn enqueue_at_random(backend: Arc<RabbitMqBackend>, ledger: &Ledger, end: Instant) {
-    let producer = Producer::<Busy, _>::new(backend).await.unwrap();
+    let producer = Producer::<Busy>::new(backend).await.unwrap();
     // Long stalls may leave too little time for enough jobs before `end`.
     while Instant::now() < end || (ledger.len() < min_jobs() && Instant::now() < end + SLACK) {
         tokio::time::sleep(Duration::from_millis(fastrand::u64(0..300))).await;
@@ -358,7 +358,7 @@ async fn enqueue_at_random(backend: Arc<RabbitMqBackend>, ledger: &Ledger, end: 
     }
 }
 
-async fn enqueue(producer: &Producer<Busy, RabbitMqBackend>, ledger: &Ledger) {
+async fn enqueue(producer: &Producer<Busy>, ledger: &Ledger) {
     let job = Uuid::now_v7();
     ledger.delayed(job, BUSY_DELAY);
     match producer.enqueue_with(&Held, EnqueueOptions::after(BUSY_DELAY).job_id(job)).await {

@@ -36,10 +36,10 @@ async fn a_storm_of_retries_makes_a_few_declares_and_loses_none() {
         if ctx.attempt == 1 { Err(JobError::retryable_msg("at first it never works")) } else { Ok(()) }
     });
     let (backend, _) = connect(proxy.url(), with_hold_queues()).await;
-    let producer = Producer::<Set, _>::new(backend.clone()).await.unwrap();
+    let producer = Producer::<Set>::new(backend.clone()).await.unwrap();
     let all: Vec<_> = (0..jobs).map(|number| Task { number }).collect();
     assert!(producer.enqueue_many(&all).await.iter().all(Result::is_ok));
-    let worker = Running::start(Worker::<Set, _>::builder(backend.clone()).handler(handler)).await;
+    let worker = Running::start(Worker::<Set>::builder(backend.clone()).handler(handler)).await;
     let count =
         || proxy.frames().iter().filter(|frame| frame.to_string().contains(">queue.declare#")).count();
     let (before, start) = (count(), Instant::now());

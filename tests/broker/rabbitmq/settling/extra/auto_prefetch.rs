@@ -32,7 +32,7 @@ async fn grows_and_shrinks<J: Job<Queue = Set>>(url: &str, job: J) {
     let (proxy, admin, ledger) = (Proxy::start(url).await, Admin::new(url), Arc::new(Ledger::default()));
     let ((near, _), queue) = (connect(url, RabbitMqOptions::default()).await, J::QUEUE.name());
     near.declare(&[J::QUEUE.config()]).await.unwrap();
-    let producer = Producer::<Set, _>::new_undeclared(near.clone());
+    let producer = Producer::<Set>::new_undeclared(near.clone());
     for id in futures_util::future::join_all((0..JOBS).map(|_| producer.enqueue(&job))).await {
         ledger.enqueued(id.unwrap());
     }
@@ -45,10 +45,8 @@ async fn grows_and_shrinks<J: Job<Queue = Set>>(url: &str, job: J) {
             Ok(())
         });
     let (far, _) = connect(proxy.url(), RabbitMqOptions::default()).await;
-    let builder = Worker::<Set, _>::builder(far.clone())
-        .queues(&[J::QUEUE])
-        .handler(handler)
-        .concurrency(SLOTS as usize);
+    let builder =
+        Worker::<Set>::builder(far.clone()).queues(&[J::QUEUE]).handler(handler).concurrency(SLOTS as usize);
     let worker = builder.close_backend_on_shutdown(true).build().await.unwrap();
     proxy.set_latency(Direction::ToClient, Duration::from_millis(200));
     let worker = Running::start_built(worker);
@@ -101,11 +99,11 @@ async fn return_large_jobs() {
         has_ended.wait_for(|has_ended| *has_ended).await.unwrap();
         Ok(())
     });
-    let builder = Worker::<Set, _>::builder(backend.clone()).queues(&[Set::Large]).concurrency(1);
+    let builder = Worker::<Set>::builder(backend.clone()).queues(&[Set::Large]).concurrency(1);
     let worker = builder.handler(handler).build().await.unwrap();
     let handle = worker.handle();
     let worker = Running::start_built(worker);
-    let producer = Producer::<Set, _>::new_undeclared(backend.clone());
+    let producer = Producer::<Set>::new_undeclared(backend.clone());
     for _ in 0..LARGE_JOBS {
         producer.enqueue(&Mebibyte("x".repeat(1 << 20))).await.unwrap();
     }

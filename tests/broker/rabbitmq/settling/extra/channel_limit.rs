@@ -61,15 +61,14 @@ async fn at_the_channel_limit_jobs_continue_and_run_once() {
     let other = FnHandler::with((), async |(), _: Other, _: JobContext| Ok(()));
     let (backend, events) = connect(proxy.url(), RabbitMqOptions::default()).await;
     // One slot stays free for the other queue. The prefetch begins at half of the slots, and must grow.
-    let builder =
-        Worker::<Set, _>::builder(backend.clone()).handler(task).handler(other).concurrency(SLOTS + 1);
+    let builder = Worker::<Set>::builder(backend.clone()).handler(task).handler(other).concurrency(SLOTS + 1);
     let worker = builder.control(true).close_backend_on_shutdown(true).build().await.unwrap();
     let handle = worker.handle();
     let worker = Running::start_built(worker);
     until("the worker is ready", || handle.health().ready).await;
     handle.pause(Set::Paused).unwrap();
     let (unlimited, _) = connect(node.url(), RabbitMqOptions::default()).await;
-    let producer = Producer::<Set, _>::new_undeclared(unlimited.clone());
+    let producer = Producer::<Set>::new_undeclared(unlimited.clone());
 
     node.ctl(&["set_user_limits", "limited", r#"{"max-channels": 0}"#]).await;
     let consumes = || proxy.frames().iter().filter(|frame| frame.name == "basic.consume").count();

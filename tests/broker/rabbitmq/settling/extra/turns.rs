@@ -40,7 +40,7 @@ impl<const QUEUE: usize> Backlog<QUEUE> {
     async fn start(url: &str, jobs: usize, job_time: Duration) -> Self {
         let (backend, _) = connect(url, RabbitMqOptions::default()).await;
         backend.declare(&[Mail::<QUEUE>::QUEUE.config()]).await.unwrap();
-        let producer = Producer::<Set, _>::new_undeclared(backend.clone());
+        let producer = Producer::<Set>::new_undeclared(backend.clone());
         // Only jobs that are confirmed in turn have an order.
         for first in (0..jobs).step_by(20) {
             producer.try_enqueue_many(&Vec::from_iter((first..first + 20).map(Mail::<QUEUE>))).await.unwrap();
@@ -59,7 +59,7 @@ impl<const QUEUE: usize> Backlog<QUEUE> {
         );
         let proxy = Proxy::start(url).await;
         let (proxied, _) = connect(proxy.url(), RabbitMqOptions::default()).await;
-        let builder = Worker::<Set, _>::builder(proxied).queues(&[Mail::<QUEUE>::QUEUE]).handler(handler);
+        let builder = Worker::<Set>::builder(proxied).queues(&[Mail::<QUEUE>::QUEUE]).handler(handler);
         let worker = Running::start(builder.close_backend_on_shutdown(true)).await;
         Backlog { admin: Admin::new(url), proxy, backend, worker, is_up, started }
     }
@@ -93,7 +93,7 @@ async fn return_a_surplus<const QUEUE: usize>(url: &str) {
     };
     eventually("the worker has a reserve", async || held().await > 40).await;
     backlog.is_up.send_replace(false);
-    let producer = Producer::<Set, _>::new_undeclared(backlog.backend.clone());
+    let producer = Producer::<Set>::new_undeclared(backlog.backend.clone());
     producer.enqueue_with(&Mail::<QUEUE>(URGENT), EnqueueOptions::now().priority(2)).await.unwrap();
     until("the worker returns jobs", || backlog.worker.stats().requeued > 0).await;
     eventually("the worker has no surplus", async || held().await <= 12).await;

@@ -28,8 +28,8 @@ macro_rules! service {
             }
 
             pub async fn run(backend: Arc<MemoryBackend>) -> queuey::Result<()> {
-                Producer::<Set, _>::new(backend.clone()).await?.enqueue(&Work).await?;
-                let builder = Worker::<Set, _>::builder(backend).discover_handlers().require_all_handlers();
+                Producer::<Set>::new(backend.clone()).await?.enqueue(&Work).await?;
+                let builder = Worker::<Set>::builder(backend).discover_handlers().require_all_handlers();
                 let worker = builder.state([0_u8; $worth]).build().await?;
                 let handle = worker.handle();
                 let done = async {

@@ -41,7 +41,7 @@ async fn bind(admin: &Admin) {
 }
 
 /// Creates the deployment's queues and exchange one by one. A producer starts only after the last.
-async fn create_deployment(backend: &Arc<RabbitMqBackend>, admin: &Admin) -> Producer<Shop, RabbitMqBackend> {
+async fn create_deployment(backend: &Arc<RabbitMqBackend>, admin: &Admin) -> Producer<Shop> {
     let refusal = async || Producer::<Shop>::new(backend.clone()).await.map(drop).unwrap_err().to_string();
     assert!(refusal().await.contains("-failed`, is missing on the broker"));
     for queue in ["mails-failed", "orders-failed"] {
