@@ -80,7 +80,7 @@ impl Member {
     ///
     /// # Errors
     ///
-    /// The errors of [`Backend::prepare_control`] and [`Backend::join_control`]. Also fails if a publish fails, the subscription is lost, or
+    /// The errors of `Backend::prepare_control` and `Backend::join_control`. Also fails if a publish fails, the subscription is lost, or
     /// reading takes more than 10 seconds.
     pub async fn join(backend: &(impl Backend + ?Sized), name: &str, known: ControlState) -> Result<Self> {
         backend.prepare_control(name).await?;

@@ -62,7 +62,7 @@ pub trait Operate: Backend {
     fn read<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Box<dyn Reading>>>;
 
     /// Removes the `record` of a schedule that no worker fires, so that its runs no longer count as missed. The removal may
-    /// take a moment, and a leader that has renewed the record since its [listing](Backend::schedules) keeps it.
+    /// take a moment, and a leader that has renewed the record since its listing keeps it.
     ///
     /// # Errors
     ///
@@ -123,7 +123,7 @@ pub trait Operate: Backend {
         Box::pin(async { Ok(()) })
     }
 
-    /// Creates the [marker](Backend::is_marked) that pauses a queue, or deletes it if `is_paused` is `false`.
+    /// Creates the marker that pauses a queue, or deletes it if `is_paused` is `false`.
     ///
     /// # Errors
     ///

@@ -38,7 +38,7 @@ pub trait Delivery: Any + Send {
     /// Replaces an unstarted delivery by `next`, whose message has the next higher priority. The envelope is unchanged.
     ///
     /// The job thus keeps its place without a requeue, which the broker may count. A worker calls this only below the
-    /// [highest strict priority](crate::Backend::highest_strict_priority). The default is [`Settlement::Rejoin`].
+    /// highest strict priority. The default is [`Settlement::Rejoin`].
     ///
     /// # Errors
     ///
@@ -201,7 +201,7 @@ pub struct Continuation {
     pub next: Envelope,
     /// Delay before the job enters its queue.
     pub delay: Duration,
-    /// True if the delay is a [deferral](crate::Backend::defer).
+    /// True if the delay is a deferral.
     pub is_deferred: bool,
     /// The job's queue, which may be undeclared on this backend. `None` if the worker's queue set lacks it.
     pub queue: Option<QueueConfig>,

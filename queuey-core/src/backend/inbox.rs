@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use uuid::Uuid;
 
 /// The open questions whose replies arrive at one address. See
-/// [`Backend::reply_inbox`](crate::Backend::reply_inbox).
+/// `Backend::reply_inbox`.
 #[derive(Debug)]
 pub struct Inbox {
     address: String,
@@ -50,7 +50,7 @@ pub(crate) enum Unexpectable {
 }
 
 impl Inbox {
-    /// Creates an inbox. Workers pass `address` to [`Backend::publish_reply`](crate::Backend::publish_reply).
+    /// Creates an inbox. Workers pass `address` to `Backend::publish_reply`.
     pub fn new(address: impl Into<String>) -> Self {
         Inbox { address: address.into(), waiting: Mutex::new(Some(Waiting::new())) }
     }

@@ -229,7 +229,7 @@ pub trait IntakeTransport: Send + Sync {
     /// # Errors
     ///
     /// [`Error::InvalidQueue`] if a queue or an exchange of another program is missing, or
-    /// as [`Backend::declare`](crate::Backend::declare).
+    /// as `Backend::declare`.
     fn try_bindings<'a>(&'a self, intake: &'a Intake) -> BoxFuture<'a, Result<Vec<BindFailure>>>;
 
     /// Checks that workers can share the messages of an existing queue. The default accepts each queue.
@@ -284,7 +284,7 @@ pub trait IntakeTransport: Send + Sync {
     ///
     /// # Errors
     ///
-    /// As [`Backend::publish`](crate::Backend::publish).
+    /// As `Backend::publish`.
     fn dead_letter_message<'a>(
         &'a self,
         intake: &'a Intake,

@@ -14,7 +14,7 @@ pub fn lock_queue_name(queue: &str, lock: &str) -> String {
     Auxiliary::RunLock(&hash[..10]).name(queue)
 }
 
-/// A lock from [`Backend::try_lock`](crate::Backend::try_lock). Dropping it releases the lock.
+/// A lock from `Backend::try_lock`. Dropping it releases the lock.
 pub struct Lock {
     _guard: Box<dyn Send>,
     pub(crate) lost: BoxFuture<'static, ()>,

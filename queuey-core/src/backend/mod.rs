@@ -66,13 +66,15 @@ pub use {crate::fleet::control_log::shell_word, lock::lock_queue_name};
 
 /// A client of a message broker, or a substitute such as [`MemoryBackend`](crate::MemoryBackend).
 ///
-/// Every call must finish in bounded time.
+/// Pass a backend to a producer, a worker or a store. Its other methods are internal, and may change in any release.
+// Every call must finish in bounded time.
 pub trait Backend: Upcast + Send + Sync + 'static {
     /// Declares the queues and their dead-letter queues. Idempotent.
     ///
     /// # Errors
     ///
     /// [`Error::InvalidQueue`], [`Error::KindMismatch`], [`Error::QueueMismatch`], [`Error::AccessRefused`], or a connection error.
+    #[doc(hidden)]
     fn declare<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>>;
 
     /// Prepares the broker to delay jobs of these queues. The default does nothing.
@@ -85,6 +87,7 @@ pub trait Backend: Upcast + Send + Sync + 'static {
     ///
     /// [`Error::AccessRefused`] with the missing permission, [`Error::InvalidQueue`] if the broker refuses a delay
     /// queue for another reason, [`Error::UnknownQueue`], or a connection error.
+    #[doc(hidden)]
     fn prepare_holds<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>> {
         let _ = queues;
         Box::pin(async { Ok(()) })
@@ -99,9 +102,11 @@ pub trait Backend: Upcast + Send + Sync + 'static {
     /// - With a delay: [`Error::DelayTooLong`], or [`Error::UnknownQueue`] if the queue was not declared on
     ///   this backend.
     /// - An error of the broker or the connection.
+    #[doc(hidden)]
     fn publish<'a>(&'a self, envelope: &'a Envelope, delay: Option<Duration>) -> BoxFuture<'a, Result<()>>;
 
     /// Publishes several envelopes and returns one result for each, in order.
+    #[doc(hidden)]
     fn publish_many<'a>(&'a self, envelopes: &'a [Envelope]) -> BoxFuture<'a, Vec<Result<()>>>;
 
     /// Publishes an envelope that enters its queue after `delay`, at its own priority. Zero means the
@@ -110,10 +115,12 @@ pub trait Backend: Upcast + Send + Sync + 'static {
     /// # Errors
     ///
     /// As [`publish`](Self::publish) with a delay.
+    #[doc(hidden)]
     fn defer<'a>(&'a self, envelope: &'a Envelope, delay: Duration) -> BoxFuture<'a, Result<()>>;
 
     /// Returns the most by which this backend rounds a delay on this queue up. The expiry of a delayed job allows for
     /// it. The default is zero.
+    #[doc(hidden)]
     fn delay_step(&self, queue: &QueueConfig) -> Duration {
         let _ = queue;
         Duration::ZERO
@@ -121,6 +128,7 @@ pub trait Backend: Upcast + Send + Sync + 'static {
 
     /// Returns the priority up to which the broker delivers the messages of this queue strictly by priority. A worker uses it
     /// for [`Delivery::return_to_place`]. The value 0 means that the queue has no such order.
+    #[doc(hidden)]
     fn highest_strict_priority(&self, queue: &QueueConfig) -> u8;
 
     /// Returns the priorities that the broker's quorum queues tell apart. The default is [`QuorumPriorities::Strict`].
@@ -128,18 +136,21 @@ pub trait Backend: Upcast + Send + Sync + 'static {
     /// # Errors
     ///
     /// A connection error.
+    #[doc(hidden)]
     fn quorum_priorities(&self) -> BoxFuture<'_, Result<QuorumPriorities>> {
         Box::pin(async { Ok(QuorumPriorities::Strict) })
     }
 
     /// Returns `true` if [`Settlement::Requeue`] raises a [`delivery_count`](Delivery::delivery_count). A worker that shuts down
     /// then returns copies instead, as far as they keep the turn of their jobs. The default returns `false`.
+    #[doc(hidden)]
     fn counts_requeues(&self) -> bool {
         false
     }
 
     /// Returns `true` if, on a queue that counts requeues, the copy of a [`Settlement::Redeliver`] passes the ready jobs of this
     /// priority. The default returns `false`.
+    #[doc(hidden)]
     fn copy_passes(&self, priority: u8) -> bool {
         let _ = priority;
         false
@@ -147,6 +158,7 @@ pub trait Backend: Upcast + Send + Sync + 'static {
 
     /// Returns the time for which the broker lets a delivery of this queue stay unacknowledged, or `None` if it has no
     /// limit. A worker warns of jobs that may take longer. The default is the queue's `ack_timeout`, or 30 minutes.
+    #[doc(hidden)]
     fn ack_timeout<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Option<Duration>> {
         Box::pin(async { Some(queue.ack_timeout.unwrap_or(Duration::from_secs(30 * 60))) })
     }
@@ -156,6 +168,7 @@ pub trait Backend: Upcast + Send + Sync + 'static {
     /// # Errors
     ///
     /// [`Error::UnknownQueue`] if the queue was not declared on this backend, or a connection error.
+    #[doc(hidden)]
     fn consume<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<DeliveryStream>>;
 
     /// Subscribes to the queue `old`, which `queue` [replaces](QueueConfig::drains), without declaring it.
@@ -168,6 +181,7 @@ pub trait Backend: Upcast + Send + Sync + 'static {
     ///
     /// [`Error::NoQueue`] if `old` doesn't exist. [`Error::UnknownQueue`] if `queue`
     /// was not declared on this backend, or a connection error.
+    #[doc(hidden)]
     fn consume_old<'a>(
         &'a self,
         queue: &'a QueueConfig,
@@ -184,6 +198,7 @@ pub trait Backend: Upcast + Send + Sync + 'static {
     /// # Errors
     ///
     /// As [`consume`](Self::consume).
+    #[doc(hidden)]
     fn consume_until<'a>(
         &'a self,
         queue: &'a QueueConfig,
@@ -207,6 +222,7 @@ pub trait Backend: Upcast + Send + Sync + 'static {
 
     /// Says that an operator has paused a queue, whose consumers the worker stops. The backend may then show tools that the
     /// worker still has jobs. A worker repeats the call during the pause. The default does nothing.
+    #[doc(hidden)]
     fn announce_pause(&self, queue: &str) {
         let _ = queue;
     }
@@ -216,6 +232,7 @@ pub trait Backend: Upcast + Send + Sync + 'static {
     /// # Errors
     ///
     /// A connection error.
+    #[doc(hidden)]
     fn flush<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<()>> {
         let _ = queue;
         Box::pin(async { Ok(()) })
@@ -227,6 +244,7 @@ pub trait Backend: Upcast + Send + Sync + 'static {
     /// # Errors
     ///
     /// A connection error.
+    #[doc(hidden)]
     fn ping(&self) -> BoxFuture<'_, Result<()>> {
         Box::pin(async { Ok(()) })
     }
@@ -237,6 +255,7 @@ pub trait Backend: Upcast + Send + Sync + 'static {
     /// # Errors
     ///
     /// A connection error.
+    #[doc(hidden)]
     fn may_have_idle_consumer<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>>;
 
     /// Returns the number of a queue's ready jobs, without reading any. A worker that runs jobs and starts none uses it to tell
@@ -245,6 +264,7 @@ pub trait Backend: Upcast + Send + Sync + 'static {
     /// # Errors
     ///
     /// A connection error, or a failure if the broker can't count the jobs in time.
+    #[doc(hidden)]
     fn count_ready_jobs<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u64>>;
 
     /// Declares the schedule queues of these queues.
@@ -255,6 +275,7 @@ pub trait Backend: Upcast + Send + Sync + 'static {
     /// # Errors
     ///
     /// [`Error::AccessRefused`], [`Error::QueueMismatch`], or a connection error.
+    #[doc(hidden)]
     fn prepare_schedules<'a>(&'a self, queues: &'a [QueueConfig]) -> BoxFuture<'a, Result<()>>;
 
     /// Subscribes to the queue that stores the schedule state of `queue`. One subscriber at a time is the
@@ -263,6 +284,7 @@ pub trait Backend: Upcast + Send + Sync + 'static {
     /// # Errors
     ///
     /// [`Error::UnknownQueue`], or a connection error.
+    #[doc(hidden)]
     fn take_seat<'a>(&'a self, queue: &'a QueueConfig) -> TakingSeat<'a>;
 
     /// Subscribes like [`take_seat`](Self::take_seat) to the schedule queue of `former`, which `queue`
@@ -271,6 +293,7 @@ pub trait Backend: Upcast + Send + Sync + 'static {
     /// # Errors
     ///
     /// [`Error::NoQueue`] if that schedule queue doesn't exist. Otherwise as `take_seat`.
+    #[doc(hidden)]
     fn take_former_seat<'a>(&'a self, queue: &'a QueueConfig, former: &'a str) -> TakingSeat<'a>;
 
     /// Returns `true` if a schedule queue or an intake queue has this name. After a rename, a worker keeps using those of the
@@ -279,6 +302,7 @@ pub trait Backend: Upcast + Send + Sync + 'static {
     /// # Errors
     ///
     /// A connection error.
+    #[doc(hidden)]
     fn has_queue<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<bool>>;
 
     /// Returns `true` if a control log or one of the [`CancelStreams`] has this name. Most of the streams that a program asks
@@ -287,23 +311,15 @@ pub trait Backend: Upcast + Send + Sync + 'static {
     /// # Errors
     ///
     /// A connection error.
+    #[doc(hidden)]
     fn has_stream<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<bool>>;
 
     /// Lists the schedules of a queue with their last and next runs, and the current leader.
     ///
-    /// ```
-    /// # extern crate queuey_core as queuey;
-    /// # async fn show(backend: &dyn queuey::Backend) -> queuey::Result<()> {
-    /// for schedule in backend.schedules("reports.daily").await?.schedules {
-    ///     println!("{}: last {:?}, next {:?}", schedule.schedule, schedule.last(), schedule.next());
-    /// }
-    /// # Ok(())
-    /// # }
-    /// ```
-    ///
     /// # Errors
     ///
     /// A connection error.
+    #[doc(hidden)]
     fn schedules<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Listing>>;
 
     /// Takes the lock `name` of a queue, for all clients of the broker. Returns `None` if the lock is taken. The
@@ -312,10 +328,12 @@ pub trait Backend: Upcast + Send + Sync + 'static {
     /// # Errors
     ///
     /// [`Error::AccessRefused`], or a connection error.
+    #[doc(hidden)]
     fn try_lock<'a>(&'a self, queue: &'a str, name: &'a str) -> BoxFuture<'a, Result<Option<Lock>>>;
 
     /// Asks the holder of a lock that [`try_lock`](Self::try_lock) found taken. Returns `false` if no holder replies
     /// within about a second, because a lock can outlast its holder for a while. The default returns `true`.
+    #[doc(hidden)]
     fn is_lock_held<'a>(&'a self, queue: &'a str, name: &'a str) -> BoxFuture<'a, bool> {
         let _ = (queue, name);
         Box::pin(async { true })
@@ -330,6 +348,7 @@ pub trait Backend: Upcast + Send + Sync + 'static {
     ///
     /// [`Error::Unavailable`] or [`Error::NotConnected`] if the failure is transient. Other errors are
     /// permanent.
+    #[doc(hidden)]
     fn prepare_control<'a>(&'a self, log: &'a str) -> BoxFuture<'a, Result<()>>;
 
     /// Subscribes to an existing control log, starting at its oldest message.
@@ -337,9 +356,11 @@ pub trait Backend: Upcast + Send + Sync + 'static {
     /// # Errors
     ///
     /// [`Error::AccessRefused`] if the user may not read the log, and otherwise as [`prepare_control`](Self::prepare_control).
+    #[doc(hidden)]
     fn join_control<'a>(&'a self, log: &'a str) -> Joining<'a>;
 
     /// Returns the streams that store cancellations.
+    #[doc(hidden)]
     fn cancel_streams(&self) -> Arc<dyn CancelStreams>;
 
     /// Returns true if the marker queue `{queue}.paused` exists. Workers without a control log pause `queue`
@@ -348,6 +369,7 @@ pub trait Backend: Upcast + Send + Sync + 'static {
     /// # Errors
     ///
     /// A connection error.
+    #[doc(hidden)]
     fn is_marked<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<bool>> {
         let _ = queue;
         Box::pin(async { Ok(false) })
@@ -355,10 +377,12 @@ pub trait Backend: Upcast + Send + Sync + 'static {
 
     /// Returns the interface for [ordered queues](QueueConfig::shards).
     /// The backend also publishes to [`Envelope::shard`].
+    #[doc(hidden)]
     fn shard_transport(&self) -> Arc<dyn ShardTransport>;
 
     /// Returns the interface for the messages of other services.
     /// The backend also publishes each envelope that has an [event's route](Envelope::event_route).
+    #[doc(hidden)]
     fn intake_transport(&self) -> Arc<dyn IntakeTransport>;
 
     /// Returns the inbox for the replies to new questions. The backend closes an inbox whose connection is
@@ -367,6 +391,7 @@ pub trait Backend: Upcast + Send + Sync + 'static {
     /// # Errors
     ///
     /// [`Error::AccessRefused`], or a connection error.
+    #[doc(hidden)]
     fn reply_inbox(&self) -> BoxFuture<'_, Result<Arc<Inbox>>>;
 
     /// Publishes the reply to a question to the [`Inbox`] with this address. Returns `false` if the asker is
@@ -375,6 +400,7 @@ pub trait Backend: Upcast + Send + Sync + 'static {
     /// # Errors
     ///
     /// [`Error::TooLarge`], or a connection error.
+    #[doc(hidden)]
     fn publish_reply<'a>(
         &'a self,
         address: &'a str,
@@ -387,23 +413,28 @@ pub trait Backend: Upcast + Send + Sync + 'static {
     ///
     /// An implementation of [`Operate`](crate::operate::Operate) returns `Some(Box::new(self as Arc<dyn
     /// Operate>))`, so that operators can use the backend that `queuey::connect` returns.
+    #[doc(hidden)]
     fn operator(self: Arc<Self>) -> Option<Box<dyn Any>>;
 
     /// Returns the access to [permit queues](crate::permits).
+    #[doc(hidden)]
     fn permit_transport(&self) -> &dyn PermitTransport;
 
     /// Returns the latest configuration of each queue that was declared on this backend. An outbox relay follows
     /// their renames and shards.
+    #[doc(hidden)]
     fn declared_queues(&self) -> Vec<QueueConfig>;
 
     /// Returns the name of the broker's virtual host, by which outbox relays recognize the relays of another
     /// application. The default, `None`, means that the backend has none.
+    #[doc(hidden)]
     fn virtual_host(&self) -> Option<String> {
         None
     }
 
     /// Returns `true` if an address `memory://` has selected this backend, which may have happened by mistake. A store then refuses
     /// the tables of a broker. The default is `false`.
+    #[doc(hidden)]
     fn has_memory_address(&self) -> bool {
         false
     }

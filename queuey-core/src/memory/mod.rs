@@ -113,7 +113,7 @@ struct Shared {
     exchanges: exchanges::Exchanges,
     /// Fires when the backend is closed. Unsettled deliveries are then lost.
     closed: Arc<Signal>,
-    /// See [`Backend::has_memory_address`].
+    /// See `Backend::has_memory_address`.
     has_address: bool,
 }
 

@@ -85,7 +85,10 @@ use rounds::Prepared;
 ///   [JSON round-trip check](Job#json-round-trip-check)
 /// - [`Error::InvalidOption`](crate::Error::InvalidOption) if an option is invalid
 /// - [`Error::Vetoed`](crate::Error::Vetoed) if a [hook](Self::with_hook) refuses the job
-/// - the errors of [`Backend::publish`]
+/// - [`Error::Unroutable`](crate::Error::Unroutable) if the queue doesn't exist
+/// - with a delay, [`Error::DelayTooLong`](crate::Error::DelayTooLong), or
+///   [`Error::UnknownQueue`](crate::Error::UnknownQueue) if the queue was not declared on this backend
+/// - the errors of [`Envelope::check`](crate::Envelope::check), of the broker or of the connection
 ///
 /// After some errors the job [may still be enqueued](crate::Error#after-a-failed-enqueue).
 ///
@@ -106,7 +109,8 @@ impl<Q: QueueSet> Producer<Q> {
     /// # Errors
     ///
     /// [`Error::InvalidQueue`](crate::Error::InvalidQueue) if an implementation of [`QueueSet`] is
-    /// inconsistent, and the errors of [`Backend::declare`].
+    /// inconsistent. [`Error::KindMismatch`](crate::Error::KindMismatch) or [`Error::QueueMismatch`](crate::Error::QueueMismatch)
+    /// if a queue exists with other settings, [`Error::AccessRefused`](crate::Error::AccessRefused), or a connection error.
     pub async fn new(backend: Arc<dyn Backend>) -> Result<Self> {
         let configs = check_queues(TypeId::of::<Q>(), name_queues(Q::all()))?;
         backend.declare(&configs).await?;

@@ -2,7 +2,7 @@
 //!
 //! A pause comes from the worker's handle, a rate-limited job or the [control log](crate::control). The
 //! worker's scheduler then skips the queue, as it does when the queue's rate is used up. The worker also
-//! cancels its consumer with [`Backend::consume_until`](crate::Backend::consume_until). It republishes the
+//! cancels its consumer with `Backend::consume_until`. It republishes the
 //! unstarted jobs, because the broker would count a requeue as a redelivery.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};

@@ -151,7 +151,7 @@ impl<Q: QueueSet> Worker<Q> {
     ///
     /// # Errors
     ///
-    /// - The error of [`Backend::consume`] if the worker can't subscribe to a queue.
+    /// - The backend's error if the worker can't subscribe to a queue.
     /// - The consumer's error if a consumer fails, or [`Error::ConsumerStopped`] if it ends. The worker
     ///   drains first.
     ///

@@ -265,7 +265,7 @@ impl Fleet {
     ///
     /// # Errors
     ///
-    /// A connection error, or an error of [`Backend::publish`].
+    /// A connection error, or an error of the enqueue.
     pub async fn run_schedule(
         &mut self,
         backend: &(impl Backend + ?Sized),

@@ -45,5 +45,5 @@ pub trait Line: Send + Sync {
 /// Publishing and receiving sides of a control log.
 pub type Joined = (Box<dyn Line>, Heard);
 
-/// Future returned by [`Backend::join_control`](crate::Backend::join_control).
+/// Future returned by `Backend::join_control`.
 pub type Joining<'a> = BoxFuture<'a, Result<Joined>>;

@@ -11,7 +11,7 @@ use crate::clock;
 const LONG_OVERDUE: Duration = Duration::from_secs(60);
 
 /// The schedules of a queue, from its leader or, without a leader, from the schedule queue. Returned by
-/// [`Backend::schedules`](crate::Backend::schedules).
+/// `Backend::schedules`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Listing {

@@ -52,5 +52,5 @@ pub trait Seat: Send + Sync {
 /// A subscription to a schedule queue and its stream of notices.
 pub type Seated = (Box<dyn Seat>, Notices);
 
-/// Future returned by [`Backend::take_seat`](crate::Backend::take_seat).
+/// Future returned by `Backend::take_seat`.
 pub type TakingSeat<'a> = BoxFuture<'a, Result<Seated>>;

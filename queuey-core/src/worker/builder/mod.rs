@@ -351,7 +351,7 @@ impl<Q: QueueSet> WorkerBuilder<Q> {
     /// - [`Error::InvalidQueue`](crate::Error::InvalidQueue) if a queue has the name of the [control
     ///   log](Self::control), or lacks the shards that the key of a handled job needs
     /// - [`Error::AccessRefused`](crate::Error::AccessRefused) if the [logs](Self::control) exist and the worker may not read them
-    /// - the errors of [`Backend::declare`], [`Backend::prepare_holds`] and [`Backend::prepare_schedules`]
+    /// - the errors of [`Producer::new`](crate::Producer::new), also for the delay queues and the schedule queues
     pub async fn build(self) -> Result<Worker<Q>> {
         let set = ErasedQueueSet::of(self.queues.as_deref());
         let probe = BackendProbe::new(&self.backend);
