@@ -6,8 +6,7 @@ use queuey_core::{
     BoxFuture, DeadLetter, Envelope, JobContext, JobError, JobErrorKind, JobResult, Layer, Next,
     store::{
         Application, Cancellation, CancelledWith, StoreLayer, StorePool, Tracking, aliases, application,
-        cancelled, free_slot, has_effect_mark, is_outermost, read_envelope, requeue_after, tracking,
-        watch_effect_mark,
+        cancelled, free_slot, has_effect_mark, is_outermost, requeue_after, tracking, watch_effect_mark,
     },
 };
 use tokio::time::{Instant, timeout};
@@ -354,21 +353,13 @@ impl<DB: Database> Once<DB> {
         }
     }
 
-    /// Releases a key after a short wait, or leaves that to a task. Returns `false` if the database has failed.
+    /// Releases a key after a short wait, or leaves that to a task. Returns `false` unless the release or a knock is stored.
     async fn release_locked_key(&self, ctx: &JobContext, release: KeyChange) -> bool {
         let outcome = self.releaser.try_change_for(ctx.job_type, release).await;
-        if outcome != KeyOutcome::Locked {
-            return outcome == KeyOutcome::Done;
+        if outcome == KeyOutcome::Locked {
+            self.releaser.change_later(release);
         }
-        let Some(job) = read_envelope(ctx, Envelope::clone) else { return false };
-        let stored = self.releaser.release_later(release, job).await;
-        if let Err(error) = &stored {
-            warn!(
-                job_id = %ctx.job_id, job_type = ctx.job_type, error,
-                "cannot store a copy of the job, which would release its locked key; retrying"
-            );
-        }
-        stored.is_ok()
+        outcome != KeyOutcome::Failed
     }
 
     /// Starts the screening if a job may have been replaced.

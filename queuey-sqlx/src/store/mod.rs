@@ -258,9 +258,8 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
                 None => {}
             }
         };
-        let flushing = timeout(FLUSH_TIMEOUT, async {
-            tokio::join!(self.tracker.flush(), self.once.flush(), self.once.releaser.hand_over())
-        });
+        let flushing =
+            timeout(FLUSH_TIMEOUT, async { tokio::join!(self.tracker.flush(), self.once.flush()) });
         // The relay stops first, or it would begin a batch without a time limit for the jobs that the freed places release.
         let _ = tokio::join!(stopping, flushing);
     }

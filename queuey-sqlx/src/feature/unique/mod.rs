@@ -6,7 +6,6 @@ pub(crate) mod cancelled;
 pub(crate) mod request;
 pub(crate) mod enqueue;
 mod patience;
-mod fallback;
 pub(crate) mod release;
 pub(crate) mod sharing;
 pub(crate) mod free_key;

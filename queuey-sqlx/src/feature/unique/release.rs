@@ -2,14 +2,13 @@
 //!
 //! A waiting statement keeps its connection, so only one change at a time waits for a lock. Without any wait,
 //! overlapping transactions could keep a busy key locked forever. A release that finds its key locked leaves a knock,
-//! so no later enqueue relies on its job. If the worker stops before the release, a relay or a
-//! [fallback copy](super::fallback) of the job frees the key.
+//! so no later enqueue relies on its job. If the worker stops before the release, a relay frees the key.
 
 use std::{sync::Arc, time::Duration};
 
 use parking_lot::Mutex;
 use queuey_core::{
-    BoxFuture, Envelope, JobError,
+    BoxFuture, JobError,
     store::{Application, Cancellation, QueueNames, postponed},
 };
 use tokio::{
@@ -30,11 +29,7 @@ use crate::{
     feature::{
         cancellations::{Pending, TagSearch, may_be_of_tag},
         counters::count_once,
-        unique::{
-            fallback::{FallbackCopies, FallbackCopy},
-            job_key::JobKey,
-            patience::Patience,
-        },
+        unique::{job_key::JobKey, patience::Patience},
     },
     table::{
         once::{knocks, unique_keys, unique_keys::KeyChange},
@@ -57,7 +52,6 @@ pub(crate) struct Releaser {
     turn: Arc<Semaphore>,
     patience: Arc<Mutex<Patience>>,
     cancelled: Pending,
-    copies: FallbackCopies,
 }
 
 /// The result of one try to change a key.
@@ -65,6 +59,7 @@ pub(crate) struct Releaser {
 pub(crate) enum KeyOutcome {
     /// The key is changed, or its job doesn't hold it.
     Done,
+    /// The key is locked. A job that has ended has stored its knock, and so may be acknowledged.
     Locked,
     Failed,
 }
@@ -75,7 +70,6 @@ impl Releaser {
     pub(crate) fn new(pool: Pool) -> Self {
         Releaser {
             batches: Batcher::new(&pool, KeyStorage),
-            copies: FallbackCopies::new(&pool),
             pool,
             turn: Arc::new(Semaphore::new(1)),
             patience: Arc::default(),
@@ -108,36 +102,18 @@ impl Releaser {
     /// Tries to change the key of a job in a worker, and leaves it to a task after a failure.
     pub(crate) async fn change_now_or_later(&self, job_type: &'static str, change: KeyChange) {
         if self.try_change_for(job_type, change).await != KeyOutcome::Done {
-            self.change_later(change, None);
+            self.change_later(change);
         }
     }
 
-    /// Releases the locked key of a job that has its mark, in a task. After `Ok`, the job may be acknowledged.
-    pub(crate) async fn release_later(&self, release: KeyChange, job: Envelope) -> Result<(), String> {
-        let copy = self.copies.insert(job, release.name).await?;
-        self.change_later(release, Some(copy));
-        Ok(())
-    }
-
-    /// Leaves the keys of [`release_later`](Self::release_later) to the next worker.
-    pub(crate) async fn hand_over(&self) {
-        self.copies.hand_over().await;
-    }
-
     /// Changes a key in a task that waits for no lock, and so leaves the turn to the jobs.
-    fn change_later(&self, change: KeyChange, mut copy: Option<FallbackCopy>) {
+    pub(crate) fn change_later(&self, change: KeyChange) {
         let releaser = self.clone();
         let changing = async move {
             while !releaser.pool.is_closed() {
                 sleep(LOCK_WAIT).await;
                 if releaser.try_at_once(change).await == KeyOutcome::Done {
-                    if let Some(copy) = copy {
-                        copy.delete().await;
-                    }
                     return;
-                }
-                if let Some(copy) = &mut copy {
-                    copy.keep_waiting().await;
                 }
             }
         };
@@ -152,7 +128,7 @@ impl Releaser {
             while !releaser.pool.is_closed() {
                 match releaser.try_change(change).await {
                     KeyOutcome::Done => return,
-                    KeyOutcome::Locked => return releaser.change_later(change, None),
+                    KeyOutcome::Locked => return releaser.change_later(change),
                     KeyOutcome::Failed => sleep(LOCK_WAIT).await,
                 }
             }
@@ -330,9 +306,12 @@ impl Storage<KeyChange> for KeyStorage {
     ) -> BoxFuture<'a, Result<Vec<KeyOutcome>>> {
         Box::pin(async {
             let locks = unique_keys::change_unless_locked(tx, changes.to_vec()).await?;
-            knocks::knock(tx, &locks.blocked).await?;
-            let outcome =
-                |change| if locks.blocked.contains(change) { KeyOutcome::Locked } else { KeyOutcome::Done };
+            let unrecorded = knocks::knock(tx, &locks.blocked).await?;
+            let outcome = |change: &KeyChange| match locks.blocked.contains(change) {
+                false => KeyOutcome::Done,
+                true if unrecorded.contains(&change.name) => KeyOutcome::Failed,
+                true => KeyOutcome::Locked,
+            };
             Ok(changes.iter().map(outcome).collect())
         })
     }

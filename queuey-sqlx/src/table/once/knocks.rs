@@ -23,31 +23,34 @@ use crate::{
 const KNOCK_LIFETIME: Duration = Duration::from_secs(300);
 
 /// Records that jobs wait to release their keys. Leaves out the rows that are locked, or that say so already.
-pub(crate) async fn knock(tx: &mut Transaction<'_>, blocked: &[KeyChange]) -> Result<()> {
+///
+/// Returns the keys of the ended jobs whose knocks were locked. Such a job must try again, because it doesn't return to knock.
+pub(crate) async fn knock(tx: &mut Transaction<'_>, blocked: &[KeyChange]) -> Result<Vec<RowName>> {
     let releases = || blocked.iter().filter(|change| change.effect.ends_key());
     let keys = claims::read(tx, &Vec::from_iter(releases().map(|change| change.name))).await?;
     let mut rows = BTreeMap::new();
     for &KeyChange { name: key, job_id, .. } in releases() {
         let Some(holder) = keys.get(&key).filter(|holder| holder.job_id == job_id) else { continue };
-        // An ended job doesn't return to knock again.
         let lifetime =
             if key.has_purpose(Purpose::Unique) { duration_of(holder.left_ms) } else { KNOCK_LIFETIME };
         let token = holder.token.unwrap_or_default();
         let own_knock = (tx.dialect == Dialect::MySql).then(|| key.own_knock_of(token));
         for name in own_knock.into_iter().chain([key.with_purpose(Purpose::Knock)]) {
-            rows.insert(name, OwnRow { name, token, job_id, lifetime, mark: None });
+            rows.insert(name, (key, OwnRow { name, token, job_id, lifetime, mark: None }));
         }
     }
     let existing = claims::read(tx, &Vec::from_iter(rows.keys().copied())).await?;
-    rows.retain(|name, row| {
+    rows.retain(|name, (_, row)| {
         !existing.get(name).is_some_and(|it| it.is_live() && it.token == Some(row.token))
     });
     let unlocked = claims::lock_unlocked(tx, &Vec::from_iter(rows.keys().copied())).await?;
-    rows.retain(|name, _| unlocked.contains_key(name) || !existing.contains_key(name));
-    claims::overwrite(tx, &Vec::from_iter(rows.into_values())).await
+    let locked = rows.extract_if(.., |name, _| existing.contains_key(name) && !unlocked.contains_key(name));
+    let unrecorded = locked.map(|(_, (key, _))| key).filter(|key| key.has_purpose(Purpose::Unique)).collect();
+    claims::overwrite(tx, &Vec::from_iter(rows.into_values().map(|(_, row)| row))).await?;
+    Ok(unrecorded)
 }
 
-/// Releases the keys that last until their jobs' end, and whose jobs have knocked. Earlier releases would take those for held.
+/// Releases the keys that last until their jobs' end, and whose jobs have knocked.
 pub(crate) async fn release_knocked(tx: &mut Transaction<'_>) -> Result<()> {
     if !tx.dialect.locks_rows() {
         return Ok(());

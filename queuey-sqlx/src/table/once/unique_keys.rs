@@ -188,15 +188,6 @@ pub(crate) async fn lock_times(tx: &mut Transaction<'_>, name: RowName) -> Resul
     tx.query_one(&sql, &values![name]).await
 }
 
-/// Returns the scope of the outbox that has written a key. It is empty for a key that is missing or has no details.
-pub(crate) async fn scope_of(tx: &mut Transaction<'_>, name: RowName) -> Result<String> {
-    if !tx.has(Version::V2).await? {
-        return Ok(String::new());
-    }
-    let scope = tx.query_optional("select scope from queuey_once where name = ?", &values![name]).await?;
-    Ok(scope.unwrap_or_default())
-}
-
 /// Returns `true` if the transaction's snapshot has this holder.
 pub(crate) async fn is_visible(tx: &mut Transaction<'_>, name: RowName, holder: Uuid) -> Result<bool> {
     tx.exists("select 1 from queuey_once where name = ? and job_id = ?", &values![name, holder]).await

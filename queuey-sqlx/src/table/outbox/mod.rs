@@ -76,16 +76,6 @@ pub(crate) async fn insert(
     Ok(())
 }
 
-/// Inserts one row, and returns its id.
-pub(crate) async fn insert_one(tx: &mut Transaction<'_>, row: &OutboxRow, scope: &str) -> Result<i64> {
-    let (sql, values) = insert_of_tuples(slice::from_ref(row), scope);
-    if tx.dialect != Dialect::MySql {
-        return tx.query_one(&format!("{sql} returning id"), &values).await;
-    }
-    tx.execute(&sql, &values).await?;
-    tx.query_one("select cast(last_insert_id() as signed)", &[]).await
-}
-
 /// Returns the time if the rows can be part of a [`series`], and the tables are of the newest version.
 pub(crate) async fn time_for_series(tx: &mut Transaction<'_>, rows: &[OutboxRow]) -> Result<Option<i64>> {
     if tx.dialect != Dialect::Postgres || cut(rows, MAX_INSERTED_ROWS, |row| row.envelope.len()).len() != 1 {
@@ -246,21 +236,6 @@ pub(crate) async fn delete_unlocked(tx: &mut Transaction<'_>, row: i64) -> Resul
 /// Deletes a row if it still has this job. After a failover, a new row may have the id of a lost row.
 pub(crate) async fn delete_if_job(tx: &mut Transaction<'_>, row: i64, job_id: Uuid) -> Result<()> {
     let statement = format!("delete from queuey_outbox where envelope like '%{job_id}%' and");
-    tx.script(&for_rows(tx.dialect, &statement, &[row])).await
-}
-
-/// Gives a row a new delay if it is still delayed, and still has this job.
-pub(crate) async fn reschedule_if_job(
-    tx: &mut Transaction<'_>,
-    row: i64,
-    job_id: Uuid,
-    delay: Duration,
-) -> Result<()> {
-    // The sum keeps the planner from the index of due times.
-    let statement = format!(
-        "update queuey_outbox set due_at = NOW_MS + {} where due_at + 0 > NOW_MS and envelope like '%{job_id}%' and",
-        millis(delay)
-    );
     tx.script(&for_rows(tx.dialect, &statement, &[row])).await
 }
 

@@ -1,15 +1,16 @@
 //! Unique jobs beside a transaction that stays open, and many of them in one call.
 
-use std::time::{Instant, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use queuey::prelude::*;
 use queuey_broker_tests::{Running, captured, eventually, until};
 use queuey_sqlx::Store as Jobs;
+use tokio::time::timeout;
 
 use crate::{
     DB,
     all::extra::bad_days::{Rebuild, Refresh, TrackedRebuild, TrackedRefresh, jobs, site_with_store},
-    test_database::{Store, connect},
+    test_database::{Db, Store, connect},
     tracked_application::{Plain, Shop},
 };
 
@@ -53,18 +54,12 @@ async fn an_import_holds_up_only_the_jobs_that_must_follow_its_commit() {
     let probes = waits.iter().filter(|line| line.contains("tracked_")).count() as u64;
     assert!(probes <= began.elapsed().as_secs() / 5, "{waits:#?}");
     assert_eq!(worker.stats().succeeded, 2 * KEYS + 1);
-    // Only the ended jobs without a status have a copy, and their worker keeps postponing it.
-    assert_eq!(site.count("queuey_outbox").await as u64, KEYS);
-    let due = site.sql("select concat(max(due_at), '') from queuey_outbox").await.concat();
-    let unrenewed = format!("queuey_outbox where due_at <= {due}");
-    eventually("the copies are postponed", async || site.count(&unrenewed).await < KEYS as usize / 2).await;
 
     open.commit().await.unwrap();
     worker.until_ended(4 * KEYS + 1).await;
     assert_eq!((worker.stats().succeeded, worker.stats().retried), (4 * KEYS + 1, 0));
     let held = "queuey_once where name like 'un%' and expires_at > 0";
     eventually("all keys are free", async || site.count(held).await == 0).await;
-    eventually("no copy is left", async || site.count("queuey_outbox").await == 0).await;
 }
 
 #[tokio::test]
@@ -85,11 +80,6 @@ async fn an_ended_job_frees_its_key_although_its_worker_stops_during_an_import()
     first.until_ended(4).await;
     first.stop().await;
     stopping.stop().await;
-    let now = || UNIX_EPOCH.elapsed().unwrap().as_millis();
-    eventually("the copies are due at the stop", async || {
-        site.count(&format!("queuey_outbox where due_at <= {}", now())).await == 4
-    })
-    .await;
     // A closed pool writes nothing, like a process that has exited.
     stopping.pool.close().await;
     open.commit().await.unwrap();
@@ -102,11 +92,41 @@ async fn an_ended_job_frees_its_key_although_its_worker_stops_during_an_import()
         tx.commit().await.unwrap();
         assert_eq!(again, new);
     }
-    // Earlier releases see only the key and the copies of the jobs.
     let _relay = site.relay();
     let held = "queuey_once where name like 'un%' and expires_at > 0";
     eventually("a relay frees the last key", async || site.count(held).await == 3).await;
     let next = worker(&store).await;
-    next.until_ended(3 + 4).await;
-    assert_eq!((next.stats().succeeded, next.stats().discarded), (3, 4));
+    next.until_ended(3).await;
+    assert_eq!((next.stats().succeeded, next.stats().discarded), (3, 0));
+}
+
+#[tokio::test]
+async fn an_ended_job_is_acknowledged_only_after_its_knock_is_stored() {
+    let database = Store::<DB>::never_blind().await;
+    let (site, store) = site_with_store(database).await;
+    store.enqueue(&Rebuild(0)).await.unwrap();
+    site.publish().await;
+    let mut import = site.pool.begin().await.unwrap();
+    store.on(&mut import).enqueue(&Rebuild(0)).await.unwrap();
+    // A sweep that deletes the expired knock of an earlier holder locks it like this.
+    let knock = site.sql("select concat('knock', substr(name, 7)) from queuey_once").await.concat();
+    site.sql(&format!(
+        "insert into queuey_once (name, token, job_id, expires_at) values ('{knock}', '', '', 1)"
+    ))
+    .await;
+    let mut sweep = site.pool.begin().await.unwrap();
+    DB::run(&mut sweep, &format!("delete from queuey_once where name = '{knock}'")).await.unwrap();
+
+    let worker = worker(&store).await;
+    eventually("the job has its mark", async || {
+        site.count("queuey_once where name like 'done:%'").await == 1
+    })
+    .await;
+    store.producer.enqueue(&Plain(0)).await.unwrap();
+    let ended = timeout(Duration::from_secs(3), worker.until_ended(2)).await;
+    assert!(ended.is_err(), "the job has ended without a knock");
+    sweep.commit().await.unwrap();
+    worker.until_ended(2).await;
+    assert_eq!(site.count(&format!("queuey_once where name = '{knock}' and expires_at > 1")).await, 1);
+    import.commit().await.unwrap();
 }
