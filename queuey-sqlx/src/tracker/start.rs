@@ -35,16 +35,7 @@ use crate::{
         },
         unique::job_key::JobKey,
     },
-    table::{
-        cursors::RunId,
-        jobs,
-        jobs::plain::DeclaredNames,
-        once::{
-            claims::OwnRow,
-            names::{Purpose, Subject},
-        },
-        time::NEVER,
-    },
+    table::{cursors::RunId, jobs, jobs::plain::DeclaredNames, time::NEVER},
     tracker::{Tracker, run::Run},
 };
 
@@ -95,28 +86,15 @@ impl<DB: Database> Starter<'_, DB> {
         let application = application(self.ctx)?;
         read_envelope(self.ctx, |message| {
             let mut job = Identity::starting(message, application, self.tracking);
-            job.claim = self.claim(&application.scope);
             let names = DeclaredNames {
                 job_type: self.ctx.job_type,
                 queue: self.ctx.queue,
                 scope: application.scope.as_str().into(),
             };
-            job.plain = job.is_plain(&names).then_some(names);
+            let is_plain = job.is_plain(&names) && self.tracking.exclusion().is_none();
+            job.plain = is_plain.then_some(names);
             Arc::new(job)
         })
-    }
-
-    /// Returns the rows of the claim that `Once` has left to the tracker.
-    fn claim(&self, scope: &str) -> Vec<OwnRow<'static>> {
-        let Some(lifetime) = self.tracking.exclusion() else { return Vec::new() };
-        let job_id = self.ctx.job_id;
-        let key = format!("{job_id}/{}", self.ctx.replays);
-        let token = Uuid::now_v7();
-        let row = |job_type| {
-            let name = Subject { scope, job_type, key: &key }.name(Purpose::Claim);
-            OwnRow { name, token, job_id, lifetime, mark: None }
-        };
-        self.tracking.job_names().map(row).collect()
     }
 
     async fn ask_to_start(&self, job: &Arc<Identity>) -> Result<StartVerdict, String> {

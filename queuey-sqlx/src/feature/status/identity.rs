@@ -18,7 +18,6 @@ use crate::{
         },
         key_id::{KeyId, Line, line_of},
         limits::ScopedKey,
-        once::claims::OwnRow,
         owner::Owner,
         time::orders_by_time,
     },
@@ -73,8 +72,6 @@ pub(crate) struct Identity {
     pub(crate) recorded: OnceLock<()>,
     /// True if the message is a retry or a deferral.
     pub(crate) has_run: bool,
-    /// The rows that mirror the lease of a unique job's run.
-    pub(crate) claim: Vec<OwnRow<'static>>,
     /// `None` unless the job is [plain](Self::is_plain).
     pub(crate) plain: Option<DeclaredNames>,
 }
@@ -98,7 +95,6 @@ impl Identity {
             keeps_reservation: true,
             has_deferred: job.deferrals > 0,
             recorded: OnceLock::new(),
-            claim: Vec::new(),
             plain: None,
             has_run: job.attempt > 1 || job.deferrals > 0,
         }
@@ -139,7 +135,7 @@ impl Identity {
         let has_names = self.job_type == names.job_type
             && self.queue == names.queue
             && self.scope.as_deref() == Some(&*names.scope);
-        let has_key = self.limit.is_some() || self.enqueued_key.is_some() || !self.claim.is_empty();
+        let has_key = self.limit.is_some() || self.enqueued_key.is_some();
         has_names && !has_key && self.group.is_none() && self.job_id.get_version_num() == 7
     }
 

@@ -14,7 +14,7 @@ use crate::{
         status::{
             DEFAULT_RETENTION, copies::Copies, locking::LockedRows, request::StatusRequest, verdict::Verdict,
         },
-        tracking::{claims::mirror_leases, key_check::KeyCheck},
+        tracking::key_check::KeyCheck,
     },
     table::{jobs, jobs::job_row::JobRow},
 };
@@ -78,7 +78,6 @@ pub(crate) fn apply_changes<'a>(
         jobs::update(tx, &changed).await?;
         related.copies.finish(tx).await?;
         unique_keys.finish(tx, requests, &verdicts).await?;
-        mirror_leases(tx, requests, &verdicts).await?;
 
         // 5. Hold the jobs that have no place, and release those that have one now.
         related.limits.store_held(tx, requests).await?;

@@ -17,7 +17,6 @@ use crate::{
 };
 
 mod key_check;
-mod claims;
 pub(crate) mod changes;
 mod shortcut;
 mod marking;
