@@ -29,27 +29,12 @@ pub enum Error {
         /// The job's name.
         job: &'static str,
     },
-    /// A feature needs columns that the tables lack. Roll the transaction back.
-    #[error("{feature} needs version 2 of queuey's tables: {MIGRATION_HINT}")]
-    NotMigrated {
-        /// The feature, such as "a scope".
-        feature: &'static str,
-    },
-    /// The tables have an earlier version, and the user that calls [`migrate`](crate::migrate) may not change them.
-    #[error("this database user may not update queuey's tables: run `queuey outbox migrate` as their owner")]
+    /// The tables are missing or have an earlier version, or this user may not read all of them.
+    #[error("queuey's tables are missing or outdated, or this user may not read them: {MIGRATION_HINT}")]
+    NotMigrated,
+    /// The tables are missing or have an earlier version, and the user that calls [`migrate`](crate::migrate) may not change them.
+    #[error("this database user may not update queuey's tables: {MIGRATION_HINT}")]
     MigrationDenied(#[source] sqlx::Error),
-    /// The tables of tracked jobs are missing. Roll the transaction back.
-    #[error(
-        "tracked jobs and groups need version 3 of queuey's tables: {MIGRATION_HINT}; if they exist, check the connection's \
-         database, and on PostgreSQL its search path"
-    )]
-    NoStatusTables,
-    /// The tables of tags and of limits are missing, or this user may not use them.
-    #[error(
-        "queuey's tables lack version 4: run `queuey outbox migrate` as their owner, and grant access to \
-         `queuey_tags` and `queuey_limits`"
-    )]
-    NoTagTable,
     /// The handler has continued from a [cursor](crate::Progress::cursor) whose transaction was rolled back. Roll the
     /// transaction back, and return this error from the handler.
     #[error(
@@ -127,7 +112,7 @@ pub enum Error {
     },
 }
 
-pub(crate) const MIGRATION_HINT: &str = "call `queuey_sqlx::migrate`, or run `queuey outbox migrate`";
+const MIGRATION_HINT: &str = "run `queuey outbox migrate` as their owner, and grant access to each table whose name starts with `queuey_`";
 
 /// The error of another database library.
 #[derive(Debug)]

@@ -7,7 +7,7 @@
 //!
 //! A store sets its other parts up by itself:
 //!
-//! - [`Outbox`] writes the jobs, and [`Relay`] publishes them after the commit.
+//! - [`Relay`] publishes the jobs after the commit.
 //! - [`Once`] keeps a job that is delivered twice from taking effect twice.
 //! - [`migrate`] or the SQL of [`Schema`] creates the tables. [`Tables`] gives operator tools access to them.
 //!

@@ -15,8 +15,11 @@ use tokio::time::Instant;
 use uuid::Uuid;
 
 use crate::{
-    Error, Result,
-    database::{Database, Mode, Pool, Transaction, failure::within, search_path::describe_split, transact},
+    Result,
+    database::{
+        Database, Mode, Pool, Transaction, failure::within, migration::require_newest,
+        search_path::describe_split, transact,
+    },
     feature::{
         concurrency::{
             overview::{add_waits, fullest_keys, key_of_job, keys_named},
@@ -39,7 +42,6 @@ use crate::{
         key_id::KeyId,
         leaders::DelayedRows,
         limits::ScopedKey,
-        once,
         once::{
             held_keys,
             names::RowName,
@@ -88,14 +90,13 @@ impl<DB: Database> Tables<DB> {
         Tables { pool, scope: None }
     }
 
-    /// Restricts the access to one [scope](crate::Outbox::scope). An empty name selects everything without a scope.
+    /// Restricts the access to one [scope](crate::StoreBuilder::scope). An empty name selects everything without a scope.
     /// Default: all scopes.
     #[must_use]
     pub fn scope(self, name: &str) -> Self {
         Tables { scope: Some(name.to_owned()), ..self }
     }
 
-    /// Returns the pool without a cached version, because a tool may outlast a restore.
     fn pool(&self) -> Pool {
         Pool::new(self.pool.clone())
     }
@@ -161,23 +162,23 @@ impl<DB: Database> OutboxTables for Tables<DB> {
     }
 
     fn job_status(&self, id: Uuid) -> TablesReply<'_, Option<Status>> {
-        reply(or_nothing(async move { self.reader().of_any_type(id, false).await }))
+        reply(async move { self.reader().of_any_type(id, false).await })
     }
 
     fn group_status(&self, id: Uuid) -> TablesReply<'_, Option<GroupStatus>> {
-        reply(or_nothing(async move { self.reader().group(id).await }))
+        reply(async move { self.reader().group(id).await })
     }
 
     fn groups(&self, count: u32) -> TablesReply<'_, Vec<GroupStatus>> {
-        reply_of!(self, Mode::Scan, |tx, scope| or_nothing(groups::newest(tx, scope, limit(Some(count)))))
+        reply_of!(self, Mode::Scan, |tx, scope| groups::newest(tx, scope, limit(Some(count))))
     }
 
     fn jobs<'a>(&'a self, filter: &'a JobFilter) -> TablesReply<'a, JobPage> {
-        reply(or_nothing(async { self.reader().list(filter, self.scope.as_deref(), None).await }))
+        reply(async { self.reader().list(filter, self.scope.as_deref(), None).await })
     }
 
     fn waive(&self, member: Uuid) -> TablesReply<'_, bool> {
-        reply(or_nothing(async move { Statuses::new(self.pool()).waive(member).await }))
+        reply(async move { Statuses::new(self.pool()).waive(member).await })
     }
 
     fn limited_keys<'a>(&'a self, group: &'a str, key: &'a str) -> TablesReply<'a, Vec<LimitedKey>> {
@@ -208,7 +209,7 @@ impl<DB: Database> OutboxTables for Tables<DB> {
         filter: &'a JobFilter,
         may_scan: bool,
     ) -> TablesReply<'a, Option<StateCounts>> {
-        reply_of!(self, Mode::Read, |tx, _| or_nothing(self.reader().count(tx, filter, may_scan)))
+        reply_of!(self, Mode::Read, |tx, _| self.reader().count(tx, filter, may_scan))
     }
 
     fn run_now(&self, row: i64) -> TablesReply<'_, bool> {
@@ -235,6 +236,7 @@ impl<DB: Database> OutboxTables for Tables<DB> {
 
 async fn survey_with_waits(tx: &mut Transaction<'_>, scope: Option<&str>) -> Result<OutboxSurvey> {
     tx.set_time_limit(SURVEY_TIMEOUT);
+    require_newest(tx).await?;
     let mut survey = survey_tables(tx, scope, None).await?;
     if !survey.keys.is_empty() {
         add_waits(tx, &mut survey.keys).await?;
@@ -293,10 +295,9 @@ pub(crate) async fn survey_tables(
     scope: Option<&str>,
     delayed: Option<DelayedRows>,
 ) -> Result<OutboxSurvey> {
-    let selection = Selection::of_scope(tx, scope).await?;
+    let selection = Selection::of_scope(scope);
     let mut survey = OutboxSurvey::default();
     survey.split = describe_split(tx).await?;
-    survey.needs_migration = !once::has_details(tx).await?;
     survey.is_contested = relays::is_contested(tx, scope).await?;
     tx.set_time_limit(SURVEY_TIMEOUT);
     survey.queues = match delayed {
@@ -355,20 +356,12 @@ async fn release_key(tx: &mut Transaction<'_>, name: Option<RowName>, job_id: Uu
 /// Returns `None` if the row is missing or locked.
 async fn lock_row(tx: &mut Transaction<'_>, scope: Option<&str>, row: i64) -> Result<Option<StoredJob>> {
     tx.prepare_to_write().await?;
-    let selection = Selection::of_scope(tx, scope).await?;
+    let selection = Selection::of_scope(scope);
     outbox::try_lock(tx, &selection, row).await
 }
 
 fn unless_locked(reply: TablesReply<'_, Option<bool>>) -> TablesReply<'_, bool> {
     Box::pin(async { reply.await?.ok_or_else(|| LOCKED_KEY.into()) })
-}
-
-/// Returns an empty result for tables that store no status.
-async fn or_nothing<T: Default>(reading: impl Future<Output = Result<T>>) -> Result<T> {
-    match reading.await {
-        Err(Error::NoStatusTables) => Ok(T::default()),
-        result => result,
-    }
 }
 
 fn reply<'a, T>(work: impl Future<Output = Result<T>> + Send + 'a) -> TablesReply<'a, T> {

@@ -41,8 +41,8 @@ async fn a_job_that_defers_until_a_delayed_job_has_run_ends() {
         let backend = Arc::new(MemoryBackend::new());
         let store = Store::<Set, Sqlite>::connect("sqlite::memory:", backend.clone()).await.unwrap();
         let mut tx = store.pool.begin().await.unwrap();
-        store.outbox.enqueue(&mut tx, &Step(false).on(queue)).await.unwrap();
-        store.outbox.enqueue_with(&mut tx, &Step(true), EnqueueOptions::after(24 * HOUR)).await.unwrap();
+        store.on(&mut tx).enqueue(&Step(false).on(queue)).await.unwrap();
+        store.on(&mut tx).enqueue_with(&Step(true), EnqueueOptions::after(24 * HOUR)).await.unwrap();
         tx.commit().await.unwrap();
         let handler = FnHandler::<Step, _>::with(
             (Arc::new(AtomicBool::new(false)), wait),

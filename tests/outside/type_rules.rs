@@ -85,9 +85,9 @@ async fn the_outbox_returns_the_existing_job_and_keeps_the_order_of_the_others()
     let backend = Arc::new(MemoryBackend::new());
     let store = Store::<Set, _>::without_relay(pool.clone(), backend.clone()).await.unwrap();
     let mut tx = pool.begin().await.unwrap();
-    let first = store.outbox.enqueue(&mut tx, &index()).await.unwrap();
-    assert_eq!(store.outbox.enqueue_many(&mut tx, &[index(), index()]).await.unwrap(), [first, first]);
-    let ids = store.outbox.enqueue_many(&mut tx, &[Export(2, 0), Export(1, 0), Export(2, 1)]).await.unwrap();
+    let first = store.on(&mut tx).enqueue(&index()).await.unwrap();
+    assert_eq!(store.on(&mut tx).enqueue_many(&[index(), index()]).await.unwrap(), [first, first]);
+    let ids = store.on(&mut tx).enqueue_many(&[Export(2, 0), Export(1, 0), Export(2, 1)]).await.unwrap();
     assert_eq!(ids[2], ids[0]);
     tx.commit().await.unwrap();
     assert_eq!(Relay::new(pool, backend.clone()).run_once().await.unwrap(), 3);

@@ -81,8 +81,8 @@ impl Memory {
         self.broker.dead_letters(Work).into_iter().map(|(job, _)| job).collect()
     }
 
-    fn pool(&self) -> Option<sqlx::SqlitePool> {
-        self.tables.as_ref().map(|tables| tables.pool.clone())
+    fn store(&self) -> Option<queuey_sqlx::Store<Queue, sqlx::Sqlite>> {
+        self.tables.as_ref().map(|tables| tables.store.clone())
     }
 }
 
@@ -105,11 +105,11 @@ impl World for Memory {
         let link = Link::new((*self.broker).clone(), worker, self.alarms.clone(), round_trip);
         let backend: Arc<dyn Backend> = Arc::new(Hooked(link.clone()));
         let process = self.tables.as_ref().map(|tables| {
-            let (features, once) = (self.application.features.iter(), Once::new(tables.pool.clone()));
+            let (features, once) = (self.application.features.iter(), Once::new(tables.store.pool.clone()));
             let once = features.fold(once, |once, feature| feature.add_keys(once, release));
             Arc::new(Process::new(
                 tables,
-                (tables.pool.clone(), once),
+                (tables.store.pool.clone(), once),
                 backend.clone(),
                 CancellationToken::new(),
             ))
@@ -128,13 +128,13 @@ impl World for Memory {
         release: Release,
     ) -> WorkerBuilder<Queue> {
         let host =
-            Host { program: program.clone(), release, jobs: self.side_jobs.clone(), pool: self.pool() };
+            Host { program: program.clone(), release, jobs: self.side_jobs.clone(), store: self.store() };
         self.application.equip(builder, &host)
     }
 
     async fn play(self: Rc<Self>, recorder: Recorder) {
         let (scenario, jobs) = (self.application.scenario.clone(), self.side_jobs.clone());
-        self.application.play(&Stage::new(scenario, recorder, jobs, &self.broker, self.pool())).await;
+        self.application.play(&Stage::new(scenario, recorder, jobs, &self.broker, self.store())).await;
     }
 
     async fn alarm(&self, ms: u64) {

@@ -49,7 +49,7 @@ pub(crate) async fn compare(urls: Urls, rounds: u64) -> Result<()> {
             sqlx::query("TRUNCATE queuey_jobs, queuey_outbox").execute(&store.pool).await?;
             let (began, mut tx) = (Instant::now(), store.pool.begin().await?);
             let group = Group::new().jobs_from((0..size).map(|number| Tracked(noop(number)))).then(&Summary);
-            let id = group.enqueue(&store.outbox, &mut tx).await?;
+            let id = store.on(&mut tx).enqueue_group(group).await?;
             tx.commit().await?;
             timeout(TIME_LIMIT, ended.notified()).await.context("the group didn't end")?;
             *cost = began.elapsed().as_secs_f64() * 1e6 / size as f64;

@@ -84,12 +84,12 @@ async fn store(urls: &Urls) -> Result<Store<Queue, Postgres>> {
 impl Program {
     /// Repeats unique jobs that wait, and starts two workers. Returns the longest waits of other jobs and of requests.
     async fn beside_import(&self, is_open: bool, time: Duration) -> Result<(Duration, Duration)> {
-        let Store { outbox, pool, .. } = &self.store;
+        let Store { pool, .. } = &self.store;
         let mut open = None;
         for stays_open in [false, is_open] {
             let mut tx = pool.begin().await?;
-            outbox.enqueue_many(&mut tx, &Vec::from_iter((0..IMPORTED).map(Refresh))).await?;
-            outbox.enqueue_many(&mut tx, &Vec::from_iter((0..IMPORTED).map(Rebuild))).await?;
+            self.store.on(&mut tx).enqueue_many(&Vec::from_iter((0..IMPORTED).map(Refresh))).await?;
+            self.store.on(&mut tx).enqueue_many(&Vec::from_iter((0..IMPORTED).map(Rebuild))).await?;
             if stays_open { open = Some(tx) } else { tx.commit().await? }
         }
         let workers = self.start_workers(2).await?;
@@ -100,8 +100,8 @@ impl Program {
             let number = self.ledger.begin();
             let mut tx = pool.begin().await?;
             // Half of these keys are the import's.
-            outbox.enqueue(&mut tx, &Refresh(number as u64 * 7 % (2 * IMPORTED))).await?;
-            outbox.enqueue(&mut tx, &Mail(number)).await?;
+            self.store.on(&mut tx).enqueue(&Refresh(number as u64 * 7 % (2 * IMPORTED))).await?;
+            self.store.on(&mut tx).enqueue(&Mail(number)).await?;
             tx.commit().await?;
             longest_request = longest_request.max(asked_at.elapsed());
             sleep(REQUEST_INTERVAL).await;
@@ -114,14 +114,14 @@ impl Program {
 
     /// Cancels a held backlog. Returns the time of that call, and the wait of the tenant's next job.
     async fn cancel(&self, tenant: u64, by_tag: bool) -> Result<(Duration, Duration)> {
-        let Store { outbox, pool, producer, tracker, .. } = &self.store;
+        let Store { pool, producer, tracker, .. } = &self.store;
         let jobs = Vec::from_iter((0..CANCELLED).map(|_| Sync(tenant, None)));
         let mut tx = pool.begin().await?;
         let mut group = None;
         if by_tag {
-            outbox.enqueue_many_with(&mut tx, &jobs, EnqueueOptions::now().tag("import")).await?;
+            self.store.on(&mut tx).enqueue_many_with(&jobs, EnqueueOptions::now().tag("import")).await?;
         } else {
-            group = Some(Group::of(&jobs).enqueue(outbox, &mut tx).await?);
+            group = Some(self.store.on(&mut tx).enqueue_group(Group::of(&jobs)).await?);
         }
         tx.commit().await?;
         while riverqueue::sqlx::query(IS_DUE).fetch_optional(pool).await?.is_some() {
@@ -134,7 +134,7 @@ impl Program {
         }
         let call = began.elapsed();
         let mut tx = pool.begin().await?;
-        outbox.enqueue(&mut tx, &Sync(tenant, Some(self.ledger.begin()))).await?;
+        self.store.on(&mut tx).enqueue(&Sync(tenant, Some(self.ledger.begin()))).await?;
         tx.commit().await?;
         Ok((call, self.ledger.take_longest().await?))
     }

@@ -145,7 +145,7 @@ impl Program {
         while let chunk = Vec::from_iter(jobs.by_ref().take(1_000))
             && !chunk.is_empty()
         {
-            self.store.outbox.enqueue_many(&mut tx, &chunk).await?;
+            self.store.on(&mut tx).enqueue_many(&chunk).await?;
         }
         // Autovacuum may do this at any time, and then takes the outbox for empty.
         sqlx::query("ANALYZE queuey_outbox").execute(&self.store.pool).await?;
@@ -163,10 +163,10 @@ impl Program {
 
     /// Cancels a held group. Returns the time of that call, and the wait of the next job of its key.
     async fn cancel_import(&self) -> Result<(Duration, Duration)> {
-        let Store { pool, outbox, tracker, .. } = &self.store;
+        let Store { pool, tracker, .. } = &self.store;
         let mut tx = pool.begin().await?;
         let rows = (0..100_000).map(|number| Limited(NEW_KEY, 100, noop(number)));
-        let group = Group::new().jobs_from(rows).enqueue(outbox, &mut tx).await?;
+        let group = self.store.on(&mut tx).enqueue_group(Group::new().jobs_from(rows)).await?;
         tx.commit().await?;
         while sqlx::query(IS_DUE).fetch_optional(pool).await?.is_some() {
             sleep(JOB).await;
@@ -179,7 +179,7 @@ impl Program {
     async fn wait_of_one_job(&self) -> Result<Duration> {
         let starts = self.new_starts.load(SeqCst);
         let mut tx = self.store.pool.begin().await?;
-        self.store.outbox.enqueue(&mut tx, &Limited(NEW_KEY, 0, noop(0))).await?;
+        self.store.on(&mut tx).enqueue(&Limited(NEW_KEY, 0, noop(0))).await?;
         tx.commit().await?;
         let began = Instant::now();
         until(|| self.new_starts.load(SeqCst) > starts).await?;

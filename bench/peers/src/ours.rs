@@ -175,12 +175,12 @@ impl Framework for Checked {
 
     async fn enqueue_many(&self, jobs: Vec<Noop>) -> Result<()> {
         let mut tx = self.store.pool.begin().await?;
-        let outbox = &self.store.outbox;
+        let enqueuer = &self.store;
         match self.limits {
             Limits::AllJobs => {
-                outbox.enqueue_many(&mut tx, &Vec::from_iter(jobs.into_iter().map(Export))).await?
+                enqueuer.on(&mut tx).enqueue_many(&Vec::from_iter(jobs.into_iter().map(Export))).await?
             }
-            _ => outbox.enqueue_many(&mut tx, &Vec::from_iter(jobs.into_iter().map(Order))).await?,
+            _ => enqueuer.on(&mut tx).enqueue_many(&Vec::from_iter(jobs.into_iter().map(Order))).await?,
         };
         Ok(tx.commit().await?)
     }

@@ -176,8 +176,6 @@ pub struct Blocker {
 pub struct OutboxSurvey {
     /// The queues that have rows, sorted by scope and name.
     pub queues: Vec<QueueRows>,
-    /// True if the tables have an earlier version, which `queuey_sqlx::migrate` updates.
-    pub needs_migration: bool,
     /// True if the relays of several virtual hosts take the same rows.
     pub is_contested: bool,
     /// A sentence that names the schemas and the repair, if PostgreSQL finds the tables in several schemas. `None` if the

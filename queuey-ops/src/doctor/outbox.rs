@@ -121,11 +121,6 @@ fn check(survey: &OutboxSurvey, missing: &BTreeSet<&str>, reported: &BTreeSet<&s
         ));
     }
     findings.extend(survey.old_snapshot.clone().map(|detail| finding(Severity::Warning, ABOUT, detail)));
-    if survey.needs_migration {
-        let outdated =
-            Problem::from("the tables have an earlier version").hence("run `queuey outbox migrate`");
-        findings.push(finding(Severity::Warning, ABOUT, outdated));
-    }
     findings
 }
 
@@ -192,8 +187,8 @@ mod tests {
 
     #[test]
     fn each_condition_has_one_finding() {
-        let (mut contested, mut outdated) = (survey(|_| {}), survey(|_| {}));
-        (contested.is_contested, outdated.needs_migration) = (true, true);
+        let mut contested = survey(|_| {});
+        contested.is_contested = true;
         for (survey, missing, severity, text) in [
             (survey(|_| {}), "", Severity::Fine, "no row is late"),
             (survey(|_| {}), "q", Severity::Problem, "3 rows for `q` are in the outbox, but"),
@@ -201,12 +196,11 @@ mod tests {
             (survey(|rows| rows.set_aside = 1), "", Severity::Problem, "1 row for `q` is set aside"),
             (survey(|rows| rows.error = Some("full".to_owned())), "", Severity::Problem, "`q` (full)"),
             (contested, "", Severity::Problem, "several virtual hosts"),
-            (outdated, "", Severity::Warning, "outbox migrate"),
         ] {
             let findings = check(&survey, &BTreeSet::from([missing]), &BTreeSet::new());
             let worst = findings.iter().max_by_key(|finding| finding.severity).unwrap();
             assert!(worst.severity == severity && worst.detail.contains(text), "{findings:?}");
-            assert_eq!(findings.len(), 1 + usize::from(survey.needs_migration), "{findings:?}");
+            assert_eq!(findings.len(), 1, "{findings:?}");
         }
     }
 

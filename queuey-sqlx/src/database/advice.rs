@@ -6,11 +6,8 @@ use sqlx::error::{DatabaseError, ErrorKind};
 
 use crate::{Error, database::failure::Failure};
 
-const STATUS_TABLES: [&str; 3] = ["queuey_jobs", "queuey_groups", "queuey_cursors"];
-const OUTBOX_TABLES: [&str; 2] = ["queuey_outbox", "queuey_once"];
-
 const TABLE_ADVICE: &str = "connect to the database of the store, on PostgreSQL with the same search path, or run `queuey outbox migrate` \
-                            if queuey has no tables yet";
+                            if queuey's tables are missing or outdated";
 
 /// SQLite reports an expired busy timeout with the same code, so the advice names its condition.
 const LOCK_ADVICE: &str = "if the transaction reads before it writes, start it with `begin immediate`, as `store.begin()` does by default";
@@ -23,19 +20,13 @@ pub(super) fn explain(error: Error) -> Error {
     explain_missing_table(error)
 }
 
-/// Converts the error of any statement. For a missing table of the outbox, only the error's text changes.
+/// Converts the error of any statement. For a missing table or column of queuey, only the error's text changes.
 pub(super) fn explain_missing_table(error: Error) -> Error {
-    if Failure::of(&error) != Failure::MissingTable {
-        return error;
+    match Failure::of(&error) {
+        Failure::MissingTable if error.to_string().contains("queuey_") => advise(error, TABLE_ADVICE),
+        Failure::MissingColumn => advise(error, TABLE_ADVICE),
+        _ => error,
     }
-    let text = error.to_string();
-    if STATUS_TABLES.iter().any(|table| text.contains(table)) {
-        return Error::NoStatusTables;
-    }
-    if !OUTBOX_TABLES.iter().any(|table| text.contains(table)) {
-        return error;
-    }
-    advise(error, TABLE_ADVICE)
 }
 
 fn advise(error: Error, advice: &'static str) -> Error {

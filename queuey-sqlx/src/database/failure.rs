@@ -40,9 +40,8 @@ impl Failure {
             Error::Database(sqlx::Error::PoolTimedOut) => Failure::Timeout,
             Error::Database(sqlx::Error::Database(refusal)) => Self::of_refusal(&**refusal),
             Error::Database(sqlx::Error::Decode(_) | sqlx::Error::ColumnDecode { .. }) => Failure::BadRow,
-            Error::Queue(_) | Error::NoTagTable => Failure::BadRow,
+            Error::Queue(_) => Failure::BadRow,
             Error::Library(error) => Self::of_state(error.state().unwrap_or_default(), &error.to_string()),
-            Error::NoStatusTables => Failure::MissingTable,
             _ => Failure::Other,
         }
     }

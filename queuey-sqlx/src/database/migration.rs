@@ -14,8 +14,8 @@ use crate::{
         pool::Pool,
         schema::Schema,
         search_path, state_index,
-        transaction::transact,
-        version::{SchemaCache, Version},
+        transaction::{Transaction, transact},
+        version::Version,
     },
 };
 
@@ -43,9 +43,9 @@ const LOCK_PAUSE: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 ///
-/// [`Error::MigrationDenied`] if the database user may not change the tables. For tables of version 3 or 4, the call only
-/// logs a warning then. [`Error::Database`] if the database is unreachable, the user may not create the tables, or
-/// the wait ends. [`Error::MixedSchemas`] if the search path leads to tables of several schemas that form no set.
+/// [`Error::MigrationDenied`] if the tables are missing or outdated and the database user may not change them, and
+/// [`Error::NotMigrated`] if that user may not read them. [`Error::Database`] if the database is unreachable or the wait
+/// ends. [`Error::MixedSchemas`] if the search path leads to tables of several schemas that form no set.
 pub async fn migrate<DB: Database>(pool: &sqlx::Pool<DB>) -> Result<()> {
     migrate_tables(&Pool::new(pool.clone()).for_upkeep()).await
 }
@@ -87,20 +87,15 @@ async fn migrate_tables(pool: &Pool) -> Result<()> {
         migration.update_to_version_3().await?;
     }
     migration.restore_records(&[1, 2, 3]).await?;
-    match migration.run_updates(&migration.scripts.v4).await {
-        Ok(()) if migration.has(Version::V4).await? => {
-            migration.restore_records(&[4]).await?;
-            migration.update_to_version_5().await?;
-        }
-        Ok(()) | Err(Error::MigrationDenied(_)) => {
-            warn!(
-                "{}; until then, jobs can't have a concurrency or be listed by tag, and scopes share statuses",
-                Error::NoTagTable
-            );
-        }
-        Err(error) => return Err(error),
-    }
-    Ok(())
+    migration.run_updates(&migration.scripts.v4).await?;
+    migration.restore_records(&[4]).await?;
+    migration.run_updates(&[(Version::V5, migration.scripts.v5)]).await?;
+    migration.restore_records(&[5]).await
+}
+
+/// Fails unless the tables have the newest version.
+pub(crate) async fn require_newest(tx: &mut Transaction<'_>) -> Result<()> {
+    if Version::V5.is_present(tx).await? { Ok(()) } else { Err(Error::NotMigrated) }
 }
 
 /// The migration of one set of tables.
@@ -139,28 +134,13 @@ impl<'a> Migration<'a> {
     }
 
     async fn update_to_version_3(&self) -> Result<()> {
-        self.run_script(self.scripts.v1).await?;
+        self.run_script(self.scripts.v1).await.map_err(explain_denial)?;
         self.run_updates(&self.scripts.v2).await?;
         // Even with `if not exists`, creating an index would wait for the table's writers.
         if self.has(Version::V3).await? {
             return Ok(());
         }
         self.run_script(self.scripts.v3).await.map_err(explain_denial)
-    }
-
-    /// Only warns if the server refuses the update, as a standby does, because every feature works without it.
-    async fn update_to_version_5(&self) -> Result<()> {
-        match self.run_updates(&[(Version::V5, self.scripts.v5)]).await {
-            Ok(()) if self.has(Version::V5).await? => return self.restore_records(&[5]).await,
-            Ok(()) | Err(Error::MigrationDenied(_)) => {}
-            Err(error) if error.is_refusal() => {}
-            Err(error) => return Err(error),
-        }
-        warn!(
-            "queuey's tables lack version 5: run `queuey outbox migrate` as their owner, and grant access to \
-             `queuey_leaders`; until then, each relay repeats the work of all others"
-        );
-        Ok(())
     }
 
     /// Runs each script whose version is missing.
@@ -170,9 +150,10 @@ impl<'a> Migration<'a> {
         let limit = if self.pool.dialect() == Dialect::MySql { "set lock_wait_timeout = 1; " } else { "" };
         for (version, script) in updates {
             while !self.has(*version).await? {
-                let Err(error) = self.run_script(&format!("{limit}{script}")).await else { break };
+                let result = self.run_script(&format!("{limit}{script}")).await;
                 // Another process may have been faster.
                 if !self.has(*version).await? {
+                    let Err(error) = result else { return Err(Error::NotMigrated) };
                     if Failure::of(&error) != Failure::Locked || Instant::now() > deadline {
                         return Err(explain_denial(error));
                     }
@@ -219,13 +200,10 @@ impl<'a> Migration<'a> {
         .await
     }
 
-    /// Asks the database, and not the cache, whose answer may stem from another search path.
     async fn has(&self, version: Version) -> Result<bool> {
-        let mut pool = self.pool.clone();
-        pool.schema = SchemaCache::default();
-        transact!(&pool, reading_mode(&pool), |tx| {
+        transact!(self.pool, reading_mode(self.pool), |tx| {
             search_path::set_local(tx, self.path.as_deref()).await?;
-            tx.has(version).await
+            version.is_present(tx).await
         })
         .await
     }
@@ -293,10 +271,10 @@ impl Scripts {
     }
 }
 
-/// Converts a missing privilege into the error that says what to run.
+/// Converts a missing privilege, or the refusal of a standby, into the error that says what to run.
 fn explain_denial(error: Error) -> Error {
     match (Failure::of(&error), error) {
-        (Failure::Denied, Error::Database(error)) => Error::MigrationDenied(error),
+        (Failure::Denied | Failure::ReadOnly, Error::Database(error)) => Error::MigrationDenied(error),
         (_, other) => other,
     }
 }

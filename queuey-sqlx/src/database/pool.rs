@@ -12,7 +12,6 @@ use crate::{
         driver::{Commits, Database, Ping, Pooled},
         failure::{Failure, TIMEOUT, within},
         supply::{Need, Supply},
-        version::SchemaCache,
     },
 };
 
@@ -25,7 +24,6 @@ pub(crate) struct Pool {
     supply: Arc<Supply>,
     need: Need,
     reuse: Reuse,
-    pub(crate) schema: SchemaCache,
 }
 
 /// The fate of a connection after its transaction.
@@ -38,12 +36,7 @@ enum Reuse {
 
 impl Pool {
     pub(crate) fn new<DB: Database>(pool: sqlx::Pool<DB>) -> Self {
-        Pool {
-            supply: Supply::of(Arc::new(pool)),
-            need: Need::Urgent,
-            reuse: Reuse::Return,
-            schema: SchemaCache::default(),
-        }
+        Pool { supply: Supply::of(Arc::new(pool)), need: Need::Urgent, reuse: Reuse::Return }
     }
 
     /// Returns a handle for periodic work, which waits a moment for an open connection before the pool opens another.

@@ -8,16 +8,13 @@ use uuid::Uuid;
 
 use crate::{
     Error, Result,
-    database::{connection::Rows, text::from_ascii, version::Version},
+    database::{connection::Rows, text::from_ascii},
 };
 
 /// The type of a query's rows: a struct of [`record!`], a [`Field`], or a pair of records.
 pub(crate) trait Record: Sized + Send {
-    /// The version that has added some of the columns. In earlier tables, they read as null.
-    const SINCE: Option<Version> = None;
-
     /// Returns the text that replaces `COLUMNS` in a query. It is empty if the query names the columns.
-    fn columns(_has_version: bool) -> &'static str {
+    fn columns() -> &'static str {
         ""
     }
 
@@ -36,37 +33,24 @@ pub(crate) struct RowReader<'a> {
     column: usize,
 }
 
-/// Declares a [`Record`]. A field reads the column with its name, or the expression behind its `=`. The fields in
-/// `since V4 { … }` are columns of that version.
+/// Declares a [`Record`]. A field reads the column with its name, or the expression behind its `=`.
 macro_rules! record {
     (
         $(#[$meta:meta])* $vis:vis struct $name:ident {
             $($(#[$doc:meta])* $field:ident: $type:ty $(= $sql:literal)?,)+
         }
-        $(since $version:ident { $($(#[$later_doc:meta])* $later:ident: $later_type:ty $(= $later_sql:literal)?,)+ })?
     ) => {
         $(#[$meta])* $vis struct $name {
             $($(#[$doc])* $vis $field: $type,)+
-            $($($(#[$later_doc])* $vis $later: $later_type,)+)?
         }
 
         impl $crate::database::records::Record for $name {
-            $(const SINCE: Option<$crate::database::Version> = Some($crate::database::Version::$version);)?
-
-            fn columns(has_version: bool) -> &'static str {
-                let all = concat!(
-                    $(", ", record!(@column $field $($sql)?),)+
-                    $($(", ", record!(@column $later $($later_sql)?),)+)?
-                );
-                let earlier = concat!(
-                    $(", ", record!(@column $field $($sql)?),)+
-                    $($(", ", record!(@column $later "null"),)+)?
-                );
-                if has_version { all } else { earlier }.trim_start_matches(", ")
+            fn columns() -> &'static str {
+                concat!($(", ", record!(@column $field $($sql)?),)+).trim_start_matches(", ")
             }
 
             fn read(row: &mut $crate::database::records::RowReader<'_>) -> $crate::Result<Self> {
-                Ok($name { $($field: row.field()?,)+ $($($later: row.field()?,)+)? })
+                Ok($name { $($field: row.field()?,)+ })
             }
         }
     };
@@ -111,10 +95,8 @@ impl<F: Field> Record for F {
 
 /// A field that the query names before the columns of a record.
 impl<F: Field, R: Record> Record for (F, R) {
-    const SINCE: Option<Version> = R::SINCE;
-
-    fn columns(has_version: bool) -> &'static str {
-        R::columns(has_version)
+    fn columns() -> &'static str {
+        R::columns()
     }
 
     fn read(row: &mut RowReader<'_>) -> Result<Self> {
@@ -124,10 +106,8 @@ impl<F: Field, R: Record> Record for (F, R) {
 
 /// A record that may be malformed without failing its query.
 impl<R: Record> Record for Result<R> {
-    const SINCE: Option<Version> = R::SINCE;
-
-    fn columns(has_version: bool) -> &'static str {
-        R::columns(has_version)
+    fn columns() -> &'static str {
+        R::columns()
     }
 
     fn read(row: &mut RowReader<'_>) -> Result<Self> {

@@ -46,7 +46,7 @@ pub(super) async fn for_migration(tx: &mut Transaction<'_>) -> Result<Option<Str
             None => tx.query_one("select quote_ident(current_schema())", &[]).await,
         };
     }
-    let has_later_columns = tx.has(Version::V4Jobs).await?;
+    let has_later_columns = Version::V4Jobs.is_present(tx).await?;
     let Some(schema) = locations.outbox_of_usable_split(has_later_columns) else {
         return Err(Error::MixedSchemas { tables: locations.describe() });
     };

@@ -2,11 +2,8 @@
 
 use crate::{
     Result,
-    database::{connection::Value, transaction::Transaction, version::Version},
+    database::{connection::Value, transaction::Transaction},
 };
-
-/// The versions that the series of an enqueue needs.
-pub(crate) const VERSIONS: [Version; 2] = [Version::V2, Version::V4];
 
 pub(crate) struct Insert {
     /// The statement up to the place of its `where`.
@@ -32,11 +29,4 @@ pub(crate) async fn run(tx: &mut Transaction<'_>, comment: &str, inserts: Vec<In
     }
     let sql = format!("{comment}with {} select {}", steps.join(", "), counts.join(" + "));
     Ok(tx.query_one::<u64>(&sql, &values).await? as usize)
-}
-
-/// Records that a query has found the [`VERSIONS`].
-pub(crate) fn learn_versions(tx: &mut Transaction<'_>) {
-    for version in VERSIONS {
-        tx.learn(version, true);
-    }
 }

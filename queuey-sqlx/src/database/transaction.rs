@@ -12,11 +12,9 @@ use crate::{
         connection::{Connection, Rows, Statement, Value},
         dialect::{Dialect, IDLE_SCAN_SECONDS, LockWait, Mode, check_on_postgres, with_literals},
         driver::Database,
-        failure::Failure,
         own_link::OwnLink,
         pool::Pool,
         records::{Record, read_all},
-        version::{SchemaCache, Version},
     },
 };
 
@@ -30,9 +28,6 @@ const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(IDLE_SCAN_SECONDS / 5)
 pub(crate) struct Transaction<'a> {
     link: Link<'a>,
     pub(crate) dialect: Dialect,
-    schema: &'a SchemaCache,
-    /// The results of this transaction's probes.
-    probed: Vec<(Version, bool)>,
     /// False on SQLite until the transaction has the right to write.
     may_write: bool,
     /// True if the transaction is [blind](super::blind). `None` until a probe.
@@ -60,16 +55,8 @@ pub(crate) use transact;
 
 impl<'a> Transaction<'a> {
     /// Joins a transaction that the application has begun, and is going to end.
-    pub(crate) fn join<DB: Database>(tx: &'a mut sqlx::Transaction<'_, DB>, schema: &'a SchemaCache) -> Self {
-        Self::new(Link::Application(DB::erase_connection(tx)), DB::QUEUEY_DIALECT, schema)
-    }
-
-    /// Joins the transaction of any library, like [`join`](Self::join).
-    pub(crate) fn join_any<DB: Database>(
-        connection: &'a mut dyn Connection,
-        schema: &'a SchemaCache,
-    ) -> Self {
-        Self::new(Link::Application(connection), DB::QUEUEY_DIALECT, schema)
+    pub(crate) fn join<DB: Database>(connection: &'a mut dyn Connection) -> Self {
+        Self::new(Link::Application(connection), DB::QUEUEY_DIALECT)
     }
 
     pub(crate) async fn begin_savepoint(&mut self) -> Result<()> {
@@ -84,7 +71,7 @@ impl<'a> Transaction<'a> {
     }
 
     pub(crate) async fn begin(pool: &'a Pool, mode: Mode) -> Result<Self> {
-        Ok(Self::new(Link::Own(OwnLink::begin(pool, mode).await?), pool.dialect(), &pool.schema))
+        Ok(Self::new(Link::Own(OwnLink::begin(pool, mode).await?), pool.dialect()))
     }
 
     /// Commits an own transaction after `Ok`, and otherwise rolls it back. Returns the first error.
@@ -184,7 +171,7 @@ impl<'a> Transaction<'a> {
 
     /// Runs queries without parameters, and commits an own transaction in the same round trip. Returns the rows of all.
     pub(crate) async fn commit_with<R: Record>(&mut self, sql: &str) -> Result<Vec<R>> {
-        let sql = self.with_columns::<R>(sql).await?;
+        let sql = sql.replace("COLUMNS", R::columns());
         let Link::Own(own) = &mut self.link else { return Err(Error::NoTransaction) };
         read_all(&*own.fetch_script(&self.dialect.translate(&sql), true).await?)
     }
@@ -255,15 +242,13 @@ impl<'a> Transaction<'a> {
         Ok(self.query_optional::<()>(sql, values).await?.is_some())
     }
 
-    fn new(link: Link<'a>, dialect: Dialect, schema: &'a SchemaCache) -> Self {
-        Transaction {
-            link,
-            dialect,
-            schema,
-            probed: Vec::new(),
-            may_write: dialect.locks_rows(),
-            blindness: None,
-        }
+    /// Returns the time of the database, in milliseconds since the Unix epoch.
+    pub(crate) async fn now(&mut self) -> Result<i64> {
+        self.query_one("select NOW_MS", &[]).await
+    }
+
+    fn new(link: Link<'a>, dialect: Dialect) -> Self {
+        Transaction { link, dialect, may_write: dialect.locks_rows(), blindness: None }
     }
 
     async fn query_as<R: Record>(
@@ -272,16 +257,8 @@ impl<'a> Transaction<'a> {
         sql: &str,
         values: &[Value<'_>],
     ) -> Result<Vec<R>> {
-        let sql = self.with_columns::<R>(sql).await?;
+        let sql = sql.replace("COLUMNS", R::columns());
         read_all(&*self.fetch(is_cached, &sql, values).await?)
-    }
-
-    async fn with_columns<R: Record>(&mut self, sql: &str) -> Result<String> {
-        let has_version = match R::SINCE {
-            Some(version) => self.has(version).await?,
-            None => true,
-        };
-        Ok(sql.replace("COLUMNS", R::columns(has_version)))
     }
 
     /// Runs a query. Its future is boxed, as are the others with many callers, because the compiler would copy its code to each.
@@ -333,85 +310,5 @@ impl<'a> Transaction<'a> {
                 own.call(values, |pooled, values| send(pooled.connection(), values)).await
             }
         }
-    }
-}
-
-/// The one check of the schema.
-impl Transaction<'_> {
-    /// Returns `true` if the tables have a version. Only a missing version is probed again by later transactions
-    /// that [share](Self::shares) the cache.
-    pub(crate) async fn has(&mut self, version: Version) -> Result<bool> {
-        match self.knows(version) {
-            Some(has_version) => Ok(has_version),
-            None => Ok(self.probe(version).await?.is_some()),
-        }
-    }
-
-    /// Returns the time of the database, in milliseconds since the Unix epoch.
-    pub(crate) async fn now(&mut self) -> Result<i64> {
-        // Most callers go on to write a status, so this saves them a round trip.
-        if self.knows(Version::V4).is_none()
-            && let Some(now) = self.probe(Version::V4).await?
-        {
-            return Ok(now);
-        }
-        self.query_one("select NOW_MS", &[]).await
-    }
-
-    /// Returns the condition that the tables have these versions, for a query that saves their probes.
-    pub(crate) fn version_test(&self, versions: &[Version]) -> String {
-        let test = |version: &Version| match self.knows(*version) {
-            Some(has_version) => has_version.to_string(),
-            None => version.condition(self.dialect),
-        };
-        Vec::from_iter(versions.iter().map(test)).join(" and ")
-    }
-
-    /// Records the result of a probe.
-    pub(crate) fn learn(&mut self, version: Version, has_version: bool) {
-        self.probed.push((version, has_version));
-        if has_version && self.shares(version) {
-            self.schema.add(version);
-        }
-    }
-
-    /// Assumes a version for a query that fails without it. Returns `false` if the version is already known.
-    pub(crate) fn assume(&mut self, version: Version) -> bool {
-        let is_unknown = self.knows(version).is_none();
-        if is_unknown {
-            self.probed.push((version, true));
-        }
-        is_unknown
-    }
-
-    /// Records that an assumed version is missing.
-    pub(crate) fn refute(&mut self, version: Version) {
-        self.probed.insert(0, (version, false));
-    }
-
-    fn knows(&self, version: Version) -> Option<bool> {
-        // The answer must stay the same within a transaction, although another may see the migration.
-        if let Some((_, has_version)) = self.probed.iter().find(|(probed, _)| *probed == version) {
-            return Some(*has_version);
-        }
-        (self.shares(version) && self.schema.has(version)).then_some(true)
-    }
-
-    /// Returns `false` for the version that depends on privileges, if the application may have changed its role.
-    fn shares(&self, version: Version) -> bool {
-        version != Version::V4 || self.is_own()
-    }
-
-    /// Returns the time if the tables have a version.
-    fn probe<'f>(&'f mut self, version: Version) -> BoxFuture<'f, Result<Option<i64>>> {
-        Box::pin(async move {
-            let now = match self.fetch(true, &version.probe(self.dialect), &[]).await {
-                Ok(rows) => read_all(&*rows)?.pop(),
-                Err(error) if version.is_refuted_by(Failure::of(&error)) => None,
-                Err(error) => return Err(error),
-            };
-            self.learn(version, now.is_some());
-            Ok(now)
-        })
     }
 }

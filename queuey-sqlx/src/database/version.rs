@@ -1,15 +1,13 @@
-//! The versions of the tables, and the query that recognizes each. No I/O.
+//! The versions of the tables, and the query that recognizes each.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering::Relaxed},
+use crate::{
+    Result,
+    database::{dialect::Dialect, failure::Failure, transaction::Transaction},
 };
 
-use crate::database::{dialect::Dialect, failure::Failure};
-
-/// A step of the migration. Each is recognized by itself, because a user may have access to only some of the tables.
+/// A step of the migration. Each is recognized by itself, because `queuey_schema` may have lost its rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Version {
+pub(super) enum Version {
     /// The first part of version 2: the outbox has scopes.
     V2Outbox,
     /// Keys have their details.
@@ -18,23 +16,23 @@ pub(crate) enum Version {
     V3,
     /// The first part of version 4: statuses have their further columns.
     V4Jobs,
-    /// The tables of tags and limits exist, and this user may use them.
+    /// The tables of tags and limits exist, and this user may read them.
     V4,
-    /// The table of leaders exists beside the outbox, and this user may use it.
+    /// The table of leaders exists beside the outbox, and this user may read it.
     V5,
 }
 
-/// The versions that one database is known to have. Its clones share that knowledge.
-#[derive(Clone, Default)]
-pub(crate) struct SchemaCache(Arc<[AtomicBool; Version::V5 as usize + 1]>);
-
 impl Version {
-    /// Returns a query for the time, which has no row or [fails](Self::is_refuted_by) unless the tables have this version.
-    pub(super) fn probe(self, dialect: Dialect) -> String {
-        format!("select NOW_MS from (select 1) one where {}", self.condition(dialect))
+    /// Returns `true` if the tables have this version.
+    pub(super) async fn is_present(self, tx: &mut Transaction<'_>) -> Result<bool> {
+        let sql = format!("select 1 from (select 1) one where {}", self.condition(tx.dialect));
+        match tx.exists(&sql, &[]).await {
+            Err(error) if self.is_refuted_by(Failure::of(&error)) => Ok(false),
+            result => result,
+        }
     }
 
-    pub(super) fn condition(self, dialect: Dialect) -> String {
+    fn condition(self, dialect: Dialect) -> String {
         let (table, column) = match self {
             Version::V2Outbox => ("queuey_outbox", "scope"),
             Version::V2 => ("queuey_once", "key_mode"),
@@ -43,15 +41,15 @@ impl Version {
             Version::V4 => ("queuey_tags, queuey_limits", "tag"),
             Version::V5 => ("queuey_leaders", "relay"),
         };
-        // On PostgreSQL, a failed statement would abort the caller's transaction.
+        // On PostgreSQL, a failed statement would abort the transaction.
         match (dialect, self) {
-            (Dialect::Postgres, Version::V4) => "has_table_privilege(to_regclass('queuey_tags'), 'insert') \
-                 and has_table_privilege(to_regclass('queuey_limits'), 'insert')"
+            (Dialect::Postgres, Version::V4) => "has_table_privilege(to_regclass('queuey_tags'), 'select') \
+                 and has_table_privilege(to_regclass('queuey_limits'), 'select')"
                 .to_owned(),
             // The search path of a tenant may lead to the leaders of another set of tables.
             (Dialect::Postgres, Version::V5) => "exists (select from pg_class leaders join pg_class outbox using (relnamespace) \
                  where leaders.oid = to_regclass('queuey_leaders') and outbox.oid = to_regclass('queuey_outbox') \
-                 and has_table_privilege(leaders.oid, 'insert'))"
+                 and has_table_privilege(leaders.oid, 'select'))"
                 .to_owned(),
             (Dialect::Postgres, _) => format!(
                 "exists (select from pg_attribute where attrelid = to_regclass('{table}') and attname = '{column}')"
@@ -61,21 +59,11 @@ impl Version {
     }
 
     /// Returns `true` if this failure of the probe means that the version is missing.
-    pub(super) fn is_refuted_by(self, failure: Failure) -> bool {
+    fn is_refuted_by(self, failure: Failure) -> bool {
         match self {
             Version::V2Outbox | Version::V2 | Version::V4Jobs => failure == Failure::MissingColumn,
             Version::V3 => failure == Failure::MissingTable,
             Version::V4 | Version::V5 => matches!(failure, Failure::MissingTable | Failure::Denied),
         }
-    }
-}
-
-impl SchemaCache {
-    pub(super) fn has(&self, version: Version) -> bool {
-        self.0[version as usize].load(Relaxed)
-    }
-
-    pub(super) fn add(&self, version: Version) {
-        self.0[version as usize].store(true, Relaxed);
     }
 }

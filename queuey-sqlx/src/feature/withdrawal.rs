@@ -61,7 +61,7 @@ async fn end_jobs(tx: &mut Transaction<'_>, scope: Option<&str>, jobs: &[Delayed
 
 /// Returns `false` for each job whose row is locked, missing or changed.
 async fn lock_rows(tx: &mut Transaction<'_>, scope: Option<&str>, jobs: &[Delayed]) -> Result<Vec<bool>> {
-    let selection = Selection::of_scope(tx, scope).await?;
+    let selection = Selection::of_scope(scope);
     let rows = Vec::from_iter(jobs.iter().filter_map(|(_, row)| *row));
     let locked = outbox::try_lock_all(tx, &selection, &rows).await?;
     let locked = HashMap::<_, _>::from_iter(locked.into_iter().filter_map(|it| Some((it.row, it.job?))));

@@ -61,7 +61,7 @@ type KeyFn = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
 /// Only a success or a discard by the handler marks a job as done. If another worker runs the job, or the database is down,
 /// the layer requeues the job without using up an attempt. Add it before any layer that changes results.
 ///
-/// A crash between the handler and the mark still repeats the job. [`begin`](Self::begin) closes that gap.
+/// A crash between the handler and the mark still repeats the job. [`begin_once`](crate::OnConnection::begin_once) closes that gap.
 ///
 /// The claims and marks of concurrent jobs share their transactions.
 ///
@@ -124,7 +124,7 @@ pub struct Once<DB: Database> {
     database: PhantomData<fn() -> DB>,
 }
 
-/// The result of [`Once::begin`].
+/// The result of [`begin_once`](crate::OnConnection::begin_once).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[must_use = "skip the effect if it is already done"]
 pub enum Begun {
@@ -166,7 +166,7 @@ impl<DB: Database> Once<DB> {
         }
     }
 
-    /// Keeps the marks of this application apart, like [`Outbox::scope`](crate::Outbox::scope). A new scope has no
+    /// Keeps the marks of this application apart, like [`StoreBuilder::scope`](crate::StoreBuilder::scope). A new scope has no
     /// marks yet. Default: none.
     #[must_use]
     pub fn scope(self, name: &str) -> Self {
@@ -215,23 +215,6 @@ impl<DB: Database> Once<DB> {
     #[must_use]
     pub fn retention(self, retention: Duration) -> Self {
         Once { retention, ..self }
-    }
-
-    /// Marks the job inside the handler's transaction, so that the effect and the mark commit together.
-    ///
-    /// If another run has an open transaction with the mark, this call waits for its outcome. The mark also
-    /// holds for a replay, because a job can become a dead letter after its commit. It lasts 400 days, until the job's success,
-    /// discard or cancellation in a worker with this layer shortens that to the [`retention`](Self::retention). For other jobs
-    /// with the same [`key`](Self::key), it lasts for the retention from this call.
-    ///
-    /// Without a [`Store`](crate::Store), give the handler a clone of the layer with `.state(once.clone())`.
-    ///
-    /// # Errors
-    ///
-    /// [`Error::Database`]. For a job with a [`key`](Self::key), also [`Error::MissingLayer`] and
-    /// [`Error::UnreadableKey`].
-    pub async fn begin(&self, tx: &mut sqlx::Transaction<'_, DB>, ctx: &JobContext) -> Result<Begun> {
-        self.mark_effect(&mut Transaction::join(tx, &self.pool.schema), ctx).await
     }
 
     pub(crate) async fn mark_effect(&self, tx: &mut Transaction<'_>, ctx: &JobContext) -> Result<Begun> {

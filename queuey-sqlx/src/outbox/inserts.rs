@@ -44,7 +44,7 @@ impl<Q: QueueSet> Outbox<Q> {
     ) -> Result<()> {
         let span = self.trace(jobs);
         let rows = rows_of(jobs, delay, max_size)?;
-        outbox::insert(tx, &rows, self.scope_name(), self.is_polled(delay)).instrument(span).await
+        outbox::insert(tx, &rows, &self.scope, self.is_polled(delay)).instrument(span).await
     }
 
     /// Adds a unique job if its key and its id are free. After `false`, it has at most locked the key.
@@ -64,7 +64,7 @@ impl<Q: QueueSet> Outbox<Q> {
         statuses.postpone(enqueue.delay());
         let row = OutboxRow::from_envelope(&job, enqueue.delay(), usize::MAX)?;
         inserts.extend(statuses.inserts_if_free(now, enqueue.index_of(&job, name, now)));
-        inserts.extend(outbox::insert_of(&[row], self.scope_name()));
+        inserts.extend(outbox::insert_of(&[row], &self.scope));
 
         let wanted = inserts.iter().map(|insert| insert.rows).sum();
         let comment = outbox::comment(self.is_polled(enqueue.delay()));
@@ -86,11 +86,11 @@ impl<Q: QueueSet> Outbox<Q> {
         let span = self.trace(&mut jobs);
         let rows = rows_of(&jobs, delay, self.max_job_size)?;
         let Some(now) = outbox::time_for_series(tx, &rows).await? else {
-            outbox::insert(tx, &rows, self.scope_name(), self.is_polled(delay)).instrument(span).await?;
+            outbox::insert(tx, &rows, &self.scope, self.is_polled(delay)).instrument(span).await?;
             return record_enqueued(tx, &jobs, None).await;
         };
         let statuses = Enqueued::of(&jobs);
-        let mut inserts = Vec::from_iter(outbox::insert_of(&rows, self.scope_name()));
+        let mut inserts = Vec::from_iter(outbox::insert_of(&rows, &self.scope));
         inserts.extend(statuses.inserts_if_free(now, NewTags::default()));
 
         let wanted = inserts.iter().map(|insert| insert.rows).sum();
@@ -102,9 +102,7 @@ impl<Q: QueueSet> Outbox<Q> {
 
     /// Counts an insert, and returns `true` if a relay of this process polls for it.
     fn is_polled(&self, delay: Duration) -> bool {
-        if let Some(has_enqueued) = &self.has_enqueued {
-            has_enqueued.store(true, Relaxed);
-        }
+        self.has_enqueued.store(true, Relaxed);
         self.stream.as_ref().is_some_and(|stream| stream.join(delay))
     }
 

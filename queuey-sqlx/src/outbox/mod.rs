@@ -1,16 +1,15 @@
-//! Enqueuing inside a transaction.
+//! The writes of an enqueue, inside any transaction.
 
 use std::{
     fmt,
     marker::PhantomData,
-    slice,
     sync::{Arc, atomic::AtomicBool},
     time::Duration,
 };
 
-use any_jobs::{AnyJobs, ids, only_id};
+use any_jobs::AnyJobs;
 use queuey_core::{
-    BoxError, Chain, EnqueueOptions, Job, NewJob, QueueSet, SameSet,
+    BoxError, Chain, EnqueueOptions, NewJob, QueueSet,
     events::Event,
     outbox::OutboxRow,
     propagator::Propagator,
@@ -21,7 +20,7 @@ use uuid::Uuid;
 
 use crate::{
     Result,
-    database::{Database, Transaction, version::SchemaCache},
+    database::Transaction,
     feature::unique::{cancelled::OwnCancellations, options::UniqueJob},
     table::outbox::selection::EVENT_LABEL,
 };
@@ -32,12 +31,7 @@ pub(crate) mod any_jobs;
 mod inserts;
 mod unique;
 
-/// Enqueues the jobs of a queue set inside your transaction. A [`Relay`](crate::Relay) publishes them after
-/// the commit. Cheap to clone.
-///
-/// These methods take only a transaction of sqlx, and any other connection causes the error "mismatched types". With a
-/// [`Store`](crate::Store), call [`store.on(transaction).enqueue(&job)`](crate::Store::on), which also takes the connections
-/// of other libraries, or `store.enqueue(&job)`, which commits by itself.
+/// The options with which a [`Store`](crate::Store) writes its jobs. Set them with [`StoreBuilder::outbox`](crate::StoreBuilder::outbox).
 ///
 /// # Examples
 ///
@@ -54,70 +48,46 @@ mod unique;
 /// store.enqueue(&Charge { order: 17 }).await?;
 /// # Ok(()) }
 /// ```
-///
-/// # Errors
-///
-/// All methods return [`Error::Database`](crate::Error::Database) if a statement fails. An enqueue returns [`Error::Queue`](crate::Error::Queue), and
-/// writes nothing, if the job or an option is invalid, or if a hook refuses the job.
-/// A scope or a debounce on tables of version 1 causes
-/// [`Error::NotMigrated`](crate::Error::NotMigrated), and a tracked job before version 3 causes [`Error::NoStatusTables`](crate::Error::NoStatusTables).
-///
-/// # Cancel safety
-///
-/// Roll the transaction back after a database error or a cancelled call. Otherwise you may commit a unique
-/// key without its job.
 #[derive(Clone)]
 pub struct Outbox<Q> {
     propagator: Option<Arc<dyn Propagator>>,
     pub(crate) hooks: Hooks,
-    scope: Option<Arc<str>>,
+    pub(crate) scope: Arc<str>,
     pub(crate) max_job_size: usize,
     /// The workers that must release the keys of unique jobs.
     pub(crate) workers: LayerRequirement,
     /// `None` unless a relay of this process may poll for the rows.
     pub(crate) stream: Option<Arc<stream::Stream>>,
-    /// True after the first insert. `None` outside a store.
-    pub(crate) has_enqueued: Option<Arc<AtomicBool>>,
-    /// `None` outside a store.
-    pub(crate) cancellations: Option<OwnCancellations>,
-    /// `None` outside a store, where each call may come with another database.
-    pub(crate) schema: Option<SchemaCache>,
+    /// True after the first insert.
+    pub(crate) has_enqueued: Arc<AtomicBool>,
+    pub(crate) cancellations: OwnCancellations,
     set: PhantomData<fn() -> Q>,
 }
 
 impl<Q: QueueSet> Outbox<Q> {
-    /// Creates an outbox.
-    pub const fn new() -> Self {
+    pub(crate) fn new(workers: LayerRequirement) -> Self {
         Outbox {
             propagator: None,
             hooks: Hooks::new(),
-            scope: None,
+            scope: Arc::default(),
             max_job_size: OutboxRow::MAX_JOB_SIZE,
-            workers: LayerRequirement::ALL_WORKERS,
+            workers,
             stream: None,
-            has_enqueued: None,
-            cancellations: None,
-            schema: None,
+            has_enqueued: Arc::default(),
+            cancellations: OwnCancellations::default(),
             set: PhantomData,
         }
     }
 
-    /// Separates the rows and keys of this application from those of others in the same tables. All parts need
-    /// the same name, of at most 255 characters, as [`StoreBuilder::scope`](crate::StoreBuilder::scope) sets it.
-    /// Default: none.
-    ///
-    /// If a second application joins these tables, give the first `scope("")`. The first keeps its data, and the
-    /// second can't take over the statuses of its jobs.
-    #[must_use]
-    pub fn scope(mut self, name: &str) -> Self {
-        let owned = name.to_owned();
-        self.hooks.add(move |job| {
+    /// Lets each tracked job name the scope of its status.
+    pub(crate) fn with_scope_in_jobs(self) -> Self {
+        let scope = self.scope.clone();
+        self.with_hook(move |job| {
             if job.is_tracked() {
-                job.set_metadata(SCOPE_METADATA, &owned);
+                job.set_metadata(SCOPE_METADATA, &*scope);
             }
             Ok(())
-        });
-        Outbox { scope: Some(name.into()), stream: None, ..self }
+        })
     }
 
     /// Sets the size in bytes above which an enqueue fails. Match the broker's `max_message_size`. Default: 16 MiB.
@@ -143,80 +113,6 @@ impl<Q: QueueSet> Outbox<Q> {
     ) -> Self {
         self.hooks.add(hook);
         self
-    }
-
-    /// Adds a job to the transaction, and returns the job's id. For the duplicate of a job with `#[job(unique)]`, this method
-    /// and its variants return the id of the existing job.
-    ///
-    /// For diesel-async or another library, call [`store.on(transaction).enqueue(&job)`](crate::Store::on).
-    pub async fn enqueue<J: Job<Queue: SameSet<Q>>>(
-        &self,
-        tx: &mut sqlx::Transaction<'_, impl Database>,
-        job: &J,
-    ) -> Result<Uuid> {
-        self.add_in(tx, &slice::from_ref(job), EnqueueOptions::now()).await.map(only_id)
-    }
-
-    /// Adds a job with options. A delay counts from this call, and the job waits in the table.
-    pub async fn enqueue_with<J: Job<Queue: SameSet<Q>>>(
-        &self,
-        tx: &mut sqlx::Transaction<'_, impl Database>,
-        job: &J,
-        options: EnqueueOptions,
-    ) -> Result<Uuid> {
-        self.add_in(tx, &slice::from_ref(job), options).await.map(only_id)
-    }
-
-    /// Adds jobs with one statement for each 1,000 jobs or megabyte, and returns their ids in order. Adds none
-    /// if any job is invalid. Unique jobs need a few more statements on PostgreSQL, and some for each job elsewhere.
-    pub async fn enqueue_many<J: Job<Queue: SameSet<Q>>>(
-        &self,
-        tx: &mut sqlx::Transaction<'_, impl Database>,
-        jobs: &[J],
-    ) -> Result<Vec<Uuid>> {
-        self.add_in(tx, &jobs, EnqueueOptions::now()).await.map(ids)
-    }
-
-    /// Adds jobs like [`enqueue_many`](Self::enqueue_many), each with these options. They can't share an id.
-    pub async fn enqueue_many_with<J: Job<Queue: SameSet<Q>>>(
-        &self,
-        tx: &mut sqlx::Transaction<'_, impl Database>,
-        jobs: &[J],
-        options: EnqueueOptions,
-    ) -> Result<Vec<Uuid>> {
-        self.add_in(tx, &jobs, options).await.map(ids)
-    }
-
-    /// Adds an event for other services, and returns its `message-id`. Events with the same
-    /// [order key](Event::event_order) keep their order.
-    pub async fn publish<E: Event>(
-        &self,
-        tx: &mut sqlx::Transaction<'_, impl Database>,
-        event: &E,
-    ) -> Result<Uuid> {
-        self.publish_with(tx, event, EnqueueOptions::now()).await
-    }
-
-    /// Adds an event with the options of [`Producer::publish_with`](queuey_core::Producer::publish_with), or a delay.
-    pub async fn publish_with<E: Event>(
-        &self,
-        tx: &mut sqlx::Transaction<'_, impl Database>,
-        event: &E,
-        options: EnqueueOptions,
-    ) -> Result<Uuid> {
-        self.add_event(&mut Transaction::join(tx, &self.schema()), event, options).await
-    }
-
-    /// Adds a chain as one row, and returns the ids of its jobs in order.
-    ///
-    /// If a job can expire and tracked jobs follow it, track that job too. Otherwise its expired duplicate makes the
-    /// later jobs read `cancelled` until they run.
-    pub async fn enqueue_chain(
-        &self,
-        tx: &mut sqlx::Transaction<'_, impl Database>,
-        chain: Chain<Q>,
-    ) -> Result<Vec<Uuid>> {
-        self.add_chain(&mut Transaction::join(tx, &self.schema()), chain).await
     }
 
     /// Adds jobs, and returns the result of each. A job without a unique key is always enqueued.
@@ -246,16 +142,6 @@ impl<Q: QueueSet> Outbox<Q> {
         self.insert(tx, plain, delay).await.map(|()| added)
     }
 
-    /// Adds jobs in a transaction of sqlx.
-    async fn add_in(
-        &self,
-        tx: &mut sqlx::Transaction<'_, impl Database>,
-        jobs: &dyn AnyJobs<Q>,
-        options: EnqueueOptions,
-    ) -> Result<Vec<UniqueJob>> {
-        self.add_jobs(&mut Transaction::join(tx, &self.schema()), jobs, options).await
-    }
-
     pub(crate) async fn add_event<E: Event>(
         &self,
         tx: &mut Transaction<'_>,
@@ -277,20 +163,6 @@ impl<Q: QueueSet> Outbox<Q> {
         let rest = first.rest_of_chain().map_err(queuey_core::Error::backend)?;
         let ids = [&first].into_iter().chain(&rest).map(|job| job.job_id).collect();
         self.insert(tx, vec![first], delay).await.map(|()| ids)
-    }
-
-    pub(crate) fn scope_name(&self) -> &str {
-        self.scope.as_deref().unwrap_or_default()
-    }
-
-    pub(crate) fn schema(&self) -> SchemaCache {
-        self.schema.clone().unwrap_or_default()
-    }
-}
-
-impl<Q: QueueSet> Default for Outbox<Q> {
-    fn default() -> Self {
-        Self::new()
     }
 }
 

@@ -1,89 +1,32 @@
 //! Enqueues under unique keys.
 
 use queuey_core::{
-    EnqueueOptions, Envelope, Job, QueueSet, SameSet,
+    EnqueueOptions, Envelope, Job, QueueSet,
     outbox::OutboxRow,
     store::{expires_after, has_own_id},
 };
 
 use crate::{
     Error, Result,
-    database::{Database, Transaction},
+    database::Transaction,
     feature::{
         status::{adding::record_enqueued, identity::Identity},
         unique::{
             job_key::DEBOUNCED_METADATA,
             many_keys::acquire_all,
-            options::{Unique, UniqueJob, WithoutOwnKey},
+            options::{Unique, UniqueJob},
             request::{Acquired, UniqueEnqueue},
             sharing,
         },
     },
     once::LAYER_NAME,
-    outbox::{
-        Outbox,
-        any_jobs::{Prepared, WithKey, only},
-    },
+    outbox::{Outbox, any_jobs::Prepared},
     table::{owner::Owner, tags::NewTags},
 };
 
 impl<Q: QueueSet> Outbox<Q> {
-    /// Adds a job unless another job of its type holds the key. Locks the key until the transaction ends.
-    ///
-    /// With [`Unique::until_started`], the job that holds the key starts only after the transaction. Any other holder runs and
-    /// ends regardless, and its key is released after the transaction.
-    ///
-    /// # Errors
-    ///
-    /// See [`Outbox`], and [`Error::MissingLayer`] if this process has built a worker for `J` that would
-    /// never release the key. For the outbox of a [`Store`](crate::Store), only the workers of its backend count.
-    ///
-    /// # Open transactions
-    ///
-    /// | The key is held | Its job | Another enqueue of the key |
-    /// |---|---|---|
-    /// | until the job ends | runs and ends, and the key is free after your transaction | waits |
-    /// | until the job starts | starts after your transaction | goes on if its only option is `until_started`, and otherwise can wait |
-    ///
-    /// A job that waits for your transaction uses up no attempt. It starts within about a second of the commit, or
-    /// within 32 s among many such jobs. It keeps its place in an ordered queue and in a key with a concurrency, so the
-    /// jobs behind it there wait too.
-    ///
-    /// Each such job delays the other jobs of its queue by a few milliseconds, so let an import of many thousand keys
-    /// commit in parts.
-    pub async fn enqueue_unique<J: Job<Queue: SameSet<Q>>>(
-        &self,
-        tx: &mut sqlx::Transaction<'_, impl Database>,
-        job: &J,
-        unique: Unique,
-    ) -> Result<UniqueJob> {
-        let () = WithoutOwnKey::<J>::CHECK;
-        self.enqueue_unique_with(tx, job, unique, EnqueueOptions::now()).await
-    }
-
-    /// Adds a job like [`enqueue_unique`](Self::enqueue_unique), with options.
-    pub async fn enqueue_unique_with<J: Job<Queue: SameSet<Q>>, DB: Database>(
-        &self,
-        tx: &mut sqlx::Transaction<'_, DB>,
-        job: &J,
-        unique: Unique,
-        options: EnqueueOptions,
-    ) -> Result<UniqueJob> {
-        let () = WithoutOwnKey::<J>::CHECK;
-        self.add_in(tx, &WithKey(job, unique), options).await.map(only)
-    }
-
-    /// Frees a key of job type `J`, for example after a purge. Returns `false` if the key was missing.
-    pub async fn release_unique<J: Job<Queue: SameSet<Q>>, DB: Database>(
-        &self,
-        tx: &mut sqlx::Transaction<'_, DB>,
-        unique: Unique,
-    ) -> Result<bool> {
-        self.release_key::<J>(&mut Transaction::join(tx, &self.schema()), unique).await
-    }
-
     pub(crate) async fn release_key<J: Job>(&self, tx: &mut Transaction<'_>, unique: Unique) -> Result<bool> {
-        sharing::free(tx, unique.lock_request(self.scope_name(), J::NAME, Owner::of::<J>()), J::ALIASES).await
+        sharing::free(tx, unique.lock_request(&self.scope, J::NAME, Owner::of::<J>()), J::ALIASES).await
     }
 
     /// Checks a job, because an invalid one must fail before it has a key.
@@ -108,7 +51,7 @@ impl<Q: QueueSet> Outbox<Q> {
         }
         let enqueue = UniqueEnqueue {
             unique,
-            scope: self.scope.as_deref(),
+            scope: &self.scope,
             job_type: J::NAME,
             aliases: J::ALIASES,
             owner: Owner::of::<J>(),
@@ -117,8 +60,8 @@ impl<Q: QueueSet> Outbox<Q> {
             may_repeat,
             own_delay,
             expires_after: expires_after::<J>(&envelope),
-            tracked: envelope.is_tracked().then(|| Identity::typed::<J>(&envelope, self.scope_name())),
-            cancellations: self.cancellations.as_ref(),
+            tracked: envelope.is_tracked().then(|| Identity::typed::<J>(&envelope, &self.scope)),
+            cancellations: &self.cancellations,
             seen: None,
         };
         OutboxRow::from_envelope(&envelope, enqueue.delay(), self.max_job_size)?;

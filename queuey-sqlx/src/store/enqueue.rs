@@ -104,7 +104,7 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
         self.finish_enqueue(tx, result).await
     }
 
-    /// [Adds](Self::enqueue) a group, and returns its id. It also has the errors of [`Group::enqueue`].
+    /// [Adds](Self::enqueue) a group, and returns its id. It also returns [`Error::GroupExists`].
     pub async fn enqueue_group(&self, group: Group<'_, Q>) -> Result<Uuid> {
         let mut tx = self.begin_enqueue(LockWait::Full).await?;
         let result = group.add_to(&self.outbox, &mut tx).await;

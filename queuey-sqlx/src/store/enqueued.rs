@@ -40,7 +40,7 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
         tx: &mut Transaction<'_>,
         backend: &MemoryBackend,
     ) -> Result<Vec<J>> {
-        let mut selection = Selection::of_scope(tx, Some(self.outbox.scope_name())).await?;
+        let mut selection = Selection::of_scope(Some(&self.outbox.scope));
         selection.only = Some(Q::all().iter().map(|queue| label(queue.name())).collect());
         let rows = outbox::read_all(tx, &selection).await?;
         let mut found = Vec::from_iter(rows.into_iter().filter_map(|row| row.job));

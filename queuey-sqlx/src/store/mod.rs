@@ -101,7 +101,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 pub struct Store<Q, DB: Database> {
     /// The application's pool.
     pub pool: sqlx::Pool<DB>,
-    /// Writes the jobs of each enqueue.
+    /// The options of each enqueue, which [`Tracker::add_members`] takes.
     pub outbox: Outbox<Q>,
     /// Cancels jobs, asks questions, and publishes straight to the broker.
     pub producer: Producer<Q>,
@@ -170,12 +170,10 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
 
     /// Returns the builder of a store with options.
     pub fn builder(pool: sqlx::Pool<DB>, backend: Arc<dyn Backend>) -> StoreBuilder<Q, DB> {
-        let mut outbox = Outbox::new();
-        outbox.workers = LayerRequirement::on(&backend);
         let shared = Pool::new(pool.clone());
         shared.report_limit_to(&backend);
         StoreBuilder {
-            outbox,
+            outbox: Outbox::new(LayerRequirement::on(&backend)),
             producer: Producer::new_undeclared(backend.clone()),
             once: Once::on(shared.clone()),
             tracker: Tracker::on(shared.clone()),
@@ -193,17 +191,6 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     /// See [`start`](Self::start).
     pub async fn without_relay(pool: sqlx::Pool<DB>, backend: Arc<dyn Backend>) -> Result<Self> {
         Self::builder(pool, backend).without_relay().start().await
-    }
-
-    /// Starts `relay` for a store that has none, for example on a connection of its own.
-    #[must_use]
-    pub fn with_relay<B: Backend + ?Sized>(mut self, relay: &Relay<DB, B>) -> Self {
-        self.relay.lock().get_or_insert_with(|| {
-            let relay = relay.with_own_stream();
-            self.outbox.stream = relay.stream_of::<Q>(self.outbox.scope_name());
-            relay.spawn()
-        });
-        self
     }
 
     /// Begins a transaction on the pool. If the server refuses a further connection, it takes the next one that becomes idle.
@@ -250,7 +237,7 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     pub async fn stop(&self) {
         self.declaring.lock().abort_all();
         let relay = self.relay.lock().take();
-        let has_enqueued = self.outbox.has_enqueued.as_ref().is_some_and(|it| it.load(Relaxed));
+        let has_enqueued = self.outbox.has_enqueued.load(Relaxed);
         let stopping = async {
             match relay {
                 Some(relay) if has_enqueued => relay.publish_and_stop().await,
@@ -296,11 +283,9 @@ impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
     ///
     /// If a second application joins these tables, give the first `scope("")`. The first keeps its data, and the
     /// second can't take over the statuses of its jobs.
-    pub fn scope(self, name: &str) -> Self {
-        self.outbox(|it| it.scope(name))
-            .once(|it| it.scope(name))
-            .tracker(|it| it.scope(name))
-            .relay(|it| it.scope(name))
+    pub fn scope(mut self, name: &str) -> Self {
+        self.outbox.scope = name.into();
+        self.once(|it| it.scope(name)).tracker(|it| it.scope(name)).relay(|it| it.scope(name))
     }
 
     /// Sets options of the outbox: `.outbox(|outbox| outbox.with_hook(tag_user))`.
@@ -368,12 +353,10 @@ impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
             waits_for_broker,
             begins_immediately,
         } = self;
-        if outbox.scope_name().chars().count() > MAX_SCOPE_CHARACTERS {
+        if outbox.scope.chars().count() > MAX_SCOPE_CHARACTERS {
             return Err(Error::ScopeTooLong);
         }
-        if outbox.scope_name().is_empty() {
-            outbox = outbox.scope("");
-        }
+        outbox = outbox.with_scope_in_jobs();
         migrate(&pool).await?;
         let backend = producer.backend().clone();
         broker_use::check(&tracker.statuses.pool, &*backend).await?;
@@ -384,16 +367,14 @@ impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
             declaring.spawn(declare::<Q>(backend));
         }
         tracker.releaser.share_patience_with(&once.releaser);
-        let tables = Tables::new(pool.clone()).scope(outbox.scope_name());
-        let producer = with_tables(producer.with_tracker(tracker.clone()), tables, outbox.scope_name());
+        let tables = Tables::new(pool.clone()).scope(&outbox.scope);
+        let producer = with_tables(producer.with_tracker(tracker.clone()), tables, &outbox.scope);
         let declaring = Arc::new(Mutex::new(declaring));
-        outbox.has_enqueued = Some(Arc::default());
-        outbox.schema = Some(tracker.statuses.pool.schema.clone());
-        outbox.cancellations = Some(tracker.own_cancellations.clone());
+        outbox.cancellations = tracker.own_cancellations.clone();
         if let Some(relay) = &mut relay {
             relay.engine.statuses.retention = tracker.statuses.retention;
         }
-        outbox.stream = relay.as_ref().and_then(|relay| relay.stream_of::<Q>(outbox.scope_name()));
+        outbox.stream = relay.as_ref().and_then(|relay| relay.stream_of::<Q>(&outbox.scope));
         let relay = Arc::new(Mutex::new(relay.as_ref().map(Relay::spawn)));
         Ok(Store {
             pool,

@@ -42,15 +42,16 @@ use crate::{
 ///
 /// # Errors
 ///
-/// Each method has the errors of the [`Outbox`](crate::Outbox), or of the counterpart that it names. With a library other than
-/// sqlx, a statement that fails causes [`Error::Library`].
-/// Outside a transaction, an enqueue commits by itself with diesel-async and with an executor of SeaORM.
-/// Any other call then returns
-/// [`Error::NoTransaction`].
+/// A statement that fails causes [`Error::Database`], or [`Error::Library`] with a library other than sqlx. An enqueue returns
+/// [`Error::Queue`], and writes nothing, if the job or an option is invalid, or if a hook refuses the job.
+///
+/// Outside a transaction, an enqueue commits by itself with diesel-async and with an executor of SeaORM. Any other call then
+/// returns [`Error::NoTransaction`].
 ///
 /// # Cancel safety
 ///
-/// Roll the transaction back after a failed statement or a cancelled call. If a cancelled call had a transaction of its own,
+/// Roll the transaction back after a failed statement or a cancelled call, or you may commit a unique key without its job.
+/// If a cancelled call had a transaction of its own,
 /// drop the connection, as after a cancelled `transaction` of diesel-async.
 #[must_use = "call one of its methods"]
 pub struct OnConnection<'a, Q, DB: Database> {
@@ -96,7 +97,7 @@ impl<Q: QueueSet, DB: Database> OnConnection<'_, Q, DB> {
         self.add_jobs(&slice::from_ref(job), EnqueueOptions::after(delay)).await.map(only_id)
     }
 
-    /// Adds a job with options.
+    /// Adds a job with options. A delay counts from this call, and the job waits in the table.
     pub async fn enqueue_with<J: Job<Queue: SameSet<Q>>>(
         &mut self,
         job: &J,
@@ -105,12 +106,13 @@ impl<Q: QueueSet, DB: Database> OnConnection<'_, Q, DB> {
         self.add_jobs(&slice::from_ref(job), options).await.map(only_id)
     }
 
-    /// Adds jobs, like [`Outbox::enqueue_many`](crate::Outbox::enqueue_many).
+    /// Adds jobs with one statement for each 1,000 jobs or megabyte, and returns their ids in order. Adds none
+    /// if any job is invalid. Unique jobs need a few more statements on PostgreSQL, and some for each job elsewhere.
     pub async fn enqueue_many<J: Job<Queue: SameSet<Q>>>(&mut self, jobs: &[J]) -> Result<Vec<Uuid>> {
         self.add_jobs(&jobs, EnqueueOptions::now()).await.map(ids)
     }
 
-    /// Adds jobs with options.
+    /// Adds jobs like [`enqueue_many`](Self::enqueue_many), each with these options. They can't share an id.
     pub async fn enqueue_many_with<J: Job<Queue: SameSet<Q>>>(
         &mut self,
         jobs: &[J],
@@ -119,7 +121,29 @@ impl<Q: QueueSet, DB: Database> OnConnection<'_, Q, DB> {
         self.add_jobs(&jobs, options).await.map(ids)
     }
 
-    /// Adds a job under a unique key, like [`Outbox::enqueue_unique`](crate::Outbox::enqueue_unique).
+    /// Adds a job unless another job of its type holds the key. Locks the key until the transaction ends.
+    ///
+    /// With [`Unique::until_started`], the job that holds the key starts only after the transaction. Any other holder runs and
+    /// ends regardless, and its key is released after the transaction.
+    ///
+    /// # Errors
+    ///
+    /// See [`OnConnection`], and [`Error::MissingLayer`] if this process has built a worker for `J` on the store's backend that would
+    /// never release the key.
+    ///
+    /// # Open transactions
+    ///
+    /// | The key is held | Its job | Another enqueue of the key |
+    /// |---|---|---|
+    /// | until the job ends | runs and ends, and the key is free after your transaction | waits |
+    /// | until the job starts | starts after your transaction | goes on if its only option is `until_started`, and otherwise can wait |
+    ///
+    /// A job that waits for your transaction uses up no attempt. It starts within about a second of the commit, or
+    /// within 32 s among many such jobs. It keeps its place in an ordered queue and in a key with a concurrency, so the
+    /// jobs behind it there wait too.
+    ///
+    /// Each such job delays the other jobs of its queue by a few milliseconds, so let an import of many thousand keys
+    /// commit in parts.
     pub async fn enqueue_unique<J: Job<Queue: SameSet<Q>>>(
         &mut self,
         job: &J,
@@ -140,24 +164,32 @@ impl<Q: QueueSet, DB: Database> OnConnection<'_, Q, DB> {
         self.add_jobs(&WithKey(job, unique), options).await.map(only)
     }
 
-    /// Adds an event, like [`Outbox::publish`](crate::Outbox::publish).
+    /// Adds an event for other services, and returns its `message-id`. Events with the same
+    /// [order key](Event::event_order) keep their order.
     pub async fn publish<E: Event>(&mut self, event: &E) -> Result<Uuid> {
         self.publish_with(event, EnqueueOptions::now()).await
     }
 
-    /// Adds an event with options.
+    /// Adds an event with the options of [`Producer::publish_with`](queuey_core::Producer::publish_with), or a delay.
     pub async fn publish_with<E: Event>(&mut self, event: &E, options: EnqueueOptions) -> Result<Uuid> {
         let result = self.store.outbox.add_event(&mut self.join_or_begin().await?, event, options).await;
         self.end(result).await
     }
 
-    /// Adds a chain, like [`Outbox::enqueue_chain`](crate::Outbox::enqueue_chain).
+    /// Adds a chain as one row, and returns the ids of its jobs in order.
+    ///
+    /// If a job can expire and tracked jobs follow it, track that job too. Otherwise its expired duplicate makes the
+    /// later jobs read `cancelled` until they run.
     pub async fn enqueue_chain(&mut self, chain: Chain<Q>) -> Result<Vec<Uuid>> {
         let result = self.store.outbox.add_chain(&mut self.join_or_begin().await?, chain).await;
         self.end(result).await
     }
 
-    /// Adds a group, like [`Group::enqueue`].
+    /// Adds a group and its members, and returns the group's id. A group without members succeeds at once.
+    ///
+    /// # Errors
+    ///
+    /// The errors of an enqueue for any of the jobs, and [`Error::GroupExists`]. Nothing of the group is written then.
     pub async fn enqueue_group(&mut self, group: Group<'_, Q>) -> Result<Uuid> {
         let outbox = &self.store.outbox;
         let mut tx = self.join_or_begin().await?;
@@ -170,18 +202,32 @@ impl<Q: QueueSet, DB: Database> OnConnection<'_, Q, DB> {
         self.end(result).await
     }
 
-    /// Frees a key of job type `J`, like [`Outbox::release_unique`](crate::Outbox::release_unique).
+    /// Frees a key of job type `J`, for example after a purge. Returns `false` if the key was missing.
     pub async fn release_unique<J: Job<Queue: SameSet<Q>>>(&mut self, unique: Unique) -> Result<bool> {
         let result = self.store.outbox.release_key::<J>(&mut self.join_or_begin().await?, unique).await;
         self.end(result).await
     }
 
-    /// Marks the running job together with its effect, like [`Once::begin`](crate::Once::begin).
+    /// Marks the running job inside the handler's transaction, so that the effect and the mark commit together.
+    ///
+    /// If another run has an open transaction with the mark, this call waits for its outcome. The mark also
+    /// holds for a replay, because a job can become a dead letter after its commit. It lasts 400 days, until the job's success,
+    /// discard or cancellation shortens that to the [`retention`](crate::Once::retention). For other jobs
+    /// with the same [`key`](crate::Once::key), it lasts for the retention from this call.
+    ///
+    /// # Errors
+    ///
+    /// See [`OnConnection`]. For a job with a key, also [`Error::MissingLayer`] and [`Error::UnreadableKey`].
     pub async fn begin_once(&mut self, ctx: &JobContext) -> Result<Begun> {
         self.store.once.mark_effect(&mut self.join().await?, ctx).await
     }
 
-    /// Stores the cursor of the running job, like [`Progress::save_in`].
+    /// Stores the cursor of the running job, so that it commits with the work. A newer run starts only after the transaction
+    /// has ended.
+    ///
+    /// # Errors
+    ///
+    /// The errors of [`Progress::save`]. Roll the transaction back.
     pub async fn save_cursor(
         &mut self,
         progress: &Progress,
@@ -239,7 +285,7 @@ impl<Q: QueueSet, DB: Database> OnConnection<'_, Q, DB> {
     }
 
     fn transaction(&mut self) -> Transaction<'_> {
-        Transaction::join_any::<DB>(&mut *self.connection, &self.store.tracker.statuses.pool.schema)
+        Transaction::join::<DB>(&mut *self.connection)
     }
 }
 

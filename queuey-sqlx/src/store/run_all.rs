@@ -52,7 +52,7 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
 
     async fn relay_all(&self, backend: &MemoryBackend, worker: &WorkerHandle) -> Result<()> {
         let relay = Relay::new(self.pool.clone(), self.producer.backend().clone())
-            .scope(self.outbox.scope_name())
+            .scope(&self.outbox.scope)
             .queues::<Q>();
         let mut skips = 0;
         let mut before = worker.stats();

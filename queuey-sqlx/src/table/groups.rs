@@ -20,7 +20,6 @@ use crate::{
         values,
     },
     table::{
-        tags,
         tags::{IndexEntry, NewTags},
         time::{end_of_timed_ids, orders_by_time},
     },
@@ -139,8 +138,8 @@ impl Field for GroupState {
 }
 
 impl Record for GroupRow {
-    fn columns(has_version: bool) -> &'static str {
-        Stored::columns(has_version)
+    fn columns() -> &'static str {
+        Stored::columns()
     }
 
     fn read(row: &mut RowReader<'_>) -> Result<Self> {
@@ -273,15 +272,13 @@ pub(crate) async fn newest(
         "select COLUMNS from queuey_groups where id < '{end}' and {in_scope} order by id desc limit {limit}"
     );
     let mut rows: Vec<GroupRow> = tx.query_uncached(&sql, &values).await?;
-    if tags::is_usable(tx).await? {
-        let sql = format!(
-            "select COLUMNS from queuey_groups join (select tagged, place from queuey_tags where tag = '{}' \
-             order by place desc limit {MAX_UNTIMED_GROUPS}) untimed on id = tagged \
-             where {in_scope} order by place desc limit {limit}",
-            IndexEntry::UntimedGroup.tag()
-        );
-        rows.extend(tx.query_uncached(&sql, &values).await?);
-    }
+    let sql = format!(
+        "select COLUMNS from queuey_groups join (select tagged, place from queuey_tags where tag = '{}' \
+         order by place desc limit {MAX_UNTIMED_GROUPS}) untimed on id = tagged \
+         where {in_scope} order by place desc limit {limit}",
+        IndexEntry::UntimedGroup.tag()
+    );
+    rows.extend(tx.query_uncached(&sql, &values).await?);
     rows.sort_unstable_by_key(|row| Reverse((row.status.created_at_ms, row.status.id)));
     rows.dedup_by_key(|row| row.status.id);
     Ok(rows.into_iter().take(limit as usize).map(|row| row.status).collect())

@@ -10,7 +10,7 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::{
-        Transaction, Value, Version,
+        Transaction, Value,
         bulk::{Existing, Table},
         columns, record, values, with_literals,
     },
@@ -50,8 +50,6 @@ pub(crate) struct Abilities {
 pub(crate) enum Claim {
     Won,
     Lost,
-    /// The table is missing, or this user may not use it.
-    NoTable,
 }
 
 /// The result of a check.
@@ -92,9 +90,6 @@ pub(crate) async fn claim(
     abilities: Abilities,
     lease: Duration,
 ) -> Result<Claim> {
-    if !tx.has(Version::V5).await? {
-        return Ok(Claim::NoTable);
-    }
     let Candidate { kind, id } = candidate;
     let has_broker = i64::from(abilities.has_broker);
     let hears = i64::from(abilities.hears_commits);
@@ -162,9 +157,6 @@ pub(crate) async fn shared_count(
     tx: &mut Transaction<'_>,
     follower: Candidate,
 ) -> Result<Option<DelayedRows>> {
-    if !tx.has(Version::V5).await? {
-        return Ok(None);
-    }
     let sql = "select delayed_rows from queuey_leaders where name = ? and expires_at > NOW_MS";
     let json: Option<String> = tx.query_optional(sql, &values![follower.kind]).await?;
     Ok(json.and_then(|json| serde_json::from_str(&json).ok()))

@@ -1,6 +1,6 @@
 //! The second floor: one module for each table, with its typed rows and its statements.
 //!
-//! The floors above see no SQL, no version of the schema and no stored encoding. Some columns have several meanings, which
+//! The floors above see no SQL and no stored encoding. Some columns have several meanings, which
 //! these modules turn into enums. Add no further such value: new state gets a column or a table.
 
 pub(crate) mod time;

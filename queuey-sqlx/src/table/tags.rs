@@ -14,7 +14,7 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::{
-        MAX_ROWS, Transaction, Version,
+        MAX_ROWS, Transaction,
         bulk::{Columns, Existing, Table, for_keys, query_keys},
         columns, record,
         series::Insert,
@@ -175,21 +175,16 @@ impl NewTags {
 
     async fn write(self, tx: &mut Transaction<'_>, existing: Existing) -> Result<()> {
         let rows = self.into_rows();
-        if !rows.is_empty() && is_usable(tx).await? {
+        if !rows.is_empty() {
             TAGS.insert(tx, &rows, existing).await?;
         }
         Ok(())
     }
 }
 
-/// Returns `true` if the table exists, and this user may use it.
-pub(crate) async fn is_usable(tx: &mut Transaction<'_>) -> Result<bool> {
-    tx.has(Version::V4).await
-}
-
 /// Locks the marks of locked statuses. The missing ones are inserted, which waits for an uncommitted enqueue.
 pub(crate) async fn lock_marks(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<BTreeMap<Uuid, NewestCopy>> {
-    if ids.is_empty() || !is_usable(tx).await? {
+    if ids.is_empty() {
         return Ok(BTreeMap::new());
     }
     let mut missing = NewTags::default();
@@ -221,7 +216,7 @@ pub(crate) async fn has_newer_holder(
     enqueued_at_ms: u64,
 ) -> Result<bool> {
     let sql = "select 1 from queuey_tags where tag = ? and tagged_at > ?";
-    Ok(is_usable(tx).await? && tx.exists(sql, &values![Mark::Key(name).tag(id), enqueued_at_ms]).await?)
+    tx.exists(sql, &values![Mark::Key(name).tag(id), enqueued_at_ms]).await
 }
 
 /// Returns for each unique key and job the enqueue time of the latest copy that has taken the key, if that is recorded.
@@ -231,7 +226,7 @@ pub(crate) async fn times_of_holders(
 ) -> Result<Vec<Option<u64>>> {
     let marks = Vec::from_iter(holders.iter().map(|(name, id)| Mark::Key(*name).tag(*id)));
     let mut times: Vec<(Uuid, u64)> = Vec::new();
-    if !marks.is_empty() && is_usable(tx).await? {
+    if !marks.is_empty() {
         times = query_keys(tx, "select tag, tagged_at from queuey_tags where tag IN_KEYS", &marks).await?;
     }
     let latest = |mark: &Uuid| times.iter().filter(|(tag, _)| tag == mark).map(|(_, at)| *at).max();
@@ -246,7 +241,7 @@ pub(crate) async fn of_holder(
     holder: Uuid,
     wanted: &BTreeSet<Uuid>,
 ) -> Result<Vec<(Uuid, u64)>> {
-    if wanted.is_empty() || !is_usable(tx).await? {
+    if wanted.is_empty() {
         return Ok(Vec::new());
     }
     let is_blind = tx.is_blind().await?;
@@ -269,7 +264,7 @@ pub(crate) async fn of_holder(
 
 /// Returns the tags of these ids, each with its id and the time of its enqueue.
 pub(crate) async fn of_ids(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<Vec<(Uuid, (Uuid, u64))>> {
-    if ids.is_empty() || !is_usable(tx).await? {
+    if ids.is_empty() {
         return Ok(Vec::new());
     }
     query_keys(tx, "select tagged, tag, tagged_at from queuey_tags where tagged IN_KEYS", ids).await
@@ -277,18 +272,12 @@ pub(crate) async fn of_ids(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<Vec
 
 /// Returns the spare rows of all jobs with this id.
 pub(crate) async fn spare_rows(tx: &mut Transaction<'_>, job_id: Uuid) -> Result<Vec<Uuid>> {
-    if !is_usable(tx).await? {
-        return Ok(Vec::new());
-    }
     let sql = format!("select tagged from queuey_tags where tag = ? limit {MAX_SPARE_ROWS}");
     tx.query(&sql, &values![IndexEntry::SpareOf(job_id).tag()]).await
 }
 
 /// Returns those of the tags that some row has.
 pub(crate) async fn in_use(tx: &mut Transaction<'_>, tags: &[Uuid]) -> Result<Vec<Uuid>> {
-    if !is_usable(tx).await? {
-        return Ok(Vec::new());
-    }
     query_keys(tx, "select distinct tag from queuey_tags where tag IN_KEYS", tags).await
 }
 
@@ -308,9 +297,6 @@ pub(crate) async fn cancelled_by(
 
 /// Returns up to [`MAX_ROWS`] ids whose rows are due for a check, each with its number of statuses and groups.
 pub(crate) async fn due_for_check(tx: &mut Transaction<'_>) -> Result<Vec<(Uuid, u64)>> {
-    if !is_usable(tx).await? {
-        return Ok(Vec::new());
-    }
     let sql = format!(
         "select tagged, (select count(*) from queuey_jobs where id = tagged) \
          + (select count(*) from queuey_groups where id = tagged) \
@@ -333,7 +319,7 @@ pub(crate) async fn delete_orphans(tx: &mut Transaction<'_>, due: &[(Uuid, u64)]
 }
 
 pub(super) async fn delete(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<()> {
-    if ids.is_empty() || !is_usable(tx).await? {
+    if ids.is_empty() {
         return Ok(());
     }
     tx.script(&for_keys(tx.dialect, "delete from queuey_tags where tagged IN_KEYS", ids)).await

@@ -194,35 +194,10 @@ impl<'a, Q: QueueSet> Group<'a, Q> {
         Group { name: Some(name.into()), ..self }
     }
 
-    /// Adds the group and its members to the transaction, and returns the group's id. A group without members
-    /// succeeds at once.
-    ///
-    /// # Errors
-    ///
-    /// The errors of [`Outbox`] for any of the jobs, and [`Error::GroupExists`]. Nothing of the group is written then.
-    ///
-    /// # Cancel safety
-    ///
-    /// Roll the transaction back after a cancelled call.
-    pub async fn enqueue<DB: Database>(
-        self,
-        outbox: &Outbox<Q>,
-        tx: &mut sqlx::Transaction<'_, DB>,
-    ) -> Result<Uuid> {
-        // A savepoint of sqlx also ends with a cancelled call.
-        let mut savepoint = sqlx::Connection::begin(&mut **tx).await?;
-        let added = self.add_to(outbox, &mut Transaction::join(&mut savepoint, &outbox.schema())).await;
-        let ended = if added.is_ok() { savepoint.commit().await } else { savepoint.rollback().await };
-        added.and_then(|id| Ok(ended.map(|()| id)?))
-    }
-
     /// Writes the group. After an error, the caller must return to its savepoint.
     pub(crate) async fn add_to(self, outbox: &Outbox<Q>, tx: &mut Transaction<'_>) -> Result<Uuid> {
         let id = self.id.unwrap_or_else(Uuid::now_v7);
-        match self.insert(outbox, tx, id).await {
-            Err(error) if Failure::of(&error) == Failure::MissingTable => Err(Error::NoStatusTables),
-            inserted => inserted.map(|()| id),
-        }
+        self.insert(outbox, tx, id).await.map(|()| id)
     }
 
     fn follow_up<J: Job>(mut self, kind: FollowUp, job: &J, options: EnqueueOptions) -> Self {
@@ -266,7 +241,7 @@ impl<'a, Q: QueueSet> Group<'a, Q> {
         group.status.name = storable(&self.name.unwrap_or_default(), MAX_NAME_CHARACTERS);
         group.status.created_at_ms = unsigned(group.now);
         group.status.deadline_ms = unsigned(group.now + millis(self.deadline));
-        create_group(tx, group, outbox.scope_name(), &follow_ups).await
+        create_group(tx, group, &outbox.scope, &follow_ups).await
     }
 
     fn serialize_follow_ups(&mut self, outbox: &Outbox<Q>, id: Uuid) -> Result<[Option<String>; 3]> {
@@ -332,7 +307,7 @@ impl<DB: Database> Tracker<DB> {
     ///
     /// # Errors
     ///
-    /// The errors of [`Group::enqueue`], and [`Error::NoOpenGroup`]. [`Error::Queue`] if `members` has a follow-up.
+    /// The errors of [`Store::enqueue_group`](crate::Store::enqueue_group), and [`Error::NoOpenGroup`]. [`Error::Queue`] if `members` has a follow-up.
     pub async fn add_members<Q: QueueSet>(
         &self,
         outbox: &Outbox<Q>,

@@ -13,12 +13,11 @@ use uuid::Uuid;
 
 use crate::{
     Result,
-    database::{Database, Mode, transact},
+    database::Database,
     feature::{
         cancellations::{Cancelled, of_ids},
         tracking::TRACKER_NAME,
     },
-    table::jobs,
     tracker::{Tracker, run::Run, start::Starter, watch::watch},
 };
 
@@ -145,9 +144,7 @@ impl<DB: Database> Tracker<DB> {
 
     /// Reports a failure, and adds the cancellations again unless their worker has ended. The next worker reads them from the log.
     async fn retry_cancelled(self, cancelled: Cancelled, error: BoxError) {
-        let pool = &self.statuses.pool;
-        let has_statuses = transact!(pool, Mode::Read, |tx| jobs::is_usable(tx).await).await;
-        if pool.is_closed() || matches!(has_statuses, Ok(false)) {
+        if self.statuses.pool.is_closed() {
             return;
         }
         warn!(%error, "cannot record a cancellation in the statuses of its jobs; retrying");

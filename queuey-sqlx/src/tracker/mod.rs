@@ -85,8 +85,7 @@ const MAX_PAUSE: Duration = Duration::from_secs(1);
 ///
 /// # Errors
 ///
-/// The async methods return [`Error::Database`](crate::Error::Database) if a statement fails or takes 10 s, and
-/// [`Error::NoStatusTables`](crate::Error::NoStatusTables) before the migration.
+/// The async methods return [`Error::Database`](crate::Error::Database) if a statement fails or takes 10 s.
 #[derive_where::derive_where(Clone)]
 pub struct Tracker<DB: Database> {
     pub(crate) statuses: Statuses,
@@ -121,7 +120,7 @@ impl<DB: Database> Tracker<DB> {
         }
     }
 
-    /// Keeps the statuses of this application apart, like [`Outbox::scope`](crate::Outbox::scope). Default: none. A
+    /// Keeps the statuses of this application apart, like [`StoreBuilder::scope`](crate::StoreBuilder::scope). Default: none. A
     /// worker then uses the scope of its [`Once`](crate::Once), and lists have only the jobs without a scope.
     #[must_use]
     pub fn scope(mut self, name: &str) -> Self {
@@ -209,7 +208,7 @@ impl<DB: Database> Tracker<DB> {
     ///
     /// # Errors
     ///
-    /// See [`status`](Self::status), and [`Error::NoTagTable`](crate::Error::NoTagTable) for a tag.
+    /// See [`status`](Self::status).
     pub async fn list<J: Tracked>(&self, filter: JobFilter) -> Result<JobPage<J::Answer>> {
         let raw = self.list_of::<J>(filter).await?;
         let mut page = JobPage::default();
@@ -282,8 +281,7 @@ impl<DB: Database> Tracker<DB> {
     ///
     /// # Errors
     ///
-    /// See [`Tracker`], [`Error::ConcurrencyTooLarge`](crate::Error::ConcurrencyTooLarge) above 10,000, and
-    /// [`Error::NoTagTable`](crate::Error::NoTagTable) before the migration.
+    /// See [`Tracker`], and [`Error::ConcurrencyTooLarge`](crate::Error::ConcurrencyTooLarge) above 10,000.
     pub fn set_concurrency<J: Job>(
         &self,
         key: impl fmt::Display,

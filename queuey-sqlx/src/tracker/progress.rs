@@ -12,7 +12,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
     Error, Result,
-    database::{Database, Mode, Transaction, failure::Failure, transact},
+    database::{Mode, Transaction, failure::Failure, transact},
     table::{cursors, cursors::RunId},
     tracker::run::{Certainty, FailedSave, MAX_JSON_BYTES, Run, RunState},
 };
@@ -80,7 +80,7 @@ impl Progress {
 
     /// Returns the cursor of an earlier run, or of this run's last save. `None` if there is none.
     ///
-    /// After [`save_in`](Self::save_in), the call expects a commit. If the handler has rolled back, its next save fails
+    /// After [`save_cursor`](crate::OnConnection::save_cursor), the call expects a commit. If the handler has rolled back, its next save fails
     /// with [`Error::RolledBack`], and a success doesn't count. The job then starts again at its committed cursor,
     /// without using up an attempt.
     ///
@@ -131,21 +131,6 @@ impl Progress {
         }
         self.remember(cursor, Certainty::Committed);
         Ok(())
-    }
-
-    /// Stores the cursor inside the handler's transaction, so that it commits with the work. A newer run starts only
-    /// after that transaction has ended.
-    ///
-    /// # Errors
-    ///
-    /// The errors of [`save`](Self::save). Roll the transaction back.
-    pub async fn save_in<DB: Database>(
-        &self,
-        tx: &mut sqlx::Transaction<'_, DB>,
-        cursor: &(impl Serialize + Sync + ?Sized),
-    ) -> Result<()> {
-        let schema = self.run.as_ref().map(|run| run.pool.schema.clone()).unwrap_or_default();
-        self.write_cursor(&mut Transaction::join(tx, &schema), cursor).await
     }
 
     pub(crate) async fn write_cursor(

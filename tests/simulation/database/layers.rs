@@ -4,14 +4,14 @@ use std::cell::Cell;
 
 use futures_util::FutureExt;
 use queuey::{BoxError, JobErrorKind, Layer, Next, Settling, prelude::*};
-use queuey_sqlx::{Begun, Once};
+use queuey_sqlx::{Begun, Store};
 use sqlx::Pool;
 
 use super::Db;
 use crate::{
     driver::wait,
     history::{Event, JobId, SqlEvent, StatusEvent},
-    program::Program,
+    program::{Program, Queue},
 };
 
 const RETRY_PAUSE_MS: u64 = 100;
@@ -60,7 +60,8 @@ impl Layer for BeforeOnce {
 /// Writes the effect before each run, so that retries, deferrals and replays meet its mark too.
 pub(super) struct AfterOnce<DB: Db> {
     pub(super) program: Program,
-    pub(super) once: Once<DB>,
+    pub(super) store: Store<Queue, DB>,
+    /// The pool of the worker's process.
     pub(super) pool: Pool<DB>,
 }
 
@@ -83,7 +84,7 @@ impl<DB: Db> Layer for AfterOnce<DB> {
 impl<DB: Db> AfterOnce<DB> {
     async fn write_effect(&self, job: JobId, ctx: &JobContext) -> queuey_sqlx::Result<()> {
         let mut tx = self.pool.begin().await?;
-        if self.once.begin(&mut tx, ctx).await? == Begun::First {
+        if self.store.on(&mut tx).begin_once(ctx).await? == Begun::First {
             DB::run(&mut tx, &format!("insert into effects values ('{job}')")).await?;
         }
         Ok(tx.commit().await?)

@@ -16,8 +16,8 @@ use std::{
 
 use fastrand::Rng;
 use futures_util::future::LocalBoxFuture;
-use queuey::{Envelope, Job};
-use queuey_sqlx::{Tracker, migrate};
+use queuey::{Envelope, Job, MemoryBackend, QueueSet};
+use queuey_sqlx::Store as Jobs;
 use sqlx::Pool;
 use tokio::sync::Semaphore;
 
@@ -25,6 +25,7 @@ use self::statuses::{FollowUpJob, dead_follow_up};
 pub(crate) use self::{plan::add_outbox, process::Process, raw_sql::Db};
 use crate::{
     history::{Event, History, Recorder, SqlEvent},
+    program::Queue,
     scenario::{Burst, OutboxPlan},
 };
 
@@ -55,8 +56,8 @@ pub(crate) trait Store {
 
 pub(crate) struct Tables<DB: Db> {
     pub(crate) plan: OutboxPlan,
-    /// Pool of the producer, which has no faults.
-    pub(crate) pool: Pool<DB>,
+    /// The store of the producer, whose pool has no faults.
+    pub(crate) store: Jobs<Queue, DB>,
     /// Permits to run a relay.
     relays: Arc<Semaphore>,
     random: RefCell<Rng>,
@@ -65,9 +66,9 @@ pub(crate) struct Tables<DB: Db> {
 impl<DB: Db> Tables<DB> {
     pub(crate) async fn create(plan: OutboxPlan, seed: u64, pool: Pool<DB>) -> Self {
         query(&pool, "create table effects (job text)").await;
-        migrate(&pool).await.unwrap();
+        let store = enqueuer(pool).await;
         let (relays, random) = (Arc::new(Semaphore::new(plan.relays)), Rng::with_seed(seed).into());
-        Tables { plan, pool, relays, random }
+        Tables { plan, store, relays, random }
     }
 }
 
@@ -79,31 +80,39 @@ impl<DB: Db> Store for Tables<DB> {
         set_release: &'a dyn Fn(),
     ) -> LocalBoxFuture<'a, ()> {
         let random = self.random.borrow_mut().fork();
-        Box::pin(transactions::Writer { pool: &self.pool, burst, recorder, set_release }.run(random))
+        Box::pin(transactions::Writer { store: &self.store, burst, recorder, set_release }.run(random))
     }
 
     fn rows(&self) -> LocalBoxFuture<'_, usize> {
-        Box::pin(async { query(&self.pool, "select concat(id, '') from queuey_outbox").await.len() })
+        Box::pin(async { query(&self.store.pool, "select concat(id, '') from queuey_outbox").await.len() })
     }
 
     fn open_follow_ups<'a>(&'a self, dead: &'a [Envelope]) -> LocalBoxFuture<'a, usize> {
         let (name, open) = (FollowUpJob::NAME, "state in ('waiting', 'running', 'retrying')");
         let sql = format!("select concat(id, '') from queuey_jobs where job_type = '{name}' and {open}");
         let is_alive = |id: &&String| dead.iter().all(|dead| dead.job_id.to_string() != **id);
-        Box::pin(async move { query(&self.pool, &sql).await.iter().filter(is_alive).count() })
+        Box::pin(async move { query(&self.store.pool, &sql).await.iter().filter(is_alive).count() })
     }
 
     fn complete<'a>(&'a self, history: &'a mut History, dead: &'a [Envelope]) -> LocalBoxFuture<'a, ()> {
         Box::pin(async move {
-            let effects = query(&self.pool, "select job from effects").await;
+            let effects = query(&self.store.pool, "select job from effects").await;
             let effects =
                 effects.iter().map(|job| Event::Sql(SqlEvent::Effect { job: job.parse().unwrap() }));
-            let statuses = statuses::read(Tracker::new(self.pool.clone()), history).await;
+            let statuses = statuses::read(self.store.tracker.clone(), history).await;
             let statuses = statuses.into_iter().chain(dead.iter().filter_map(dead_follow_up));
             let end = history.events.last().unwrap().0;
             history.events.extend(effects.chain(statuses.map(Event::Status)).map(|event| (end, event)));
         })
     }
+}
+
+/// Starts a store that only enqueues. It declares nothing, because the queues depend on the release.
+pub(crate) async fn enqueuer<Q: QueueSet, DB: Db>(pool: Pool<DB>) -> Jobs<Q, DB> {
+    let builder = Jobs::builder(pool, Arc::new(MemoryBackend::new())).without_relay();
+    let store = builder.wait_for_broker(false).start().await.unwrap();
+    store.stop().await;
+    store
 }
 
 /// Runs SQL, and returns the first column, which must be text.

@@ -50,10 +50,11 @@ impl Process {
         let relay = Relay::new(pool.clone(), backend).batch_size(plan.batch_size);
         let relay = relay.poll_interval(Duration::from_millis(plan.poll_ms));
         let (permits, own_life) = (tables.relays.clone(), life.clone());
+        let store = tables.store.clone();
         let equip = move |builder: WorkerBuilder<Queue>, program: &Program| {
             tokio::spawn(run_relay(relay.clone(), permits.clone(), own_life.clone(), program.clone()));
             let once = once.clone().lease(LEASE);
-            let after = AfterOnce { program: program.clone(), once: once.clone(), pool: pool.clone() };
+            let after = AfterOnce { program: program.clone(), store: store.clone(), pool: pool.clone() };
             let tracker = Tracker::new(pool.clone()).lease(LEASE);
             let builder = builder.handler(FnHandler::with(program.clone(), follow_up));
             builder.layer(BeforeOnce(program.clone())).layer(once).layer(tracker).layer(after)

@@ -3,8 +3,8 @@
 use std::{io::ErrorKind, ops::Range, time::Duration};
 
 use fastrand::Rng;
-use queuey_sqlx::{Error, Group, Outbox, Result, Tracker, Unique, UniqueJob};
-use sqlx::{Pool, Transaction};
+use queuey_sqlx::{Error, Group, Result, Store, Unique, UniqueJob};
+use sqlx::Transaction;
 use uuid::Uuid;
 
 use super::{Db, IDLE_TRANSACTIONS, statuses::FollowUpJob};
@@ -17,7 +17,7 @@ use crate::{
 
 /// Enqueues one burst.
 pub(super) struct Writer<'a, DB: Db> {
-    pub(super) pool: &'a Pool<DB>,
+    pub(super) store: &'a Store<Queue, DB>,
     pub(super) burst: Burst,
     pub(super) recorder: &'a Recorder,
     pub(super) set_release: &'a dyn Fn(),
@@ -63,7 +63,7 @@ impl<DB: Db> Writer<'_, DB> {
         open_ms: u64,
         commits: bool,
     ) -> Option<(Uuid, Vec<JobId>)> {
-        let mut tx = self.pool.begin().await.unwrap();
+        let mut tx = self.store.pool.begin().await.unwrap();
         let (group, all) = match self.burst.tracking {
             Tracking::Off => (None, self.write_jobs::<false>(&mut tx, numbers).await?),
             Tracking::Jobs => (None, self.write_jobs::<true>(&mut tx, numbers).await?),
@@ -130,7 +130,7 @@ impl<DB: Db> Writer<'_, DB> {
         let [then, on_failure, finally] =
             [FollowUp::Then, FollowUp::OnFailure, FollowUp::Finally].map(|kind| FollowUpJob { group, kind });
         let jobs = jobs.then(&then).on_failure(&on_failure).finally(&finally);
-        let id = jobs.enqueue(&Outbox::new(), tx).await.unwrap();
+        let id = self.store.on(tx).enqueue_group(jobs).await.unwrap();
         self.recorder.record(Event::Status(StatusEvent::Grouped { group, id }));
         (id, all)
     }
@@ -146,7 +146,7 @@ impl<DB: Db> Writer<'_, DB> {
 
     async fn cancel_group(&self, id: Uuid, jobs: Vec<JobId>) {
         self.recorder.record(Event::Cancelling { jobs: jobs.clone() });
-        let tracker = Tracker::new(self.pool.clone());
+        let tracker = &self.store.tracker;
         let is_cancelled = loop {
             match tracker.cancel_group(id).await {
                 // SQLite's lock isn't fair, so on a busy machine the other writers can keep it beyond the tracker's limit.
@@ -167,13 +167,13 @@ impl<DB: Db> Writer<'_, DB> {
         tx: &mut Transaction<'_, DB>,
         task: Task,
     ) -> Result<Option<JobId>> {
-        let (outbox, options) = (Outbox::<Queue>::new(), task.options(self.burst.shape));
+        let (store, options) = (self.store, task.options(self.burst.shape));
         let (job, of_new_type) = (task.cast::<false, IS_TRACKED>(), task.cast::<true, IS_TRACKED>());
         (self.set_release)();
         match self.burst.shape {
-            Shape::NewType => outbox.enqueue_with(tx, &of_new_type, options).await.map(|_| None),
+            Shape::NewType => store.on(tx).enqueue_with(&of_new_type, options).await.map(|_| None),
             Shape::Chain => {
-                outbox.enqueue_chain(tx, task.chain::<IS_TRACKED>(self.recorder)).await.map(|_| None)
+                store.on(tx).enqueue_chain(task.chain::<IS_TRACKED>(self.recorder)).await.map(|_| None)
             }
             Shape::Unique { debounce_ms } => {
                 let (key, time) =
@@ -182,12 +182,12 @@ impl<DB: Db> Writer<'_, DB> {
                     Some((quiet, at_most)) => key.debounce(time(quiet), time(at_most)),
                     None => key.until_started(),
                 };
-                Ok(match outbox.enqueue_unique_with(tx, &job, unique, options).await? {
+                Ok(match store.on(tx).enqueue_unique_with(&job, unique, options).await? {
                     UniqueJob::Enqueued(_) => None,
                     UniqueJob::Exists(holder) => Some(holder.as_u128() as JobId),
                 })
             }
-            _ => outbox.enqueue_with(tx, &job, options).await.map(|_| None),
+            _ => store.on(tx).enqueue_with(&job, options).await.map(|_| None),
         }
     }
 

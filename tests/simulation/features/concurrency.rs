@@ -1,7 +1,7 @@
 //! Two job types that share a limit for each key, with a backlog on one key.
 
 use queuey::Concurrency;
-use queuey_sqlx::{Group, JobState, Outbox, Tracker};
+use queuey_sqlx::{Group, JobState};
 
 use super::prelude::*;
 use crate::{
@@ -157,7 +157,7 @@ impl Feature for Limits {
     fn play<'a>(&'a self, stage: &'a Stage) -> LocalBoxFuture<'a, ()> {
         Box::pin(async move {
             wait(self.at_ms).await;
-            let tracker = Tracker::new(stage.pool().clone());
+            let tracker = stage.store().tracker.clone();
             if matches!(self.course, Course::Paused | Course::ReusedIds) {
                 tracker.set_concurrency::<Import>(0, Some(0)).await.unwrap();
             }
@@ -289,7 +289,7 @@ impl Limits {
             return stage.enqueue(job, options).await;
         }
         let (mut tx, options) = (stage.pool().begin().await.unwrap(), job.as_ref().with_id(options));
-        Outbox::<Queue>::new().enqueue_with(&mut tx, &job, options).await.unwrap();
+        stage.store().on(&mut tx).enqueue_with(&job, options).await.unwrap();
         tx.commit().await.unwrap();
     }
 
@@ -302,7 +302,7 @@ impl Limits {
             group = group.job_with(&Import(job), job.with_id(EnqueueOptions::now()));
         }
         let mut tx = stage.pool().begin().await.unwrap();
-        let id = group.enqueue(&Outbox::new(), &mut tx).await.unwrap();
+        let id = stage.store().on(&mut tx).enqueue_group(group).await.unwrap();
         tx.commit().await.unwrap();
         id
     }

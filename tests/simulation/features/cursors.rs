@@ -107,9 +107,10 @@ impl Cursors {
             if self.fails_once && (page, ctx.attempt) == (ODD_PAGE, 1) {
                 return Err(JobError::retryable_msg("failed"));
             }
-            let mut tx = host.pool.as_ref().unwrap().begin().await?;
+            let store = host.store.as_ref().unwrap();
+            let mut tx = store.pool.begin().await?;
             sqlx::Sqlite::run(&mut tx, &format!("insert into pages values ('{page}')")).await?;
-            progress.save_in(&mut tx, &(page + 1)).await?;
+            store.on(&mut tx).save_cursor(&progress, &(page + 1)).await?;
             let rolls_back = page == ODD_PAGE && ctx.deferrals == 0 && std::mem::take(&mut self.rolls_back);
             if rolls_back { tx.rollback().await } else { tx.commit().await }?;
             wait(500).await;

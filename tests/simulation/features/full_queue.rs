@@ -5,7 +5,6 @@ use queuey::{
     events::{Binding, Message},
     recurring::{Missed, Schedule, Tick},
 };
-use queuey_sqlx::Outbox;
 
 use super::prelude::*;
 use crate::link::{REFUSED_TYPES, refuse_for};
@@ -99,10 +98,7 @@ impl FullQueue {
             }),
             Origin::Outbox => {
                 let mut tx = stage.pool().begin().await.unwrap();
-                Outbox::<Queue>::new()
-                    .enqueue_many(&mut tx, &Vec::from_iter((0..JOBS).map(add)))
-                    .await
-                    .unwrap();
+                stage.store().on(&mut tx).enqueue_many(&Vec::from_iter((0..JOBS).map(add))).await.unwrap();
                 tx.commit().await.unwrap();
             }
             Origin::Schedule => {}

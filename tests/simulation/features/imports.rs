@@ -1,7 +1,7 @@
 //! A group whose members may add members, and that may be cancelled and submitted again.
 
 use queuey::ops::{DeadLetters, Filter, Replay};
-use queuey_sqlx::{Group, Once, Outbox, Tracker};
+use queuey_sqlx::{Group, Once, Tracker};
 use sqlx::Sqlite;
 use uuid::Uuid;
 
@@ -94,7 +94,7 @@ impl Feature for Imports {
         Box::pin(async move {
             wait(self.at_ms).await;
             let (group, members) = self.submit(stage, MEMBER).await;
-            let tracker = Tracker::new(stage.pool().clone());
+            let tracker = stage.store().tracker.clone();
             match self.course {
                 Course::Grows { .. } => {}
                 Course::Resubmitted { after_ms } => {
@@ -169,7 +169,7 @@ impl Imports {
             group = group.then(&Summary(stage.add(SUMMARY, Queue::Left, 0)));
         }
         let mut tx = stage.pool().begin().await.unwrap();
-        let id = group.enqueue(&Outbox::new(), &mut tx).await.unwrap();
+        let id = stage.store().on(&mut tx).enqueue_group(group).await.unwrap();
         tx.commit().await.unwrap();
         (id, members)
     }
@@ -193,9 +193,8 @@ async fn run_member(course: Course, host: Host, job: Payload, ctx: JobContext) -
     if let (Course::Grows { shares_name }, ..MEMBERS) = (course, job.key) {
         let name = if shares_name { "pages".to_owned() } else { ctx.job_id.to_string() };
         let added = Group::new().job(&Member(Payload { side: job.side + 1, key: job.key + MEMBERS, ..job }));
-        Tracker::new(host.pool.clone().unwrap())
-            .add_members::<Queue>(&Outbox::new(), &ctx, &name, added)
-            .await?;
+        let store = host.store.as_ref().unwrap();
+        store.tracker.add_members(&store.outbox, &ctx, &name, added).await?;
     }
     host.run(job, &ctx).await
 }

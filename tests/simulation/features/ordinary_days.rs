@@ -211,9 +211,9 @@ async fn cancel_import(stage: &Stage, store: &Jobs) -> Payload {
     let rows = Vec::from_iter((0..200).map(|_| Limited::<false>(add(stage, AHEAD, 0))));
     store.tracker.set_concurrency::<Limited<false>>("", Some(0)).await.unwrap();
     let mut tx = store.pool.begin().await.unwrap();
-    let group = Group::of(&rows).enqueue(&store.outbox, &mut tx).await.unwrap();
+    let group = store.on(&mut tx).enqueue_group(Group::of(&rows)).await.unwrap();
     let next = add(stage, ROLE, 0);
-    let id = store.outbox.enqueue(&mut tx, &Limited::<false>(next)).await.unwrap();
+    let id = store.on(&mut tx).enqueue(&Limited::<false>(next)).await.unwrap();
     tx.commit().await.unwrap();
     wait(2_000).await;
     store.tracker.cancel_group(group).await.unwrap();
@@ -232,7 +232,7 @@ async fn request_behind_backlog(stage: &Stage, store: &Jobs) -> Payload {
     add_backlog(stage, store).await;
     let job = add(stage, ROLE, 0);
     let mut tx = store.pool.begin().await.unwrap();
-    store.outbox.enqueue_many(&mut tx, &[Request(job), Request(job)]).await.unwrap();
+    store.on(&mut tx).enqueue_many(&[Request(job), Request(job)]).await.unwrap();
     store.on(&mut tx).enqueue(&Request(job)).await.unwrap();
     tx.commit().await.unwrap();
     job

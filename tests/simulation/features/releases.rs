@@ -4,7 +4,7 @@ use std::cell::Cell;
 
 use futures_util::future::join;
 use queuey::Rate;
-use queuey_sqlx::{Once, Outbox, Unique, UniqueJob};
+use queuey_sqlx::{Once, Unique, UniqueJob};
 use sqlx::Sqlite;
 
 use super::prelude::*;
@@ -168,10 +168,10 @@ impl Releases {
         let mut tx = stage.pool().begin().await.unwrap();
         let (key, delay_ms) = if role == HOLDER { (100, HOLDER_DELAY_MS) } else { (101, 0) };
         let job = stage.jobs.add(SideJob::new(role, self.queue(is_new), key, stage.now() + delay_ms));
-        let (outbox, unique) = (Outbox::<Queue>::new(), Unique::key("account"));
+        let (store, unique) = (stage.store(), Unique::key("account"));
         let options = job.with_id(EnqueueOptions::after(Duration::from_millis(delay_ms)));
         let result = with_type!(self, is_new, Type => {
-            outbox.enqueue_unique_with::<Type, _>(&mut tx, &Changing(job), unique, options).await
+            store.on(&mut tx).enqueue_unique_with::<Type>(&Changing(job), unique, options).await
         });
         if let UniqueJob::Exists(_) = result.unwrap() {
             stage.jobs.excuse(job);

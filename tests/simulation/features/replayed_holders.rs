@@ -1,6 +1,6 @@
 //! A unique job becomes a dead letter, and is replayed while a newer job has its key.
 
-use queuey_sqlx::{Outbox, Unique, UniqueJob};
+use queuey_sqlx::{Unique, UniqueJob};
 
 use super::prelude::*;
 use crate::side::OPEN;
@@ -74,9 +74,8 @@ async fn enqueue(stage: &Stage, role: &'static str, delay_ms: u64) -> Payload {
     let job =
         Payload { behavior, ..stage.jobs.add(SideJob::new(role, Queue::Left, 0, stage.now() + delay_ms)) };
     let options = job.with_id(EnqueueOptions::after(Duration::from_millis(delay_ms)));
-    let result = Outbox::<Queue>::new()
-        .enqueue_unique_with(&mut tx, &Refresh(job), Unique::key("feed"), options)
-        .await;
+    let result =
+        stage.store().on(&mut tx).enqueue_unique_with(&Refresh(job), Unique::key("feed"), options).await;
     if let UniqueJob::Exists(_) = result.unwrap() {
         stage.jobs.excuse(job);
     }

@@ -1,9 +1,12 @@
 //! A unique job that may end without a run, and a second enqueue with its key.
 
-use queuey_sqlx::{Outbox, Store, Unique, UniqueJob};
+use queuey_sqlx::{Store, Unique, UniqueJob};
 
 use super::{TWO_APPLICATIONS, prelude::*};
-use crate::side::{OPEN, OtherQueue};
+use crate::{
+    database::enqueuer,
+    side::{OPEN, OtherQueue},
+};
 
 const PROMISE: &str = "the holder of a key runs if a unique enqueue has returned it";
 const REPLACED: &str = "a job runs in place of the unstarted job that it replaces";
@@ -41,7 +44,7 @@ enum End {
 }
 
 /// The outbox of a job type, and its constructor.
-type Way<'a, J> = (&'a Outbox<<J as Job>::Queue>, fn(Payload) -> J);
+type Way<'a, J> = (&'a Store<<J as Job>::Queue, sqlx::Sqlite>, fn(Payload) -> J);
 
 side_job!(Poll in Queue {
     const NAME: &'static str = "poll";
@@ -100,9 +103,10 @@ impl Feature for UniqueKeys {
                 End::Expires => EnqueueOptions::now().expires_after(Duration::from_millis(100)),
                 _ => EnqueueOptions::after(Duration::from_secs(4)).tag(TAG),
             };
-            let holder = self.enqueue(stage, HOLDER, (&store.outbox, Poll), options).await;
+            let holder = self.enqueue(stage, HOLDER, (&store, Poll), options).await;
             if self.is_shared {
-                self.enqueue(stage, FOREIGN, (&Outbox::new(), OtherPoll), EnqueueOptions::now()).await;
+                let other = enqueuer(stage.pool().clone()).await;
+                self.enqueue(stage, FOREIGN, (&other, OtherPoll), EnqueueOptions::now()).await;
             }
             match self.end {
                 End::Waits | End::Expires => wait(200).await,
@@ -124,10 +128,10 @@ impl Feature for UniqueKeys {
             if self.end != End::Waits {
                 stage.jobs.excuse(holder);
             }
-            self.enqueue(stage, SECOND, (&store.outbox, Poll), EnqueueOptions::now()).await;
+            self.enqueue(stage, SECOND, (&store, Poll), EnqueueOptions::now()).await;
             if self.end == End::Replaced {
                 // A late repeat of the first request must leave the second job alone.
-                self.send(stage, holder, (&store.outbox, Poll), EnqueueOptions::now()).await;
+                self.send(stage, holder, (&store, Poll), EnqueueOptions::now()).await;
             }
             stage
                 .wait_for_each(&[HOLDER, SECOND, FOREIGN], |job| {
@@ -186,13 +190,13 @@ impl UniqueKeys {
         &self,
         stage: &Stage,
         job: Payload,
-        (outbox, wrap): Way<'_, J>,
+        (store, wrap): Way<'_, J>,
         options: EnqueueOptions,
     ) -> (UniqueJob, u64) {
         let (mut tx, key) = (stage.pool().begin().await.unwrap(), Unique::key("poll"));
         let unique = if self.is_until_started { key.until_started() } else { key };
         let unique = if self.end == End::Replaced { unique.replace() } else { unique };
-        let result = outbox.enqueue_unique_with(&mut tx, &wrap(job), unique, job.with_id(options)).await;
+        let result = store.on(&mut tx).enqueue_unique_with(&wrap(job), unique, job.with_id(options)).await;
         let at = stage.now();
         tx.commit().await.unwrap();
         (result.unwrap(), at)

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use queuey::{BoxError, BoxFuture, JobHandler, Layer, Next, Settling, prelude::*};
-use sqlx::SqlitePool;
+use queuey_sqlx::{Sqlite, Store};
 use tokio::time::sleep;
 
 use super::{OPEN, OTHER_WORKER, Payload, SideJobs, SideRun};
@@ -20,7 +20,7 @@ pub(crate) struct Host {
     pub(crate) release: Release,
     pub(crate) jobs: SideJobs,
     /// `None` in a scenario without an outbox.
-    pub(crate) pool: Option<SqlitePool>,
+    pub(crate) store: Option<Store<Queue, Sqlite>>,
 }
 
 /// Guard that records the end of a run, by the positions of the job and the run.

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use queuey::{MemoryBackend, backend::now_ms, prelude::*};
-use queuey_sqlx::{Once, Tracker};
+use queuey_sqlx::{Once, Sqlite, Store, Tracker};
 use queuey_tests::Hooked;
 use sqlx::SqlitePool;
 
@@ -28,7 +28,7 @@ pub(crate) struct Stage {
     /// A producer whose network has no faults.
     pub(crate) producer: Producer<Queue>,
     recorder: Recorder,
-    pool: Option<SqlitePool>,
+    store: Option<Store<Queue, Sqlite>>,
 }
 
 impl Stage {
@@ -37,13 +37,13 @@ impl Stage {
         recorder: Recorder,
         jobs: SideJobs,
         broker: &Arc<MemoryBackend>,
-        pool: Option<SqlitePool>,
+        store: Option<Store<Queue, Sqlite>>,
     ) -> Self {
         let mut producer = Producer::<Queue>::new_undeclared(broker.clone());
-        if let Some(pool) = &pool {
-            producer = producer.with_tracker(Tracker::new(pool.clone()));
+        if let Some(store) = &store {
+            producer = producer.with_tracker(store.tracker.clone());
         }
-        Stage { scenario, jobs, broker: broker.clone(), producer, recorder, pool }
+        Stage { scenario, jobs, broker: broker.clone(), producer, recorder, store }
     }
 
     pub(crate) fn now(&self) -> u64 {
@@ -52,7 +52,12 @@ impl Stage {
 
     /// Returns the database, which the scenario must have.
     pub(crate) fn pool(&self) -> &SqlitePool {
-        self.pool.as_ref().unwrap()
+        &self.store().pool
+    }
+
+    /// Returns the store of the producer, which the scenario must have.
+    pub(crate) fn store(&self) -> &Store<Queue, Sqlite> {
+        self.store.as_ref().unwrap()
     }
 
     /// Adds a promised job that is due now.
@@ -106,11 +111,13 @@ impl Stage {
             program,
             release: self.scenario.release,
             jobs: self.jobs.clone(),
-            pool: self.pool.clone(),
+            store: self.store.clone(),
         };
         let builder = Worker::<OtherQueue>::builder(self.broker.clone()).layer(host.clone());
-        match self.pool.clone() {
-            Some(pool) => (builder.layer(Once::new(pool.clone())).layer(Tracker::new(pool)), host),
+        match self.store.clone() {
+            Some(Store { pool, .. }) => {
+                (builder.layer(Once::new(pool.clone())).layer(Tracker::new(pool)), host)
+            }
             None => (builder, host),
         }
     }

@@ -22,7 +22,6 @@ use crate::{
         lease::{Lease, Route},
         pool::Pool,
         transaction::Transaction,
-        version::Version,
     },
 };
 
@@ -38,12 +37,6 @@ pub(crate) const STARTS: u8 = 0;
 /// The affinity of the requests that renew or end a run.
 pub(crate) const RUNS: u8 = 1;
 
-/// The condition of a shortcut.
-pub(crate) struct Shortcut {
-    /// The version of the tables that its script needs.
-    pub(crate) since: Version,
-}
-
 /// A change that a batch can carry.
 pub(crate) trait Request: Send + Sync + 'static {
     type Reply: Send + 'static;
@@ -51,9 +44,9 @@ pub(crate) trait Request: Send + Sync + 'static {
     /// Returns the number that chooses the writer. Requests that must stay in order have the same number.
     fn affinity(&self) -> u8;
 
-    /// Returns `None` for a request that always needs the full transaction.
-    fn shortcut(&self) -> Option<Shortcut> {
-        None
+    /// Returns `false` for a request that always needs the full transaction.
+    fn has_shortcut(&self) -> bool {
+        false
     }
 
     /// Returns `true` if the request locks a unique key, and other requests may wait for the application. In one batch,

@@ -171,7 +171,7 @@ impl<R: Request> Writer<R> {
 
     /// Delays a small batch of usual ends while jobs start. The database syncs one commit at a time, and only a start holds a slot.
     async fn let_starts_pass(&self, batcher: &Batcher<R>) {
-        let is_usual_end = |request: &R| request.affinity() == RUNS && request.shortcut().is_some();
+        let is_usual_end = |request: &R| request.affinity() == RUNS && request.has_shortcut();
         let may_wait = {
             let requests = &self.inbox.lock().requests;
             (1..AMPLE_BATCH).contains(&requests.len())
@@ -195,10 +195,8 @@ impl<R: Request> Writer<R> {
 
     /// Writes a batch, first by the shortcut.
     async fn write(self: &Arc<Self>, batcher: &Arc<Batcher<R>>, pool: &Pool, mut batch: Entries<R>) {
-        let has_shortcut =
-            |request: &R| request.shortcut().is_some_and(|shortcut| pool.schema.has(shortcut.since));
-        if pool.dialect() == Dialect::Postgres && batch.iter().any(|(request, _)| has_shortcut(request)) {
-            let usual = batch.extract_if(.., |(request, _)| has_shortcut(request)).collect();
+        if pool.dialect() == Dialect::Postgres && batch.iter().any(|(request, _)| request.has_shortcut()) {
+            let usual = batch.extract_if(.., |(request, _)| request.has_shortcut()).collect();
             batch.extend(self.write_or_split(batcher, pool, usual, Way::Shortcut).await);
             if batch.is_empty() {
                 return;

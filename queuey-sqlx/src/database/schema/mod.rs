@@ -2,7 +2,7 @@
 
 /// The SQL that [`migrate`](crate::migrate) runs, for your own migration tool.
 ///
-/// Run the scripts in the order of their versions. Only tracked jobs and groups need versions 3 and 4. A script never
+/// Run the scripts in the order of their versions. A store needs all of them. A script never
 /// changes, and records its version in the table `queuey_schema`. The scripts of version 1 are safe to repeat while
 /// that table has its rows.
 ///

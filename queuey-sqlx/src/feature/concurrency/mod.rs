@@ -64,7 +64,6 @@ impl LockedLimits {
         if wanted.is_empty() {
             return Ok(keys);
         }
-        limits::require(tx).await?;
         // No application locks a limit. With less patience than the other batches, a retry would never get its turn.
         tx.set_wait_of_retry(LockWait::Brief).await?;
         for round in 0..=MAX_ADDITIONS {

@@ -27,12 +27,9 @@ pub(crate) async fn fullest_keys(
     scope: Option<&str>,
     has_held: bool,
 ) -> Result<Vec<LimitedKey>> {
-    if !tags::is_usable(tx).await? {
-        return Ok(Vec::new());
-    }
     let mut held = BTreeMap::new();
     if has_held {
-        let selection = Selection::of_scope(tx, scope).await?;
+        let selection = Selection::of_scope(scope);
         held.extend(held::count_by_key(tx, &selection, OutboxSurvey::MAX_KEYS).await?);
     }
     let mut ids = limits::with_own_limit(tx, scope, OutboxSurvey::MAX_KEYS).await?;

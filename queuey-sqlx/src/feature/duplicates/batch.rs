@@ -9,14 +9,14 @@ use crate::{
     Result,
     database::{
         Transaction,
-        batcher::{RUNS, Request, STARTS, Shortcut, Storage, Written},
+        batcher::{RUNS, Request, STARTS, Storage, Written},
         records::malformed,
     },
     feature::merging::Merges,
     table::{
         clock::DatabaseClock,
         once::{
-            claim_script::{ClaimScript, SHORTCUT},
+            claim_script::ClaimScript,
             claims,
             claims::{Holders, MarkDetails, OwnRow, names_of},
             effects,
@@ -249,8 +249,8 @@ impl Request for ClaimRequest {
         if self.is_of_run { RUNS } else { STARTS }
     }
 
-    fn shortcut(&self) -> Option<Shortcut> {
-        (self.key_change.is_none() && !matches!(self.claim, Some((Action::Renew, _)))).then_some(SHORTCUT)
+    fn has_shortcut(&self) -> bool {
+        self.key_change.is_none() && !matches!(self.claim, Some((Action::Renew, _)))
     }
 }
 

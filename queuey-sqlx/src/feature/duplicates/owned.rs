@@ -9,7 +9,6 @@ use crate::{
     Result,
     database::Transaction,
     table::{
-        once,
         once::{
             glance::Span,
             keys::{Details, Holder, Key},
@@ -69,7 +68,6 @@ impl<'a> OwnedKey<'a> {
                 Ok(LockedKey::of(&first, Some(&holder)))
             }
             Some(_) => self.acquire_spare(tx).await,
-            None if !once::has_details(tx).await? => Ok(LockedKey::of(&first, None)),
             None => {
                 // The spare row may have outlasted the other set's key. A read in place of this write would make
                 // unrelated keys conflict under `serializable`, and lock a gap on MySQL.

@@ -68,7 +68,7 @@ pub(crate) async fn find_spent(
     jobs: &[Identity],
     counts_start: bool,
 ) -> Result<BTreeSet<Uuid>> {
-    if jobs.is_empty() || !tags::is_usable(tx).await? {
+    if jobs.is_empty() {
         return Ok(BTreeSet::new());
     }
     let candidates = Vec::from_iter(jobs.iter().map(|job| [vec![job.job_id], job.spare_ids()].concat()));

@@ -6,7 +6,7 @@ use queuey_core::store::Application;
 use uuid::Uuid;
 
 use crate::{
-    database::batcher::{RUNS, Request, STARTS, Shortcut},
+    database::batcher::{RUNS, Request, STARTS},
     feature::status::{
         change::{Cause, Change, Start, Wish},
         identity::Identity,
@@ -15,7 +15,7 @@ use crate::{
     table::{
         jobs::{
             job_row::Success,
-            plain::{DeclaredNames, PlainChange, SHORTCUT},
+            plain::{DeclaredNames, PlainChange},
         },
         key_id::KeyId,
         once::{
@@ -127,8 +127,8 @@ impl Request for StatusRequest {
         }
     }
 
-    fn shortcut(&self) -> Option<Shortcut> {
-        self.as_plain().and(Some(SHORTCUT))
+    fn has_shortcut(&self) -> bool {
+        self.as_plain().is_some()
     }
 
     fn locks_key(&self) -> bool {

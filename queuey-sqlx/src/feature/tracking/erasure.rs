@@ -46,7 +46,7 @@ pub(crate) async fn erase(pool: &Pool, scope: Option<&str>, id: Uuid) -> Result<
 }
 
 async fn condemn_group(tx: &mut Transaction<'_>, scope: Option<&str>, id: Uuid) -> Result<Erasure> {
-    if !jobs::is_usable(tx).await? || scope.is_some() && groups::scope_of(tx, id).await?.as_deref() != scope {
+    if scope.is_some() && groups::scope_of(tx, id).await?.as_deref() != scope {
         return Ok(Erasure::Unknown);
     }
     let Some(mut group) = groups::lock(tx, &[id]).await?.pop() else { return Ok(Erasure::Unknown) };
@@ -58,9 +58,6 @@ async fn condemn_group(tx: &mut Transaction<'_>, scope: Option<&str>, id: Uuid) 
 }
 
 async fn delete_statuses(tx: &mut Transaction<'_>, scope: Option<&str>, id: Uuid) -> Result<Erasure> {
-    if !jobs::is_usable(tx).await? {
-        return Ok(Erasure::Unknown);
-    }
     let mut ids = tags::spare_rows(tx, id).await?;
     ids.push(id);
     jobs::lock(tx, &ids).await?;

@@ -45,8 +45,7 @@ pub(super) async fn apply_plain(
     let mut in_doubt = InDoubt(requests);
     let retention = Retention { open: OPEN_RETENTION_MS, ended: millis(retention) };
     let runs = plain::commit(tx, &changes, retention, clock.deadline()).await;
-    let has_reply =
-        matches!(runs, Ok(_) | Err(Error::NoStatusTables | Error::Database(sqlx::Error::Database(_))));
+    let has_reply = matches!(runs, Ok(_) | Err(Error::Database(sqlx::Error::Database(_))));
     if has_reply && !tx.has_repeated() {
         in_doubt.0 = &[];
     }

@@ -7,7 +7,7 @@ use tracing::warn;
 use uuid::Uuid;
 
 use crate::{
-    Error, Result,
+    Result,
     database::Transaction,
     feature::{
         duplicates::owned::{LockedKey, OwnedKey},
@@ -20,7 +20,6 @@ use crate::{
         },
     },
     table::{
-        once,
         once::{
             glance::{Glance, Isolation},
             keys,
@@ -55,11 +54,6 @@ impl UniqueEnqueue<'_> {
             && let Some(results) = sharing::share_or_add(tx, &[self], seen).await?
         {
             return Ok(results[0]);
-        }
-        if (self.unique.replaces || self.unique.debounce.is_some()) && !once::has_details(tx).await? {
-            return Err(Error::NotMigrated {
-                feature: if self.unique.replaces { "`replace`" } else { "a debounce" },
-            });
         }
         if self.may_repeat
             && self.unique.replaces
@@ -117,10 +111,8 @@ impl UniqueEnqueue<'_> {
             if self.unique.replaces_retries {
                 job.metadata.insert(REPLACES_RETRIES_METADATA.to_owned(), String::new());
             }
-            if let Some(scope) = self.scope
-                && retry.is_some()
-            {
-                job.metadata.insert(SCOPE_METADATA.to_owned(), scope.to_owned());
+            if retry.is_some() {
+                job.metadata.insert(SCOPE_METADATA.to_owned(), self.scope.to_owned());
             }
         }
     }
@@ -159,10 +151,7 @@ impl UniqueEnqueue<'_> {
             && let Some(DueTime { job_id: holder, due_at, left_ms: 1.. }) =
                 unique_keys::due_times(tx, &[name]).await?.pop()
         {
-            let mut holder = job.with_id(holder);
-            // The workers of an outbox without a scope may have one, and must still find this status.
-            holder.scope = self.scope.map(str::to_owned);
-            change_status(tx, holder, Change::Postpone { due_at }).await?;
+            change_status(tx, job.with_id(holder), Change::Postpone { due_at }).await?;
         }
         Ok(())
     }

@@ -12,16 +12,13 @@ use crate::{
         request::{Acquired, UniqueEnqueue},
         sharing,
     },
-    table::{
-        once,
-        once::{
-            claims,
-            claims::Holders,
-            glance, keys,
-            keys::{Holder, Key},
-            names::{Purpose, RowName},
-            unique_keys::KeyChange,
-        },
+    table::once::{
+        claims,
+        claims::Holders,
+        glance, keys,
+        keys::{Holder, Key},
+        names::{Purpose, RowName},
+        unique_keys::KeyChange,
     },
 };
 
@@ -53,7 +50,7 @@ pub(crate) async fn acquire_all(
     let keys = Vec::from_iter(order.chunk_by(is_alike));
 
     let mut results = Results::new();
-    if jobs.len() > 1 && tx.dialect.locks_rows() && once::has_details(tx).await? {
+    if jobs.len() > 1 && tx.dialect.locks_rows() {
         for keys in keys.chunks(MAX_JOBS) {
             let firsts = Vec::from_iter(keys.iter().map(|alike| (alike[0], &*jobs[alike[0]])));
             acquire_in_bulk(tx, &firsts, &mut results).await?;

@@ -90,7 +90,7 @@ impl Unique {
         }
     }
 
-    /// Returns the key of a job with `#[job(unique)]`, for [`release_unique`](crate::Outbox::release_unique).
+    /// Returns the key of a job with `#[job(unique)]`, for [`release_unique`](crate::Store::release_unique).
     ///
     /// # Errors
     ///

@@ -21,8 +21,7 @@ use crate::{
 /// A job that asks for a unique key.
 pub(crate) struct UniqueEnqueue<'a> {
     pub(crate) unique: Unique,
-    /// `None` for an outbox without a scope.
-    pub(crate) scope: Option<&'a str>,
+    pub(crate) scope: &'a str,
     pub(crate) job_type: &'static str,
     pub(crate) aliases: &'static [&'static str],
     pub(crate) owner: Owner<'static>,
@@ -36,8 +35,7 @@ pub(crate) struct UniqueEnqueue<'a> {
     pub(crate) expires_after: Option<Duration>,
     /// `None` for an untracked job.
     pub(crate) tracked: Option<Identity>,
-    /// `None` outside a store.
-    pub(crate) cancellations: Option<&'a OwnCancellations>,
+    pub(crate) cancellations: &'a OwnCancellations,
     /// The rows of the key, if the enqueue has just read them without a lock.
     pub(crate) seen: Option<Glance>,
 }
@@ -75,7 +73,7 @@ impl UniqueEnqueue<'_> {
         let delay = self.delay();
         let latest = unique.debounce.map(|debounce| delay.max(debounce.at_most));
         let lapses_after = delay.saturating_add(self.expires_after.unwrap_or(Duration::MAX));
-        let mut request = unique.lock_request(self.scope.unwrap_or_default(), self.job_type, self.owner);
+        let mut request = unique.lock_request(self.scope, self.job_type, self.owner);
         request.job_id = self.job_id;
         request.details.level = self.priority;
         request.details.is_shareable = self.is_plain();
@@ -120,9 +118,7 @@ impl UniqueEnqueue<'_> {
         if self.unique.period.is_some() || self.unique.replaces {
             return Ok(false);
         }
-        if let Some(known) = self.cancellations
-            && known.cover(tx, self.owner.queue, name, holder).await?
-        {
+        if self.cancellations.cover(tx, self.owner.queue, name, holder).await? {
             return Ok(true);
         }
         // A blind transaction would lock the status, and so keep the holder from ending. Only a chosen id can have been spent

@@ -77,7 +77,7 @@ impl Retry<'_> {
         let earliest = (due_at - DUE_MARGIN_MS).max(now + 1);
         let found = outbox::find_due_between(tx, earliest, due_at + DUE_MARGIN_MS, holder.job_id).await?;
         let Some(found) = found.iter().find(|found| found.has_job(holder.job_id)) else { return Ok(false) };
-        let selection = Selection::of_scope(tx, Some(self.scope)).await?;
+        let selection = Selection::of_scope(Some(self.scope));
         let Some(StoredJob { row, job: Some(stored) }) = outbox::try_lock(tx, &selection, found.row).await?
         else {
             return Ok(false);

@@ -16,7 +16,6 @@ use crate::{
         unique::request::{Acquired, UniqueEnqueue},
     },
     table::{
-        once,
         once::{
             glance,
             glance::{Glance, Isolation, Reach},
@@ -49,7 +48,7 @@ pub(super) async fn share_or_add(
 ) -> Result<Option<Vec<Acquired>>> {
     // A blind transaction has seen no row, and so tries no lock.
     let is_blind = tx.is_blind().await?;
-    if glance.isolation == Isolation::Strict && !is_blind || !once::has_details(tx).await? {
+    if glance.isolation == Isolation::Strict && !is_blind {
         return Ok(None);
     }
     let mut added = Vec::new();
@@ -131,10 +130,8 @@ impl UniqueEnqueue<'_> {
     ) -> Result<BTreeSet<Uuid>> {
         let tracked = self.tracked.iter().flat_map(|job| holders.iter().map(|holder| job.with_id(*holder)));
         let mut stale = copies::find_spent(tx, &Vec::from_iter(tracked), self.unique.ends_at_start).await?;
-        if let Some(known) = self.cancellations
-            && !holders.is_empty()
-        {
-            stale.extend(known.may_cover(tx, self.owner.queue, holders).await?);
+        if !holders.is_empty() {
+            stale.extend(self.cancellations.may_cover(tx, self.owner.queue, holders).await?);
         }
         Ok(stale)
     }

@@ -168,7 +168,7 @@ impl Engine {
         outcomes: &mut Outcomes,
     ) -> Result<Vec<Entry>> {
         let routes = Routes([self.sets.concat(), self.backend.declared_queues()].concat());
-        let mut selection = self.selection(tx).await?;
+        let mut selection = self.selection();
         outcomes.flows.closed = self.state.lanes.lock().closed_to(task, Instant::now());
         selection.except = outcomes.flows.closed.iter().flat_map(|lane| routes.labels(lane)).collect();
         if let Task::Side(lane) = task {

@@ -19,8 +19,7 @@ use uuid::Uuid;
 use watch::Surveys;
 
 use crate::{
-    Result,
-    database::{Pool, Transaction},
+    database::Pool,
     feature::{counters::describe, tracking::Statuses},
     outbox::stream::Stream,
     table::{
@@ -187,13 +186,13 @@ impl Engine {
     }
 
     /// Selects the rows that belong to this relay.
-    async fn selection(&self, tx: &mut Transaction<'_>) -> Result<Selection> {
-        let mut selection = Selection::of_scope(tx, Some(&self.scope)).await?;
+    fn selection(&self) -> Selection {
+        let mut selection = Selection::of_scope(Some(&self.scope));
         let foreign = self.state.foreign_labels.lock();
         selection.only =
             self.own_labels().map(|labels| labels.into_iter().filter(|it| !foreign.contains(it)).collect());
         selection.has_events = !foreign.contains(EVENT_LABEL);
-        Ok(selection)
+        selection
     }
 
     /// Returns the labels of the relay's rows, or `None` if it takes all rows. Every relay takes events and malformed rows.

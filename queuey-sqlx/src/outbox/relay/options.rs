@@ -88,7 +88,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         Relay { engine: Engine::new(pool, Arc::new(backend.clone())), backend, database: PhantomData }
     }
 
-    /// Takes only the rows of this [scope](crate::Outbox::scope). Default: the rows without a scope.
+    /// Takes only the rows of this [scope](crate::StoreBuilder::scope). Default: the rows without a scope.
     pub fn scope(self, name: &str) -> Self {
         Relay { engine: Engine { scope: name.into(), state: Arc::default(), ..self.engine }, ..self }
     }
@@ -173,7 +173,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     pub async fn stats(&self) -> Result<OutboxStats> {
         transact!(&self.engine.pool, Mode::Scan, |tx| {
             tx.set_time_limit(SURVEY_TIMEOUT);
-            let selection = self.engine.selection(tx).await?;
+            let selection = self.engine.selection();
             survey::stats(tx, &selection).await
         })
         .await
@@ -183,7 +183,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     pub async fn set_aside(&self, limit: u32) -> Result<Vec<SetAside>> {
         transact!(&self.engine.pool, Mode::Scan, |tx| {
             tx.set_time_limit(SURVEY_TIMEOUT);
-            let selection = self.engine.selection(tx).await?;
+            let selection = self.engine.selection();
             survey::list_set_aside(tx, &selection, limit).await
         })
         .await
@@ -196,7 +196,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
 
     pub(crate) async fn time_until_work(&self) -> Result<Duration> {
         transact!(&self.engine.pool, Mode::Read, |tx| {
-            let selection = self.engine.selection(tx).await?;
+            let selection = self.engine.selection();
             skipping::time_until_due(tx, &selection).await
         })
         .await
@@ -204,7 +204,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
 
     pub(crate) async fn advance_delays(&self, by: Duration) -> Result<()> {
         transact!(&self.engine.pool, Mode::Scan, |tx| {
-            let selection = self.engine.selection(tx).await?;
+            let selection = self.engine.selection();
             skipping::advance(tx, &selection, &self.engine.scope, by).await
         })
         .await
@@ -217,13 +217,6 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
             .own_labels()
             .is_none_or(|own| Q::all().iter().all(|it| own.contains(&label(it.name()))));
         (takes_queues && *self.engine.scope == *scope).then(|| self.engine.stream.clone())
-    }
-
-    /// Returns a clone that shares its stream with no other relay.
-    pub(crate) fn with_own_stream(&self) -> Self {
-        let mut relay = self.clone();
-        relay.engine.stream = Arc::default();
-        relay
     }
 }
 

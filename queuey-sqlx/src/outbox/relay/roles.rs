@@ -145,7 +145,7 @@ impl Engine {
         let began = Instant::now();
         let from = self.state.position.lock().start(began);
         let checking = transact!(pool, Mode::Check, |tx| {
-            let selection = self.selection(tx).await?;
+            let selection = self.selection();
             leaders::check(tx, self.state.candidate, has_broker, &selection, from).await
         });
         let outlook = checking.await?;
@@ -169,7 +169,6 @@ fn role_after(role: Role, claim: &Result<Claim>) -> Role {
     match claim {
         Ok(Claim::Won) => Role::Leader,
         Ok(Claim::Lost) => Role::Follower,
-        Ok(Claim::NoTable) => Role::Alone,
         Err(error) if may_last(error) => Role::Alone,
         Err(_) => role,
     }

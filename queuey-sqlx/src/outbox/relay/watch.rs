@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    mem,
     sync::atomic::Ordering::Relaxed,
     time::Duration,
 };
@@ -23,7 +22,6 @@ use super::{
 use crate::{
     Result,
     database::{LockWait, Mode, transact},
-    error::MIGRATION_HINT,
     feature::{
         concurrency::overview::add_waits,
         counters::{set_gauges, set_key_wait, set_rows},
@@ -54,8 +52,6 @@ pub(super) struct Surveys {
     next_at: Instant,
     gauged_queues: BTreeSet<String>,
     gauged_groups: BTreeSet<String>,
-    /// True once the log has advised a migration.
-    has_advised: bool,
     /// The count that the relay has last shared as the leader, with the time.
     shared: Option<(DelayedRows, Instant)>,
 }
@@ -67,7 +63,6 @@ impl Default for Surveys {
             next_at: Instant::now(),
             gauged_queues: BTreeSet::new(),
             gauged_groups: BTreeSet::new(),
-            has_advised: false,
             shared: None,
         }
     }
@@ -136,9 +131,6 @@ impl Engine {
         });
         surveys.latest = surveying.await;
         let Ok(survey) = &mut surveys.latest else { return };
-        if survey.needs_migration && !mem::replace(&mut surveys.has_advised, true) {
-            warn!("queuey's tables have version 1, in which queue sets share their keys: {MIGRATION_HINT}");
-        }
         let delayed = DelayedRows::of(&survey.queues);
         self.publish_survey(survey, &mut surveys.gauged_queues);
         let waits = longest_standstills(&survey.keys, now_ms());

@@ -10,7 +10,6 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::{
-        Version,
         bulk::Columns,
         columns, record,
         records::{Field, Json, Record, RowReader},
@@ -97,8 +96,6 @@ record! {
     #[derive(Debug, Clone, Default, PartialEq, Eq)]
     pub(crate) struct Success {
         answer: Option<Json>,
-    }
-    since V4 {
         successor: Successor,
     }
 }
@@ -126,8 +123,6 @@ record! {
         updated_at: i64,
         expires_at: i64,
         now: i64 = "NOW_MS",
-    }
-    since V4 {
         owner: String,
         started_at: i64,
         limit_id: Option<KeyId>,
@@ -216,10 +211,8 @@ impl Field for JobState {
 }
 
 impl Record for JobRow {
-    const SINCE: Option<Version> = Stored::SINCE;
-
-    fn columns(has_version: bool) -> &'static str {
-        Stored::columns(has_version)
+    fn columns() -> &'static str {
+        Stored::columns()
     }
 
     fn read(row: &mut RowReader<'_>) -> Result<Self> {
@@ -251,9 +244,9 @@ impl Record for JobRow {
 }
 
 impl JobRow {
-    pub(super) fn to_columns(&self, has_version_4: bool) -> Columns<'_> {
+    pub(super) fn to_columns(&self) -> Columns<'_> {
         let answer = self.success.answer.clone().map(|Json(answer)| to_ascii(answer));
-        let mut columns = columns! {
+        columns! {
             id: self.id,
             group_id: self.group,
             job_type: &self.job_type,
@@ -270,22 +263,17 @@ impl JobRow {
             total: self.progress.map_or(-1, |progress| signed(progress.total)),
             updated_at: self.updated_at,
             expires_at: self.expires_at,
-        };
-        if has_version_4 {
-            columns.extend(columns! {
-                owner: owner_column(self.scope.as_deref()),
-                job_id: self.job_id,
-                tags: write_list(&self.tags),
-                successor: match &self.wait_reason {
-                    Some(reason) if !self.state.is_final() => ascii_json(reason),
-                    _ => self.success.successor.0.clone(),
-                },
-                limit_id: self.limit.map(|id| id.to_string()).unwrap_or_default(),
-                enqueued_at: self.enqueued_at,
-                started_at: self.started_at.unwrap_or(0),
-            });
+            owner: owner_column(self.scope.as_deref()),
+            job_id: self.job_id,
+            tags: write_list(&self.tags),
+            successor: match &self.wait_reason {
+                Some(reason) if !self.state.is_final() => ascii_json(reason),
+                _ => self.success.successor.0.clone(),
+            },
+            limit_id: self.limit.map(|id| id.to_string()).unwrap_or_default(),
+            enqueued_at: self.enqueued_at,
+            started_at: self.started_at.unwrap_or(0),
         }
-        columns
     }
 }
 

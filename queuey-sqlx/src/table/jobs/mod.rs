@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use uuid::Uuid;
 
 use crate::{
-    Error, Result,
+    Result,
     database::{
-        MAX_ROWS, Transaction, Version,
+        MAX_ROWS, Transaction,
         bulk::{Existing, Table, for_keys, query_keys},
         record,
         records::Record,
@@ -38,8 +38,6 @@ const IS_OPEN: &str = "state in ('waiting', 'running', 'retrying')";
 record! {
     pub(crate) struct OpenJob {
         id: Uuid,
-    }
-    since V4 {
         limit: Option<KeyId> = "limit_id",
     }
 }
@@ -61,24 +59,15 @@ record! {
     }
 }
 
-/// Returns `true` if the tables of statuses exist.
-pub(crate) async fn is_usable(tx: &mut Transaction<'_>) -> Result<bool> {
-    tx.has(Version::V3).await
-}
-
 /// Inserts rows, and returns the number of affected rows.
 pub(crate) async fn insert(tx: &mut Transaction<'_>, rows: &[JobRow], existing: Existing) -> Result<u64> {
-    let has_version_4 = tx.has(Version::V4).await?;
-    if !has_version_4 && rows.iter().any(|row| row.limit.is_some()) {
-        return Err(Error::NoTagTable);
-    }
-    let rows = Vec::from_iter(rows.iter().map(|row| row.to_columns(has_version_4)));
+    let rows = Vec::from_iter(rows.iter().map(JobRow::to_columns));
     JOBS.insert(tx, &rows, existing).await
 }
 
-/// Returns the insert of rows into tables of version 4. It skips those that exist.
+/// Returns the insert of rows. It skips those that exist.
 pub(crate) fn insert_of(rows: &[JobRow]) -> Option<Insert> {
-    JOBS.insert_of(&Vec::from_iter(rows.iter().map(|row| row.to_columns(true))), Existing::Skip)
+    JOBS.insert_of(&Vec::from_iter(rows.iter().map(JobRow::to_columns)), Existing::Skip)
 }
 
 /// Writes locked rows.

@@ -11,11 +11,9 @@ use uuid::Uuid;
 
 use crate::{
     Result,
-    database::{Transaction, Version, batcher::Shortcut, bulk::one_of, constant, record},
+    database::{Transaction, bulk::one_of, constant, record},
     table::jobs::job_row::owner_column,
 };
-
-pub(crate) const SHORTCUT: Shortcut = Shortcut { since: Version::V4 };
 
 /// The names of a job as its worker declares them. They are no text from a message.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]

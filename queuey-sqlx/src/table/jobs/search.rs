@@ -17,12 +17,12 @@ use tracing::warn;
 use uuid::Uuid;
 
 use crate::{
-    Error, Result,
-    database::{Transaction, Value, Version, bulk::join, state_index, text::storable},
+    Result,
+    database::{Transaction, Value, bulk::join, state_index, text::storable},
     table::{
         jobs::{
             job_row::{BLOCKED, owner_column},
-            view::{JobView, held_condition, view_columns},
+            view::{IS_HELD, JobView, view_columns},
         },
         tags::IndexEntry,
         time::end_of_timed_ids,
@@ -69,8 +69,7 @@ impl Search {
         overdue_after: Duration,
     ) -> Result<Self> {
         let now = tx.now().await?;
-        let has_version_4 = tx.has(Version::V4).await?;
-        let mut indexes = choose_indexes(filter, has_version_4)?;
+        let mut indexes = choose_indexes(filter);
         let start = if let (Index::Ids, _) = indexes[0] { end_of_timed_ids(now) } else { Uuid::max() };
         let suits_state_index = !filter.states.is_empty() && !filter.states.contains(&JobState::Succeeded);
         if matches!(indexes[0], (Index::Ids, _)) && suits_state_index && state_index::exists(tx).await? {
@@ -83,14 +82,14 @@ impl Search {
         let mut search = Search {
             start,
             indexes,
-            columns: view_columns(has_version_4),
+            columns: view_columns(),
             conditions: String::new(),
             values: Vec::new(),
             states: Vec::new(),
         };
         search.allow(&tx.dialect.exact("job_type"), &filter.job_types);
         search.allow(&tx.dialect.exact("queue"), &filter.queues);
-        if has_version_4 && filter.group.is_none() {
+        if filter.group.is_none() {
             let owner = tx.dialect.exact("owner");
             match scope {
                 // A row without an owner was enqueued without a scope.
@@ -101,12 +100,8 @@ impl Search {
         }
         if !filter.states.is_empty() {
             let overdue = now.saturating_sub(millis(overdue_after)).max(0);
-            let is_held = held_condition(has_version_4);
-            search.states = filter
-                .states
-                .iter()
-                .map(|state| (*state, condition(*state, now, overdue, is_held)))
-                .collect();
+            search.states =
+                filter.states.iter().map(|state| (*state, condition(*state, now, overdue))).collect();
             let states = search.states.iter().map(|(_, condition)| condition.as_str());
             search.conditions += &format!(" and ({})", Vec::from_iter(states).join(" or "));
         }
@@ -215,18 +210,16 @@ impl Index {
     }
 }
 
-fn choose_indexes(filter: &JobFilter, has_tags: bool) -> Result<Vec<(Index, String)>> {
-    Ok(match (&filter.tag, filter.group) {
-        (Some(_), _) if !has_tags => return Err(Error::NoTagTable),
+fn choose_indexes(filter: &JobFilter) -> Vec<(Index, String)> {
+    match (&filter.tag, filter.group) {
         (Some(tag), Some(group)) => vec![(Index::Tag(key_of_tag(tag)), format!(" and group_id = '{group}'"))],
         (Some(tag), None) => vec![(Index::Tag(key_of_tag(tag)), String::new())],
         (None, Some(group)) => vec![(Index::Members(group), String::new())],
-        (None, None) if !has_tags => vec![(Index::Ids, String::new())],
         (None, None) => vec![
             (Index::Ids, " and job_id = ''".to_owned()),
             (Index::Tag(IndexEntry::UntimedJob.tag()), " and job_id <> ''".to_owned()),
         ],
-    })
+    }
 }
 
 /// Returns `true` if a reader may see `visible` for a row with the state `stored`.
@@ -240,15 +233,15 @@ fn is_stored_as(visible: JobState, stored: JobState) -> bool {
 }
 
 /// Returns the condition for the rows that a reader sees in a state. A job that was due before `overdue` is overdue.
-fn condition(state: JobState, now: i64, overdue: i64, is_held: &str) -> String {
+fn condition(state: JobState, now: i64, overdue: i64) -> String {
     let is_overdue = format!("(due_at > 0 and due_at < {overdue})");
     match state {
-        JobState::Held => is_held.to_owned(),
+        JobState::Held => IS_HELD.to_owned(),
         JobState::Waiting => {
-            format!("state = 'waiting' and due_at <> {BLOCKED} and not {is_overdue} and not {is_held}")
+            format!("state = 'waiting' and due_at <> {BLOCKED} and not {is_overdue} and not {IS_HELD}")
         }
-        JobState::Retrying => format!("state = 'retrying' and not {is_overdue} and not {is_held}"),
-        JobState::Overdue => format!("state in ('waiting', 'retrying') and {is_overdue} and not {is_held}"),
+        JobState::Retrying => format!("state = 'retrying' and not {is_overdue} and not {IS_HELD}"),
+        JobState::Overdue => format!("state in ('waiting', 'retrying') and {is_overdue} and not {IS_HELD}"),
         JobState::Blocked => format!("state = 'waiting' and due_at = {BLOCKED}"),
         JobState::Running => format!("state = 'running' and due_at > {now}"),
         JobState::Interrupted => format!("state = 'running' and due_at <= {now}"),

@@ -7,14 +7,14 @@ use super::select;
 use crate::{
     Result,
     database::{
-        Transaction, Version, record,
+        Transaction, record,
         records::{Json, Record, RowReader},
     },
     table::jobs::job_row::{JobRow, parse_list},
 };
 
 /// Condition for a row whose job is held. A write for each held job would double the cost of a backlog.
-const IS_HELD: &str = "(limit_id <> '' and state in ('waiting', 'retrying') and due_at > 0 and due_at <= NOW_MS \
+pub(super) const IS_HELD: &str = "(limit_id <> '' and state in ('waiting', 'retrying') and due_at > 0 and due_at <= NOW_MS \
     and exists (select 1 from queuey_limits where queuey_limits.id = limit_id and held_lines <> '' \
     and replace(places, coalesce(nullif(queuey_jobs.job_id, ''), queuey_jobs.id), '') = places))";
 
@@ -30,8 +30,6 @@ pub(crate) struct JobView {
 record! {
     struct Rest {
         answer: Option<Json>,
-    }
-    since V4 {
         job_id: Option<Uuid>,
         tags: Option<String>,
         enqueued_at: u64,
@@ -57,19 +55,9 @@ impl Record for JobView {
 }
 
 pub(crate) async fn read_views(tx: &mut Transaction<'_>, ids: &[Uuid]) -> Result<Vec<JobView>> {
-    let columns = view_columns(tx.has(Version::V4).await?);
-    select(tx, &columns, ids, "").await
+    select(tx, &view_columns(), ids, "").await
 }
 
-pub(super) fn view_columns(has_version_4: bool) -> String {
-    format!(
-        "{}, {}, case when {} then state else '' end",
-        JobRow::columns(has_version_4),
-        Rest::columns(has_version_4),
-        held_condition(has_version_4)
-    )
-}
-
-pub(super) fn held_condition(has_version_4: bool) -> &'static str {
-    if has_version_4 { IS_HELD } else { "(1 = 0)" }
+pub(super) fn view_columns() -> String {
+    format!("{}, {}, case when {IS_HELD} then state else '' end", JobRow::columns(), Rest::columns())
 }

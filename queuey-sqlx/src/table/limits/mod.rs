@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use queuey_core::store::KeyLimit;
 
 use crate::{
-    Error, Result,
+    Result,
     database::{
-        MAX_ROWS, Transaction, Value, Version,
+        MAX_ROWS, Transaction, Value,
         bulk::{Columns, Existing, Table, for_keys, query_keys},
         columns, record,
         text::storable,
@@ -66,11 +66,6 @@ impl ScopedKey {
         let scope = scope.unwrap_or_default().to_owned();
         ScopedKey { id: KeyId::new(&scope, &limit), scope, limit }
     }
-}
-
-/// Fails unless the table exists, and this user may use it.
-pub(crate) async fn require(tx: &mut Transaction<'_>) -> Result<()> {
-    if tx.has(Version::V4).await? { Ok(()) } else { Err(Error::NoTagTable) }
 }
 
 /// Adds the rows of keys, unless they exist.
@@ -142,15 +137,10 @@ pub(crate) async fn with_own_limit(
 
 /// Returns the keys with this group and this text. MySQL may ignore their case and trailing spaces.
 pub(crate) async fn named(tx: &mut Transaction<'_>, group: &str, key: &str) -> Result<Vec<KeyId>> {
-    require(tx).await?;
     find(tx, "name = ? and key_text = ?", &values![group, key]).await
 }
 
-/// Finds nothing without the table.
 async fn find(tx: &mut Transaction<'_>, condition: &str, values: &[Value<'_>]) -> Result<Vec<KeyId>> {
-    if !tx.has(Version::V4).await? {
-        return Ok(Vec::new());
-    }
     let ids: Vec<Option<KeyId>> =
         tx.query(&format!("select id from queuey_limits where {condition}"), values).await?;
     Ok(ids.into_iter().flatten().collect())

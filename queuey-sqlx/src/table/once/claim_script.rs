@@ -5,8 +5,7 @@ use queuey_core::store::sql_millis as millis;
 use crate::{
     Result,
     database::{
-        Transaction, Version,
-        batcher::Shortcut,
+        Transaction,
         bulk::{for_keys, join},
         constant,
     },
@@ -21,8 +20,6 @@ use crate::{
         },
     },
 };
-
-pub(crate) const SHORTCUT: Shortcut = Shortcut { since: Version::V2 };
 
 #[derive(Default)]
 pub(crate) struct ClaimScript<'a> {

@@ -8,7 +8,7 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::{
-        Dialect, Transaction, Version,
+        Dialect, Transaction,
         bulk::{Existing, for_keys, one_of, query_keys},
         columns,
     },
@@ -52,17 +52,18 @@ async fn insert(tx: &mut Transaction<'_>, new: &[OwnRow<'_>], existing: Existing
     if new.is_empty() {
         return Ok(0);
     }
-    let has_details = tx.has(Version::V2).await?;
-    let mut rows = Vec::with_capacity(new.len());
-    for row in new {
+    let rows = Vec::from_iter(new.iter().map(|row| {
         let mark = row.mark.unwrap_or_default();
-        let mut columns =
-            columns! { name: row.name, token: row.token, job_id: row.job_id, expires_at: row.lifetime };
-        if has_details {
-            columns.extend(columns! { scope: mark.scope, job_type: mark.job_type, queues: mark.queues });
+        columns! {
+            name: row.name,
+            token: row.token,
+            job_id: row.job_id,
+            expires_at: row.lifetime,
+            scope: mark.scope,
+            job_type: mark.job_type,
+            queues: mark.queues,
         }
-        rows.push(columns);
-    }
+    }));
     ONCE.insert(tx, &rows, existing).await
 }
 

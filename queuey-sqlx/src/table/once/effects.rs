@@ -6,9 +6,9 @@ use queuey_core::store::sql_millis as millis;
 use uuid::Uuid;
 
 use crate::{
-    Error, Result,
+    Result,
     database::{
-        Dialect, Transaction, Value, Version,
+        Dialect, Transaction, Value,
         bulk::{for_keys, one_of},
         constant, values,
     },
@@ -35,10 +35,9 @@ struct Alike<'a> {
 /// Shortens the marks to their retention.
 pub(crate) async fn shorten(tx: &mut Transaction<'_>, ended: &[&EndedEffect]) -> Result<()> {
     for alike in combine(ended) {
-        let has_details = tx.has(Version::V2).await?;
-        let queues = if has_details { "coalesce(queues, '')" } else { "''" };
         for names in alike.names.chunks(tx.dialect.max_changed_rows()) {
-            let sql = format!("{} and {queues} in ('', ?)", update(tx.dialect, names, alike.retention));
+            let sql =
+                format!("{} and coalesce(queues, '') in ('', ?)", update(tx.dialect, names, alike.retention));
             tx.execute_as(false, &sql, &values![alike.queues]).await?;
         }
     }
@@ -59,13 +58,9 @@ pub(crate) async fn of_job(tx: &mut Transaction<'_>, scope: Option<&str>, id: Uu
     let mut sql =
         "select name from queuey_once where name >= 'done' and name < 'effecu' and job_id = ?".to_owned();
     let mut values = vec![Value::from(id)];
-    match scope {
-        Some(scope) if tx.has(Version::V2).await? => {
-            sql += &format!(" and {} = ?", tx.dialect.exact("scope"));
-            values.push(scope.into());
-        }
-        None | Some("") => {}
-        Some(_) => return Err(Error::NotMigrated { feature: "a scope" }),
+    if let Some(scope) = scope {
+        sql += &format!(" and {} = ?", tx.dialect.exact("scope"));
+        values.push(scope.into());
     }
     tx.query(&sql, &values).await
 }

@@ -6,9 +6,7 @@ use uuid::Uuid;
 
 use crate::{
     Result,
-    database::{
-        Dialect, MAX_ROWS, Transaction, Value, Version, bulk::array, failure::Failure, record, series, values,
-    },
+    database::{Dialect, MAX_ROWS, Transaction, Value, bulk::array, record, values},
     table::once::{keys::Holder, names::RowName},
 };
 
@@ -79,7 +77,7 @@ record! {
     }
 }
 
-/// Reads the live rows in the spans. A glance takes the place of the probe for the tables' version.
+/// Reads the live rows in the spans.
 pub(crate) async fn read(tx: &mut Transaction<'_>, spans: &[Span], reach: Reach) -> Result<Glance> {
     match tx.dialect {
         Dialect::Postgres => read_on_postgres(tx, spans, reach).await,
@@ -95,10 +93,6 @@ pub(crate) fn has_series(tx: &Transaction<'_>) -> bool {
 
 async fn read_on_mysql(tx: &mut Transaction<'_>, spans: &[Span], reach: Reach) -> Result<Glance> {
     let mut glance = Glance::default();
-    let is_assumed = tx.assume(Version::V2);
-    if !tx.has(Version::V2).await? {
-        return Ok(glance);
-    }
     let is_locking = reach == Reach::Always && tx.is_blind().await?;
     let knocks = if is_locking { "0" } else { KNOCKS };
     let lock = if is_locking { "lock in share mode skip locked" } else { "" };
@@ -118,17 +112,10 @@ async fn read_on_mysql(tx: &mut Transaction<'_>, spans: &[Span], reach: Reach) -
              limit {MAX_MYSQL_ROWS} {lock}) \
              union all select '', '', '', if({IS_LENIENT_ON_MYSQL}, 1, 0), '', null, if({is_blind}, 1, 0)"
         );
-        match tx.query(&sql, &Vec::from_iter(bounds.map(Value::from))).await {
-            Err(error) if is_assumed && Failure::of(&error) == Failure::MissingColumn => {
-                tx.refute(Version::V2);
-                break;
-            }
-            found => {
-                if let Some(Found { left_ms: is_lenient, knocks: is_blind, .. }) = glance.add(found?) {
-                    glance.isolation = if is_lenient > 0 { Isolation::Lenient } else { Isolation::Strict };
-                    tx.learn_blindness(is_blind > 0);
-                }
-            }
+        let found = tx.query(&sql, &Vec::from_iter(bounds.map(Value::from))).await?;
+        if let Some(Found { left_ms: is_lenient, knocks: is_blind, .. }) = glance.add(found) {
+            glance.isolation = if is_lenient > 0 { Isolation::Lenient } else { Isolation::Strict };
+            tx.learn_blindness(is_blind > 0);
         }
     }
     Ok(glance)
@@ -142,21 +129,19 @@ async fn read_on_postgres(tx: &mut Transaction<'_>, spans: &[Span], reach: Reach
     // row seem large without their parameters, so the server replans each call. A plan that was cached for a small table
     // would scan it for each key of a large transaction.
     let sql = format!(
-        "select name, job_id, token, expires_at - NOW_MS, to_jsonb(held) ->> 'queues', \
-           (to_jsonb(held) ->> 'due_at')::bigint - NOW_MS, {KNOCKS} \
+        "select name, job_id, token, expires_at - NOW_MS, queues, due_at - NOW_MS, {KNOCKS} \
          from unnest((select ?::text[]), (select ?::text[])) span (low, high), lateral ( \
            select * from queuey_once where name between low and high and expires_at - NOW_MS > 0 \
            order by name limit {MAX_SPAN_ROWS}) held \
          where {may_read} \
-         union all select '', '', '', NOW_MS, {level}, case when {} then 1::bigint end, 0 \
-         from generate_series(1, ?::bigint) a, generate_series(1, ?::bigint) b",
-        tx.version_test(&series::VERSIONS)
+         union all select '', '', '', NOW_MS, {level}, null, 0 \
+         from generate_series(1, ?::bigint) a, generate_series(1, ?::bigint) b"
     );
     let lows = array(spans.iter().map(|span| *span.start()));
     let highs = array(spans.iter().map(|span| *span.end()));
     let mut glance = Glance::default();
     let last = glance.add(tx.query(&sql, &values![lows, highs, 1_i64, 1_i64]).await?);
-    let Some(Found { left_ms: now, queues: level, due_in_ms: has_versions, .. }) = last else {
+    let Some(Found { left_ms: now, queues: level, .. }) = last else {
         return Ok(glance);
     };
     glance.isolation = match &*level {
@@ -164,10 +149,7 @@ async fn read_on_postgres(tx: &mut Transaction<'_>, spans: &[Span], reach: Reach
         "repeatable read" => Isolation::Snapshot,
         _ => Isolation::Lenient,
     };
-    if has_versions.is_some() {
-        series::learn_versions(tx);
-        glance.now = (glance.isolation == Isolation::Lenient).then_some(now);
-    }
+    glance.now = (glance.isolation == Isolation::Lenient).then_some(now);
     Ok(glance)
 }
 

@@ -6,8 +6,8 @@ use queuey_core::outbox::{FinishedJob, HeldKey, KeyFilter, KeyMode};
 use uuid::Uuid;
 
 use crate::{
-    Error, Result,
-    database::{Dialect, Transaction, Value, Version, bulk, record, text::storable},
+    Result,
+    database::{Dialect, Transaction, Value, bulk, record, text::storable},
     table::once::{
         keys::MAX_KEY_CHARACTERS,
         names::{Purpose, Subject, UNIQUE_NAMES},
@@ -19,8 +19,6 @@ record! {
         name: String,
         job_id: Uuid,
         left_ms: u64 = "expires_at - NOW_MS",
-    }
-    since V2 {
         scope: String,
         job_type: Option<String>,
         key_text: String,
@@ -36,26 +34,20 @@ pub(crate) async fn list(
     filter: &KeyFilter,
     limit: u32,
 ) -> Result<Vec<HeldKey>> {
-    let has_details = tx.has(Version::V2).await?;
     let ids = Vec::from_iter(filter.job_ids.iter().map(Uuid::to_string));
     let names = names_without_details(scope, filter);
     let mut values = Vec::new();
     let mut conditions = String::new();
-    match scope {
-        Some(scope) if has_details => {
-            values.push(scope.into());
-            conditions += &format!(" and {} = ?", tx.dialect.exact("scope"));
-        }
-        None | Some("") => {}
-        Some(_) => return Err(Error::NotMigrated { feature: "a scope" }),
+    if let Some(scope) = scope {
+        values.push(scope.into());
+        conditions += &format!(" and {} = ?", tx.dialect.exact("scope"));
     }
     if !ids.is_empty() {
         conditions += &format!(" and job_id in {}", bulk::list(&mut values, &ids));
     }
     if filter.job_type.is_some() || filter.key.is_some() {
         let names = bulk::list(&mut values, &names);
-        let details =
-            if has_details { test_of_details(tx.dialect, filter, &mut values) } else { "1 = 0".to_owned() };
+        let details = test_of_details(tx.dialect, filter, &mut values);
         conditions += &format!(" and (name in {names} or ({details}))");
     }
     let sql = format!(

@@ -8,7 +8,7 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::{
-        Dialect, MAX_ROWS, Transaction, Value, Version,
+        Dialect, MAX_ROWS, Transaction, Value,
         bulk::{array, join},
         columns, record,
         series::Insert,
@@ -39,7 +39,7 @@ pub(crate) struct Key<'a> {
     job_id: Uuid,
 }
 
-/// The facts that a row records [if it can](super::has_details).
+/// The facts that a row records about its holder.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Details<'a> {
     pub(crate) subject: Subject<'a>,
@@ -64,8 +64,6 @@ record! {
         token: Option<Uuid>,
         /// Time until the row expires.
         left_ms: i64 = "expires_at - NOW_MS",
-    }
-    since V2 {
         /// See [`Owner::queues`]. Empty for a row without details.
         queues: String,
         /// Time until the job is due. `None` unless the key knows that.
@@ -146,7 +144,7 @@ impl<'a> Key<'a> {
     /// transaction that has written the key.
     pub(crate) async fn insert(&self, tx: &mut Transaction<'_>) -> Result<u64> {
         tx.prepare_to_write().await?;
-        let (names, places, values) = self.columns(self.details.is_some() && tx.has(Version::V2).await?);
+        let (names, places, values) = self.columns();
         let mut replaced = names[1..].to_vec();
         if self.lifetime.is_zero() {
             // The former holder must still wait for the transactions that share its row.
@@ -159,7 +157,7 @@ impl<'a> Key<'a> {
 
     /// Returns that insert for a series.
     pub(crate) fn to_insert(&self) -> Insert {
-        let (names, places, values) = self.columns(true);
+        let (names, places, values) = self.columns();
         Insert {
             start: format!("insert into queuey_once ({}) select {places}", names.join(", ")),
             on_conflict: replace_expired(Dialect::Postgres, &names[1..]),
@@ -169,11 +167,9 @@ impl<'a> Key<'a> {
     }
 
     /// Returns the names of the columns, their expressions and their parameters.
-    fn columns(&self, has_details: bool) -> (Vec<&'static str>, String, Vec<Value<'a>>) {
+    fn columns(&self) -> (Vec<&'static str>, String, Vec<Value<'a>>) {
         let mut columns = columns! { name: self.name, token: self.token, job_id: self.job_id };
-        if let Some(details) = self.details
-            && has_details
-        {
+        if let Some(details) = self.details {
             let key = if details.mode.is_some() { details.subject.key } else { "" };
             columns.extend(columns! {
                 scope: details.subject.scope,
@@ -211,8 +207,8 @@ impl<'a> Key<'a> {
     }
 }
 
-/// Does what [`Key::insert`] does for many rows in their order, with one statement of PostgreSQL. The tables must have
-/// [details](super::has_details). Returns the rows that were free or expired. All others are locked.
+/// Does what [`Key::insert`] does for many rows in their order, with one statement of PostgreSQL.
+/// Returns the rows that were free or expired. All others are locked.
 pub(crate) async fn insert_all(tx: &mut Transaction<'_>, rows: &[&Key<'_>]) -> Result<BTreeSet<RowName>> {
     const TEXTS: [&str; 8] =
         ["name", "token", "job_id", "scope", "job_type", "queues", "key_text", "key_mode"];
@@ -220,7 +216,7 @@ pub(crate) async fn insert_all(tx: &mut Transaction<'_>, rows: &[&Key<'_>]) -> R
     if rows.is_empty() {
         return Ok(BTreeSet::new());
     }
-    let rows = Vec::from_iter(rows.iter().map(|row| row.columns(true)));
+    let rows = Vec::from_iter(rows.iter().map(|row| row.columns()));
     let column = |name: &str, missing: Value<'static>| {
         array(rows.iter().map(|(names, _, values)| {
             names
@@ -245,13 +241,13 @@ pub(crate) async fn insert_all(tx: &mut Transaction<'_>, rows: &[&Key<'_>]) -> R
     Ok(BTreeSet::from_iter(tx.query(&sql, &values).await?))
 }
 
-/// Inserts rows whose names no other transaction knows. The tables must have [details](super::has_details).
+/// Inserts rows whose names no other transaction knows.
 pub(crate) async fn insert_new(tx: &mut Transaction<'_>, rows: &[Key<'_>]) -> Result<()> {
     if tx.dialect == Dialect::Postgres {
         return insert_all(tx, &Vec::from_iter(rows)).await.map(drop);
     }
     for rows in rows.chunks(MAX_ROWS) {
-        let rows = Vec::from_iter(rows.iter().map(|row| row.columns(true)));
+        let rows = Vec::from_iter(rows.iter().map(|row| row.columns()));
         let tuples = join(rows.iter().map(|(_, places, _)| format!("({places})")));
         let sql = format!("insert into queuey_once ({}) values {tuples}", rows[0].0.join(", "));
         let is_cached = rows.len().is_power_of_two();

@@ -2,7 +2,7 @@
 
 use crate::{
     Result,
-    database::{Dialect, Transaction, Version, bulk::Table, values},
+    database::{Dialect, Transaction, bulk::Table, values},
 };
 
 pub(crate) mod names;
@@ -21,11 +21,6 @@ const ONCE: Table = Table { name: "queuey_once", primary_key: &["name"], from_no
 
 /// Number of expired rows that one transaction deletes.
 const MAX_DELETED: usize = 1_000;
-
-/// Returns `true` if rows can record their owner and their due time.
-pub(crate) async fn has_details(tx: &mut Transaction<'_>) -> Result<bool> {
-    tx.has(Version::V2).await
-}
 
 /// Deletes some expired rows, except those that are locked, and may end the transaction. Returns `true` if more may be left.
 pub(crate) async fn delete_expired(tx: &mut Transaction<'_>) -> Result<bool> {

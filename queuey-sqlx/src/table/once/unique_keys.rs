@@ -8,7 +8,7 @@ use uuid::Uuid;
 use crate::{
     Result,
     database::{
-        Transaction, Version,
+        Transaction,
         bulk::{for_keys, query_keys},
         record, values,
     },
@@ -216,14 +216,8 @@ pub(crate) async fn postpone(
 
 /// Makes the holder of a locked key due, if the key has its due time.
 pub(crate) async fn hasten(tx: &mut Transaction<'_>, name: RowName) -> Result<()> {
-    if tx.has(Version::V2).await? {
-        tx.execute(
-            "update queuey_once set due_at = NOW_MS where name = ? and due_at > NOW_MS",
-            &values![name],
-        )
-        .await?;
-    }
-    Ok(())
+    let sql = "update queuey_once set due_at = NOW_MS where name = ? and due_at > NOW_MS";
+    tx.execute(sql, &values![name]).await.map(drop)
 }
 
 /// Returns the holders of these debounced keys with their due times. An enqueue must have locked the keys.
@@ -235,9 +229,6 @@ pub(crate) async fn due_times(tx: &mut Transaction<'_>, names: &[RowName]) -> Re
 
 /// Returns the keys that these jobs would release. Finds no key without details.
 pub(crate) async fn held_by(tx: &mut Transaction<'_>, job_ids: &[Uuid]) -> Result<Vec<Releasable>> {
-    if !tx.has(Version::V2).await? {
-        return Ok(Vec::new());
-    }
     let sql = format!(
         "select COLUMNS from queuey_once where {UNIQUE_NAMES} and job_id IN_KEYS \
          and key_mode in ('until_started', 'until_ended')"

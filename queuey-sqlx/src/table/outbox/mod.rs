@@ -2,23 +2,17 @@
 //!
 //! Rows are changed only by their ids, never by a range, because a row with a lower id can commit later.
 
-use std::{iter, slice, time::Duration};
+use std::iter;
 
-use queuey_core::{
-    Envelope,
-    outbox::OutboxRow,
-    store::{GROUP_KEY, sql_millis as millis},
-};
+use queuey_core::{Envelope, outbox::OutboxRow, store::GROUP_KEY};
 use uuid::Uuid;
 
 use crate::{
-    Error, Result,
+    Result,
     database::{
         Dialect, MAX_ROWS, Transaction, Value,
         bulk::{Existing, Table, cut, join},
-        columns,
-        failure::Failure,
-        record, series,
+        columns, record, series,
         series::Insert,
         values,
     },
@@ -51,8 +45,7 @@ impl StoredJob {
     }
 }
 
-/// Inserts rows. Without a scope, the statement also works on tables of version 1. If a relay polls for the rows,
-/// their commit notifies none.
+/// Inserts rows. If a relay polls for the rows, their commit notifies none.
 pub(crate) async fn insert(
     tx: &mut Transaction<'_>,
     rows: &[OutboxRow],
@@ -61,32 +54,21 @@ pub(crate) async fn insert(
 ) -> Result<()> {
     for rows in cut(rows, MAX_INSERTED_ROWS, |row| row.envelope.len()) {
         // Arrays give all numbers of rows one prepared statement.
-        let inserted = if tx.dialect == Dialect::Postgres && rows.len() > 1 {
-            series::run(tx, comment(is_polled), Vec::from_iter(insert_of(rows, scope))).await.map(drop)
+        if tx.dialect == Dialect::Postgres && rows.len() > 1 {
+            series::run(tx, comment(is_polled), Vec::from_iter(insert_of(rows, scope))).await?;
         } else {
-            insert_tuples(tx, rows, scope, is_polled).await
-        };
-        match inserted {
-            Err(error) if !scope.is_empty() && Failure::of(&error) == Failure::MissingColumn => {
-                return Err(Error::NotMigrated { feature: "a scope" });
-            }
-            inserted => inserted?,
+            insert_tuples(tx, rows, scope, is_polled).await?;
         }
     }
     Ok(())
 }
 
-/// Returns the time if the rows can be part of a [`series`], and the tables are of the newest version.
+/// Returns the time if the rows can be part of a [`series`].
 pub(crate) async fn time_for_series(tx: &mut Transaction<'_>, rows: &[OutboxRow]) -> Result<Option<i64>> {
     if tx.dialect != Dialect::Postgres || cut(rows, MAX_INSERTED_ROWS, |row| row.envelope.len()).len() != 1 {
         return Ok(None);
     }
-    let sql = format!("select NOW_MS where {}", tx.version_test(&series::VERSIONS));
-    let now = tx.query_optional(&sql, &[]).await?;
-    if now.is_some() {
-        series::learn_versions(tx);
-    }
-    Ok(now)
+    tx.now().await.map(Some)
 }
 
 pub(crate) fn insert_of(rows: &[OutboxRow], scope: &str) -> Option<Insert> {

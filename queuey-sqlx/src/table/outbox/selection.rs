@@ -3,10 +3,7 @@
 //! The label is the name of the row's queue as it stands in the JSON, or an empty text. A column would be missing from the
 //! rows of earlier versions.
 
-use crate::{
-    Error, Result,
-    database::{Dialect, Transaction, Value, Version, bulk::list},
-};
+use crate::database::{Dialect, Value, bulk::list};
 
 /// The label of the events without an order. Those with an order have their exchange behind it.
 pub(crate) const EVENT_LABEL: &str = "exchange:";
@@ -24,14 +21,8 @@ pub(crate) struct Selection {
 
 impl Selection {
     /// Selects the rows of a scope, or all rows with `None`.
-    pub(crate) async fn of_scope(tx: &mut Transaction<'_>, scope: Option<&str>) -> Result<Self> {
-        if tx.has(Version::V2Outbox).await? {
-            return Ok(Selection { scope: scope.map(str::to_owned), ..Selection::default() });
-        }
-        match scope {
-            None | Some("") => Ok(Selection::default()),
-            Some(_) => Err(Error::NotMigrated { feature: "a scope" }),
-        }
+    pub(crate) fn of_scope(scope: Option<&str>) -> Self {
+        Selection { scope: scope.map(str::to_owned), ..Selection::default() }
     }
 
     /// Returns the part of this selection that has one of `labels`.

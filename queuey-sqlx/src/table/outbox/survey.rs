@@ -14,7 +14,7 @@ use queuey_core::{
 use super::by_due_time;
 use crate::{
     Result,
-    database::{Dialect, Transaction, Version, bulk::join, record, values},
+    database::{Dialect, Transaction, bulk::join, record, values},
     table::{
         key_id::HELD,
         outbox::selection::{Selection, label, label_expression},
@@ -60,8 +60,6 @@ record! {
         tries: u64,
         envelope: Option<Envelope>,
         error: Option<String>,
-    }
-    since V2Outbox {
         scope: String,
     }
 }
@@ -113,7 +111,7 @@ pub(crate) async fn list_rows(
     filter: &RowFilter,
     limit: u32,
 ) -> Result<Vec<StoredRow>> {
-    let mut selection = Selection::of_scope(tx, scope).await?;
+    let mut selection = Selection::of_scope(scope);
     selection.only = filter.queue.as_deref().map(|queue| vec![label(queue)]);
     let now = tx.now().await?;
     let mut values = values![filter.after.unwrap_or(i64::MIN)].to_vec();
@@ -142,7 +140,6 @@ pub(crate) async fn count_by_queue(
     selection: &Selection,
 ) -> Result<Vec<QueueRows>> {
     let now = tx.now().await?;
-    let scope = if tx.has(Version::V2Outbox).await? { "scope" } else { "trim(' ')" };
     let mut queues = Tally::default();
     // With stale statistics, only an order makes PostgreSQL choose the primary key.
     let order = if tx.dialect == Dialect::Postgres { " order by id" } else { "" };
@@ -152,11 +149,11 @@ pub(crate) async fn count_by_queue(
         let last = tx.query_optional(sql, &values![after, SURVEYED_ROWS]).await?.unwrap_or(i64::MAX);
         let mut values = values![now, now - millis(QueueRows::LATE_AFTER), HELD, after, last].to_vec();
         let sql = format!(
-            "select {scope}, {}, COLUMNS from (select * from queuey_outbox where id > ? and id <= ?{}{order}) queuey_outbox \
+            "select scope, {}, COLUMNS from (select * from queuey_outbox where id > ? and id <= ?{}{order}) queuey_outbox \
              group by {}",
             label_expression(tx.dialect),
             selection.conditions(tx.dialect, &mut values),
-            grouping(tx.dialect, scope)
+            grouping(tx.dialect)
         );
         queues.add(tx.query(&sql, &values).await?, now);
         after = last;
@@ -164,7 +161,7 @@ pub(crate) async fn count_by_queue(
     Ok(queues.0.into_values().collect())
 }
 
-/// Counts like [`count_by_queue`], but reads no delayed row. It needs the tables of version 2, and the settings of a scan.
+/// Counts like [`count_by_queue`], but reads no delayed row. It needs the settings of a scan.
 pub(crate) async fn count_undelayed(
     tx: &mut Transaction<'_>,
     selection: &Selection,
@@ -178,7 +175,7 @@ pub(crate) async fn count_undelayed(
             label_expression(tx.dialect),
             by_due_time(tx.dialect),
             selection.conditions(tx.dialect, &mut values),
-            grouping(tx.dialect, "scope")
+            grouping(tx.dialect)
         )
     });
     let mut queues = Tally::default();
@@ -187,11 +184,11 @@ pub(crate) async fn count_undelayed(
 }
 
 /// Returns the `group by` of a query whose first columns are `scope` and the label.
-fn grouping(dialect: Dialect, scope: &str) -> String {
+fn grouping(dialect: Dialect) -> String {
     if dialect != Dialect::MySql {
         return "1, 2".to_owned();
     }
-    format!("1, 2, {}, {}", dialect.exact(scope), dialect.exact(label_expression(dialect)))
+    format!("1, 2, {}, {}", dialect.exact("scope"), dialect.exact(label_expression(dialect)))
 }
 
 /// The counts so far, by their scope and their queue.

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use futures_util::future::join_all;
 use queuey::prelude::*;
 use queuey_broker_tests::{Running, captured, eventually, is_long, until};
-use queuey_sqlx::{Once, Outbox, Relay, Unique, UniqueJob};
-use sqlx::{Pool, Transaction};
+use queuey_sqlx::{Once, Relay, Store as Jobs, Unique, UniqueJob};
+use sqlx::Transaction;
 use tokio::time::sleep;
 
 use crate::{
@@ -15,10 +15,13 @@ use crate::{
     test_database::{Db, Store, add_fact, connect},
 };
 
-pub(crate) const OUTBOX: Outbox<Work> = Outbox::new();
-
-pub(crate) async fn enqueue(tx: &mut Transaction<'_, DB>, order: usize, unique: Unique) -> UniqueJob {
-    OUTBOX.enqueue_unique(tx, &Order(order), unique).await.unwrap()
+pub(crate) async fn enqueue(
+    store: &Store<DB>,
+    tx: &mut Transaction<'_, DB>,
+    order: usize,
+    unique: Unique,
+) -> UniqueJob {
+    store.enqueuer::<Work>().await.on(tx).enqueue_unique(&Order(order), unique).await.unwrap()
 }
 
 #[tokio::test]
@@ -43,7 +46,12 @@ async fn a_key_until_the_start_misses_no_change() {
     let (_running, relay) = (Running::start(worker.layer(once)).await, relay.poll_interval(MOMENT).spawn());
     let update = async |shop: usize| {
         let mut tx = store.pool.begin().await?;
-        OUTBOX.enqueue_unique(&mut tx, &Order(shop), Unique::key(shop).until_started()).await?;
+        store
+            .enqueuer::<Work>()
+            .await
+            .on(&mut tx)
+            .enqueue_unique(&Order(shop), Unique::key(shop).until_started())
+            .await?;
         add_fact::<DB>(&mut tx, &shop.to_string(), "").await?;
         if DB::KIND != "sqlite" {
             sleep(MOMENT / 2).await;
@@ -67,17 +75,17 @@ async fn a_key_until_the_start_misses_no_change() {
 #[tokio::test]
 async fn a_handler_can_enqueue_its_successor_under_its_own_key() {
     let store = Store::<DB>::shared().await;
-    let enqueue_page = async |pool: Pool<DB>, page| {
-        let mut tx = pool.begin().await.unwrap();
+    let enqueue_page = async |jobs: Jobs<Work, DB>, page| {
+        let mut tx = jobs.pool.begin().await.unwrap();
         assert!(matches!(
-            enqueue(&mut tx, page, Unique::key("poll").until_started()).await,
+            jobs.on(&mut tx).enqueue_unique(&Order(page), Unique::key("poll").until_started()).await.unwrap(),
             UniqueJob::Enqueued(_)
         ));
         tx.commit().await.unwrap();
     };
-    let (backend, pool) = (memory().await, store.pool.clone());
+    let (backend, jobs) = (memory().await, store.enqueuer().await);
     let worker = worker(backend.clone(), move |Order(page), _| {
-        let enqueuing = enqueue_page(pool.clone(), page + 1);
+        let enqueuing = enqueue_page(jobs.clone(), page + 1);
         async move {
             enqueuing.await;
             Ok(())
@@ -86,10 +94,10 @@ async fn a_handler_can_enqueue_its_successor_under_its_own_key() {
     let running = Running::start(worker.layer(Once::new(store.pool.clone()))).await;
     // A key of another mode says nothing about a later run.
     let mut tx = store.pool.begin().await.unwrap();
-    enqueue(&mut tx, 0, Unique::key("poll").for_(HOUR)).await;
+    enqueue(&store, &mut tx, 0, Unique::key("poll").for_(HOUR)).await;
     DB::run(&mut *tx, "delete from queuey_outbox").await.unwrap();
     tx.commit().await.unwrap();
-    enqueue_page(store.pool.clone(), 0).await;
+    enqueue_page(store.enqueuer().await, 0).await;
     for pages in 1..=3 {
         assert_eq!(Relay::new(store.pool.clone(), backend.clone()).run_once().await.unwrap(), 1);
         running.until_ended(pages).await;
@@ -100,17 +108,17 @@ async fn a_handler_can_enqueue_its_successor_under_its_own_key() {
 #[tokio::test]
 async fn a_successor_that_meets_the_key_of_its_running_job_is_reported() {
     let store = Store::<DB>::shared().await;
-    let enqueue_page = async |pool: Pool<DB>| {
-        let mut tx = pool.begin().await.unwrap();
-        enqueue(&mut tx, 0, Unique::key("poll")).await;
+    let enqueue_page = async |jobs: Jobs<Work, DB>| {
+        let mut tx = jobs.pool.begin().await.unwrap();
+        jobs.on(&mut tx).enqueue_unique(&Order(0), Unique::key("poll")).await.unwrap();
         tx.commit().await.unwrap();
         Ok(())
     };
-    let (backend, pool, (log, _guard)) = (memory().await, store.pool.clone(), captured());
-    let worker = worker(backend.clone(), move |_, _| enqueue_page(pool.clone()));
+    let (backend, jobs, (log, _guard)) = (memory().await, store.enqueuer().await, captured());
+    let worker = worker(backend.clone(), move |_, _| enqueue_page(jobs.clone()));
     let running = Running::start(worker.layer(Once::new(store.pool.clone()))).await;
     for _ in 0..2 {
-        enqueue_page(store.pool.clone()).await.unwrap();
+        enqueue_page(store.enqueuer().await).await.unwrap();
     }
     Relay::new(store.pool.clone(), backend).run_once().await.unwrap();
     running.until_ended(1).await;

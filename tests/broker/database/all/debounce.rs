@@ -5,7 +5,7 @@ use std::time::Instant;
 use queuey::prelude::*;
 use queuey_broker_tests::{Running, eventually};
 use queuey_sqlx::{
-    Error, Once, Outbox, Relay, Unique,
+    Error, Once, Relay, Unique,
     UniqueJob::{Enqueued, Exists},
 };
 
@@ -38,7 +38,7 @@ async fn a_debounced_job_is_due_after_the_last_enqueue() {
     assert!(matches!(store.enqueue_unique(&Order(3), key).await, Enqueued(_)));
 
     let (mut tx, mistake) = (store.pool.begin().await.unwrap(), Unique::key(2).debounce(HOUR * 2, HOUR));
-    let error = Outbox::<Work>::new().enqueue_unique(&mut tx, &Order(1), mistake).await;
+    let error = store.enqueuer::<Work>().await.on(&mut tx).enqueue_unique(&Order(1), mistake).await;
     assert!(matches!(error, Err(Error::Queue(queuey::Error::InvalidOption { .. }))));
 }
 

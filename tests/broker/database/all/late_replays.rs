@@ -42,8 +42,9 @@ async fn replay(site: &Site<DB>, number: u64) {
 }
 
 async fn commit_mark(site: &Site<DB>, once: &Once<DB>, run: &Run) -> Begun {
+    let store = site.builder::<Shop>().once(|_| once.clone()).start().await.unwrap();
     let mut tx = site.pool.begin().await.unwrap();
-    let begun = once.begin(&mut tx, &run.ctx).await.unwrap();
+    let begun = store.on(&mut tx).begin_once(&run.ctx).await.unwrap();
     tx.commit().await.unwrap();
     begun
 }

@@ -8,7 +8,7 @@ use std::{
 
 use queuey::{Chain, Envelope, prelude::*};
 use queuey_broker_tests::{Running, captured, eventually, until};
-use queuey_sqlx::{Begun, Once, Outbox};
+use queuey_sqlx::{Begun, Once};
 
 use crate::{
     DB,
@@ -209,13 +209,13 @@ async fn a_failing_store_neither_runs_nor_loses_a_job() {
 #[tokio::test]
 async fn retries_and_replays_after_a_commit_repeat_no_follow_up_job() {
     let store = Store::<DB>::shared().await;
-    let (backend, pool) = (memory().await, store.pool.clone());
+    let (backend, jobs) = (memory().await, store.enqueuer::<Work>().await);
     let worker = worker(backend.clone(), move |_, ctx| {
-        let pool = pool.clone();
+        let jobs = jobs.clone();
         async move {
-            let mut tx = pool.begin().await?;
-            if Once::new(pool).begin(&mut tx, &ctx).await? == Begun::First {
-                Outbox::<Work>::new().enqueue(&mut tx, &Order(2)).await?;
+            let mut tx = jobs.pool.begin().await?;
+            if jobs.on(&mut tx).begin_once(&ctx).await? == Begun::First {
+                jobs.on(&mut tx).enqueue(&Order(2)).await?;
             }
             if ctx.attempt == 2 {
                 tx.commit().await?;

@@ -13,7 +13,7 @@ use queuey::{
     propagator::{Propagator, Starting},
 };
 use queuey_broker_tests::{Admin, Proxy, Scraped, eventually, shared_broker, until};
-use queuey_sqlx::{Error, Outbox, Relay, Unique, migrate};
+use queuey_sqlx::{Error, Relay, Unique, migrate};
 use sqlx::pool::PoolOptions;
 use tracing::Span;
 use uuid::Uuid;
@@ -47,19 +47,20 @@ impl Propagator for FixedTrace {
 #[tokio::test]
 async fn options_arrive_and_mistakes_fail_at_the_call() {
     let store = Store::<DB>::shared().await;
-    let (backend, outbox) = (memory().await, Outbox::<Work>::new().with_propagator(FixedTrace));
+    let backend = memory().await;
+    let enqueuer = store.enqueuer_with::<Work>(|outbox| outbox.with_propagator(FixedTrace)).await;
     let mut tx = store.pool.begin().await.unwrap();
     for mistake in [
         EnqueueOptions::deferred(HOUR).priority(1),
         EnqueueOptions::now().correlation_id("x".repeat(256)),
         EnqueueOptions::after(Duration::MAX),
     ] {
-        let result = outbox.enqueue_with(&mut tx, &Order(0), mistake).await;
+        let result = enqueuer.on(&mut tx).enqueue_with(&Order(0), mistake).await;
         assert!(matches!(result, Err(Error::Queue(queuey::Error::InvalidOption { .. }))));
     }
     let text = "🦀 ? NOW_MS ' \\ \0".repeat(5_000);
     let options = EnqueueOptions::now().priority(3).metadata("text", &text);
-    let id = outbox.enqueue_with(&mut tx, &Order(1), options).await.unwrap();
+    let id = enqueuer.on(&mut tx).enqueue_with(&Order(1), options).await.unwrap();
     tx.commit().await.unwrap();
     migrate(&store.pool).await.unwrap();
     assert_eq!(
@@ -76,10 +77,11 @@ async fn options_arrive_and_mistakes_fail_at_the_call() {
 #[tokio::test]
 async fn many_jobs_arrive_in_order_although_the_propagator_panics() {
     let store = Store::<DB>::shared().await;
-    let (backend, outbox) = (memory().await, Outbox::<Work>::new().with_propagator(FixedTrace));
+    let backend = memory().await;
+    let enqueuer = store.enqueuer_with::<Work>(|outbox| outbox.with_propagator(FixedTrace)).await;
     let mut tx = store.pool.begin().await.unwrap();
-    assert!(outbox.enqueue_many::<Order>(&mut tx, &[]).await.unwrap().is_empty());
-    let ids = outbox.enqueue_many(&mut tx, &Vec::from_iter((0..1_001).map(Order))).await.unwrap();
+    assert!(enqueuer.on(&mut tx).enqueue_many::<Order>(&[]).await.unwrap().is_empty());
+    let ids = enqueuer.on(&mut tx).enqueue_many(&Vec::from_iter((0..1_001).map(Order))).await.unwrap();
     tx.commit().await.unwrap();
     let relay = Relay::new(store.pool.clone(), backend.clone());
     while relay.run_once().await.unwrap() > 0 {}
@@ -90,17 +92,22 @@ async fn many_jobs_arrive_in_order_although_the_propagator_panics() {
 #[tokio::test]
 async fn a_hook_changes_or_refuses_the_jobs_of_every_enqueue() {
     let store = Store::<DB>::shared().await;
-    let outbox = Outbox::<Work>::new().with_hook(|job| {
-        job.set_metadata("tenant", "acme");
-        if job.decode::<Order>()?.0 == 13 { Err("the order is blocked".into()) } else { Ok(()) }
-    });
+    let enqueuer = store
+        .enqueuer_with::<Work>(|outbox| {
+            outbox.with_hook(|job| {
+                job.set_metadata("tenant", "acme");
+                if job.decode::<Order>()?.0 == 13 { Err("the order is blocked".into()) } else { Ok(()) }
+            })
+        })
+        .await;
     let mut tx = store.pool.begin().await.unwrap();
     for order in [13, 1] {
+        let mut joined = enqueuer.on(&mut tx);
         for result in [
-            outbox.enqueue(&mut tx, &Order(order)).await.map(drop),
-            outbox.enqueue_many(&mut tx, &[Order(0), Order(order)]).await.map(drop),
-            outbox.enqueue_chain(&mut tx, Chain::of(&Order(0)).then(&Order(order))).await.map(drop),
-            outbox.enqueue_unique(&mut tx, &Order(order), Unique::key("one")).await.map(drop),
+            joined.enqueue(&Order(order)).await.map(drop),
+            joined.enqueue_many(&[Order(0), Order(order)]).await.map(drop),
+            joined.enqueue_chain(Chain::of(&Order(0)).then(&Order(order))).await.map(drop),
+            joined.enqueue_unique(&Order(order), Unique::key("one")).await.map(drop),
         ] {
             match (order, result) {
                 (13, Err(Error::Queue(queuey::Error::Vetoed { source, .. }))) => {
@@ -124,14 +131,14 @@ async fn a_hook_changes_or_refuses_the_jobs_of_every_enqueue() {
 #[tokio::test]
 async fn many_jobs_share_their_options_except_an_id() {
     let store = Store::<DB>::shared().await;
-    let (backend, outbox) = (memory().await, Outbox::<Work>::new());
+    let (backend, enqueuer) = (memory().await, store.enqueuer::<Work>().await);
     let (orders, options) = ([0, 1, 2].map(Order), EnqueueOptions::after(HOUR).priority(3));
     let mut tx = store.pool.begin().await.unwrap();
     for mistake in [options.clone().priority(200), options.clone().job_id(Uuid::now_v7())] {
-        let result = outbox.enqueue_many_with(&mut tx, &orders, mistake).await;
+        let result = enqueuer.on(&mut tx).enqueue_many_with(&orders, mistake).await;
         assert!(matches!(result, Err(Error::Queue(queuey::Error::InvalidOption { .. }))));
     }
-    let ids = outbox.enqueue_many_with(&mut tx, &orders, options).await.unwrap();
+    let ids = enqueuer.on(&mut tx).enqueue_many_with(&orders, options).await.unwrap();
     tx.commit().await.unwrap();
 
     let relay = Relay::new(store.pool.clone(), backend.clone());
@@ -233,8 +240,11 @@ async fn a_batch_neither_deletes_nor_blocks_other_rows() {
     // This row has the lowest id, and commits last. SQLite allows only one writer and one relay.
     let mut slow = None;
     if DB::KIND != "sqlite" {
-        Outbox::<Work>::new()
-            .enqueue(slow.insert(store.pool.begin().await.unwrap()), &Order(0))
+        store
+            .enqueuer::<Work>()
+            .await
+            .on(slow.insert(store.pool.begin().await.unwrap()))
+            .enqueue(&Order(0))
             .await
             .unwrap();
     }

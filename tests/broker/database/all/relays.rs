@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use lapin::types::{AMQPValue, FieldTable};
 use queuey::{BackendProbe, Chain, CheckState, Envelope, QueueKind, prelude::*};
 use queuey_broker_tests::{Admin, Running, Scraped, eventually, shared_broker, until};
-use queuey_sqlx::{Error, Outbox, Relay};
+use queuey_sqlx::{Error, Relay};
 use serde_json::value::to_raw_value;
 use tokio::time::sleep;
 
@@ -174,7 +174,7 @@ async fn a_chain_runs_after_its_commit() {
     let store = Store::<DB>::shared().await;
     let (backend, mut tx) = (memory().await, store.pool.begin().await.unwrap());
     let chain = Chain::of_with(&Order(1), EnqueueOptions::after(HOUR)).then(&Order(2)).then(&Order(3));
-    let ids = Outbox::new().enqueue_chain(&mut tx, chain).await.unwrap();
+    let ids = store.enqueuer().await.on(&mut tx).enqueue_chain(chain).await.unwrap();
     tx.commit().await.unwrap();
     let relay = Relay::new(store.pool.clone(), backend.clone());
     assert_eq!(relay.run_once().await.unwrap(), 0);
@@ -187,18 +187,20 @@ async fn a_chain_runs_after_its_commit() {
 #[tokio::test]
 async fn a_job_that_is_too_large_fails_at_the_call() {
     let store = Store::<DB>::shared().await;
-    let (outbox, mut tx) = (Outbox::<Work>::new(), store.pool.begin().await.unwrap());
+    let (enqueuer, mut tx) = (store.enqueuer::<Work>().await, store.pool.begin().await.unwrap());
     let of_size = |bytes| EnqueueOptions::now().metadata("text", "x".repeat(bytes));
-    let (small, key) = (outbox.clone().max_job_size(1_000), queuey_sqlx::Unique::key(1).for_(HOUR));
-    let mut errors = vec![
-        small.enqueue_with(&mut tx, &Order(1), of_size(1_000)).await.err(),
-        small.enqueue_unique_with(&mut tx, &Order(1), key, of_size(1_000)).await.err(),
-    ];
+    let (small, key) = (
+        store.enqueuer_with::<Work>(|outbox| outbox.max_job_size(1_000)).await,
+        queuey_sqlx::Unique::key(1).for_(HOUR),
+    );
+    let mut errors = vec![small.on(&mut tx).enqueue_with(&Order(1), of_size(1_000)).await.err()];
+    errors.push(small.on(&mut tx).enqueue_unique_with(&Order(1), key, of_size(1_000)).await.err());
     if DB::KIND == "sqlite" {
-        errors.push(outbox.enqueue_with(&mut tx, &Order(1), of_size(17 << 20)).await.err());
+        errors.push(enqueuer.on(&mut tx).enqueue_with(&Order(1), of_size(17 << 20)).await.err());
     }
     assert!(errors.iter().all(|error| matches!(error, Some(Error::Queue(queuey::Error::TooLarge { .. })))));
-    let error = small.enqueue_chain(&mut tx, Chain::of(&Order(1)).then_with(&Order(2), of_size(1_000))).await;
+    let error =
+        small.on(&mut tx).enqueue_chain(Chain::of(&Order(1)).then_with(&Order(2), of_size(1_000))).await;
     assert!(matches!(error, Err(Error::Queue(queuey::Error::ChainTooLarge { .. }))));
     tx.commit().await.unwrap();
     assert_eq!((store.count("queuey_outbox").await, store.count("queuey_once").await), (0, 0));

@@ -2,7 +2,7 @@
 
 use queuey::{Envelope, prelude::*};
 use queuey_broker_tests::Running;
-use queuey_sqlx::{Begun, Once, Outbox, Unique, UniqueJob};
+use queuey_sqlx::{Begun, Once, Unique, UniqueJob};
 
 use crate::{
     DB,
@@ -54,7 +54,7 @@ async fn an_effect_holds_in_both_releases() {
     let store = Store::<DB>::shared().await;
     let begin = async |ctx: &JobContext| {
         let mut tx = store.pool.begin().await.unwrap();
-        let begun = Once::new(store.pool.clone()).begin(&mut tx, ctx).await.unwrap();
+        let begun = store.enqueuer::<Work>().await.on(&mut tx).begin_once(ctx).await.unwrap();
         tx.commit().await.unwrap();
         begun
     };
@@ -69,15 +69,18 @@ async fn an_effect_holds_in_both_releases() {
 #[tokio::test]
 async fn a_unique_key_of_the_former_name_holds_until_it_is_released() {
     let store = Store::<DB>::shared().await;
-    let (outbox, key) = (Outbox::<Work>::new(), || Unique::key("account").for_(HOUR));
+    let (enqueuer, key) = (store.enqueuer::<Work>().await, || Unique::key("account").for_(HOUR));
     let mut tx = store.pool.begin().await.unwrap();
-    let holder = outbox.enqueue_unique(&mut tx, &Order(1), key()).await.unwrap().id();
-    assert_eq!(outbox.enqueue_unique(&mut tx, &Purchase(1), key()).await.unwrap(), UniqueJob::Exists(holder));
-    assert!(outbox.release_unique::<Purchase, DB>(&mut tx, key()).await.unwrap());
-    let next = outbox.enqueue_unique(&mut tx, &Purchase(1), key()).await.unwrap();
+    let holder = enqueuer.on(&mut tx).enqueue_unique(&Order(1), key()).await.unwrap().id();
+    assert_eq!(
+        enqueuer.on(&mut tx).enqueue_unique(&Purchase(1), key()).await.unwrap(),
+        UniqueJob::Exists(holder)
+    );
+    assert!(enqueuer.on(&mut tx).release_unique::<Purchase>(key()).await.unwrap());
+    let next = enqueuer.on(&mut tx).enqueue_unique(&Purchase(1), key()).await.unwrap();
     assert!(matches!(next, UniqueJob::Enqueued(_)));
     assert_eq!(
-        outbox.enqueue_unique(&mut tx, &Purchase(1), key()).await.unwrap(),
+        enqueuer.on(&mut tx).enqueue_unique(&Purchase(1), key()).await.unwrap(),
         UniqueJob::Exists(next.id())
     );
     tx.commit().await.unwrap();
@@ -96,8 +99,13 @@ async fn releases_that_alias_each_other_take_a_key_in_turn() {
     }
     async fn enqueue(store: &Store<DB>, job: impl Job<Queue = Work>, key: usize) -> UniqueJob {
         let mut tx = store.pool.begin().await.unwrap();
-        let job =
-            Outbox::<Work>::new().enqueue_unique(&mut tx, &job, Unique::key(key).for_(HOUR)).await.unwrap();
+        let job = store
+            .enqueuer::<Work>()
+            .await
+            .on(&mut tx)
+            .enqueue_unique(&job, Unique::key(key).for_(HOUR))
+            .await
+            .unwrap();
         tx.commit().await.unwrap();
         job
     }

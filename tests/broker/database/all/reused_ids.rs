@@ -65,7 +65,7 @@ async fn a_copy_that_ends_during_the_next_enqueue_leaves_the_status() {
     site.publish().await;
     sleep(MOMENT * 5).await;
     let mut tx = site.pool.begin().await.unwrap();
-    site.outbox.enqueue_with(&mut tx, &Export(1), later("new").job_id(ID)).await.unwrap();
+    site.on(&mut tx).enqueue_with(&Export(1), later("new").job_id(ID)).await.unwrap();
     let _worker = site.worker().await;
     sleep(MOMENT * 20).await;
     tx.commit().await.unwrap();

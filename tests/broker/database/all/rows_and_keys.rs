@@ -4,7 +4,7 @@ use queuey::{
     outbox::{KeyFilter, KeyMode, LimitedKey, OutboxTables, QueueRows, RowFilter, RowState},
     prelude::*,
 };
-use queuey_sqlx::{Group, JobFilter, Outbox, Relay, Tables, Unique, UniqueJob};
+use queuey_sqlx::{Group, JobFilter, Relay, Tables, Unique, UniqueJob};
 
 use crate::{
     DB,
@@ -26,7 +26,7 @@ async fn rows_are_counted_and_listed_by_queue_state_and_scope() {
     store.sql("update queuey_outbox set due_at = null, error = 'why' where id = 2").await;
     store.sql("insert into queuey_outbox (due_at, envelope) values (null, 'malformed')").await;
     let mut tx = store.pool.begin().await.unwrap();
-    Outbox::<Gone>::new().scope("eu").enqueue(&mut tx, &Lost(0, 0)).await.unwrap();
+    store.enqueuer_in::<Gone>("eu").await.on(&mut tx).enqueue(&Lost(0, 0)).await.unwrap();
     tx.commit().await.unwrap();
 
     let tables = Tables::new(store.pool.clone());
@@ -39,7 +39,7 @@ async fn rows_are_counted_and_listed_by_queue_state_and_scope() {
         "{survey:?}"
     );
     assert!(survey.queues[1].lag >= HOUR && survey.queues[1].error.as_deref() == Some("why"));
-    assert!(!survey.needs_migration && !survey.is_contested);
+    assert!(!survey.is_contested);
 
     let ids = async |tables: &Tables<DB>, select: fn(&mut RowFilter)| {
         let mut filter = RowFilter::default();
@@ -108,10 +108,10 @@ async fn names_that_differ_in_case_or_trailing_spaces_stay_apart() {
     let store = Store::<DB>::shared().await;
     let all = Tables::new(store.pool.clone());
     for name in NAMES {
-        let outbox = Outbox::<Gone>::new().scope(name);
+        let enqueuer = store.enqueuer_in::<Gone>(name).await;
         let mut tx = store.pool.begin().await.unwrap();
-        outbox.enqueue_unique(&mut tx, &Lost(0, 0), Unique::key(name)).await.unwrap();
-        Group::of(&[Lost(0, 0)]).enqueue(&outbox, &mut tx).await.unwrap();
+        enqueuer.on(&mut tx).enqueue_unique(&Lost(0, 0), Unique::key(name)).await.unwrap();
+        enqueuer.on(&mut tx).enqueue_group(Group::of(&[Lost(0, 0)])).await.unwrap();
         tx.commit().await.unwrap();
         let mut key = LimitedKey::default();
         name.clone_into(&mut key.scope);

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering::SeqCst};
 use queuey::{Envelope, Event, prelude::*, testing::run_one};
 use queuey_broker_tests::Running;
 use queuey_sqlx::{
-    Begun, Once, Outbox, Relay, Unique,
+    Begun, Once, Relay, Unique,
     UniqueJob::{Enqueued, Exists},
 };
 
@@ -26,13 +26,14 @@ async fn counting<J: Job>(
     backend: &Arc<MemoryBackend>,
     once: &Once<DB>,
 ) -> (Running, Arc<AtomicUsize>) {
-    let (pool, marks, runs) = (store.pool.clone(), once.clone(), Arc::new(AtomicUsize::new(0)));
+    let jobs = store.builder::<J::Queue>().once(|_| once.clone()).start().await.unwrap();
+    let runs = Arc::new(AtomicUsize::new(0));
     let counted = runs.clone();
     let handler = FnHandler::<J, _>::new(move |_, ctx| {
-        let (pool, marks, counted) = (pool.clone(), marks.clone(), counted.clone());
+        let (jobs, counted) = (jobs.clone(), counted.clone());
         async move {
-            let mut tx = pool.begin().await?;
-            counted.fetch_add(usize::from(marks.begin(&mut tx, &ctx).await? == Begun::First), SeqCst);
+            let mut tx = jobs.pool.begin().await?;
+            counted.fetch_add(usize::from(jobs.on(&mut tx).begin_once(&ctx).await? == Begun::First), SeqCst);
             Ok(tx.commit().await?)
         }
     });
@@ -67,7 +68,8 @@ async fn two_queue_sets_have_their_own_unique_keys() {
     assert!(matches!(ship().await, Enqueued(_)));
     let mut tx = store.pool.begin().await.unwrap();
     for was_held in [true, false] {
-        let released = Outbox::<Shipping>::new().release_unique::<Ship, _>(&mut tx, Unique::key(7)).await;
+        let released =
+            store.enqueuer::<Shipping>().await.on(&mut tx).release_unique::<Ship>(Unique::key(7)).await;
         assert_eq!(released.unwrap(), was_held);
     }
     tx.commit().await.unwrap();
@@ -116,7 +118,12 @@ async fn scopes_have_their_own_rows_and_keys() {
     let mut ids = Vec::new();
     for scope in scopes {
         let mut tx = store.pool.begin().await.unwrap();
-        let job = Outbox::<Work>::new().scope(scope).enqueue_unique(&mut tx, &Order(1), Unique::key(1)).await;
+        let job = store
+            .enqueuer_in::<Work>(scope)
+            .await
+            .on(&mut tx)
+            .enqueue_unique(&Order(1), Unique::key(1))
+            .await;
         ids.push(job.unwrap().id());
         tx.commit().await.unwrap();
     }
@@ -156,9 +163,9 @@ struct Shipped {
 async fn a_relay_with_queues_takes_all_events_of_its_scope() {
     let store = Store::<DB>::shared().await;
     let mut tx = store.pool.begin().await.unwrap();
-    Outbox::<Work>::new().publish(&mut tx, &Shipped { order: 1 }).await.unwrap();
-    Outbox::<Billing>::new().publish(&mut tx, &Shipped { order: 2 }).await.unwrap();
-    Outbox::<Work>::new().scope("eu").publish(&mut tx, &Shipped { order: 3 }).await.unwrap();
+    store.enqueuer::<Work>().await.on(&mut tx).publish(&Shipped { order: 1 }).await.unwrap();
+    store.enqueuer::<Billing>().await.on(&mut tx).publish(&Shipped { order: 2 }).await.unwrap();
+    store.enqueuer_in::<Work>("eu").await.on(&mut tx).publish(&Shipped { order: 3 }).await.unwrap();
     tx.commit().await.unwrap();
     store.enqueue(&Bill(1, 0), EnqueueOptions::now()).await;
     let backend = memory().await;
@@ -177,10 +184,10 @@ async fn a_relay_with_queues_takes_all_events_of_its_scope() {
 #[tokio::test]
 async fn a_handler_with_a_key_function_can_be_tested_alone() {
     let store = Store::<DB>::shared().await;
-    let once = Once::new(store.pool.clone()).key(|order: &Order| order.0);
+    let jobs = store.builder::<Work>().once(|once| once.key(|order: &Order| order.0)).start().await.unwrap();
     let handler = async |_: Order, ctx: JobContext| {
         let mut tx = store.pool.begin().await?;
-        let begun = once.begin(&mut tx, &ctx).await?;
+        let begun = jobs.on(&mut tx).begin_once(&ctx).await?;
         tx.commit().await?;
         if begun == Begun::First { Ok(()) } else { Err(JobError::discard_msg("done")) }
     };

@@ -2,12 +2,12 @@
 
 use queuey::{BuildError, CheckState, WorkerHandle, prelude::*};
 use queuey_broker_tests::{Admin, Proxy, Running, eventually, shared_broker, until};
-use queuey_sqlx::{Error, JobFilter, Outbox, Relay, Result, Unique, UniqueJob};
+use queuey_sqlx::{Error, JobFilter, Relay, Result, Unique, UniqueJob};
 
 use crate::{
     DB,
     jobs::{HOUR, MOMENT, Order, Work, memory, worker},
-    test_database::Store,
+    test_database::{Store, enqueuer},
     tracked_application::{Export, Shop, broker, link},
 };
 
@@ -19,7 +19,7 @@ fn outbox_checks(worker: &WorkerHandle) -> Vec<CheckState> {
 
 async fn enqueue(store: &Application<DB>) -> Result<UniqueJob> {
     let mut tx = store.pool.begin().await?;
-    store.outbox.enqueue_unique(&mut tx, &Order(1), Unique::key(1)).await
+    store.on(&mut tx).enqueue_unique(&Order(1), Unique::key(1)).await
 }
 
 /// Starts a store whose relay takes two rows at once, has finished its first batch, and then polls only after an enqueue.
@@ -31,9 +31,12 @@ pub(crate) async fn start_idle(database: &Store<DB>, backend: Arc<dyn Backend>) 
     store.unwrap()
 }
 
-/// Returns the store's outbox, after whose enqueues the relay stays idle.
-pub(crate) fn unwatched(store: &Application<DB>) -> Outbox<Work> {
-    store.outbox.clone().scope("")
+/// Lets a store enqueue without waking its relay. Returns another store, after whose enqueues that relay stays idle too.
+pub(crate) async fn unwatched(store: &Application<DB>) -> Application<DB> {
+    let mut tx = store.begin().await.unwrap();
+    store.on(&mut tx).enqueue_after(&Order(0), HOUR).await.unwrap();
+    tx.rollback().await.unwrap();
+    enqueuer(&store.pool).await
 }
 
 #[tokio::test]
@@ -73,47 +76,35 @@ async fn only_a_store_on_a_memory_address_refuses_the_tables_of_a_broker() {
 async fn a_stop_publishes_the_jobs_that_its_store_has_enqueued() {
     let database = Store::<DB>::shared().await;
     let store = start_idle(&database, memory().await).await;
-    let mut tx = store.begin().await.unwrap();
-    unwatched(&store).enqueue_many(&mut tx, &[1, 2, 3].map(Order)).await.unwrap();
-    tx.commit().await.unwrap();
+    unwatched(&store).await.enqueue_many(&[1, 2, 3].map(Order)).await.unwrap();
     store.stop().await;
     assert_eq!(database.count("queuey_outbox").await, 0);
 }
 
 #[tokio::test]
 async fn a_relay_polls_after_an_enqueue_in_a_transaction_of_its_store() {
-    for is_added in [false, true] {
-        let database = Store::<DB>::shared().await;
-        let backend = memory().await;
-        let store = if is_added {
-            let relay = Relay::new(database.pool.clone(), backend.clone()).poll_interval(HOUR).listen(false);
-            Application::without_relay(database.pool.clone(), backend.clone())
-                .await
-                .unwrap()
-                .with_relay(&relay)
-        } else {
-            start_idle(&database, backend.clone()).await
-        };
-        // The polls of the relay's start may find the first jobs.
-        for _ in 0..3 {
-            let published = backend.pending(Work).len();
-            let mut tx = store.begin().await.unwrap();
-            store.on(&mut tx).enqueue(&Order(1)).await.unwrap();
-            tx.commit().await.unwrap();
-            until("the job is published", || backend.pending(Work).len() > published).await;
-        }
-        store.stop().await;
+    let database = Store::<DB>::shared().await;
+    let backend = memory().await;
+    let store = start_idle(&database, backend.clone()).await;
+    // The polls of the relay's start may find the first jobs.
+    for _ in 0..3 {
+        let published = backend.pending(Work).len();
+        let mut tx = store.begin().await.unwrap();
+        store.on(&mut tx).enqueue(&Order(1)).await.unwrap();
+        tx.commit().await.unwrap();
+        until("the job is published", || backend.pending(Work).len() > published).await;
     }
+    store.stop().await;
 }
 
 #[tokio::test]
 async fn a_relays_failure_shows_in_workers_on_other_connections() {
     let database = Store::<DB>::shared().await;
-    let (of_store, of_relay, other) = (memory().await, memory().await, memory().await);
-    let relay = Relay::new(database.pool.clone(), of_relay.clone()).poll_interval(MOMENT);
-    let store = Application::without_relay(database.pool.clone(), of_store).await.unwrap().with_relay(&relay);
+    let other = memory().await;
+    let builder = Application::builder(database.pool.clone(), memory().await);
+    let store = builder.relay(|relay| relay.poll_interval(MOMENT)).start().await.unwrap();
     let mut workers = Vec::new();
-    for builder in [store.worker(), store.worker_on(other.clone()), store.worker_on(of_relay)] {
+    for builder in [store.worker(), store.worker_on(other.clone())] {
         let handler = FnHandler::<Order, _>::new(async |_, _| Ok(()));
         workers.push(builder.handler(handler).build().await.unwrap().handle());
     }
@@ -153,8 +144,8 @@ async fn the_builder_gives_all_parts_its_scope_and_the_producer_its_tracker() {
         store.producer.enqueue_with(&Export(number), EnqueueOptions::now().job_id(id)).await.unwrap();
         let mut tx = store.pool.begin().await.unwrap();
         store
-            .outbox
-            .enqueue_unique(&mut tx, &Export(number), Unique::key(1).for_(MOMENT * 100_000))
+            .on(&mut tx)
+            .enqueue_unique(&Export(number), Unique::key(1).for_(MOMENT * 100_000))
             .await
             .unwrap();
         tx.commit().await.unwrap();
@@ -181,7 +172,7 @@ async fn a_store_enqueues_before_its_broker_is_up_or_waits_for_it() {
         .await
         .unwrap();
     let mut tx = store.pool.begin().await.unwrap();
-    store.outbox.enqueue(&mut tx, &Order(1)).await.unwrap();
+    store.on(&mut tx).enqueue(&Order(1)).await.unwrap();
     tx.commit().await.unwrap();
     let late_broker = async {
         until("the store warns", || log.lines_with(&["WARN", "jobs wait in the outbox"]) == 1).await;

@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 use queuey::{BuildError, prelude::*};
 use queuey_broker_tests::{Running, eventually, is_long, until};
 use queuey_sqlx::{
-    Error, Once, Outbox, Relay, Result, Unique,
+    Error, Once, Relay, Result, Unique,
     UniqueJob::{self, Enqueued, Exists},
 };
 
@@ -22,8 +22,9 @@ use crate::{
 };
 
 async fn enqueue(store: &Store<DB>, order: usize, unique: Unique) -> Result<UniqueJob> {
+    let enqueuer = store.enqueuer::<Work>().await;
     let mut tx = store.pool.begin().await?;
-    let job = Outbox::<Work>::new().enqueue_unique(&mut tx, &Order(order), unique).await?;
+    let job = enqueuer.on(&mut tx).enqueue_unique(&Order(order), unique).await?;
     tx.commit().await?;
     Ok(job)
 }
@@ -43,9 +44,10 @@ async fn competing_tasks_get_one_job_per_key_at_a_time() {
     let pool = || crate::test_database::connect::<DB>(&store.url);
     let running = Running::start(worker.layer(Once::new(pool()))).await;
     let relay = Relay::new(pool(), backend).poll_interval(MOMENT).spawn();
+    let enqueuer = store.enqueuer::<Work>().await;
     let compete = async |key: usize| {
         let mut tx = store.pool.begin().await.unwrap();
-        match Outbox::<Work>::new().enqueue_unique(&mut tx, &Order(key), Unique::key(key)).await {
+        match enqueuer.on(&mut tx).enqueue_unique(&Order(key), Unique::key(key)).await {
             Ok(Enqueued(id)) => {
                 assert!(latest.lock().unwrap().insert(key, (id, false)).is_none_or(|job| job.1));
             }
@@ -117,10 +119,11 @@ async fn every_final_outcome_releases_only_the_jobs_own_key() {
 #[tokio::test]
 async fn a_key_ends_by_rollback_time_or_request() {
     let store = Store::<DB>::shared().await;
-    let (outbox, backend, hourly) = (Outbox::<Work>::new(), memory().await, Unique::key("a").for_(HOUR));
+    let (enqueuer, backend, hourly) =
+        (store.enqueuer::<Work>().await, memory().await, Unique::key("a").for_(HOUR));
     let is_free = async |key: &Unique| matches!(enqueue(&store, 1, key.clone()).await.unwrap(), Enqueued(_));
     let mut tx = store.pool.begin().await.unwrap();
-    outbox.enqueue_unique(&mut tx, &Order(1), hourly.clone()).await.unwrap();
+    enqueuer.on(&mut tx).enqueue_unique(&Order(1), hourly.clone()).await.unwrap();
     tx.rollback().await.unwrap();
     assert!(is_free(&hourly).await && is_free(&Unique::key("A")).await);
 
@@ -130,10 +133,11 @@ async fn a_key_ends_by_rollback_time_or_request() {
     assert!(!is_free(&hourly).await);
 
     let mut tx = store.pool.begin().await.unwrap();
-    assert!(outbox.release_unique::<Order, _>(&mut tx, hourly.clone()).await.unwrap());
+    assert!(enqueuer.on(&mut tx).release_unique::<Order>(hourly.clone()).await.unwrap());
     let delayed = Unique::key("delayed").free_after(Duration::ZERO);
-    outbox
-        .enqueue_unique_with(&mut tx, &Order(1), delayed.clone(), EnqueueOptions::after(HOUR))
+    enqueuer
+        .on(&mut tx)
+        .enqueue_unique_with(&Order(1), delayed.clone(), EnqueueOptions::after(HOUR))
         .await
         .unwrap();
     tx.commit().await.unwrap();
@@ -151,14 +155,19 @@ async fn a_key_ends_by_rollback_time_or_request() {
 async fn a_missing_layer_is_an_error_in_either_order() {
     let store = Store::<DB>::shared().await;
     let backend = memory().await;
+    let jobs =
+        queuey_sqlx::Store::<Work, DB>::without_relay(store.pool.clone(), backend.clone()).await.unwrap();
     let worker = || worker(backend.clone(), async |_, _| Ok(()));
-    enqueue(&store, 1, Unique::key(1).for_(HOUR)).await.unwrap();
+    jobs.enqueue_unique(&Order(1), Unique::key(1).for_(HOUR)).await.unwrap();
     drop(worker().build().await.unwrap());
-    assert!(matches!(enqueue(&store, 2, Unique::key(2)).await, Err(Error::MissingLayer { job: "order" })));
+    assert!(matches!(
+        jobs.enqueue_unique(&Order(2), Unique::key(2)).await,
+        Err(Error::MissingLayer { job: "order" })
+    ));
     let Err(queuey::Error::Build(errors)) = worker().build().await else { panic!("the worker was built") };
     assert!(matches!(errors[..], [BuildError::MissingLayer { job: "order", .. }]));
     drop(worker().layer(Once::new(store.pool.clone())).build().await.unwrap());
-    assert!(matches!(enqueue(&store, 2, Unique::key(2)).await, Ok(Enqueued(_))));
+    assert!(matches!(jobs.enqueue_unique(&Order(2), Unique::key(2)).await, Ok(Enqueued(_))));
 }
 
 #[tokio::test]

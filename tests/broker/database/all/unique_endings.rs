@@ -202,7 +202,7 @@ async fn a_store_passes_over_a_holder_whose_key_its_cancellation_could_not_free(
     let parts =
         queuey_sqlx::Store::<Shop, DB>::without_relay(site.pool.clone(), site.backend.clone()).await.unwrap();
     let poll = async |tx: &mut sqlx::Transaction<'_, DB>, key| {
-        parts.outbox.enqueue_unique_with(tx, &Plain(0), Unique::key(key), later("poll")).await.unwrap()
+        parts.on(tx).enqueue_unique_with(&Plain(0), Unique::key(key), later("poll")).await.unwrap()
     };
     let other = site.enqueue_keyed(&Plain(0), Unique::key(1), later("other")).await.id();
     let mut tx = site.pool.begin().await.unwrap();
@@ -229,7 +229,7 @@ async fn a_tag_frees_the_key_of_a_job_that_commits_after_the_cancellation() {
     let parts =
         queuey_sqlx::Store::<Shop, DB>::without_relay(site.pool.clone(), site.backend.clone()).await.unwrap();
     let mut tx = site.pool.begin().await.unwrap();
-    parts.outbox.enqueue_unique_with(&mut tx, &Plain(0), Unique::key(1), later("poll")).await.unwrap();
+    parts.on(&mut tx).enqueue_unique_with(&Plain(0), Unique::key(1), later("poll")).await.unwrap();
     Producer::<Shop>::new_undeclared(site.backend.clone()).cancel_tag("poll").await.unwrap();
     tx.commit().await.unwrap();
     eventually("the key is free", async || site.count("queuey_once where key_mode is not null").await == 0)

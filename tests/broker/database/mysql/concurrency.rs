@@ -23,8 +23,8 @@ async fn a_batch_with_a_key_waits_for_no_status_or_group() {
     let mut worker = app.worker().await;
     for table in ["queuey_jobs", "queuey_groups"] {
         let mut tx = app.pool.begin().await.unwrap();
-        app.store.outbox.enqueue_unique(&mut tx, &sync("a", 0), Unique::key(table)).await.unwrap();
-        Group::new().job(&sync("a", 1)).enqueue(&app.store.outbox, &mut tx).await.unwrap();
+        app.store.on(&mut tx).enqueue_unique(&sync("a", 0), Unique::key(table)).await.unwrap();
+        app.store.on(&mut tx).enqueue_group(Group::new().job(&sync("a", 1))).await.unwrap();
         tx.commit().await.unwrap();
         app.publish().await;
         let runs = worker.take::<2>().await;
@@ -33,7 +33,7 @@ async fn a_batch_with_a_key_waits_for_no_status_or_group() {
         MySql::run(&mut open, &format!("select state from {table} for update")).await.unwrap();
         runs.into_iter().for_each(|run| run.end(Ok(())));
         tokio::time::sleep(MOMENT * 30).await;
-        app.store.outbox.enqueue_unique(&mut open, &sync("a", 0), Unique::key(table)).await.unwrap();
+        app.store.on(&mut open).enqueue_unique(&sync("a", 0), Unique::key(table)).await.unwrap();
         open.rollback().await.unwrap();
         until("both jobs have ended", || app.backend.is_idle(&[Tenants::Work])).await;
         let deadlocks = "information_schema.innodb_metrics where name = 'lock_deadlocks' and count > 0";

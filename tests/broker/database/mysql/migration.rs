@@ -1,10 +1,13 @@
-//! Tables of version 1: the work on them, and their migration.
+//! Migrations beside writers, and users who may not migrate.
 
 use sqlx::MySql;
 
 use crate::{
-    servers::extra::migration::{check_limited_store, check_writers_pass},
-    test_database::{Store, is_mariadb, mariadb_grant_tables},
+    servers::extra::{
+        migration::{check_limited_store, check_refused_store, check_writers_pass},
+        schemas::USE_ROWS,
+    },
+    test_database::{Store, connect, is_mariadb, mariadb_grant_tables},
 };
 
 #[tokio::test]
@@ -16,14 +19,20 @@ async fn writers_pass_a_migration_that_waits() {
 }
 
 #[tokio::test]
-async fn grants_on_the_tables_suffice_for_a_store() {
+async fn a_store_needs_grants_on_all_tables_and_no_others() {
     let store = Store::<MySql>::dedicated().await;
     let set_up =
         if is_mariadb(&store.pool).await { mariadb_grant_tables(&store.pool).await } else { String::new() };
     let database = &store.sql("select database()").await[0];
-    let grants = String::from_iter(["outbox", "once", "schema", "jobs", "groups", "cursors"].map(|table| {
-        format!("; grant select, insert, update, delete on {database}.queuey_{table} to app@localhost")
-    }));
-    store.sql(&format!("{set_up} create user app@localhost{grants}")).await;
-    check_limited_store(&store.url.replace("root@", "app@")).await;
+    let grants = |tables: &[&str]| {
+        String::from_iter(
+            tables.iter().map(|table| format!("; {USE_ROWS} on {database}.queuey_{table} to app@localhost")),
+        )
+    };
+    let earlier = grants(&["outbox", "once", "schema", "jobs", "groups", "cursors", "tags", "limits"]);
+    store.sql(&format!("{set_up} create user app@localhost{earlier}")).await;
+    let url = store.url.replace("root@", "app@");
+    check_refused_store(connect(&url)).await;
+    store.sql(&format!("do 0{}", grants(&["leaders"]))).await;
+    check_limited_store(&url).await;
 }

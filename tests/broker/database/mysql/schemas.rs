@@ -1,11 +1,12 @@
 //! The language and the time limits of the session that migrates the tables.
 
-use queuey_broker_tests::captured;
-use queuey_sqlx::migrate;
 use sqlx::MySql;
 
 use crate::{
-    servers::extra::schemas::{USE_ROWS, connect_with, migrate_behind_a_reader},
+    servers::extra::{
+        migration::check_refused_store,
+        schemas::{USE_ROWS, connect_with, migrate_behind_a_reader},
+    },
     test_database::{Store, is_mariadb, mariadb_grant_tables},
 };
 
@@ -24,9 +25,7 @@ async fn a_denial_in_another_language_is_recognized() {
     store.pool = connect_with(&store.url.replace("root@", "app@"), "set lc_messages = 'de_DE'");
     let denial = sqlx::query("select 1 from queuey_tags").execute(&store.pool).await.unwrap_err();
     assert!(!denial.to_string().contains("denied"), "{denial}");
-    let (log, _guard) = captured();
-    migrate(&store.pool).await.unwrap();
-    assert!(log.text().contains("grant access to `queuey_tags`"), "{}", log.text());
+    check_refused_store(store.pool.clone()).await;
 }
 
 #[tokio::test]

@@ -184,8 +184,8 @@ async fn a_mark_and_a_cursor_pass_the_snapshot_but_the_statements_of_the_handler
     for (tx, begun) in
         [(&mut site.pool.begin().await.unwrap(), Begun::First), (&mut late, Begun::AlreadyDone)]
     {
-        assert_eq!(jobs.once.begin(tx, &run.ctx).await.unwrap(), begun);
-        run.progress.save_in(tx, &format!("{begun:?}")).await.unwrap();
+        assert_eq!(jobs.on(tx).begin_once(&run.ctx).await.unwrap(), begun);
+        jobs.on(tx).save_cursor(&run.progress, &format!("{begun:?}")).await.unwrap();
         if begun == Begun::First {
             MySql::run(tx, "update facts set fact = 'sold'; commit").await.unwrap();
         }
@@ -209,45 +209,53 @@ async fn begin_and_read(site: &Site<MySql>) -> Request {
 }
 
 async fn enqueue(jobs: &Jobs, tx: &mut Request, kind: &str, id: Uuid) -> queuey_sqlx::Result<()> {
-    let outbox = &jobs.outbox;
+    let enqueuer = &jobs;
     let key = Unique::key(kind);
     let chosen = EnqueueOptions::now().job_id(id);
     let later = EnqueueOptions::after(HOUR).tag(kind);
     match kind {
-        "key" => outbox.enqueue_unique(tx, &Plain(0), key).await.map(drop),
-        "until_started" => outbox.enqueue_unique(tx, &Plain(0), key.until_started()).await.map(drop),
-        "debounce" => outbox.enqueue_unique(tx, &Plain(0), key.debounce(MOMENT, HOUR)).await.map(drop),
-        "replace" => outbox.enqueue_unique(tx, &Plain(0), key.replace()).await.map(drop),
-        "period" => outbox.enqueue_unique(tx, &Plain(0), key.for_(HOUR)).await.map(drop),
-        "tracked" => outbox.enqueue_unique(tx, &Export(0), key).await.map(drop),
-        "id" => outbox.enqueue_with(tx, &Export(0), chosen.tag(kind)).await.map(drop),
-        "chain" => outbox.enqueue_chain(tx, Chain::of_with(&Export(0), chosen)).await.map(drop),
-        "group" => Group::new().job_with(&Plain(0), chosen).enqueue(outbox, tx).await.map(drop),
-        "delayed replace" => outbox.enqueue_unique_with(tx, &Plain(0), key.replace(), later).await.map(drop),
-        "replace_retries" => outbox.enqueue_unique(tx, &Plain(0), key.replace_retries()).await.map(drop),
-        "tracked until_started" => outbox.enqueue_with(tx, &TrackedRefresh(0), later).await.map(drop),
-        "tracked debounce" => outbox.enqueue_unique(tx, &Export(0), key.debounce(HOUR, HOUR)).await.map(drop),
-        "tracked replace" => outbox.enqueue_unique_with(tx, &Export(0), key.replace(), later).await.map(drop),
-        "key with id" => outbox.enqueue_unique_with(tx, &Export(0), key, chosen).await.map(drop),
-        "until_started with id" => outbox.enqueue_with(tx, &TrackedRefresh(9), chosen).await.map(drop),
-        "replace with id" => {
-            outbox.enqueue_unique_with(tx, &Export(0), key.replace(), chosen).await.map(drop)
+        "key" => enqueuer.on(tx).enqueue_unique(&Plain(0), key).await.map(drop),
+        "until_started" => enqueuer.on(tx).enqueue_unique(&Plain(0), key.until_started()).await.map(drop),
+        "debounce" => enqueuer.on(tx).enqueue_unique(&Plain(0), key.debounce(MOMENT, HOUR)).await.map(drop),
+        "replace" => enqueuer.on(tx).enqueue_unique(&Plain(0), key.replace()).await.map(drop),
+        "period" => enqueuer.on(tx).enqueue_unique(&Plain(0), key.for_(HOUR)).await.map(drop),
+        "tracked" => enqueuer.on(tx).enqueue_unique(&Export(0), key).await.map(drop),
+        "id" => enqueuer.on(tx).enqueue_with(&Export(0), chosen.tag(kind)).await.map(drop),
+        "chain" => enqueuer.on(tx).enqueue_chain(Chain::of_with(&Export(0), chosen)).await.map(drop),
+        "group" => enqueuer.on(tx).enqueue_group(Group::new().job_with(&Plain(0), chosen)).await.map(drop),
+        "delayed replace" => {
+            enqueuer.on(tx).enqueue_unique_with(&Plain(0), key.replace(), later).await.map(drop)
         }
-        "limited" => outbox.enqueue(tx, &Limited).await.map(drop),
-        "group with id" => Group::new().id(id).then(&Export(0)).enqueue(outbox, tx).await.map(drop),
+        "replace_retries" => enqueuer.on(tx).enqueue_unique(&Plain(0), key.replace_retries()).await.map(drop),
+        "tracked until_started" => enqueuer.on(tx).enqueue_with(&TrackedRefresh(0), later).await.map(drop),
+        "tracked debounce" => {
+            enqueuer.on(tx).enqueue_unique(&Export(0), key.debounce(HOUR, HOUR)).await.map(drop)
+        }
+        "tracked replace" => {
+            enqueuer.on(tx).enqueue_unique_with(&Export(0), key.replace(), later).await.map(drop)
+        }
+        "key with id" => enqueuer.on(tx).enqueue_unique_with(&Export(0), key, chosen).await.map(drop),
+        "until_started with id" => enqueuer.on(tx).enqueue_with(&TrackedRefresh(9), chosen).await.map(drop),
+        "replace with id" => {
+            enqueuer.on(tx).enqueue_unique_with(&Export(0), key.replace(), chosen).await.map(drop)
+        }
+        "limited" => enqueuer.on(tx).enqueue(&Limited).await.map(drop),
+        "group with id" => {
+            enqueuer.on(tx).enqueue_group(Group::new().id(id).then(&Export(0))).await.map(drop)
+        }
         "many" => {
-            outbox.enqueue_many(tx, &many(1..4, Refresh)).await?;
-            outbox.enqueue_many(tx, &many(1..4, TrackedRefresh)).await?;
-            outbox.enqueue_many(tx, &many(1..4, Rebuild)).await?;
-            outbox.enqueue_many_with(tx, &many(1..4, TrackedRebuild), later).await.map(drop)
+            enqueuer.on(tx).enqueue_many(&many(1..4, Refresh)).await?;
+            enqueuer.on(tx).enqueue_many(&many(1..4, TrackedRefresh)).await?;
+            enqueuer.on(tx).enqueue_many(&many(1..4, Rebuild)).await?;
+            enqueuer.on(tx).enqueue_many_with(&many(1..4, TrackedRebuild), later).await.map(drop)
         }
         "release until_started" => {
-            outbox.release_unique::<Plain, _>(tx, key.clone().until_started()).await?;
-            outbox.enqueue_unique(tx, &Plain(0), key.until_started()).await.map(drop)
+            enqueuer.on(tx).release_unique::<Plain>(key.clone().until_started()).await?;
+            enqueuer.on(tx).enqueue_unique(&Plain(0), key.until_started()).await.map(drop)
         }
         _ => {
-            outbox.release_unique::<Plain, _>(tx, key.clone()).await?;
-            outbox.enqueue_unique(tx, &Plain(0), key).await.map(drop)
+            enqueuer.on(tx).release_unique::<Plain>(key.clone()).await?;
+            enqueuer.on(tx).enqueue_unique(&Plain(0), key).await.map(drop)
         }
     }
 }

@@ -1,6 +1,5 @@
 //! The prepared statements of batches leave room for those of the application.
 
-use queuey_sqlx::Outbox;
 use sqlx::{Connection, MySql, pool::PoolOptions};
 
 use crate::{
@@ -14,7 +13,13 @@ async fn batches_of_many_sizes_leave_room_for_the_statements_of_the_application(
     let pool = PoolOptions::<MySql>::new().max_connections(1).connect_lazy(&store.url).unwrap();
     let mut tx = pool.begin().await.unwrap();
     for size in 1..=40 {
-        Outbox::<Shop>::new().enqueue_many(&mut tx, &Vec::from_iter((0..size).map(Export))).await.unwrap();
+        store
+            .enqueuer::<Shop>()
+            .await
+            .on(&mut tx)
+            .enqueue_many(&Vec::from_iter((0..size).map(Export)))
+            .await
+            .unwrap();
     }
     assert!(tx.cached_statements_size() <= 20, "{} statements", tx.cached_statements_size());
 }

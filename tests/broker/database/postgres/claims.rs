@@ -4,7 +4,7 @@ use std::{future::pending, sync::Mutex, time::Duration};
 
 use queuey::{Envelope, FnBatchHandler, JobBatch, QueueKind, prelude::*, testing::drain};
 use queuey_broker_tests::{Running, eventually, until};
-use queuey_sqlx::{Once, Outbox, Relay, Unique};
+use queuey_sqlx::{Once, Relay, Unique};
 use sqlx::Postgres;
 
 use crate::{
@@ -88,13 +88,13 @@ async fn a_test_can_alternate_between_the_relay_and_a_worker() {
         if relay.run_once().await.unwrap() == 0 {
             break;
         }
-        let pool = store.pool.clone();
+        let jobs = store.enqueuer::<Work>().await;
         let worker = worker(backend.clone(), move |Order(left), _| {
-            let pool = pool.clone();
+            let jobs = jobs.clone();
             async move {
-                let mut tx = pool.begin().await?;
+                let mut tx = jobs.pool.begin().await?;
                 if left > 0 {
-                    Outbox::<Work>::new().enqueue_unique(&mut tx, &Order(left - 1), key()).await?;
+                    jobs.on(&mut tx).enqueue_unique(&Order(left - 1), key()).await?;
                 }
                 Ok(tx.commit().await?)
             }

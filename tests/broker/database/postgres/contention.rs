@@ -16,7 +16,7 @@ async fn serializable_transactions_with_distinct_keys_do_not_conflict() {
     let begin = || store.pool.begin_with("begin isolation level serializable");
     let mut both = [begin().await.unwrap(), begin().await.unwrap()];
     for order in 0..4 {
-        enqueue(&mut both[order % 2], order, Unique::key(order).for_(MOMENT)).await;
+        enqueue(&store, &mut both[order % 2], order, Unique::key(order).for_(MOMENT)).await;
     }
     for tx in both {
         tx.commit().await.unwrap();
@@ -30,7 +30,7 @@ async fn repeatable_transactions_that_meet_one_held_key_do_not_conflict() {
     let id = store.enqueue_unique(&Order(0), Unique::key(0).until_started()).await.id();
     let begin = || store.pool.begin_with("begin isolation level repeatable read; select 1");
     for mut tx in [begin().await.unwrap(), begin().await.unwrap()] {
-        assert_eq!(enqueue(&mut tx, 0, Unique::key(0).until_started()).await, UniqueJob::Exists(id));
+        assert_eq!(enqueue(&store, &mut tx, 0, Unique::key(0).until_started()).await, UniqueJob::Exists(id));
         tx.commit().await.unwrap();
     }
 }
@@ -49,7 +49,7 @@ mod extra {
         for first in (0..jobs).step_by(50) {
             let mut tx = pool.begin().await.unwrap();
             for order in first..first + 50 {
-                enqueue(&mut tx, order, Unique::key(order)).await;
+                enqueue(&store, &mut tx, order, Unique::key(order)).await;
             }
             tx.commit().await.unwrap();
         }

@@ -3,13 +3,13 @@
 
 use queuey::prelude::*;
 use queuey_broker_tests::{DatabaseProxy, eventually, until};
-use queuey_sqlx::{Group, Once, Outbox, Relay, Unique, UniqueJob};
+use queuey_sqlx::{Group, Once, Relay, Unique, UniqueJob};
 use sqlx::{PgPool, Postgres, Transaction};
 use uuid::Uuid;
 
 use crate::{
     jobs::{HOUR, MOMENT},
-    servers::round_trips::{TRIES, of_new_outbox},
+    servers::round_trips::{TRIES, of_free_key},
     test_database::Store,
     tracked_application::{AWKWARD, Export, Plain, Remote, Shop, Site},
 };
@@ -55,7 +55,7 @@ impl Counted {
     ) -> usize {
         self.of_enqueue(async |tx| {
             let key = mode(Unique::key(format!("{AWKWARD} {}", Uuid::now_v7())));
-            let result = self.store.outbox.enqueue_unique_with(tx, job, key, options()).await;
+            let result = self.store.on(tx).enqueue_unique_with(job, key, options()).await;
             result.inspect(|job| assert!(matches!(job, UniqueJob::Enqueued(_))))
         })
         .await
@@ -112,20 +112,26 @@ struct Limited(u64);
 #[tokio::test]
 async fn a_plain_enqueue_takes_one_round_trip_and_a_tracked_one_two() {
     let counted = Counted::new().await;
-    for outbox in [&counted.store.outbox, &Outbox::new().scope("eu")] {
+    let scoped = queuey_sqlx::Store::builder(counted.store.pool.clone(), Arc::new(MemoryBackend::new()));
+    for enqueuer in [&counted.store, &scoped.scope("eu").without_relay().start().await.unwrap()] {
         for options in OPTIONS {
             assert_eq!(
-                counted.of_enqueue(async |tx| outbox.enqueue_with(tx, &Plain(0), options()).await).await,
+                counted.of_enqueue(async |tx| enqueuer.on(tx).enqueue_with(&Plain(0), options()).await).await,
                 1
             );
             assert_eq!(
-                counted.of_enqueue(async |tx| outbox.enqueue_with(tx, &Export(0), options()).await).await,
+                counted
+                    .of_enqueue(async |tx| enqueuer.on(tx).enqueue_with(&Export(0), options()).await)
+                    .await,
                 2
             );
         }
-        assert_eq!(counted.of_enqueue(async |tx| outbox.enqueue_many(tx, &[0; 7].map(Plain)).await).await, 1);
         assert_eq!(
-            counted.of_enqueue(async |tx| outbox.enqueue_many(tx, &[0; 7].map(Export)).await).await,
+            counted.of_enqueue(async |tx| enqueuer.on(tx).enqueue_many(&[0; 7].map(Plain)).await).await,
+            1
+        );
+        assert_eq!(
+            counted.of_enqueue(async |tx| enqueuer.on(tx).enqueue_many(&[0; 7].map(Export)).await).await,
             2
         );
     }
@@ -148,11 +154,11 @@ async fn a_unique_enqueue_takes_two_round_trips() {
             assert_eq!(counted.of_free_key(&Export(0), mode, options).await, 2, "mode {number}");
         }
     }
-    let outbox = &counted.store.outbox;
+    let enqueuer = &counted.store;
     for key in [Unique::key("held"), Unique::key("held").until_started()] {
         counted.site.enqueue_keyed(&Plain(0), key.clone(), EnqueueOptions::now()).await;
         assert_eq!(
-            counted.of_enqueue(async |tx| outbox.enqueue_unique(tx, &Plain(0), key.clone()).await).await,
+            counted.of_enqueue(async |tx| enqueuer.on(tx).enqueue_unique(&Plain(0), key.clone()).await).await,
             2
         );
     }
@@ -164,7 +170,7 @@ async fn a_stricter_isolation_level_costs_no_probe_of_the_schema() {
     for level in ["repeatable read", "serializable"] {
         let sql = "select set_config('default_transaction_isolation', $1, false)";
         sqlx::query(sql).bind(level).execute(&counted.pool).await.unwrap();
-        assert_eq!(of_new_outbox(&counted.proxy, &counted.pool, |key| key).await, 4, "{level}");
+        assert_eq!(of_free_key(&counted.proxy, &counted.pool, |key| key).await, 4, "{level}");
     }
 }
 
@@ -178,8 +184,8 @@ async fn the_keys_of_a_large_transaction_are_found_by_their_index() {
         for key in keys {
             counted
                 .store
-                .outbox
-                .enqueue_unique(&mut tx, &Plain(0), Unique::key(key).until_started())
+                .on(&mut tx)
+                .enqueue_unique(&Plain(0), Unique::key(key).until_started())
                 .await
                 .unwrap();
         }
@@ -297,7 +303,7 @@ async fn a_held_key_wakes_no_relay_at_any_isolation_level() {
     site.sql("create or replace function queuey_outbox_notify() returns trigger language plpgsql as $$ begin raise 'woken'; end $$").await;
     for begin in ["begin", "begin isolation level repeatable read", "begin isolation level serializable"] {
         let mut tx = site.pool.begin_with(begin).await.unwrap();
-        let job = store.outbox.enqueue_unique(&mut tx, &Plain(0), Unique::key(0)).await;
+        let job = store.on(&mut tx).enqueue_unique(&Plain(0), Unique::key(0)).await;
         assert!(matches!(job, Ok(UniqueJob::Exists(_))), "{begin}: {job:?}");
         tx.commit().await.unwrap();
     }

@@ -1,7 +1,7 @@
 //! The operator's access to rows and keys.
 
 use queuey::outbox::OutboxTables;
-use queuey_sqlx::{Outbox, Tables, Unique};
+use queuey_sqlx::{Tables, Unique};
 use sqlx::Postgres;
 
 use crate::{
@@ -23,7 +23,7 @@ async fn a_row_whose_key_is_locked_stays() {
     let store = Store::<Postgres>::shared().await;
     let (tables, mut open) = (Tables::new(store.pool.clone()), store.pool.begin().await.unwrap());
     store.enqueue_unique(&Order(1), Unique::key(1)).await;
-    Outbox::<Work>::new().enqueue_unique(&mut open, &Order(1), Unique::key(1)).await.unwrap();
+    store.enqueuer::<Work>().await.on(&mut open).enqueue_unique(&Order(1), Unique::key(1)).await.unwrap();
     assert!(tables.delete(1).await.unwrap_err().to_string().contains("an open transaction"));
     assert_eq!(store.count("queuey_outbox").await, 1);
 }

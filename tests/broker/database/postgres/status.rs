@@ -74,7 +74,7 @@ async fn serializable_transactions_that_save_the_cursors_of_distinct_jobs_do_not
         for run in &runs {
             assert_eq!(run.progress.cursor().unwrap(), page.checked_sub(1));
             let mut tx = site.pool.begin_with("begin isolation level serializable").await.unwrap();
-            run.progress.save_in(&mut tx, &page).await.unwrap();
+            site.on(&mut tx).save_cursor(&run.progress, &page).await.unwrap();
             open.push(tx);
         }
         for tx in open {

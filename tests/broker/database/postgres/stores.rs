@@ -20,7 +20,7 @@ async fn a_store_behind_a_pooler_leaves_no_listener_on_its_connections() {
     let builder = queuey_sqlx::Store::<Shop, _>::builder(pool, broker().await);
     let store = builder.relay(|relay| relay.listen(false).poll_interval(MOMENT)).start().await.unwrap();
     let mut tx = store.pool.begin().await.unwrap();
-    store.outbox.enqueue_many(&mut tx, &[0, 1, 2].map(Export)).await.unwrap();
+    store.on(&mut tx).enqueue_many(&[0, 1, 2].map(Export)).await.unwrap();
     tx.commit().await.unwrap();
     let handler = FnHandler::<Export, _>::answering(async |job, _| Ok(link(job.0)));
     Running::start(store.worker().queues(&[Shop::Work]).handler(handler)).await.until_ended(3).await;
@@ -45,11 +45,9 @@ async fn a_stream_of_enqueues_notifies_seldom_and_its_late_commits_are_published
     while silent == 0 {
         assert!(jobs < 200, "each commit notifies");
         let [mut early, mut late] = [tables.pool.begin().await.unwrap(), tables.pool.begin().await.unwrap()];
-        tokio::try_join!(
-            store.outbox.enqueue(&mut early, &Plain(0)),
-            store.outbox.enqueue(&mut late, &Plain(1))
-        )
-        .unwrap();
+        try_join_all([&mut early, &mut late].map(async |tx| store.on(tx).enqueue(&Plain(0)).await))
+            .await
+            .unwrap();
         for tx in [early, late] {
             tx.commit().await.unwrap();
             jobs += 1;
@@ -76,7 +74,7 @@ async fn a_relay_that_stops_after_a_stream_wakes_the_other_relays() {
         for _ in 0..6 {
             open.push(tables.pool.begin().await.unwrap());
         }
-        try_join_all(open.iter_mut().map(|tx| store.outbox.enqueue(tx, &Plain(0)))).await.unwrap();
+        try_join_all(open.iter_mut().map(async |tx| store.on(tx).enqueue(&Plain(0)).await)).await.unwrap();
         try_join_all(open.into_iter().map(|tx| tx.commit())).await.unwrap();
         tables.sql(r#"notify "end""#).await;
         silent = 6;
@@ -87,19 +85,4 @@ async fn a_relay_that_stops_after_a_stream_wakes_the_other_relays() {
     store.stop().await;
     tables.sql(r#"notify "end""#).await;
     assert_eq!(listener.recv().await.unwrap().channel(), "queuey_outbox");
-}
-
-#[tokio::test]
-async fn a_transaction_under_a_role_without_access_to_tags_can_enqueue() {
-    let database = Store::<Postgres>::shared().await;
-    let store = Application::without_relay(database.pool.clone(), memory().await).await.unwrap();
-    database.sql("create role without_tags; grant all on queuey_outbox, queuey_once to without_tags").await;
-    for role in ["none", "without_tags"] {
-        let mut tx = store.pool.begin().await.unwrap();
-        Postgres::run(&mut tx, &format!("set local role {role}")).await.unwrap();
-        let options = EnqueueOptions::now().tag("tenant");
-        store.outbox.enqueue_unique_with(&mut tx, &Order(0), Unique::key(role), options).await.unwrap();
-        tx.commit().await.unwrap();
-    }
-    assert_eq!(database.count("queuey_outbox").await, 2);
 }

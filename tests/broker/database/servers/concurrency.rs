@@ -25,11 +25,7 @@ pub(crate) async fn check_place_is_kept(store: Store<DB>, connections: u32) {
     let (mut worker, _relay) = (App::worker_of(builder).await, app.relay());
     let ids = app.commit([sync("a", 0), sync("a", 1)]).await;
     let (long, mut open) = (worker.next().await, pool.begin().await.unwrap());
-    app.store
-        .outbox
-        .enqueue_with(&mut open, &sync("a", 0), EnqueueOptions::now().job_id(ids[0]))
-        .await
-        .unwrap();
+    app.store.on(&mut open).enqueue_with(&sync("a", 0), EnqueueOptions::now().job_id(ids[0])).await.unwrap();
     sleep(LEASE + MOMENT).await;
     assert_eq!(Vec::from_iter(app.survey().await.keys.iter().map(|key| (key.running, key.held))), [(1, 1)]);
     if DB::KIND != "mysql" {

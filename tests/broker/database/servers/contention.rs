@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::{
     DB,
-    all::contention::{OUTBOX, enqueue},
+    all::contention::enqueue,
     jobs::{MOMENT, Order, Work, envelope, memory, worker},
     test_database::Store,
 };
@@ -24,11 +24,11 @@ const HELD: &str = "queuey_once where name like 'un%' and expires_at > 0";
 /// Returns a published unique job, and an open transaction that has locked its key.
 pub(crate) async fn job_with_locked_key(store: &Store<DB>) -> (Envelope, Transaction<'static, DB>) {
     let (backend, mut tx) = (memory().await, store.pool.begin().await.unwrap());
-    enqueue(&mut tx, 0, Unique::key(0)).await;
+    enqueue(store, &mut tx, 0, Unique::key(0)).await;
     tx.commit().await.unwrap();
     Relay::new(store.pool.clone(), backend.clone()).run_once().await.unwrap();
     let mut open = store.pool.begin().await.unwrap();
-    enqueue(&mut open, 0, Unique::key(0)).await;
+    enqueue(store, &mut open, 0, Unique::key(0)).await;
     (backend.pending(Work).remove(0), open)
 }
 
@@ -40,11 +40,11 @@ async fn locked_keys_leave_the_pool_to_other_jobs() {
     let mut open = store.pool.begin().await.unwrap();
     for order in 0..8 {
         let mut tx = store.pool.begin().await.unwrap();
-        enqueue(&mut tx, order, key(order)).await;
+        enqueue(&store, &mut tx, order, key(order)).await;
         tx.commit().await.unwrap();
     }
     for order in 0..8 {
-        assert!(matches!(enqueue(&mut open, order, key(order)).await, UniqueJob::Exists(_)));
+        assert!(matches!(enqueue(&store, &mut open, order, key(order)).await, UniqueJob::Exists(_)));
     }
     Relay::new(store.pool.clone(), backend.clone()).run_once().await.unwrap();
     let (pool, runs) = (PoolOptions::<DB>::new().max_connections(2), Arc::new(AtomicUsize::new(0)));
@@ -84,19 +84,27 @@ async fn an_open_transaction_holds_up_only_its_own_keys() {
     let expired = |order| Unique::key(order).for_(Duration::from_nanos(1));
     let mut tx = store.pool.begin().await.unwrap();
     for order in 0..10 {
-        enqueue(&mut tx, order, expired(order)).await;
+        enqueue(&store, &mut tx, order, expired(order)).await;
     }
     tx.commit().await.unwrap();
     sleep(MOMENT).await;
     let mut open = store.pool.begin().await.unwrap();
-    enqueue(&mut open, 0, expired(0)).await;
-    assert!(!OUTBOX.release_unique::<Order, _>(&mut open, Unique::key("missing")).await.unwrap());
+    enqueue(&store, &mut open, 0, expired(0)).await;
+    assert!(
+        !store
+            .enqueuer::<Work>()
+            .await
+            .on(&mut open)
+            .release_unique::<Order>(Unique::key("missing"))
+            .await
+            .unwrap()
+    );
     let relay = Relay::new(store.pool.clone(), memory().await).spawn();
     eventually("the other keys are deleted", async || store.count(HELD).await == 1).await;
     relay.stop().await;
     let mut tx = store.pool.begin().await.unwrap();
     for order in 10..50 {
-        enqueue(&mut tx, order, expired(order)).await;
+        enqueue(&store, &mut tx, order, expired(order)).await;
     }
     tx.commit().await.unwrap();
     open.commit().await.unwrap();

@@ -2,7 +2,7 @@
 
 use queuey::prelude::*;
 use queuey_broker_tests::{eventually, is_long};
-use queuey_sqlx::{Outbox, Relay};
+use queuey_sqlx::Relay;
 
 use crate::{
     DB,
@@ -44,7 +44,7 @@ async fn three_relays_keep_the_order_of_each_key() {
     for first in (0..jobs).step_by(10) {
         let mut tx = store.pool.begin().await.unwrap();
         let books = Vec::from_iter((first..first + 10).map(|number| Book(number % 2, number)));
-        Outbox::<Ledger>::new().enqueue_many(&mut tx, &books).await.unwrap();
+        store.enqueuer::<Ledger>().await.on(&mut tx).enqueue_many(&books).await.unwrap();
         tx.commit().await.unwrap();
     }
     eventually("the outbox is empty", async || store.count("queuey_outbox").await == 0).await;

@@ -2,11 +2,11 @@
 
 use queuey::prelude::*;
 use queuey_broker_tests::DatabaseProxy;
-use queuey_sqlx::{Outbox, Unique};
+use queuey_sqlx::Unique;
 use sqlx::Pool;
 use uuid::Uuid;
 
-use crate::{DB, tracked_application::Shop};
+use crate::{DB, test_database::enqueuer, tracked_application::Shop};
 
 pub(crate) const TRIES: usize = 6;
 
@@ -15,18 +15,15 @@ pub(crate) const TRIES: usize = 6;
 #[job(queue = Shop::Work, name = "unhandled")]
 struct Unhandled;
 
-/// Returns the round trips for a free key, through an outbox that doesn't know the version of its tables.
-pub(crate) async fn of_new_outbox(
-    proxy: &DatabaseProxy,
-    pool: &Pool<DB>,
-    mode: fn(Unique) -> Unique,
-) -> usize {
+/// Returns the round trips for a free key.
+pub(crate) async fn of_free_key(proxy: &DatabaseProxy, pool: &Pool<DB>, mode: fn(Unique) -> Unique) -> usize {
+    let store = enqueuer::<Shop, DB>(pool).await;
     let mut fewest = usize::MAX;
     for _ in 0..TRIES {
         let mut tx = pool.begin().await.unwrap();
         let before = proxy.round_trips();
         let key = mode(Unique::key(Uuid::now_v7()));
-        Outbox::<Shop>::new().enqueue_unique(&mut tx, &Unhandled, key).await.unwrap();
+        store.on(&mut tx).enqueue_unique(&Unhandled, key).await.unwrap();
         fewest = fewest.min(proxy.round_trips() - before);
         tx.commit().await.unwrap();
     }

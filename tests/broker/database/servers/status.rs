@@ -14,7 +14,7 @@ async fn a_row_of_an_open_transaction_holds_up_only_its_own_job() {
     let store = Store::<DB>::shared().await;
     let (site, id) = (Site::new(store).await, Uuid::now_v7());
     let (mut open, options) = (site.pool.begin().await.unwrap(), EnqueueOptions::now().job_id(id));
-    site.outbox.enqueue_with(&mut open, &Export(99), options.clone()).await.unwrap();
+    site.on(&mut open).enqueue_with(&Export(99), options.clone()).await.unwrap();
     let mut worker = site.worker().await;
     let others = async {
         let results = site.producer.enqueue_many(&Vec::from_iter((0..8).map(Export))).await;

@@ -2,7 +2,7 @@
 
 use queuey::prelude::*;
 use queuey_broker_tests::until;
-use queuey_sqlx::{Outbox, UniqueJob};
+use queuey_sqlx::UniqueJob;
 use sqlx::Transaction;
 use tokio::time::{sleep, timeout};
 
@@ -22,7 +22,7 @@ async fn writers_that_mix_modes_on_a_key_replace_each_other_without_a_deadlock()
         queuey_sqlx::Store::<Shop, DB>::without_relay(site.pool.clone(), site.backend.clone()).await.unwrap();
     let replace = async |mut tx: Transaction<'static, DB>| {
         let later = EnqueueOptions::after(HOUR);
-        jobs.outbox.enqueue_unique_with(&mut tx, &Plain(1), key().replace(), later).await.unwrap();
+        jobs.on(&mut tx).enqueue_unique_with(&Plain(1), key().replace(), later).await.unwrap();
         sleep(MOMENT * 20).await;
         tx.commit().await.unwrap();
     };
@@ -32,7 +32,7 @@ async fn writers_that_mix_modes_on_a_key_replace_each_other_without_a_deadlock()
         let begin = async || {
             let mut tx = site.pool.begin().await.unwrap();
             if shares_first {
-                jobs.outbox.enqueue_unique(&mut tx, &Plain(0), key()).await.unwrap();
+                jobs.on(&mut tx).enqueue_unique(&Plain(0), key()).await.unwrap();
             }
             tx
         };
@@ -54,14 +54,9 @@ async fn writers_that_mix_modes_on_a_key_replace_each_other_without_a_deadlock()
 /// Returns an open transaction that relies on the holder of the key.
 async fn share(site: &Site<DB>) -> Transaction<'static, DB> {
     let mut tx = site.pool.begin().await.unwrap();
-    let job = outbox(site).await.enqueue_unique(&mut tx, &Plain(0), key()).await.unwrap();
+    let job = site.on(&mut tx).enqueue_unique(&Plain(0), key()).await.unwrap();
     assert!(matches!(job, UniqueJob::Exists(_)));
     tx
-}
-
-async fn outbox(site: &Site<DB>) -> Outbox<Shop> {
-    let store = queuey_sqlx::Store::<Shop, DB>::without_relay(site.pool.clone(), site.backend.clone());
-    store.await.unwrap().outbox
 }
 
 #[tokio::test]
@@ -70,11 +65,10 @@ async fn other_modes_find_a_plain_holder_and_wait_for_no_sharer_but_its_run_does
         let site = Site::new(Store::<DB>::never_blind().await).await;
         let holder = site.enqueue_keyed(&Plain(0), key(), EnqueueOptions::now()).await.id();
         let sharer = share(&site).await;
-        let outbox = outbox(&site).await;
         let mut tx = begin(&site.pool, LEVELS[1]).await;
         if mode == "release" {
-            assert!(outbox.release_unique::<Plain, _>(&mut tx, key()).await.unwrap());
-            assert!(!outbox.release_unique::<Plain, _>(&mut tx, key()).await.unwrap());
+            assert!(site.on(&mut tx).release_unique::<Plain>(key()).await.unwrap());
+            assert!(!site.on(&mut tx).release_unique::<Plain>(key()).await.unwrap());
         } else {
             let later = EnqueueOptions::after(HOUR);
             let (key, options) = match mode {
@@ -82,7 +76,7 @@ async fn other_modes_find_a_plain_holder_and_wait_for_no_sharer_but_its_run_does
                 "debounce" => (key().debounce(HOUR, HOUR), later),
                 _ => (key(), later.job_id(uuid::Uuid::max())),
             };
-            let job = outbox.enqueue_unique_with(&mut tx, &Plain(1), key, options).await.unwrap();
+            let job = site.on(&mut tx).enqueue_unique_with(&Plain(1), key, options).await.unwrap();
             assert_eq!(job == UniqueJob::Exists(holder), mode != "replace", "{mode}");
         }
         tx.commit().await.unwrap();
@@ -98,10 +92,9 @@ async fn other_modes_find_a_plain_holder_and_wait_for_no_sharer_but_its_run_does
 #[tokio::test]
 async fn writers_that_share_a_key_release_it_without_a_deadlock() {
     let site = Site::new(Store::<DB>::never_blind().await).await;
-    let outbox = outbox(&site).await;
     site.enqueue_keyed(&Plain(0), key(), EnqueueOptions::now()).await;
     let release = async |mut tx: Transaction<'static, DB>| {
-        let was_held = outbox.release_unique::<Plain, _>(&mut tx, key()).await.unwrap();
+        let was_held = site.on(&mut tx).release_unique::<Plain>(key()).await.unwrap();
         sleep(MOMENT * 20).await;
         tx.commit().await.unwrap();
         was_held
@@ -120,7 +113,7 @@ async fn writers_wait_neither_for_each_other_nor_keep_the_job_from_starting() {
         queuey_sqlx::Store::<Shop, DB>::without_relay(site.pool.clone(), site.backend.clone()).await.unwrap();
     let write = async || -> (Transaction<'_, DB>, UniqueJob) {
         let mut tx = site.pool.begin().await.unwrap();
-        let job = timeout(PATIENCE, jobs.outbox.enqueue_unique(&mut tx, &Plain(0), key())).await;
+        let job = timeout(PATIENCE, jobs.on(&mut tx).enqueue_unique(&Plain(0), key())).await;
         (tx, job.expect("the writer doesn't wait").unwrap())
     };
     let (tx, first) = write().await;
@@ -131,7 +124,7 @@ async fn writers_wait_neither_for_each_other_nor_keep_the_job_from_starting() {
     until("the job waits", || worker.running.stats().requeued > 0).await;
 
     let (mut behind, extra) = write().await;
-    let again = jobs.outbox.enqueue_unique(&mut behind, &Plain(0), key()).await.unwrap();
+    let again = jobs.on(&mut behind).enqueue_unique(&Plain(0), key()).await.unwrap();
     assert_eq!(again, UniqueJob::Exists(extra.id()));
     assert!(matches!(extra, UniqueJob::Enqueued(_)) && worker.is_quiet());
     for (tx, job) in ahead {
@@ -156,7 +149,7 @@ async fn writers_wait_neither_for_each_other_nor_keep_the_job_from_starting() {
     let mut late = begin(&site.pool, LEVELS[1]).await;
     site.publish().await;
     worker.next().await;
-    let job = jobs.outbox.enqueue_unique(&mut late, &Plain(0), key()).await.unwrap();
+    let job = jobs.on(&mut late).enqueue_unique(&Plain(0), key()).await.unwrap();
     assert!(matches!(job, UniqueJob::Enqueued(_)));
     assert_no_gap_is_locked(&site).await;
 }

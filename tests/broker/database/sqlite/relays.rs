@@ -3,7 +3,7 @@
 use lapin::types::FieldTable;
 use queuey::{BackendProbe, Event, prelude::*};
 use queuey_broker_tests::{Admin, Node, Proxy, captured_at, eventually, shared_broker, until};
-use queuey_sqlx::{Outbox, Relay};
+use queuey_sqlx::Relay;
 use sqlx::Sqlite;
 use tokio::time::timeout;
 
@@ -79,7 +79,7 @@ async fn a_second_relay_takes_only_the_queues_that_the_first_lacks() {
     backend.declare(&[Shop::Work.config()]).await.unwrap();
     database.enqueue(&Order(1), EnqueueOptions::now()).await;
     let mut tx = database.pool.begin().await.unwrap();
-    Outbox::<Work>::new().publish(&mut tx, &Sent).await.unwrap();
+    database.enqueuer::<Work>().await.on(&mut tx).publish(&Sent).await.unwrap();
     tx.commit().await.unwrap();
     database.enqueue(&Plain(1), EnqueueOptions::now()).await;
 
@@ -113,9 +113,7 @@ async fn a_stop_gives_up_its_last_batch_if_the_broker_is_blocked_or_silent() {
         let backend = RabbitMqBackend::with_options(proxy.url(), options).await.unwrap();
         let store = start_idle(&database, Arc::new(backend)).await;
         fault(&proxy);
-        let mut tx = store.begin().await.unwrap();
-        unwatched(&store).enqueue(&mut tx, &Order(1)).await.unwrap();
-        tx.commit().await.unwrap();
+        unwatched(&store).await.enqueue(&Order(1)).await.unwrap();
         timeout(HOUR / 60, store.stop()).await.unwrap();
         assert_eq!(database.count("queuey_outbox where tries = 0").await, 1);
         proxy.cut();
@@ -155,13 +153,13 @@ async fn forbidden_rows_use_no_try_block_no_other_and_resume_by_themselves() {
     assert!(closed < 50, "{closed}");
 
     // The permitted event is behind several batches, each of whose rows has one try left.
-    let outbox = Outbox::<Work>::new();
+    let enqueuer = database.enqueuer::<Work>().await;
     let mut tx = database.pool.begin().await.unwrap();
     for number in 0..12 {
-        outbox.enqueue(&mut tx, &Order(number)).await.unwrap();
-        outbox.publish(&mut tx, &Sent).await.unwrap();
+        enqueuer.on(&mut tx).enqueue(&Order(number)).await.unwrap();
+        enqueuer.on(&mut tx).publish(&Sent).await.unwrap();
     }
-    outbox.publish_with(&mut tx, &Sent, open()).await.unwrap();
+    enqueuer.on(&mut tx).publish_with(&Sent, open()).await.unwrap();
     tx.commit().await.unwrap();
     database.sql("update queuey_outbox set tries = 9").await;
     let relay =

@@ -39,7 +39,7 @@ struct Untracked;
 #[handler]
 async fn import(job: Import, progress: Progress, State(store): State<ServiceStore>) -> Result<u64, JobError> {
     let mut tx = store.pool.begin().await?;
-    progress.save_in(&mut tx, &job.0).await?;
+    store.on(&mut tx).save_cursor(&progress, &job.0).await?;
     tx.commit().await?;
     progress.set(1, 1);
     Ok(job.0 * 2)
@@ -74,8 +74,8 @@ async fn a_store_runs_everything_on_one_connection_to_a_database_in_memory() {
     let running = Running::start(store.worker().queues(&[Service::Imports]).discover_handlers()).await;
     let mut tx = store.pool.begin().await.unwrap();
     let members = Group::new().jobs_from((1..=20).map(Import)).then(&Total);
-    let group = members.enqueue(&store.outbox, &mut tx).await.unwrap();
-    store.outbox.enqueue_unique(&mut tx, &Import(0), Unique::key(0)).await.unwrap();
+    let group = store.on(&mut tx).enqueue_group(members).await.unwrap();
+    store.on(&mut tx).enqueue_unique(&Import(0), Unique::key(0)).await.unwrap();
     tx.commit().await.unwrap();
     assert_eq!(
         store.tracker.wait_group(group, PATIENCE).await.unwrap().unwrap().state,
@@ -86,7 +86,7 @@ async fn a_store_runs_everything_on_one_connection_to_a_database_in_memory() {
     assert_eq!((last.answer, last.progress), (Some(840), Some(Fraction { done: 1, total: 1 })));
     store.stop().await;
     let mut tx = store.pool.begin().await.unwrap();
-    let again = store.outbox.enqueue_unique(&mut tx, &Import(0), Unique::key(0)).await.unwrap();
+    let again = store.on(&mut tx).enqueue_unique(&Import(0), Unique::key(0)).await.unwrap();
     assert!(matches!(again, UniqueJob::Enqueued(_)));
 }
 

@@ -186,8 +186,8 @@ async fn produce(store: &Jobs, seconds: u32) -> anyhow::Result<u32> {
     let office = Producer::<Office>::new(producer.backend().clone()).await?;
     office.enqueue_with(&Note(0), EnqueueOptions::after(SECOND)).await?;
     let mut tx = store.pool.begin().await?;
-    Group::of(&[Export(0), Export(1)]).then(&Step(3)).enqueue(&store.outbox, &mut tx).await?;
-    store.outbox.enqueue_unique(&mut tx, &Audit(0), Unique::key(seconds).until_started()).await?;
+    store.on(&mut tx).enqueue_group(Group::of(&[Export(0), Export(1)]).then(&Step(3))).await?;
+    store.on(&mut tx).enqueue_unique(&Audit(0), Unique::key(seconds).until_started()).await?;
     tx.commit().await?;
     Ok(backlog + 11)
 }

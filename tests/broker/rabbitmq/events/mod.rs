@@ -107,6 +107,11 @@ struct Sqlite {
 }
 
 impl Sqlite {
+    /// Starts a store without a relay.
+    async fn enqueuer<Q: QueueSet>(&self) -> queuey_sqlx::Store<Q, sqlx::Sqlite> {
+        queuey_sqlx::Store::without_relay(self.pool.clone(), Arc::new(MemoryBackend::new())).await.unwrap()
+    }
+
     async fn new() -> Self {
         let folder =
             queuey_broker_tests::data_folder().join(format!("queuey_{}", uuid::Uuid::now_v7().simple()));

@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use queuey::{Error, Event, events::ExchangeKind, prelude::*};
 use queuey_broker_tests::{eventually, queue_set};
-use queuey_sqlx::{Outbox, Relay};
+use queuey_sqlx::Relay;
 use uuid::Uuid;
 
 use super::{Runs, Scene, Sqlite};
@@ -78,12 +78,12 @@ async fn a_relay_keeps_a_committed_event_until_it_has_a_subscriber() {
     let scene = Scene::new(Set::Work, "test.outbox").await;
     let database = Sqlite::new().await;
     let pool = &database.pool;
-    let outbox = Outbox::<Set>::new();
+    let enqueuer = database.enqueuer::<Set>().await;
     let mut tx = pool.begin().await.unwrap();
-    outbox.publish(&mut tx, &Shipped { order: 1 }).await.unwrap();
+    enqueuer.on(&mut tx).publish(&Shipped { order: 1 }).await.unwrap();
     tx.rollback().await.unwrap();
     let mut tx = pool.begin().await.unwrap();
-    let id = outbox.publish(&mut tx, &Shipped { order: 2 }).await.unwrap();
+    let id = enqueuer.on(&mut tx).publish(&Shipped { order: 2 }).await.unwrap();
     tx.commit().await.unwrap();
 
     let relay = Relay::new(pool.clone(), scene.backend.clone()).retry_pause(Duration::from_millis(10));

@@ -57,7 +57,7 @@ async fn an_enqueue_that_commits_after_the_last_release_runs() {
     for round in 0..20 {
         app.commit([sync("a", round)]).await;
         let (run, mut tx) = (worker.next().await, app.pool.begin().await.unwrap());
-        app.store.outbox.enqueue(&mut tx, &sync("a", 100)).await.unwrap();
+        app.store.on(&mut tx).enqueue(&sync("a", 100)).await.unwrap();
         let (committed, ()) = tokio::join!(tx.commit(), worker.end(run, Ok(())));
         committed.unwrap();
         assert_eq!(run_all(&mut worker, 1).await, [100]);

@@ -24,8 +24,7 @@ pub(crate) fn same_id() -> EnqueueOptions {
 
 async fn enqueue_unique(app: &App, number: u64, unique: Unique, options: EnqueueOptions) -> UniqueJob {
     let mut tx = app.pool.begin().await.unwrap();
-    let job =
-        app.store.outbox.enqueue_unique_with(&mut tx, &sync("a", number), unique, options).await.unwrap();
+    let job = app.store.on(&mut tx).enqueue_unique_with(&sync("a", number), unique, options).await.unwrap();
     tx.commit().await.unwrap();
     job
 }
@@ -206,7 +205,7 @@ async fn a_unique_enqueue_finds_a_status_under_the_former_name() {
     let replaced = enqueue_unique(&app, 1, Unique::key(2).replace(), EnqueueOptions::now()).await.id();
     let mut tx = app.pool.begin().await.unwrap();
     for unique in [Unique::key(1), Unique::key(2).replace()] {
-        let job = app.store.outbox.enqueue_unique(&mut tx, &Renamed, unique).await.unwrap();
+        let job = app.store.on(&mut tx).enqueue_unique(&Renamed, unique).await.unwrap();
         assert!(matches!(job, UniqueJob::Enqueued(_)));
     }
     tx.commit().await.unwrap();

@@ -12,7 +12,7 @@ use std::{
 
 use queuey::{Concurrency, prelude::*};
 use queuey_broker_tests::{Admin, Node, Proxy, eventually, is_long, shared_broker};
-use queuey_sqlx::{Outbox, Relay, Tracker};
+use queuey_sqlx::{Relay, Tracker};
 use sqlx::Pool;
 use tokio::{task::spawn_blocking, time::sleep};
 use uuid::Uuid;
@@ -61,7 +61,7 @@ async fn no_job_is_lost_or_left_held_and_no_key_exceeds_its_limit() {
     // The workers hold the tenth that bypasses the relay.
     let (mut tx, tasks) =
         (store.pool.begin().await.unwrap(), Vec::from_iter((0..jobs).map(|job| Task(job % keys, job))));
-    Outbox::<Work>::new().enqueue_many(&mut tx, &tasks[jobs / 10..]).await.unwrap();
+    store.enqueuer::<Work>().await.on(&mut tx).enqueue_many(&tasks[jobs / 10..]).await.unwrap();
     tx.commit().await.unwrap();
     producer.enqueue_many(&tasks[..jobs / 10]).await.into_iter().for_each(|enqueued| _ = enqueued.unwrap());
 

@@ -38,7 +38,7 @@ async fn the_members_of_a_cancelled_group_leave_a_paused_key() {
     tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
     let (group, mut tx) =
         (Group::new().jobs_from((0..50).map(|number| sync("a", number))), app.pool.begin().await.unwrap());
-    let group = group.enqueue(&app.store.outbox, &mut tx).await.unwrap();
+    let group = app.store.on(&mut tx).enqueue_group(group).await.unwrap();
     tx.commit().await.unwrap();
     app.commit([sync("a", 50)]).await;
     app.until_held(51).await;
@@ -57,7 +57,7 @@ async fn a_cancelled_backlog_of_large_jobs_leaves_in_small_steps() {
     let members =
         (0..200).fold(Group::new(), |group, number| group.job_with(&sync("a", number), large.clone()));
     let mut tx = app.pool.begin().await.unwrap();
-    let group = members.enqueue(&app.store.outbox, &mut tx).await.unwrap();
+    let group = app.store.on(&mut tx).enqueue_group(members).await.unwrap();
     tx.commit().await.unwrap();
     app.enqueue(&sync("a", 200), large).await;
     app.publish().await;
@@ -107,7 +107,7 @@ async fn a_debounced_job_frees_its_place_when_it_is_postponed() {
     let app = App::new(Store::<DB>::shared().await).await;
     let enqueue = async |quiet| {
         let (mut tx, unique) = (app.pool.begin().await.unwrap(), Unique::key("a").debounce(quiet, HOUR * 2));
-        app.store.outbox.enqueue_unique(&mut tx, &sync("a", 1), unique).await.unwrap();
+        app.store.on(&mut tx).enqueue_unique(&sync("a", 1), unique).await.unwrap();
         tx.commit().await.unwrap();
     };
     app.store.tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
@@ -131,7 +131,7 @@ async fn expired_jobs_in_a_paused_queue_hold_up_no_other_type() {
     app.store.tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
     let polls = Vec::from_iter((0..200).map(|number| Poll("a".to_owned(), number).on(PollQueue::Paused)));
     let mut tx = app.pool.begin().await.unwrap();
-    app.store.outbox.enqueue_many_with(&mut tx, &polls, brief.clone()).await.unwrap();
+    app.store.on(&mut tx).enqueue_many_with(&polls, brief.clone()).await.unwrap();
     tx.commit().await.unwrap();
     app.publish().await;
     tokio::time::sleep(MOMENT * 2).await;
@@ -153,7 +153,7 @@ async fn an_expired_job_takes_no_place_and_ends_its_chain() {
     let mut tx = app.pool.begin().await.unwrap();
     let chain =
         Chain::of_with(&sync("a", 1), EnqueueOptions::now().expires_after(MOMENT)).then(&sync("b", 2));
-    let ids = app.store.outbox.enqueue_chain(&mut tx, chain).await.unwrap();
+    let ids = app.store.on(&mut tx).enqueue_chain(chain).await.unwrap();
     tx.commit().await.unwrap();
     app.commit([sync("a", 3), sync("a", 4)]).await;
     app.publish().await;
@@ -174,8 +174,7 @@ async fn a_held_unique_job_keeps_its_key_and_can_be_replaced() {
     let first = worker.next().await;
     let enqueue = async |number, unique| {
         let mut tx = app.pool.begin().await.unwrap();
-        let job =
-            app.store.outbox.enqueue_unique(&mut tx, &Bill("a".to_owned(), number), unique).await.unwrap();
+        let job = app.store.on(&mut tx).enqueue_unique(&Bill("a".to_owned(), number), unique).await.unwrap();
         tx.commit().await.unwrap();
         job.id()
     };

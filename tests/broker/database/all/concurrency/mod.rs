@@ -110,7 +110,7 @@ impl App {
         jobs: impl IntoIterator<Item = J>,
     ) -> Vec<Uuid> {
         let mut tx = self.pool.begin().await.unwrap();
-        let ids = self.store.outbox.enqueue_many(&mut tx, &Vec::from_iter(jobs)).await.unwrap();
+        let ids = self.store.on(&mut tx).enqueue_many(&Vec::from_iter(jobs)).await.unwrap();
         tx.commit().await.unwrap();
         ids
     }

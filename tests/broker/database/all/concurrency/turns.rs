@@ -143,7 +143,7 @@ async fn a_replaced_job_that_waits_for_its_rate_loses_its_reservation() {
     run_all(&mut worker, 1).await;
     for number in 1..=2 {
         let mut tx = app.pool.begin().await.unwrap();
-        app.store.outbox.enqueue_unique(&mut tx, &Call(number), Unique::key(1).replace()).await.unwrap();
+        app.store.on(&mut tx).enqueue_unique(&Call(number), Unique::key(1).replace()).await.unwrap();
         tx.commit().await.unwrap();
         until("the job waits for its rate", || worker.running.stats().deferred == number).await;
     }

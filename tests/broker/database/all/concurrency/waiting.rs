@@ -22,7 +22,7 @@ async fn set_limit(app: &App, limit: Option<u32>) {
 
 async fn enqueue_unique(app: &App, unique: Unique, options: EnqueueOptions) -> UniqueJob {
     let mut tx = app.pool.begin().await.unwrap();
-    let job = app.store.outbox.enqueue_unique_with(&mut tx, &sync("a", 0), unique, options).await.unwrap();
+    let job = app.store.on(&mut tx).enqueue_unique_with(&sync("a", 0), unique, options).await.unwrap();
     tx.commit().await.unwrap();
     job
 }
@@ -32,7 +32,7 @@ async fn a_cancelled_group_is_out_of_the_way_when_the_call_returns() {
     let app = App::new(Store::<DB>::shared().await).await;
     let mut tx = app.pool.begin().await.unwrap();
     let group = Group::new().jobs_from((1..1_500).map(|number| sync("a", number)));
-    let group = group.enqueue(&app.store.outbox, &mut tx).await.unwrap();
+    let group = app.store.on(&mut tx).enqueue_group(group).await.unwrap();
     tx.commit().await.unwrap();
     app.publish().await;
     app.store.tracker.cancel_group(group).await.unwrap();
@@ -101,10 +101,10 @@ async fn a_job_with_a_spare_status_reads_as_waiting_and_leaves_a_paused_key() {
     let builder = queuey_sqlx::Store::<Tenants, DB>::builder(app.pool.clone(), app.backend.clone());
     let other = builder.scope("eu").without_relay().start().await.unwrap();
     let ids = [1, 2].map(Uuid::from_u128);
-    for outbox in [&app.store.outbox, &other.outbox] {
+    for enqueuer in [&app.store, &other] {
         let mut tx = app.pool.begin().await.unwrap();
         for id in ids {
-            outbox.enqueue_with(&mut tx, &sync("a", 0), EnqueueOptions::now().job_id(id)).await.unwrap();
+            enqueuer.on(&mut tx).enqueue_with(&sync("a", 0), EnqueueOptions::now().job_id(id)).await.unwrap();
         }
         tx.commit().await.unwrap();
     }

@@ -49,9 +49,9 @@ async fn a_holder_serves_only_an_enqueue_that_is_due_no_earlier() {
         for hours in [2, 3, 2, 1, 0, 0, 1] {
             let mut tx = site.pool.begin().await.unwrap();
             let refreshes = jobs(numbers.clone(), Refresh);
-            let enqueuing =
-                store.outbox.enqueue_many_with(&mut tx, &refreshes, EnqueueOptions::after(HOUR * hours));
-            if holders.insert(enqueuing.await.unwrap()) {
+            let ids =
+                store.on(&mut tx).enqueue_many_with(&refreshes, EnqueueOptions::after(HOUR * hours)).await;
+            if holders.insert(ids.unwrap()) {
                 added.push(hours);
             }
             tx.commit().await.unwrap();
@@ -72,7 +72,7 @@ async fn one_call_treats_free_held_and_repeated_keys_like_single_calls() {
             let mut tx = store.pool.begin().await.unwrap();
             let jobs = Vec::from_iter(numbers.iter().copied().map(job));
             let options = EnqueueOptions::now().tag(format!("{} {}", J::NAME, numbers[0]));
-            let ids = store.outbox.enqueue_many_with(&mut tx, &jobs, options).await.unwrap();
+            let ids = store.on(&mut tx).enqueue_many_with(&jobs, options).await.unwrap();
             tx.commit().await.unwrap();
             ids
         };

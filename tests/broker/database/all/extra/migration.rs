@@ -1,16 +1,16 @@
-//! Tables of version 1: the work on them, and their migration.
+//! Tables of version 1, and their migration.
 
 use std::time::UNIX_EPOCH;
 
 use futures_util::future::try_join_all;
-use queuey::{Envelope, prelude::*};
-use queuey_broker_tests::{Running, until};
-use queuey_sqlx::{Begun, Error, Group, Once, Outbox, Relay, Schema, Unique, UniqueJob, migrate};
+use queuey::{Envelope, outbox::OutboxTables, prelude::*};
+use queuey_broker_tests::Running;
+use queuey_sqlx::{Begun, Once, Relay, Schema, Tables, Unique, UniqueJob, migrate};
 use uuid::Uuid;
 
 use crate::{
     DB,
-    jobs::{HOUR, MOMENT, Order, Work, envelope, memory, worker},
+    jobs::{HOUR, Order, Work, envelope, memory},
     test_database::{Db, Store, add_fact},
 };
 
@@ -84,29 +84,28 @@ pub(crate) fn id(order: usize) -> Uuid {
     Uuid::from_u128(order as u128)
 }
 
-pub(crate) async fn enqueue_unique(store: &Store<DB>, order: usize, unique: Unique) -> UniqueJob {
-    let mut tx = store.pool.begin().await.unwrap();
-    let job = Outbox::<Work>::new().enqueue_unique(&mut tx, &Order(order), unique).await.unwrap();
-    tx.commit().await.unwrap();
-    job
+async fn enqueue_unique(store: &Store<DB>, order: usize, unique: Unique) -> UniqueJob {
+    store.enqueue_unique(&Order(order), unique).await
 }
 
-/// Runs jobs one after the other, and returns the handler's runs, each as its order and the result of `begin`.
-async fn run(store: &Store<DB>, once: Once<DB>, jobs: &[Envelope]) -> Vec<String> {
-    let (backend, pool, layer) = (memory().await, store.pool.clone(), once.clone());
-    let worker = worker(backend.clone(), move |Order(order), ctx| {
-        let (pool, once) = (pool.clone(), once.clone());
-        async move {
-            let mut tx = pool.begin().await?;
-            let begun = if once.begin(&mut tx, &ctx).await? == Begun::First { "first" } else { "again" };
+/// Runs jobs one after the other, and returns the handler's runs, each as its order and the result of `begin_once`.
+async fn run(store: &Store<DB>, once: fn(Once<DB>) -> Once<DB>, jobs: &[Envelope]) -> Vec<String> {
+    let application = store.builder::<Work>().once(once).start().await.unwrap();
+    let handler =
+        FnHandler::<Order, _>::with(application.clone(), |application, Order(order), ctx| async move {
+            let mut tx = application.begin().await?;
+            let begun = if application.on(&mut tx).begin_once(&ctx).await? == Begun::First {
+                "first"
+            } else {
+                "again"
+            };
             add_fact::<DB>(&mut tx, "run", &format!("{order} {begun}")).await?;
             Ok(tx.commit().await?)
-        }
-    });
+        });
     store.sql("delete from facts").await;
-    let running = Running::start(worker.layer(layer)).await;
+    let running = Running::start(application.worker().handler(handler)).await;
     for (count, job) in (1..).zip(jobs) {
-        backend.publish(job, None).await.unwrap();
+        application.producer.backend().publish(job, None).await.unwrap();
         running.until_ended(count).await;
     }
     running.stop().await;
@@ -121,56 +120,40 @@ async fn publish(store: &Store<DB>) -> Vec<Envelope> {
 
 /// Checks that each of [`ROWS`] has its effect.
 pub(crate) async fn check_restored(store: &Store<DB>) {
-    let once = Once::new(store.pool.clone());
     let copies =
         [1, 2].map(|order| EnqueueOptions::now().job_id(id(order)).into_envelope(&Order(order)).unwrap().0);
-    assert_eq!(run(store, once.clone(), &copies).await, ["2 again"]);
-    assert_eq!(run(store, once.clone().key(|job: &Order| job.0), &[3, 4].map(envelope)).await, ["4 again"]);
+    assert_eq!(run(store, |once| once, &copies).await, ["2 again"]);
+    assert_eq!(run(store, |once| once.key(|job: &Order| job.0), &[3, 4].map(envelope)).await, ["4 again"]);
 
     let published = publish(store).await;
     assert_eq!(Vec::from_iter(published.iter().map(|job| job.job_id)), [6, 8, 9, 10].map(id));
     assert_eq!(enqueue_unique(store, 0, Unique::key(8)).await, UniqueJob::Exists(id(8)));
-    assert_eq!(run(store, once, &published).await, ["10 first", "6 first", "8 first", "9 first"]);
+    assert_eq!(run(store, |once| once, &published).await, ["10 first", "6 first", "8 first", "9 first"]);
     assert_eq!(enqueue_unique(store, 0, Unique::key(9).for_(HOUR)).await, UniqueJob::Exists(id(9)));
     for free in [8, 10] {
         assert!(matches!(enqueue_unique(store, 0, Unique::key(free)).await, UniqueJob::Enqueued(_)));
     }
     assert_eq!(publish(store).await.len(), 2);
 
-    let relay = Relay::new(store.pool.clone(), memory().await);
-    let [aside] = &relay.set_aside(10).await.unwrap()[..] else { panic!("one row is set aside") };
-    assert!(!aside.error.is_empty() && relay.put_back(aside.row).await.unwrap());
+    let aside = store.sql("select concat(id, '') from queuey_outbox where due_at is null").await.concat();
+    assert!(Tables::new(store.pool.clone()).put_back(aside.parse().unwrap(), None).await.unwrap());
     assert_eq!(publish(store).await[0].job_id, id(5));
     assert_eq!(store.count("queuey_outbox").await, 1);
 }
 
-/// Checks each feature of version 1 with new jobs. `order` must differ between calls.
-pub(crate) async fn check_features(store: &Store<DB>, order: usize) {
-    let (once, key) = (Once::new(store.pool.clone()), Unique::key(order));
-    let first = enqueue_unique(store, order, key.clone()).await;
-    assert_eq!(enqueue_unique(store, order, key.clone()).await, UniqueJob::Exists(first.id()));
-    for was_held in [true, false] {
-        let mut tx = store.pool.begin().await.unwrap();
-        let released = Outbox::<Work>::new().release_unique::<Order, _>(&mut tx, key.clone()).await;
-        tx.commit().await.unwrap();
-        assert_eq!(released.unwrap(), was_held);
-    }
-    assert!(matches!(enqueue_unique(store, order, key.clone()).await, UniqueJob::Enqueued(_)));
-    store.enqueue(&Order(order), EnqueueOptions::now()).await;
-    let (jobs, ran) = (publish(store).await, format!("{order} first"));
-    assert_eq!(run(store, once.clone(), &[&jobs[..], &jobs].concat()).await, [&*ran; 3]);
-    assert!(matches!(enqueue_unique(store, order, key).await, UniqueJob::Enqueued(_)));
-    let jobs = [publish(store).await, vec![envelope(order)]].concat();
-    assert_eq!(run(store, once.key(|job: &Order| job.0), &jobs).await, [ran]);
-}
-
 /// Checks that the tables have the columns of later versions, and that all versions are recorded.
 pub(crate) async fn check_migrated(store: &Store<DB>) {
-    let mut tx = store.pool.begin().await.unwrap();
-    let unique = Unique::key(0).debounce(HOUR, HOUR);
-    Outbox::<Work>::new().scope("eu").enqueue_unique(&mut tx, &Order(0), unique).await.unwrap();
-    Group::of(&[Order(0)]).enqueue(&Outbox::new(), &mut tx).await.unwrap();
-    tx.rollback().await.unwrap();
+    let columns = [
+        ("outbox", "scope"),
+        ("once", "key_mode"),
+        ("cursors", "id"),
+        ("jobs", "successor"),
+        ("limits", "places"),
+        ("leaders", "relay"),
+    ];
+    for (table, column) in columns {
+        store.count(&format!("queuey_{table} where {column} is null")).await;
+    }
     let versions = store.sql("select concat(version, '') from queuey_schema order by version").await;
     assert_eq!(versions, ["1", "2", "3", "4", "5"]);
 }
@@ -207,55 +190,4 @@ async fn the_scripts_keep_all_rows_keys_and_marks() {
     migrate(&store.pool).await.unwrap();
     assert_eq!(dump(&store).await, before);
     check_restored(&store).await;
-}
-
-#[tokio::test]
-async fn the_same_connections_work_before_and_after_the_migration() {
-    let mut store = Store::<DB>::without_tables().await;
-    restore(&store).await;
-    // With one connection, each statement is in its cache at the time of the migration.
-    let options = store.pool.options().clone().max_connections(1);
-    let other = std::mem::replace(&mut store.pool, options.connect_lazy(&store.url).unwrap());
-    check_restored(&store).await;
-    check_features(&store, 100).await;
-    migrate(&other).await.unwrap();
-    check_features(&store, 101).await;
-    check_migrated(&store).await;
-}
-
-#[tokio::test]
-async fn a_scope_and_a_debounce_ask_for_the_migration() {
-    let store = Store::<DB>::without_tables().await;
-    restore(&store).await;
-    let (outbox, before) = (Outbox::<Work>::new(), dump(&store).await);
-    let (scoped, debounce) = (outbox.clone().scope("eu"), Unique::key(0).debounce(HOUR, HOUR));
-    for (case, expected) in ["a scope", "a scope", "a debounce", "a scope"].into_iter().enumerate() {
-        let mut tx = store.pool.begin().await.unwrap();
-        let error = match case {
-            0 => scoped.enqueue(&mut tx, &Order(0)).await.err(),
-            1 => scoped.enqueue_unique(&mut tx, &Order(0), Unique::key(0)).await.err(),
-            2 => outbox.enqueue_unique(&mut tx, &Order(0), debounce.clone()).await.err(),
-            _ => Relay::new(store.pool.clone(), memory().await).scope("eu").run_once().await.err(),
-        };
-        assert!(matches!(error, Some(Error::NotMigrated { feature }) if feature == expected), "{error:?}");
-        tx.rollback().await.unwrap();
-    }
-    assert_eq!(dump(&store).await, before);
-}
-
-#[tokio::test]
-async fn a_running_relay_leaves_scoped_rows_after_the_migration() {
-    let store = Store::<DB>::without_tables().await;
-    restore(&store).await;
-    let backend = memory().await;
-    let relay = Relay::new(store.pool.clone(), backend.clone()).poll_interval(MOMENT).spawn();
-    until("the relay runs", || backend.pending(Work).len() == 4).await;
-    migrate(&store.pool).await.unwrap();
-    let mut tx = store.pool.begin().await.unwrap();
-    Outbox::<Work>::new().scope("eu").enqueue(&mut tx, &Order(0)).await.unwrap();
-    let own = Outbox::<Work>::new().enqueue(&mut tx, &Order(0)).await.unwrap();
-    tx.commit().await.unwrap();
-    until("the later row is published", || backend.pending(Work).iter().any(|job| job.job_id == own)).await;
-    relay.stop().await;
-    assert_eq!((backend.pending(Work).len(), store.count("queuey_outbox where scope = 'eu'").await), (5, 1));
 }

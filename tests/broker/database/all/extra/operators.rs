@@ -2,7 +2,7 @@
 
 use queuey::{Chain, prelude::*};
 use queuey_broker_tests::is_long;
-use queuey_sqlx::{Outbox, Unique};
+use queuey_sqlx::Unique;
 use serde_json::json;
 
 use crate::{
@@ -118,11 +118,11 @@ async fn a_removal_deletes_rows_with_their_keys_and_chains() {
     let store = Store::<DB>::shared().await;
     let (cli, broker) = Cli::with_broker(&store.url);
     let _backend = rabbit(&broker).await;
-    let outbox = Outbox::<Work>::new();
+    let enqueuer = store.enqueuer::<Work>().await;
     let mut tx = store.pool.begin().await.unwrap();
-    outbox.enqueue_unique(&mut tx, &Step, Unique::key(1).debounce(HOUR, HOUR)).await.unwrap();
-    outbox.enqueue_unique(&mut tx, &Order(1), Unique::key(2).debounce(HOUR, HOUR)).await.unwrap();
-    outbox.enqueue_chain(&mut tx, Chain::of_with(&Step, later("a")).then(&Step)).await.unwrap();
+    enqueuer.on(&mut tx).enqueue_unique(&Step, Unique::key(1).debounce(HOUR, HOUR)).await.unwrap();
+    enqueuer.on(&mut tx).enqueue_unique(&Order(1), Unique::key(2).debounce(HOUR, HOUR)).await.unwrap();
+    enqueuer.on(&mut tx).enqueue_chain(Chain::of_with(&Step, later("a")).then(&Step)).await.unwrap();
     tx.commit().await.unwrap();
     // Without the management API, the command can't see hold queues.
     assert_eq!(cli.json(&format!("delayed rm {} --type step --yes", Work.name()), 4).await[0]["removed"], 2);

@@ -74,10 +74,14 @@ async fn a_replay_starts_no_member_of_a_cancelled_group() {
 #[tokio::test]
 async fn a_cancelled_tag_spares_on_failure_and_finally() {
     let mut site = Site::new(Store::<DB>::shared().await).await;
-    site.outbox = site.outbox.with_hook(|job| {
-        job.add_tag("ana");
-        Ok(())
-    });
+    site.jobs = site
+        .enqueuer_with(|outbox| {
+            outbox.with_hook(|job| {
+                job.add_tag("ana");
+                Ok(())
+            })
+        })
+        .await;
     let mails = Worker::<Shop>::builder(site.backend.clone()).queues(&[Shop::Mails]).control(true);
     let mails = Running::start(mails.handler(FnHandler::<Mail, _>::new(async |_, _| Ok(())))).await;
     site.start_group(Group::of(&[Plain(0)])).await;
@@ -150,7 +154,7 @@ impl Job for Call {
 async fn the_members_of_a_cancelled_group_use_no_rate() {
     let site = Site::new(Store::<DB>::shared().await).await;
     let (mut tx, members) = (site.pool.begin().await.unwrap(), Group::new().jobs_from((0..30).map(|_| Call)));
-    let id = members.enqueue(&queuey_sqlx::Outbox::<Limited>::new(), &mut tx).await.unwrap();
+    let id = site.enqueuer::<Limited>().await.on(&mut tx).enqueue_group(members).await.unwrap();
     tx.commit().await.unwrap();
     site.tracker.cancel_group(id).await.unwrap();
     let worker = Worker::<Limited>::builder(site.backend.clone()).layer(site.tracker.clone());

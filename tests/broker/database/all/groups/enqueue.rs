@@ -21,12 +21,13 @@ async fn rows(site: &Site<DB>) -> [usize; 3] {
 async fn a_group_that_is_rolled_back_or_has_an_invalid_job_writes_nothing() {
     let site = Site::new(Store::<DB>::shared().await).await;
     let mut tx = site.pool.begin().await.unwrap();
-    Group::of(&[Export(0)]).then(&Summary).enqueue(&site.outbox, &mut tx).await.unwrap();
-    Group::<Shop>::new().then(&Summary).enqueue(&site.outbox, &mut tx).await.unwrap();
+    site.on(&mut tx).enqueue_group(Group::of(&[Export(0)]).then(&Summary)).await.unwrap();
+    site.on(&mut tx).enqueue_group(Group::<Shop>::new().then(&Summary)).await.unwrap();
     tx.rollback().await.unwrap();
     assert_eq!(rows(&site).await, [0; 3]);
 
-    let (outbox, large) = (site.outbox.clone().max_job_size(1_000), Mail("x".repeat(1_000)));
+    let (enqueuer, large) =
+        (site.enqueuer_with::<Shop>(|outbox| outbox.max_job_size(1_000)).await, Mail("x".repeat(1_000)));
     let (taken, twice) = (site.export(0).await.job_id, EnqueueOptions::now().job_id(Uuid::now_v7()));
     // The first members are written before the invalid one is found.
     let many = || Group::<Shop>::new().jobs_from((0..600).map(Plain));
@@ -40,7 +41,7 @@ async fn a_group_that_is_rolled_back_or_has_an_invalid_job_writes_nothing() {
     ];
     let (mut tx, cases) = (site.pool.begin().await.unwrap(), invalid.len());
     for group in invalid {
-        let error = group.enqueue(&outbox, &mut tx).await.unwrap_err();
+        let error = enqueuer.on(&mut tx).enqueue_group(group).await.unwrap_err();
         assert!(matches!(error, Error::Queue(_) | Error::Database(_)), "{error:?}");
         add_fact::<DB>(&mut tx, "continued", "").await.unwrap();
     }
@@ -88,10 +89,13 @@ async fn an_empty_group_succeeds_at_once() {
 async fn the_scope_and_the_hooks_of_the_outbox_apply_to_members_and_follow_ups() {
     let mut site = Site::new(Store::<DB>::shared().await).await;
     let unscoped = site.commit(Group::new()).await;
-    site.outbox = site.outbox.clone().scope("eu").with_hook(|job| {
-        job.set_metadata("tenant", "ada");
-        Ok(())
+    let builder = site.builder().scope("eu").outbox(|outbox| {
+        outbox.with_hook(|job| {
+            job.set_metadata("tenant", "ada");
+            Ok(())
+        })
     });
+    site.jobs = builder.start().await.unwrap();
     let id = site.start_group(Group::of(&[Plain(0)])).await;
     let relay = Relay::new(site.pool.clone(), site.backend.clone()).scope("eu");
     assert!(site.backend.is_idle(&[Shop::Work]) && relay.run_once().await.unwrap() == 1);
@@ -115,9 +119,11 @@ async fn the_scope_and_the_hooks_of_the_outbox_apply_to_members_and_follow_ups()
     let member = site.backend.succeeded(Shop::Work)[0].job_id;
     assert_eq!(tables.job_status(member).await.unwrap().unwrap().state, JobState::Succeeded);
 
-    let (refusing, mut tx) =
-        (site.outbox.clone().with_hook(|_| Err("no".into())), site.pool.begin().await.unwrap());
+    let (refusing, mut tx) = (
+        site.enqueuer_with::<Shop>(|outbox| outbox.with_hook(|_| Err("no".into()))).await,
+        site.pool.begin().await.unwrap(),
+    );
     for group in [Group::new().job(&Plain(0)), Group::new().finally(&Summary)] {
-        assert!(matches!(group.enqueue(&refusing, &mut tx).await, Err(Error::Queue(_))));
+        assert!(matches!(refusing.on(&mut tx).enqueue_group(group).await, Err(Error::Queue(_))));
     }
 }

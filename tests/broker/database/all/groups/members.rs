@@ -11,7 +11,7 @@ use crate::{
 };
 
 async fn add(site: &Site<DB>, ctx: &JobContext, name: &str, members: &[Plain]) -> Result<u64, Error> {
-    site.tracker.add_members(&site.outbox, ctx, name, Group::of(members)).await
+    site.tracker.add_members(&site.jobs.outbox, ctx, name, Group::of(members)).await
 }
 
 #[tokio::test]
@@ -69,7 +69,8 @@ async fn only_a_member_of_an_open_group_adds_members() {
     assert!(matches!(add(&site, &alone.ctx, "a", &one).await, Err(Error::NoOpenGroup)));
 
     let ctx = member.ctx.clone();
-    let with_follow_up = site.tracker.add_members(&site.outbox, &ctx, "a", Group::of(&one).then(&Summary));
+    let with_follow_up =
+        site.tracker.add_members(&site.jobs.outbox, &ctx, "a", Group::of(&one).then(&Summary));
     assert!(matches!(with_follow_up.await, Err(Error::Queue(_))));
     worker.end(member, Ok(())).await;
     assert!(matches!(add(&site, &ctx, "a", &one).await, Err(Error::NoOpenGroup)));

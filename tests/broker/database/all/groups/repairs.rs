@@ -55,9 +55,9 @@ async fn a_chosen_id_starts_one_group_which_is_listed_by_its_time() {
         tokio::time::sleep(MOMENT).await;
     }
     let mut tx = site.pool.begin().await.unwrap();
-    let again = Group::of(&[Plain(1)]).id(Uuid::max()).enqueue(&site.outbox, &mut tx).await;
+    let again = site.on(&mut tx).enqueue_group(Group::of(&[Plain(1)]).id(Uuid::max())).await;
     assert!(matches!(again, Err(Error::GroupExists(id)) if id == Uuid::max()), "{again:?}");
-    site.outbox.enqueue(&mut tx, &Plain(2)).await.unwrap();
+    site.on(&mut tx).enqueue(&Plain(2)).await.unwrap();
     tx.commit().await.unwrap();
     assert_eq!((site.count("queuey_jobs").await, site.count("queuey_outbox").await), (4, 5));
     let listed = Tables::new(site.pool.clone()).groups(3).await.unwrap();
@@ -83,7 +83,7 @@ async fn a_follow_up_has_its_options_and_its_delay_counts_from_the_end() {
     assert!(then.due_at_ms >= Some(group.created_at_ms + 3_600_100) && then.tags == ["ana"], "{then:?}");
 
     let (mut tx, with_id) = (site.pool.begin().await.unwrap(), EnqueueOptions::now().job_id(id));
-    let refused = Group::new().on_failure_with(&mail, with_id).enqueue(&site.outbox, &mut tx).await;
+    let refused = site.on(&mut tx).enqueue_group(Group::new().on_failure_with(&mail, with_id)).await;
     assert!(refused.unwrap_err().to_string().contains("job_id"));
 }
 

@@ -18,14 +18,18 @@ fn chain() -> Chain<Shop> {
 #[tokio::test]
 async fn a_job_is_known_as_soon_as_any_enqueue_has_returned() {
     let site = Site::new(Store::<DB>::shared().await).await;
-    let (outbox, producer, many) = (&site.outbox, &site.producer, [Export(1), Export(2)]);
+    let (enqueuer, producer, many) = (&site.jobs, &site.producer, [Export(1), Export(2)]);
     let (mut tx, key) = (site.pool.begin().await.unwrap(), Unique::key(1).for_(HOUR));
-    let mut due = vec![outbox.enqueue(&mut tx, &Export(0)).await.unwrap()];
-    due.extend(outbox.enqueue_many(&mut tx, &many).await.unwrap());
-    let unique = outbox.enqueue_unique(&mut tx, &Export(0), key.clone()).await.unwrap().id();
-    assert_eq!(outbox.enqueue_unique(&mut tx, &Export(0), key).await.unwrap(), UniqueJob::Exists(unique));
-    let stored_chain = outbox.enqueue_chain(&mut tx, chain()).await.unwrap();
-    let stored_delay = outbox.enqueue_with(&mut tx, &Export(0), EnqueueOptions::after(HOUR)).await.unwrap();
+    let mut due = vec![enqueuer.on(&mut tx).enqueue(&Export(0)).await.unwrap()];
+    due.extend(enqueuer.on(&mut tx).enqueue_many(&many).await.unwrap());
+    let unique = enqueuer.on(&mut tx).enqueue_unique(&Export(0), key.clone()).await.unwrap().id();
+    assert_eq!(
+        enqueuer.on(&mut tx).enqueue_unique(&Export(0), key).await.unwrap(),
+        UniqueJob::Exists(unique)
+    );
+    let stored_chain = enqueuer.on(&mut tx).enqueue_chain(chain()).await.unwrap();
+    let stored_delay =
+        enqueuer.on(&mut tx).enqueue_with(&Export(0), EnqueueOptions::after(HOUR)).await.unwrap();
     tx.commit().await.unwrap();
 
     due.extend([unique, producer.enqueue(&Export(0)).await.unwrap()]);
@@ -58,7 +62,7 @@ async fn a_job_is_known_as_soon_as_any_enqueue_has_returned() {
 async fn an_id_is_unknown_without_a_committed_job_of_that_type() {
     let site = Site::new(Store::<DB>::shared().await).await;
     let mut tx = site.pool.begin().await.unwrap();
-    let rolled_back = site.outbox.enqueue(&mut tx, &Export(0)).await.unwrap();
+    let rolled_back = site.on(&mut tx).enqueue(&Export(0)).await.unwrap();
     tx.rollback().await.unwrap();
     let untracked = site.enqueue(&Plain(0), EnqueueOptions::now()).await;
     let other_type = site.enqueue(&Summary, EnqueueOptions::now()).await;

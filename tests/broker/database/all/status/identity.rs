@@ -46,22 +46,22 @@ async fn two_applications_each_run_a_job_with_the_same_id_and_name_once() {
     site.backend.publish_many(&[unrecorded(&Export(0)), unrecorded(&Plain(1))]).await;
     let [export, plain] = worker.take().await;
     let mut tx = site.pool.begin().await.unwrap();
-    assert_eq!(once.begin(&mut tx, &plain.ctx).await.unwrap(), Begun::First);
+    assert_eq!(site.on(&mut tx).begin_once(&plain.ctx).await.unwrap(), Begun::First);
     tx.commit().await.unwrap();
     worker.answer(export, &link(1)).await;
     worker.end(plain, Ok(())).await;
 
-    let effect = async |(pool, once): (sqlx::Pool<DB>, Once<DB>), _, ctx: JobContext| {
-        let mut tx = pool.begin().await?;
-        assert_eq!(once.begin(&mut tx, &ctx).await?, Begun::First);
+    let effect = async |store: queuey_sqlx::Store<Billing, DB>, _, ctx: JobContext| {
+        let mut tx = store.begin().await?;
+        assert_eq!(store.on(&mut tx).begin_once(&ctx).await?, Begun::First);
         tx.commit().await?;
-        let mut tx = pool.begin().await?;
-        assert_eq!(once.begin(&mut tx, &ctx).await?, Begun::AlreadyDone);
+        let mut tx = store.begin().await?;
+        assert_eq!(store.on(&mut tx).begin_once(&ctx).await?, Begun::AlreadyDone);
         Ok(tx.commit().await?)
     };
     let other = Worker::<Billing>::builder(site.backend.clone())
         .handler(FnHandler::<OtherExport, _>::answering(async |_, _| Ok(2)))
-        .handler(FnHandler::<OtherPlain, _>::with((site.pool.clone(), once.clone()), effect));
+        .handler(FnHandler::<OtherPlain, _>::with(site.enqueuer().await, effect));
     let other = Running::start(other.layer(once).layer(site.tracker.clone())).await;
     for round in 1..=2 {
         site.backend.publish_many(&[unrecorded(&OtherExport), unrecorded(&OtherPlain)]).await;
@@ -146,7 +146,7 @@ async fn keys_due_times_and_groups_of_another_scope_stay_as_they_are() {
     let (eu, us) = (start("eu").await.unwrap(), start("us").await.unwrap());
     let debounce = async |app: &queuey_sqlx::Store<Shop, DB>, quiet, options| {
         let (mut tx, unique) = (store.pool.begin().await.unwrap(), Unique::key(1).debounce(quiet, HOUR * 9));
-        let job = app.outbox.enqueue_unique_with(&mut tx, &Export(0), unique, options).await.unwrap();
+        let job = app.on(&mut tx).enqueue_unique_with(&Export(0), unique, options).await.unwrap();
         tx.commit().await.map(|()| job).unwrap()
     };
     let due_in_hours = async |app: &queuey_sqlx::Store<Shop, DB>| {
@@ -169,8 +169,8 @@ async fn keys_due_times_and_groups_of_another_scope_stay_as_they_are() {
     assert_eq!(debounce(&us, HOUR, EnqueueOptions::now()).await, UniqueJob::Exists(ID));
 
     let mut tx = store.pool.begin().await.unwrap();
-    let group = Group::of(&[Plain(0)]).enqueue(&eu.outbox, &mut tx).await.unwrap();
-    let taken = Group::new().job_with(&Plain(0), with_id()).enqueue(&us.outbox, &mut tx).await;
+    let group = eu.on(&mut tx).enqueue_group(Group::of(&[Plain(0)])).await.unwrap();
+    let taken = us.on(&mut tx).enqueue_group(Group::new().job_with(&Plain(0), with_id())).await;
     assert!(taken.unwrap_err().to_string().contains("new id"));
     tx.commit().await.unwrap();
     assert!(!us.tracker.cancel_group(group).await.unwrap() && eu.tracker.cancel_group(group).await.unwrap());

@@ -145,10 +145,10 @@ async fn a_scope_lists_its_own_jobs_and_an_operator_all() {
     let (site, id) = (Site::new(store).await, Uuid::now_v7());
     let (staging, options) = (site.tracker.clone().scope("staging"), EnqueueOptions::now().job_id(id));
     let mut tx = site.pool.begin().await.unwrap();
-    site.outbox
-        .clone()
-        .scope("staging")
-        .enqueue_with(&mut tx, &Export(0), options.clone().tag("a"))
+    site.enqueuer_in::<Shop>("staging")
+        .await
+        .on(&mut tx)
+        .enqueue_with(&Export(0), options.clone().tag("a"))
         .await
         .unwrap();
     tx.commit().await.unwrap();

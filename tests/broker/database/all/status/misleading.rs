@@ -20,7 +20,7 @@ async fn write_pages(site: &Site<DB>, run: &Run, odd_page: &mut Option<u64>) -> 
     while let page @ ..PAGES = run.progress.cursor()?.unwrap_or(0) {
         let mut tx = site.pool.begin().await?;
         add_fact::<DB>(&mut tx, "page", &page.to_string()).await?;
-        run.progress.save_in(&mut tx, &(page + 1)).await?;
+        site.on(&mut tx).save_cursor(&run.progress, &(page + 1)).await?;
         if odd_page.take_if(|odd| *odd == page).is_some() { tx.rollback().await } else { tx.commit().await }?;
     }
     Ok(())
@@ -50,7 +50,7 @@ async fn a_run_continues_at_its_committed_cursor_after_a_rollback() {
     let run = worker.next().await;
     run.progress.save(&1).await.unwrap();
     let mut tx = site.pool.begin().await.unwrap();
-    run.progress.save_in(&mut tx, &2).await.unwrap();
+    site.on(&mut tx).save_cursor(&run.progress, &2).await.unwrap();
     tx.rollback().await.unwrap();
     assert_eq!(run.progress.committed_cursor().await.unwrap(), Some(1));
     write_pages(&site, &run, &mut None).await.unwrap();

@@ -18,7 +18,7 @@ async fn a_faulty_row_leaves_deadlines_deletions_and_lists_alone() {
     let store = Store::<DB>::shared().await;
     let (site, members) = (Site::new(store).await, [Plain(0)]);
     let never = Group::of(&members).then_with(&Plain(1), EnqueueOptions::after(Duration::MAX));
-    let refused = never.enqueue(&site.outbox, &mut site.pool.begin().await.unwrap()).await;
+    let refused = site.on(&mut site.pool.begin().await.unwrap()).enqueue_group(never).await;
     assert!(refused.unwrap_err().to_string().contains("100 years"));
 
     let faulty = site.commit(Group::of(&members)).await;

@@ -95,7 +95,7 @@ async fn an_old_run_writes_neither_progress_nor_cursor_nor_failure() {
         worker.running.cut_off().await;
         assert!(matches!(progress.save(&1).await, Err(Error::Superseded)));
         let mut tx = site.pool.begin().await.unwrap();
-        assert!(matches!(progress.save_in(&mut tx, &1).await, Err(Error::Superseded)));
+        assert!(matches!(site.on(&mut tx).save_cursor(&progress, &1).await, Err(Error::Superseded)));
         tx.commit().await.unwrap();
         assert_eq!(site.status(job.job_id).await, before);
     }
@@ -180,7 +180,7 @@ async fn a_cursor_commits_and_rolls_back_with_its_transaction_and_a_takeover_wai
     for (number, commits) in [(1, true), (2, false)] {
         let mut tx = site.pool.begin().await.unwrap();
         add_fact::<DB>(&mut tx, "row", &number.to_string()).await.unwrap();
-        first.progress.save_in(&mut tx, &number).await.unwrap();
+        site.on(&mut tx).save_cursor(&first.progress, &number).await.unwrap();
         if commits { tx.commit().await } else { tx.rollback().await }.unwrap();
     }
     worker.end(first, Err(JobError::retryable_msg("again"))).await;
@@ -189,7 +189,7 @@ async fn a_cursor_commits_and_rolls_back_with_its_transaction_and_a_takeover_wai
 
     site.expire_leases().await;
     let mut tx = site.pool.begin().await.unwrap();
-    second.progress.save_in(&mut tx, &3).await.unwrap();
+    site.on(&mut tx).save_cursor(&second.progress, &3).await.unwrap();
     let mut other = site.worker_with_copy(&job).await;
     until("the copy has arrived", || other.running.stats().in_flight > 0).await;
     // On SQLite, the transaction also holds up the new run's number.

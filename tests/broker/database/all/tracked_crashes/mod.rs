@@ -11,7 +11,7 @@ mod checks;
 
 use std::collections::HashMap;
 
-use queuey_sqlx::{Group, Outbox};
+use queuey_sqlx::Group;
 
 use crate::{DB, jobs::Work, test_database::Store};
 use checks::History;
@@ -35,7 +35,7 @@ async fn each_status_agrees_with_the_ledger_and_no_success_or_cursor_is_undone()
         let batch = Vec::from_iter(numbers.map(|number| Task { number, fate: fates[number % fates.len()] }));
         let enqueue = async || {
             let mut tx = store.pool.begin().await?;
-            let ids = Outbox::<Work>::new().enqueue_many(&mut tx, &batch).await?;
+            let ids = store.enqueuer::<Work>().await.on(&mut tx).enqueue_many(&batch).await?;
             anyhow::Ok(tx.commit().await.map(|()| ids)?)
         };
         let ids = repeat_while_busy(enqueue).await;
@@ -64,7 +64,12 @@ async fn a_group_of_members_that_arrive_twice_has_one_follow_up_and_none_early()
             let enqueue = async || {
                 let group = Group::of(&members).then(&FollowUp::Then).on_failure(&FollowUp::OnFailure);
                 let mut tx = store.pool.begin().await?;
-                let id = group.finally(&FollowUp::Finally).enqueue(&Outbox::new(), &mut tx).await?;
+                let id = store
+                    .enqueuer()
+                    .await
+                    .on(&mut tx)
+                    .enqueue_group(group.finally(&FollowUp::Finally))
+                    .await?;
                 tx.commit().await?;
                 anyhow::Ok(id)
             };

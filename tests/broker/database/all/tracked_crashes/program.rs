@@ -14,7 +14,7 @@ use queuey::{
     status::{GROUP_KEY, Tracked},
 };
 use queuey_broker_tests::{Hooked, Hooks};
-use queuey_sqlx::{Error, JobState, Once, Progress, Relay, Tracker};
+use queuey_sqlx::{Error, JobState, Progress, Relay, Store, Tracker};
 use sqlx::Pool;
 use uuid::Uuid;
 
@@ -143,17 +143,19 @@ struct Program(&'static Shared);
 
 impl Program {
     async fn serve(self, pool: Pool<DB>) {
-        let (role, tracker) = (&self.0.role, Tracker::new(pool.clone()).lease(LEASE));
+        let role = &self.0.role;
         let backend = rabbit(&role.broker).await;
         let relay = Relay::new(pool.clone(), Arc::new(Hooked(Doubling(backend.clone(), self))));
         let backoff = if role.delays_retries { Backoff::Fixed(RETRY_DELAY) } else { Backoff::None };
         let twin = twin_worker(backend.clone(), pool.clone()).await;
-        let worker = Worker::<Work>::builder(backend)
-            .layer(Once::new(pool.clone()).lease(LEASE))
-            .layer(tracker.clone())
+        let store = Store::builder(pool, backend).without_relay().once(|once| once.lease(LEASE));
+        let store: Store<Work, DB> = store.tracker(|tracker| tracker.lease(LEASE)).start().await.unwrap();
+        let tracker = store.tracker.clone();
+        let worker = store
+            .worker()
             .layer(self)
             .retry_override(Work, RetryPolicy::new(3, backoff))
-            .handler(FnHandler::<Task, _>::answering(move |task, ctx| self.run(pool.clone(), task, ctx)))
+            .handler(FnHandler::<Task, _>::answering(move |task, ctx| self.run(store.clone(), task, ctx)))
             .handler(FnHandler::<FollowUp, _>::new(move |kind, ctx| self.follow(tracker.clone(), kind, ctx)));
         let worker = worker.build().await.unwrap();
         if role.has_relay {
@@ -162,7 +164,7 @@ impl Program {
         tokio::try_join!(worker.run(), twin.run()).unwrap();
     }
 
-    async fn run(self, pool: Pool<DB>, task: Task, ctx: JobContext) -> Result<u64, JobError> {
+    async fn run(self, store: Store<Work, DB>, task: Task, ctx: JobContext) -> Result<u64, JobError> {
         let (job, run, progress) = (ctx.job_id, fastrand::u64(1..), Progress::of(&ctx));
         let cursor = progress.cursor().unwrap().unwrap_or(0);
         self.0.runs.fetch_add(1, SeqCst);
@@ -172,9 +174,9 @@ impl Program {
         let last = if fails_early { 1 } else { task.rows() };
         let writing = async {
             for row in cursor + 1..=last {
-                let mut tx = pool.begin().await?;
+                let mut tx = store.pool.begin().await?;
                 add_fact::<DB>(&mut tx, "row", &format!("{} {row}", task.number)).await?;
-                progress.save_in(&mut tx, &row).await?;
+                store.on(&mut tx).save_cursor(&progress, &row).await?;
                 self.pass("saved", job, run).await;
                 tx.commit().await?;
                 self.0.ledger.add(&Entry::Saved { job, cursor: row });

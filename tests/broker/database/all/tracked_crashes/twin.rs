@@ -4,7 +4,7 @@
 use std::{collections::HashMap, sync::Arc};
 
 use queuey::{Question, prelude::*, status::Tracked};
-use queuey_sqlx::{Begun, Error, Group, GroupState, Once, Outbox, Progress, Tracker};
+use queuey_sqlx::{Begun, Error, Group, GroupState, Progress, Store as Jobs, Tracker};
 use queuey_tests::simple_queue;
 use sqlx::Pool;
 use uuid::Uuid;
@@ -13,7 +13,7 @@ use super::program::{Fate, LEASE, Task};
 use crate::{
     DB,
     jobs::Work,
-    test_database::{Store, add_fact},
+    test_database::{Store, add_fact, enqueuer},
 };
 
 /// Number of the rows of one import.
@@ -72,15 +72,17 @@ impl Job for Row {
 }
 
 pub(super) async fn twin_worker(backend: Arc<dyn Backend>, pool: Pool<DB>) -> Worker<Twin> {
-    let once = Once::new(pool.clone()).lease(LEASE).key(|row: &Row| row.0.number);
-    let (tracker, state) = (Tracker::new(pool.clone()).lease(LEASE), (pool.clone(), once.clone()));
+    let builder = Jobs::builder(pool, backend).without_relay().tracker(|tracker| tracker.lease(LEASE));
+    let store: Jobs<Twin, DB> =
+        builder.once(|once| once.lease(LEASE).key(|row: &Row| row.0.number)).start().await.unwrap();
+    let (builder, state) = (store.worker(), store.clone());
     let namesake = FnHandler::<Namesake, _>::answering(move |Namesake(task), ctx| {
-        let (pool, progress) = (pool.clone(), Progress::of(&ctx));
+        let (store, progress) = (store.clone(), Progress::of(&ctx));
         async move {
             let writing = async {
-                let mut tx = pool.begin().await?;
+                let mut tx = store.pool.begin().await?;
                 add_fact::<DB>(&mut tx, "twin", &task.number.to_string()).await?;
-                progress.save_in(&mut tx, "written").await?;
+                store.on(&mut tx).save_cursor(&progress, "written").await?;
                 Ok::<_, Error>(tx.commit().await?)
             };
             if progress.cursor::<String>().unwrap().is_none() {
@@ -89,14 +91,13 @@ pub(super) async fn twin_worker(backend: Arc<dyn Backend>, pool: Pool<DB>) -> Wo
             Ok(task.number)
         }
     });
-    let builder = Worker::builder(backend).layer(once).layer(tracker).handler(namesake);
-    builder.handler(FnHandler::<Row, _>::with(state, import)).build().await.unwrap()
+    builder.handler(namesake).handler(FnHandler::<Row, _>::with(state, import)).build().await.unwrap()
 }
 
-async fn import((pool, once): (Pool<DB>, Once<DB>), Row(task): Row, ctx: JobContext) -> JobResult {
+async fn import(store: Jobs<Twin, DB>, Row(task): Row, ctx: JobContext) -> JobResult {
     let writing = async {
-        let mut tx = pool.begin().await?;
-        if once.begin(&mut tx, &ctx).await? == Begun::First {
+        let mut tx = store.pool.begin().await?;
+        if store.on(&mut tx).begin_once(&ctx).await? == Begun::First {
             add_fact::<DB>(&mut tx, "import", &task.number.to_string()).await?;
         }
         Ok::<_, Error>(tx.commit().await?)
@@ -116,12 +117,13 @@ pub(super) struct Twins {
 impl Twins {
     /// Enqueues a namesake for each fourth job.
     pub(super) async fn enqueue(&mut self, pool: &Pool<DB>, ids: &[Uuid]) -> anyhow::Result<()> {
+        let store = enqueuer::<Twin, DB>(pool).await;
         let (mut tx, new) =
             (pool.begin().await?, Vec::from_iter(ids.iter().copied().step_by(4).zip(self.namesakes.len()..)));
         for &(id, number) in &new {
             let (job, options) =
                 (Namesake(Task { number, fate: Fate::Succeed }), EnqueueOptions::now().job_id(id));
-            Outbox::<Twin>::new().enqueue_with(&mut tx, &job, options).await?;
+            store.on(&mut tx).enqueue_with(&job, options).await?;
         }
         tx.commit().await?;
         self.namesakes.extend(new);
@@ -130,13 +132,14 @@ impl Twins {
 
     /// Submits an import. If it has a group, cancels that group first.
     pub(super) async fn submit(&mut self, pool: &Pool<DB>, import: usize) -> anyhow::Result<()> {
+        let store = enqueuer::<Twin, DB>(pool).await;
         if let Some(earlier) = self.imports.get(import) {
-            Tracker::new(pool.clone()).cancel_group(*earlier).await?;
+            store.tracker.cancel_group(*earlier).await?;
         }
         let rows = (0..IMPORTED_ROWS)
             .map(|row| Row(Task { number: import * IMPORTED_ROWS + row, fate: Fate::Succeed }));
         let mut tx = pool.begin().await?;
-        let id = Group::new().jobs_from(rows).enqueue(&Outbox::<Twin>::new(), &mut tx).await?;
+        let id = store.on(&mut tx).enqueue_group(Group::new().jobs_from(rows)).await?;
         tx.commit().await?;
         self.imports.splice(import..self.imports.len().min(import + 1), [id]);
         self.members += IMPORTED_ROWS;

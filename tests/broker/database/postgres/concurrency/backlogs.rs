@@ -29,7 +29,7 @@ async fn a_relay_reads_only_its_batches_of_a_backlog_that_postgres_has_analyzed_
     sqlx::raw_sql(earlier).execute(&pool).await.unwrap();
     let mut tx = pool.begin().await.unwrap();
     let jobs = Vec::from_iter((0..500).map(|number| sync("a", number)));
-    app.store.outbox.enqueue_many(&mut tx, &jobs).await.unwrap();
+    app.store.on(&mut tx).enqueue_many(&jobs).await.unwrap();
     let later = "insert into queuey_outbox (due_at, envelope) select 4e12 + n, repeat('x', 600) from generate_series(1, 50000) n";
     sqlx::query(later).execute(&mut *tx).await.unwrap();
     app.sql("analyze queuey_outbox").await;

@@ -35,7 +35,7 @@ impl Layer for Other {
 async fn with_job() -> (App, Uuid) {
     let app = App::new(Store::<Postgres>::shared().await).await;
     let mut tx = app.pool.begin().await.unwrap();
-    let job = app.store.outbox.enqueue_unique(&mut tx, &sync("a", 0), Unique::key(0)).await.unwrap();
+    let job = app.store.on(&mut tx).enqueue_unique(&sync("a", 0), Unique::key(0)).await.unwrap();
     tx.commit().await.unwrap();
     app.publish().await;
     (app, job.id())
@@ -45,26 +45,6 @@ async fn lock_keys(app: &App) -> Transaction<'static, Postgres> {
     let mut tx = app.pool.begin().await.unwrap();
     Postgres::run(&mut tx, &format!("select name from {KEYS} for update")).await.unwrap();
     tx
-}
-
-#[tokio::test]
-async fn a_tracked_unique_job_keeps_out_a_worker_that_knows_only_claims() {
-    let (app, _) = with_job().await;
-    let copy = app.backend.pending(Tenants::Work).remove(0).redelivered();
-    let mut worker = app.worker().await;
-    let run = worker.next().await;
-    assert_eq!(app.count(&format!("queuey_jobs where due_at - updated_at >= {}", HOUR.as_millis())).await, 1);
-
-    let backend: Arc<dyn Backend> = Arc::new(MemoryBackend::new());
-    let builder = Worker::builder(backend.clone()).layer(app.store.once.clone()).layer(Other);
-    let earlier = App::worker_of(builder).await;
-    backend.publish(&copy, None).await.unwrap();
-    until("the copy runs or waits", || !earlier.is_quiet() || earlier.running.stats().requeued > 0).await;
-    assert!(earlier.is_quiet());
-    earlier.running.stop().await;
-
-    worker.end(run, Ok(())).await;
-    assert_eq!(app.count("queuey_once where expires_at > 0").await, 0);
 }
 
 #[tokio::test]
@@ -82,7 +62,7 @@ async fn a_locked_key_still_lapses_with_a_job_that_is_held() {
     let app = App::new(Store::<Postgres>::shared().await).await;
     let mut tx = app.pool.begin().await.unwrap();
     let options = EnqueueOptions::now().expires_after(HOUR);
-    app.store.outbox.enqueue_unique_with(&mut tx, &sync("a", 0), Unique::key(0), options).await.unwrap();
+    app.store.on(&mut tx).enqueue_unique_with(&sync("a", 0), Unique::key(0), options).await.unwrap();
     tx.commit().await.unwrap();
     app.publish().await;
     app.store.tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();

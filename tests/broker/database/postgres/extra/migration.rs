@@ -1,4 +1,4 @@
-//! Tables of version 1: the work on them, and their migration.
+//! Tables of version 1, and their migration.
 
 use futures_util::future::{join_all, try_join_all};
 use queuey_sqlx::{Error, Schema, migrate};
@@ -6,25 +6,10 @@ use sqlx::Postgres;
 use uuid::Uuid;
 
 use crate::{
-    all::extra::migration::{check_features, check_migrated, check_restored, restore},
+    all::extra::migration::{check_migrated, check_restored, restore},
     servers::extra::migration::{check_limited_store, check_writers_pass, write_during},
     test_database::{Db, Store, connect},
 };
-
-#[tokio::test]
-async fn the_grants_of_version_1_suffice_before_and_after_the_migration() {
-    let mut store = Store::<Postgres>::without_tables().await;
-    restore(&store).await;
-    let user = format!("user_{}", Uuid::now_v7().simple());
-    let grant = "grant select, insert, update, delete on queuey_outbox, queuey_once, facts";
-    store.sql(&format!("create role {user} login; {grant} to {user}")).await;
-    let limited = connect(&store.url.replace("postgres@", &format!("{user}@")));
-    let owner = std::mem::replace(&mut store.pool, limited);
-    check_restored(&store).await;
-    check_features(&store, 100).await;
-    migrate(&owner).await.unwrap();
-    check_features(&store, 101).await;
-}
 
 #[tokio::test]
 async fn a_user_who_may_only_create_tables_is_told_what_to_run() {
@@ -36,6 +21,8 @@ async fn a_user_who_may_only_create_tables_is_told_what_to_run() {
     let limited = connect::<Postgres>(&store.url.replace("postgres@", &format!("{user}@")));
     assert!(matches!(migrate(&limited).await, Err(Error::MigrationDenied(_))));
     migrate(&store.pool).await.unwrap();
+    migrate(&limited).await.unwrap_err();
+    store.sql(&format!("grant select on all tables in schema public to {user}")).await;
     migrate(&limited).await.unwrap();
 }
 

@@ -1,7 +1,6 @@
 //! Tests that `scripts/test` leaves to `scripts/test extra`.
 
 mod bad_days;
-mod status_migration;
 mod key_contention;
 mod operators;
 mod failover;

@@ -19,7 +19,10 @@ use crate::{
     },
     command_line::Cli,
     jobs::{HOUR, Order, Work, memory},
-    servers::extra::schemas::{USE_ROWS, connect_with, migrate_behind_a_reader},
+    servers::extra::{
+        migration::check_refused_store,
+        schemas::{USE_ROWS, connect_with, migrate_behind_a_reader},
+    },
     test_database::{Store, connect},
     tracked_application::{Remote, pass},
 };
@@ -78,12 +81,18 @@ async fn the_tables_of_a_later_schema_are_used_and_updated_there() {
 }
 
 #[tokio::test]
-async fn a_role_without_ddl_rights_starts_on_the_tables_of_a_later_schema() {
-    let mut store = with_version(4).await;
-    add_schema(&mut store).await;
-    let (log, _guard) = captured();
-    check_start(&store, connect_limited(&store).await).await;
-    assert_eq!(log.lines_with(&["WARN", "lack version 5"]), 1, "{}", log.text());
+async fn a_role_without_ddl_rights_starts_only_after_the_migration_and_its_grants() {
+    for version in 0..5 {
+        let mut store = with_version(version).await;
+        if version > 0 {
+            add_schema(&mut store).await;
+        }
+        let with_earlier_grants = connect_limited(&store).await;
+        check_refused_store(with_earlier_grants.clone()).await;
+        migrate(&store.pool).await.unwrap();
+        check_refused_store(with_earlier_grants).await;
+        check_start(&store, connect_limited(&store).await).await;
+    }
 }
 
 #[tokio::test]
@@ -109,7 +118,7 @@ async fn the_relay_of_a_tenant_follows_no_leader_of_other_tables() {
 
     store.pool = connect_with(&store.url, "set search_path = app, public");
     store.sql("insert into queuey_once (name, token, job_id, expires_at) values ('old', '', '', 1)").await;
-    let _own = Relay::new(store.pool.clone(), memory().await).spawn();
+    let _own = queuey_sqlx::Store::<Work, _>::start(store.pool.clone(), memory().await).await.unwrap();
     eventually("the tenant's old row is deleted", async || store.count("queuey_once").await == 0).await;
 }
 
@@ -257,6 +266,7 @@ async fn a_migration_outlasts_the_statement_timeout() {
 async fn health_and_the_command_line_report_split_tables() {
     let mut database = with_version(4).await;
     split(&mut database).await;
+    migrate(&database.pool).await.unwrap();
     let (cli, _) = Cli::with_broker(&database.url);
     let counted = cli.run("outbox", 0).await;
     assert!(names_the_split(&counted.err), "{counted:?}");

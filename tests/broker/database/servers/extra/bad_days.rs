@@ -32,10 +32,10 @@ async fn an_import_holds_up_only_the_jobs_that_must_follow_its_commit() {
     let (log, _guard) = captured();
     let import = async || {
         let mut tx = site.pool.begin().await.unwrap();
-        store.outbox.enqueue_many(&mut tx, &jobs(0..KEYS, Rebuild)).await.unwrap();
-        store.outbox.enqueue_many(&mut tx, &jobs(0..KEYS, Refresh)).await.unwrap();
-        store.outbox.enqueue_many(&mut tx, &jobs(0..KEYS, TrackedRebuild)).await.unwrap();
-        store.outbox.enqueue_many(&mut tx, &jobs(0..KEYS, TrackedRefresh)).await.unwrap();
+        store.on(&mut tx).enqueue_many(&jobs(0..KEYS, Rebuild)).await.unwrap();
+        store.on(&mut tx).enqueue_many(&jobs(0..KEYS, Refresh)).await.unwrap();
+        store.on(&mut tx).enqueue_many(&jobs(0..KEYS, TrackedRebuild)).await.unwrap();
+        store.on(&mut tx).enqueue_many(&jobs(0..KEYS, TrackedRefresh)).await.unwrap();
         tx
     };
     import().await.commit().await.unwrap();
@@ -68,7 +68,7 @@ async fn an_ended_job_frees_its_key_although_its_worker_stops_during_an_import()
     let (site, store) = site_with_store(database).await;
     let enqueue = async |numbers| {
         let mut tx = site.pool.begin().await.unwrap();
-        let ids = store.outbox.enqueue_many(&mut tx, &jobs(numbers, Rebuild)).await.unwrap();
+        let ids = store.on(&mut tx).enqueue_many(&jobs(numbers, Rebuild)).await.unwrap();
         (tx, ids)
     };
     let (tx, ended) = enqueue(0..4).await;

@@ -21,7 +21,7 @@ impl App {
         let tagged = EnqueueOptions::now().tag("import");
         let members = (0..jobs).fold(Group::new(), |group, _| group.job_with(&sync("a", 1), tagged.clone()));
         let mut tx = self.pool.begin().await.unwrap();
-        let group = members.enqueue(&self.store.outbox, &mut tx).await.unwrap();
+        let group = self.store.on(&mut tx).enqueue_group(members).await.unwrap();
         tx.commit().await.unwrap();
         self.publish().await;
         group

@@ -1,4 +1,4 @@
-//! Tables of version 1: the work on them, and their migration.
+//! Migrations beside the writers of an earlier release.
 
 use std::{
     cell::Cell,
@@ -7,12 +7,14 @@ use std::{
 
 use futures_util::future::join_all;
 use queuey_broker_tests::{eventually, until};
-use queuey_sqlx::{Outbox, Unique, migrate};
+use queuey_sqlx::migrate;
+use sqlx::Pool;
 use tokio::time::{sleep, timeout};
+use uuid::Uuid;
 
 use crate::{
     DB,
-    all::extra::migration::{check_features, check_migrated, check_restored, enqueue_unique, id, restore},
+    all::extra::migration::{check_migrated, check_restored, id, restore},
     jobs::{MOMENT, Order, Work, envelope, memory},
     test_database::{Db, Store, connect, numbers},
 };
@@ -20,29 +22,39 @@ use crate::{
 /// Time after which a test treats a writer or a migration as stuck.
 const STUCK: Duration = Duration::from_secs(100);
 
+/// The statement with which an earlier release enqueues a job.
+const INSERT_ROW: &str = "insert into queuey_outbox (due_at, envelope) values (4000000000000, '{}')";
+
+/// Returns the statement with which an earlier release takes a new key.
+fn insert_of_key() -> String {
+    let key = Uuid::now_v7();
+    format!(
+        "insert into queuey_once (name, token, job_id, expires_at) values ('unique:{key}', '{key}', '{key}', 1)"
+    )
+}
+
 #[tokio::test]
-async fn a_migration_that_ended_after_the_outbox_is_usable_and_continues() {
+async fn a_migration_that_ended_after_the_outbox_continues() {
     let store = Store::<DB>::without_tables().await;
     let column = if DB::KIND == "mysql" { "varchar(255) collate utf8mb4_bin" } else { "text" };
     restore(&store).await;
     store.sql(&format!("alter table queuey_outbox add scope {column} not null default ''")).await;
-    check_restored(&store).await;
     migrate(&store.pool).await.unwrap();
     check_migrated(&store).await;
-    check_features(&store, 100).await;
+    check_restored(&store).await;
 }
 
 /// `waiting` selects the sessions that wait for a table, and ends with the column of their statement.
 pub(crate) async fn check_writers_pass(store: &Store<DB>, waiting: &str) {
     restore(store).await;
     let (mut on_rows, mut on_keys) = (store.pool.begin().await.unwrap(), store.pool.begin().await.unwrap());
-    Outbox::<Work>::new().enqueue(&mut on_rows, &Order(0)).await.unwrap();
-    Outbox::<Work>::new().release_unique::<Order, _>(&mut on_keys, Unique::key(0)).await.unwrap();
+    DB::run(&mut on_rows, INSERT_ROW).await.unwrap();
+    DB::run(&mut on_keys, &insert_of_key()).await.unwrap();
     let writing = async {
         for (table, open) in [("queuey_outbox", on_rows), ("queuey_once", on_keys)] {
             let waiting = format!("{waiting} like '%{table}%'");
             eventually("the migration waits", || async { store.count(&waiting).await > 0 }).await;
-            timeout(STUCK, enqueue_unique(store, 0, Unique::key(table))).await.unwrap();
+            timeout(STUCK, store.sql(&format!("{}; {INSERT_ROW}", insert_of_key()))).await.unwrap();
             open.commit().await.unwrap();
         }
     };
@@ -59,17 +71,13 @@ pub(crate) async fn write_during(
     migration: impl Future<Output = ()>,
 ) -> Duration {
     let (commits, longest, is_over) = (Cell::new(0), Cell::new(Duration::ZERO), Cell::new(false));
-    let (outbox, before) = (Outbox::<Work>::new(), store.count("queuey_outbox").await);
-    let write = async |(writer, is_outbox_first): (usize, &bool)| {
-        let key = Unique::key(format!("writer {writer}"));
+    let before = store.count("queuey_outbox").await;
+    let write = async |is_outbox_first: &bool| {
         while !is_over.get() {
             let (started, mut tx) = (Instant::now(), store.pool.begin().await.unwrap());
             for is_outbox in [*is_outbox_first, !is_outbox_first] {
-                if is_outbox {
-                    outbox.enqueue(&mut tx, &Order(0)).await.unwrap();
-                } else {
-                    outbox.release_unique::<Order, _>(&mut tx, key.clone()).await.unwrap();
-                }
+                let sql = if is_outbox { INSERT_ROW.to_owned() } else { insert_of_key() };
+                DB::run(&mut tx, &sql).await.unwrap();
                 sleep(MOMENT.mul_f64(fastrand::f64() * 2.0)).await;
             }
             tx.commit().await.unwrap();
@@ -83,7 +91,7 @@ pub(crate) async fn write_during(
         timeout(STUCK, migration).await.expect("the migration finishes");
         is_over.set(true);
     };
-    tokio::join!(join_all(writers.iter().enumerate().map(write)), migrating);
+    tokio::join!(join_all(writers.iter().map(write)), migrating);
     assert_eq!(store.count("queuey_outbox").await, before + commits.get());
     longest.get()
 }
@@ -95,10 +103,16 @@ pub(crate) async fn check_limited_store(url: &str) {
     assert!(created.unwrap_err().to_string().contains("denied"));
     let store = queuey_sqlx::Store::<Work, DB>::start(pool, backend.clone()).await.unwrap();
     let mut tx = store.pool.begin().await.unwrap();
-    store.outbox.enqueue(&mut tx, &Order(0)).await.unwrap();
+    store.on(&mut tx).enqueue(&Order(0)).await.unwrap();
     tx.commit().await.unwrap();
     until("the row is published", || backend.pending(Work).len() == 1).await;
     store.stop().await;
+}
+
+/// Checks that the user of `pool` gets no store, and is told what to run.
+pub(crate) async fn check_refused_store(pool: Pool<DB>) {
+    let error = queuey_sqlx::Store::<Work, DB>::start(pool, memory().await).await.unwrap_err().to_string();
+    assert!(error.contains("run `queuey outbox migrate` as their owner, and grant access"), "{error}");
 }
 
 mod alone {

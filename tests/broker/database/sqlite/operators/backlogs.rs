@@ -2,7 +2,7 @@
 
 use queuey::{control::control_name, prelude::*};
 use queuey_broker_tests::{Admin, Browser, ClosedPort, Running};
-use queuey_sqlx::{Outbox, Relay};
+use queuey_sqlx::Relay;
 use queuey_tests::simple_queue;
 use serde_json::{Value, json};
 use sqlx::Sqlite;
@@ -74,7 +74,7 @@ async fn a_move_takes_the_held_jobs_along_or_says_that_they_stay() {
     assert_eq!(counts(&cli.json(&format!("{park} --yes"), 4).await[0]), json!([1, 3, 1, 1]));
 
     let mut tx = store.pool.begin().await.unwrap();
-    Outbox::<Work>::new().scope("eu").enqueue(&mut tx, &Order(0)).await.unwrap();
+    store.enqueuer_in::<Work>("eu").await.on(&mut tx).enqueue(&Order(0)).await.unwrap();
     tx.commit().await.unwrap();
     assert_has(&cli.run(&format!("{park} --yes"), 4).await.err, &["--scope"]);
     assert_eq!(cli.json(&format!("{park} --yes --scope eu"), 0).await[0]["outbox_moved"], 1);

@@ -4,7 +4,7 @@ use std::{env, fs};
 
 use queuey::prelude::*;
 use queuey_broker_tests::ClosedPort;
-use queuey_sqlx::{Outbox, Unique};
+use queuey_sqlx::Unique;
 use serde_json::json;
 use sqlx::Sqlite;
 use uuid::Uuid;
@@ -58,7 +58,13 @@ async fn a_long_key_is_not_mistaken_for_another_with_the_same_start() {
 async fn a_list_continues_after_the_first_thousand_rows() {
     let store = Store::<Sqlite>::shared().await;
     let (cli, mut tx) = (Cli::new(&store.url), store.pool.begin().await.unwrap());
-    Outbox::<Work>::new().enqueue_many(&mut tx, &Vec::from_iter((0..1_002).map(Order))).await.unwrap();
+    store
+        .enqueuer::<Work>()
+        .await
+        .on(&mut tx)
+        .enqueue_many(&Vec::from_iter((0..1_002).map(Order)))
+        .await
+        .unwrap();
     tx.commit().await.unwrap();
     let listed = cli.run("outbox ls --limit 1001 --no-headers", 0).await;
     assert!(listed.out.lines().count() == 1_001 && listed.err.contains("--limit"));

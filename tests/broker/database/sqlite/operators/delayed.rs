@@ -31,7 +31,7 @@ impl Outage {
     async fn stage() -> Self {
         let desk = Desk::open().await;
         let worker = desk.worker().await;
-        let queuey_sqlx::Store { producer, outbox, .. } = &desk.store;
+        let (enqueuer, producer) = (&desk.store, &desk.store.producer);
         let tagged = EnqueueOptions::now().tag("customer-17");
         let retries = [
             desk.add(&call(Does::Fail), JobState::Retrying).await,
@@ -42,10 +42,8 @@ impl Outage {
         let scheduled = producer.enqueue_with(&Note(Does::Succeed), later()).await.unwrap();
         let mut tx = desk.database.pool.begin().await.unwrap();
         let key = Unique::key(1).debounce(HOUR, HOUR);
-        let rows = [
-            outbox.enqueue_with(&mut tx, &call(Does::Succeed), later()).await.unwrap(),
-            outbox.enqueue_unique(&mut tx, &Note(Does::Succeed), key).await.unwrap().id(),
-        ];
+        let row = enqueuer.on(&mut tx).enqueue_with(&call(Does::Succeed), later()).await.unwrap();
+        let rows = [row, enqueuer.on(&mut tx).enqueue_unique(&Note(Does::Succeed), key).await.unwrap().id()];
         tx.commit().await.unwrap();
         until("the jobs are delayed", || worker.stats().retried + worker.stats().deferred == 3).await;
         desk.repair();

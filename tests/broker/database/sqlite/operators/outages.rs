@@ -158,7 +158,7 @@ async fn stage(store: &Jobs, repair: &watch::Sender<bool>) -> [Running; 2] {
 
     // These jobs seem to have been held for decades.
     let mut tx = store.pool.begin().await.unwrap();
-    store.outbox.enqueue_many(&mut tx, &[Import(Does::Succeed), Import(Does::Succeed)]).await.unwrap();
+    store.on(&mut tx).enqueue_many(&[Import(Does::Succeed), Import(Does::Succeed)]).await.unwrap();
     let backdating = "update queuey_outbox set envelope = json_set(envelope, '$.enqueued_at_ms', 1) where envelope like '%import%'";
     sqlx::query(backdating).execute(&mut *tx).await.unwrap();
     tx.commit().await.unwrap();
@@ -167,7 +167,7 @@ async fn stage(store: &Jobs, repair: &watch::Sender<bool>) -> [Running; 2] {
 
 async fn add<J: Job<Queue = Shop> + Clone>(store: &Jobs, job: J, count: usize) {
     let mut tx = store.pool.begin().await.unwrap();
-    store.outbox.enqueue_many(&mut tx, &vec![job; count]).await.unwrap();
+    store.on(&mut tx).enqueue_many(&vec![job; count]).await.unwrap();
     tx.commit().await.unwrap();
 }
 

@@ -2,7 +2,7 @@
 
 use queuey::{Envelope, Event, control::control_name, prelude::*};
 use queuey_broker_tests::{Admin, ClosedPort, Running, queue_set};
-use queuey_sqlx::{Once, Outbox, Relay, Unique};
+use queuey_sqlx::{Once, Relay, Unique};
 use serde_json::{Value, json};
 use sqlx::Sqlite;
 
@@ -57,7 +57,13 @@ async fn the_doctor_expects_no_queue_for_the_row_of_an_event() {
     let store = Store::<Sqlite>::shared().await;
     let (cli, _) = Cli::with_broker(&store.url);
     let mut tx = store.pool.begin().await.unwrap();
-    Outbox::<Work>::new().publish_with(&mut tx, &Shipped, EnqueueOptions::after(HOUR)).await.unwrap();
+    store
+        .enqueuer::<Work>()
+        .await
+        .on(&mut tx)
+        .publish_with(&Shipped, EnqueueOptions::after(HOUR))
+        .await
+        .unwrap();
     tx.commit().await.unwrap();
     assert!(cli.run("doctor", 0).await.out.contains("no row is late"));
     let tables = queuey_sqlx::Tables::new(store.pool.clone());

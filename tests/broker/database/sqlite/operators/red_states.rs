@@ -6,7 +6,6 @@ use std::{future::pending, time::Duration};
 
 use queuey::{Envelope, Next, prelude::*, recurring::Schedule};
 use queuey_broker_tests::{Browser, Node, Running, Starts, eventually, until};
-use queuey_sqlx::Outbox;
 use sqlx::Sqlite;
 
 use crate::{
@@ -169,7 +168,7 @@ async fn the_doctor_reports_each_red_state_and_its_advice_ends_the_silent_ones()
     // The broker declares no delay level after this step.
     let mailer = scene.hold_mails().await;
     let mut tx = database.pool.begin().await.unwrap();
-    Outbox::<Shop>::new().enqueue(&mut tx, &Row).await.unwrap();
+    database.enqueuer::<Shop>().await.on(&mut tx).enqueue(&Row).await.unwrap();
     tx.commit().await.unwrap();
     set_all_aside(&database).await;
     insert_late(&database, &Envelope::new(&Row).unwrap()).await;

@@ -54,7 +54,7 @@ async fn cancelled_jobs_are_counted_before_and_left_out_afterwards() {
 
     let mut tx = desk.database.pool.begin().await.unwrap();
     let group = Uuid::now_v7();
-    Group::of(&[call(Does::Fail)]).id(group).enqueue(&desk.store.outbox, &mut tx).await.unwrap();
+    desk.store.on(&mut tx).enqueue_group(Group::of(&[call(Does::Fail)]).id(group)).await.unwrap();
     tx.commit().await.unwrap();
     until("the member fails", || worker.stats().retried == 1).await;
     desk.store.tracker.cancel_group(group).await.unwrap();
@@ -81,12 +81,12 @@ async fn a_removal_ends_statuses_keys_and_groups_without_any_worker() {
     let first = desk.remind(later("wrong")).await;
     let import = |does| Import { does, customer: "acme".to_owned() };
     let retry = desk.add(&import(Does::Fail), JobState::Retrying).await;
-    let outbox = &desk.store.outbox;
+    let enqueuer = &desk.store;
     let mut tx = desk.database.pool.begin().await.unwrap();
-    let row = outbox.enqueue_with(&mut tx, &call(Does::Succeed), later("wrong")).await.unwrap();
-    outbox.enqueue_unique(&mut tx, &Note(Does::Fail), Unique::key(1)).await.unwrap();
+    let row = enqueuer.on(&mut tx).enqueue_with(&call(Does::Succeed), later("wrong")).await.unwrap();
+    enqueuer.on(&mut tx).enqueue_unique(&Note(Does::Fail), Unique::key(1)).await.unwrap();
     let group = Uuid::now_v7();
-    Group::of(&[call(Does::Fail)]).id(group).enqueue(outbox, &mut tx).await.unwrap();
+    enqueuer.on(&mut tx).enqueue_group(Group::of(&[call(Does::Fail)]).id(group)).await.unwrap();
     tx.commit().await.unwrap();
     until("the jobs fail", || worker.stats().retried == 3).await;
     worker.stop().await;
@@ -149,9 +149,9 @@ async fn a_move_parks_one_type_and_the_other_jobs_pass() {
     let mut delayed_reports = vec![desk.remind(later("a")).await];
     let mut delayed_resets = vec![producer.enqueue_with(&call(Does::Succeed), later("a")).await.unwrap()];
     let mut tx = desk.database.pool.begin().await.unwrap();
-    let outbox = &desk.store.outbox;
-    delayed_reports.push(outbox.enqueue_with(&mut tx, &Note(Does::Succeed), later("a")).await.unwrap());
-    delayed_resets.push(outbox.enqueue_with(&mut tx, &call(Does::Succeed), later("a")).await.unwrap());
+    let enqueuer = &desk.store;
+    delayed_reports.push(enqueuer.on(&mut tx).enqueue_with(&Note(Does::Succeed), later("a")).await.unwrap());
+    delayed_resets.push(enqueuer.on(&mut tx).enqueue_with(&call(Does::Succeed), later("a")).await.unwrap());
     tx.commit().await.unwrap();
 
     let park = "queue move desk.calls desk.calls.parked --type note";
@@ -233,7 +233,7 @@ async fn each_listed_job_has_a_page_and_the_page_removes_what_it_has_counted() {
     let retry = desk.add(&call(Does::Fail), JobState::Retrying).await;
     let wrong = desk.remind(later("wrong")).await;
     let mut tx = desk.database.pool.begin().await.unwrap();
-    let row = desk.store.outbox.enqueue_with(&mut tx, &Note(Does::Succeed), later("wrong")).await.unwrap();
+    let row = desk.store.on(&mut tx).enqueue_with(&Note(Does::Succeed), later("wrong")).await.unwrap();
     tx.commit().await.unwrap();
     desk.store.producer.cancel(desk.remind(later("wrong")).await).await.unwrap();
     worker.stop().await;

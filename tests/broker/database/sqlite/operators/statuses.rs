@@ -4,7 +4,7 @@ use std::{env, fs};
 
 use queuey::{prelude::*, status::JobState};
 use queuey_broker_tests::{Admin, Browser, ClosedPort, Running, eventually, http_client};
-use queuey_sqlx::{Group, Outbox, Progress};
+use queuey_sqlx::{Group, Progress};
 use serde_json::{Value, json};
 use sqlx::Sqlite;
 use tokio::{sync::Semaphore, task::spawn_blocking};
@@ -160,7 +160,7 @@ impl Scene {
 
 async fn enqueue(store: &Store<Sqlite>, group: Group<'_, Shop>) -> Uuid {
     let mut tx = store.pool.begin().await.unwrap();
-    let id = group.enqueue(&Outbox::new(), &mut tx).await.unwrap();
+    let id = store.enqueuer().await.on(&mut tx).enqueue_group(group).await.unwrap();
     tx.commit().await.unwrap();
     id
 }

@@ -12,7 +12,7 @@ use queuey::{
 use queuey_broker_tests::{
     Admin, Node, Running, eventually, in_own_process, is_long, queue_set, require_4_3, until,
 };
-use queuey_sqlx::{Outbox, Relay};
+use queuey_sqlx::Relay;
 use tokio::time::sleep;
 
 use crate::events::{Runs, Sqlite};
@@ -145,16 +145,16 @@ async fn a_full_subscriber_floods_no_other_and_stops_no_other_exchange() {
     // The pauses are those of ten minutes with the default.
     let (pause, outage) = if is_long() { (1_000, 600_000) } else { (10, 6_000) };
     let (node, database) = (Node::start().await, Sqlite::new().await);
-    let (admin, outbox) = (Admin::new(node.url()), Outbox::<Set>::new());
+    let (admin, enqueuer) = (Admin::new(node.url()), database.enqueuer::<Set>().await);
     set_policy(&node, "full", "^full$", r#"{"max-length": 0, "overflow": "reject-publish"}"#).await;
     for (queue, exchange) in [("full", "amq.topic"), ("healthy", "amq.topic"), ("other", "amq.fanout")] {
         subscribe(&admin, queue, exchange).await;
     }
     let mut tx = database.pool.begin().await.unwrap();
     for number in 0..20 {
-        outbox.publish(&mut tx, &Sent { key: "one", number }).await.unwrap();
+        enqueuer.on(&mut tx).publish(&Sent { key: "one", number }).await.unwrap();
     }
-    outbox.publish_with(&mut tx, &Sent { key: "one", number: 0 }, to("amq.fanout")).await.unwrap();
+    enqueuer.on(&mut tx).publish_with(&Sent { key: "one", number: 0 }, to("amq.fanout")).await.unwrap();
     tx.commit().await.unwrap();
     let (pause, backend) = (Duration::from_millis(pause), queuey::connect(node.url()).await.unwrap());
     let relay = Relay::new(database.pool.clone(), backend)
@@ -247,7 +247,7 @@ async fn the_outbox_keeps_the_order_of_events_beside_a_full_subscriber() {
         number: u32,
     }
     let (node, database) = (Node::start().await, Sqlite::new().await);
-    let (admin, outbox) = (Admin::new(node.url()), Outbox::<Set>::new());
+    let (admin, enqueuer) = (Admin::new(node.url()), database.enqueuer::<Set>().await);
     set_policy(&node, "full", "^full$", r#"{"max-length": 0, "overflow": "reject-publish"}"#).await;
     for queue in ["full", "healthy"] {
         subscribe(&admin, queue, "amq.topic").await;
@@ -256,7 +256,7 @@ async fn the_outbox_keeps_the_order_of_events_beside_a_full_subscriber() {
     for number in 0..100 {
         // Events with different routing keys may take different channels.
         let key = ["opened", "paid", "closed"][number as usize % 3];
-        outbox.publish(&mut tx, &Booked { key, account: 7, number }).await.unwrap();
+        enqueuer.on(&mut tx).publish(&Booked { key, account: 7, number }).await.unwrap();
     }
     tx.commit().await.unwrap();
     let relay = Relay::new(database.pool.clone(), queuey::connect(node.url()).await.unwrap());
@@ -278,14 +278,14 @@ async fn unroutable_events_keep_their_order_and_hold_up_no_other_exchange() {
     #[event(exchange = "amq.topic", key = "booked", order = 0)]
     struct Booked(u32, u32);
     let (node, database) = (Node::start().await, Sqlite::new().await);
-    let (admin, outbox) = (Admin::new(node.url()), Outbox::<Set>::new());
+    let (admin, enqueuer) = (Admin::new(node.url()), database.enqueuer::<Set>().await);
     subscribe(&admin, "other", "amq.fanout").await;
     let mut tx = database.pool.begin().await.unwrap();
     for number in 0..30 {
-        outbox.publish(&mut tx, &Booked(7, number)).await.unwrap();
+        enqueuer.on(&mut tx).publish(&Booked(7, number)).await.unwrap();
     }
-    outbox.publish_with(&mut tx, &Booked(7, 0), to("amq.fanout")).await.unwrap();
-    outbox.publish_with(&mut tx, &Sent { key: "one", number: 0 }, to("amq.fanout")).await.unwrap();
+    enqueuer.on(&mut tx).publish_with(&Booked(7, 0), to("amq.fanout")).await.unwrap();
+    enqueuer.on(&mut tx).publish_with(&Sent { key: "one", number: 0 }, to("amq.fanout")).await.unwrap();
     tx.commit().await.unwrap();
     let relay = Relay::new(database.pool.clone(), queuey::connect(node.url()).await.unwrap());
     let relay = relay.queues::<Set>().batch_size(10).spawn();

@@ -32,7 +32,7 @@ async fn most_polls_beside_a_backup_read_no_dead_row_and_a_late_commit_is_still_
     let (site, store) = site_with_store(Store::<Postgres>::shared().await).await;
     let _backup = back_up(&site.pool).await;
     let mut late = site.pool.begin().await.unwrap();
-    store.outbox.enqueue(&mut late, &Plain(0)).await.unwrap();
+    store.on(&mut late).enqueue(&Plain(0)).await.unwrap();
     Postgres::run(&mut late, "update queuey_outbox set due_at = due_at - 60000 where scope = ''")
         .await
         .unwrap();

@@ -32,7 +32,7 @@ async fn adding_members_fails_if_the_database_falls_silent() {
         lock.rollback().await.unwrap();
     };
     let start = Instant::now();
-    let adding = tracker.add_members(&site.outbox, &run.ctx, "page", Group::of(&[Plain(1)]));
+    let adding = tracker.add_members(&site.jobs.outbox, &run.ctx, "page", Group::of(&[Plain(1)]));
     let (added, ()) = tokio::join!(timeout(DEADLINE, adding), silencing);
     let error = added.expect("the call returns").unwrap_err();
     print_time("the call fails", start);

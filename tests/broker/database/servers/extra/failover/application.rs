@@ -192,12 +192,12 @@ impl Application {
     }
 
     pub(crate) async fn enqueue(&self, order: u64) -> queuey_sqlx::Result<()> {
-        let outbox = &self.store.outbox;
+        let enqueuer = &self.store;
         let mut tx = self.enqueue_pool.begin().await?;
-        outbox.enqueue(&mut tx, &Plain(order)).await?;
-        outbox.enqueue_unique(&mut tx, &Keyed(order), Unique::key(order)).await?;
-        outbox.enqueue(&mut tx, &Tracked(order)).await?;
-        outbox.enqueue(&mut tx, &Limited(order)).await?;
+        enqueuer.on(&mut tx).enqueue(&Plain(order)).await?;
+        enqueuer.on(&mut tx).enqueue_unique(&Keyed(order), Unique::key(order)).await?;
+        enqueuer.on(&mut tx).enqueue(&Tracked(order)).await?;
+        enqueuer.on(&mut tx).enqueue(&Limited(order)).await?;
         Ok(tx.commit().await?)
     }
 
