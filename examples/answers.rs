@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use queuey::{Error, prelude::*};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[derive(Clone, Copy, Queues)]
 #[queues(prefix = "answers")]
 enum Shop {
     Prices,

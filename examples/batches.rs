@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use queuey::{BatchResult, JobBatch, prelude::*};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[derive(Clone, Copy, Queues)]
 #[queues(prefix = "batches")]
 enum Search {
     Pages,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use queuey::prelude::*;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[derive(Clone, Copy, Queues)]
 #[queues(prefix = "breakers")]
 enum Shop {
     Work,

@@ -3,7 +3,7 @@
 use queuey::{Chain, NextJob, prelude::*};
 use tokio::sync::Notify;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[derive(Clone, Copy, Queues)]
 #[queues(prefix = "chains")]
 enum Photos {
     Editing,

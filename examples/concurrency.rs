@@ -5,7 +5,7 @@ use std::time::Duration;
 use queuey::prelude::*;
 use queuey_sqlx::{Sqlite, Store};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[derive(Clone, Copy, Queues)]
 #[queues(prefix = "concurrency")]
 enum Shop {
     Exports,

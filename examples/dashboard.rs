@@ -5,7 +5,7 @@
 use axum::{Extension, Router};
 use queuey::{ops::Access, prelude::*};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[derive(Clone, Copy, Queues)]
 #[queues(prefix = "dashboard")]
 enum Shop {
     Mails,

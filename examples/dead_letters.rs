@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use queuey::prelude::*;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[derive(Clone, Copy, Queues)]
 #[queues(prefix = "dead_letters")]
 enum Shop {
     #[queue(retry(max_attempts = 1))]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use queuey::prelude::*;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[derive(Clone, Copy, Queues)]
 #[queues(prefix = "deferral")]
 enum Api {
     /// A prefetch of 1 makes the order visible.

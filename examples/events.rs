@@ -7,7 +7,7 @@ use queuey::{
 };
 use tokio::sync::Semaphore;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[derive(Clone, Copy, Queues)]
 #[queues(prefix = "events")]
 enum Shop {
     Users,

@@ -8,7 +8,7 @@ use std::{
 use anyhow::Context;
 use queuey::prelude::*;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[derive(Clone, Copy, Queues)]
 #[queues(prefix = "handlers")]
 enum Shop {
     #[queue(prefetch = 1, retry(max_attempts = 2, backoff = "fixed", delay = "50ms"))]

@@ -11,7 +11,7 @@ use tokio::{
     sync::Semaphore,
 };
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[derive(Clone, Copy, Queues)]
 #[queues(prefix = "health")]
 enum Work {
     Reports,

@@ -8,7 +8,7 @@ use std::{
 
 use queuey::prelude::*;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[derive(Clone, Copy, Queues)]
 #[queues(prefix = "middleware")]
 enum Work {
     #[queue(retry(max_attempts = 2, backoff = "fixed", delay = "50ms"))]

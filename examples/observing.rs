@@ -11,7 +11,7 @@ use queuey::{
     prelude::*,
 };
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[derive(Clone, Copy, Queues)]
 #[queues(prefix = "observing")]
 enum Bank {
     #[queue(retry(max_attempts = 2, backoff = "none"))]

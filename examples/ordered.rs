@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use queuey::prelude::*;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[derive(Clone, Copy, Queues)]
 #[queues(prefix = "ordered")]
 enum Shop {
     #[queue(shards = 2, on_retry = "wait", retry(max_attempts = 2))]

@@ -4,7 +4,7 @@
 
 use queuey::{Pause, ops::Fleet, prelude::*};
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[derive(Clone, Copy, Queues)]
 #[queues(prefix = "pausing")]
 enum Shop {
     Mails,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use queuey::prelude::*;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[derive(Clone, Copy, Queues)]
 #[queues(prefix = "priorities")]
 enum Desk {
     /// The broker can't reorder jobs that it has already delivered, so the prefetch is 1. Without

@@ -10,7 +10,7 @@ use tracing::info;
 use tracing_subscriber::{filter::Targets, prelude::*};
 
 /// Two queues on the broker: `quickstart.mails` and `quickstart.images`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[derive(Clone, Copy, Queues)]
 #[queues(prefix = "quickstart")]
 enum Shop {
     #[queue(retry(max_attempts = 3, backoff = "fixed", delay = "300ms"))]

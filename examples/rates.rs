@@ -4,7 +4,7 @@
 
 use queuey::prelude::*;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[derive(Clone, Copy, Queues)]
 #[queues(prefix = "rates")]
 enum Shop {
     #[queue(rate = "100/s", rate_over = "all workers")]

@@ -7,7 +7,7 @@ use queuey::{
     prelude::*,
 };
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[derive(Clone, Copy, Queues)]
 #[queues(prefix = "recurring")]
 enum Reports {
     Hourly,

@@ -8,7 +8,7 @@ use queuey::prelude::*;
 mod before {
     use queuey::prelude::*;
 
-    #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+    #[derive(Clone, Copy, Queues)]
     #[queues(prefix = "renaming")]
     pub(crate) enum Mails {
         #[queue(kind = "classic")]
@@ -23,7 +23,7 @@ mod before {
 }
 
 /// The arguments of an existing queue are fixed, so a quorum queue in its place needs a new name.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[derive(Clone, Copy, Queues)]
 #[queues(prefix = "renaming")]
 enum Mails {
     #[queue(name = "letters.v2", drains = "letters")]

@@ -9,7 +9,7 @@ use queuey::{
     prelude::*,
 };
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[derive(Clone, Copy, Queues)]
 #[queues(prefix = "replay")]
 enum Shop {
     Mails,

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use queuey::prelude::*;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[derive(Clone, Copy, Queues)]
 #[queues(prefix = "shutdown")]
 enum Work {
     // The fourth job waits in the worker, although its three slots are taken.

@@ -7,7 +7,7 @@ use queuey::prelude::*;
 use queuey_sqlx::{Group, Progress, Store};
 use sqlx::Sqlite;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[derive(Clone, Copy, Queues)]
 #[queues(prefix = "status")]
 enum Shop {
     #[queue(retry(max_attempts = 3, backoff = "fixed", delay = "100ms"))]
@@ -65,7 +65,7 @@ async fn main() -> anyhow::Result<()> {
     let handle = worker.handle();
 
     let id = store.enqueue(&Export { pages: 4 }).await?;
-    let status = store.tracker.status::<Export>(id).await?.context("the id is unknown")?;
+    let status = store.status::<Export>(id).await?.context("the id is unknown")?;
     println!("{}", status.state);
 
     let all_done = async {

@@ -24,6 +24,14 @@ pub const PARKED_SUFFIX: &str = ".parked";
 
 /// A backend that supports queue administration.
 pub trait Operate: Backend {
+    /// Returns a backend with connections of its own to the same broker, which closes with this one. The connections have
+    /// `purpose` in their names, and report to no observer.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::ShutDown`], or a connection error.
+    fn connect_again<'a>(&'a self, purpose: &'a str) -> BoxFuture<'a, Result<Arc<dyn Operate>>>;
+
     /// Returns the name of the dead-letter queue of `queue`.
     fn dead_letter_queue(&self, queue: &str) -> String;
 

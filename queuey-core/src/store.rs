@@ -33,7 +33,7 @@ pub use crate::{
     monitoring::health::{CheckReporter, HealthCheck},
     outbox::{
         OutboxRow, OutboxTables,
-        queue_parts::{QueueOwner, QueueParts, with_tables},
+        queue_parts::{ManagementApi, QueueOwner, QueueParts, with_parts},
         row::{readdress, sql_millis},
     },
     producer::Hooks,

@@ -32,4 +32,4 @@ mod server;
 
 pub use access::Access;
 pub use audit::Operator;
-pub use server::{Dashboard, Server, dashboard};
+pub use server::{Dashboard, DashboardAccess, Server, dashboard};

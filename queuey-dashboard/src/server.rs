@@ -11,9 +11,10 @@ use axum::{
     routing::get,
 };
 use queuey_core::{
-    QueueConfig,
+    QueueConfig, QueueSets,
     operate::{Operable, Operate},
     outbox::OutboxTables,
+    store::QueueOwner,
 };
 use queuey_ops::Management;
 use tokio::{net::TcpListener, time::timeout};
@@ -45,7 +46,30 @@ pub fn dashboard<B: Operable + ?Sized, S: Clone + Send + Sync + 'static>(backend
     Dashboard::new(backend).router()
 }
 
-/// Builder of a [`dashboard`].
+/// Adds `dashboard` to the `Store` of `queuey-sqlx` and to a [`Producer`](queuey_core::Producer). The prelude imports it.
+pub trait DashboardAccess: QueueOwner {
+    /// Returns the builder of a dashboard with the store's queues, tables, scope and management API.
+    ///
+    /// The dashboard opens its own connection to the broker, because it needs many channels. That connection closes with the
+    /// store's backend.
+    ///
+    /// # Errors
+    ///
+    /// A connection error of the broker.
+    fn dashboard(&self) -> impl Future<Output = queuey_core::Result<Dashboard>> + Send + use<Self> {
+        let parts = self.queue_parts();
+        async move {
+            let management = Management::of(&parts);
+            let backend = parts.backend.operate()?.connect_again("dashboard").await?;
+            let dashboard = Dashboard::new(backend).queues(Self::Queues::configs());
+            Ok(Dashboard { management, outbox: parts.tables, ..dashboard })
+        }
+    }
+}
+
+impl<T: QueueOwner> DashboardAccess for T {}
+
+/// Builder of a [`dashboard`]. [`store.dashboard()`](DashboardAccess::dashboard) returns one that knows the store's parts.
 ///
 /// Errors that differ only in numbers, ids or mail addresses form one group, except for an HTTP status or an
 /// error code. A page lists the 200 largest groups of errors, and the 200 most frequent values of a field.
@@ -92,13 +116,13 @@ impl Dashboard {
     }
 
     /// Uses the management API, which adds all other queues, jobs in flight, delayed jobs, rates and most
-    /// health checks. Default: none.
+    /// health checks. Default: that of the store, if any.
     pub fn management(self, management: Management) -> Self {
         Dashboard { management: Some(management), ..self }
     }
 
-    /// Adds the page Outbox, and the checks of the outbox: `.outbox(Arc::new(queuey_sqlx::Tables::new(pool)))`.
-    /// Default: none.
+    /// Adds the pages and the checks of a database without a store: `.outbox(Arc::new(queuey_sqlx::Tables::new(pool)))`.
+    /// Default: the tables of the store, if any.
     pub fn outbox(self, tables: Arc<dyn OutboxTables>) -> Self {
         Dashboard { outbox: Some(tables), ..self }
     }

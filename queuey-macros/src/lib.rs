@@ -30,7 +30,7 @@ use syn::DeriveInput;
 
 /// Derives `QueueSet` for a fieldless enum, with one queue per variant.
 ///
-/// The enum must also implement `Debug`, `Clone`, `Copy`, `PartialEq`, `Eq` and `Hash`.
+/// The enum must also implement `Clone` and `Copy`.
 ///
 #[cfg_attr(not(doctest), doc = include_str!("../doc/queues.md"))]
 ///

@@ -11,7 +11,7 @@
 //! use queuey_otel::{Metrics, Traces};
 //! use tracing_subscriber::prelude::*;
 //!
-//! # #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+//! # #[derive(Clone, Copy, Queues)]
 //! # enum Shop { Orders }
 //! #[derive(Serialize, Deserialize, Job)]
 //! #[job(queue = Shop::Orders, name = "orders.charge")]

@@ -3,7 +3,7 @@
 //! ```no_run
 //! use queuey::prelude::*;
 //!
-//! #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+//! #[derive(Clone, Copy, Queues)]
 //! #[queues(prefix = "shop")] // replicated queues, retries and time limits
 //! enum Shop { Mails }
 //!

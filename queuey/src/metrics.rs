@@ -33,7 +33,7 @@ const NANOS_PER_SECOND: u64 = 1_000_000_000;
 /// ```
 /// use queuey::{metrics::Metrics, prelude::*};
 ///
-/// # #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+/// # #[derive(Clone, Copy, Queues)]
 /// # enum Shop { Orders }
 /// # #[derive(Serialize, Deserialize, Job)]
 /// # #[job(queue = Shop::Orders, name = "orders.charge")]

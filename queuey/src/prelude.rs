@@ -6,6 +6,12 @@ pub use std::sync::Arc;
 #[doc(no_inline)]
 pub use serde::{Deserialize, Serialize};
 
+#[cfg(feature = "dashboard")]
+#[doc(no_inline)]
+pub use crate::ops::DashboardAccess;
+#[cfg(feature = "ops")]
+#[doc(no_inline)]
+pub use crate::ops::QueueAccess;
 #[doc(no_inline)]
 pub use crate::recurring::{Missed, Schedule};
 #[doc(no_inline)]

@@ -96,7 +96,8 @@ pub use queuey_core::store::{
 // The items that only `queuey-sqlx` needs.
 #[doc(hidden)]
 pub use queuey_core::store::{
-    NotUnique, QueueOwner, QueueParts, SCOPE_METADATA, StorePool, add_tag, follow_up_column, has_asker,
-    has_effect_mark, has_fixed_time, has_own_id, held_priority, lock_of_unstarted_run, mark_started,
-    note_effect_mark, remove_tags, shorten_delay, watch_early_signals, watch_effect_mark, with_tables,
+    ManagementApi, NotUnique, QueueOwner, QueueParts, SCOPE_METADATA, StorePool, add_tag, follow_up_column,
+    has_asker, has_effect_mark, has_fixed_time, has_own_id, held_priority, lock_of_unstarted_run,
+    mark_started, note_effect_mark, remove_tags, shorten_delay, watch_early_signals, watch_effect_mark,
+    with_parts,
 };

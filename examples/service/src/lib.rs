@@ -12,7 +12,7 @@ use sqlx::Postgres;
 pub use telemetry::Telemetry;
 
 /// The queues of the shop.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+#[derive(Debug, Clone, Copy, Queues)]
 #[queues(prefix = "shop")]
 pub enum Shop {
     /// Confirmations and payments.

@@ -85,7 +85,7 @@ async fn open(args: &ClearArgs, context: &Context) -> Result<QueueHandle> {
         Some(log) => Some(log.clone()),
         None => Fleet::log_of(&*backend, &args.queue).await?,
     };
-    let mut parts = QueueParts { backend, tables: None, scope: None };
+    let mut parts = QueueParts::of(backend);
     if let Some(database) = database {
         let rows = database.survey().await?.queues.into_iter().filter(|rows| rows.queue == args.queue);
         // The rows may belong to an application on another broker.

@@ -23,7 +23,7 @@ impl<Q: QueueSet> Marks<Q> {
         Marks {
             name: J::NAME,
             queue,
-            is_listed: queue == J::QUEUE || J::OTHER_QUEUES.contains(&queue),
+            is_listed: crate::job::queues_of::<J>().any(|listed| listed.name() == queue.name()),
             order_key: J::order_key(job),
             priority: J::JOB_PRIORITY,
             limit: KeyLimit::of_job(job),

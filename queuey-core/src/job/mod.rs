@@ -263,13 +263,14 @@ pub(crate) type NamedQueue = (&'static str, QueueConfig);
 
 /// Returns all queues of a job type, the default first.
 pub fn queues_of<J: Job>() -> impl Iterator<Item = J::Queue> {
-    iter::once(J::QUEUE).chain(J::OTHER_QUEUES.iter().copied().filter(|queue| *queue != J::QUEUE))
+    iter::once(J::QUEUE)
+        .chain(J::OTHER_QUEUES.iter().copied().filter(|queue| queue.name() != J::QUEUE.name()))
 }
 
 pub(crate) fn named_queues<J: Job>() -> Vec<NamedQueue> {
     let mut queues = name_queues(&[J::QUEUE]);
     for queue in J::OTHER_QUEUES {
-        if *queue != J::QUEUE {
+        if queue.name() != J::QUEUE.name() {
             queues.push((queue.name(), queue.config()));
         }
     }

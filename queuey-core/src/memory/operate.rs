@@ -133,6 +133,10 @@ impl Shared {
 }
 
 impl Operate for MemoryBackend {
+    fn connect_again<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Result<Arc<dyn Operate>>> {
+        Box::pin(async { self.0.ensure_open().map(|()| Arc::new(self.clone()) as _) })
+    }
+
     fn dead_letter_queue(&self, queue: &str) -> String {
         format!("{queue}{DEAD_SUFFIX}")
     }

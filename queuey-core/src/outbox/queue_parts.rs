@@ -1,6 +1,6 @@
-//! The parts of a producer or a store from which `queuey-ops` builds the handle of a queue.
+//! The parts of a producer or a store from which the tools build the handle of a queue, and a dashboard.
 
-use std::{fmt, sync::Arc};
+use std::{any::Any, fmt, sync::Arc};
 
 use super::tables::OutboxTables;
 use crate::{Backend, Producer, QueueSet};
@@ -23,19 +23,23 @@ pub struct QueueParts {
     pub tables: Option<Arc<dyn OutboxTables>>,
     /// The scope of `tables`. `None` for all scopes.
     pub scope: Option<String>,
+    /// The broker's management API, if the store has one.
+    pub management: Option<Arc<dyn ManagementApi>>,
 }
 
-/// Gives the producer of a store its tables, with their scope.
-pub fn with_tables<Q: QueueSet>(
-    mut producer: Producer<Q>,
-    tables: impl OutboxTables,
-    scope: &str,
-) -> Producer<Q> {
-    let parts = QueueParts {
-        backend: producer.backend().clone(),
-        tables: Some(Arc::new(tables)),
-        scope: Some(scope.to_owned()),
-    };
+/// The client of the broker's management API, which is `queuey::ops::Management`.
+#[diagnostic::on_unimplemented(message = "`{Self}` is not a `queuey::ops::Management`")]
+pub trait ManagementApi: Any + Send + Sync {}
+
+impl QueueParts {
+    /// Returns the parts of a producer without a store.
+    pub fn of(backend: Arc<dyn Backend>) -> Self {
+        QueueParts { backend, tables: None, scope: None, management: None }
+    }
+}
+
+/// Gives the producer of a store the parts of that store.
+pub fn with_parts<Q: QueueSet>(mut producer: Producer<Q>, parts: QueueParts) -> Producer<Q> {
     producer.attach(Arc::new(parts));
     producer
 }
@@ -44,8 +48,7 @@ impl<Q: QueueSet> QueueOwner for Producer<Q> {
     type Queues = Q;
 
     fn queue_parts(&self) -> QueueParts {
-        let without_store = || QueueParts { backend: self.backend().clone(), tables: None, scope: None };
-        self.attached().cloned().unwrap_or_else(without_store)
+        self.attached().cloned().unwrap_or_else(|| QueueParts::of(self.backend().clone()))
     }
 }
 

@@ -64,7 +64,7 @@ pub use validate::{QueueSuffixes, validate_queues};
     label = "expected an enum of queues",
     note = "put `#[derive(Queues)]` on a fieldless enum"
 )]
-pub trait QueueSet: Copy + Eq + Hash + Debug + Send + Sync + 'static {
+pub trait QueueSet: Copy + Send + Sync + 'static {
     /// Has no effect, because each job needs a `name`.
     #[doc(hidden)]
     const REQUIRES_JOB_NAMES: bool = true;

@@ -66,12 +66,14 @@ impl QueueHandle {
     }
 
     fn with_log(parts: QueueParts, config: QueueConfig, log: Log) -> Self {
-        let QueueParts { backend, tables, scope } = parts;
-        let target = Target { config, log, tables, scope, management: None, by: DEFAULT_AUTHOR.to_owned() };
+        let management = Management::of(&parts);
+        let QueueParts { backend, tables, scope, .. } = parts;
+        let target = Target { config, log, tables, scope, management, by: DEFAULT_AUTHOR.to_owned() };
         QueueHandle { backend, target: Arc::new(target) }
     }
 
-    /// Adds the management API, with which the counts have more figures, and a clear reaches more delayed jobs. Default: none.
+    /// Adds the management API, with which the counts have more figures, and a clear reaches more delayed jobs. Default:
+    /// that of the store, if any.
     pub fn management(mut self, api: impl Into<Option<Management>>) -> Self {
         Arc::make_mut(&mut self.target).management = api.into();
         self

@@ -83,6 +83,21 @@ impl RabbitMqBackend {
         }
     }
 
+    /// Opens a further backend with the same addresses and options, which [`close`](queuey_core::Backend::close) closes too.
+    pub(super) async fn open_dependent(&self, purpose: &str) -> Result<Self> {
+        self.0.ensure_open()?;
+        let mut options = RabbitMqOptions::clone(&self.0.context.options);
+        options.connection_name = format!("{} {purpose}", options.connection_name);
+        // An observer would take the state of these connections for that of the application's.
+        options.on_event = None;
+        options.observers = Default::default();
+        let dependent = Self::open(self.0.dialler.addresses.to_vec(), options).await?;
+        let mut dependents = self.0.dependents.lock();
+        dependents.retain(|other| other.strong_count() > 0);
+        dependents.push(Arc::downgrade(&dependent.0));
+        Ok(dependent)
+    }
+
     async fn open(addresses: Vec<Address>, options: RabbitMqOptions) -> Result<Self> {
         let options = options.with_parameters(&addresses[0].parameters);
         let dialler = Dialler {
@@ -139,6 +154,7 @@ impl RabbitMqBackend {
             locks: Arc::default(),
             server: server::Server::default(),
             watched_queues: Arc::default(),
+            dependents: Mutex::default(),
             _close_guard: close_guard,
         })))
     }

@@ -115,6 +115,8 @@ struct Shared {
     locks: Arc<locks::OwnLocks>,
     server: server::Server,
     watched_queues: partitions::WatchedQueues,
+    /// The backends that close with this one, such as that of a dashboard.
+    dependents: Mutex<Vec<std::sync::Weak<Shared>>>,
     /// Stops all background tasks when the last clone is dropped.
     _close_guard: DropGuard,
 }
@@ -467,6 +469,10 @@ impl Backend for RabbitMqBackend {
             }
             self.0.dialler.closers.close();
             self.0.dialler.closers.wait().await;
+            let dependents = std::mem::take(&mut *self.0.dependents.lock());
+            for dependent in dependents.iter().filter_map(std::sync::Weak::upgrade) {
+                RabbitMqBackend(dependent).close().await?;
+            }
             Ok(())
         })
     }

@@ -12,7 +12,7 @@ use std::{
 use parking_lot::Mutex;
 use queuey_core::{
     Backend, Producer, QueueSet, Worker, WorkerBuilder,
-    store::{LayerRequirement, QueueOwner, QueueParts, with_tables},
+    store::{LayerRequirement, ManagementApi, QueueOwner, QueueParts, with_parts},
 };
 use tokio::{
     task::JoinSet,
@@ -34,6 +34,7 @@ use crate::{
 
 mod enqueue;
 mod enqueued;
+mod jobs;
 mod on_connection;
 mod run;
 mod run_all;
@@ -58,6 +59,8 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// worker, and [`run_until_signal`](Self::run_until_signal) runs it. Tests call [`enqueued`](Self::enqueued) and
 /// [`run_all`](Self::run_all).
 ///
+/// With the features `ops` and `dashboard` of `queuey`, its prelude adds `store.queue(Shop::Mails)` and `store.dashboard()`.
+///
 /// The fields are the parts of the store. Set a scope and other options with the [`builder`](Self::builder). The producer has a clone of the tracker, so a
 /// replaced field doesn't reach all parts.
 ///
@@ -68,7 +71,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// use queuey::prelude::*;
 /// use queuey_sqlx::{Postgres, Store};
 ///
-/// #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+/// #[derive(Clone, Copy, Queues)]
 /// #[queues(prefix = "shop")]
 /// enum Shop { Orders }
 ///
@@ -95,6 +98,7 @@ const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 ///
 /// let worker = store.worker().discover_handlers().build().await?;
 /// store.run_until_signal(worker).await?;
+/// store.close().await?;
 /// # Ok(()) }
 /// ```
 #[derive_where::derive_where(Clone; Q)]
@@ -179,6 +183,7 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
             tracker: Tracker::on(shared.clone()),
             relay: Some(Relay::on(shared, backend).queues::<Q>()),
             pool,
+            management: None,
             waits_for_broker: true,
             begins_immediately: true,
         }
@@ -231,7 +236,7 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     /// Stops the relay, if one runs, and waits until its current batch is finished. If this store has enqueued, the relay then
     /// publishes the due rows for up to a second. Any rest waits for another relay.
     ///
-    /// [`run_until_signal`](Self::run_until_signal) calls it, so only a process without a worker needs it.
+    /// [`run_until_signal`](Self::run_until_signal) and [`close`](Self::close) call it.
     /// It waits up to a second until the database knows of the jobs that the
     /// shutdown has aborted. Otherwise the next worker would wait for their leases.
     pub async fn stop(&self) {
@@ -249,6 +254,17 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
             timeout(FLUSH_TIMEOUT, async { tokio::join!(self.tracker.flush(), self.once.flush()) });
         // The relay stops first, or it would begin a batch without a time limit for the jobs that the freed places release.
         let _ = tokio::join!(stopping, flushing);
+    }
+
+    /// [Stops](Self::stop) the store, and closes its backend and the connections of its dashboards. Call it before the process
+    /// exits, after the worker has ended. The pool stays open for your own statements.
+    ///
+    /// # Errors
+    ///
+    /// [`Error::Queue`] with the error of [`Backend::close`].
+    pub async fn close(&self) -> Result<()> {
+        self.stop().await;
+        Ok(self.producer.backend().close().await?)
     }
 }
 
@@ -273,6 +289,7 @@ pub struct StoreBuilder<Q, DB: Database> {
     once: Once<DB>,
     tracker: Tracker<DB>,
     relay: Option<Relay<DB>>,
+    management: Option<Arc<dyn ManagementApi>>,
     waits_for_broker: bool,
     begins_immediately: bool,
 }
@@ -313,6 +330,12 @@ impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
         StoreBuilder { relay: self.relay.map(change), ..self }
     }
 
+    /// Gives the broker's management API to the store's dashboard and to the handles of its queues:
+    /// `.management(queuey::ops::Management::new(&amqp_url, None)?)`. Default: none.
+    pub fn management(self, api: impl ManagementApi) -> Self {
+        StoreBuilder { management: Some(Arc::new(api)), ..self }
+    }
+
     /// Leaves the relay to another process.
     pub fn without_relay(self) -> Self {
         StoreBuilder { relay: None, ..self }
@@ -350,6 +373,7 @@ impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
             once,
             mut tracker,
             mut relay,
+            management,
             waits_for_broker,
             begins_immediately,
         } = self;
@@ -362,13 +386,19 @@ impl<Q: QueueSet, DB: Database> StoreBuilder<Q, DB> {
         broker_use::check(&tracker.statuses.pool, &*backend).await?;
         let mut declaring = JoinSet::new();
         if waits_for_broker {
-            Producer::<Q>::new(backend).await?;
+            Producer::<Q>::new(backend.clone()).await?;
         } else {
-            declaring.spawn(declare::<Q>(backend));
+            declaring.spawn(declare::<Q>(backend.clone()));
         }
         tracker.releaser.share_patience_with(&once.releaser);
         let tables = Tables::new(pool.clone()).scope(&outbox.scope);
-        let producer = with_tables(producer.with_tracker(tracker.clone()), tables, &outbox.scope);
+        let parts = QueueParts {
+            backend,
+            tables: Some(Arc::new(tables)),
+            scope: Some(outbox.scope.to_string()),
+            management,
+        };
+        let producer = with_parts(producer.with_tracker(tracker.clone()), parts);
         let declaring = Arc::new(Mutex::new(declaring));
         outbox.cancellations = tracker.own_cancellations.clone();
         if let Some(relay) = &mut relay {

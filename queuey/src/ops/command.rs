@@ -11,7 +11,7 @@ use crate::QueueSets;
 /// ```no_run
 /// use queuey::prelude::*;
 ///
-/// #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+/// #[derive(Clone, Copy, Queues)]
 /// enum Emails { Welcome, Reports }
 ///
 /// #[tokio::main]

@@ -17,7 +17,7 @@
 #![cfg_attr(feature = "http", doc = "```")]
 #![cfg_attr(not(feature = "http"), doc = "```ignore")]
 //! # use queuey::prelude::*;
-//! # #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+//! # #[derive(Clone, Copy, Queues)]
 //! # enum Shop { Mails }
 //! # #[derive(Serialize, Deserialize, Job)]
 //! # #[job(queue = Shop::Mails, name = "mails.send")]
@@ -40,7 +40,7 @@
 //!
 //! # One queue
 //!
-//! Feature `ops`: with the trait `QueueAccess`, `store.queue(Shop::Mails)` and `producer.queue(Shop::Mails)` return a
+//! Feature `ops`: `store.queue(Shop::Mails)` and `producer.queue(Shop::Mails)` return a
 //! `QueueHandle`. It counts, pauses and clears the queue.
 //!
 //! # Dead letters and delayed jobs
@@ -63,7 +63,7 @@
 //!
 //! # The dashboard
 //!
-//! Feature `dashboard`: `Dashboard` builds the web dashboard. `Access` allows changes in it, and `Operator` names
+//! Feature `dashboard`: `store.dashboard()` returns a `Dashboard`, which builds the web dashboard. `Access` allows changes in it, and `Operator` names
 //! their author.
 //!
 //! # The command line
@@ -85,7 +85,7 @@ pub use command::{main, run};
 #[cfg(feature = "http")]
 pub use probes::Probed;
 #[cfg(feature = "dashboard")]
-pub use queuey_dashboard::{Access, Dashboard, Operator, Server as DashboardServer};
+pub use queuey_dashboard::{Access, Dashboard, DashboardAccess, Operator, Server as DashboardServer};
 #[cfg(feature = "ops")]
 pub use queuey_ops::{
     Activity, CleanUp, Clear, ClearReport, DeadLetterInfo, DeadLetters, DelayKind, DelayedJob, DelayedJobs,

@@ -19,7 +19,7 @@ use crate::{JobContext, JobResult, Next};
 /// ```
 /// # use std::time::Duration;
 /// # use queuey::{prelude::*, testing::{drain, skip_delays}};
-/// # #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+/// # #[derive(Clone, Copy, Queues)]
 /// # enum Shop { Mails }
 /// #[derive(Serialize, Deserialize, Job)]
 /// #[job(queue = Shop::Mails, name = "send_mail", retry(max_attempts = 3, backoff = "fixed", delay = "1h"))]

@@ -15,7 +15,7 @@ use crate::{Event, MemoryBackend, events::Message};
 /// ```
 /// use queuey::{Event, prelude::*, testing};
 ///
-/// #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+/// #[derive(Clone, Copy, Queues)]
 /// #[queues(prefix = "shop")]
 /// enum Shop { Mails }
 ///

@@ -63,7 +63,7 @@ const MIN_POLL_INTERVAL: Duration = Duration::from_millis(1);
 ///
 /// ```
 /// # use queuey::prelude::*;
-/// # #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+/// # #[derive(Clone, Copy, Queues)]
 /// # enum AppQueues { Emails }
 /// # #[derive(Serialize, Deserialize, Job)]
 /// # #[job(queue = AppQueues::Emails, name = "emails.send")]
@@ -210,7 +210,7 @@ where
 ///
 /// ```
 /// # use queuey::prelude::*;
-/// # #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
+/// # #[derive(Clone, Copy, Queues)]
 /// # enum AppQueues { Emails }
 /// # #[derive(Debug, Serialize, Deserialize, Job)]
 /// # #[job(queue = AppQueues::Emails, name = "emails.send")]

@@ -35,8 +35,7 @@ async fn main() -> anyhow::Result<()> {
     tracing::info!(probes = %probes.address(), requests = %listener.local_addr()?, "listening");
 
     axum::serve(listener, app).with_graceful_shutdown(async move { _ = sigterm.recv().await }).await?;
-    store.stop().await;
-    store.producer.backend().close().await?;
+    store.close().await?;
     telemetry.end();
     Ok(())
 }

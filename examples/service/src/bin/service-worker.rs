@@ -20,7 +20,6 @@ async fn main() -> anyhow::Result<()> {
         .control(true)
         .observer(Metrics::new())
         .propagator(Traces::new())
-        .close_backend_on_shutdown(true)
         .build()
         .await?;
     let probes = Probed::from(&worker.handle()).metrics(telemetry.metrics());
@@ -28,6 +27,7 @@ async fn main() -> anyhow::Result<()> {
     tracing::info!(probes = %probes.address(), "listening");
 
     store.run_until_signal(worker).await?;
+    store.close().await?;
     telemetry.end();
     Ok(())
 }

@@ -1,7 +1,7 @@
 //! Client for the parts of the RabbitMQ management API that queuey uses. A count that the broker omits is
 //! treated as unknown, never as zero.
 
-use std::{collections::BTreeMap, fmt, io, sync::Arc, time::Duration};
+use std::{any::Any, collections::BTreeMap, fmt, io, sync::Arc, time::Duration};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use parking_lot::Mutex;
@@ -10,6 +10,7 @@ use queuey_core::{
     backend::{CertificateFiles, Certificates, trim_address},
     events::Binding,
     operate::Message,
+    store::{ManagementApi, QueueParts},
 };
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -59,6 +60,8 @@ pub struct Management {
     /// The errors of the refused paths. `None` if each request is sent.
     refusals: Option<Arc<Mutex<BTreeMap<String, ManagementError>>>>,
 }
+
+impl ManagementApi for Management {}
 
 impl Management {
     /// Maximum age of the statistics on a broker with the default settings, which collects them every five
@@ -129,6 +132,12 @@ impl Management {
             user,
             vhost,
         })
+    }
+
+    /// Returns the client of a store, if it has one.
+    #[doc(hidden)]
+    pub fn of(parts: &QueueParts) -> Option<Self> {
+        (parts.management.as_deref()? as &dyn Any).downcast_ref().cloned()
     }
 
     /// Logs in with an OAuth 2 bearer token instead of the login of the URL. The client calls `token` before

@@ -26,6 +26,10 @@ use crate::{
 use delete::delete;
 
 impl Operate for RabbitMqBackend {
+    fn connect_again<'a>(&'a self, purpose: &'a str) -> BoxFuture<'a, Result<Arc<dyn Operate>>> {
+        Box::pin(async { Ok(Arc::new(self.open_dependent(purpose).await?) as _) })
+    }
+
     fn dead_letter_queue(&self, queue: &str) -> String {
         self.0.context.topology.dead_queue(queue)
     }

@@ -152,7 +152,7 @@ async fn the_builder_gives_all_parts_its_scope_and_the_producer_its_tracker() {
         assert_eq!(store.tracker.list::<Export>(JobFilter::new()).await.unwrap().jobs.len(), 2);
         let handler = FnHandler::<Export, _>::answering(async |job, _| Ok(link(job.0)));
         Running::start(store.worker().queues(&[Shop::Work]).handler(handler)).await.until_ended(2).await;
-        assert_eq!(store.tracker.status::<Export>(id).await.unwrap().unwrap().answer, Some(link(number)));
+        assert_eq!(store.status::<Export>(id).await.unwrap().unwrap().answer, Some(link(number)));
         store.stop().await;
     }
 }

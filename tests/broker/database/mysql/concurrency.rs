@@ -19,7 +19,7 @@ async fn a_job_keeps_its_place_while_an_enqueue_of_its_id_locks_its_status() {
 #[tokio::test]
 async fn a_batch_with_a_key_waits_for_no_status_or_group() {
     let app = App::new(Store::<MySql>::dedicated().await).await;
-    app.store.tracker.set_concurrency::<Sync>("a", Some(2)).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", Some(2)).await.unwrap();
     let mut worker = app.worker().await;
     for table in ["queuey_jobs", "queuey_groups"] {
         let mut tx = app.pool.begin().await.unwrap();

@@ -193,7 +193,7 @@ async fn a_job_merges_only_with_those_that_its_run_serves() {
         // A cancelled job leaves the other's run.
         for cancelled in [0, 1] {
             let twins = enqueue_twins(&store, job(cancelled as u64), MOMENT).await;
-            store.producer.cancel(twins[cancelled]).await.unwrap();
+            store.cancel(twins[cancelled]).await.unwrap();
             wanted.push(twins[1 - cancelled]);
         }
 

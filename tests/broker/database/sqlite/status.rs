@@ -82,7 +82,7 @@ async fn a_store_runs_everything_on_one_connection_to_a_database_in_memory() {
         GroupState::Succeeded
     );
     running.until_ended(23).await;
-    let last = store.tracker.status::<Import>(Uuid::max()).await.unwrap().unwrap();
+    let last = store.status::<Import>(Uuid::max()).await.unwrap().unwrap();
     assert_eq!((last.answer, last.progress), (Some(840), Some(Fraction { done: 1, total: 1 })));
     store.stop().await;
     let mut tx = store.pool.begin().await.unwrap();

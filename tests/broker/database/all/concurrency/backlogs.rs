@@ -141,7 +141,7 @@ async fn the_limit_holds_beside_a_relay_that_publishes_everything() {
 #[tokio::test]
 async fn a_faulty_key_holds_up_no_other() {
     let app = App::new(Store::<DB>::shared().await).await;
-    app.store.tracker.set_concurrency::<Sync>("a", Some(1)).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", Some(1)).await.unwrap();
     let (id, mut lock) = (app.sql("select id from queuey_limits").await.remove(0), None);
     if DB::KIND == "sqlite" {
         let refusal = "begin select raise(abort, 'faulty'); end";

@@ -42,12 +42,12 @@ async fn the_unique_key_of_a_job_that_a_worker_holds_lapses_with_the_job() {
     };
     enqueue_unique(&app, 0, Unique::key(1), same_id().expires_after(HOUR)).await;
     app.publish().await;
-    app.store.tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
     let mut worker = app.worker().await;
     until_idle(&app).await;
     assert_eq!([keys_after(HOUR / 2).await, keys_after(HOUR * 2).await], [1, 0]);
 
-    app.store.tracker.set_concurrency::<Sync>("a", None).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", None).await.unwrap();
     app.publish().await;
     let _running = worker.next().await;
     assert_eq!(keys_after(HOUR * 2).await, 1);
@@ -113,7 +113,7 @@ async fn the_status_ends_if_the_running_copy_is_cancelled_and_the_held_one_expir
     sleep(MOMENT * 2).await;
     let mut worker = App::worker_of(app.store.worker().control(true)).await;
     let run = worker.next().await;
-    app.store.producer.cancel_tag("old").await.unwrap();
+    app.store.cancel_tag("old").await.unwrap();
     run.ctx.cancelled().await;
     run.end(Err(JobError::requeue()));
     until_idle(&app).await;
@@ -155,7 +155,7 @@ async fn the_id_of_a_replaced_job_does_not_take_its_key_again() {
 #[tokio::test]
 async fn a_unique_copy_of_a_running_job_waits_in_the_database() {
     let app = App::new(Store::<DB>::shared().await).await;
-    app.store.tracker.set_concurrency::<Sync>("a", Some(2)).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", Some(2)).await.unwrap();
     let publish = async || {
         enqueue_unique(&app, 0, Unique::key(1).until_started(), same_id()).await;
         app.publish().await;
@@ -218,7 +218,7 @@ async fn hold_replay(app: &App) -> Remote {
     let mut worker = App::worker_of(app.store.worker().control(true)).await;
     let run = worker.next().await;
     worker.end(run, Err(JobError::fatal_msg("broken"))).await;
-    app.store.tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
     app.backend.publish(&app.backend.dead_letters(Tenants::Work)[0].0.replayed(), None).await.unwrap();
     app.until_held(1).await;
     sleep(MOMENT).await;
@@ -229,9 +229,9 @@ async fn hold_replay(app: &App) -> Remote {
 async fn the_cancelled_tag_of_a_replay_spares_a_later_job_with_its_id() {
     let app = App::new(Store::<DB>::shared().await).await;
     let mut worker = hold_replay(&app).await;
-    app.store.producer.cancel_tag("old").await.unwrap();
+    app.store.cancel_tag("old").await.unwrap();
     app.enqueue(&sync("a", 1), same_id()).await;
-    app.store.tracker.set_concurrency::<Sync>("a", None).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", None).await.unwrap();
     let _relay = app.relay();
     assert_eq!(run_all(&mut worker, 1).await, [1]);
 }
@@ -240,7 +240,7 @@ async fn the_cancelled_tag_of_a_replay_spares_a_later_job_with_its_id() {
 async fn a_held_replay_reads_as_cancelled_at_once() {
     let app = App::new(Store::<DB>::shared().await).await;
     let _worker = hold_replay(&app).await;
-    app.store.producer.cancel(ID).await.unwrap();
+    app.store.cancel(ID).await.unwrap();
     eventually("the status ends", async || app.state(ID).await == JobState::Cancelled).await;
 }
 
@@ -248,12 +248,12 @@ async fn a_held_replay_reads_as_cancelled_at_once() {
 async fn a_cancelled_replay_leaves_the_status_of_a_dead_newer_copy() {
     let app = App::new(Store::<DB>::shared().await).await;
     let mut worker = hold_replay(&app).await;
-    app.store.producer.cancel_tag("old").await.unwrap();
+    app.store.cancel_tag("old").await.unwrap();
     app.enqueue(&sync("b", 1), same_id()).await;
     app.publish().await;
     let run = worker.next().await;
     worker.end(run, Err(JobError::fatal_msg("broken"))).await;
-    app.store.tracker.set_concurrency::<Sync>("a", None).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", None).await.unwrap();
     app.publish().await;
     until("the replay ends", || worker.running.stats().cancelled == 1).await;
     assert_eq!(app.state(ID).await, JobState::Dead);
@@ -267,7 +267,7 @@ async fn the_replay_of_a_cancelled_chain_reopens_its_later_jobs() {
     let mut worker = App::worker_of(app.store.worker().control(true)).await;
     let run = worker.next().await;
     worker.end(run, Err(JobError::fatal_msg("broken"))).await;
-    app.store.producer.cancel_tag("old").await.unwrap();
+    app.store.cancel_tag("old").await.unwrap();
     eventually("the chain ends", async || app.state(ids[2]).await == JobState::Cancelled).await;
     sleep(MOMENT).await;
     app.backend.publish(&app.backend.dead_letters(Tenants::Work)[0].0.replayed(), None).await.unwrap();

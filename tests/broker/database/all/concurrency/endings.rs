@@ -62,7 +62,7 @@ async fn a_cancelled_backlog_of_large_jobs_leaves_in_small_steps() {
     app.enqueue(&sync("a", 200), large).await;
     app.publish().await;
     app.store.tracker.cancel_group(group).await.unwrap();
-    app.store.tracker.set_concurrency::<Sync>("a", None).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", None).await.unwrap();
     let steps = app.sql("select concat(count(*), '') from queuey_outbox group by due_at").await;
     assert!(steps.iter().all(|jobs| jobs.parse::<u32>().unwrap() < 100), "{steps:?}");
     let (mut worker, _relay) = (app.worker().await, app.relay());
@@ -110,7 +110,7 @@ async fn a_debounced_job_frees_its_place_when_it_is_postponed() {
         app.store.on(&mut tx).enqueue_unique(&sync("a", 1), unique).await.unwrap();
         tx.commit().await.unwrap();
     };
-    app.store.tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
     enqueue(MOMENT).await;
     eventually("the job is held", async || {
         app.publish().await;
@@ -119,7 +119,7 @@ async fn a_debounced_job_frees_its_place_when_it_is_postponed() {
     .await;
     enqueue(HOUR).await;
     app.commit([sync("a", 2)]).await;
-    app.store.tracker.set_concurrency::<Sync>("a", None).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", None).await.unwrap();
     app.publish().await;
     assert_eq!((app.on_broker(), app.count("queuey_outbox where tries = 0").await), (vec![2], 1));
 }
@@ -128,20 +128,20 @@ async fn a_debounced_job_frees_its_place_when_it_is_postponed() {
 async fn expired_jobs_in_a_paused_queue_hold_up_no_other_type() {
     let store = Store::<DB>::shared().await;
     let (app, brief) = (App::new(store).await, EnqueueOptions::now().expires_after(MOMENT));
-    app.store.tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
     let polls = Vec::from_iter((0..200).map(|number| Poll("a".to_owned(), number).on(PollQueue::Paused)));
     let mut tx = app.pool.begin().await.unwrap();
     app.store.on(&mut tx).enqueue_many_with(&polls, brief.clone()).await.unwrap();
     tx.commit().await.unwrap();
     app.publish().await;
     tokio::time::sleep(MOMENT * 2).await;
-    app.store.tracker.set_concurrency::<Sync>("a", None).await.unwrap();
-    app.store.tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", None).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
     app.enqueue(&sync("a", 1), brief).await;
     app.commit([sync("a", 2)]).await;
     app.publish().await;
     tokio::time::sleep(MOMENT * 2).await;
-    app.store.tracker.set_concurrency::<Sync>("a", None).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", None).await.unwrap();
     app.publish().await;
     assert!(app.on_broker().contains(&2));
 }
@@ -226,7 +226,7 @@ async fn a_held_retry_that_an_operator_deletes_is_cancelled() {
     let app = App::new(Store::<DB>::shared().await).await;
     let (id, mut worker) = (app.store.producer.enqueue(&sync("a", 0)).await.unwrap(), app.worker().await);
     let run = worker.next().await;
-    app.store.tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
     worker.end(run, Err(JobError::retry_after(MOMENT, "busy"))).await;
     app.until_held(1).await;
     Tables::new(app.pool.clone()).delete(1).await.unwrap();
@@ -238,11 +238,11 @@ async fn the_end_of_another_type_with_the_same_id_releases_no_job() {
     let app = App::new(Store::<DB>::shared().await).await;
     let (id, mut worker) = (app.store.producer.enqueue(&sync("a", 0)).await.unwrap(), app.worker().await);
     run_all(&mut worker, 1).await;
-    app.store.tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
     app.enqueue(&Bill("a".to_owned(), 1), EnqueueOptions::now().job_id(id)).await;
     app.commit([Bill("a".to_owned(), 2)]).await;
     app.publish().await;
-    app.store.tracker.set_concurrency::<Sync>("a", None).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", None).await.unwrap();
     assert_eq!(app.held().await, 1);
 }
 
@@ -252,7 +252,7 @@ async fn the_cancelled_copies_of_reused_ids_keep_no_reservation() {
     let mut worker = App::worker_of(app.store.worker().control(true)).await;
     for number in 0..8 {
         if number == 4 {
-            app.store.producer.cancel_tag("import").await.unwrap();
+            app.store.cancel_tag("import").await.unwrap();
             eventually("all are cancelled", async || {
                 app.count("queuey_jobs where state = 'cancelled'").await == 4
             })
@@ -261,12 +261,12 @@ async fn the_cancelled_copies_of_reused_ids_keep_no_reservation() {
         let options = EnqueueOptions::now().tag("import").job_id(uuid::Uuid::from_u64_pair(1, number % 4));
         app.enqueue(&sync("a", number), options).await;
         if number == 3 {
-            app.store.tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
+            app.store.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
             app.publish().await;
         }
     }
     app.publish().await;
-    app.store.tracker.set_concurrency::<Sync>("a", None).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", None).await.unwrap();
     let _relay = app.relay();
     let mut numbers = run_all(&mut worker, 4).await;
     numbers.sort_unstable();
@@ -279,7 +279,7 @@ async fn a_job_that_is_held_after_an_aborted_run_does_not_expire() {
     app.store.producer.enqueue_with(&sync("a", 0), EnqueueOptions::now().expires_after(HOUR)).await.unwrap();
     let mut first = App::worker_of(app.store.worker().shutdown_timeout(MOMENT)).await;
     drop(first.next().await);
-    app.store.tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
     first.running.stop().await;
     let worker = app.worker().await;
     app.until_held(1).await;
@@ -290,7 +290,7 @@ async fn a_job_that_is_held_after_an_aborted_run_does_not_expire() {
     job.redeliveries = 0;
     let changed = String::from_utf8_lossy(&job.to_bytes()).into_owned();
     app.sql(&format!("update queuey_outbox set envelope = '{changed}'")).await;
-    app.store.tracker.set_concurrency::<Sync>("a", None).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", None).await.unwrap();
     app.publish().await;
     until("the job starts or expires", || !worker.is_quiet() || worker.running.stats().expired > 0).await;
     assert!(!worker.is_quiet());

@@ -152,7 +152,7 @@ async fn a_message_without_the_limit_gets_that_of_its_type() {
 #[tokio::test]
 async fn scopes_have_their_own_keys() {
     let app = App::new(Store::<DB>::shared().await).await;
-    app.store.tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
     let builder =
         queuey_sqlx::Store::<Tenants, DB>::builder(app.pool.clone(), Arc::new(MemoryBackend::new()));
     let other = builder.scope("eu").relay(|it| it.poll_interval(MOMENT)).start().await.unwrap();

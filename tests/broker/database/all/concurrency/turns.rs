@@ -25,10 +25,10 @@ impl Scene {
     /// Returns the scene and that run. `count` jobs have waited for `trip_ms` on the broker.
     async fn new(store: Store<DB>, count: u32, trip_ms: i64) -> (Self, Run) {
         let app = App::new(store).await;
-        app.store.tracker.set_concurrency::<Sync>("a", Some(count)).await.unwrap();
+        app.store.set_concurrency::<Sync>("a", Some(count)).await.unwrap();
         app.commit((0..count).map(|_| Poll("a".to_owned(), 0).on(PollQueue::Paused))).await;
         app.publish().await;
-        app.store.tracker.set_concurrency::<Sync>("a", None).await.unwrap();
+        app.store.set_concurrency::<Sync>("a", None).await.unwrap();
         app.commit((1..3).map(|number| sync("a", number))).await;
         age_places(&app, trip_ms).await;
         let (mut worker, _relay) = (app.worker().await, app.relay());
@@ -138,7 +138,7 @@ async fn a_job_that_waits_for_its_rate_key_keeps_no_other_rate_key_back() {
 async fn a_replaced_job_that_waits_for_its_rate_loses_its_reservation() {
     let app = App::new(Store::<DB>::shared().await).await;
     let (mut worker, _relay) = (app.worker().await, app.relay());
-    app.store.tracker.set_concurrency::<Call>("", Some(1)).await.unwrap();
+    app.store.set_concurrency::<Call>("", Some(1)).await.unwrap();
     app.commit([Call(0)]).await;
     run_all(&mut worker, 1).await;
     for number in 1..=2 {

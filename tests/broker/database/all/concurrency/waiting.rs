@@ -17,7 +17,7 @@ use crate::{
 };
 
 async fn set_limit(app: &App, limit: Option<u32>) {
-    app.store.tracker.set_concurrency::<Sync>("a", limit).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", limit).await.unwrap();
 }
 
 async fn enqueue_unique(app: &App, unique: Unique, options: EnqueueOptions) -> UniqueJob {
@@ -67,11 +67,11 @@ async fn a_job_that_a_worker_holds_keeps_its_unique_key_and_is_no_start() {
 #[tokio::test]
 async fn a_job_that_a_worker_holds_uses_no_permit() {
     let app = App::new(Store::<DB>::shared().await).await;
-    app.store.tracker.set_concurrency::<Call>("", Some(0)).await.unwrap();
+    app.store.set_concurrency::<Call>("", Some(0)).await.unwrap();
     let worker = app.worker().await;
     app.store.producer.enqueue(&Call(0)).await.unwrap();
     app.until_held(1).await;
-    app.store.tracker.set_concurrency::<Call>("", None).await.unwrap();
+    app.store.set_concurrency::<Call>("", None).await.unwrap();
     app.publish().await;
     until("the job starts or is deferred", || !worker.is_quiet() || worker.running.stats().deferred > 0)
         .await;

@@ -78,7 +78,7 @@ async fn one_call_treats_free_held_and_repeated_keys_like_single_calls() {
         };
         let held = enqueue(&[1]).await[0];
         let cancelled = enqueue(&[4, 5]).await;
-        store.producer.cancel_tag(format!("{} 4", J::NAME)).await.unwrap();
+        store.cancel_tag(format!("{} 4", J::NAME)).await.unwrap();
         let ids = enqueue(&[3, 1, 2, 3, 1, 4]).await;
         assert_eq!([ids[1], ids[3], ids[4]], [held, ids[0], held], "{}", J::NAME);
         assert_eq!(BTreeSet::from_iter(ids.iter().chain(&cancelled)).len(), 6, "{}", J::NAME);

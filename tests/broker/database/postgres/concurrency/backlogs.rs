@@ -12,7 +12,7 @@ use crate::{
 async fn a_relay_reads_only_its_batches_of_a_backlog_that_postgres_has_analyzed_before_the_commit() {
     let app = App::new(Store::<sqlx::Postgres>::shared().await).await;
     let connect = || sqlx::postgres::PgPoolOptions::new().max_connections(1).connect_lazy(&app.url).unwrap();
-    app.store.tracker.set_concurrency::<Sync>("a", Some(250)).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", Some(250)).await.unwrap();
     // A connection reports its counts at the latest when it closes.
     let read_pages = async |pool: sqlx::PgPool, change: &str| {
         pool.close().await;

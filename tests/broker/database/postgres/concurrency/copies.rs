@@ -27,6 +27,6 @@ async fn a_new_copy_gets_its_tags_if_a_worker_reopens_the_status_during_the_enqu
     };
     tokio::join!(app.enqueue(&job, same_id().tag("new")), reopening);
     let _worker = App::worker_of(app.store.worker().control(true)).await;
-    app.store.producer.cancel_tag("new").await.unwrap();
+    app.store.cancel_tag("new").await.unwrap();
     eventually("the status ends", async || app.state(ID).await == JobState::Cancelled).await;
 }

@@ -65,7 +65,7 @@ async fn a_locked_key_still_lapses_with_a_job_that_is_held() {
     app.store.on(&mut tx).enqueue_unique_with(&sync("a", 0), Unique::key(0), options).await.unwrap();
     tx.commit().await.unwrap();
     app.publish().await;
-    app.store.tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
     let expiry = format!("select expires_at::text from {KEYS}");
     let before = app.sql(&expiry).await;
     let open = lock_keys(&app).await;

@@ -16,7 +16,7 @@ use crate::{
 async fn eight_workers_cancel_each_job_of_a_tag_once_and_resume_after_a_failure() {
     let app = App::new(Store::<Postgres>::shared().await).await;
     let (log, _guard) = captured();
-    app.store.tracker.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", Some(0)).await.unwrap();
     app.import(BACKLOG).await;
     app.sql(
         "create sequence writes; insert into facts values ('', ''); \
@@ -32,14 +32,14 @@ async fn eight_workers_cancel_each_job_of_a_tag_once_and_resume_after_a_failure(
         let store = queuey_sqlx::Store::without_relay(connect::<Postgres>(&app.url), app.backend.clone());
         workers.push(App::worker_of(store.await.unwrap().worker().control(true)).await);
     }
-    app.store.producer.cancel_tag("import").await.unwrap();
+    app.store.cancel_tag("import").await.unwrap();
     until("the failure is logged", || log.text().contains("out of order")).await;
 
     app.sql("delete from facts").await;
     app.until_cancelled(BACKLOG).await;
     assert_eq!(app.sql("select last_value::text from writes").await, [BACKLOG.to_string()]);
 
-    app.store.tracker.set_concurrency::<Sync>("a", Some(2)).await.unwrap();
+    app.store.set_concurrency::<Sync>("a", Some(2)).await.unwrap();
     let next = app.commit([sync("a", 2)]).await[0];
     let _relay = app.relay();
     eventually("the next job starts", async || app.state(next).await == JobState::Running).await;

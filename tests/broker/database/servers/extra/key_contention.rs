@@ -65,7 +65,7 @@ async fn a_locked_status_delays_the_cancellation_of_no_other_job() {
     let _first = worker.next().await;
     let member = app.sql("select min(id) from queuey_jobs where group_id > ''").await.concat();
     let status = app.lock(&format!("select id from queuey_jobs where id = '{member}'")).await;
-    app.store.producer.cancel_tag("import").await.unwrap();
+    app.store.cancel_tag("import").await.unwrap();
     app.until_cancelled(BACKLOG - 1).await;
     status.rollback().await.unwrap();
     app.until_cancelled(BACKLOG).await;

@@ -1,13 +1,17 @@
-//! The dashboard with `--database`.
+//! The dashboard with a database.
 
-use queuey::prelude::*;
-use queuey_broker_tests::{Admin, Browser, http_client};
+use lapin::options::QueueDeclareOptions;
+use queuey::{
+    ops::{Access, Management},
+    prelude::*,
+};
+use queuey_broker_tests::{Admin, Browser, Node, eventually, http_client};
 use queuey_sqlx::Unique;
 use sqlx::Sqlite;
 
 use crate::{
     command_line::{Cli, HOSTILE, enqueue_unique, get, set_all_aside, start_dashboard},
-    jobs::{Order, Work, rabbit},
+    jobs::{HOUR, Order, Work, rabbit},
     test_database::Store,
 };
 
@@ -89,4 +93,50 @@ async fn a_hidden_unique_key_is_neither_shown_nor_found_and_can_be_released() {
     let name = serde_json::from_str::<serde_json::Value>(&view).unwrap()["keys"][0]["name"].take();
     assert_eq!(post(&format!("{url}/release"), &format!("id={id}&name={}", name.as_str().unwrap())), 204);
     assert!(names().await.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_store_gives_its_parts_to_its_dashboard_and_its_handles_and_closes_all_connections() {
+    let (node, database) = (Node::options().management().start().await, Store::<Sqlite>::shared().await);
+    let api = Management::new(node.url(), Some(&node.management_url())).unwrap();
+    let backend =
+        RabbitMqBackend::with_options(node.url(), RabbitMqOptions::default().connection_name("shop"))
+            .await
+            .unwrap();
+    let builder = queuey_sqlx::Store::<Work, _>::builder(database.pool.clone(), Arc::new(backend));
+    let store = builder.scope("eu").management(api).start().await.unwrap();
+    let own =
+        store.enqueue_unique_with(&Order(0), Unique::key(1), EnqueueOptions::after(HOUR)).await.unwrap().id();
+    let foreign = enqueue_unique(&database, "us", Unique::key(1)).await;
+
+    // Only the management API knows the jobs in flight.
+    eventually("the handle has the management API", async || {
+        store.queue(Work).counts().await.unwrap().in_flight.is_some()
+    })
+    .await;
+    let without_api = database.builder::<Work>().start().await.unwrap();
+    assert_eq!(without_api.queue(Work).counts().await.unwrap().in_flight, None);
+
+    let server = store.dashboard().await.unwrap().bind("127.0.0.1:0".parse().unwrap(), None).await.unwrap();
+    let url = format!("http://{}/api", server.address());
+    tokio::spawn(server.run_until(Access::Read, std::future::pending()));
+    let keys = get(&format!("{url}/outbox"));
+    assert!(keys.contains(&own.to_string()) && !keys.contains(&foreign.to_string()), "{keys}");
+    Admin::new(node.url())
+        .channel()
+        .await
+        .queue_declare("of.another.service".into(), QueueDeclareOptions::durable(), Default::default())
+        .await
+        .unwrap();
+    eventually("the dashboard has the management API", async || {
+        get(&format!("{url}/queues")).contains("of.another.service")
+    })
+    .await;
+
+    let connections = async || node.ctl(&["list_connections", "client_properties"]).await;
+    let (before, names) = (connections().await, ["shop (publish)", "shop dashboard (publish)"]);
+    assert!(names.iter().all(|name| before.contains(name)), "{before}");
+    store.close().await.unwrap();
+    eventually("all connections are closed", async || !connections().await.contains("shop ")).await;
+    assert!(matches!(store.dashboard().await, Err(queuey::Error::ShutDown)));
 }

@@ -235,7 +235,7 @@ async fn each_listed_job_has_a_page_and_the_page_removes_what_it_has_counted() {
     let mut tx = desk.database.pool.begin().await.unwrap();
     let row = desk.store.on(&mut tx).enqueue_with(&Note(Does::Succeed), later("wrong")).await.unwrap();
     tx.commit().await.unwrap();
-    desk.store.producer.cancel(desk.remind(later("wrong")).await).await.unwrap();
+    desk.store.cancel(desk.remind(later("wrong")).await).await.unwrap();
     worker.stop().await;
 
     let (_reader, hidden) = desk.dashboard(" --hide-field card");

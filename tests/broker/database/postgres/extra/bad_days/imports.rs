@@ -64,7 +64,7 @@ async fn a_thousand_unique_jobs_take_at_most_ten_statements() {
 
     let (site, store) = site_with_store(Store::<Postgres>::shared().await).await;
     site.allow_cancelling().await;
-    store.producer.cancel_tag("another import").await.unwrap();
+    store.cancel_tag("another import").await.unwrap();
     let statements = [
         count(&store, Rebuild).await,
         count(&store, Refresh).await,
