@@ -3,12 +3,11 @@
 use futures_util::future::try_join_all;
 use queuey::prelude::*;
 use queuey_broker_tests::{Running, until};
-use queuey_sqlx::{JobFilter, Unique};
+use queuey_sqlx::JobFilter;
 use sqlx::{Postgres, postgres::PgListener};
 
 use crate::{
-    all::stores::Application,
-    jobs::{HOUR, MOMENT, Order, memory},
+    jobs::{HOUR, MOMENT},
     test_database::{Db, Store, connect},
     tracked_application::{Export, Plain, Shop, broker, link},
 };

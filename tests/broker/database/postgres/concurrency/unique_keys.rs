@@ -1,13 +1,13 @@
 //! The tracker changes the unique key of its job.
 
 use queuey::{Layer, Next, prelude::*};
-use queuey_broker_tests::{eventually, until};
+use queuey_broker_tests::eventually;
 use queuey_sqlx::{JobState, Unique};
 use sqlx::{Postgres, Transaction};
 use uuid::Uuid;
 
 use crate::{
-    all::concurrency::{App, Sync, Tenants, run_all, sync},
+    all::concurrency::{App, Sync, run_all, sync},
     jobs::HOUR,
     test_database::{Db, Store},
 };

@@ -108,10 +108,14 @@ async fn an_ended_job_is_acknowledged_only_after_its_knock_is_stored() {
     site.publish().await;
     let mut import = site.pool.begin().await.unwrap();
     store.on(&mut import).enqueue(&Rebuild(0)).await.unwrap();
+    let earlier = uuid::Uuid::now_v7();
     // A sweep that deletes the expired knock of an earlier holder locks it like this.
-    let knock = site.sql("select concat('knock', substr(name, 7)) from queuey_once").await.concat();
+    let knock = site
+        .sql("select concat('knock', substr(name, 7)) from queuey_once order by expires_at desc limit 1")
+        .await
+        .concat();
     site.sql(&format!(
-        "insert into queuey_once (name, token, job_id, expires_at) values ('{knock}', '', '', 1)"
+        "insert into queuey_once (name, token, job_id, expires_at) values ('{knock}', '{earlier}', '{earlier}', 1)"
     ))
     .await;
     let mut sweep = site.pool.begin().await.unwrap();
