@@ -4,7 +4,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use futures_util::{StreamExt, TryStreamExt, stream};
-use queuey::{cancel::cancel_stream_names, control::control_name, prelude::*};
+use queuey::prelude::*;
+use queuey_core::{cancel::cancel_stream_names, control::control_name};
 use uuid::Uuid;
 
 use crate::{

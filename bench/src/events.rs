@@ -4,7 +4,8 @@ use std::sync::Arc;
 
 use anyhow::Result;
 use lapin::{BasicProperties, options::QueueDeleteOptions};
-use queuey::{backend::Intake, prelude::*};
+use queuey::prelude::*;
+use queuey_core::backend::Intake;
 
 use crate::{
     bare,

@@ -7,7 +7,8 @@ use std::{
 
 use anyhow::Result;
 use lapin::options::ExchangeDeleteOptions;
-use queuey::{prelude::*, topology};
+use queuey::prelude::*;
+use queuey_rabbitmq::topology;
 use uuid::Uuid;
 
 use crate::{

@@ -146,7 +146,9 @@ mod tests {
         let queue = format!("bench.{}", Uuid::now_v7().simple());
         let backend = ours::connect(&url).await.unwrap();
         backend
-            .declare(&[QueueConfig::new(&queue).kind(queuey::QueueKind::Classic).max_priority(0)])
+            .declare(&[QueueConfig::new(&queue)
+                .kind(queuey::queue_settings::QueueKind::Classic)
+                .max_priority(0)])
             .await
             .unwrap();
         let mut envelope = queuey::Envelope::new(&Noop::from(7)).unwrap();

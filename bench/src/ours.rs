@@ -18,7 +18,7 @@ pub(crate) type BenchProducer = Producer<BenchQueue>;
 
 pub(crate) async fn connect(url: &str) -> Result<Arc<RabbitMqBackend>> {
     // The baselines delay the jobs of classic queues in hold queues too.
-    let options = RabbitMqOptions::default().holds(queuey::Holds::AsQueue);
+    let options = RabbitMqOptions::default().holds(queuey::rabbitmq_settings::Holds::AsQueue);
     Ok(Arc::new(RabbitMqBackend::with_options(url, options).await?))
 }
 

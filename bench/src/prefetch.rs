@@ -10,7 +10,7 @@ use std::{
 };
 
 use anyhow::{Result, ensure};
-use queuey::{Prefetch, prelude::*};
+use queuey::{prelude::*, queue_settings::Prefetch};
 use tokio::{task::JoinHandle, time::sleep};
 
 use crate::{

@@ -8,8 +8,8 @@ use lapin::{options::BasicConsumeOptions, types::FieldTable};
 use queuey::{
     ops::{DeadLetters, Filter},
     prelude::*,
-    topology::dead_queue_name,
 };
+use queuey_rabbitmq::topology::dead_queue_name;
 
 use crate::{
     bare,

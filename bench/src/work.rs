@@ -3,7 +3,8 @@
 use std::sync::LazyLock;
 
 use anyhow::Result;
-use queuey::{Envelope, prelude::*, topology};
+use queuey::{Envelope, prelude::*};
+use queuey_rabbitmq::topology;
 use uuid::Uuid;
 
 /// Largest number of queues in a scenario.

@@ -63,7 +63,6 @@ pub use handler::extract::State;
 pub use handler::job_error::{Fatal, JobError, JobErrorKind, JobResult};
 pub use handler::layer::{Layer, Next, Settling};
 pub use handler::next_job::NextJob;
-pub use handler::required_layers::require_layer;
 pub use handler::{FnHandler, JobHandler, breaker::Breaker};
 pub use job::{Job, Question, SameSet, concurrency::Concurrency, on_queue::OnQueue, uniqueness::Uniqueness};
 pub use memory::{AckKind, MemoryBackend};

@@ -30,18 +30,22 @@ pub trait Operate: Backend {
     /// # Errors
     ///
     /// [`Error::ShutDown`], or a connection error.
+    #[doc(hidden)]
     fn connect_again<'a>(&'a self, purpose: &'a str) -> BoxFuture<'a, Result<Arc<dyn Operate>>>;
 
     /// Returns the name of the dead-letter queue of `queue`.
+    #[doc(hidden)]
     fn dead_letter_queue(&self, queue: &str) -> String;
 
     /// Makes [`dead_letter_queue`](Self::dead_letter_queue) return the queues that these configurations
     /// [name](QueueConfig::dead_letter_queue()), as a declare does. The default does nothing.
+    #[doc(hidden)]
     fn name_dead_letter_queues(&self, queues: &[QueueConfig]) {
         let _ = queues;
     }
 
     /// Names the broker for people, without a password. Default: `None`.
+    #[doc(hidden)]
     fn broker_name(&self) -> Option<String> {
         None
     }
@@ -51,6 +55,7 @@ pub trait Operate: Backend {
     /// # Errors
     ///
     /// A connection error.
+    #[doc(hidden)]
     fn broker_version(&self) -> BoxFuture<'_, Result<Option<(u32, u32)>>> {
         Box::pin(async { Ok(None) })
     }
@@ -67,6 +72,7 @@ pub trait Operate: Backend {
     /// # Errors
     ///
     /// [`Error::NoQueue`], [`Error::InUse`], or a connection error.
+    #[doc(hidden)]
     fn read<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Box<dyn Reading>>>;
 
     /// Removes the `record` of a schedule that no worker fires, so that its runs no longer count as missed. The removal may
@@ -75,12 +81,14 @@ pub trait Operate: Backend {
     /// # Errors
     ///
     /// A connection error. The default always fails.
+    #[doc(hidden)]
     fn dismiss_schedule<'a>(&'a self, queue: &'a str, record: &'a Firing) -> BoxFuture<'a, Result<()>> {
         let _ = (queue, record);
         Box::pin(async { Err(Error::backend("this backend can't dismiss a schedule")) })
     }
 
     /// Returns the permanent places in which the delayed jobs of `queue` may wait, in the order in which jobs pass them.
+    #[doc(hidden)]
     fn delay_queues(&self, queue: &str) -> Vec<String>;
 
     /// Starts an exclusive pass over a delay queue. Each message has its due time in the header [`DUE_HEADER`], and stays
@@ -91,6 +99,7 @@ pub trait Operate: Backend {
     /// # Errors
     ///
     /// The errors of [`read`](Self::read). Also fails if the pass could make jobs run early.
+    #[doc(hidden)]
     fn read_delayed<'a>(
         &'a self,
         delay_queue: &'a str,
@@ -98,9 +107,11 @@ pub trait Operate: Backend {
     ) -> BoxFuture<'a, Result<Box<dyn Reading>>>;
 
     /// Republishes dead letters as jobs. Returns one result for each, in order.
+    #[doc(hidden)]
     fn replay<'a>(&'a self, jobs: &'a [Replayed]) -> BoxFuture<'a, Vec<Result<()>>>;
 
     /// Publishes messages unchanged to `queue`. Returns one result for each, in order.
+    #[doc(hidden)]
     fn put<'a>(&'a self, queue: &'a str, messages: &'a [Message]) -> BoxFuture<'a, Vec<Result<()>>>;
 
     /// Deletes all ready messages of a queue and returns their number.
@@ -111,6 +122,7 @@ pub trait Operate: Backend {
     /// # Errors
     ///
     /// [`Error::NoQueue`], or a connection error.
+    #[doc(hidden)]
     fn purge<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<u64>>;
 
     /// Compares a queue and its dead-letter queue on the broker with their configuration. Changes nothing.
@@ -118,6 +130,7 @@ pub trait Operate: Backend {
     /// # Errors
     ///
     /// [`Error::InvalidQueue`] if the configuration is invalid, or a connection error.
+    #[doc(hidden)]
     fn inspect<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<Vec<Inspected>>>;
 
     /// Declares all delay queues of an existing queue, for programs that may not declare them. The default does
@@ -126,6 +139,7 @@ pub trait Operate: Backend {
     /// # Errors
     ///
     /// A declaration that the broker refuses, or a connection error.
+    #[doc(hidden)]
     fn declare_delays<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Result<()>> {
         let _ = queue;
         Box::pin(async { Ok(()) })
@@ -136,6 +150,7 @@ pub trait Operate: Backend {
     /// # Errors
     ///
     /// [`Error::AccessRefused`], or a connection error. The default always fails.
+    #[doc(hidden)]
     fn set_marker<'a>(&'a self, queue: &'a str, is_paused: bool) -> BoxFuture<'a, Result<()>> {
         let _ = (queue, is_paused);
         Box::pin(async { Err(Error::backend("this backend does not support marker queues")) })
@@ -143,6 +158,7 @@ pub trait Operate: Backend {
 
     /// Returns the names of the permanent delay and schedule queues that `queue` may have, whether or not
     /// they exist. Excludes the dead-letter queue and queues that expire by themselves.
+    #[doc(hidden)]
     fn companions(&self, queue: &str) -> Vec<String>;
 
     /// Deletes a queue that is empty and has no consumer. A missing queue is no error.
@@ -153,6 +169,7 @@ pub trait Operate: Backend {
     /// # Errors
     ///
     /// [`Error::InUse`] if the queue has a consumer or a message, or a connection error.
+    #[doc(hidden)]
     fn delete<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<()>>;
 
     /// Publishes a message unchanged, so that it enters `queue` after `delay`.
@@ -160,6 +177,7 @@ pub trait Operate: Backend {
     /// # Errors
     ///
     /// [`Error::DelayTooLong`], or a connection error.
+    #[doc(hidden)]
     fn put_after<'a>(
         &'a self,
         queue: &'a QueueConfig,

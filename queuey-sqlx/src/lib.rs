@@ -56,6 +56,5 @@ pub use sqlx::Postgres;
 #[cfg(feature = "sqlite")]
 pub use sqlx::Sqlite;
 pub use store::{OnConnection, Store, StoreBuilder};
-pub use table::outbox::survey::{OutboxStats, SetAside};
 pub use tables::Tables;
 pub use tracker::{Answers, Progress, Tracker, group::Group};

@@ -45,7 +45,7 @@
 //!
 //! # Items by topic
 //!
-//! The [`prelude`] imports the common items. Many items of the modules also have a short path, such as `queuey::Backoff`.
+//! The [`prelude`] imports the common items.
 //!
 //! | topic | main items | modules |
 //! |---|---|---|
@@ -58,16 +58,15 @@
 //! | Chains and answers | [`Chain`], [`Question`] | |
 //! | Events | [`Event`](macro@Event) | [`events`] |
 //! | Workers | [`Worker`], [`WorkerBuilder`], [`WorkerHandle`], [`RunReport`] | |
-//! | Pausing and cancelling | [`WorkerHandle::pause`], [`Producer::cancel`] | [`backend::control`], [`backend::cancel`] |
+//! | Pausing and cancelling | [`WorkerHandle::pause`], [`Producer::cancel`] | |
 //! | Monitoring | [`WorkerHandle::stats`], [`WorkerHandle::health`] | [`worker_monitoring`], [`observe`], [`propagator`] |
 //! | Connecting | [`connect()`], [`MemoryBackend`] | |
 #![cfg_attr(
     feature = "rabbitmq",
-    doc = "| RabbitMQ | [`RabbitMqBackend`], [`RabbitMqOptions`] | [`rabbitmq_settings`], [`topology`] |"
+    doc = "| RabbitMQ | [`RabbitMqBackend`], [`RabbitMqOptions`] | [`rabbitmq_settings`] |"
 )]
 //! | Errors | [`Error`], [`Result`], [`BoxError`] | [`error_details`] |
 //! | Outbox rows and job states | | [`outbox`], [`status`] |
-//! | Your own backend or store | [`Backend`], [`Envelope`] | [`backend`], [`store`] |
 //!
 //! # Features
 //!
@@ -86,6 +85,11 @@
 
 pub mod backend;
 mod connect;
+pub mod events;
+pub mod operate;
+pub mod outbox;
+pub mod recurring;
+pub mod status;
 #[cfg(feature = "metrics")]
 pub mod metrics;
 #[cfg(any(feature = "http", feature = "ops", feature = "cli"))]
@@ -93,7 +97,6 @@ pub mod ops;
 pub mod prelude;
 #[cfg(feature = "testing")]
 pub mod testing;
-pub mod store;
 
 // These names have two words, because after `use queuey::*` a name such as `retry` or `jobs` would clash with a program's
 // own modules and dependencies.
@@ -107,37 +110,29 @@ pub mod worker_monitoring;
 #[doc(hidden)]
 pub use queuey_core::__private;
 pub use queuey_core::{
-    Backend, BatchResult, BoxError, BulkEnqueue, BulkResults, Chain, EnqueueOptions, Envelope, Error, Fatal,
-    Job, JobBatch, JobContext, JobError, JobResult, Layer, MemoryBackend, NewJob, Next, Producer, Question,
-    QueueSet, Result, RetryPolicy, RunReport, State, Worker, WorkerBuilder, WorkerHandle, events, observe,
-    outbox, propagator, recurring, status,
+    Backend, BatchResult, BoxError, BoxFuture, BulkEnqueue, BulkResults, Chain, EnqueueOptions, Envelope,
+    Error, Fatal, Job, JobBatch, JobContext, JobError, JobResult, Layer, MemoryBackend, NewJob, Next,
+    Producer, Question, QueueSet, Result, RetryPolicy, RunReport, State, Worker, WorkerBuilder, WorkerHandle,
+    observe, propagator,
 };
 #[cfg(feature = "dashboard")]
 pub use queuey_dashboard::dashboard;
 pub use queuey_macros::{Event, Job, Queues, handler};
 #[cfg(feature = "rabbitmq")]
-pub use queuey_rabbitmq::{RabbitMqBackend, RabbitMqOptions, topology};
+pub use queuey_rabbitmq::{RabbitMqBackend, RabbitMqOptions};
 
-// The short paths of items that are documented in the modules above.
-#[doc(hidden)]
-pub use queuey_core::{
-    AckKind, AttemptError, BackendProbe, Backoff, BatchHandler, Body, BoxFuture, BuildError, Cancelled,
-    Check, CheckState, Concurrency, Counts, DEFAULT_MAX_PRIORITY, DeadLetter, DeadLetterCause,
-    DeadLetterHook, Delivery, DeliveryStream, EnvelopeError, FnBatchHandler, FnDeadLetterHook, FnHandler,
-    Health, Jitter, JobErrorKind, JobHandler, MAX_DELAY, Malformed, NextJob, OnQueue, OnRetry, Origin, Pause,
-    Place, Prefetch, QueueConfig, QueueKind, QueueName, QueueSets, Rate, RateOver, Reconnecting,
-    RetryDecision, SameSet, SettleError, Settlement, Settling, Stats, StopToken, TraceContext, Unanswered,
-    Uniqueness, WorkerHealth,
-    backend::{Continuation, Inbox, ShardTransport},
-    cancel, classify_error, control,
-    events::{Event, Source},
-    operate, permits,
-};
+// The short paths that the manual shows. The modules above document these items.
 #[cfg(feature = "rabbitmq")]
-#[doc(hidden)]
-pub use queuey_rabbitmq::{
-    Attempt, BackoffPolicy, ConnectionEvent, Credentials, DeadLetterMode, Holds, Rebuilding, ReconnectPolicy,
-    TopologyMode,
+#[doc(no_inline)]
+pub use crate::rabbitmq_settings::DeadLetterMode;
+#[doc(no_inline)]
+pub use crate::{
+    events::{Event, Source},
+    job_handling::{
+        Cancelled, DeadLetter, FnBatchHandler, FnDeadLetterHook, NextJob, Settling, classify_error,
+    },
+    queue_settings::Pause,
+    worker_monitoring::Stats,
 };
 
 pub use connect::connect;

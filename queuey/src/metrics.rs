@@ -10,19 +10,19 @@ use std::{
 
 use metrics::{Label, Unit, counter, describe_counter, describe_gauge, describe_histogram, gauge, histogram};
 use queuey_core::{
-    metrics::{Instrument, Labels, MetricsObserver, Series},
+    metrics::{ALL, Instrument, Kind, Labels, Metric, MetricsObserver, Series},
     observe::{Observation, Observer, Scope},
 };
 
 #[doc(inline)]
-pub use queuey_core::metrics::{ALL, ATTEMPTS, BATCH_SIZES, Kind, Metric, SECONDS};
+pub use queuey_core::metrics::{ATTEMPTS, BATCH_SIZES, SECONDS};
 
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
 /// An observer that writes to the recorder of the `metrics` crate. Pass one to each worker, producer and
 /// backend.
 ///
-/// Install the recorder first, because metric handles are created once and cached. [`ALL`] lists the metrics.
+/// Install the recorder first, because metric handles are created once and cached. The manual's `docs/operating/observing.md` lists the metrics.
 /// The label `job_type` is `_OTHER` for a job type without a handler, which bounds the number of series.
 ///
 /// Names that start with `messaging_` follow OpenTelemetry's semantic conventions 1.42, which are still in

@@ -5,10 +5,11 @@
 //! | topic | items |
 //! |---|---|
 //! | statistics | [`Stats`], [`Counts`] |
-//! | the health of a worker | [`WorkerHealth`], [`Check`], [`CheckState`] |
+//! | the health of a worker | [`WorkerHealth`], [`Check`], [`CheckState`], [`HealthCheck`] |
 //! | the health of a backend | [`BackendProbe`], [`Health`], [`Reconnecting`] |
 //! | the trace that a [`propagator`](crate::propagator) stores in a job | [`TraceContext`] |
 
 pub use queuey_core::{
     BackendProbe, Check, CheckState, Counts, Health, Reconnecting, Stats, TraceContext, WorkerHealth,
+    store::HealthCheck,
 };

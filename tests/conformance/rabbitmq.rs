@@ -6,10 +6,11 @@ mod backend;
 mod cases;
 
 use futures_util::future::LocalBoxFuture;
-use queuey::{QueueKind, topology::delay_level_name};
+use queuey::queue_settings::QueueKind;
 use queuey_broker_tests::{
     Admin, World, clean_up, rabbit_world, require_4_3, set_default_kind, shared_broker,
 };
+use queuey_rabbitmq::topology::delay_level_name;
 
 /// Runs every case on the broker of `AMQP_URL`, on the real clock.
 macro_rules! on_rabbitmq {

@@ -29,7 +29,7 @@ mod shutdown;
 mod testing;
 
 // The sources that `wire::fleet` includes import these from the root.
-use queuey::{BoxFuture, Rate, Result};
+use queuey::{BoxFuture, Result, queue_settings::Rate};
 mod fleet {
-    pub(crate) use queuey::control as control_log;
+    pub(crate) use queuey_core::control as control_log;
 }

@@ -2,7 +2,8 @@
 
 use std::{collections::BTreeSet, fs, path::PathBuf};
 
-use queuey::metrics::{ALL, Kind, SECONDS};
+use queuey::metrics::SECONDS;
+use queuey_core::metrics::{ALL, Kind};
 use queuey_syntax::auxiliary::Auxiliary::{self, *};
 use regex::Regex;
 

@@ -3,12 +3,12 @@
 use std::{cell::RefCell, rc::Rc, sync::Arc, time::Duration};
 
 use queuey::{
-    CheckState, Envelope, Pause,
-    backend::now_ms,
-    control::JobQuery,
+    Envelope, Pause,
     ops::{DeadLetters, Filter, Fleet, Replay},
     prelude::*,
+    worker_monitoring::CheckState,
 };
+use queuey_core::{backend::now_ms, control::JobQuery};
 use tokio::{
     task::{JoinHandle, JoinSet, LocalSet, spawn_local},
     time::{Instant, sleep},
@@ -360,11 +360,13 @@ impl<W: World> Driver<W> {
                     continue;
                 }
                 // A healthy outbox counts its waiting rows, which is no reason for their wait.
-                let is_reason =
-                    |check: &queuey::Check| check.name != "outbox" || check.state != CheckState::Ok;
+                let is_reason = |check: &queuey::worker_monitoring::Check| {
+                    check.name != "outbox" || check.state != CheckState::Ok
+                };
                 let checks = member.handle.health().checks.into_iter().filter(is_reason);
-                let text =
-                    |check: queuey::Check| check.detail.split(char::is_numeric).next().map(str::to_owned);
+                let text = |check: queuey::worker_monitoring::Check| {
+                    check.detail.split(char::is_numeric).next().map(str::to_owned)
+                };
                 let details: Vec<_> = checks.filter_map(text).filter(|text| !text.is_empty()).collect();
                 if details != member.details {
                     member.details.clone_from(&details);

@@ -6,7 +6,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use queuey::{Backend, Envelope, MemoryBackend, WorkerBuilder, backend::now_ms};
+use queuey::{Backend, Envelope, MemoryBackend, WorkerBuilder};
+use queuey_core::backend::now_ms;
 use queuey_sqlx::Once;
 use queuey_tests::Hooked;
 use tokio_util::sync::CancellationToken;

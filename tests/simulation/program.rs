@@ -8,9 +8,11 @@ use std::{
 
 use futures_util::{FutureExt, future::join_all};
 use queuey::{
-    Chain, DeadLetterCause, FnBatchHandler, JobBatch, OnRetry, Question, Rate, RateOver,
+    Chain, FnBatchHandler, JobBatch, Question,
+    job_handling::DeadLetterCause,
     observe::{JobOutcome, Observation, Observer},
     prelude::*,
+    queue_settings::{OnRetry, Rate, RateOver},
     recurring::{Schedule, Tick},
 };
 use queuey_tests::simple_queue;

@@ -3,11 +3,8 @@
 use std::{sync::Arc, time::Duration};
 
 use futures_util::StreamExt;
-use queuey::{
-    Backend, MemoryBackend, Next,
-    backend::permits::{Incoming, Outgoing},
-    prelude::*,
-};
+use queuey::{Backend, MemoryBackend, Next, prelude::*};
+use queuey_core::permits::{Incoming, Outgoing};
 use queuey_tests::{Hooked, Running, Starts, captured, queue_set, shared_rate};
 use tokio::time::{Instant, sleep};
 

@@ -2,9 +2,13 @@
 
 use std::{any::Any, ops::Deref, sync::Arc, time::Duration};
 
-use queuey::backend::{
-    Backend, BoxFuture, CancelStreams, DeliveryStream, Envelope, Health, Inbox, IntakeTransport, Joining,
-    Listing, Lock, PermitTransport, QueueConfig, Result, ShardTransport, TakingSeat,
+use queuey::{Backend, BoxFuture, Envelope, Result, queue_settings::QueueConfig, worker_monitoring::Health};
+use queuey_core::{
+    backend::{DeliveryStream, Inbox, IntakeTransport, Lock, ShardTransport},
+    cancel::CancelStreams,
+    control::Joining,
+    permits::PermitTransport,
+    recurring::{Listing, TakingSeat},
 };
 use uuid::Uuid;
 
@@ -81,7 +85,7 @@ hooks! {
     fn defer<'a>(&'a self, envelope: &'a Envelope, delay: Duration) -> BoxFuture<'a, Result<()>>;
     fn delay_step(&self, queue: &QueueConfig) -> Duration;
     fn highest_strict_priority(&self, queue: &QueueConfig) -> u8;
-    fn quorum_priorities(&self) -> BoxFuture<'_, Result<queuey::backend::QuorumPriorities>>;
+    fn quorum_priorities(&self) -> BoxFuture<'_, Result<queuey_core::backend::QuorumPriorities>>;
     fn counts_requeues(&self) -> bool;
     fn copy_passes(&self, priority: u8) -> bool;
     fn ack_timeout<'a>(&'a self, queue: &'a QueueConfig) -> BoxFuture<'a, Option<Duration>>;

@@ -2,7 +2,10 @@
 
 use std::{cell::Cell, sync::LazyLock};
 
-use queuey::{QueueConfig, QueueKind, RateOver, RetryPolicy};
+use queuey::{
+    RetryPolicy,
+    queue_settings::{QueueConfig, QueueKind, RateOver},
+};
 use uuid::Uuid;
 
 /// Unique id of this test process.
@@ -61,7 +64,7 @@ macro_rules! queue_set {
                 match self {
                     $(Self::$queue => {
                         static NAMES: [std::sync::OnceLock<String>; 2] = [const { std::sync::OnceLock::new() }; 2];
-                        NAMES[usize::from($crate::default_kind() == queuey::QueueKind::Quorum)].get_or_init(|| {
+                        NAMES[usize::from($crate::default_kind() == queuey::queue_settings::QueueKind::Quorum)].get_or_init(|| {
                             // The type name includes the path of the enclosing test.
                             let place = std::any::type_name::<$set>().split("::");
                             let place: Vec<_> = place.filter(|part| !part.starts_with('{')).collect();
@@ -71,7 +74,7 @@ macro_rules! queue_set {
                 }
             }
 
-            fn config(&self) -> queuey::QueueConfig {
+            fn config(&self) -> queuey::queue_settings::QueueConfig {
                 match self {
                     $(Self::$queue => {
                         let config = $crate::simple_queue(self.name()).kind($crate::default_kind());

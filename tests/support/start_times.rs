@@ -5,7 +5,11 @@ use std::{
     time::Duration,
 };
 
-use queuey::{FnHandler, Job, JobHandler, QueueConfig, RateOver};
+use queuey::{
+    Job,
+    job_handling::{FnHandler, JobHandler},
+    queue_settings::{QueueConfig, RateOver},
+};
 use tokio::time::Instant;
 
 /// Gives a queue a rate over all workers.

@@ -31,7 +31,7 @@ impl std::fmt::Debug for World {
 impl World {
     /// Returns `true` if the queues are quorum queues.
     pub fn is_quorum(&self) -> bool {
-        crate::default_kind() == queuey::QueueKind::Quorum
+        crate::default_kind() == queuey::queue_settings::QueueKind::Quorum
     }
 
     /// Creates a fixture on the memory backend.

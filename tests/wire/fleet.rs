@@ -1,6 +1,6 @@
 //! The formats that workers of different versions share. Some are private, so the suite compiles their sources.
 
-use queuey::{
+use queuey_core::{
     control::{self, Problem, WorkerReport},
     recurring::Listing,
 };

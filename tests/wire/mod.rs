@@ -110,8 +110,8 @@ fn the_mark_of_an_import_outlasts_a_replay() {
     let text = golden(include_str!("golden/envelope_imported.json"));
     let envelope = Envelope::from_bytes(text.as_bytes()).unwrap();
     assert_eq!(envelope.to_bytes(), text.as_bytes());
-    assert_eq!(queuey::store::imported_at_ms(&envelope), Some(1_700_000_060_000));
-    assert_eq!(queuey::store::imported_at_ms(&envelope.replayed()), Some(1_700_000_060_000));
+    assert_eq!(queuey_core::store::imported_at_ms(&envelope), Some(1_700_000_060_000));
+    assert_eq!(queuey_core::store::imported_at_ms(&envelope.replayed()), Some(1_700_000_060_000));
 }
 
 #[test]
@@ -133,7 +133,7 @@ fn a_job_with_a_concurrency_has_a_name_that_older_workers_do_not_know() {
 #[test]
 fn a_control_message_has_the_beginning_of_each_pause() {
     let text = golden(include_str!("golden/control_pause.json"));
-    let message = queuey::control::Message::from_bytes(text.as_bytes()).unwrap();
+    let message = queuey_core::control::Message::from_bytes(text.as_bytes()).unwrap();
     assert_eq!(message.to_bytes(), text.as_bytes());
     assert_eq!(message.state.unwrap().paused_since_ms("shop.mails"), Some(1_700_000_000_000));
 }

@@ -3,7 +3,7 @@
 use std::{marker::PhantomData, sync::Arc, time::Duration};
 
 use anyhow::Result;
-use queuey::{WorkerBuilder, backend::Operate, metrics::Metrics, prelude::*};
+use queuey::{WorkerBuilder, metrics::Metrics, operate::Operate, prelude::*};
 use queuey_sqlx::Store;
 use riverqueue::sqlx::{self, PgPool, Postgres};
 

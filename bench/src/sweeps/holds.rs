@@ -8,7 +8,8 @@ use lapin::{
     options::QueueDeclareOptions,
     types::{AMQPValue, FieldTable},
 };
-use queuey::{prelude::*, topology};
+use queuey::prelude::*;
+use queuey_rabbitmq::topology;
 
 use crate::{
     bare,

@@ -95,6 +95,7 @@ impl Envelope {
     /// Returns the destination of an [`Event`], or `None` for a job. A backend publishes only the payload of an event,
     /// with its [headers](Self::event_headers).
     #[inline]
+    #[doc(hidden)]
     pub fn event_route(&self) -> Option<EventRoute> {
         if !self.queue.starts_with(EXCHANGE_PREFIX) {
             return None;
@@ -103,6 +104,7 @@ impl Envelope {
     }
 
     /// Returns the headers of an event: the application's metadata, the id of its cause and its trace.
+    #[doc(hidden)]
     pub fn event_headers(&self) -> BTreeMap<&str, &str> {
         let own = self.metadata.iter().filter(|(key, _)| !key.starts_with(OWN_PREFIX));
         let trace = self.trace.as_ref();

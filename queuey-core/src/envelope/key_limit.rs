@@ -127,6 +127,7 @@ impl KeyLimit {
 impl Envelope {
     /// Returns the key and the limit of a job that was enqueued with a [`Concurrency`].
     #[inline]
+    #[doc(hidden)]
     pub fn key_limit(&self) -> Option<KeyLimit> {
         if self.is_limited { self.field(FIELD) } else { None }
     }

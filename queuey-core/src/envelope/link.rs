@@ -47,6 +47,7 @@ impl Envelope {
     /// # Errors
     ///
     /// Fails if another client has written an invalid `chain` field.
+    #[doc(hidden)]
     pub fn rest_of_chain(&self) -> serde_json::Result<Vec<Envelope>> {
         Ok(self.chain_steps()?.into_iter().map(|step| step.job).collect())
     }

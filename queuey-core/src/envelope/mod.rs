@@ -232,6 +232,7 @@ impl Envelope {
 
     /// Returns the envelope of [`replayed`](Self::replayed), but keeps attempt, deferrals and priority.
     #[must_use]
+    #[doc(hidden)]
     pub fn replayed_as_it_is(&self) -> Self {
         Envelope {
             replays: self.replays.saturating_add(1),
@@ -244,6 +245,7 @@ impl Envelope {
 
     /// Returns the envelope of a delayed job that runs now instead. Its counters stay.
     #[must_use]
+    #[doc(hidden)]
     pub fn due_now(&self) -> Self {
         Envelope { due_at_ms: self.due_at_ms.map(|due| due.min(clock::now_ms())), ..self.clone() }
     }

@@ -18,6 +18,7 @@ impl Envelope {
 
     /// Returns `true` if the job or a later job of its chain is tracked.
     #[inline]
+    #[doc(hidden)]
     pub fn needs_tracker(&self) -> bool {
         let has_tracked_step = || self.rest_of_chain().is_ok_and(|rest| rest.iter().any(Self::is_tracked));
         self.is_tracked || (self.link == Some(Link::Chain) && has_tracked_step())

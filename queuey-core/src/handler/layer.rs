@@ -70,14 +70,8 @@ pub trait Layer: Send + Sync + 'static {
         async {}
     }
 
-    /// Receives the ids that were [cancelled](crate::Producer::cancel) in the last hour, as soon as the worker
-    /// reads them. The jobs may be anywhere, and an id may repeat or belong to no job. The call must not block.
-    /// Does nothing by default.
-    fn on_cancellations(&self, job_ids: &[Uuid]) {
-        let _ = job_ids;
-    }
-
-    /// Returns the name by which a library can [require](crate::require_layer) this layer. Default: `None`.
+    /// Returns the name by which a library can [require](crate::store::LayerRequirement) this layer. Default: `None`.
+    #[doc(hidden)]
     fn layer_name(&self) -> Option<&'static str> {
         None
     }
@@ -85,18 +79,21 @@ pub trait Layer: Send + Sync + 'static {
     /// Returns `true` if the layer releases the keys of unique jobs. A worker
     /// needs such a layer for a type with [`Job::JOB_UNIQUE`]. A layer that wraps another should forward this call.
     /// Default: `false`.
+    #[doc(hidden)]
     fn releases_unique_keys(&self) -> bool {
         false
     }
 
     /// Returns `true` if the layer records tracked jobs. A layer that wraps a tracker should
     /// forward this call. Default: `false`.
+    #[doc(hidden)]
     fn is_tracker(&self) -> bool {
         false
     }
 
-    /// Returns the layer as a part of a store (see `queuey::store`). A layer that wraps another should forward this call.
+    /// Returns the layer as a part of a store. A layer that wraps another should forward this call.
     /// Default: `None`.
+    #[doc(hidden)]
     fn as_store(&self) -> Option<&dyn StoreLayer> {
         None
     }
@@ -107,7 +104,7 @@ pub trait StoreLayer {
     /// Returns the name that separates the layer's rows from those of other applications, if it has one.
     fn scope(&self) -> Option<&str>;
 
-    /// Receives the cancellations of ids and of tags, in place of [`Layer::on_cancellations`].
+    /// Receives the cancellations of ids and of tags.
     fn on_cancelled(&self, application: &Arc<Application>, cancellations: &[Cancellation]);
 
     /// Is called before the worker discards a cancelled job that may have had a run. The call must not block. Does nothing
@@ -194,12 +191,15 @@ pub struct Settling<'a> {
     /// The outcome.
     pub outcome: JobOutcome,
     /// The request to the backend, with the delay and the successor if there is one.
+    #[doc(hidden)]
     pub settlement: &'a Settlement,
     /// The reason in the log. Empty after a success.
     pub reason: &'a str,
     /// The state of a tracked job's delivery, for its tracker. `None` for other jobs.
+    #[doc(hidden)]
     pub tracking: Option<&'a Tracking>,
-    /// The program of the worker, for a store (see `queuey::store`).
+    /// The program of the worker, for a store.
+    #[doc(hidden)]
     pub application: &'a Application,
 }
 
@@ -295,9 +295,8 @@ impl<L: Layer> ErasedLayer for L {
     }
 
     fn cancellations(&self, application: &Arc<Application>, cancellations: &[Cancellation]) {
-        match self.as_store() {
-            Some(store) => store.on_cancelled(application, cancellations),
-            None => self.on_cancellations(&Vec::from_iter(cancellations.iter().map(|it| it.key))),
+        if let Some(store) = self.as_store() {
+            store.on_cancelled(application, cancellations);
         }
     }
 

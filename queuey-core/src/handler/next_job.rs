@@ -86,6 +86,7 @@ impl JobContext {
     }
 
     /// Returns `true` if the running attempt has changed the next job, or if a unit test has set that job.
+    #[doc(hidden)]
     pub fn has_changed_next_job(&self) -> bool {
         self.access_output(|_, output| matches!(output.as_deref(), Some(RunOutput::NextJob(_)))) == Some(true)
     }

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use crate::{Backend, BuildError, Job, QueueSet, backend::WeakBackend};
 
 /// The names that identify a job type.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) struct QueueAndJob {
     pub(crate) queue: &'static str,
     pub(crate) job: &'static str,
@@ -18,10 +18,8 @@ pub(crate) struct QueueAndJob {
 
 static JOBS: Mutex<Vec<JobLayers>> = Mutex::new(Vec::new());
 
-#[derive(Default)]
 struct JobLayers {
-    /// `None` for the workers of all backends.
-    backend: Option<WeakBackend>,
+    backend: WeakBackend,
     job: QueueAndJob,
     required: Vec<&'static str>,
     /// Layers of the job's latest worker. `None` before the first worker.
@@ -31,36 +29,27 @@ struct JobLayers {
 /// The workers in this process that must have a layer.
 #[derive(Clone)]
 #[allow(missing_debug_implementations, reason = "it has only the address of a backend")]
-pub struct LayerRequirement(Option<WeakBackend>);
+pub struct LayerRequirement(WeakBackend);
 
 impl LayerRequirement {
-    /// Selects all workers.
-    pub const ALL_WORKERS: Self = LayerRequirement(None);
-
     /// Selects the workers of one backend.
     pub fn on<B: Backend + ?Sized>(backend: &Arc<B>) -> Self {
-        LayerRequirement(Some(WeakBackend::of(backend)))
+        LayerRequirement(WeakBackend::of(backend))
     }
 
-    /// Does what `require_layer` does, for the selected workers.
+    /// Makes [`build`](crate::WorkerBuilder::build) fail for each later of these workers that runs `J` without the layer of this
+    /// [name](crate::Layer::layer_name).
+    ///
+    /// Returns `false` if the latest worker for `J` was already built without the layer.
     #[must_use]
     pub fn require<J: Job>(&self, name: &'static str) -> bool {
         let mut jobs = JOBS.lock();
-        let layers = entry(&mut jobs, self.0.as_ref(), QueueAndJob { queue: J::QUEUE.name(), job: J::NAME });
+        let layers = entry(&mut jobs, &self.0, QueueAndJob { queue: J::QUEUE.name(), job: J::NAME });
         if !layers.required.contains(&name) {
             layers.required.push(name);
         }
         layers.present.as_ref().is_none_or(|present| present.contains(&name))
     }
-}
-
-/// Makes [`build`](crate::WorkerBuilder::build) fail for each later worker of this process that runs `J`
-/// without the layer of this [name](crate::Layer::layer_name).
-///
-/// Returns `false` if the latest worker for `J` was already built without the layer.
-#[must_use]
-pub fn require_layer<J: Job>(name: &'static str) -> bool {
-    LayerRequirement::ALL_WORKERS.require::<J>(name)
 }
 
 /// Records the layers of a new worker for one job, or returns an error if a required layer is missing.
@@ -70,27 +59,19 @@ pub(crate) fn register_layers(
     present: &[&'static str],
 ) -> Option<BuildError> {
     let mut jobs = JOBS.lock();
-    let backends = [None, Some(backend)];
-    jobs.retain(|layers| layers.backend.as_ref().is_none_or(|backend| backend.upgrade().is_some()));
-    for backend in backends {
-        if let Some(layer) = entry(&mut jobs, backend, job).required.iter().find(|it| !present.contains(it)) {
-            return Some(BuildError::MissingLayer { job: job.job, layer });
-        }
+    jobs.retain(|layers| layers.backend.upgrade().is_some());
+    let layers = entry(&mut jobs, backend, job);
+    if let Some(layer) = layers.required.iter().find(|it| !present.contains(it)) {
+        return Some(BuildError::MissingLayer { job: job.job, layer });
     }
-    for backend in backends {
-        entry(&mut jobs, backend, job).present = Some(present.to_vec());
-    }
+    layers.present = Some(present.to_vec());
     None
 }
 
-fn entry<'a>(
-    jobs: &'a mut Vec<JobLayers>,
-    backend: Option<&WeakBackend>,
-    job: QueueAndJob,
-) -> &'a mut JobLayers {
-    let index = jobs.iter().position(|layers| layers.job == job && layers.backend.as_ref() == backend);
+fn entry<'a>(jobs: &'a mut Vec<JobLayers>, backend: &WeakBackend, job: QueueAndJob) -> &'a mut JobLayers {
+    let index = jobs.iter().position(|layers| layers.job == job && layers.backend == *backend);
     let index = index.unwrap_or_else(|| {
-        jobs.push(JobLayers { backend: backend.cloned(), job, ..JobLayers::default() });
+        jobs.push(JobLayers { backend: backend.clone(), job, required: Vec::new(), present: None });
         jobs.len() - 1
     });
     &mut jobs[index]

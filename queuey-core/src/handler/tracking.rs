@@ -83,6 +83,7 @@ impl Tracking {
     }
 
     /// Returns the limit that applies to the job, if any: that of its type in this worker, or otherwise that of its enqueue.
+    #[doc(hidden)]
     pub fn key_limit(&self, job: &Envelope) -> Option<KeyLimit> {
         let enqueued = job.key_limit();
         let Some((.., read, expires_after)) = self.job_type else { return enqueued };

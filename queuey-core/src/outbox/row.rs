@@ -75,6 +75,7 @@ impl OutboxRow {
     ///
     /// [`Error::TooLarge`] or [`Error::ChainTooLarge`] above `max_size` bytes, and [`Error::InvalidOption`] for a
     /// delay of more than 100 years.
+    #[doc(hidden)]
     pub fn from_envelope(envelope: &Envelope, delay: Duration, max_size: usize) -> Result<Self> {
         if delay > MAX_SQL_DURATION {
             let why = "its delay is longer than 100 years".to_owned();

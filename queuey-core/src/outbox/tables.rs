@@ -18,44 +18,54 @@ pub type TablesReply<'a, T> = BoxFuture<'a, Result<T, BoxError>>;
 /// Every call ends within a minute. Methods added in later versions will have a default.
 pub trait OutboxTables: Send + Sync + 'static {
     /// Counts the rows of each queue.
+    #[doc(hidden)]
     fn survey(&self) -> TablesReply<'_, OutboxSurvey>;
 
     /// Lists rows in the order of their ids.
+    #[doc(hidden)]
     fn rows<'a>(&'a self, filter: &'a RowFilter) -> TablesReply<'a, Vec<StoredRow>>;
 
     /// Gives a row that is set aside ten more tries. With `queue`, also addresses the job to that queue, which works
     /// for waiting and delayed rows too. Returns `false` if the row is unchanged.
+    #[doc(hidden)]
     fn put_back<'a>(&'a self, row: i64, queue: Option<&'a str>) -> TablesReply<'a, bool>;
 
     /// Deletes a row, and frees the unique key that its job would release. Returns `false` if the row is
     /// missing, or if a relay is publishing it.
+    #[doc(hidden)]
     fn delete(&self, row: i64) -> TablesReply<'_, bool>;
 
     /// Lists the unique keys that are held.
+    #[doc(hidden)]
     fn keys<'a>(&'a self, filter: &'a KeyFilter) -> TablesReply<'a, Vec<HeldKey>>;
 
     /// Frees a key. Returns `false` if the listed job no longer holds it.
+    #[doc(hidden)]
     fn release<'a>(&'a self, key: &'a HeldKey) -> TablesReply<'a, bool>;
 
     /// Returns the status of a tracked job of any scope. `None` for an unknown id, and for tables that store no status.
+    #[doc(hidden)]
     fn job_status(&self, id: Uuid) -> TablesReply<'_, Option<Status>> {
         let _ = id;
         Box::pin(async { Ok(None) })
     }
 
     /// Returns the status of a group, like [`job_status`](Self::job_status).
+    #[doc(hidden)]
     fn group_status(&self, id: Uuid) -> TablesReply<'_, Option<GroupStatus>> {
         let _ = id;
         Box::pin(async { Ok(None) })
     }
 
     /// Lists up to `limit` groups, the newest first. The upper limit is 1,000.
+    #[doc(hidden)]
     fn groups(&self, limit: u32) -> TablesReply<'_, Vec<GroupStatus>> {
         let _ = limit;
         Box::pin(async { Ok(Vec::new()) })
     }
 
     /// Lists tracked jobs, the newest first. The page is empty for tables that store no status.
+    #[doc(hidden)]
     fn jobs<'a>(&'a self, filter: &'a JobFilter) -> TablesReply<'a, JobPage> {
         let _ = filter;
         Box::pin(async { Ok(JobPage::default()) })
@@ -63,6 +73,7 @@ pub trait OutboxTables: Send + Sync + 'static {
 
     /// Counts a member as discarded, so that its group can succeed without it. Returns `false` unless the job is a
     /// member that neither runs nor has succeeded, in a group that wasn't cancelled.
+    #[doc(hidden)]
     fn waive(&self, member: Uuid) -> TablesReply<'_, bool> {
         let _ = member;
         Box::pin(async { Ok(false) })
@@ -70,6 +81,7 @@ pub trait OutboxTables: Send + Sync + 'static {
 
     /// Finds a key of a concurrency group in each scope and queue set, if it holds or runs jobs, or has its own limit.
     /// The field `held` stays zero.
+    #[doc(hidden)]
     fn limited_keys<'a>(&'a self, group: &'a str, key: &'a str) -> TablesReply<'a, Vec<LimitedKey>> {
         let _ = (group, key);
         Box::pin(async { Ok(Vec::new()) })
@@ -77,18 +89,21 @@ pub trait OutboxTables: Send + Sync + 'static {
 
     /// Sets the own limit of a key. Zero pauses the key, and `None` restores the limit of its jobs. Returns
     /// `false` if the key no longer has jobs or an own limit. A key without an id is created from its names.
+    #[doc(hidden)]
     fn set_concurrency<'a>(&'a self, key: &'a LimitedKey, limit: Option<u32>) -> TablesReply<'a, bool> {
         let _ = (key, limit);
         Box::pin(async { Ok(false) })
     }
 
     /// Returns the key of a job with a concurrency, whose field `held` stays zero. `None` for any other id.
+    #[doc(hidden)]
     fn key_of_job(&self, id: Uuid) -> TablesReply<'_, Option<LimitedKey>> {
         let _ = id;
         Box::pin(async { Ok(None) })
     }
 
     /// Finds the mark of a job that has succeeded or was discarded. The database may read all marks for that.
+    #[doc(hidden)]
     fn finished_job(&self, id: Uuid) -> TablesReply<'_, Option<FinishedJob>> {
         let _ = id;
         Box::pin(async { Ok(None) })
@@ -96,6 +111,7 @@ pub trait OutboxTables: Send + Sync + 'static {
 
     /// Counts the selected jobs in each state except `succeeded`. Returns `None` if the tables store no status, and if the
     /// database would have to read all statuses without `may_scan`.
+    #[doc(hidden)]
     fn count_jobs<'a>(
         &'a self,
         filter: &'a JobFilter,
@@ -106,6 +122,7 @@ pub trait OutboxTables: Send + Sync + 'static {
     }
 
     /// Makes a delayed row and its status due. Returns `false` if the row is no longer delayed, or if it or its key is locked.
+    #[doc(hidden)]
     fn run_now(&self, row: i64) -> TablesReply<'_, bool> {
         let _ = row;
         Box::pin(async { Ok(false) })
@@ -113,6 +130,7 @@ pub trait OutboxTables: Send + Sync + 'static {
 
     /// Makes the statuses of up to 256 jobs due, which have left their delay queues at `released_at`. A status that has changed
     /// since then stays as it is.
+    #[doc(hidden)]
     fn mark_due<'a>(&'a self, jobs: &'a [Envelope], released_at: Instant) -> TablesReply<'a, ()> {
         let _ = (jobs, released_at);
         Box::pin(async { Ok(()) })
@@ -120,6 +138,7 @@ pub trait OutboxTables: Send + Sync + 'static {
 
     /// Ends up to 256 delayed jobs as cancelled, with their statuses, unique keys, places and groups. A job in the outbox comes
     /// with its row, which is deleted. Returns `false` for each job that stays, because its row has changed or its key is locked.
+    #[doc(hidden)]
     fn withdraw<'a>(&'a self, jobs: &'a [(Envelope, Option<i64>)]) -> TablesReply<'a, Vec<bool>> {
         let _ = jobs;
         Box::pin(async { Err("these tables can't remove delayed jobs".into()) })

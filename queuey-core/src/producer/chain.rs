@@ -133,6 +133,7 @@ impl<Q: QueueSet> Chain<Q> {
     ///
     /// The errors of [`EnqueueOptions::into_envelope`] for any of the jobs, and [`Error::DelayTooLong`] if the
     /// delay of a later job exceeds [`MAX_DELAY`].
+    #[doc(hidden)]
     pub fn into_envelope(self) -> Result<(Envelope, Duration)> {
         let has_own_id = self.has_own_id || self.id.is_some();
         let (first, mode, _) = self.assemble();

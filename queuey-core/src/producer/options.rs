@@ -135,6 +135,7 @@ impl EnqueueOptions {
     }
 
     /// Returns the options for each of several `jobs`. An id then fails each enqueue.
+    #[doc(hidden)]
     pub fn shared_by(self, jobs: usize) -> Self {
         Self { is_shared: jobs > 1, ..self }
     }
@@ -144,6 +145,7 @@ impl EnqueueOptions {
     /// # Errors
     ///
     /// The errors of [`Envelope::new`], and [`Error::InvalidOption`].
+    #[doc(hidden)]
     pub fn into_envelope<J: Job>(self, job: &J) -> Result<(Envelope, Duration)> {
         let () = NotUnique::<J>::CHECK;
         self.into_hooked_envelope(job, &Hooks::new())
@@ -154,6 +156,7 @@ impl EnqueueOptions {
     /// # Errors
     ///
     /// The errors of that method and of [`Hooks::apply`].
+    #[doc(hidden)]
     pub fn into_hooked_envelope<J: Job>(self, job: &J, hooks: &Hooks) -> Result<(Envelope, Duration)> {
         let () = NotUnique::<J>::CHECK;
         self.into_unique_envelope(job, hooks)
@@ -164,6 +167,7 @@ impl EnqueueOptions {
     /// # Errors
     ///
     /// The errors of that method.
+    #[doc(hidden)]
     pub fn into_unique_envelope<J: Job>(self, job: &J, hooks: &Hooks) -> Result<(Envelope, Duration)> {
         self.finish(&|| Envelope::new(job), &|| J::queue_of(job).config(), hooks)
     }
@@ -194,6 +198,7 @@ impl EnqueueOptions {
     /// # Errors
     ///
     /// The errors of [`into_hooked_envelope`](Self::into_hooked_envelope).
+    #[doc(hidden)]
     pub fn into_event<E: Event>(mut self, event: &E, hooks: &Hooks) -> Result<(Envelope, Duration)> {
         let when = self.when.resolve();
         let has_tag = self.metadata.iter().any(|(key, _)| key.starts_with(TAG_PREFIX));

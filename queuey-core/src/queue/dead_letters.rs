@@ -26,6 +26,7 @@ impl QueueConfig {
 
     /// Returns the exchange and the routing key of dead letters, or `None` if the queue has its own dead-letter
     /// queue. The empty name stands for the default exchange.
+    #[doc(hidden)]
     pub fn dead_letter_route(&self) -> Option<(&str, &str)> {
         let queue = self.dead_letter_queue.as_deref()?;
         let exchange = self.dead_letter_exchange.as_deref().unwrap_or_default();

@@ -49,6 +49,7 @@ impl QueueConfig {
     }
 
     /// Returns the names of the shards on the broker. The list is empty for a queue without shards.
+    #[doc(hidden)]
     pub fn shard_names(&self) -> Vec<String> {
         let shards = self.shards.unwrap_or(0);
         (0..shards).map(|index| shard_name(&self.name, shards, index)).collect()

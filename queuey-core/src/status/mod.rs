@@ -187,6 +187,7 @@ pub struct Status<A = Box<RawValue>> {
 
 impl<A> Status<A> {
     /// Replaces the answer, which may have another type.
+    #[doc(hidden)]
     pub fn with_answer<B>(self, answer: Option<B>) -> Status<B> {
         let Status { id, job_type, queue, state, progress, attempt, runs, errors, group, tags, .. } = self;
         Status {

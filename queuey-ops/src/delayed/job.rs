@@ -73,6 +73,7 @@ impl Enqueued {
 
 impl DelayedJob {
     /// Describes the job as the result of a search. `now_ms` is the current time in milliseconds since the Unix epoch.
+    #[doc(hidden)]
     pub fn whereabouts(&self, now_ms: u64) -> Whereabouts {
         let due =
             self.due_ms.map(|ms| format!(", and is due {}", describe_time(ms, now_ms))).unwrap_or_default();

@@ -70,6 +70,7 @@ pub struct Fleet {
 #[non_exhaustive]
 pub struct Reached {
     /// Number of workers that consume at least one of the queues.
+    #[doc(hidden)]
     pub workers: usize,
     /// Number of those workers that have applied the change.
     pub done: usize,
@@ -128,6 +129,7 @@ impl Fleet {
 
     /// Reads the control messages that have arrived, which updates [`paused`](Self::paused). Returns `false` if
     /// the subscription is lost; [`join`](Self::join) again in that case.
+    #[doc(hidden)]
     pub async fn catch_up(&mut self) -> bool {
         while let Ok(event) = timeout(LOG_IDLE_TIMEOUT, self.member.next()).await {
             if event.is_none() {
@@ -172,6 +174,7 @@ impl Fleet {
     /// # Errors
     ///
     /// Fails if the request can't be sent.
+    #[doc(hidden)]
     pub async fn workers(&mut self) -> Result<Vec<WorkerReport>> {
         let mut workers = collect(self.member.ask().await?, WorkerReport::from_bytes).await;
         workers.sort_by(|one, other| (&one.host, one.pid, &one.id).cmp(&(&other.host, other.pid, &other.id)));
@@ -188,6 +191,7 @@ impl Fleet {
     /// # Errors
     ///
     /// Fails if the query has more than [`JobQuery::MAX_ITEMS`] ids or tags, or if a request can't be sent.
+    #[doc(hidden)]
     pub async fn jobs(&mut self, query: &JobQuery) -> Result<JobSearch> {
         if !query.is_within_limit() {
             return Err(Error::backend(format!(
@@ -209,6 +213,7 @@ impl Fleet {
     /// # Errors
     ///
     /// Fails if a status request can't be sent.
+    #[doc(hidden)]
     pub async fn until(&mut self, queues: &[String], is_paused: bool, patience: Duration) -> Result<Reached> {
         let started_at = Instant::now();
         loop {
@@ -252,6 +257,7 @@ impl Fleet {
     /// # Errors
     ///
     /// A connection error.
+    #[doc(hidden)]
     pub async fn scheduled_job(&mut self, queue: &str, schedule: &str) -> Result<Option<Envelope>> {
         let (queue, schedule) = (queue.to_owned(), schedule.to_owned());
         let mut replies = self.member.ask_for(Request::Scheduled { queue, schedule, tick: now_ms() }).await?;
@@ -266,6 +272,7 @@ impl Fleet {
     /// # Errors
     ///
     /// A connection error, or an error of the enqueue.
+    #[doc(hidden)]
     pub async fn run_schedule(
         &mut self,
         backend: &(impl Backend + ?Sized),
@@ -283,6 +290,7 @@ impl Fleet {
     /// # Errors
     ///
     /// Fails if a request can't be sent.
+    #[doc(hidden)]
     pub async fn resume_key(&mut self, queue: &str, pause: &PausedKey) -> Result<bool> {
         // The times of a breaker differ between workers, and between reports.
         let is_same = |other: &PausedKey| {

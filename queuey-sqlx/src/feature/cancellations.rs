@@ -20,8 +20,7 @@ const MAX_PENDING: usize = 1 << 20;
 
 /// Up to [`MAX_ROWS`] cancellations that one worker has read.
 pub(crate) struct Cancelled {
-    /// `None` if a wrapper hides the layer from its worker, which then passes no tags.
-    pub(crate) application: Option<Arc<Application>>,
+    pub(crate) application: Arc<Application>,
     pub(crate) cancellations: Vec<Cancellation>,
 }
 
@@ -41,22 +40,19 @@ pub(crate) struct TagSearch<'a> {
 impl Pending {
     /// Returns `true` if the caller must start the task.
     #[must_use]
-    pub(crate) fn add(&self, application: Option<&Arc<Application>>, cancellations: &[Cancellation]) -> bool {
+    pub(crate) fn add(&self, application: &Arc<Application>, cancellations: &[Cancellation]) -> bool {
         let mut pending = self.0.lock();
         let needs_task = pending.is_none();
         let batches = pending.get_or_insert_default();
         let has_room = |batch: &Cancelled| {
-            batch.cancellations.len() < MAX_ROWS
-                && batch.application.as_ref().map(Arc::as_ptr) == application.map(Arc::as_ptr)
+            batch.cancellations.len() < MAX_ROWS && Arc::ptr_eq(&batch.application, application)
         };
         for cancellation in cancellations {
             if let Some(batch) = batches.last_mut().filter(|batch| has_room(batch)) {
                 batch.cancellations.push(*cancellation);
             } else if batches.len() < MAX_PENDING / MAX_ROWS {
-                batches.push(Cancelled {
-                    application: application.cloned(),
-                    cancellations: vec![*cancellation],
-                });
+                batches
+                    .push(Cancelled { application: application.clone(), cancellations: vec![*cancellation] });
             }
         }
         needs_task
@@ -96,11 +92,6 @@ impl<'a> TagSearch<'a> {
         }
         Ok(Some((cancellation, page)))
     }
-}
-
-/// Returns the cancellations of ids. Their time precedes every tag.
-pub(crate) fn of_ids(job_ids: &[Uuid]) -> Vec<Cancellation> {
-    job_ids.iter().map(|id| Cancellation { key: *id, at_ms: 0 }).collect()
 }
 
 pub(crate) fn may_be_of_tag(cancellation: &Cancellation) -> bool {

@@ -18,7 +18,6 @@ use crate::{
     Result,
     database::{Database, LockWait, Mode, transact},
     feature::{
-        cancellations::of_ids,
         counters::count_once,
         duplicates::{
             batch::{ClaimRequest, Contender, Marks},
@@ -84,10 +83,6 @@ impl<DB: Database> Layer for Once<DB> {
         }
     }
 
-    fn on_cancellations(&self, job_ids: &[Uuid]) {
-        self.releaser.release_cancelled(&self.scope, None, &of_ids(job_ids));
-    }
-
     fn layer_name(&self) -> Option<&'static str> {
         Some(LAYER_NAME)
     }
@@ -107,7 +102,7 @@ impl<DB: Database> StoreLayer for Once<DB> {
     }
 
     fn on_cancelled(&self, application: &Arc<Application>, cancellations: &[Cancellation]) {
-        self.releaser.release_cancelled(&self.scope, Some(application), cancellations);
+        self.releaser.release_cancelled(&self.scope, application, cancellations);
     }
 
     fn before_cancel_of_started(&self, ctx: &JobContext) {

@@ -94,8 +94,8 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
             );
             before = stats;
         }
-        if let Some(row) = relay.set_aside(1).await?.pop() {
-            panic!("a row of the outbox can't be published: {}", row.error);
+        if let Some(error) = relay.error_of_set_aside().await? {
+            panic!("a row of the outbox can't be published: {error}");
         }
         Ok(())
     }

@@ -9,15 +9,11 @@ use queuey_core::{
 };
 use tokio::time::sleep;
 use tracing::warn;
-use uuid::Uuid;
 
 use crate::{
     Result,
     database::Database,
-    feature::{
-        cancellations::{Cancelled, of_ids},
-        tracking::TRACKER_NAME,
-    },
+    feature::{cancellations::Cancelled, tracking::TRACKER_NAME},
     tracker::{Tracker, run::Run, start::Starter, watch::watch},
 };
 
@@ -41,10 +37,6 @@ impl<DB: Database> Layer for Tracker<DB> {
         Ok(())
     }
 
-    fn on_cancellations(&self, job_ids: &[Uuid]) {
-        self.end_cancelled(None, &of_ids(job_ids));
-    }
-
     fn layer_name(&self) -> Option<&'static str> {
         Some(TRACKER_NAME)
     }
@@ -64,7 +56,7 @@ impl<DB: Database> StoreLayer for Tracker<DB> {
     }
 
     fn on_cancelled(&self, application: &Arc<Application>, cancellations: &[Cancellation]) {
-        self.end_cancelled(Some(application), cancellations);
+        self.end_cancelled(application, cancellations);
     }
 
     fn reserve_place(
@@ -129,7 +121,7 @@ impl<DB: Database> Tracker<DB> {
     }
 
     /// Ends the waiting jobs in a task. A delayed job would otherwise read as waiting until it is due.
-    fn end_cancelled(&self, application: Option<&Arc<Application>>, cancellations: &[Cancellation]) {
+    fn end_cancelled(&self, application: &Arc<Application>, cancellations: &[Cancellation]) {
         if self.cancelled.add(application, cancellations) {
             let tracker = self.clone();
             tokio::spawn(async move {
@@ -148,11 +140,11 @@ impl<DB: Database> Tracker<DB> {
             return;
         }
         warn!(%error, "cannot record a cancellation in the statuses of its jobs; retrying");
-        let application = cancelled.application.map(|application| Arc::downgrade(&application));
+        let application = Arc::downgrade(&cancelled.application);
+        drop(cancelled.application);
         sleep(CANCEL_RETRY_PAUSE).await;
-        match application.map(|application| application.upgrade()) {
-            Some(None) => {}
-            application => self.end_cancelled(application.flatten().as_ref(), &cancelled.cancellations),
+        if let Some(application) = application.upgrade() {
+            self.end_cancelled(&application, &cancelled.cancellations);
         }
     }
 }

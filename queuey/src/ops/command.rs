@@ -2,7 +2,7 @@
 
 use std::{ffi::OsString, process::ExitCode};
 
-use crate::QueueSets;
+use crate::queue_settings::QueueSets;
 
 /// Runs the `queuey` command line with the process's arguments, and returns the exit code.
 ///

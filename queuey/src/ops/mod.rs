@@ -48,17 +48,9 @@
 //! Feature `ops`: `DeadLetters` lists, replays, exports and removes dead letters, on RabbitMQ and on the
 //! memory backend. `DelayedJobs` lists, runs and removes delayed jobs.
 //!
-//! # Queues
-//!
-//! Feature `ops`: `plan` compares queues with their declaration, and `declare` creates missing queues.
-//! `relocate` moves jobs between queues, and `retire` deletes an unused queue.
-//!
-//! These functions take an `Operate`. For the backend that `connect` returns, import
-//! `queuey::operate::Operable` and call `backend.clone().operate()?`.
-//!
 //! # All workers
 //!
-//! Feature `ops`: `Fleet` pauses queues, lists workers and their jobs, and stops a worker. It reaches all
+//! Feature `ops`: `Fleet` pauses queues, and stops a worker. It reaches all
 //! workers that have `control` enabled.
 //!
 //! # The dashboard
@@ -88,13 +80,10 @@ pub use probes::Probed;
 pub use queuey_dashboard::{Access, Dashboard, DashboardAccess, Operator, Server as DashboardServer};
 #[cfg(feature = "ops")]
 pub use queuey_ops::{
-    Activity, CleanUp, Clear, ClearReport, DeadLetterInfo, DeadLetters, DelayKind, DelayedJob, DelayedJobs,
-    Durable, Edit, EditWarning, Filter, Finding, Fingerprint, Fleet, Gap, Import, ImportReport, JobSearch,
-    Letter, Management, ManagementError, Move, MoveReport, OperationProgress, Plan, Planned, QueueAccess,
-    QueueActivity, QueueCounts, QueueError, QueueHandle, QueueSeen, QueueWorkers, Rate, Rates, Reached,
-    ReleaseReport, RemovalReport, Replay, ReplayReport, Retired, Scan, Search, Severity, Sighting, Standing,
-    SweepReport, Ticket, TypeFigures, Whereabouts, check_edit, clean_up, declare, declare_with_jobs,
-    examine_all, import, plan, plan_with_jobs, relocate, retire,
+    Clear, ClearReport, DeadLetterInfo, DeadLetters, DelayKind, DelayedJob, DelayedJobs, Durable, Filter,
+    Fingerprint, Fleet, Gap, Import, ImportReport, Letter, Management, ManagementError, OperationProgress,
+    QueueAccess, QueueCounts, QueueError, QueueHandle, ReleaseReport, RemovalReport, Replay, ReplayReport,
+    Scan, Search, SweepReport, Ticket, import,
 };
 #[cfg(feature = "http")]
 pub use routes::router;

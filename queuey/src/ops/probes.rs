@@ -2,7 +2,10 @@
 
 use std::{fmt, sync::Arc};
 
-use crate::{Backend, BackendProbe, BoxFuture, WorkerHandle, WorkerHealth};
+use crate::{
+    Backend, BoxFuture, WorkerHandle,
+    worker_monitoring::{BackendProbe, WorkerHealth},
+};
 
 /// The target of health probes: a worker, or the backend of a process that only enqueues.
 ///

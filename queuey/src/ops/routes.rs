@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use serde_json::json;
 
 use super::Probed;
-use crate::{Check, CheckState, WorkerHealth};
+use crate::worker_monitoring::{Check, CheckState, WorkerHealth};
 
 /// Returns a router for `/live`, `/ready`, `/health` and, if configured, `/metrics`.
 ///

@@ -4,7 +4,8 @@ use std::{any::type_name, fmt, sync::Arc};
 
 use crate::{
     __private::{is_name_of, queues_of},
-    AckKind, Envelope, Job, MemoryBackend,
+    Envelope, Job, MemoryBackend,
+    backend::AckKind,
 };
 
 /// The outcome of a delivery, for [`assert_settled!`](crate::assert_settled).

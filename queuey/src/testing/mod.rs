@@ -17,8 +17,8 @@ mod delays;
 mod events;
 
 #[doc(hidden)]
-pub use assertions::{AsMemory, Wanted, check};
-pub use assertions::{Settled, enqueued, settled};
+pub use assertions::{AsMemory, Wanted, check, settled};
+pub use assertions::{Settled, enqueued};
 pub use batch::{run_batch, run_batch_with};
 pub use delays::skip_delays;
 pub use events::{inject, published};
@@ -28,8 +28,10 @@ use assertions::BackendDump;
 
 use crate::{
     __private::{IntoJobResult, recorded_answer, run_with_timeout, with_payload},
-    Envelope, Job, JobContext, JobError, JobHandler, JobResult, MemoryBackend, Question, QueueConfig,
-    QueueSet, Result, RetryPolicy, Stats, Worker, WorkerHandle,
+    Envelope, Job, JobContext, JobError, JobResult, MemoryBackend, Question, QueueSet, Result, RetryPolicy,
+    Stats, Worker, WorkerHandle,
+    job_handling::JobHandler,
+    queue_settings::QueueConfig,
 };
 
 /// Time limit of [`drain`] on tokio's clock. It exceeds the longest single delay.

@@ -16,9 +16,10 @@ mod unreachable;
 
 use std::time::{Duration, Instant};
 
-use queuey::QueueKind::{Classic, Quorum};
-use queuey::{control::control_name, prelude::*};
+use queuey::prelude::*;
+use queuey::queue_settings::QueueKind::{Classic, Quorum};
 use queuey_broker_tests::{Cluster, Node, Running, eventually, is_long, queue_set, until};
+use queuey_core::control::control_name;
 
 use crate::load::{Fault, Which, load};
 

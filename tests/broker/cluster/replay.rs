@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use queuey::{
-    QueueKind, RabbitMqBackend, RabbitMqOptions,
+    RabbitMqBackend, RabbitMqOptions,
     ops::{Filter, Replay},
     prelude::*,
+    queue_settings::QueueKind,
 };
 use queuey_broker_tests::{Cluster, Graveyard, eventually, is_long, until};
 

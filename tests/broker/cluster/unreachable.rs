@@ -5,7 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use queuey::{QueueKind::Quorum, WorkerBuilder, prelude::*};
+use queuey::{WorkerBuilder, prelude::*, queue_settings::QueueKind::Quorum};
 use queuey_broker_tests::{Cluster, Ledger, Node, Running, is_long, queue_set, until};
 use tokio::time::sleep;
 use uuid::Uuid;

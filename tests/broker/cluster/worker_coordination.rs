@@ -7,10 +7,11 @@ use std::{
 };
 
 use futures_util::FutureExt;
-use queuey::{Envelope, QueueKind::Quorum, cancel::cancel_stream_names, control::control_name, prelude::*};
+use queuey::{Envelope, prelude::*, queue_settings::QueueKind::Quorum};
 use queuey_broker_tests::{
     Admin, Cluster, Node, Running, eventually, is_long, node_release, queue_set, until,
 };
+use queuey_core::{cancel::cancel_stream_names, control::control_name};
 use queuey_tests::{Ledger, Starts, shared_rate};
 
 use crate::SECOND;

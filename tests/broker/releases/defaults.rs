@@ -4,8 +4,9 @@
 use std::{env, time::SystemTime};
 
 use lapin::{BasicProperties, Confirmation, options::BasicPublishOptions};
-use queuey::{prelude::*, topology::delay_level_name};
+use queuey::prelude::*;
 use queuey_broker_tests::{Admin, Node, eventually, until};
+use queuey_rabbitmq::topology::delay_level_name;
 use uuid::Uuid;
 
 use crate::{

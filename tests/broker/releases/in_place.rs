@@ -3,8 +3,9 @@
 
 use std::{env, ops::Range};
 
-use queuey::{Envelope, prelude::*, topology::delay_level_name};
+use queuey::{Envelope, prelude::*};
 use queuey_broker_tests::{Admin, Node, eventually, require_4_3, until};
+use queuey_rabbitmq::topology::delay_level_name;
 
 use crate::{
     Fleet, Process, Program,

@@ -37,8 +37,8 @@ use std::{
 };
 
 use futures_util::{FutureExt, StreamExt};
-use queuey::control::{Change, Member, WorkerReport, control_name};
 use queuey_broker_tests::{Admin, Direction, Proxy, data_folder, eventually, shared_broker, unique, until};
+use queuey_core::control::{Change, Member, WorkerReport, control_name};
 
 use crate::ledger::Ledger;
 
@@ -237,9 +237,9 @@ async fn with_fleet_of(program: &'static Program, name: &str, test: impl AsyncFn
         admin.delete(&format!("{shard}.state")).await;
         admin.delete(&shard).await;
     }
-    admin.delete(&queuey::backend::shard_counts_name(&fleet.queue)).await;
+    admin.delete(&queuey_core::backend::shard_counts_name(&fleet.queue)).await;
     admin.delete(&format!("{}.intake.{name}", fleet.queue)).await;
-    admin.delete(&queuey::topology::schedule_queue_name(&fleet.queue)).await;
+    admin.delete(&queuey_rabbitmq::topology::schedule_queue_name(&fleet.queue)).await;
     admin.delete_all(&fleet.queue, &[]).await;
     admin.delete_levels(&fleet.queue, HIGHEST_LEVEL).await;
     fs::remove_dir_all(&fleet.data).unwrap();
@@ -281,7 +281,7 @@ impl Fleet {
     /// Deletes the streams of workers with `control(true)`.
     async fn delete_streams(&self) {
         let control = control_name([self.queue.as_str()]);
-        for stream in queuey::cancel::cancel_stream_names(&control).iter().chain([&control]) {
+        for stream in queuey_core::cancel::cancel_stream_names(&control).iter().chain([&control]) {
             Admin::new(&shared_broker()).delete(stream).await;
         }
     }

@@ -68,7 +68,7 @@ pub(crate) fn config(name: &str) -> QueueConfig {
         return QueueConfig::new(name)
             .kind(QueueKind::Classic)
             .rate(rate)
-            .rate_over(queuey::RateOver::AllWorkers);
+            .rate_over(queuey::queue_settings::RateOver::AllWorkers);
     }
     let config = QueueConfig::new(name).kind(QueueKind::Quorum).shards(8).prefetch(16);
     config.redelivery_limit(20).retry(RetryPolicy::fixed(3, RETRY_DELAY))

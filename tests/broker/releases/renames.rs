@@ -9,13 +9,13 @@ use std::{
 
 use lapin::{BasicProperties, options::BasicPublishOptions};
 use queuey::{
-    cancel::cancel_stream_names,
     events::Binding,
     operate::Operable,
     ops::{Fleet, QueueAccess},
     prelude::*,
 };
 use queuey_broker_tests::{Admin, Running, eventually, shared_broker, until};
+use queuey_core::cancel::cancel_stream_names;
 
 use crate::{
     LAST_COMMIT, earlier,
@@ -207,7 +207,7 @@ impl Scene {
     /// Waits for the events, the mails below a number and the scheduled runs up to now. Each event and each mail that is
     /// not cancelled must have run once.
     async fn await_all(&self, mails: u64) {
-        let now = queuey::backend::now_ms() / 1_000;
+        let now = queuey_core::backend::now_ms() / 1_000;
         let has_all = |kind, wanted: &[u64]| wanted.iter().all(|number| self.runs(kind).contains(number));
         let events = Vec::from_iter(0..self.events);
         let mails = Vec::from_iter((0..mails).step_by(2));

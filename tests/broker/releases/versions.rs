@@ -4,10 +4,10 @@ use std::{collections::BTreeSet, process::Command, sync::Arc};
 
 use queuey::{
     RabbitMqBackend,
-    control::control_name,
     ops::{Access, Dashboard},
 };
 use queuey_broker_tests::{Admin, ClosedPort, eventually, http_client, shared_broker};
+use queuey_core::control::control_name;
 use serde_json::Value;
 use tokio::task::spawn_blocking;
 

@@ -12,7 +12,8 @@ use lapin::{
     protocol::{AMQPErrorKind, AMQPSoftError},
     types::FieldTable,
 };
-use queuey::{Envelope, topology};
+use queuey::Envelope;
+use queuey_rabbitmq::topology;
 use tokio::sync::Mutex;
 use uuid::Uuid;
 

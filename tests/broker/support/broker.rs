@@ -53,5 +53,5 @@ fn read_version(url: &str) -> Option<(u32, u32)> {
 
 /// Returns the options with which the delayed jobs of classic queues wait in hold queues.
 pub fn with_hold_queues() -> queuey::RabbitMqOptions {
-    queuey::RabbitMqOptions::default().holds(queuey::Holds::AsQueue)
+    queuey::RabbitMqOptions::default().holds(queuey::rabbitmq_settings::Holds::AsQueue)
 }

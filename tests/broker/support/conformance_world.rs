@@ -13,9 +13,11 @@ use lapin::{
     types::AMQPValue,
 };
 use queuey::{
-    Backend, BoxFuture, QueueConfig, QueueKind, RabbitMqBackend, Result, cancel::cancel_stream_names,
-    topology,
+    Backend, BoxFuture, RabbitMqBackend, Result,
+    queue_settings::{QueueConfig, QueueKind},
 };
+use queuey_core::cancel::cancel_stream_names;
+use queuey_rabbitmq::topology;
 
 use queuey_tests::{DeadBody, Hooked, Hooks, Operator, World, default_kind, eventually};
 
@@ -80,7 +82,7 @@ impl Hooks for Recorded {
             let shards = queues.iter().flat_map(QueueConfig::shard_names);
             let shards = shards.flat_map(|shard| [format!("{shard}.state"), shard]);
             let ordered = queues.iter().filter(|config| config.shards.is_some());
-            let records = ordered.map(|config| queuey::backend::shard_counts_name(&config.name));
+            let records = ordered.map(|config| queuey_core::backend::shard_counts_name(&config.name));
             let names = queues.iter().map(|config| config.name.clone()).chain(shards).chain(records);
             self.queues.lock().unwrap_or_else(PoisonError::into_inner).extend(names);
             Ok(())

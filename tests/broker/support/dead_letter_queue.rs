@@ -6,11 +6,10 @@ use std::{
 };
 
 use queuey::{
-    Backend, Envelope, QueueKind, RabbitMqBackend,
-    operate::{Death, Message, Operate},
-    ops::DeadLetters,
-    topology::dead_queue_name,
+    Backend, Envelope, RabbitMqBackend, operate::Operate, ops::DeadLetters, queue_settings::QueueKind,
 };
+use queuey_core::operate::{Death, Message};
+use queuey_rabbitmq::topology::dead_queue_name;
 use queuey_tests::simple_queue;
 use serde_json::value::to_raw_value;
 

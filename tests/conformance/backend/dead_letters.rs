@@ -5,10 +5,10 @@ use std::time::SystemTime;
 use super::*;
 use queuey::{
     JobContext, JobError, RetryPolicy,
-    operate::{Death, Message},
     ops::{DeadLetters, Filter, Import, Replay, import},
     prelude::*,
 };
+use queuey_core::operate::{Death, Message};
 use queuey_tests::{Running, queue_set};
 use uuid::Uuid;
 

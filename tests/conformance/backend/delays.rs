@@ -2,7 +2,7 @@
 
 use super::*;
 use futures_util::future::join_all;
-use queuey::MAX_DELAY;
+use queuey::queue_settings::MAX_DELAY;
 use tokio::time::Instant;
 
 const SECOND: Duration = Duration::from_secs(1);

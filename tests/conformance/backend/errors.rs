@@ -1,7 +1,7 @@
 //! Rejected operations, and their isolation from other jobs and queues.
 
 use super::*;
-use queuey::DeadLetterCause;
+use queuey::job_handling::DeadLetterCause;
 use queuey_tests::simple_queue;
 use serde_json::value::RawValue;
 

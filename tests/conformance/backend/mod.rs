@@ -10,7 +10,8 @@ pub(crate) mod shards;
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use queuey::{Delivery, DeliveryStream, Envelope, Error, QueueConfig, Result, SettleError, Settlement};
+use queuey::{Envelope, Error, Result, queue_settings::QueueConfig};
+use queuey_core::{Delivery, DeliveryStream, SettleError, Settlement};
 use queuey_tests::{World, default_kind, simple_queue, unique};
 use serde_json::value::to_raw_value;
 

@@ -68,7 +68,7 @@ pub(crate) async fn two_consumers_share_a_queue(world: World) {
 }
 
 pub(crate) async fn shard_counts_are_listed_in_the_order_of_their_first_declaration(world: World) {
-    let config = queue("counts").kind(queuey::QueueKind::Quorum);
+    let config = queue("counts").kind(queuey::queue_settings::QueueKind::Quorum);
     let transport = world.backend.shard_transport();
     declared(&world, &config).await;
     assert_eq!(transport.shard_counts(&config.name).await.unwrap(), [0; 0]);
@@ -80,7 +80,7 @@ pub(crate) async fn shard_counts_are_listed_in_the_order_of_their_first_declarat
 }
 
 pub(crate) async fn a_shard_puts_returned_jobs_behind_those_returned_earlier(world: World) {
-    let config = queue("returned").kind(queuey::QueueKind::Quorum).shards(1);
+    let config = queue("returned").kind(queuey::queue_settings::QueueKind::Quorum).shards(1);
     declared(&world, &config).await;
     for label in ["a", "b", "c", "d", "e"] {
         let mut fields: serde_json::Value = serde_json::from_slice(&job(&config, label).to_bytes()).unwrap();

@@ -1,7 +1,7 @@
 //! Effects of each kind of settlement.
 
 use super::*;
-use queuey::{DeadLetterCause, QueueKind};
+use queuey::{job_handling::DeadLetterCause, queue_settings::QueueKind};
 
 pub(crate) async fn ack_and_discard_end_a_job(world: World) {
     let config = queue("ack");
@@ -240,7 +240,8 @@ pub(crate) async fn a_delivery_past_the_ack_timeout_is_lost_and_redelivered_unco
     const TIMEOUT: Duration = Duration::from_secs(2);
     // Before 4.3, RabbitMQ checks the timeout once a minute, and counts the redelivery.
     queuey_tests::require(world.broker_version.is_none_or(|version| version >= (4, 3)), "RabbitMQ 4.3");
-    let config = queue("late").kind(queuey::QueueKind::Quorum).ack_timeout(TIMEOUT).prefetch(1);
+    let config =
+        queue("late").kind(queuey::queue_settings::QueueKind::Quorum).ack_timeout(TIMEOUT).prefetch(1);
     declared(&world, &config).await;
     let (mut stream, began) = (consumer(&world, &config).await, tokio::time::Instant::now());
     publish(&world, &job(&config, "a")).await;

@@ -1,6 +1,6 @@
 //! The ways of a job into its shard, other than a plain publish.
 
-use queuey::QueueKind;
+use queuey::queue_settings::QueueKind;
 use queuey_tests::eventually;
 
 use super::*;
@@ -66,14 +66,8 @@ pub(crate) async fn a_scheduled_run_with_a_key_goes_straight_to_its_shard(world:
     declared(&world, &new).await;
     let (seat, _notices) = world.backend.take_seat(&new).await.unwrap();
     let (schedule, rule, by) = ("s".to_owned(), "every 1s".to_owned(), String::new());
-    let firing = queuey::backend::recurring::Firing {
-        schedule,
-        tick: 1,
-        generation: 1,
-        rule,
-        by,
-        unknown_since: None,
-    };
+    let firing =
+        queuey_core::recurring::Firing { schedule, tick: 1, generation: 1, rule, by, unknown_since: None };
     seat.fire(&keyed(&new, "k", "a"), &firing).await;
     seat.repeat(&keyed(&new, "k", "b")).await;
     // An earlier leader may leave a job with its own number of shards.
@@ -86,7 +80,7 @@ pub(crate) async fn a_scheduled_run_with_a_key_goes_straight_to_its_shard(world:
 async fn replay(world: &World, config: &QueueConfig, labels: &[&str]) {
     let jobs: Vec<_> = labels
         .iter()
-        .map(|label| queuey::operate::Replayed::new(keyed(config, "k", label), "dead"))
+        .map(|label| queuey_core::operate::Replayed::new(keyed(config, "k", label), "dead"))
         .collect();
     assert!(world.operable.replay(&jobs).await.iter().all(Result::is_ok));
 }

@@ -1,6 +1,6 @@
 //! Batch handlers: filling, outcomes, redeliveries, shutdown and pause.
 
-use queuey::{BatchHandler, FnBatchHandler, JobBatch};
+use queuey::{FnBatchHandler, JobBatch, job_handling::BatchHandler};
 use queuey_tests::{Heard, eventually};
 use tokio::time::{Instant, sleep};
 

@@ -1,6 +1,6 @@
 //! Cancelling jobs, alone and together with other features.
 
-use queuey::{Cancelled, Chain, Envelope, Error, FnBatchHandler, Unanswered};
+use queuey::{Cancelled, Chain, Envelope, Error, FnBatchHandler, error_details::Unanswered};
 use queuey_tests::Heard;
 use uuid::Uuid;
 
@@ -162,7 +162,7 @@ pub(crate) async fn the_asker_learns_of_a_cancellation(world: World) {
 pub(crate) async fn a_cancelled_retry_frees_its_order_key(world: World) {
     queue_set!(Set {
         Work: |queue| queue
-            .kind(queuey::QueueKind::Quorum)
+            .kind(queuey::queue_settings::QueueKind::Quorum)
             .shards(1)
             .retry(RetryPolicy::fixed(2, 100 * SECOND))
     });

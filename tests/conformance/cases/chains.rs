@@ -1,8 +1,9 @@
 //! Each job of a chain is enqueued when the previous job has succeeded.
 
 use queuey::{
-    Chain, Envelope, Error, MAX_DELAY, NextJob,
+    Chain, Envelope, Error, NextJob,
     ops::{DeadLetters, Filter, Replay},
+    queue_settings::MAX_DELAY,
 };
 use queuey_tests::{Heard, eventually};
 use tokio::time::Instant;

@@ -1,8 +1,10 @@
 //! Order per key.
 
 use queuey::{
-    CheckState, Error, OnRetry,
+    Error,
     ops::{DeadLetters, Filter, Replay},
+    queue_settings::OnRetry,
+    worker_monitoring::CheckState,
 };
 use tokio::time::{Instant, sleep};
 
@@ -218,7 +220,7 @@ pub(crate) async fn replayed_delayed_and_keyless_jobs_reach_the_shards(world: Wo
     let keyless =
         queuey::Envelope::raw("book", Set::Work.name(), serde_json::value::to_raw_value(&(1, 0)).unwrap());
     world.backend.publish(&keyless, None).await.unwrap();
-    let garbage = [queuey::operate::Message::new("garbage")];
+    let garbage = [queuey_core::operate::Message::new("garbage")];
     world.operable.put(&Set::Work.config().shard_names()[0], &garbage).await.remove(0).unwrap();
     let worker = start::<Book>(&world, &runs, |_, _| Ok(())).await;
     until("all ended", || worker.ended() == 8 && worker.stats().malformed == 1).await;
@@ -288,7 +290,7 @@ pub(crate) async fn a_job_that_no_shard_accepts_passes_the_dead_letter_hook(worl
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, name = "keyed", key = 0)]
     struct Keyed(u8);
-    let causes: Log<queuey::DeadLetterCause> = Log::default();
+    let causes: Log<queuey::job_handling::DeadLetterCause> = Log::default();
     let hook_causes = causes.clone();
     let hook = queuey::FnDeadLetterHook::new(move |dead: queuey::DeadLetter| {
         note(&hook_causes, dead.cause);
@@ -300,7 +302,7 @@ pub(crate) async fn a_job_that_no_shard_accepts_passes_the_dead_letter_hook(worl
     let job = queuey::Envelope::new(&Task).unwrap().with_correlation_id("x".repeat(256));
     world.operator.publish_bytes(Set::Work.name(), &job.to_bytes()).await;
     worker.until_ended(1).await;
-    assert_eq!(noted(&causes), [queuey::DeadLetterCause::Undeliverable]);
+    assert_eq!(noted(&causes), [queuey::job_handling::DeadLetterCause::Undeliverable]);
     assert_eq!(dead_reasons(&world, Set::Work).await.len(), 1);
     worker.stop().await;
 }

@@ -1,7 +1,7 @@
 //! An asker gets the handler's answer, or the reason why there is none.
 
 use futures_util::future::join_all;
-use queuey::{Error, Unanswered};
+use queuey::{Error, error_details::Unanswered};
 use queuey_tests::{Heard, eventually};
 use tokio::sync::Notify;
 

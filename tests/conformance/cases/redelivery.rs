@@ -2,7 +2,7 @@
 
 use super::*;
 use futures_util::StreamExt;
-use queuey::Settlement;
+use queuey_core::Settlement;
 
 /// Receives a delivery and drops it unsettled, like a crashing worker. Returns the envelope's redelivery
 /// count and the broker's redelivered flag.

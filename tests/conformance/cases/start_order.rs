@@ -168,7 +168,7 @@ pub(crate) async fn a_retry_keeps_the_priority_of_its_enqueue(world: World) {
 pub(crate) async fn an_urgent_job_passes_due_deferrals_that_keep_their_priority(world: World) {
     const BULK: usize = 8;
     queue_set!(Set {
-        Work: |queue| queuey::QueueConfig::new(queue.name)
+        Work: |queue| queuey::queue_settings::QueueConfig::new(queue.name)
             .kind(queue.kind)
             .prefetch(1)
             .deferral_keeps_priority(true),

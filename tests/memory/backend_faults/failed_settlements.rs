@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use queuey::Settlement;
+use queuey_core::Settlement;
 use queuey_tests::{Hooked, Hooks, Running, queue_set, until};
 
 use crate::fixtures::{

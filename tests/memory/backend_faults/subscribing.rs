@@ -5,7 +5,10 @@ use std::{
     time::{Duration, SystemTime},
 };
 
-use queuey::{Error, Health, Reconnecting};
+use queuey::{
+    Error,
+    worker_monitoring::{Health, Reconnecting},
+};
 use queuey_tests::{Hooked, Running, queue_set, simple_queue};
 use tokio::time::Instant;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use queuey::{Envelope, FnBatchHandler, JobBatch, Prefetch, operate::Operate};
+use queuey::{Envelope, FnBatchHandler, JobBatch, operate::Operate, queue_settings::Prefetch};
 use queuey_tests::{Running, captured};
 use tokio::time::{Instant, sleep};
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use queuey::{BuildError, Error};
+use queuey::{Error, error_details::BuildError};
 use queuey_tests::{captured, queue_set, simple_queue};
 
 use crate::fixtures::*;

@@ -135,7 +135,7 @@ async fn a_priority_orders_jobs_or_is_refused() {
 #[tokio::test(start_paused = true)]
 async fn a_classic_queue_delays_a_job_for_388_days() {
     queuey_tests::queue_set!(Set {
-        Work: |queue| QueueConfig::new(queue.name).kind(queuey::QueueKind::Classic)
+        Work: |queue| QueueConfig::new(queue.name).kind(queuey::queue_settings::QueueKind::Classic)
     });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Work, name = "reminder")]

@@ -118,7 +118,7 @@ async fn max_attempts_zero_shows_the_same_number_everywhere() {
 
 #[test]
 fn a_memory_backend_and_an_inbox_can_be_used_inside_catch_unwind() {
-    let (backend, inbox) = (MemoryBackend::new(), queuey::Inbox::new("asker".to_owned()));
+    let (backend, inbox) = (MemoryBackend::new(), queuey_core::backend::Inbox::new("asker".to_owned()));
     let borrowed = std::panic::catch_unwind(|| format!("{backend:?} {inbox:?}"));
     assert!(borrowed.unwrap().contains("asker"));
 }

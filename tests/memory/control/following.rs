@@ -2,12 +2,7 @@
 
 use std::time::Duration;
 
-use queuey::{
-    Error,
-    backend::{BoxFuture, Result},
-    ops::QueueAccess,
-    prelude::*,
-};
+use queuey::{BoxFuture, Error, Result, ops::QueueAccess, prelude::*};
 use queuey_tests::{Hooked, Hooks, Running};
 use tokio::time::sleep;
 

@@ -4,10 +4,13 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use queuey::{
     Pause,
+    ops::{Clear, Filter, Fleet, QueueAccess, QueueError, QueueHandle},
+};
+use queuey_core::{
     backend::now_ms,
     control::{Change, ControlState, Member},
-    ops::{Clear, Filter, Fleet, QueueAccess, QueueError, QueueHandle, Severity, examine_all},
 };
+use queuey_ops::{Severity, examine_all};
 use queuey_tests::Running;
 use tokio::time::{sleep, timeout};
 

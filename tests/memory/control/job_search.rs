@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use queuey::{
-    QueueSet, Rate,
+use queuey::{QueueSet, ops::Fleet, queue_settings::Rate};
+use queuey_core::{
     backend::now_ms,
     control::{JobQuery, control_name},
-    ops::{Fleet, JobSearch, QueueWorkers, Severity, Whereabouts, examine_all},
 };
+use queuey_ops::{JobSearch, QueueWorkers, Severity, Whereabouts, examine_all};
 use queuey_tests::{Running, queue_set};
 use tokio::time::sleep;
 use uuid::Uuid;

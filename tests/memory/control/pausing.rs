@@ -2,7 +2,7 @@
 
 use std::{sync::atomic::AtomicBool, time::Duration};
 
-use queuey::{CheckState, Error};
+use queuey::{Error, worker_monitoring::CheckState};
 use queuey_tests::{Running, captured, queue_set, until};
 use tokio::sync::Semaphore;
 

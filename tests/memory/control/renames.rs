@@ -3,12 +3,12 @@
 use std::{sync::Mutex, time::Duration};
 
 use queuey::{
-    control::{SetNames, find_log},
     events::{Binding, Message},
     ops::{Fleet, QueueAccess},
     prelude::*,
     testing::Contract,
 };
+use queuey_core::control::{SetNames, find_log};
 use queuey_tests::Running;
 use tokio::time::sleep;
 

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use queuey::{
-    Chain, Error, JobBatch, Unanswered,
+    Chain, Error, JobBatch,
+    error_details::Unanswered,
     ops::{DeadLetters, Filter, Replay},
 };
 use queuey_tests::{Running, queue_set, until};

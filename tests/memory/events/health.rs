@@ -1,9 +1,9 @@
 //! The health of a worker that moves messages.
 
 use queuey::{
-    CheckState,
     observe::{Observation, Observer},
     operate::Operate,
+    worker_monitoring::CheckState,
 };
 use tokio::time::sleep;
 
@@ -61,7 +61,8 @@ async fn observers_learn_how_long_an_event_has_waited() {
         }
     }
     let (scene, lags) = (Scene::default(), Log::default());
-    let event = with(created(r#"{"user":1}"#), |it| it.timestamp = Some(queuey::backend::now_ms() - 30_000));
+    let event =
+        with(created(r#"{"user":1}"#), |it| it.timestamp = Some(queuey_core::backend::now_ms() - 30_000));
     scene.run(scene.builder().observer(Lags(lags.clone())), &[event]).await;
     let [(source, lag)] = &noted(&lags)[..] else { panic!("not one observation") };
     assert_eq!((&**source, lag.as_secs()), ("mails.intake.welcome", 30));

@@ -6,7 +6,7 @@ use flate2::{
     Compression,
     write::{DeflateEncoder, GzEncoder},
 };
-use queuey::events::MAX_BODY_BYTES;
+use queuey_core::events::MAX_BODY_BYTES;
 
 use super::*;
 

@@ -75,8 +75,8 @@ async fn an_event_that_a_subscriber_could_not_read_is_refused() {
     struct Large(String);
     let producer = Producer::<Shop>::new(Arc::new(MemoryBackend::new())).await.unwrap();
     let quoted = |size: usize| Large("x".repeat(size - 2));
-    producer.publish(&quoted(queuey::events::MAX_BODY_BYTES)).await.unwrap();
-    let result = producer.publish(&quoted(queuey::events::MAX_BODY_BYTES + 1)).await;
+    producer.publish(&quoted(queuey_core::events::MAX_BODY_BYTES)).await.unwrap();
+    let result = producer.publish(&quoted(queuey_core::events::MAX_BODY_BYTES + 1)).await;
     assert!(matches!(result, Err(Error::TooLarge { .. })), "{result:?}");
 }
 

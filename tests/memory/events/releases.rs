@@ -1,11 +1,7 @@
 //! Two releases give one job different bindings.
 
-use queuey::{
-    QueueSet,
-    control::{ProblemKind, control_name},
-    events::Binding,
-    ops::Fleet,
-};
+use queuey::{QueueSet, events::Binding, ops::Fleet};
+use queuey_core::control::{ProblemKind, control_name};
 use tokio::time::sleep;
 
 use super::*;

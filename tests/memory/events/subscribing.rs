@@ -165,7 +165,7 @@ async fn the_age_of_a_job_counts_from_the_timestamp_of_its_message() {
     #[derive(Debug, Serialize, Deserialize, Job)]
     #[job(queue = Shop::Mails, name = "code", expires_after = "60s", on(exchange = "amq.topic", key = "code"))]
     struct Code(usize);
-    let (scene, now) = (Scene::default(), queuey::backend::now_ms());
+    let (scene, now) = (Scene::default(), queuey_core::backend::now_ms());
     let (fresh, stale) = (now - 30_000, now - 62_000);
     let cases = [
         (Some(stale / 1_000), None, false),
@@ -239,7 +239,7 @@ async fn an_event_with_an_old_timestamp_gets_its_retries() {
             Err(JobError::retryable_msg("down"))
         });
     let mut event = Message::new("amq.topic", "history", "");
-    event.timestamp = Some(queuey::backend::now_ms() / 1_000 - 7_200);
+    event.timestamp = Some(queuey_core::backend::now_ms() / 1_000 - 7_200);
     scene.run(scene.builder().handler(handler), &[event]).await;
     assert_eq!(noted(&attempts), [1, 2, 3, 4]);
 }

@@ -3,8 +3,10 @@
 use std::time::Duration;
 
 use queuey::{
-    BatchHandler, BatchResult, CheckState, FnBatchHandler, JobBatch,
+    BatchResult, FnBatchHandler, JobBatch,
+    job_handling::BatchHandler,
     testing::{drain, run_batch},
+    worker_monitoring::CheckState,
 };
 use queuey_tests::{Running, until};
 use tokio::{

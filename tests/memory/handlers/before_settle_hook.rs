@@ -2,7 +2,10 @@
 
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
-use queuey::{BoxError, BuildError, Chain, CheckState, Settling, outbox::OutboxRow, testing::drain};
+use queuey::{
+    BoxError, Chain, Settling, error_details::BuildError, outbox::OutboxRow, testing::drain,
+    worker_monitoring::CheckState,
+};
 use tokio::time::sleep;
 
 use crate::fixtures::scripted_backend::*;

@@ -6,7 +6,10 @@ use std::{
     time::Duration,
 };
 
-use queuey::{Cancelled, CheckState, FnBatchHandler, JobBatch, StopToken, testing::drain};
+use queuey::{
+    Cancelled, FnBatchHandler, JobBatch, job_handling::StopToken, testing::drain,
+    worker_monitoring::CheckState,
+};
 use queuey_tests::{Running, captured, queue_set, until};
 use tokio::{runtime::Handle, sync::Semaphore, time::timeout};
 
@@ -49,7 +52,7 @@ async fn with_jobs(jobs: usize) -> (Arc<MemoryBackend>, WorkerBuilder<Set>) {
     (backend.clone(), Worker::<Set>::builder(backend).concurrency(1))
 }
 
-fn thread_check(worker: &Running) -> Option<queuey::Check> {
+fn thread_check(worker: &Running) -> Option<queuey::worker_monitoring::Check> {
     worker.handle.health().checks.into_iter().find(|check| check.name == "threads")
 }
 

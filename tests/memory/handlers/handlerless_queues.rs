@@ -2,7 +2,12 @@
 
 use std::time::Duration;
 
-use queuey::{Check, CheckState, Envelope, Error, operate::Operate, testing::drain};
+use queuey::{
+    Envelope, Error,
+    operate::Operate,
+    testing::drain,
+    worker_monitoring::{Check, CheckState},
+};
 use queuey_tests::{Running, captured};
 use tokio::time::sleep;
 

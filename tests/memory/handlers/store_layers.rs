@@ -1,11 +1,13 @@
 //! The layers of a store for another database library.
 
 use queuey::{
-    BackendProbe, BoxError, BoxFuture, BuildError, CheckState, Settling, WorkerHealth,
-    store::{
-        Application, Cancellation, CheckReporter, StoreLayer, StorePool, UNIQUE_METADATA, postponed,
-        requeue_after,
-    },
+    BoxError, BoxFuture, Settling,
+    error_details::BuildError,
+    worker_monitoring::{BackendProbe, CheckState, WorkerHealth},
+};
+use queuey_core::store::{
+    Application, Cancellation, CheckReporter, StoreLayer, StorePool, UNIQUE_METADATA, postponed,
+    requeue_after,
 };
 
 use crate::fixtures::scripted_backend::*;

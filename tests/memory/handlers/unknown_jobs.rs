@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use queuey::{Check, CheckState};
+use queuey::worker_monitoring::{Check, CheckState};
 use queuey_tests::{Running, queue_set, until};
 
 use crate::fixtures::*;

@@ -8,7 +8,10 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use queuey::{BackendProbe, CheckState, Health, QueueSet, RunReport, WorkerHandle, WorkerHealth};
+use queuey::{
+    QueueSet, RunReport, WorkerHandle,
+    worker_monitoring::{BackendProbe, CheckState, Health, WorkerHealth},
+};
 use queuey_tests::{Hooked, Running, captured, queue_set, until};
 use tokio::sync::Semaphore;
 

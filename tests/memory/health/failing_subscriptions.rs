@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use queuey::CheckState;
+use queuey::worker_monitoring::CheckState;
 use queuey_tests::{Hooked, Running, captured, queue_set, shared_rate};
 use tokio::time::sleep;
 

@@ -5,10 +5,8 @@ use std::{
     time::Duration,
 };
 
-use queuey::{
-    CheckState, Pause, QueueSet,
-    ops::{Fleet, Severity, examine_all},
-};
+use queuey::{Pause, QueueSet, ops::Fleet, worker_monitoring::CheckState};
+use queuey_ops::{Severity, examine_all};
 use queuey_tests::{Running, captured};
 use tokio::time::sleep;
 

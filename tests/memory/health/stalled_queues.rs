@@ -6,8 +6,9 @@ use std::{
 };
 
 use queuey::{
-    Check, CheckState, Envelope, QueueSet,
+    Envelope, QueueSet,
     observe::{Observation, Observer},
+    worker_monitoring::{Check, CheckState},
 };
 use queuey_tests::{Captured, Hooked, Running, captured, queue_set, shared_rate};
 use tokio::time::sleep;
@@ -77,7 +78,7 @@ impl Fixture {
 
     /// Checks a stall of 50 s that has just begun, and its end after `fix`.
     async fn assert_stall(self, reason: &'static str, detail: &str, fix: impl AsyncFnOnce(&Self)) {
-        let (began_ms, was_ready) = (queuey::backend::now_ms(), self.worker.handle.health().ready);
+        let (began_ms, was_ready) = (queuey_core::backend::now_ms(), self.worker.handle.health().ready);
         sleep(SECOND * 4).await;
         assert!(!self.queue_check().detail.contains("no job starts"), "{:?}", self.queue_check());
         sleep(SECOND * 46).await;

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use queuey::{BuildError, Error, prelude::*};
+use queuey::{Error, error_details::BuildError, prelude::*};
 use queuey_tests::Running;
 
 /// Asserts that the build fails, and returns its errors.

@@ -2,12 +2,9 @@
 
 use std::collections::HashMap;
 
-use queuey::{
-    BuildError, Error, FnBatchHandler,
-    control::QueueReport,
-    job_handling::Breaker,
-    ops::{Fleet, Severity, examine_all},
-};
+use queuey::{Error, FnBatchHandler, error_details::BuildError, job_handling::Breaker, ops::Fleet};
+use queuey_core::control::QueueReport;
+use queuey_ops::{Severity, examine_all};
 use queuey_tests::captured;
 use tokio::time::{Instant, sleep};
 

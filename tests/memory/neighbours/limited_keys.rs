@@ -2,7 +2,7 @@
 
 use std::collections::HashSet;
 
-use queuey::JobHandler;
+use queuey::job_handling::JobHandler;
 use queuey_tests::queue_set;
 use tokio::time::{Instant, sleep};
 

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
-use queuey::backend::ShardTransport;
+use queuey_core::backend::ShardTransport;
 use queuey_tests::queue_set;
 use tokio::time::sleep;
 

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use queuey::Settlement;
+use queuey_core::Settlement;
 use queuey_tests::{Hooked, Running, captured_at, line_that_shows, queue_set};
 
 use crate::fixtures::{

@@ -66,7 +66,10 @@ async fn a_drain_of_an_ordered_job_that_defers_itself_for_ever_fails() {
 async fn two_copies_of_a_job_keep_their_delay_through_handovers() {
     queue_set!(Set {
         Wait: |queue| queue.kind(QueueKind::Quorum).shards(1),
-        Overtake: |queue| queue.kind(QueueKind::Quorum).shards(1).on_retry(queuey::OnRetry::Overtake)
+        Overtake: |queue| queue
+            .kind(QueueKind::Quorum)
+            .shards(1)
+            .on_retry(queuey::queue_settings::OnRetry::Overtake)
     });
     #[derive(Serialize, Deserialize, Job)]
     #[job(queue = Set::Wait, name = "waits", key = 0)]

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use queuey::{Error, Question, Unanswered};
+use queuey::{Error, Question, error_details::Unanswered};
 use queuey_tests::{Hooked, Running, queue_set, shared_rate};
 use tokio::time::sleep;
 

@@ -160,7 +160,10 @@ async fn a_limited_queue_keeps_its_order_and_leaves_its_slot_to_other_queues() {
 
 #[tokio::test(start_paused = true)]
 async fn a_queue_with_shards_shares_its_rate() {
-    limited!(|queue| shared_rate(queue, "5/s").kind(queuey::QueueKind::Quorum).shards(2), key = customer);
+    limited!(
+        |queue| shared_rate(queue, "5/s").kind(queuey::queue_settings::QueueKind::Quorum).shards(2),
+        key = customer
+    );
     let (backend, starts) = (MemoryBackend::new(), Starts::default());
     for customer in 0..4 {
         enqueue(&backend, Call { customer }, 5).await;
@@ -189,7 +192,11 @@ async fn cancelled_jobs_use_no_permits() {
 #[tokio::test]
 async fn a_job_rate_on_shards_and_a_shared_rate_of_batches_are_refused() {
     {
-        limited!(|queue| queue.kind(queuey::QueueKind::Quorum).shards(2), rate = "1/s", key = customer);
+        limited!(
+            |queue| queue.kind(queuey::queue_settings::QueueKind::Quorum).shards(2),
+            rate = "1/s",
+            key = customer
+        );
         let builder = Worker::<Set>::builder(Arc::new(MemoryBackend::new()));
         let error = builder.handler(Starts::default().handler::<Call>()).build().await.unwrap_err();
         assert!(error.to_string().contains("would block their shard"), "{error}");

@@ -72,7 +72,7 @@ impl Job for Task {
     const NAME: &'static str = "skips.task";
     const QUEUE: Work = Work;
 
-    fn job_rate() -> Option<queuey::Rate> {
+    fn job_rate() -> Option<queuey::queue_settings::Rate> {
         FEATURES.get().has_job_rate.then(|| "1/h".parse().unwrap())
     }
 

@@ -3,13 +3,13 @@
 use std::{future::pending, time::Duration};
 
 use futures_util::StreamExt;
-use queuey::{
-    Envelope, QueueSet,
+use queuey::{Envelope, QueueSet, ops::Fleet};
+use queuey_core::{
     backend::now_ms,
     control::{JobQuery, control_name},
-    ops::{Fleet, Severity, examine_all},
     store::requeue_after,
 };
+use queuey_ops::{Severity, examine_all};
 use queuey_tests::{Running, queue_set};
 use tokio::time::sleep;
 use uuid::Uuid;

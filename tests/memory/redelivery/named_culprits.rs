@@ -10,8 +10,8 @@ use std::{
 use queuey::{
     Backend, Envelope,
     observe::{Observation, Observer},
-    store::{Application, Cancellation, StoreLayer, requeue_after},
 };
+use queuey_core::store::{Application, Cancellation, StoreLayer, requeue_after};
 use queuey_tests::{Running, captured, queue_set};
 use tokio::time::sleep;
 

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use queuey::{Backend, Envelope, Settlement};
+use queuey::{Backend, Envelope};
+use queuey_core::Settlement;
 use queuey_tests::{Hooked, Running, queue_set, until};
 use tokio::time::Instant;
 

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use queuey::{
     Backend, BoxFuture, QueueSet,
-    control::ProblemKind,
     recurring::{Missed, Schedule},
 };
+use queuey_core::control::ProblemKind;
 use queuey_tests::{Hooked, Hooks, Running, captured, queue_set};
 use tokio::time::sleep;
 

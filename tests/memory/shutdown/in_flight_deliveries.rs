@@ -4,7 +4,8 @@
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use queuey::{Error, Settlement, WorkerHandle};
+use queuey::{Error, WorkerHandle};
+use queuey_core::Settlement;
 use queuey_tests::{Hooked, Running, queue_set, until};
 
 use crate::fixtures::{

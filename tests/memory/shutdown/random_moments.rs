@@ -76,7 +76,7 @@ impl Load {
         tokio::time::sleep(Duration::from_millis(millis)).await;
         let result = if run > 2 { Ok(()) } else { answer(how, &ctx).await };
         let kind = result.as_ref().map_err(JobError::kind);
-        if matches!(kind, Ok(()) | Err(queuey::JobErrorKind::Discard)) {
+        if matches!(kind, Ok(()) | Err(queuey::job_handling::JobErrorKind::Discard)) {
             self.ledger.finished(ctx.job_id);
         }
         result

@@ -157,7 +157,7 @@ async fn drain_also_waits_for_the_old_queue_after_a_rename() -> queuey::Result<(
 async fn drain_waits_for_the_maximum_delay() -> queuey::Result<()> {
     let backend = Arc::new(MemoryBackend::new());
     let producer = Producer::<AppQueues>::new(backend.clone()).await?;
-    for delay in [Duration::from_secs(24 * 3600), queuey::MAX_DELAY] {
+    for delay in [Duration::from_secs(24 * 3600), queuey::queue_settings::MAX_DELAY] {
         producer.enqueue_after(&mail("ada"), delay).await?;
     }
     let handler = FnHandler::<SendEmail, _>::new(send);
@@ -168,8 +168,8 @@ async fn drain_waits_for_the_maximum_delay() -> queuey::Result<()> {
         .await?;
     let start = tokio::time::Instant::now();
     assert_eq!(drain(&backend, worker).await?.succeeded, 2);
-    let late = start.elapsed() - queuey::MAX_DELAY;
-    assert!(late < queuey::MAX_DELAY / 900, "{late:?}");
+    let late = start.elapsed() - queuey::queue_settings::MAX_DELAY;
+    assert!(late < queuey::queue_settings::MAX_DELAY / 900, "{late:?}");
     Ok(())
 }
 

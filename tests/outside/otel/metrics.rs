@@ -7,7 +7,8 @@ use opentelemetry_sdk::metrics::{
     InMemoryMetricExporter, SdkMeterProvider,
     data::{AggregatedMetrics, Metric, MetricData},
 };
-use queuey::{Envelope, metrics::ALL, prelude::*};
+use queuey::{Envelope, prelude::*};
+use queuey_core::metrics::ALL;
 use queuey_otel::Metrics;
 use queuey_tests::{Running, queue_set};
 

@@ -22,9 +22,9 @@ use queuey::{
     Backend, Envelope, QueueSet, RabbitMqBackend, RabbitMqOptions,
     observe::{HoldLease, Observation, Observer},
     ops::{DeadLetters, Filter},
-    topology::dead_queue_name,
 };
 use queuey_broker_tests::{Node, unique};
+use queuey_rabbitmq::topology::dead_queue_name;
 use tokio::{sync::Mutex, time::timeout};
 use uuid::Uuid;
 
@@ -141,7 +141,11 @@ impl Rabbit {
         let republishes = Arc::<Republishes>::default();
         let options = RabbitMqOptions::default()
             .observer(republishes.clone())
-            .holds(if scenario.seed % 5 < 2 { queuey::Holds::AsQueue } else { queuey::Holds::Replicated })
+            .holds(if scenario.seed % 5 < 2 {
+                queuey::rabbitmq_settings::Holds::AsQueue
+            } else {
+                queuey::rabbitmq_settings::Holds::Replicated
+            })
             .replicated_permits(scenario.seed % 4 < 2);
         Rabbit {
             database: database::create(scenario).await,

@@ -4,15 +4,12 @@ use std::collections::BTreeSet;
 
 use futures_util::StreamExt;
 use lapin::{Connection, ConnectionProperties, options::BasicConsumeOptions};
-use queuey::{
-    Envelope, QueueSet,
-    backend::shard_counts_name,
-    cancel::cancel_stream_names,
-    topology::{
-        dead_queue_name, deferred_queue_name, delay_level_name, pause_marker_name, schedule_queue_name,
-    },
-};
+use queuey::{Envelope, QueueSet};
 use queuey_broker_tests::Admin;
+use queuey_core::{backend::shard_counts_name, cancel::cancel_stream_names};
+use queuey_rabbitmq::topology::{
+    dead_queue_name, deferred_queue_name, delay_level_name, pause_marker_name, schedule_queue_name,
+};
 use queuey_tests::simple_queue;
 
 use crate::{

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use futures_util::FutureExt;
-use queuey::{BoxError, JobErrorKind, Layer, Next, Settling, prelude::*};
+use queuey::{BoxError, Layer, Next, Settling, job_handling::JobErrorKind, prelude::*};
 use queuey_sqlx::{Begun, Store};
 use sqlx::Pool;
 

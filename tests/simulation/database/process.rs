@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use queuey::{Backend, FnHandler, WorkerBuilder};
+use queuey::{Backend, WorkerBuilder, job_handling::FnHandler};
 use queuey_sqlx::{Once, Relay, Tracker};
 use sqlx::Pool;
 use tokio::sync::Semaphore;

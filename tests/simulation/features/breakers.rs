@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use queuey::{Rate, job_handling::Breaker};
+use queuey::{job_handling::Breaker, queue_settings::Rate};
 
 use super::prelude::*;
 use crate::{history::Ending, side::SideRun};

@@ -1,6 +1,6 @@
 //! Two job types that share a limit for each key, with a backlog on one key.
 
-use queuey::Concurrency;
+use queuey::queue_settings::Concurrency;
 use queuey_sqlx::{Group, JobState};
 
 use super::prelude::*;
@@ -96,7 +96,7 @@ side_job!(Call in Queue {
         Some(job.0.key.to_string())
     }
 
-    fn job_rate() -> Option<queuey::Rate> {
+    fn job_rate() -> Option<queuey::queue_settings::Rate> {
         "1/m".parse().ok()
     }
 });
@@ -106,7 +106,7 @@ side_job!(Hook in Queue {
     const QUEUE: Queue = Queue::Left;
     const JOB_CONCURRENCY: Option<Concurrency> = Some(Concurrency::of(1).across_rate_keys());
 
-    fn job_rate() -> Option<queuey::Rate> {
+    fn job_rate() -> Option<queuey::queue_settings::Rate> {
         "1/m".parse().ok()
     }
 

@@ -1,7 +1,7 @@
 //! The channels of a rate, a schedule or a shard miss a change of leader, and only new channels free them.
 
 use futures_util::future::join;
-use queuey::{Rate, recurring::Schedule};
+use queuey::{queue_settings::Rate, recurring::Schedule};
 
 use super::prelude::*;
 use crate::{link::change_leaders, side::DISTURBS_UNTIL};

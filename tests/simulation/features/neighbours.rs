@@ -1,8 +1,8 @@
 //! One queue, key or subscription is in trouble, and healthy jobs arrive beside it.
 
 use queuey::{
-    Rate,
     events::{Binding, Message},
+    queue_settings::Rate,
 };
 
 use super::prelude::*;

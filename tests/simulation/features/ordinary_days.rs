@@ -1,6 +1,6 @@
 //! Limits and unique keys on a day with one ordinary trouble. They have their own queue, scope and worker.
 
-use queuey::Concurrency;
+use queuey::queue_settings::Concurrency;
 use queuey_sqlx::{Group, Store, Unique};
 use queuey_tests::Running;
 use sqlx::Sqlite;
@@ -84,7 +84,7 @@ side_job!(Limited<const HAS_RATE: bool> in Days {
     const QUEUE: Days = Days::Work;
     const JOB_CONCURRENCY: Option<Concurrency> = Some(Concurrency::of(1));
 
-    fn job_rate() -> Option<queuey::Rate> {
+    fn job_rate() -> Option<queuey::queue_settings::Rate> {
         format!("{BURST}/m").parse().ok().filter(|_| HAS_RATE)
     }
 });
@@ -98,7 +98,7 @@ side_job!(Request in Days {
     const NAME: &'static str = "request";
     const QUEUE: Days = Days::Work;
     const JOB_PRIORITY: Option<u8> = Some(9);
-    const JOB_UNIQUE: Option<queuey::Uniqueness> = Some(queuey::Uniqueness::UntilEnded);
+    const JOB_UNIQUE: Option<queuey::queue_settings::Uniqueness> = Some(queuey::queue_settings::Uniqueness::UntilEnded);
 });
 
 pub(super) fn generate(random: &mut Rng, _: &Scenario) -> Rc<dyn Feature> {

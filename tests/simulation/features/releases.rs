@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use futures_util::future::join;
-use queuey::Rate;
+use queuey::queue_settings::Rate;
 use queuey_sqlx::{Once, Unique, UniqueJob};
 use sqlx::Sqlite;
 

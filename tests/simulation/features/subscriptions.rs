@@ -2,10 +2,8 @@
 
 use std::cell::Cell;
 
-use queuey::{
-    backend::now_ms,
-    events::{Binding, Message},
-};
+use queuey::events::{Binding, Message};
+use queuey_core::backend::now_ms;
 
 use super::{TWO_APPLICATIONS, prelude::*};
 use crate::{

@@ -2,7 +2,8 @@
 
 use std::time::UNIX_EPOCH;
 
-use queuey::{Chain, backend::now_ms};
+use queuey::Chain;
+use queuey_core::backend::now_ms;
 
 use super::prelude::*;
 

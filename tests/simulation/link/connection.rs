@@ -10,7 +10,8 @@ use futures_util::{
     Stream, StreamExt,
     stream::{self, BoxStream},
 };
-use queuey::backend::{Delivery, Error, Lock, Result};
+use queuey::{Error, Result};
+use queuey_core::backend::{Delivery, Lock};
 use tokio::{
     sync::{mpsc, oneshot},
     time::{Instant, sleep_until},

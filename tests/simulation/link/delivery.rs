@@ -10,10 +10,8 @@ use futures_util::{
     FutureExt, StreamExt,
     stream::{self, BoxStream},
 };
-use queuey::backend::{
-    BoxFuture, Delivery, Envelope, Error, LoadedState, Result, SettleError, Settlement, ShardConsumer,
-    ShardMessage,
-};
+use queuey::{BoxFuture, Envelope, Error, Result};
+use queuey_core::backend::{Delivery, LoadedState, SettleError, Settlement, ShardConsumer, ShardMessage};
 use tokio_util::sync::CancellationToken;
 
 use super::{

@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
-use queuey::backend::{
-    BindFailure, BoxFuture, Error, ExchangeKind, Intake, IntakeConsumer, IntakeTransport, Message, Result,
-};
 use queuey::events::Binding;
+use queuey::{
+    BoxFuture, Error, Result,
+    events::{ExchangeKind, Message},
+};
+use queuey_core::backend::{BindFailure, Intake, IntakeConsumer, IntakeTransport};
 use tokio::sync::mpsc;
 
 use super::{Link, connection::Connection};

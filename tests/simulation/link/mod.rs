@@ -12,11 +12,16 @@ use futures_util::{
     stream::{self, BoxStream},
 };
 use queuey::{
-    MemoryBackend,
-    backend::{
-        Backend, BoxFuture, CancelStreams, DeliveryStream, Envelope, Health, Inbox, Joining, Line, Listing,
-        PermitTransport, QueueConfig, Reconnecting, Result, Seat, ShardTransport, TakingSeat,
-    },
+    Backend, BoxFuture, Envelope, MemoryBackend, Result,
+    queue_settings::QueueConfig,
+    worker_monitoring::{Health, Reconnecting},
+};
+use queuey_core::{
+    backend::{DeliveryStream, Inbox, ShardTransport},
+    cancel::CancelStreams,
+    control::{Joining, Line},
+    permits::PermitTransport,
+    recurring::{Listing, Seat, TakingSeat},
 };
 use queuey_tests::Hooks;
 use tokio::time::sleep;
@@ -238,7 +243,7 @@ impl Hooks for Link {
         &'a self,
         queue: &'a str,
         name: &'a str,
-    ) -> BoxFuture<'a, Result<Option<queuey::backend::Lock>>> {
+    ) -> BoxFuture<'a, Result<Option<queuey_core::backend::Lock>>> {
         Box::pin(async move {
             let connection = self.connected().await;
             let locking = self.broker.try_lock(queue, name);
@@ -248,7 +253,7 @@ impl Hooks for Link {
     fn delay_step(&self, _: &QueueConfig) -> Duration {
         DELAY_STEP
     }
-    fn intake_transport(&self) -> Arc<dyn queuey::backend::IntakeTransport> {
+    fn intake_transport(&self) -> Arc<dyn queuey_core::backend::IntakeTransport> {
         Arc::new(self.clone())
     }
     fn take_seat<'a>(&'a self, queue: &'a QueueConfig) -> TakingSeat<'a> {

@@ -6,12 +6,13 @@ use std::{
 };
 
 use futures_util::FutureExt;
-use queuey::backend::{
-    Backend, BoxFuture, CancelStreams, Envelope, Error, Line, Listing, PermitLink, PermitTransport,
-    QueueConfig, Result, Seat, ShardConsumer, ShardTransport, StreamReader,
-    control::{Answers, Message},
-    permits::{Outgoing, Subscription},
-    recurring::{Firing, Notice, Told},
+use queuey::{Backend, BoxFuture, Envelope, Error, Result, queue_settings::QueueConfig};
+use queuey_core::{
+    backend::{ShardConsumer, ShardTransport},
+    cancel::{CancelStreams, StreamReader},
+    control::{Answers, Line, Message},
+    permits::{Outgoing, PermitLink, PermitTransport, Subscription},
+    recurring::{Firing, Listing, Notice, Seat, Told},
 };
 
 use super::{

@@ -2,7 +2,7 @@
 
 use std::{cell::RefCell, collections::BTreeSet};
 
-use queuey::backend::{Envelope, Error, Result};
+use queuey::{Envelope, Error, Result};
 
 thread_local! {
     /// Names of the job types whose publishes the broker may refuse now. Other jobs pass, so that their rules hold.

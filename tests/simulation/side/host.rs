@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use queuey::{BoxError, BoxFuture, JobHandler, Layer, Next, Settling, prelude::*};
+use queuey::{BoxError, BoxFuture, Layer, Next, Settling, job_handling::JobHandler, prelude::*};
 use queuey_sqlx::{Sqlite, Store};
 use tokio::time::sleep;
 

@@ -2,7 +2,8 @@
 
 use std::{sync::Arc, time::Duration};
 
-use queuey::{MemoryBackend, backend::now_ms, prelude::*};
+use queuey::{MemoryBackend, prelude::*};
+use queuey_core::backend::now_ms;
 use queuey_sqlx::{Once, Sqlite, Store, Tracker};
 use queuey_tests::Hooked;
 use sqlx::SqlitePool;

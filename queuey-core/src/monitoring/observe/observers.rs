@@ -16,6 +16,7 @@ use super::{Observation, Observer, Scope};
 
 /// A list of observers, called in the order they were added. An empty list costs one check per event.
 #[derive(Clone, Default)]
+#[doc(hidden)]
 pub struct Observers(Option<Arc<[GuardedObserver]>>);
 
 /// An observer with a flag that limits logging to its first panic.

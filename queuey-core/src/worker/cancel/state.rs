@@ -123,7 +123,7 @@ impl Cancellations {
         }
         for layer in self.layers.iter() {
             if let Err(panic) = catch_panic(|| layer.cancellations(&self.application, &recent)) {
-                error!(panic, "a layer's `on_cancellations` panicked; continuing without it");
+                error!(panic, "a layer panicked while it read cancellations; continuing without it");
             }
         }
     }

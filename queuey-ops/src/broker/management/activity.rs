@@ -30,6 +30,7 @@ impl Management {
     /// # Errors
     ///
     /// The errors of [`rates`](Self::rates).
+    #[doc(hidden)]
     pub async fn activity(&self, queue: &str) -> Result<Activity, ManagementError> {
         Ok(self.activity_and_rates(queue).await?.0)
     }
@@ -56,6 +57,7 @@ impl Management {
     /// # Errors
     ///
     /// The errors of [`queues`](Self::queues).
+    #[doc(hidden)]
     pub async fn has_rates(&self) -> Result<bool, ManagementError> {
         let overview = self.overview().await?;
         Ok(overview.disable_stats != Some(true) && overview.rates_mode.as_deref() != Some("none"))

@@ -185,6 +185,7 @@ impl Management {
     /// # Errors
     ///
     /// Fails if the API is unreachable, refuses the request or sends an invalid response.
+    #[doc(hidden)]
     pub async fn queues(&self) -> Result<Vec<QueueSeen>, ManagementError> {
         let mut attempts = 1;
         loop {
@@ -240,6 +241,7 @@ impl Management {
     /// # Errors
     ///
     /// Fails if the queue is missing, or for the same reasons as [`queues`](Self::queues).
+    #[doc(hidden)]
     pub async fn rates(&self, queue: &str) -> Result<Rates, ManagementError> {
         Ok(self.activity_and_rates(queue).await?.1)
     }
@@ -324,6 +326,7 @@ impl Management {
     /// # Errors
     ///
     /// The API is unreachable, or refuses the request.
+    #[doc(hidden)]
     pub async fn bindings(&self, queue: &str) -> Result<Vec<Binding>, ManagementError> {
         let name = utf8_percent_encode(queue, NON_ALPHANUMERIC);
         let path = format!("queues/{}/{name}/bindings", self.encoded_vhost());

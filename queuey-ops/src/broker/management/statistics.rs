@@ -20,6 +20,7 @@ impl Management {
     /// # Errors
     ///
     /// [`ManagementError::NoFigures`] if the broker collects no statistics within ten minutes.
+    #[doc(hidden)]
     pub async fn refreshed(&self) -> Result<(), ManagementError> {
         let (started, mut collections) = (Instant::now(), CollectionCounter::default());
         loop {

@@ -54,7 +54,7 @@ impl Statuses {
         batches: &Arc<Batcher<StatusRequest>>,
         cancelled: &Cancelled,
     ) -> Result<(), BoxError> {
-        let target = cancelled.application.clone().map_or(Target::Row, Target::RowOf);
+        let target = Target::RowOf(cancelled.application.clone());
         let by_id = |it: &Cancellation| {
             StatusRequest::new(it.key, target.clone(), Change::Cancel(Cause::Id, it.at_ms))
         };

@@ -158,14 +158,12 @@ impl Releaser {
     pub(crate) fn release_cancelled(
         &self,
         scope: &Arc<str>,
-        application: Option<&Arc<Application>>,
+        application: &Arc<Application>,
         cancellations: &[Cancellation],
     ) {
         self.search(scope, application, cancellations);
         let tags = Vec::from_iter(cancellations.iter().copied().filter(may_be_of_tag));
-        if let Some(application) = application
-            && !tags.is_empty()
-        {
+        if !tags.is_empty() {
             let releaser = self.clone();
             let scope = scope.clone();
             let application = Arc::downgrade(application);
@@ -173,7 +171,7 @@ impl Releaser {
                 for pause in LATER_SEARCHES {
                     sleep(pause).await;
                     let Some(application) = application.upgrade() else { return };
-                    releaser.search(&scope, Some(&application), &tags);
+                    releaser.search(&scope, &application, &tags);
                 }
             });
         }
@@ -205,12 +203,7 @@ impl Releaser {
         Ok(())
     }
 
-    fn search(
-        &self,
-        scope: &Arc<str>,
-        application: Option<&Arc<Application>>,
-        cancellations: &[Cancellation],
-    ) {
+    fn search(&self, scope: &Arc<str>, application: &Arc<Application>, cancellations: &[Cancellation]) {
         if self.cancelled.add(application, cancellations) {
             tokio::spawn(self.clone().work_off_cancelled(scope.clone()));
         }
@@ -218,7 +211,7 @@ impl Releaser {
 
     async fn work_off_cancelled(self, scope: Arc<str>) {
         while let Some(cancelled) = self.cancelled.take() {
-            let queues = cancelled.application.map_or(QueueNames::UNKNOWN, |application| application.queues);
+            let queues = cancelled.application.queues;
             while let Err(error) = self.free(&cancelled.cancellations, &scope, queues).await
                 && !self.pool.is_closed()
             {

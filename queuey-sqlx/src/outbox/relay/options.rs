@@ -9,14 +9,7 @@ use crate::{
     Result,
     database::{Database, Mode, Pool, transact},
     outbox::stream::Stream,
-    table::{
-        outbox,
-        outbox::{
-            selection::label,
-            skipping, survey,
-            survey::{OutboxStats, SURVEY_TIMEOUT, SetAside},
-        },
-    },
+    table::outbox::{selection::label, skipping, survey},
 };
 
 /// Largest batch that the RabbitMQ backend publishes within one publish timeout.
@@ -169,29 +162,14 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
         }
     }
 
-    /// Returns the lag of the outbox, and the number of rows that are set aside.
-    pub async fn stats(&self) -> Result<OutboxStats> {
-        transact!(&self.engine.pool, Mode::Scan, |tx| {
-            tx.set_time_limit(SURVEY_TIMEOUT);
-            let selection = self.engine.selection();
-            survey::stats(tx, &selection).await
-        })
+    /// Returns the error of a row that is set aside, if there is one.
+    pub(crate) async fn error_of_set_aside(&self) -> Result<Option<String>> {
+        transact!(&self.engine.pool, Mode::Scan, |tx| survey::error_of_set_aside(
+            tx,
+            &self.engine.selection()
+        )
+        .await)
         .await
-    }
-
-    /// Lists up to `limit` rows that are set aside, the oldest first.
-    pub async fn set_aside(&self, limit: u32) -> Result<Vec<SetAside>> {
-        transact!(&self.engine.pool, Mode::Scan, |tx| {
-            tx.set_time_limit(SURVEY_TIMEOUT);
-            let selection = self.engine.selection();
-            survey::list_set_aside(tx, &selection, limit).await
-        })
-        .await
-    }
-
-    /// Gives a row ten more tries. Returns `false` unless the row was set aside.
-    pub async fn put_back(&self, row: i64) -> Result<bool> {
-        transact!(&self.engine.pool, Mode::Scan, |tx| outbox::put_back(tx, row).await).await
     }
 
     pub(crate) async fn time_until_work(&self) -> Result<Duration> {

@@ -31,28 +31,6 @@ const MAX_QUEUES: usize = 10_000;
 /// Number of rows that one statement of a survey reads. Without WAL, a reader blocks the writers of SQLite.
 const SURVEYED_ROWS: i64 = 20_000;
 
-/// An outbox row that the relay has stopped publishing after ten permanent failures.
-#[derive(Debug, Clone)]
-#[non_exhaustive]
-pub struct SetAside {
-    /// Id of the row, for [`Relay::put_back`](crate::Relay::put_back).
-    pub row: i64,
-    /// The job. `None` if the row is malformed.
-    pub envelope: Option<Envelope>,
-    /// The last error.
-    pub error: String,
-}
-
-/// The state of the outbox table.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
-pub struct OutboxStats {
-    /// Time for which the oldest due row has been due. Zero if no row is due.
-    pub lag: Duration,
-    /// Number of rows that are set aside.
-    pub set_aside: u64,
-}
-
 record! {
     struct Listed {
         id: i64,
@@ -77,32 +55,14 @@ record! {
     }
 }
 
-pub(crate) async fn stats(tx: &mut Transaction<'_>, selection: &Selection) -> Result<OutboxStats> {
-    let mut values = Vec::new();
-    // With `min`, a PostgreSQL plan that was cached for an empty table reads the whole backlog.
-    let sql = format!(
-        "select NOW_MS - (select due_at from queuey_outbox where due_at <= NOW_MS{} order by due_at limit 1), \
-         (select count(*) from queuey_outbox where due_at is null{})",
-        selection.conditions(tx.dialect, &mut values),
-        selection.conditions(tx.dialect, &mut values)
-    );
-    let (lag_ms, set_aside) = tx.query_one(&sql, &values).await?;
-    Ok(OutboxStats { lag: Duration::from_millis(lag_ms), set_aside })
-}
-
-pub(crate) async fn list_set_aside(
+pub(crate) async fn error_of_set_aside(
     tx: &mut Transaction<'_>,
     selection: &Selection,
-    limit: u32,
-) -> Result<Vec<SetAside>> {
+) -> Result<Option<String>> {
     let mut values = Vec::new();
-    let sql = format!(
-        "select COLUMNS from queuey_outbox where due_at is null{} order by due_at, id limit {limit}",
-        selection.conditions(tx.dialect, &mut values)
-    );
-    let convert =
-        |row: Listed| SetAside { row: row.id, envelope: row.envelope, error: row.error.unwrap_or_default() };
-    Ok(tx.query(&sql, &values).await?.into_iter().map(convert).collect())
+    let conditions = selection.conditions(tx.dialect, &mut values);
+    let sql = format!("select error from queuey_outbox where due_at is null{conditions} limit 1");
+    tx.query_optional(&sql, &values).await
 }
 
 pub(crate) async fn list_rows(

@@ -27,7 +27,7 @@ async fn pass_days(site: &Site<DB>, days: i64) {
         "update queuey_groups set expires_at = expires_at - {ms}, created_at = created_at - {ms}"
     ))
     .await;
-    let (relay, now) = (site.relay(), queuey::store::now_ms());
+    let (relay, now) = (site.relay(), queuey_core::store::now_ms());
     for table in ["queuey_jobs", "queuey_groups"] {
         let expired = format!("{table} where expires_at <= {now}");
         eventually("the rows are swept", async || site.count(&expired).await == 0).await;
@@ -78,7 +78,7 @@ async fn a_mark_outlasts_the_retention_until_its_job_succeeds_or_is_discarded_or
         cancelled.end(Err(JobError::retryable_msg("failed")));
         until("the job is cancelled", || worker.running.stats().cancelled == 1).await;
         let lasting =
-            format!("queuey_once where expires_at > {}", queuey::store::now_ms() as i64 + 8 * DAY_MS);
+            format!("queuey_once where expires_at > {}", queuey_core::store::now_ms() as i64 + 8 * DAY_MS);
         eventually("only one mark lasts", async || site.count(&lasting).await <= 1).await;
 
         pass_days(&site, 399).await;

@@ -95,7 +95,9 @@ async fn excepted_jobs_run_without_the_table_unless_they_have_a_key() {
     run.end(Ok(()));
     worker.running.until_ended(2).await;
     // The excepted jobs keep the queue from counting as stalled.
-    let is_failing = |check: &queuey::Check| check.name == "once" && check.detail.contains("queuey_once");
+    let is_failing = |check: &queuey::worker_monitoring::Check| {
+        check.name == "once" && check.detail.contains("queuey_once")
+    };
     until("health shows the outage", || worker.running.handle.health().checks.iter().any(is_failing)).await;
     site.hide_keys(false).await;
     worker.next().await.end(Ok(()));

@@ -7,12 +7,15 @@ use std::{
 };
 
 use queuey::{
-    Chain, Envelope, TraceContext,
+    Chain, Envelope,
     observe::{Observation, Observer},
     prelude::*,
     propagator::{Propagator, Starting},
+    worker_monitoring::TraceContext,
 };
 use queuey_broker_tests::{Admin, Proxy, Scraped, eventually, shared_broker, until};
+use queuey_core::outbox::{OutboxTables, RowFilter, RowState};
+use queuey_sqlx::Tables;
 use queuey_sqlx::{Error, Relay, Unique, migrate};
 use sqlx::pool::PoolOptions;
 use tracing::Span;
@@ -167,10 +170,11 @@ async fn a_delay_counts_from_the_enqueue() {
     eventually("the job is due", || async { relay.run_once().await.unwrap() == 1 }).await;
     assert!(start.elapsed() >= delay);
     assert_eq!(backend.pending(Work)[0].priority, Work.config().deferral_priority());
-    assert_eq!(relay.stats().await.unwrap().lag, Duration::ZERO);
+    let lag = async || Tables::new(store.pool.clone()).survey().await.unwrap().queues[0].lag;
+    assert_eq!(lag().await, Duration::ZERO);
 
     store.sql("update queuey_outbox set due_at = due_at - 7200000").await;
-    assert!(relay.stats().await.unwrap().lag >= HOUR);
+    assert!(lag().await >= HOUR);
     relay.run_once().await.unwrap();
     assert_eq!(backend.pending(Work).len(), 2);
 }
@@ -185,12 +189,15 @@ async fn refused_rows_are_set_aside_after_ten_tries_and_can_be_put_back() {
     let id = store.enqueue(&Order(1), EnqueueOptions::now()).await;
     store.sql("insert into queuey_outbox (due_at, envelope) values (0, '{')").await;
     for _ in 0..10 {
-        assert_eq!(relay.stats().await.unwrap().set_aside, 0);
+        assert_eq!(store.count("queuey_outbox where due_at is null").await, 0);
         assert_eq!(relay.run_once().await.unwrap(), 0);
     }
-    let [unroutable, malformed] = &relay.set_aside(9).await.unwrap()[..] else { panic!("not two rows") };
+    let tables = Tables::new(store.pool.clone());
+    let rows = tables.rows(&RowFilter::default()).await.unwrap();
+    let [unroutable, malformed] = &rows[..] else { panic!("not two rows") };
+    assert!(rows.iter().all(|row| row.state == RowState::SetAside), "{rows:?}");
     assert_eq!((unroutable.envelope.as_ref().unwrap().job_id, &malformed.envelope), (id, &None));
-    assert!(unroutable.error.contains("there is no queue"), "{unroutable:?}");
+    assert!(unroutable.error.as_ref().unwrap().contains("there is no queue"), "{unroutable:?}");
     assert!(Scraped::now().sum("queuey_outbox_errors_total", &["unroutable"]) >= 10.0);
     // The relays of other tests set the same gauge.
     eventually("the gauge shows both rows", || async {
@@ -203,8 +210,8 @@ async fn refused_rows_are_set_aside_after_ten_tries_and_can_be_put_back() {
 
     rabbit(&url).await;
     assert_eq!(relay.run_once().await.unwrap(), 0);
-    assert!(relay.put_back(unroutable.row).await.unwrap());
-    assert!(!relay.put_back(unroutable.row).await.unwrap());
+    assert!(tables.put_back(unroutable.row, None).await.unwrap());
+    assert!(!tables.put_back(unroutable.row, None).await.unwrap());
     assert_eq!(relay.run_once().await.unwrap(), 1);
     Admin::new(&url).delete_all(Work.name(), &[]).await;
 }
@@ -282,17 +289,17 @@ async fn the_relay_deletes_only_expired_keys() {
 }
 
 #[tokio::test]
-async fn a_cancelled_relay_leaves_no_open_transaction_in_the_pool() {
+async fn a_cancelled_survey_leaves_no_open_transaction_in_the_pool() {
     let store = Store::<DB>::shared().await;
     let pool = PoolOptions::<DB>::new().max_connections(1).connect_lazy(&store.url).unwrap();
-    let relay = Relay::new(pool.clone(), memory().await);
-    relay.stats().await.unwrap();
-    // `stop()` can cancel the relay's own call of `stats` after any poll.
+    let tables = Tables::new(pool.clone());
+    tables.survey().await.unwrap();
+    // `stop()` can cancel the relay's own survey after any poll.
     for round in 1..=100 {
-        let (mut stats, mut polls) = (Box::pin(relay.stats()), 0);
+        let (mut survey, mut polls) = (tables.survey(), 0);
         poll_fn(move |context| {
             polls += 1;
-            if stats.as_mut().poll(context).is_ready() || polls > round % 5 {
+            if survey.as_mut().poll(context).is_ready() || polls > round % 5 {
                 Poll::Ready(())
             } else {
                 Poll::Pending

@@ -3,7 +3,12 @@
 use std::time::{Duration, Instant};
 
 use lapin::types::{AMQPValue, FieldTable};
-use queuey::{BackendProbe, Chain, CheckState, Envelope, QueueKind, prelude::*};
+use queuey::{
+    Chain, Envelope,
+    prelude::*,
+    queue_settings::QueueKind,
+    worker_monitoring::{BackendProbe, CheckState},
+};
 use queuey_broker_tests::{Admin, Running, Scraped, eventually, shared_broker, until};
 use queuey_sqlx::{Error, Relay};
 use serde_json::value::to_raw_value;

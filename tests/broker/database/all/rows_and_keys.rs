@@ -1,9 +1,7 @@
 //! The operator's access to rows and keys.
 
-use queuey::{
-    outbox::{KeyFilter, KeyMode, LimitedKey, OutboxTables, QueueRows, RowFilter, RowState},
-    prelude::*,
-};
+use queuey::{outbox::OutboxTables, prelude::*};
+use queuey_core::outbox::{KeyFilter, KeyMode, LimitedKey, QueueRows, RowFilter, RowState};
 use queuey_sqlx::{Group, JobFilter, Relay, Tables, Unique, UniqueJob};
 
 use crate::{

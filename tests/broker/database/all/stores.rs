@@ -1,6 +1,6 @@
 //! A store passes its layers and its health to its own workers, and leaves other stores alone.
 
-use queuey::{BuildError, CheckState, WorkerHandle, prelude::*};
+use queuey::{WorkerHandle, error_details::BuildError, prelude::*, worker_monitoring::CheckState};
 use queuey_broker_tests::{Admin, Proxy, Running, eventually, shared_broker, until};
 use queuey_sqlx::{Error, JobFilter, Relay, Result, Unique, UniqueJob};
 

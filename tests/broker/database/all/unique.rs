@@ -8,7 +8,7 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use queuey::{BuildError, prelude::*};
+use queuey::{error_details::BuildError, prelude::*};
 use queuey_broker_tests::{Running, eventually, is_long, until};
 use queuey_sqlx::{
     Error, Once, Relay, Result, Unique,

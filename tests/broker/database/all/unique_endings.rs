@@ -1,6 +1,6 @@
 //! The key of a unique job that ends without a run.
 
-use queuey::{Rate, prelude::*};
+use queuey::{prelude::*, queue_settings::Rate};
 use queuey_broker_tests::{Running, eventually, until};
 use queuey_sqlx::{JobState, Once, Unique, UniqueJob};
 use uuid::Uuid;

@@ -2,7 +2,7 @@
 
 use std::{future::pending, sync::Mutex, time::Duration};
 
-use queuey::{Envelope, FnBatchHandler, JobBatch, QueueKind, prelude::*, testing::drain};
+use queuey::{Envelope, FnBatchHandler, JobBatch, prelude::*, queue_settings::QueueKind, testing::drain};
 use queuey_broker_tests::{Running, eventually, until};
 use queuey_sqlx::{Once, Relay, Unique};
 use sqlx::Postgres;

@@ -34,12 +34,10 @@ async fn a_postgres_relay_reads_only_its_batch_of_a_sudden_backlog() {
     // The server caches plans for an empty table.
     store.sql("vacuum analyze queuey_outbox").await;
     relay.run_once().await.unwrap();
-    relay.stats().await.unwrap();
     store.enqueue(&Order(1), EnqueueOptions::now()).await;
     let copies = "select due_at, envelope from queuey_outbox, generate_series(1, 20000)";
     store.sql(&format!("insert into queuey_outbox (due_at, envelope) {copies}")).await;
     assert_eq!(relay.run_once().await.unwrap(), 500);
-    relay.stats().await.unwrap();
     pool.close().await;
 
     let table = "pg_stat_user_tables where relname = 'queuey_outbox' and n_tup_del = 500";

@@ -3,9 +3,11 @@
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use queuey::{CheckState, prelude::*};
+use queuey::{prelude::*, worker_monitoring::CheckState};
 use queuey_broker_tests::{DatabaseProxy, Running, captured, until};
+use queuey_core::outbox::OutboxTables;
 use queuey_sqlx::Relay;
+use queuey_sqlx::Tables;
 use sqlx::pool::PoolOptions;
 
 use crate::{
@@ -63,7 +65,8 @@ async fn neither_a_job_nor_the_application_fails_on_idle_connections_that_were_l
     cut().await;
     store.enqueue(&Order(0)).await.unwrap();
     cut().await;
-    assert_eq!(relay.stats().await.unwrap().set_aside, 0);
+    let tables = Tables::new(pool.clone());
+    assert_eq!(tables.survey().await.unwrap().queues[0].waiting, 1);
     cut().await;
     assert_eq!(relay.run_once().await.unwrap(), 1);
 
@@ -81,7 +84,7 @@ async fn neither_a_job_nor_the_application_fails_on_idle_connections_that_were_l
     worker.stop().await;
     fill().await;
     proxy.silence_open();
-    assert!(!relay.put_back(0).await.unwrap());
+    assert!(!tables.put_back(0, None).await.unwrap());
 
     // A database that is only slow gets the statement twice.
     proxy.cut();

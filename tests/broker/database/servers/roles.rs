@@ -1,6 +1,9 @@
 //! Relays of the same rows, of which one leads and the others follow.
 
-use queuey::{BackendProbe, CheckState, prelude::*};
+use queuey::{
+    prelude::*,
+    worker_monitoring::{BackendProbe, CheckState},
+};
 use queuey_broker_tests::{DatabaseProxy, eventually, until};
 use queuey_sqlx::{Relay, RelayHandle};
 

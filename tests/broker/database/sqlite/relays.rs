@@ -1,7 +1,7 @@
 //! A relay beside a second one, at its stop, and without its permission to publish.
 
 use lapin::types::FieldTable;
-use queuey::{BackendProbe, Event, prelude::*};
+use queuey::{Event, prelude::*, worker_monitoring::BackendProbe};
 use queuey_broker_tests::{Admin, Node, Proxy, captured_at, eventually, shared_broker, until};
 use queuey_sqlx::Relay;
 use sqlx::Sqlite;

@@ -1,6 +1,6 @@
 //! Tracked jobs in a database with only one writer.
 
-use queuey::{BuildError, Error, prelude::*};
+use queuey::{Error, error_details::BuildError, prelude::*};
 use queuey_broker_tests::Running;
 use queuey_sqlx::{
     Fraction, Group, GroupState,

@@ -7,7 +7,7 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
-use queuey::QueueKind;
+use queuey::queue_settings::QueueKind;
 use queuey_broker_tests::{ClosedPort, Graveyard, Proxy, eventually, http_client, shared_broker, until};
 use serde_json::Value;
 

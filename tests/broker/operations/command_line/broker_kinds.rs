@@ -7,11 +7,9 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use queuey::{
-    Backend, Envelope, QueueKind, RabbitMqBackend,
-    operate::{Death, Message, Operate},
-};
+use queuey::{Backend, Envelope, RabbitMqBackend, operate::Operate, queue_settings::QueueKind};
 use queuey_broker_tests::{Admin, Node, eventually};
+use queuey_core::operate::{Death, Message};
 use queuey_tests::simple_queue;
 use tokio::task::spawn_blocking;
 use uuid::Uuid;

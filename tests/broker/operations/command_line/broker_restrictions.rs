@@ -3,12 +3,14 @@
 use std::{net::TcpListener, path::Path, process::Stdio, sync::Arc, time::Duration};
 
 use queuey::{
-    Backend, Envelope, Error, QueueConfig, QueueKind,
-    control::control_names,
+    Backend, Envelope, Error,
     operate::Operate,
-    ops::{Fleet, Management, Move, OperationProgress, plan, relocate, retire},
+    ops::{Fleet, Management, OperationProgress},
+    queue_settings::{QueueConfig, QueueKind},
 };
 use queuey_broker_tests::{Graveyard, Node, eventually, shared_broker, unique};
+use queuey_core::control::control_names;
+use queuey_ops::{Move, plan, relocate, retire};
 use queuey_tests::simple_queue;
 use serde_json::Value;
 use tokio::task::spawn_blocking;

@@ -1,11 +1,12 @@
 //! Tests of the counts and hints that read-only commands print.
 
 use queuey::{
-    Backend, Envelope, QueueKind,
-    control::control_names,
+    Backend, Envelope,
     ops::{Filter, Fleet},
+    queue_settings::QueueKind,
 };
 use queuey_broker_tests::{Graveyard, Node, eventually};
+use queuey_core::control::control_names;
 use serde_json::Value;
 
 use crate::command_line::run;

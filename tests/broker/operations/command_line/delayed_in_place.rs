@@ -5,14 +5,15 @@ use std::{slice, time::Instant};
 
 use lapin::{BasicProperties, types::AMQPValue};
 use queuey::{
-    Backend, QueueConfig, QueueKind, RabbitMqOptions,
-    backend::now_ms,
-    topology::{
-        HEADER_ATTEMPTS, HEADER_COUNTERS, HEADER_DEAD_AT, HEADER_DEATH_CAUSE, HEADER_DEATH_REASON,
-        HEADER_NOT_BEFORE_MS, HEADER_ORIGINAL_QUEUE,
-    },
+    Backend, RabbitMqOptions,
+    queue_settings::{QueueConfig, QueueKind},
 };
 use queuey_broker_tests::{Admin, ClosedPort, Node, eventually, require_4_3};
+use queuey_core::backend::now_ms;
+use queuey_rabbitmq::topology::{
+    HEADER_ATTEMPTS, HEADER_COUNTERS, HEADER_DEAD_AT, HEADER_DEATH_CAUSE, HEADER_DEATH_REASON,
+    HEADER_NOT_BEFORE_MS, HEADER_ORIGINAL_QUEUE,
+};
 use queuey_tests::simple_queue;
 
 use crate::{

@@ -7,11 +7,9 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use queuey::{
-    Backend, Envelope, RabbitMqBackend,
-    operate::{Death, Message, Operate},
-};
+use queuey::{Backend, Envelope, RabbitMqBackend, operate::Operate};
 use queuey_broker_tests::{Graveyard, Node, shared_broker};
+use queuey_core::operate::{Death, Message};
 use queuey_tests::simple_queue;
 use serde_json::value::RawValue;
 use tokio::task::spawn_blocking;
@@ -140,7 +138,7 @@ async fn every_session_of_the_documents_prints_what_they_show() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_import_from_a_pipe_needs_yes() {
     let url = shared_broker();
-    let yard = Graveyard::dig(&url, "pipe", queuey::QueueKind::Classic, 3).await;
+    let yard = Graveyard::dig(&url, "pipe", queuey::queue_settings::QueueKind::Classic, 3).await;
     let import = format!("queuey dead import <(queuey dead export {} 2>/dev/null)", yard.queue);
     let command = format!("{import}; echo exit $?; wait $!; {import} --yes");
     let run = move || on_a_terminal((&url, ""), &std::env::temp_dir(), &command, "y\n");

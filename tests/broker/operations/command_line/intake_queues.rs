@@ -5,11 +5,12 @@ use std::{ffi::OsString, process::ExitCode};
 use lapin::BasicProperties;
 use queuey::{
     Backend, Job, QueueSet, Queues, RabbitMqBackend,
-    backend::Intake,
     events::{Binding, ExchangeKind},
-    ops::{Management, Retired, Standing, clean_up, plan_with_jobs, retire},
+    ops::Management,
 };
 use queuey_broker_tests::{Admin, ClosedPort, Node, Running, Starts, eventually, shared_broker, unique};
+use queuey_core::backend::Intake;
+use queuey_ops::{Retired, Standing, clean_up, plan_with_jobs, retire};
 use queuey_tests::simple_queue;
 use serde::{Deserialize, Serialize};
 

@@ -1,11 +1,8 @@
 //! Tests of `queuey job`, of the answers of `queuey cancel`, and of workers that don't answer.
 
-use queuey::{
-    QueueSet,
-    control::{ControlState, Event, Member, Request, control_name},
-    operate::Operable,
-};
+use queuey::{QueueSet, operate::Operable};
 use queuey_broker_tests::{ClosedPort, Proxy, captured_at};
+use queuey_core::control::{ControlState, Event, Member, Request, control_name};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
@@ -112,7 +109,7 @@ async fn a_frozen_worker_is_named_instead_of_blaming_the_broker() {
     let (job, stats, findings) = tokio::join!(
         run(&url, &job),
         run(&url, &stats),
-        queuey::ops::examine_all(&*backend, None, &known, None)
+        queuey_ops::examine_all(&*backend, None, &known, None)
     );
     assert!(job.0 == 4 && job.2.contains(&silent), "{job:?}");
     assert!(stats.1[0]["silent_workers"] == 1 && stats.2.contains(&silent), "{stats:?}");
@@ -162,7 +159,7 @@ async fn a_worker_that_runs_cancelled_jobs_is_reported_at_its_start_by_cancel_an
     let (code, _, talk) = run(&url, &["cancel", "--tag", "a", "--queue", queue, "--yes"]).await;
     assert_eq!(code, 0, "{talk}");
     let backend = queuey::connect(&url).await.unwrap().operate().unwrap();
-    let findings = queuey::ops::examine_all(&*backend, None, &[Set::Work.config()], None).await;
+    let findings = queuey_ops::examine_all(&*backend, None, &[Set::Work.config()], None).await;
     let texts = [log.text(), talk, format!("{findings:?}")];
     assert_eq!(texts.each_ref().map(|text| text.contains(WARNING)), [true; 3], "{texts:#?}");
     obeying.stop().await;

@@ -2,7 +2,7 @@
 
 use std::{fs, path::Path, time::Duration};
 
-use queuey::{Backend, QueueKind};
+use queuey::{Backend, queue_settings::QueueKind};
 use queuey_broker_tests::{Graveyard, Node};
 use queuey_tests::simple_queue;
 use serde_json::Value;

@@ -6,14 +6,11 @@ use std::{
     time::Duration,
 };
 
-use queuey::{
-    QueueKind, RabbitMqBackend,
-    operate::{Death, Message, Operate},
-    prelude::*,
-};
+use queuey::{RabbitMqBackend, operate::Operate, prelude::*, queue_settings::QueueKind};
 use queuey_broker_tests::{
     Admin, ClosedPort, Graveyard, Node, Proxy, Running, eventually, is_long, queue_set, shared_broker, until,
 };
+use queuey_core::operate::{Death, Message};
 use serde_json::Value;
 use tokio::task::spawn_blocking;
 

@@ -2,12 +2,9 @@
 
 use std::time::Duration;
 
-use queuey::{
-    Envelope, QueueKind,
-    backend::{shard_counts_name, shard_state_name},
-    prelude::*,
-};
+use queuey::{Envelope, prelude::*, queue_settings::QueueKind};
 use queuey_broker_tests::{Admin, ClosedPort, Running, eventually, queue_set, shared_broker};
+use queuey_core::backend::{shard_counts_name, shard_state_name};
 
 use crate::command_line::run;
 

@@ -5,7 +5,7 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
-use queuey::{Envelope, QueueKind, ops::Filter, prelude::*};
+use queuey::{Envelope, ops::Filter, prelude::*, queue_settings::QueueKind};
 use queuey_broker_tests::{ClosedPort, Graveyard, Running, eventually, queue_set, shared_broker};
 use serde_json::value::to_raw_value;
 

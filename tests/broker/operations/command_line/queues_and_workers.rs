@@ -2,7 +2,7 @@
 
 use std::process::{Command, Stdio};
 
-use queuey::{QueueKind, QueueSet};
+use queuey::{QueueSet, queue_settings::QueueKind};
 use queuey_broker_tests::{Admin, ClosedPort, Direction, Proxy, eventually};
 use serde_json::Value;
 use tokio::task::spawn_blocking;

@@ -1,7 +1,10 @@
 //! Tests of `topology verify` and `doctor` for a release that leaves waiting jobs behind.
 
 use lapin::{BasicProperties, types::FieldTable};
-use queuey::{Backend, QueueConfig, QueueKind, RabbitMqBackend};
+use queuey::{
+    Backend, RabbitMqBackend,
+    queue_settings::{QueueConfig, QueueKind},
+};
 use queuey_broker_tests::{Admin, Node, eventually};
 use queuey_tests::simple_queue;
 

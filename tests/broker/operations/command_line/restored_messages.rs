@@ -3,11 +3,14 @@
 use std::{future::poll_fn, pin::Pin, sync::Arc, task::Poll};
 
 use queuey::{
-    QueueKind, RabbitMqBackend,
-    operate::{Message, Operate},
-    ops::{DeadLetters, Filter, Move, OperationProgress, Replay, relocate},
+    RabbitMqBackend,
+    operate::Operate,
+    ops::{DeadLetters, Filter, OperationProgress, Replay},
+    queue_settings::QueueKind,
 };
 use queuey_broker_tests::{Graveyard, Node, Proxy, eventually, shared_broker};
+use queuey_core::operate::Message;
+use queuey_ops::{Move, relocate};
 use queuey_tests::simple_queue;
 
 use crate::command_line::queues_and_workers::run;
@@ -63,7 +66,7 @@ impl Scene {
         work.await
     }
 
-    async fn move_through_a_crash(&self) -> queuey::ops::MoveReport {
+    async fn move_through_a_crash(&self) -> queuey_ops::MoveReport {
         let request = Move::new(self.yard.dead_queue(), simple_queue(&self.yard.queue));
         let progress = OperationProgress::default();
         let moving = Box::pin(relocate(&self.backend, None, &request, &progress));

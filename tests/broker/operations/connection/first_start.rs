@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use queuey::{BackoffPolicy, Error, prelude::*};
+use queuey::{Error, prelude::*, rabbitmq_settings::BackoffPolicy};
 use queuey_broker_tests::{Captured, Node, Proxy, Running, in_own_process, shared_broker};
 
 use crate::fixtures::backend_and_jobs::connect;
@@ -93,7 +93,7 @@ async fn a_start_fails_with_the_cause_if_a_late_broker_refuses_the_login() {
     let options = RabbitMqOptions::default()
         .retry_first_connect(true)
         .publish_timeout(Duration::from_secs(1))
-        .credentials(async || Ok(queuey::Credentials::new("no-such-user", "mistyped")));
+        .credentials(async || Ok(queuey::rabbitmq_settings::Credentials::new("no-such-user", "mistyped")));
     let (backend, _) = connect(proxy.url(), options).await;
     proxy.accept_new().await;
     let built = tokio::time::timeout(Duration::from_secs(120), builder(backend).build()).await.unwrap();

@@ -7,9 +7,11 @@ use std::{
 };
 
 use queuey::{
-    Backend, ConnectionEvent, DeliveryStream, Error, Health, QueueConfig, RabbitMqBackend, RabbitMqOptions,
+    Backend, Error, RabbitMqBackend, RabbitMqOptions, queue_settings::QueueConfig,
+    rabbitmq_settings::ConnectionEvent, worker_monitoring::Health,
 };
 use queuey_broker_tests::{Admin, Node, Proxy, eventually, shared_broker, unique};
+use queuey_core::DeliveryStream;
 use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{Events, SECOND, SLACK, clear, connect, drain, is_long, job};

@@ -7,7 +7,10 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use queuey::{BackoffPolicy, ConnectionEvent, prelude::*};
+use queuey::{
+    prelude::*,
+    rabbitmq_settings::{BackoffPolicy, ConnectionEvent},
+};
 use queuey_broker_tests::{
     Admin, Fault, Ledger, Node, Proxy, Running, eventually, is_long, queue_set, shared_broker, until,
 };

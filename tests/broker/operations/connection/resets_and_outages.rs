@@ -7,7 +7,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use queuey::{BackoffPolicy, Error, Result, prelude::*};
+use queuey::{Error, Result, prelude::*, rabbitmq_settings::BackoffPolicy};
 use queuey_broker_tests::{Admin, Proxy, eventually, queue_set, shared_broker, until};
 use uuid::Uuid;
 

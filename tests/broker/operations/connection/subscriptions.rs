@@ -12,10 +12,11 @@ use lapin::{
     types::{AMQPValue, FieldTable},
 };
 use queuey::{
-    Backend, ConnectionEvent, Delivery, DeliveryStream, Envelope, Error, QueueConfig, RabbitMqBackend,
-    RabbitMqOptions, Settlement,
+    Backend, Envelope, Error, RabbitMqBackend, RabbitMqOptions, queue_settings::QueueConfig,
+    rabbitmq_settings::ConnectionEvent,
 };
 use queuey_broker_tests::{Fault, Frame, Node, Proxy, eventually, shared_broker, with_hold_queues};
+use queuey_core::{Delivery, DeliveryStream, Settlement};
 use queuey_tests::simple_queue;
 use serde_json::value::to_raw_value;
 

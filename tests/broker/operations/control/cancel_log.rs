@@ -3,11 +3,9 @@
 use std::{collections::HashMap, sync::Mutex};
 
 use futures_util::{future::join_all, stream};
-use queuey::{
-    CheckState, Envelope,
-    cancel::{CancelledJobs, cancel_stream_names},
-};
+use queuey::{Envelope, worker_monitoring::CheckState};
 use queuey_broker_tests::{Admin, Node, Proxy, eventually, is_long};
+use queuey_core::cancel::{CancelledJobs, cancel_stream_names};
 use tokio::{sync::Notify, time::sleep};
 use uuid::Uuid;
 

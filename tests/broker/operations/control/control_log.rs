@@ -1,12 +1,10 @@
 //! Tests of the control log on a real broker.
 
 use crate::control::fixtures::{self, *};
-use queuey::{
-    RabbitMqBackend,
-    control::{ControlState, Member, Message},
-    topology,
-};
+use queuey::RabbitMqBackend;
 use queuey_broker_tests::{Admin, Node, Proxy, captured, eventually};
+use queuey_core::control::{ControlState, Member, Message};
+use queuey_rabbitmq::topology;
 use tokio::sync::Semaphore;
 
 queue_set!(Set { Work });

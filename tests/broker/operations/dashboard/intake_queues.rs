@@ -1,7 +1,7 @@
 //! The intake queues in the list of queues.
 
-use queuey::backend::Intake;
 use queuey_broker_tests::{Admin, Node};
+use queuey_core::backend::Intake;
 use queuey_tests::simple_queue;
 
 use super::*;

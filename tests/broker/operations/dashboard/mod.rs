@@ -17,13 +17,14 @@ use std::time::Instant;
 use axum::{Extension, Router};
 use queuey::{
     Envelope,
-    operate::{Death, Message, Operate},
+    operate::Operate,
     ops::{Access, DeadLetters},
     prelude::*,
 };
 use queuey_broker_tests::{
     Browser, Graveyard, Proxy, Running, eventually, http_client, is_long, queue_set, shared_broker,
 };
+use queuey_core::operate::{Death, Message};
 use serde_json::{Value, json, value::to_raw_value};
 
 use server_process::Server;

@@ -1,6 +1,10 @@
 //! Tests of the texts in errors, health reports and logs during broker failures.
 
-use queuey::{BackoffPolicy, ConnectionEvent, Error, prelude::*};
+use queuey::{
+    Error,
+    prelude::*,
+    rabbitmq_settings::{BackoffPolicy, ConnectionEvent},
+};
 use queuey_broker_tests::{
     Admin, ClosedPort, Node, Proxy, Running, captured, captured_at, eventually, queue_set, shared_broker,
     unique, until,

@@ -4,11 +4,12 @@ use lapin::{
     BasicProperties,
     types::{AMQPValue, DecimalValue, FieldArray, FieldTable},
 };
-use queuey::{prelude::*, topology};
+use queuey::prelude::*;
 use queuey_broker_tests::{
     Admin, Message, Node, Proxy, Running, captured_at, eventually, line_that_shows, queue_set, shared_broker,
     until, with_hold_queues,
 };
+use queuey_rabbitmq::topology;
 
 use crate::fixtures::backend_and_jobs::{SECOND, clear, connect, dead, hold, table};
 
@@ -257,7 +258,11 @@ mod told {
     #[job(queue = Set::Lost, name = "other")]
     struct Other;
 
-    async fn until_health(backend: &RabbitMqBackend, what: &str, wanted: impl Fn(&queuey::Health) -> bool) {
+    async fn until_health(
+        backend: &RabbitMqBackend,
+        what: &str,
+        wanted: impl Fn(&queuey::worker_monitoring::Health) -> bool,
+    ) {
         eventually(what, || async { wanted(&backend.health().await) }).await;
     }
 
@@ -282,7 +287,7 @@ mod told {
         let builder = Worker::<Set>::builder(backend.clone()).handler(handler);
         let worker = Running::start(builder.handler(FnHandler::<Other, _>::new(async |_, _| Ok(())))).await;
         let (work, lost) = (Set::Work.name(), Set::Lost.name());
-        let consuming = |health: &queuey::Health| health.consuming == [lost, work];
+        let consuming = |health: &queuey::worker_monitoring::Health| health.consuming == [lost, work];
         until_health(&backend, "all is well", |health| {
             health.connected && consuming(health) && health.blocked.is_none() && health.reconnecting.is_none()
         })

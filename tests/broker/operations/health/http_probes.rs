@@ -6,7 +6,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-use queuey::{ConnectionEvent, ops, ops::Probed, prelude::*};
+use queuey::{
+    ops::{self, Probed},
+    prelude::*,
+    rabbitmq_settings::ConnectionEvent,
+};
 use queuey_broker_tests::{Admin, Node, Proxy, Running, eventually, get, queue_set, shared_broker, until};
 use tokio::sync::Semaphore;
 

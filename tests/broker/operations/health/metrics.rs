@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use queuey::{ConnectionEvent, Envelope, metrics::Metrics, observe::JobOutcome, prelude::*};
+use queuey::{
+    Envelope, metrics::Metrics, observe::JobOutcome, prelude::*, rabbitmq_settings::ConnectionEvent,
+};
 use queuey_broker_tests::{
     Admin, Heard, Ledger, Proxy, Running, Scraped, is_long, queue_set, shared_broker, until,
 };

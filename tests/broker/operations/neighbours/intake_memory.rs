@@ -1,7 +1,8 @@
 //! The memory that intake queues take in a worker.
 
-use queuey::{Source, backend::Intake, events::Binding};
+use queuey::{Source, events::Binding};
 use queuey_broker_tests::{Admin, Starts, in_own_process_with, is_long, shared_broker, unique};
+use queuey_core::backend::Intake;
 use queuey_tests::simple_queue;
 
 use super::*;

@@ -4,7 +4,9 @@
 
 use std::{env, time::Duration};
 
-use queuey::{Backend, BatchResult, Chain, CheckState, Event, Source, events::Binding, prelude::*};
+use queuey::{
+    Backend, BatchResult, Chain, Event, Source, events::Binding, prelude::*, worker_monitoring::CheckState,
+};
 use queuey_sqlx::{Group, Store, Unique};
 use tokio::time::sleep;
 

@@ -1,6 +1,6 @@
 //! The first use of a delay level takes a while.
 
-use queuey::{Backend, ConnectionEvent, prelude::*};
+use queuey::{Backend, prelude::*, rabbitmq_settings::ConnectionEvent};
 use queuey_broker_tests::{Direction, Fault, Frame, Node, Proxy};
 use tokio::{sync::mpsc, time::Instant};
 

@@ -9,7 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use queuey::{Backend, Error, QueueKind, RabbitMqBackend, RabbitMqOptions};
+use queuey::{Backend, Error, RabbitMqBackend, RabbitMqOptions, queue_settings::QueueKind};
 use queuey_broker_tests::{Admin, Node, unique};
 use queuey_tests::simple_queue;
 

@@ -1,8 +1,9 @@
 //! Tests of compatibility with the queues and user permissions of an older queuey version.
 
 use lapin::types::AMQPValue::{LongLongInt, LongString};
-use queuey::{DeadLetterMode, QueueKind, Settlement, operate::Operate, prelude::*};
+use queuey::{DeadLetterMode, operate::Operate, prelude::*, queue_settings::QueueKind};
 use queuey_broker_tests::{Admin, Node, captured, eventually, queue_set, shared_broker, unique};
+use queuey_core::Settlement;
 use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{SECOND, clear, connect, dead, drain, job, next, table};

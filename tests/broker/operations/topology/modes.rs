@@ -9,10 +9,11 @@ use lapin::{
     types::{AMQPValue, FieldTable},
 };
 use queuey::{
-    Backend, DeadLetterCause, DeadLetterMode, Delivery, Envelope, Error, QueueConfig, RabbitMqBackend,
-    RabbitMqOptions, Settlement, TopologyMode,
+    Backend, DeadLetterMode, Envelope, Error, RabbitMqBackend, RabbitMqOptions,
+    job_handling::DeadLetterCause, queue_settings::QueueConfig, rabbitmq_settings::TopologyMode,
 };
 use queuey_broker_tests::shared_broker;
+use queuey_core::{Delivery, Settlement};
 use queuey_tests::simple_queue;
 
 struct Scene {

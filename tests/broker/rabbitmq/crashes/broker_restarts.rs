@@ -11,8 +11,9 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use queuey::{Envelope, Error, JobErrorKind, prelude::*, topology};
+use queuey::{Envelope, Error, job_handling::JobErrorKind, prelude::*};
 use queuey_broker_tests::{Admin, Ledger, Node, Running, eventually, is_long, queue_set, until};
+use queuey_rabbitmq::topology;
 use serde_json::value::to_raw_value;
 use tokio::time::timeout;
 use uuid::Uuid;

@@ -135,7 +135,7 @@ async fn jobs_that_become_due_during_a_kill_or_a_stop_of_the_broker_all_run() {
 }
 
 mod each_version {
-    use queuey::{BuildError, Error};
+    use queuey::{Error, error_details::BuildError};
 
     use super::*;
 

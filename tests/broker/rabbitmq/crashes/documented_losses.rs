@@ -3,8 +3,11 @@
 
 use std::time::Duration;
 
-use queuey::{Backend, DeadLetterCause, DeadLetterMode, QueueKind, RabbitMqOptions, Settlement};
+use queuey::{
+    Backend, DeadLetterMode, RabbitMqOptions, job_handling::DeadLetterCause, queue_settings::QueueKind,
+};
 use queuey_broker_tests::{Admin, Node, eventually, shared_broker, unique, with_hold_queues};
+use queuey_core::Settlement;
 use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{SECOND, clear, connect, dead, drain, hold, job, next};

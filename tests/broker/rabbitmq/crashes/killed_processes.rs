@@ -11,7 +11,10 @@ use std::{
     time::{Duration, Instant},
 };
 
-use queuey::{Backend, Envelope, QueueConfig, QueueKind, RabbitMqBackend};
+use queuey::{
+    Backend, Envelope, RabbitMqBackend,
+    queue_settings::{QueueConfig, QueueKind},
+};
 use queuey_broker_tests::{
     Admin, Ledger, Node, broker_version, eventually, is_long, require_4_3, shared_broker, unique, until,
 };
@@ -339,7 +342,7 @@ async fn a_job_that_aborts_the_process_costs_its_batch_two_repetitions() {
 /// Restarts a worker after each crash until all jobs have ended. Asserts that one job is a dead letter.
 async fn restart_until_poison_is_dead(scene: &Scene, arguments: &[&str]) {
     let admin = Admin::new(&scene.url);
-    let dead = queuey::topology::dead_queue_name(&scene.queue, ".dead");
+    let dead = queuey_rabbitmq::topology::dead_queue_name(&scene.queue, ".dead");
     let mut crashes = 0;
     loop {
         let mut worker = Process::start(scene, arguments, &scene.ledger);

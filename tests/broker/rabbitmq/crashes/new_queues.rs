@@ -1,6 +1,6 @@
 //! A broker that is killed just after it has created a quorum queue.
 
-use queuey::{Backend, QueueConfig, RabbitMqOptions};
+use queuey::{Backend, RabbitMqOptions, queue_settings::QueueConfig};
 use queuey_broker_tests::{Node, unique};
 
 use crate::fixtures::backend_and_jobs::{SECOND, connect, drain, job};

@@ -1,7 +1,10 @@
 //! Workers that lose a connection while they start.
 
 use futures_util::future::join_all;
-use queuey::{QueueKind, RateOver, prelude::*};
+use queuey::{
+    prelude::*,
+    queue_settings::{QueueKind, RateOver},
+};
 use queuey_broker_tests::{Admin, Fault, Node, Proxy, Running, queue_set, shared_broker, until};
 
 use crate::fixtures::backend_and_jobs::{clear, connect};

@@ -2,8 +2,9 @@
 
 use futures_util::StreamExt;
 use lapin::{BasicProperties, types::FieldTable};
-use queuey::{Backend, Error, QueueKind, RabbitMqOptions, topology};
+use queuey::{Backend, Error, RabbitMqOptions, queue_settings::QueueKind};
 use queuey_broker_tests::{Admin, Client, Node, eventually, shared_broker, unique};
+use queuey_rabbitmq::topology;
 use queuey_tests::simple_queue;
 
 use crate::{

@@ -1,7 +1,7 @@
 //! Chains and questions with several connections, network faults and the command line.
 
 use futures_util::{StreamExt, stream};
-use queuey::{Chain, Error, Unanswered, prelude::*};
+use queuey::{Chain, Error, error_details::Unanswered, prelude::*};
 use queuey_broker_tests::{
     Admin, Fault, Heard, Node, Proxy, Running, eventually, is_long, queue_set, shared_broker,
 };

@@ -8,9 +8,11 @@ use std::{
 
 use futures_util::FutureExt;
 use queuey::{
-    Backend, Delivery, Envelope, Error, QueueKind, RabbitMqBackend, RabbitMqOptions, Settlement, TopologyMode,
+    Backend, Envelope, Error, RabbitMqBackend, RabbitMqOptions, queue_settings::QueueKind,
+    rabbitmq_settings::TopologyMode,
 };
 use queuey_broker_tests::{Admin, Direction, Fault, Frame, Node, Proxy, unique, until};
+use queuey_core::{Delivery, Settlement};
 use queuey_tests::{captured, simple_queue};
 use serde_json::value::to_raw_value;
 use tokio::task::JoinSet;
@@ -169,7 +171,7 @@ async fn a_job_that_grows_past_the_limit_is_neither_lost_nor_looped() {
     let refused = delivery.settle(Settlement::Retry { next: successor, delay: SECOND }).await.unwrap_err();
     assert!(matches!(refused.error, Error::TooLarge { .. }), "{}", refused.error);
     let delivery = refused.delivery.expect("it is still in hand");
-    let cause = queuey::DeadLetterCause::Undeliverable;
+    let cause = queuey::job_handling::DeadLetterCause::Undeliverable;
     delivery.settle(Settlement::DeadLetter { cause, reason: "too large".into() }).await.unwrap();
     assert_eq!((admin.ready(&dead(&queue)).await, admin.ready(&queue).await), (1, 0));
     drop(stream);

@@ -9,8 +9,9 @@ use lapin::{
     BasicProperties,
     types::{AMQPValue, FieldTable},
 };
-use queuey::{Envelope, prelude::*, topology};
+use queuey::{Envelope, prelude::*};
 use queuey_broker_tests::{Running, queue_set};
+use queuey_rabbitmq::topology;
 use serde::Deserializer;
 use serde_json::Value;
 

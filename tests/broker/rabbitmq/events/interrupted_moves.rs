@@ -6,8 +6,9 @@ use std::{
 };
 
 use futures_util::future::try_join_all;
-use queuey::{Event, backend::shard_counts_name, prelude::*};
+use queuey::{Event, prelude::*};
 use queuey_broker_tests::{Direction, Proxy, Running, eventually, is_long, queue_set, until};
+use queuey_core::backend::shard_counts_name;
 use tokio::time::sleep;
 
 use super::{Runs, Scene};

@@ -22,9 +22,9 @@ use lapin::{BasicProperties, Confirmation, options::BasicPublishOptions};
 use queuey::{
     ops::{DeadLetters, Filter, Replay, ReplayReport},
     prelude::*,
-    topology,
 };
 use queuey_broker_tests::{Admin, Message, eventually, shared_broker, until};
+use queuey_rabbitmq::topology;
 
 /// A queue of jobs, an exchange, and the queue of another service.
 struct Scene {

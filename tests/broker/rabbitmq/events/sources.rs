@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use lapin::types::AMQPValue;
-use queuey::{CheckState, Source, backend::shard_counts_name, events::ExchangeKind, prelude::*};
+use queuey::{Source, events::ExchangeKind, prelude::*, worker_monitoring::CheckState};
 use queuey_broker_tests::{Direction, Fault, Frame, Proxy, Running, eventually, queue_set, until};
+use queuey_core::backend::shard_counts_name;
 use tokio::time;
 
 use super::{Runs, Scene};

@@ -3,12 +3,13 @@
 use std::time::Instant;
 
 use queuey::{
-    Envelope, QueueConfig, QueueKind,
+    Envelope,
     operate::Operate,
     prelude::*,
-    topology::{delay_level_name, keyed_level_name},
+    queue_settings::{QueueConfig, QueueKind},
 };
 use queuey_broker_tests::{Admin, Node, captured, eventually, shared_broker, unique};
+use queuey_rabbitmq::topology::{delay_level_name, keyed_level_name};
 use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{SECOND, connect, job};
@@ -32,7 +33,9 @@ async fn jobs_of_a_deleted_shard_reach_the_queue_and_a_cleanup_deletes_their_rou
     backend.publish(&keyed(&old), Some(SECOND)).await.unwrap();
     eventually("the job is in its shard", async || admin.ready(&old.shard_names()[0]).await == 1).await;
     admin.delete(&old.shard_names()[0]).await;
-    let (fresh, _) = connect(&url, RabbitMqOptions::default().topology(queuey::TopologyMode::Assume)).await;
+    let (fresh, _) =
+        connect(&url, RabbitMqOptions::default().topology(queuey::rabbitmq_settings::TopologyMode::Assume))
+            .await;
     fresh.declare(std::slice::from_ref(&old)).await.unwrap();
     let began = Instant::now();
     for (backend, delay) in [(&backend, SECOND), (&backend, 2 * SECOND), (&fresh, SECOND)] {

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 
 use futures_util::future::join_all;
 use lapin::types::{AMQPValue, FieldTable};
-use queuey::{Backend, Envelope, Error, RabbitMqBackend, TopologyMode, prelude::*};
+use queuey::{Backend, Envelope, Error, RabbitMqBackend, prelude::*, rabbitmq_settings::TopologyMode};
 use queuey_broker_tests::{Admin, ClosedPort, Node, Running, eventually, queue_set, shared_broker, unique};
 use queuey_tests::simple_queue;
 
@@ -50,7 +50,7 @@ async fn a_worker_that_declares_nothing_finishes_former_shards_that_are_partly_r
     #[job(queue = Set::Work, name = "keyed", key = 0)]
     struct Keyed(u8);
     let (admin, own, former) = (Admin::new(&url), Set::Work.config(), Set::Work.config().shards(2));
-    let record = queuey::backend::shard_counts_name(&own.name);
+    let record = queuey_core::backend::shard_counts_name(&own.name);
     let connect = async |mode| {
         RabbitMqBackend::with_options(&url, RabbitMqOptions::default().topology(mode)).await.unwrap()
     };

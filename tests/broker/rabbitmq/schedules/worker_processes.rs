@@ -11,8 +11,9 @@ use std::{
 };
 
 use futures_util::future::join_all;
-use queuey::{Envelope, topology};
+use queuey::Envelope;
 use queuey_broker_tests::{Admin, eventually, unique};
+use queuey_rabbitmq::topology;
 
 /// The kinds of queue that can have schedules.
 pub(crate) const KINDS: [&str; 2] = ["classic", "quorum"];

@@ -8,10 +8,11 @@ use std::{
 
 use futures_util::{StreamExt, future::join_all};
 use queuey::{
-    Backend, ConnectionEvent, DeadLetterMode, Delivery, DeliveryStream, Envelope, QueueConfig,
-    RabbitMqBackend, RabbitMqOptions, SettleError,
+    Backend, DeadLetterMode, Envelope, RabbitMqBackend, RabbitMqOptions, queue_settings::QueueConfig,
+    rabbitmq_settings::ConnectionEvent,
 };
 use queuey_broker_tests::{Admin, Direction, Fault, Frame, Proxy, eventually, shared_broker, unique, until};
+use queuey_core::{Delivery, DeliveryStream, SettleError};
 use queuey_tests::simple_queue;
 use serde_json::value::to_raw_value;
 use tokio::task::JoinSet;

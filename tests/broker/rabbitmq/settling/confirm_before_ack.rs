@@ -6,10 +6,10 @@
 use std::time::Duration;
 
 use futures_util::{StreamExt, future::join_all};
-use queuey::{
-    Backend, DeadLetterCause, Envelope, QueueKind, RabbitMqBackend, Settlement, topology::dead_queue_name,
-};
+use queuey::{Backend, Envelope, RabbitMqBackend, job_handling::DeadLetterCause, queue_settings::QueueKind};
 use queuey_broker_tests::{Admin, Direction, Fault, Frame, Proxy, shared_broker, unique, until};
+use queuey_core::Settlement;
+use queuey_rabbitmq::topology::dead_queue_name;
 use queuey_tests::simple_queue;
 use serde_json::value::to_raw_value;
 use tokio::time::{sleep, timeout};

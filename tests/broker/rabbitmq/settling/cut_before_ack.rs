@@ -1,10 +1,11 @@
 //! Tests that a cut between a successor's confirm and the original's ack does not duplicate the job.
 
 use futures_util::{StreamExt, future::join_all};
-use queuey::{Settlement, prelude::*};
+use queuey::prelude::*;
 use queuey_broker_tests::{
     Admin, Direction, Fault, Frame, Proxy, Running, eventually, queue_set, shared_broker, unique, until,
 };
+use queuey_core::Settlement;
 use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{SECOND, clear, connect, drain, job, next};

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use queuey::{ConnectionEvent, DeadLetterMode, Health, prelude::*};
+use queuey::{DeadLetterMode, prelude::*, rabbitmq_settings::ConnectionEvent, worker_monitoring::Health};
 use queuey_broker_tests::{
     Admin, Node, Proxy, Running, eventually, queue_set, shared_broker, until, with_hold_queues,
 };
@@ -332,7 +332,7 @@ async fn a_queue_is_still_consumed_when_its_dead_letter_queue_is_missing() {
     let work = simple_queue(queuey_broker_tests::unique("settling", "verified"));
     let (owner, _) = connect(&url, RabbitMqOptions::default()).await;
     owner.declare(std::slice::from_ref(&work)).await.unwrap();
-    let options = RabbitMqOptions::default().topology(queuey::TopologyMode::Verify);
+    let options = RabbitMqOptions::default().topology(queuey::rabbitmq_settings::TopologyMode::Verify);
     let (backend, events) = connect(proxy.url(), options).await;
     backend.declare(std::slice::from_ref(&work)).await.unwrap();
     let mut stream = backend.consume(&work).await.unwrap();

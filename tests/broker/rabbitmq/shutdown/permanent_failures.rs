@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use queuey::{Error, TopologyMode, prelude::*};
+use queuey::{Error, prelude::*, rabbitmq_settings::TopologyMode};
 use queuey_broker_tests::{Admin, Node, Running, eventually, queue_set, shared_broker, until};
 use tokio::{sync::Notify, time::timeout};
 

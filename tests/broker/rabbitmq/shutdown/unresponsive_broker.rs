@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use queuey::{BackoffPolicy, RunReport, prelude::*};
+use queuey::{RunReport, prelude::*, rabbitmq_settings::BackoffPolicy};
 use queuey_broker_tests::{
     Admin, Fault, Frame, Ledger, Node, Proxy, Running, eventually, queue_set, shared_broker, until,
 };

@@ -13,9 +13,9 @@ use queuey::{
     DeadLetterMode, Envelope,
     ops::{self, Filter, Replay},
     prelude::*,
-    topology::{dead_queue_name, deferred_queue_name},
 };
 use queuey_broker_tests::{Admin, Fault, Frame, Ledger, Proxy, eventually, until, with_hold_queues};
+use queuey_rabbitmq::topology::{dead_queue_name, deferred_queue_name};
 use queuey_tests::simple_queue;
 use serde_json::value::to_raw_value;
 use tokio::time::sleep;

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use super::{SERDE, TinyCrate, dependency};
 
 const START: &str = "
-use queuey::{Chain, events::Source, outbox::OutboxRow, prelude::*, store::Hooks};
+use queuey::{Chain, events::Source, outbox::OutboxRow, prelude::*};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Queues)]
 enum Set { Work }
@@ -48,7 +48,6 @@ const CALLS: &[&str] = &[
     "Source::queue(\"a\").filter_map(|_| Ok::<_, String>(Some(Index)))",
     "OutboxRow::new(&Index, options())",
     "options().into_envelope(&Index)",
-    "options().into_hooked_envelope(&Index, &Hooks::new())",
 ];
 
 #[test]

@@ -1,11 +1,8 @@
 //! The backlog of a key waits in the outbox, and holds up no other key.
 
-use queuey::{
-    outbox::{OutboxTables, RowFilter},
-    prelude::*,
-    status::JobFilter,
-};
+use queuey::{outbox::OutboxTables, prelude::*, status::JobFilter};
 use queuey_broker_tests::{eventually, until};
+use queuey_core::outbox::RowFilter;
 use queuey_sqlx::{JobState, Relay, Tables};
 
 use super::{App, Bill, Call, Poll, PollQueue, Sync, Tenants, run_all, sync};
@@ -116,7 +113,7 @@ async fn a_sweep_refills_a_key_whose_jobs_were_purged() {
     let app = App::new(Store::<DB>::shared().await).await;
     app.commit((0..3).map(|number| sync("a", number))).await;
     app.publish().await;
-    queuey::backend::Operate::purge(&*app.backend, Tenants::Work.name()).await.unwrap();
+    queuey::operate::Operate::purge(&*app.backend, Tenants::Work.name()).await.unwrap();
     let (mut worker, _relay) = (app.worker().await, app.relay());
     app.expire_places().await;
     assert_eq!(run_all(&mut worker, 2).await, [1, 2]);
@@ -170,7 +167,7 @@ async fn an_admitted_job_that_cannot_be_published_is_set_aside() {
     let relay =
         Relay::new(app.pool.clone(), Arc::new(MemoryBackend::new())).retry_pause(std::time::Duration::ZERO);
     eventually("the row is set aside", async || {
-        relay.run_once().await.is_ok() && relay.stats().await.unwrap().set_aside == 1
+        relay.run_once().await.is_ok() && app.count("queuey_outbox where due_at is null").await == 1
     })
     .await;
 }

@@ -10,7 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use queuey::{Concurrency, prelude::*};
+use queuey::{prelude::*, queue_settings::Concurrency};
 use queuey_broker_tests::{Admin, Node, Proxy, eventually, is_long, shared_broker};
 use queuey_sqlx::{Relay, Tracker};
 use sqlx::Pool;

@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use queuey::{BuildError, Concurrency, Envelope, FnBatchHandler, JobBatch, prelude::*};
+use queuey::{
+    Envelope, FnBatchHandler, JobBatch, error_details::BuildError, prelude::*, queue_settings::Concurrency,
+};
 use queuey_broker_tests::{eventually, until};
 use queuey_sqlx::{Error, JobState, Tracker};
 use tokio::time::sleep;

@@ -11,11 +11,9 @@ mod waiting;
 
 use std::{ops::Deref, time::Duration};
 
-use queuey::{
-    outbox::{OutboxSurvey, OutboxTables},
-    prelude::*,
-};
+use queuey::{outbox::OutboxTables, prelude::*};
 use queuey_broker_tests::eventually;
+use queuey_core::outbox::OutboxSurvey;
 use queuey_sqlx::{JobState, Relay, RelayHandle, Tables};
 use uuid::Uuid;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use queuey::{Rate, prelude::*};
+use queuey::{prelude::*, queue_settings::Rate};
 use queuey_broker_tests::{Running, eventually, until};
 use queuey_sqlx::{Group, Once};
 use queuey_tests::simple_queue;

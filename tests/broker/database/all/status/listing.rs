@@ -196,7 +196,7 @@ mod alone {
     async fn a_page_of_a_million_jobs_is_timed() {
         let store = Store::<DB>::shared().await;
         let (tracker, group) = (Tracker::new(store.pool.clone()), Uuid::from_u128(1));
-        let (tag, all) = (queuey::store::key_of_tag("big"), JobFilter::new);
+        let (tag, all) = (queuey_core::store::key_of_tag("big"), JobFilter::new);
         for numbers in [1..100_001, 100_001..1_000_001] {
             let (rows, from) =
                 (numbers.end - 1, format!("id >= '01000000-0000-7000-8000-{:012}'", numbers.start));

@@ -1,7 +1,8 @@
 //! Cases in which a job or a group could stay open for ever.
 
-use queuey::outbox::{OutboxTables, RowFilter};
+use queuey::outbox::OutboxTables;
 use queuey_broker_tests::eventually;
+use queuey_core::outbox::RowFilter;
 use queuey_sqlx::{Group, Tables};
 
 use crate::{

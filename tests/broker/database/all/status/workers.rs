@@ -2,7 +2,7 @@
 
 use std::sync::Mutex;
 
-use queuey::{BuildError, Error, FnBatchHandler, prelude::*};
+use queuey::{Error, FnBatchHandler, error_details::BuildError, prelude::*};
 use queuey_broker_tests::{Running, until};
 use queuey_sqlx::{
     Fraction, Group,

@@ -8,12 +8,11 @@ use std::{
 };
 
 use queuey::{
-    BoxError, BoxFuture, Envelope, Question, Result, Settlement, Settling,
-    observe::JobOutcome,
-    prelude::*,
-    status::{GROUP_KEY, Tracked},
+    BoxError, BoxFuture, Envelope, Question, Result, Settling, observe::JobOutcome, prelude::*,
+    status::Tracked,
 };
 use queuey_broker_tests::{Hooked, Hooks};
+use queuey_core::{Settlement, status::GROUP_KEY};
 use queuey_sqlx::{Error, JobState, Progress, Relay, Store, Tracker};
 use sqlx::Pool;
 use uuid::Uuid;

@@ -275,11 +275,11 @@ async fn health_and_the_command_line_report_split_tables() {
     assert!(names_the_split(finding["detail"].as_str().unwrap()), "{finding}");
 
     let backend = memory().await;
-    let probe = queuey::BackendProbe::new(&backend);
+    let probe = queuey::worker_monitoring::BackendProbe::new(&backend);
     let relay = Relay::new(database.pool.clone(), backend).spawn();
     let check = || probe.health().checks.into_iter().find(|check| check.name == "outbox");
     until("health names the split", || check().is_some_and(|check| names_the_split(&check.detail))).await;
-    assert_eq!(check().unwrap().state, queuey::CheckState::Degraded);
+    assert_eq!(check().unwrap().state, queuey::worker_monitoring::CheckState::Degraded);
     assert!(probe.health().ready);
     relay.stop().await;
 }

@@ -1,6 +1,9 @@
 //! Several queue sets and applications in one database.
 
-use queuey::{BackendProbe, CheckState, prelude::*};
+use queuey::{
+    prelude::*,
+    worker_monitoring::{BackendProbe, CheckState},
+};
 use queuey_broker_tests::{Node, eventually, until};
 use queuey_sqlx::Relay;
 use sqlx::Postgres;

@@ -1,7 +1,8 @@
 //! The tools that count, move or cancel the jobs of a queue include those in the database.
 
-use queuey::{control::control_name, prelude::*};
+use queuey::prelude::*;
 use queuey_broker_tests::{Admin, Browser, ClosedPort, Running};
+use queuey_core::control::control_name;
 use queuey_sqlx::Relay;
 use queuey_tests::simple_queue;
 use serde_json::{Value, json};

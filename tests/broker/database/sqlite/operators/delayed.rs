@@ -1,7 +1,8 @@
 //! Operators list delayed jobs and run them now, in a terminal and in a browser.
 
-use queuey::{prelude::*, status::JobState, store::now_ms};
+use queuey::{prelude::*, status::JobState};
 use queuey_broker_tests::{Browser, Running, until};
+use queuey_core::store::now_ms;
 use queuey_sqlx::Unique;
 use serde_json::{Value, json};
 use uuid::Uuid;

@@ -323,7 +323,7 @@ async fn freeze_a_paused_worker(is_shutting_down: bool) {
     cli.run(&format!("queue pause {queue} --yes"), 0).await;
     eventually("the busy worker has a stand-in", async || observer.has_stand_in(queue).await.unwrap()).await;
     proxy.stall();
-    let log = queuey::control::control_name([queue]);
+    let log = queuey_core::control::control_name([queue]);
     assert_has(&cli.run(&format!("worker drain {id} --log {log} --yes"), 1).await.err, &["frozen"]);
     let wait = async |seconds: u32, code| {
         cli.run(&format!("queue wait {queue} --empty --timeout {seconds}s"), code).await

@@ -1,6 +1,6 @@
 //! Held jobs in the command line and in the dashboard.
 
-use queuey::{Concurrency, prelude::*};
+use queuey::{prelude::*, queue_settings::Concurrency};
 use queuey_broker_tests::{Admin, Browser};
 use queuey_sqlx::Relay;
 use serde_json::json;

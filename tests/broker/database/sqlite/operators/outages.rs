@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use queuey::{
-    Pause, QueueSet,
+use queuey::{Pause, QueueSet, prelude::*};
+use queuey_broker_tests::{Browser, Node, Running, eventually, until};
+use queuey_core::{
     control::{Change, ControlState, Member},
-    prelude::*,
     store::now_ms,
 };
-use queuey_broker_tests::{Browser, Node, Running, eventually, until};
 use serde_json::json;
 use sqlx::Sqlite;
 use tokio::sync::watch;

@@ -1,7 +1,8 @@
 //! The other commands with `--database`.
 
-use queuey::{Envelope, Event, control::control_name, prelude::*};
+use queuey::{Envelope, Event, prelude::*};
 use queuey_broker_tests::{Admin, ClosedPort, Running, queue_set};
+use queuey_core::control::control_name;
 use queuey_sqlx::{Once, Relay, Unique};
 use serde_json::{Value, json};
 use sqlx::Sqlite;

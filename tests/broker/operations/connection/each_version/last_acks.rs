@@ -3,15 +3,17 @@
 use std::time::Duration;
 
 use queuey::{
-    Backend, Envelope, QueueKind,
-    backend::{Intake, IntakeOwner},
+    Backend, Envelope,
     operate::Operate,
-    ops::{DeadLetters, Filter, Move, OperationProgress, Replay, relocate},
+    ops::{DeadLetters, Filter, OperationProgress, Replay},
     prelude::*,
+    queue_settings::QueueKind,
 };
 use queuey_broker_tests::{
     Admin, Graveyard, Proxy, Running, eventually, is_long, queue_set, shared_broker, unique, until,
 };
+use queuey_core::backend::{Intake, IntakeOwner};
+use queuey_ops::{Move, relocate};
 use queuey_tests::simple_queue;
 use tokio::{sync::watch, time::sleep};
 
@@ -158,8 +160,8 @@ async fn stop_and_finish<J: Job<Queue = Set>>(job: fn(u16) -> J) {
         worker.stop().await;
     }
     for shard in J::QUEUE.config().shard_names() {
-        admin.delete(&queuey::backend::shard_state_name(&shard)).await;
-        admin.delete(&queuey::backend::shard_counts_name(J::QUEUE.name())).await;
+        admin.delete(&queuey_core::backend::shard_state_name(&shard)).await;
+        admin.delete(&queuey_core::backend::shard_counts_name(J::QUEUE.name())).await;
         admin.delete(&shard).await;
     }
     admin.delete_all(J::QUEUE.name(), &[]).await;

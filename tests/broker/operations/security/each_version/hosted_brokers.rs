@@ -1,6 +1,6 @@
 //! Tests for brokers that others run, where a user may not declare queues or streams are missing.
 
-use queuey::{Error, TopologyMode, prelude::*};
+use queuey::{Error, prelude::*, rabbitmq_settings::TopologyMode};
 use queuey_broker_tests::{Admin, Node, QueueState, Running, until};
 
 use crate::{

@@ -3,13 +3,15 @@
 use std::{collections::BTreeSet, sync::Mutex};
 
 use queuey::{
-    Credentials, DeliveryStream, Error, Result, TopologyMode,
-    ops::{Severity, examine_all},
+    Error, Result,
     prelude::*,
+    rabbitmq_settings::{Credentials, TopologyMode},
 };
 use queuey_broker_tests::{
     Admin, ClosedPort, Node, Running, eventually, queue_set, unique, until, with_hold_queues,
 };
+use queuey_core::DeliveryStream;
+use queuey_ops::{Severity, examine_all};
 use queuey_tests::simple_queue;
 use tokio::sync::Notify;
 

@@ -152,7 +152,7 @@ async fn all_mismatched_arguments_are_reported_together() {
 }
 
 mod kinds {
-    use queuey::TopologyMode::{Assume, Declare, Verify};
+    use queuey::rabbitmq_settings::TopologyMode::{Assume, Declare, Verify};
 
     use super::*;
 

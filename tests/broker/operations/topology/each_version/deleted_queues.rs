@@ -6,7 +6,7 @@ use std::{
 };
 
 use lapin::types::AMQPValue;
-use queuey::{ConnectionEvent, prelude::*};
+use queuey::{prelude::*, rabbitmq_settings::ConnectionEvent};
 use queuey_broker_tests::{Admin, Proxy, Running, captured, eventually, queue_set, shared_broker, until};
 use tokio::sync::Semaphore;
 

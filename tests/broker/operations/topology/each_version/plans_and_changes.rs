@@ -8,12 +8,15 @@ use lapin::{
     options::BasicGetOptions,
     types::{AMQPValue, FieldTable},
 };
-use queuey::ops::{
-    Management, Move, OperationProgress, Plan, Retired, Standing, clean_up, declare, examine_all, plan,
-    relocate, retire,
+use queuey::ops::{Management, OperationProgress};
+use queuey::{
+    RabbitMqBackend,
+    operate::Operate,
+    prelude::*,
+    queue_settings::{QueueConfig, QueueKind},
 };
-use queuey::{QueueConfig, QueueKind, RabbitMqBackend, operate::Operate, prelude::*};
 use queuey_broker_tests::{Admin, Ledger, Node, Running, eventually, queue_set, until, with_hold_queues};
+use queuey_ops::{Move, Plan, Retired, Standing, clean_up, declare, examine_all, plan, relocate, retire};
 use queuey_tests::simple_queue;
 use tokio::task::spawn_blocking;
 use uuid::Uuid;

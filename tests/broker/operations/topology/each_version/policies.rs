@@ -3,9 +3,12 @@
 use std::time::{Duration, Instant};
 
 use queuey::{
-    Backend, DeadLetterCause, DeliveryStream, Error, QueueConfig, QueueKind, RabbitMqBackend, Settlement,
+    Backend, Error, RabbitMqBackend,
+    job_handling::DeadLetterCause,
+    queue_settings::{QueueConfig, QueueKind},
 };
 use queuey_broker_tests::{Admin, Node, eventually, unique, with_hold_queues};
+use queuey_core::{DeliveryStream, Settlement};
 use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{SECOND, clear, connect, dead, drain, hold, job, label, next};

@@ -9,8 +9,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use queuey::{prelude::*, topology::delay_level_name};
+use queuey::prelude::*;
 use queuey_broker_tests::{Admin, Node, Running, broker_version, eventually, require, until};
+use queuey_rabbitmq::topology::delay_level_name;
 use tokio::time::sleep;
 
 use crate::fixtures::backend_and_jobs::{SECOND, connect, job};

@@ -2,7 +2,7 @@
 
 use std::sync::Mutex;
 
-use queuey::{FnBatchHandler, QueueKind, prelude::*};
+use queuey::{FnBatchHandler, prelude::*, queue_settings::QueueKind};
 use queuey_broker_tests::{Admin, Running, broker_version, captured, eventually, queue_set, shared_broker};
 
 use crate::fixtures::backend_and_jobs::{clear, connect, next};

@@ -6,13 +6,15 @@ use std::{
 };
 
 use queuey::{
-    ConnectionEvent, Error, Holds, MAX_DELAY, QueueKind,
+    Error,
     prelude::*,
-    topology::{HEADER_AVAILABLE_AT_MS, HEADER_NOT_BEFORE_MS, delay_level_name},
+    queue_settings::{MAX_DELAY, QueueKind},
+    rabbitmq_settings::{ConnectionEvent, Holds},
 };
 use queuey_broker_tests::{
     Admin, Fault, Node, Proxy, eventually, node_release, shared_broker, unique, until,
 };
+use queuey_rabbitmq::topology::{HEADER_AVAILABLE_AT_MS, HEADER_NOT_BEFORE_MS, delay_level_name};
 use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{SECOND, connect, dead, drain, job, label, next};
@@ -168,7 +170,7 @@ async fn a_mismatched_level_is_reported_and_its_jobs_wait_in_the_next_lower_one(
     backend.declare(std::slice::from_ref(&config)).await.unwrap();
     let level = |level| delay_level_name(&config.name, level);
     admin.declare(&level(6), Default::default()).await.unwrap();
-    let before_ms = queuey::backend::now_ms();
+    let before_ms = queuey_core::backend::now_ms();
     for seconds in [64, 65] {
         backend.publish(&job(&config, "a"), Some(SECOND * seconds)).await.unwrap();
     }

@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use queuey::{CheckState, QueueKind, prelude::*};
+use queuey::{prelude::*, queue_settings::QueueKind, worker_monitoring::CheckState};
 use queuey_broker_tests::{
     Admin, Captured, Running, broker_version, captured, queue_set, shared_broker, until,
 };

@@ -6,7 +6,9 @@ use std::{
     time::{Duration, Instant},
 };
 
-use queuey::{CheckState, Error, Holds, QueueKind, prelude::*};
+use queuey::{
+    Error, prelude::*, queue_settings::QueueKind, rabbitmq_settings::Holds, worker_monitoring::CheckState,
+};
 use queuey_broker_tests::{Node, Running, node_release, queue_set, require, until};
 
 use crate::fixtures::backend_and_jobs::{SECOND, connect};

@@ -3,8 +3,9 @@
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use lapin::{BasicProperties, types::AMQPValue};
-use queuey::{Backend, QueueKind, RabbitMqOptions, topology};
+use queuey::{Backend, RabbitMqOptions, queue_settings::QueueKind};
 use queuey_broker_tests::{Admin, shared_broker, unique};
+use queuey_rabbitmq::topology;
 use queuey_tests::simple_queue;
 
 use crate::fixtures::backend_and_jobs::{SECOND, clear, connect, job, next, table};

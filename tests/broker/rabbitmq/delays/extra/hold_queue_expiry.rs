@@ -6,11 +6,12 @@ use std::{
 };
 
 use futures_util::{StreamExt, future::join_all};
-use queuey::{ConnectionEvent, Delivery, DeliveryStream, Envelope, Settlement, prelude::*};
+use queuey::{Envelope, prelude::*, rabbitmq_settings::ConnectionEvent};
 use queuey_broker_tests::{
     Admin, Direction, Fault, Frame, Ledger, Node, Proxy, Running, is_long, queue_set, shared_broker, unique,
     until, with_hold_queues,
 };
+use queuey_core::{Delivery, DeliveryStream, Settlement};
 use queuey_tests::simple_queue;
 use serde_json::value::to_raw_value;
 use tokio::{sync::watch, time::timeout};

@@ -189,7 +189,8 @@ async fn many_queues_keep_their_order_on_few_channels_beside_stalled_queues() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_message_whose_headers_exceed_a_frame_fails_alone() {
-    use queuey::operate::{Message, Operate as _};
+    use queuey::operate::Operate as _;
+    use queuey_core::operate::Message;
 
     let url = shared_broker();
     let (backend, events) = connect(&url, patient()).await;

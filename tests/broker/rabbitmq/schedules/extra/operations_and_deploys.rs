@@ -5,13 +5,11 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use queuey::{
-    backend::{Listing, Operate},
-    prelude::*,
-    topology,
-};
+use queuey::{operate::Operate, prelude::*};
 use queuey_broker_tests::{Admin, Node, Running, eventually, queue_set, shared_broker, until};
+use queuey_core::recurring::Listing;
 use queuey_ops::survey::{Session, Sources};
+use queuey_rabbitmq::topology;
 
 use crate::schedules::worker_processes::{Scene, for_each_kind, is_at_catch_up_limit};
 

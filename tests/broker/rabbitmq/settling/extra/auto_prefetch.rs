@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use queuey::{QueueKind, prelude::*};
+use queuey::{prelude::*, queue_settings::QueueKind};
 use queuey_broker_tests::{Admin, Direction, Ledger, Proxy, Running, eventually, queue_set, shared_broker};
 use tokio::{sync::watch, time::sleep};
 

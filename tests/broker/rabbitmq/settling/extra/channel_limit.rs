@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use queuey::{QueueKind, RetryPolicy, cancel::cancel_stream_names, control::control_name, prelude::*};
+use queuey::{RetryPolicy, prelude::*, queue_settings::QueueKind};
 use queuey_broker_tests::{Admin, Ledger, Node, Proxy, Running, eventually, queue_set, until};
+use queuey_core::{cancel::cancel_stream_names, control::control_name};
 use tokio::{sync::watch, time::sleep};
 use uuid::Uuid;
 

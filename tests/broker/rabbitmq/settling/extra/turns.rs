@@ -2,7 +2,7 @@
 
 use std::{sync::Mutex, time::Duration};
 
-use queuey::{QueueKind, prelude::*};
+use queuey::{prelude::*, queue_settings::QueueKind};
 use queuey_broker_tests::{
     Admin, Direction, Proxy, Running, eventually, queue_set, require_4_3, shared_broker, until,
 };

@@ -2,7 +2,11 @@
 
 use std::{collections::VecDeque, future::pending, sync::Mutex, time::Duration};
 
-use queuey::{Envelope, QueueConfig, QueueKind, prelude::*};
+use queuey::{
+    Envelope,
+    prelude::*,
+    queue_settings::{QueueConfig, QueueKind},
+};
 use queuey_broker_tests::{Admin, Running, eventually, queue_set, shared_broker, until};
 
 use crate::fixtures::backend_and_jobs::{clear, connect};

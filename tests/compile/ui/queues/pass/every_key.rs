@@ -69,7 +69,7 @@ fn main() {
             .dead_letter_expired(true)
             .max_deferrals(50)
             .rate("100/s".parse().unwrap())
-            .rate_over(queuey::RateOver::EachWorker)
+            .rate_over(queuey::queue_settings::RateOver::EachWorker)
             .retry(retry)
     );
     assert_eq!(

@@ -9,7 +9,7 @@ use std::{
 };
 
 use futures_util::future::try_join_all;
-use queuey::{CheckState, prelude::*};
+use queuey::{prelude::*, worker_monitoring::CheckState};
 use queuey_broker_tests::{DatabaseProxy, DatabaseServer, Running};
 use queuey_sqlx::Unique;
 use sqlx::Pool;

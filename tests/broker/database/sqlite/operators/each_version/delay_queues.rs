@@ -8,10 +8,9 @@ use std::{
 };
 
 use futures_util::{StreamExt, future::try_join_all};
-use queuey::{
-    Envelope, QueueKind, cancel::cancel_stream_names, control::control_names, prelude::*, store::now_ms,
-};
+use queuey::{Envelope, prelude::*, queue_settings::QueueKind};
 use queuey_broker_tests::{Admin, Node, broker_version, eventually, is_long};
+use queuey_core::{cancel::cancel_stream_names, control::control_names, store::now_ms};
 use queuey_tests::simple_queue;
 use tokio::time::sleep;
 use uuid::Uuid;

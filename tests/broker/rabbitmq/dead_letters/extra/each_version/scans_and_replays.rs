@@ -12,13 +12,16 @@ use lapin::{
     types::{AMQPValue, FieldTable},
 };
 use queuey::{
-    Backend, DeadLetterCause, Envelope, Error, QueueKind, RabbitMqBackend, RabbitMqOptions, Settlement,
+    Backend, Envelope, Error, RabbitMqBackend, RabbitMqOptions,
+    job_handling::DeadLetterCause,
     operate::Operate,
     ops::{DeadLetters, Filter, Replay},
+    queue_settings::QueueKind,
 };
 use queuey_broker_tests::{
     Admin, Graveyard, Node, Proxy, broker_version, eventually, is_long, require, shared_broker, unique, until,
 };
+use queuey_core::Settlement;
 use queuey_tests::simple_queue;
 use serde_json::value::to_raw_value;
 
