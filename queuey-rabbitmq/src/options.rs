@@ -49,14 +49,6 @@ pub enum DeadLetterMode {
     Reject,
 }
 
-/// Bound that no argument of `retry_in_place` meets.
-#[diagnostic::on_unimplemented(
-    message = "queuey 0.2 has no option `retry_in_place`",
-    label = "delete this call",
-    note = "retries wait in delay levels, and the jobs that already wait inside their queue still run when they are due"
-)]
-pub trait RemovedOption {}
-
 /// Kind of queue in which delayed jobs wait.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -250,17 +242,6 @@ impl RabbitMqOptions {
     #[must_use]
     pub fn punctual_delays(self, enabled: bool) -> Self {
         Self { punctual_delays: Some(enabled), ..self }
-    }
-
-    /// Fails to compile, with an error that says what to do.
-    ///
-    /// ```compile_fail,E0277
-    /// let _ = queuey_rabbitmq::RabbitMqOptions::default().retry_in_place(true);
-    /// ```
-    #[doc(hidden)]
-    #[must_use]
-    pub fn retry_in_place(self, _: impl RemovedOption) -> Self {
-        self
     }
 
     /// Sets the step to which hold queues round up retries and delayed jobs. Zero means 1 ms. Default: 1 s.

@@ -15,7 +15,7 @@ pub type TablesReply<'a, T> = BoxFuture<'a, Result<T, BoxError>>;
 
 /// The rows and unique keys in a database, for operators. `queuey_sqlx::Tables` implements it.
 ///
-/// Every call ends within a minute. Methods added in later versions will have a default.
+/// Every call ends within a minute.
 pub trait OutboxTables: Send + Sync + 'static {
     /// Counts the rows of each queue.
     #[doc(hidden)]
@@ -43,113 +43,71 @@ pub trait OutboxTables: Send + Sync + 'static {
     #[doc(hidden)]
     fn release<'a>(&'a self, key: &'a HeldKey) -> TablesReply<'a, bool>;
 
-    /// Returns the status of a tracked job of any scope. `None` for an unknown id, and for tables that store no status.
+    /// Returns the status of a tracked job of any scope. `None` for an unknown id.
     #[doc(hidden)]
-    fn job_status(&self, id: Uuid) -> TablesReply<'_, Option<Status>> {
-        let _ = id;
-        Box::pin(async { Ok(None) })
-    }
+    fn job_status(&self, id: Uuid) -> TablesReply<'_, Option<Status>>;
 
     /// Returns the status of a group, like [`job_status`](Self::job_status).
     #[doc(hidden)]
-    fn group_status(&self, id: Uuid) -> TablesReply<'_, Option<GroupStatus>> {
-        let _ = id;
-        Box::pin(async { Ok(None) })
-    }
+    fn group_status(&self, id: Uuid) -> TablesReply<'_, Option<GroupStatus>>;
 
     /// Lists up to `limit` groups, the newest first. The upper limit is 1,000.
     #[doc(hidden)]
-    fn groups(&self, limit: u32) -> TablesReply<'_, Vec<GroupStatus>> {
-        let _ = limit;
-        Box::pin(async { Ok(Vec::new()) })
-    }
+    fn groups(&self, limit: u32) -> TablesReply<'_, Vec<GroupStatus>>;
 
-    /// Lists tracked jobs, the newest first. The page is empty for tables that store no status.
+    /// Lists tracked jobs, the newest first.
     #[doc(hidden)]
-    fn jobs<'a>(&'a self, filter: &'a JobFilter) -> TablesReply<'a, JobPage> {
-        let _ = filter;
-        Box::pin(async { Ok(JobPage::default()) })
-    }
+    fn jobs<'a>(&'a self, filter: &'a JobFilter) -> TablesReply<'a, JobPage>;
 
     /// Counts a member as discarded, so that its group can succeed without it. Returns `false` unless the job is a
     /// member that neither runs nor has succeeded, in a group that wasn't cancelled.
     #[doc(hidden)]
-    fn waive(&self, member: Uuid) -> TablesReply<'_, bool> {
-        let _ = member;
-        Box::pin(async { Ok(false) })
-    }
+    fn waive(&self, member: Uuid) -> TablesReply<'_, bool>;
 
     /// Finds a key of a concurrency group in each scope and queue set, if it holds or runs jobs, or has its own limit.
     /// The field `held` stays zero.
     #[doc(hidden)]
-    fn limited_keys<'a>(&'a self, group: &'a str, key: &'a str) -> TablesReply<'a, Vec<LimitedKey>> {
-        let _ = (group, key);
-        Box::pin(async { Ok(Vec::new()) })
-    }
+    fn limited_keys<'a>(&'a self, group: &'a str, key: &'a str) -> TablesReply<'a, Vec<LimitedKey>>;
 
     /// Sets the own limit of a key. Zero pauses the key, and `None` restores the limit of its jobs. Returns
     /// `false` if the key no longer has jobs or an own limit. A key without an id is created from its names.
     #[doc(hidden)]
-    fn set_concurrency<'a>(&'a self, key: &'a LimitedKey, limit: Option<u32>) -> TablesReply<'a, bool> {
-        let _ = (key, limit);
-        Box::pin(async { Ok(false) })
-    }
+    fn set_concurrency<'a>(&'a self, key: &'a LimitedKey, limit: Option<u32>) -> TablesReply<'a, bool>;
 
     /// Returns the key of a job with a concurrency, whose field `held` stays zero. `None` for any other id.
     #[doc(hidden)]
-    fn key_of_job(&self, id: Uuid) -> TablesReply<'_, Option<LimitedKey>> {
-        let _ = id;
-        Box::pin(async { Ok(None) })
-    }
+    fn key_of_job(&self, id: Uuid) -> TablesReply<'_, Option<LimitedKey>>;
 
     /// Finds the mark of a job that has succeeded or was discarded. The database may read all marks for that.
     #[doc(hidden)]
-    fn finished_job(&self, id: Uuid) -> TablesReply<'_, Option<FinishedJob>> {
-        let _ = id;
-        Box::pin(async { Ok(None) })
-    }
+    fn finished_job(&self, id: Uuid) -> TablesReply<'_, Option<FinishedJob>>;
 
-    /// Counts the selected jobs in each state except `succeeded`. Returns `None` if the tables store no status, and if the
-    /// database would have to read all statuses without `may_scan`.
+    /// Counts the selected jobs in each state except `succeeded`. Returns `None` if the database
+    /// would have to read all statuses without `may_scan`.
     #[doc(hidden)]
     fn count_jobs<'a>(
         &'a self,
         filter: &'a JobFilter,
         may_scan: bool,
-    ) -> TablesReply<'a, Option<StateCounts>> {
-        let _ = (filter, may_scan);
-        Box::pin(async { Ok(None) })
-    }
+    ) -> TablesReply<'a, Option<StateCounts>>;
 
     /// Makes a delayed row and its status due. Returns `false` if the row is no longer delayed, or if it or its key is locked.
     #[doc(hidden)]
-    fn run_now(&self, row: i64) -> TablesReply<'_, bool> {
-        let _ = row;
-        Box::pin(async { Ok(false) })
-    }
+    fn run_now(&self, row: i64) -> TablesReply<'_, bool>;
 
     /// Makes the statuses of up to 256 jobs due, which have left their delay queues at `released_at`. A status that has changed
     /// since then stays as it is.
     #[doc(hidden)]
-    fn mark_due<'a>(&'a self, jobs: &'a [Envelope], released_at: Instant) -> TablesReply<'a, ()> {
-        let _ = (jobs, released_at);
-        Box::pin(async { Ok(()) })
-    }
+    fn mark_due<'a>(&'a self, jobs: &'a [Envelope], released_at: Instant) -> TablesReply<'a, ()>;
 
     /// Ends up to 256 delayed jobs as cancelled, with their statuses, unique keys, places and groups. A job in the outbox comes
     /// with its row, which is deleted. Returns `false` for each job that stays, because its row has changed or its key is locked.
     #[doc(hidden)]
-    fn withdraw<'a>(&'a self, jobs: &'a [(Envelope, Option<i64>)]) -> TablesReply<'a, Vec<bool>> {
-        let _ = jobs;
-        Box::pin(async { Err("these tables can't remove delayed jobs".into()) })
-    }
+    fn withdraw<'a>(&'a self, jobs: &'a [(Envelope, Option<i64>)]) -> TablesReply<'a, Vec<bool>>;
 
     /// Deletes the marks, the status and the cursor of a job, or a group with the statuses of its members. A replay then counts
     /// as a new job. The database may read all marks for that. After an error, repeat the call.
-    fn erase(&self, id: Uuid) -> TablesReply<'_, Erasure> {
-        let _ = id;
-        Box::pin(async { Err("these tables can't erase jobs".into()) })
-    }
+    fn erase(&self, id: Uuid) -> TablesReply<'_, Erasure>;
 }
 
 /// The result of [`OutboxTables::erase`].

@@ -66,7 +66,6 @@ pub use validate::{QueueSuffixes, validate_queues};
 )]
 pub trait QueueSet: Copy + Send + Sync + 'static {
     /// Has no effect, because each job needs a `name`.
-    #[doc(hidden)]
     const REQUIRES_JOB_NAMES: bool = true;
 
     /// The set's `prefix`, which keeps the keys of its [`Concurrency`](crate::Concurrency) limits apart from those of

@@ -7,7 +7,7 @@ use crate::{
 
 /// Runs the first attempt of `jobs` in one call, and returns the result of each job.
 ///
-/// Wrap a function with a [`State`](crate::State), or a [`BatchHandler`](crate::BatchHandler), in a closure:
+/// Wrap a function with a [`State`](crate::State), or a [`BatchHandler`](crate::job_handling::BatchHandler), in a closure:
 /// `run_batch(|jobs| indexer.handle(jobs), &pages)`. The jobs are serialized to JSON and back. The size and
 /// the timeout of the handler apply only in a worker.
 ///

@@ -108,7 +108,7 @@ pub async fn run_one_with<H: Runs<Args>, Args>(handler: &H, job: &H::Job, ctx: J
 }
 
 /// Runs the only attempt of a question like [`run_one`], and returns the answer after a JSON round trip. Wrap
-/// a function that returns its answer in [`FnHandler::answering`](crate::FnHandler::answering).
+/// a function that returns its answer in [`FnHandler::answering`](crate::job_handling::FnHandler::answering).
 ///
 /// # Errors
 ///

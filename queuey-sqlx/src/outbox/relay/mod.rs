@@ -1,4 +1,4 @@
-//! The relay. Its engine lacks the types of the database and the backend, so it is compiled once instead of in each application.
+//! The relay. Its engine lacks the type of the database, so it is compiled once instead of in each application.
 
 use std::{
     collections::BTreeSet,
@@ -13,7 +13,7 @@ use lanes::{Lanes, Pace};
 pub use options::Relay;
 use parking_lot::Mutex;
 use position::Position;
-use queuey_core::{Backend, BoxFuture, Envelope, Health, QueueConfig};
+use queuey_core::{Backend, QueueConfig};
 use tokio::sync::{Notify, watch::Sender};
 use uuid::Uuid;
 use watch::Surveys;
@@ -55,7 +55,7 @@ pub(crate) struct Engine {
     pool: Pool,
     /// The same pool, for all work except batches.
     upkeep: Pool,
-    backend: Arc<dyn Broker>,
+    backend: Arc<dyn Backend>,
     batch_size: usize,
     poll_interval: Duration,
     retry_pause: Duration,
@@ -108,43 +108,8 @@ enum Role {
     Standby,
 }
 
-/// The methods of a [`Backend`] that a relay calls. A backend of an unsized type can't become a `dyn Backend`.
-trait Broker: Send + Sync {
-    fn publish_many<'a>(&'a self, jobs: &'a [Envelope]) -> BoxFuture<'a, Vec<queuey_core::Result<()>>>;
-
-    fn declared_queues(&self) -> Vec<QueueConfig>;
-
-    fn virtual_host(&self) -> Option<String>;
-
-    fn has_memory_address(&self) -> bool;
-
-    fn health(&self) -> BoxFuture<'_, Health>;
-}
-
-impl<B: Backend + ?Sized> Broker for Arc<B> {
-    fn publish_many<'a>(&'a self, jobs: &'a [Envelope]) -> BoxFuture<'a, Vec<queuey_core::Result<()>>> {
-        B::publish_many(self, jobs)
-    }
-
-    fn declared_queues(&self) -> Vec<QueueConfig> {
-        B::declared_queues(self)
-    }
-
-    fn virtual_host(&self) -> Option<String> {
-        B::virtual_host(self)
-    }
-
-    fn has_memory_address(&self) -> bool {
-        B::has_memory_address(self)
-    }
-
-    fn health(&self) -> BoxFuture<'_, Health> {
-        B::health(self)
-    }
-}
-
 impl Engine {
-    fn new(pool: Pool, backend: Arc<dyn Broker>) -> Self {
+    fn new(pool: Pool, backend: Arc<dyn Backend>) -> Self {
         describe();
         let second = Duration::from_secs(1);
         Engine {

@@ -65,20 +65,19 @@ const MAX_BATCH_SIZE: usize = 1_000;
 ///   don't grow, and it is set aside after 512 tries.
 #[must_use = "a relay is started by `spawn()`"]
 #[derive_where::derive_where(Clone)]
-pub struct Relay<DB: Database, B: Backend + ?Sized = dyn Backend> {
+pub struct Relay<DB: Database> {
     pub(crate) engine: Engine,
-    backend: Arc<B>,
     database: PhantomData<fn() -> DB>,
 }
 
-impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
+impl<DB: Database> Relay<DB> {
     /// Creates a relay from the outbox in `pool` to `backend`.
-    pub fn new(pool: sqlx::Pool<DB>, backend: Arc<B>) -> Self {
+    pub fn new(pool: sqlx::Pool<DB>, backend: Arc<dyn Backend>) -> Self {
         Self::on(Pool::new(pool), backend)
     }
 
-    pub(crate) fn on(pool: Pool, backend: Arc<B>) -> Self {
-        Relay { engine: Engine::new(pool, Arc::new(backend.clone())), backend, database: PhantomData }
+    pub(crate) fn on(pool: Pool, backend: Arc<dyn Backend>) -> Self {
+        Relay { engine: Engine::new(pool, backend), database: PhantomData }
     }
 
     /// Takes only the rows of this [scope](crate::StoreBuilder::scope). Default: the rows without a scope.
@@ -142,9 +141,9 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     ///
     /// Panics outside a tokio runtime.
     pub fn spawn(&self) -> RelayHandle {
-        self.engine.pool.report_limit_to(&self.backend);
+        self.engine.pool.report_limit_to(&self.engine.backend);
         let name = format!("outbox {}", self.engine.scope).trim_end().to_owned();
-        self.engine.spawn(CheckReporter::new(&self.backend, name))
+        self.engine.spawn(CheckReporter::new(&self.engine.backend, name))
     }
 
     /// Publishes one batch, for example in a test, and returns the number of confirmed jobs.
@@ -198,7 +197,7 @@ impl<DB: Database, B: Backend + ?Sized> Relay<DB, B> {
     }
 }
 
-impl<DB: Database, B: Backend + ?Sized> fmt::Debug for Relay<DB, B> {
+impl<DB: Database> fmt::Debug for Relay<DB> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Relay")
             .field("scope", &self.engine.scope)
