@@ -46,6 +46,7 @@ pub struct Check {
     pub detail: String,
     /// All problems of the check, the one that decides `state` first. `detail` may lack the later ones. Empty if the check
     /// is ok.
+    #[doc(hidden)]
     pub problems: Vec<Problem>,
 }
 

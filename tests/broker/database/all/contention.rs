@@ -84,14 +84,16 @@ async fn a_handler_can_enqueue_its_successor_under_its_own_key() {
         tx.commit().await.unwrap();
     };
     let (backend, jobs) = (memory().await, store.enqueuer().await);
-    let worker = worker(backend.clone(), move |Order(page), _| {
-        let enqueuing = enqueue_page(jobs.clone(), page + 1);
-        async move {
-            enqueuing.await;
-            Ok(())
-        }
-    });
-    let running = Running::start(worker.layer(Once::new(store.pool.clone()))).await;
+    let worker = store
+        .worker(backend.clone(), move |Order(page), _| {
+            let enqueuing = enqueue_page(jobs.clone(), page + 1);
+            async move {
+                enqueuing.await;
+                Ok(())
+            }
+        })
+        .await;
+    let running = Running::start(worker).await;
     // A key of another mode says nothing about a later run.
     let mut tx = store.pool.begin().await.unwrap();
     enqueue(&store, &mut tx, 0, Unique::key("poll").for_(HOUR)).await;
@@ -115,8 +117,8 @@ async fn a_successor_that_meets_the_key_of_its_running_job_is_reported() {
         Ok(())
     };
     let (backend, jobs, (log, _guard)) = (memory().await, store.enqueuer().await, captured());
-    let worker = worker(backend.clone(), move |_, _| enqueue_page(jobs.clone()));
-    let running = Running::start(worker.layer(Once::new(store.pool.clone()))).await;
+    let worker = store.worker(backend.clone(), move |_, _| enqueue_page(jobs.clone())).await;
+    let running = Running::start(worker).await;
     for _ in 0..2 {
         enqueue_page(store.enqueuer().await).await.unwrap();
     }

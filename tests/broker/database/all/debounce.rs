@@ -59,8 +59,8 @@ async fn a_debounced_job_is_due_at_its_upper_bound_despite_further_enqueues() {
 async fn a_cancellation_frees_the_key_of_a_delayed_job() {
     let store = Store::<DB>::shared().await;
     let (backend, keys) = (memory().await, [Unique::key(0).for_(HOUR), Unique::key(1).debounce(HOUR, HOUR)]);
-    let worker = worker(backend.clone(), async |_, _| Ok(())).control(true);
-    let running = Running::start(worker.layer(Once::new(store.pool.clone()))).await;
+    let worker = store.worker(backend.clone(), async |_, _| Ok(())).await.control(true);
+    let running = Running::start(worker).await;
     let mut ids = Vec::new();
     for key in &keys {
         ids.push(store.enqueue_unique(&Order(0), key.clone()).await.id());

@@ -47,15 +47,17 @@ async fn a_duplicate_in_a_chain_has_the_outcome_of_the_first_run() {
     let store = Store::<DB>::shared().await;
     let (backend, runs) = (memory().await, Arc::new([const { AtomicUsize::new(0) }; 5]));
     let counted = runs.clone();
-    let worker = worker(backend.clone(), move |Order(case), ctx| {
-        counted[case].fetch_add(1, SeqCst);
-        std::future::ready(match case {
-            1 => ctx.next_job::<Order>().change(|next| next.0 = 4).map(drop).map_err(JobError::from),
-            2 => Err(JobError::discard_msg("unwanted")),
-            _ => Ok(()),
+    let worker = store
+        .worker(backend.clone(), move |Order(case), ctx| {
+            counted[case].fetch_add(1, SeqCst);
+            std::future::ready(match case {
+                1 => ctx.next_job::<Order>().change(|next| next.0 = 4).map(drop).map_err(JobError::from),
+                2 => Err(JobError::discard_msg("unwanted")),
+                _ => Ok(()),
+            })
         })
-    });
-    let running = Running::start(worker.layer(Once::new(store.pool.clone()))).await;
+        .await;
+    let running = Running::start(worker).await;
     let producer = Producer::<Work>::new_undeclared(backend.clone());
     for case in 0..3 {
         let same_id = EnqueueOptions::now().job_id(envelope(case).job_id);
@@ -210,20 +212,22 @@ async fn a_failing_store_neither_runs_nor_loses_a_job() {
 async fn retries_and_replays_after_a_commit_repeat_no_follow_up_job() {
     let store = Store::<DB>::shared().await;
     let (backend, jobs) = (memory().await, store.enqueuer::<Work>().await);
-    let worker = worker(backend.clone(), move |_, ctx| {
-        let jobs = jobs.clone();
-        async move {
-            let mut tx = jobs.pool.begin().await?;
-            if jobs.on(&mut tx).begin_once(&ctx).await? == Begun::First {
-                jobs.on(&mut tx).enqueue(&Order(2)).await?;
+    let worker = store
+        .worker(backend.clone(), move |_, ctx| {
+            let jobs = jobs.clone();
+            async move {
+                let mut tx = jobs.pool.begin().await?;
+                if jobs.on(&mut tx).begin_once(&ctx).await? == Begun::First {
+                    jobs.on(&mut tx).enqueue(&Order(2)).await?;
+                }
+                if ctx.attempt == 2 {
+                    tx.commit().await?;
+                }
+                Err(JobError::retryable_msg("failed"))
             }
-            if ctx.attempt == 2 {
-                tx.commit().await?;
-            }
-            Err(JobError::retryable_msg("failed"))
-        }
-    });
-    let (running, job) = (Running::start(worker.layer(Once::new(store.pool.clone()))).await, envelope(1));
+        })
+        .await;
+    let (running, job) = (Running::start(worker).await, envelope(1));
     backend.publish_many(&[job.replayed(), job.clone(), job]).await;
     running.until_ended(3).await;
     assert_eq!((backend.dead_letters(Work).len(), store.count("queuey_outbox").await), (3, 1));

@@ -70,8 +70,7 @@ async fn the_name_of_a_unique_key_stays_text() {
     let name = "unique:x\",\\\\ ?'); delete from queuey_once; --";
     job.metadata.insert("queuey.unique".to_owned(), name.to_owned());
     backend.publish_many(&[job, envelope(1)]).await;
-    let running =
-        Running::start(worker(backend, async |_, _| Ok(())).layer(Once::new(store.pool.clone()))).await;
+    let running = Running::start(store.worker(backend, async |_, _| Ok(())).await).await;
     running.until_ended(2).await;
     assert_eq!((running.stats().succeeded, store.count("queuey_once").await), (2, 2));
 }

@@ -88,18 +88,19 @@ async fn every_final_outcome_releases_only_the_jobs_own_key() {
     jobs[6].payload = Default::default();
     jobs[7].redeliveries = 2_000;
     jobs[8].job_type = "unknown".to_owned();
-    let worker = worker(backend.clone(), async |Order(case), _| match case {
-        0 => Ok(()),
-        1 => Err(JobError::discard_msg("unwanted")),
-        2 => Err(JobError::fatal_msg("failed")),
-        3 => Err(JobError::retryable_msg("failed")),
-        4 => panic!("in the handler"),
-        5 => pending().await,
-        9 => Err(JobError::retry_after(HOUR, "failed")),
-        _ => Err(JobError::deferred(HOUR)),
-    });
-    let worker =
-        worker.layer(Once::new(store.pool.clone())).job_timeout(MOMENT).wait_for_handler(Duration::ZERO);
+    let worker = store
+        .worker(backend.clone(), async |Order(case), _| match case {
+            0 => Ok(()),
+            1 => Err(JobError::discard_msg("unwanted")),
+            2 => Err(JobError::fatal_msg("failed")),
+            3 => Err(JobError::retryable_msg("failed")),
+            4 => panic!("in the handler"),
+            5 => pending().await,
+            9 => Err(JobError::retry_after(HOUR, "failed")),
+            _ => Err(JobError::deferred(HOUR)),
+        })
+        .await;
+    let worker = worker.job_timeout(MOMENT).wait_for_handler(Duration::ZERO);
     let running = Running::start(worker).await;
     backend.publish_many(&jobs).await;
     until("all jobs have run", || running.ended() == 9 && backend.deferred(Work).len() == 2).await;
@@ -128,7 +129,7 @@ async fn a_key_ends_by_rollback_time_or_request() {
     assert!(is_free(&hourly).await && is_free(&Unique::key("A")).await);
 
     Relay::new(store.pool.clone(), backend.clone()).run_once().await.unwrap();
-    let worker = worker(backend, async |_, _| Ok(())).layer(Once::new(store.pool.clone()));
+    let worker = store.worker(backend, async |_, _| Ok(())).await;
     Running::start(worker).await.until_ended(2).await;
     assert!(!is_free(&hourly).await);
 
@@ -174,8 +175,8 @@ async fn a_missing_layer_is_an_error_in_either_order() {
 async fn a_cancelled_job_releases_its_key() {
     let store = Store::<DB>::shared().await;
     let (backend, id) = (memory().await, enqueue(&store, 0, Unique::key(0)).await.unwrap().id());
-    let worker = worker(backend.clone(), async |_, _| Ok(())).control(true);
-    let running = Running::start(worker.layer(Once::new(store.pool.clone()))).await;
+    let worker = store.worker(backend.clone(), async |_, _| Ok(())).await.control(true);
+    let running = Running::start(worker).await;
     Producer::<Work>::new_undeclared(backend.clone()).cancel(id).await.unwrap();
     Relay::new(store.pool.clone(), backend).run_once().await.unwrap();
     running.until_ended(1).await;

@@ -89,17 +89,19 @@ async fn a_test_can_alternate_between_the_relay_and_a_worker() {
             break;
         }
         let jobs = store.enqueuer::<Work>().await;
-        let worker = worker(backend.clone(), move |Order(left), _| {
-            let jobs = jobs.clone();
-            async move {
-                let mut tx = jobs.pool.begin().await?;
-                if left > 0 {
-                    jobs.on(&mut tx).enqueue_unique(&Order(left - 1), key()).await?;
+        let worker = store
+            .worker(backend.clone(), move |Order(left), _| {
+                let jobs = jobs.clone();
+                async move {
+                    let mut tx = jobs.pool.begin().await?;
+                    if left > 0 {
+                        jobs.on(&mut tx).enqueue_unique(&Order(left - 1), key()).await?;
+                    }
+                    Ok(tx.commit().await?)
                 }
-                Ok(tx.commit().await?)
-            }
-        });
-        drain(&backend, worker.layer(Once::new(store.pool.clone())).build().await.unwrap()).await.unwrap();
+            })
+            .await;
+        drain(&backend, worker.build().await.unwrap()).await.unwrap();
     }
     assert_eq!(backend.acked(Work).len(), 4);
 }

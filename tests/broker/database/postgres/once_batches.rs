@@ -9,7 +9,7 @@ use sqlx::{Postgres, pool::PoolOptions};
 
 use crate::{
     all::once_batches::plain,
-    jobs::{MOMENT, envelope, memory, worker},
+    jobs::{MOMENT, envelope, memory},
     test_database::{Db, Store},
     tracked_application::{Plain, Remote, Shop, Site},
 };
@@ -73,8 +73,7 @@ async fn a_claim_that_the_database_refuses_fails_alone() {
         ))
         .await;
     backend.publish_many(&jobs).await;
-    let running =
-        Running::start(worker(backend, async |_, _| Ok(())).layer(Once::new(store.pool.clone()))).await;
+    let running = Running::start(store.worker(backend, async |_, _| Ok(())).await).await;
     running.until_ended(11).await;
     store.sql("alter table queuey_once drop constraint refusal").await;
     running.until_ended(12).await;

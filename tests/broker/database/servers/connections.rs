@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use queuey::{prelude::*, worker_monitoring::CheckState};
-use queuey_broker_tests::{DatabaseProxy, Running, captured, until};
+use queuey_broker_tests::{DatabaseProxy, Running, captured, eventually, until};
 use queuey_core::outbox::OutboxTables;
 use queuey_sqlx::Relay;
 use queuey_sqlx::Tables;
@@ -84,7 +84,11 @@ async fn neither_a_job_nor_the_application_fails_on_idle_connections_that_were_l
     worker.stop().await;
     fill().await;
     proxy.silence_open();
-    assert!(!tables.put_back(0, None).await.unwrap());
+    database.enqueue(&Order(3), EnqueueOptions::now()).await;
+    let running = relay.spawn();
+    eventually("the row is published", async || database.count("queuey_outbox").await == 0).await;
+    running.stop().await;
+    assert!(log.lines_with(&["repeating its statement", "not replied within 5 s"]) > 0, "{}", log.text());
 
     // A database that is only slow gets the statement twice.
     proxy.cut();

@@ -159,6 +159,13 @@ pub(crate) async fn check_migrated(store: &Store<DB>) {
 }
 
 #[tokio::test]
+async fn concurrent_migrations_create_the_tables() {
+    let store = Store::<DB>::without_tables().await;
+    try_join_all([(); 4].map(|()| migrate(&store.pool))).await.unwrap();
+    check_migrated(&store).await;
+}
+
+#[tokio::test]
 async fn concurrent_and_repeated_migrations_keep_all_rows_keys_and_marks() {
     let store = Store::<DB>::without_tables().await;
     restore(&store).await;

@@ -34,7 +34,7 @@ async fn a_cancelled_member_leaves_no_mark_so_its_key_runs_in_the_next_group() {
 #[tokio::test]
 async fn a_member_stays_cancelled_after_its_group_is_deleted() {
     let mut site = Site::new(Store::<DB>::shared().await).await;
-    site.tracker = site.tracker.retention(Duration::ZERO);
+    site.change_tracker(|tracker| tracker.retention(Duration::ZERO));
     let id = site.commit(Group::of(&[Plain(0)]).job_with(&Plain(1), EnqueueOptions::after(HOUR))).await;
     site.enqueue(&Plain(2), EnqueueOptions::after(HOUR).metadata("note", id.to_string())).await;
     site.tracker.cancel_group(id).await.unwrap();
@@ -96,7 +96,7 @@ async fn a_cancelled_tag_spares_on_failure_and_finally() {
 #[tokio::test]
 async fn the_answers_of_a_group_last_until_its_follow_up_has_ended() {
     let mut site = Site::new(Store::<DB>::shared().await).await;
-    site.tracker = site.tracker.retention(Duration::ZERO);
+    site.change_tracker(|tracker| tracker.retention(Duration::ZERO));
     let (mut worker, relay) = (site.worker().await, site.relay());
     let id = site.commit(Group::of(&[Plain(0)]).then(&Plain(1))).await;
     let member = worker.next().await;

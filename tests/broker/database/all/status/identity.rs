@@ -179,7 +179,8 @@ async fn keys_due_times_and_groups_of_another_scope_stay_as_they_are() {
 #[tokio::test]
 async fn the_duplicate_of_a_succeeded_job_continues_its_chain_without_a_run() {
     let site = Site::new(Store::<DB>::shared().await).await;
-    let mut worker = site.worker().await;
+    // `Once` would keep the next job's duplicate from running.
+    let mut worker = Remote::start(&site.backend, |it| it.layer(site.tracker.clone())).await;
     let enqueue =
         async || Chain::of(&Export(0)).then(&Plain(1)).id(ID).enqueue(&site.producer).await.unwrap();
     enqueue().await;

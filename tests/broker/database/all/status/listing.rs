@@ -167,7 +167,7 @@ async fn a_scope_lists_its_own_jobs_and_an_operator_all() {
 #[tokio::test]
 async fn tags_go_with_their_status_or_after_it() {
     let mut site = Site::new(Store::<DB>::shared().await).await;
-    site.tracker = site.tracker.retention(Duration::ZERO);
+    site.change_tracker(|tracker| tracker.retention(Duration::ZERO));
     let (relay, mut worker) = (site.relay(), site.worker().await);
     site.enqueue(&Export(0), EnqueueOptions::now().tag("a").job_id(Uuid::from_u128(1))).await;
     let run = worker.next().await;

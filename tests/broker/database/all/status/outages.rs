@@ -15,7 +15,7 @@ use crate::{
 #[tokio::test]
 async fn a_job_that_cannot_record_its_start_waits_and_uses_no_attempt() {
     let mut site = Site::new(Store::<DB>::shared().await).await;
-    site.tracker = site.tracker.lease(Duration::from_millis(200));
+    site.change_tracker(|tracker| tracker.lease(Duration::from_millis(200)));
     let id = site.export(0).await.job_id;
     site.hide_jobs(true).await;
     let (log, _guard) = captured();
@@ -62,7 +62,7 @@ async fn an_outcome_is_settled_only_after_its_commit() {
 #[tokio::test]
 async fn a_cursor_that_cannot_be_saved_uses_no_attempt() {
     let mut site = Site::new(Store::<DB>::shared().await).await;
-    site.tracker = site.tracker.lease(Duration::from_secs(1));
+    site.change_tracker(|tracker| tracker.lease(Duration::from_secs(1)));
     site.export(0).await;
     let mut worker = site.worker().await;
     let run = worker.next().await;

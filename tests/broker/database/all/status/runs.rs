@@ -20,7 +20,7 @@ fn cursor(progress: &Progress) -> Option<u64> {
 #[tokio::test]
 async fn a_running_job_stores_its_progress_and_renews_its_lease_while_a_copy_waits() {
     let mut site = Site::new(Store::<DB>::shared().await).await;
-    site.tracker = site.tracker.lease(Duration::from_secs(3));
+    site.change_tracker(|tracker| tracker.lease(Duration::from_secs(3)));
     let job = site.export(0).await;
     let mut worker = site.worker().await;
     let run = worker.next().await;

@@ -37,7 +37,7 @@ async fn the_redelivery_of_an_unlimited_job_waits_only_with_exclusive_runs() {
     let mut first = site.worker().await;
     let _run = first.next().await;
     for is_exclusive in [true, false] {
-        site.tracker = site.tracker.clone().exclusive_runs(is_exclusive);
+        site.change_tracker(|tracker| tracker.exclusive_runs(is_exclusive));
         let second = site.worker_with_copy(&redelivery).await;
         until("the redelivery runs or waits", || !second.is_quiet() || second.running.stats().requeued > 0)
             .await;

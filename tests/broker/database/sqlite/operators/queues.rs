@@ -3,13 +3,13 @@
 use queuey::{Envelope, Event, prelude::*};
 use queuey_broker_tests::{Admin, ClosedPort, Running, queue_set};
 use queuey_core::control::control_name;
-use queuey_sqlx::{Once, Relay, Unique};
+use queuey_sqlx::{Relay, Unique};
 use serde_json::{Value, json};
 use sqlx::Sqlite;
 
 use crate::{
     command_line::{Cli, enqueue_unique, insert_late, set_all_aside},
-    jobs::{HOUR, Order, Work, envelope, rabbit, worker},
+    jobs::{HOUR, Order, Work, envelope, rabbit},
     test_database::Store,
 };
 
@@ -77,10 +77,7 @@ async fn wait_and_retire_count_rows_and_cancel_frees_keys() {
     let store = Store::<Sqlite>::shared().await;
     let (cli, url) = Cli::with_broker(&store.url);
     let (backend, queue) = (rabbit(&url).await, Work.name());
-    let running = Running::start(
-        worker(backend, async |_, _| Ok(())).control(true).layer(Once::new(store.pool.clone())),
-    )
-    .await;
+    let running = Running::start(store.worker(backend, async |_, _| Ok(())).await.control(true)).await;
     store.enqueue(&Order(0), EnqueueOptions::now()).await;
     set_all_aside(&store).await;
     store.enqueue(&Order(1), EnqueueOptions::after(HOUR)).await;

@@ -3,7 +3,7 @@
 
 use queuey::prelude::*;
 
-#[derive(Debug, Clone, Copy, Queues)]
+#[derive(Queues)]
 enum AppQueues {
     Emails,
 }
