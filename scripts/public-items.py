@@ -19,7 +19,9 @@ ITEM = re.compile(r"\b(?:struct|enum|trait|type|fn|constant)\.(\w+)\.html")
 # The declaration of an item, or the signature of a method.
 SIGNATURE = re.compile(r'<pre class="rust item-decl">.*?</pre>|<h4 class="code-header">.*?</h4>', re.DOTALL)
 # The part of a page that lists the implementations of other items' traits.
-FOREIGN = re.compile(r'<h2 id="(?:trait-implementations|synthetic-implementations|foreign-impls|implementors)"')
+FOREIGN = re.compile(
+    r'<h2 id="(?:trait-implementations|synthetic-implementations|foreign-impls|implementors)"'
+)
 
 
 def main() -> int:
