@@ -64,7 +64,7 @@ const OLD_SNAPSHOT: Duration = Duration::from_secs(3_600);
 
 const LOCKED_KEY: &str = "an open transaction has locked the unique key; try again when it has ended";
 
-/// Access to the rows and keys in a database, for operator tools such as the dashboard. Its methods are those of
+/// Access to the rows and keys in a database, for operator tools such as the dashboard. It erases jobs through
 /// [`OutboxTables`]. Cheap to clone.
 ///
 /// # Examples
@@ -73,8 +73,9 @@ const LOCKED_KEY: &str = "an open transaction has locked the unique key; try aga
 #[doc = include_str!("../doc/setup.md")]
 /// use queuey::outbox::OutboxTables;
 ///
+/// # let id = uuid::Uuid::nil();
 /// let tables = Tables::new(pool).scope("staging");
-/// println!("{:?}", tables.survey().await?);
+/// println!("{:?}", tables.erase(id).await?);
 /// # Ok(()) }
 /// ```
 #[derive_where::derive_where(Clone, Debug)]

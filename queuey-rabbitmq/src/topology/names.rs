@@ -17,8 +17,7 @@ pub(crate) const MIN_HOLD_MS: u32 = 100;
 /// Returns the name of the dead-letter queue of `queue`. The backend's default suffix is `.dead`.
 ///
 /// ```
-/// # mod queuey { pub use {queuey_core::*, queuey_rabbitmq::*}; }
-/// assert_eq!(queuey::topology::dead_queue_name("emails", ".dead"), "emails.dead");
+/// assert_eq!(queuey_rabbitmq::topology::dead_queue_name("emails", ".dead"), "emails.dead");
 /// ```
 #[must_use]
 pub fn dead_queue_name(queue: &str, suffix: &str) -> String {
@@ -29,9 +28,8 @@ pub fn dead_queue_name(queue: &str, suffix: &str) -> String {
 /// default suffix is `.deferred`.
 ///
 /// ```
-/// # mod queuey { pub use {queuey_core::*, queuey_rabbitmq::*}; }
 /// assert_eq!(
-///     queuey::topology::deferred_queue_name("emails", ".deferred", 30_000),
+///     queuey_rabbitmq::topology::deferred_queue_name("emails", ".deferred", 30_000),
 ///     "emails.deferred.30000"
 /// );
 /// ```
@@ -49,8 +47,7 @@ pub fn pause_marker_name(queue: &str) -> String {
 /// Returns the name of the schedule queue of `queue`.
 ///
 /// ```
-/// # mod queuey { pub use {queuey_core::*, queuey_rabbitmq::*}; }
-/// assert_eq!(queuey::topology::schedule_queue_name("emails"), "emails.cron");
+/// assert_eq!(queuey_rabbitmq::topology::schedule_queue_name("emails"), "emails.cron");
 /// ```
 #[must_use]
 pub fn schedule_queue_name(queue: &str) -> String {
@@ -60,8 +57,7 @@ pub fn schedule_queue_name(queue: &str) -> String {
 /// Returns the name of the exchange and the queue that delay jobs of `queue` by 2^level seconds.
 ///
 /// ```
-/// # mod queuey { pub use {queuey_core::*, queuey_rabbitmq::*}; }
-/// assert_eq!(queuey::topology::delay_level_name("emails", 3), "emails.delay.03");
+/// assert_eq!(queuey_rabbitmq::topology::delay_level_name("emails", 3), "emails.delay.03");
 /// ```
 #[must_use]
 pub fn delay_level_name(queue: &str, level: u8) -> String {
@@ -72,8 +68,7 @@ pub fn delay_level_name(queue: &str, level: u8) -> String {
 /// that routes them to the shards of `queue`.
 ///
 /// ```
-/// # mod queuey { pub use {queuey_core::*, queuey_rabbitmq::*}; }
-/// assert_eq!(queuey::topology::keyed_level_name("ledger"), "ledger.delay.000");
+/// assert_eq!(queuey_rabbitmq::topology::keyed_level_name("ledger"), "ledger.delay.000");
 /// ```
 #[must_use]
 pub fn keyed_level_name(queue: &str) -> String {
@@ -96,9 +91,8 @@ pub(crate) fn is_delay_level(name: &str) -> bool {
 /// capped at [`MAX_DEFERRAL_MS`]. Returns `None` if `delay` or `granularity` exceeds that maximum.
 ///
 /// ```
-/// # mod queuey { pub use {queuey_core::*, queuey_rabbitmq::*}; }
 /// use std::time::Duration;
-/// use queuey::topology::deferred_ttl_ms;
+/// use queuey_rabbitmq::topology::deferred_ttl_ms;
 ///
 /// let second = Duration::from_secs(1);
 /// assert_eq!(deferred_ttl_ms(Duration::from_millis(1_001), second), Some(2_000));

@@ -148,9 +148,8 @@ impl<Q: QueueSet, DB: Database> Store<Q, DB> {
     /// those that it has not needed for 30 s, and replaces those that a failover has left silent. TLS needs the feature `tls`. With `?mode=rwc`, a missing SQLite file is
     /// created. An empty file gets a write-ahead log.
     ///
-    /// For `channel_binding=require`, queuey checks the host instead, because sqlx has no channel binding. The common
-    /// TLS spellings of other drivers work too, and an empty parameter counts as missing. An unknown TLS parameter or a
-    /// contradiction is refused.
+    /// For `channel_binding=require`, queuey checks the host instead, because sqlx has no channel binding.
+    /// A TLS parameter that neither the manual nor sqlx has is refused.
     ///
     /// # Errors
     ///
