@@ -1,6 +1,14 @@
 //! The interface between the runtime and a *store*, which keeps jobs and their marks in the application's database.
 //!
-//! `queuey::store` explains how to write a store, and lists the items that one needs.
+//! Only `queuey-sqlx` uses this module. It keeps two rules:
+//!
+//! - **One identity.** Ids are derived or chosen, so they collide. A row belongs to a job only if the scope, the queue
+//!   set, the job type and the id agree. [`application`] returns the first two, and [`QueueNames`] compares queues.
+//! - **One way to end without a run.** A layer returns [`cancelled`]. Such a job leaves no mark, and frees its unique
+//!   key. So does a job whose [`expires_after`] has passed.
+//!
+//! All stored times come from the database. Only the times inside an envelope come from [`now_ms`]. A database inside
+//! the process follows [`paused_now_ms`], so that tests on tokio's paused clock work.
 
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 

@@ -1,5 +1,5 @@
-// errors: 2
-// One error per missing trait.
+// A queue set needs `Clone` and `Copy`,
+// and no other trait.
 
 use queuey::prelude::*;
 
