@@ -29,11 +29,13 @@ async fn send_mail(job: SendMail) -> Result<(), JobError> {
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let backend = queuey::connect("memory://dashboard").await?; // the same with `amqp://…`
-    Producer::<Shop>::new(backend.clone()).await?.enqueue(&SendMail { to: "ada".into() }).await?;
-    let worker = Worker::<Shop>::builder(backend.clone()).discover_handlers().control(true).build().await?;
+    let producer = Producer::<Shop>::new(backend.clone()).await?;
+    producer.enqueue(&SendMail { to: "ada".into() }).await?;
+    let worker = Worker::<Shop>::builder(backend).discover_handlers().control(true).build().await?;
 
     // A real application checks its login in a middleware, which inserts the user's `Access`.
-    let app: Router = Router::new().nest("/jobs", queuey::dashboard(backend)).layer(Extension(Access::Write));
+    let dashboard: Router = producer.dashboard().await?.router(); // or `store.dashboard()`
+    let app = Router::new().nest_service("/jobs", dashboard).layer(Extension(Access::Write));
     if !std::env::args().any(|argument| argument == "--serve") {
         println!("pass --serve to open the dashboard");
         return Ok(());

@@ -129,8 +129,7 @@ impl fmt::Debug for Malformed {
 /// prefetch.
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
-/// use queuey::{DeadLetter, DeadLetterHook};
+/// use queuey::{DeadLetter, job_handling::DeadLetterHook};
 ///
 /// struct Alert;
 ///

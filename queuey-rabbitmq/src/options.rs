@@ -73,7 +73,6 @@ type OnEvent = Arc<dyn Fn(ConnectionEvent) + Send + Sync>;
 /// Settings of a [`RabbitMqBackend`](crate::RabbitMqBackend). The defaults suit most applications.
 ///
 /// ```
-/// # mod queuey { pub use {queuey_core::*, queuey_rabbitmq::*}; }
 /// use std::time::Duration;
 /// use queuey::RabbitMqOptions;
 ///
@@ -168,8 +167,7 @@ impl RabbitMqOptions {
     /// addresses. Use it for secrets that are rotated, and for tokens. Default: none.
     ///
     /// ```
-    /// # mod queuey { pub use {queuey_core::*, queuey_rabbitmq::*}; }
-    /// use queuey::{Credentials, RabbitMqOptions};
+    /// use queuey::{RabbitMqOptions, rabbitmq_settings::Credentials};
     ///
     /// let options = RabbitMqOptions::default().credentials(async || {
     ///     let password = std::fs::read_to_string("/run/secrets/broker")?;

@@ -47,9 +47,8 @@ impl<'a> Attempt<'a> {
 /// The first attempt after a loss is immediate. The failure count resets after ten seconds of uptime.
 ///
 /// ```
-/// # mod queuey { pub use {queuey_core::*, queuey_rabbitmq::*}; }
 /// use std::time::Duration;
-/// use queuey::{Attempt, RabbitMqOptions, Rebuilding, ReconnectPolicy};
+/// use queuey::{RabbitMqOptions, rabbitmq_settings::{Attempt, Rebuilding, ReconnectPolicy}};
 ///
 /// /// Gives up if the broker refuses the login, so that an operator notices.
 /// #[derive(Debug)]
@@ -79,10 +78,9 @@ pub trait ReconnectPolicy: fmt::Debug + Send + Sync + 'static {
 /// The delay before resubscribing on an open connection is at most five seconds.
 ///
 /// ```
-/// # mod queuey { pub use {queuey_core::*, queuey_rabbitmq::*}; }
 /// use std::time::Duration;
-/// use queuey::Backoff;
-/// use queuey::BackoffPolicy;
+/// use queuey::queue_settings::Backoff;
+/// use queuey::rabbitmq_settings::BackoffPolicy;
 ///
 /// let policy = BackoffPolicy::new(Backoff::Fixed(Duration::from_secs(5))).max_attempts(100);
 /// ```

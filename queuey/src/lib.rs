@@ -121,7 +121,7 @@ pub use queuey_macros::{Event, Job, Queues, handler};
 #[cfg(feature = "rabbitmq")]
 pub use queuey_rabbitmq::{RabbitMqBackend, RabbitMqOptions};
 
-// The short paths that the manual shows. The modules above document these items.
+// The short paths that the manual shows, or an example to which it points. The modules above document these items.
 #[cfg(feature = "rabbitmq")]
 #[doc(no_inline)]
 pub use crate::rabbitmq_settings::DeadLetterMode;
@@ -129,9 +129,10 @@ pub use crate::rabbitmq_settings::DeadLetterMode;
 pub use crate::{
     events::{Event, Source},
     job_handling::{
-        Cancelled, DeadLetter, FnBatchHandler, FnDeadLetterHook, NextJob, Settling, classify_error,
+        Cancelled, DeadLetter, FnBatchHandler, FnDeadLetterHook, JobErrorKind, NextJob, Settling,
+        classify_error,
     },
-    queue_settings::Pause,
+    queue_settings::{Pause, QueueConfig},
     worker_monitoring::Stats,
 };
 

@@ -5,9 +5,8 @@ use std::time::Duration;
 /// A pause that doubles after each use, up to a maximum.
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
 /// use std::time::Duration;
-/// use queuey::backend::RetryPause;
+/// use queuey_core::backend::RetryPause;
 ///
 /// let mut pause = RetryPause::new(Duration::from_secs(1), Duration::from_secs(3));
 /// assert_eq!([(); 4].map(|()| pause.next_pause().as_secs()), [1, 2, 3, 3]);

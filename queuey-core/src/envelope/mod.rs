@@ -36,7 +36,6 @@ const MAX_CORRELATION_ID_BYTES: usize = 255;
 /// this version doesn't know are preserved too. Counters stop at their maximum.
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
 /// use queuey::Envelope;
 ///
 /// let body = br#"{"job_id":"0190b2c0-0000-7000-8000-000000000000","job_type":"emails.send",
@@ -44,7 +43,7 @@ const MAX_CORRELATION_ID_BYTES: usize = 255;
 /// let envelope = Envelope::from_bytes(body)?;
 /// assert_eq!(envelope.next_attempt().attempt, 2);
 /// assert!(envelope.to_bytes().ends_with(br#""payload":{"to":"ada"},"shard":7}"#));
-/// # Ok::<(), queuey::EnvelopeError>(())
+/// # Ok::<(), queuey::error_details::EnvelopeError>(())
 /// ```
 #[derive(Debug, Clone)]
 #[non_exhaustive]

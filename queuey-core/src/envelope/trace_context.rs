@@ -18,8 +18,7 @@ const LONG_ENTRY_BYTES: usize = 129;
 /// it, even in workers without a propagator.
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
-/// use queuey::TraceContext;
+/// use queuey::worker_monitoring::TraceContext;
 ///
 /// let text = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
 /// let context = TraceContext::new(text, Some("vendor=1")).expect("it is well-formed");

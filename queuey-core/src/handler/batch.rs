@@ -17,7 +17,6 @@ pub type BatchResult = JobResult;
 /// A worker passes at least one job. [`fail`](Self::fail) gives one job its own result:
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
 /// # struct SendMail { to: String }
 /// use queuey::{BatchResult, JobBatch, JobError};
 ///

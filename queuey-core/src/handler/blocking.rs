@@ -25,7 +25,6 @@ impl JobContext {
     /// Runs CPU work or a blocking library on a new thread, and returns the result of `work`.
     ///
     /// ```
-    /// # extern crate queuey_core as queuey;
     /// # fn render(_page: u32) -> std::io::Result<()> { Ok(()) }
     /// async fn render_all(pages: u32, ctx: queuey::JobContext) -> queuey::JobResult {
     ///     ctx.blocking(move |stop| -> queuey::JobResult {

@@ -28,7 +28,6 @@ use crate::{
 /// The worker creates the context. To call a handler in a unit test, create one with [`new`](Self::new):
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
 /// # use queuey::{Job, QueueConfig, QueueSet};
 /// # #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 /// # enum AppQueues { Emails }

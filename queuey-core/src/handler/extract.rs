@@ -15,7 +15,6 @@ use crate::{BoxError, BuildError, Job, JobContext, JobError, JobResult, NextJob,
 /// type and clones it for each run. Use a type that is cheap to clone, such as a pool, a client or an `Arc`.
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
 /// use std::sync::Arc;
 /// use queuey::State;
 ///

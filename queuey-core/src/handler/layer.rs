@@ -23,7 +23,6 @@ use crate::{
 /// its queue's `redelivery_limit`.
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
 /// use queuey::{JobContext, JobResult, Layer, Next};
 ///
 /// struct Timing;

@@ -22,7 +22,6 @@ pub(crate) mod required_layers;
 /// A job can run more than once, so handlers must be idempotent.
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
 /// # use queuey::{Job, QueueConfig, QueueSet};
 /// # #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 /// # enum AppQueues { Emails }
@@ -39,7 +38,7 @@ pub(crate) mod required_layers;
 /// #     const NAME: &'static str = "emails.send";
 /// #     const QUEUE: AppQueues = AppQueues::Emails;
 /// # }
-/// use queuey::{JobContext, JobError, JobHandler};
+/// use queuey::{JobContext, JobError, job_handling::JobHandler};
 ///
 /// struct Mailer { from: String }
 ///
@@ -124,7 +123,6 @@ impl<H: JobHandler> JobHandler for Arc<H> {
 /// A [`JobHandler`] that calls an async function or closure with the job and its context.
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
 /// # use queuey::{Job, QueueConfig, QueueSet};
 /// # #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 /// # enum AppQueues { Emails }
@@ -142,7 +140,7 @@ impl<H: JobHandler> JobHandler for Arc<H> {
 /// #     const QUEUE: AppQueues = AppQueues::Emails;
 /// # }
 /// use std::sync::Arc;
-/// use queuey::{FnHandler, JobContext};
+/// use queuey::{JobContext, job_handling::FnHandler};
 ///
 /// let plain = FnHandler::<SendEmail, _>::new(async |job, _ctx| {
 ///     println!("to {}", job.to);

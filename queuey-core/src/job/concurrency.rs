@@ -4,8 +4,7 @@
 /// `#[job(concurrency = 2, concurrency_by = customer)]`.
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
-/// use queuey::Concurrency;
+/// use queuey::queue_settings::Concurrency;
 ///
 /// const ONE_PER_ACCOUNT: Concurrency = Concurrency::of(1).by_key().group("account");
 /// assert_eq!(ONE_PER_ACCOUNT.limit, 1);

@@ -31,7 +31,6 @@ pub(crate) mod unraw;
 /// It can be implemented by hand:
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
 /// # use queuey::{Job, QueueConfig, QueueSet};
 /// # #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 /// # enum AppQueues { Emails }

@@ -73,7 +73,6 @@ use queue::{MemoryQueue, Message, check_size};
 /// # Examples
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> queuey::Result<()> {
 /// use queuey::{Backend, Envelope, MemoryBackend, QueueConfig};

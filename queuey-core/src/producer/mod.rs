@@ -45,7 +45,6 @@ use rounds::Prepared;
 /// Enqueues the jobs of a queue set. Cheap to clone.
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
 /// # use queuey::{Job, QueueConfig, QueueSet};
 /// # #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 /// # enum AppQueues { Emails }
@@ -306,7 +305,6 @@ impl<Q: QueueSet> Producer<Q> {
     /// Starts a batch: jobs of different types that are enqueued together.
     ///
     /// ```
-    /// # extern crate queuey_core as queuey;
     /// # use queuey::{Job, QueueConfig, QueueSet};
     /// # #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
     /// # enum Shop { Orders }

@@ -18,7 +18,6 @@ use crate::{
 /// Delay, priority, id and metadata of a job, for [`Producer::enqueue_with`](crate::Producer::enqueue_with).
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
 /// use std::time::Duration;
 /// use queuey::EnqueueOptions;
 ///

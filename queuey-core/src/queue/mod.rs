@@ -38,7 +38,6 @@ pub use validate::{QueueSuffixes, validate_queues};
 /// queue from a file:
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
 /// use std::sync::LazyLock;
 /// use queuey::{QueueConfig, QueueSet};
 ///
@@ -136,9 +135,8 @@ pub enum OnRetry {
 /// The settings of a queue and the defaults for its jobs.
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
 /// use std::time::Duration;
-/// use queuey::{QueueConfig, QueueKind, RetryPolicy};
+/// use queuey::{QueueConfig, RetryPolicy, queue_settings::QueueKind};
 ///
 /// let emails = QueueConfig::new("myapp.emails")
 ///     .prefetch(50)

@@ -9,8 +9,7 @@ const EXPECTED: &str = "\"auto\", or a number from 1 to 65535";
 /// Maximum number of a queue's jobs that one worker has received and not yet acknowledged.
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
-/// use queuey::Prefetch;
+/// use queuey::queue_settings::Prefetch;
 ///
 /// assert_eq!("auto".parse(), Ok(Prefetch::Auto));
 /// assert_eq!("32".parse(), Ok(Prefetch::Fixed(32)));

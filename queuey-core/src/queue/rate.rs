@@ -12,8 +12,7 @@ use tokio::time::Instant;
 /// A number of jobs in a period of up to a day: `50/s`, `100/m`, `100/15m`, `10/h` or `10000/d`.
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
-/// let rate: queuey::Rate = "100/m".parse()?;
+/// let rate: queuey::queue_settings::Rate = "100/m".parse()?;
 /// assert_eq!(rate.to_string(), "100/m");
 /// # Ok::<(), String>(())
 /// ```

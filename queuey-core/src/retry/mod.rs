@@ -27,9 +27,8 @@ const MAX_LISTED_DELAYS: u32 = 1_000;
 /// applied.
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
 /// use std::time::Duration;
-/// use queuey::{Backoff, RetryPolicy};
+/// use queuey::{RetryPolicy, queue_settings::Backoff};
 ///
 /// let policy = RetryPolicy::exponential(4).jitter(false);
 /// assert_eq!(policy.schedule(), [1, 2, 4].map(Duration::from_secs));

@@ -11,7 +11,6 @@ use crate::{
 /// Handle to stop, pause and inspect a worker from any task. Cheap to clone.
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
 /// async fn stop(handle: queuey::WorkerHandle) {
 ///     handle.shutdown();
 ///     handle.ended().await;
@@ -109,10 +108,9 @@ impl WorkerHandle {
     /// often.
     ///
     /// ```
-    /// # extern crate queuey_core as queuey;
     /// fn print_problems(handle: &queuey::WorkerHandle) {
     ///     for check in handle.health().checks {
-    ///         if check.state != queuey::CheckState::Ok {
+    ///         if check.state != queuey::worker_monitoring::CheckState::Ok {
     ///             println!("{}: {}", check.name, check.detail);
     ///         }
     ///     }

@@ -78,7 +78,6 @@ pub use run::attempt::run_with_timeout;
 /// [`WorkerHandle`].
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
 /// # use queuey::{Job, QueueConfig, QueueSet};
 /// # #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 /// # enum AppQueues { Emails }
@@ -98,7 +97,7 @@ pub use run::attempt::run_with_timeout;
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() -> queuey::Result<()> {
 /// use std::sync::Arc;
-/// use queuey::{FnHandler, MemoryBackend, Producer, Worker};
+/// use queuey::{MemoryBackend, Producer, Worker, job_handling::FnHandler};
 ///
 /// let backend = Arc::new(MemoryBackend::new());
 /// let worker = Worker::<AppQueues>::builder(backend.clone())
@@ -185,7 +184,6 @@ impl<Q: QueueSet> Worker<Q> {
     /// call to a spawned task, and end the rest of the program with the worker:
     ///
     /// ```
-    /// # extern crate queuey_core as queuey;
     /// # use queuey::{QueueSet, Worker};
     /// # async fn serve_until(_: impl Future<Output = ()>) {}
     /// # async fn run<Q: QueueSet>(worker: Worker<Q>) -> queuey::Result<()> {

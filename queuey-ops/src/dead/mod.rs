@@ -45,7 +45,6 @@ use crate::{Filter, Letter, OperationProgress};
 /// dead letters. If that keeps failing, queuey refuses to read the queue after 16 deliveries.
 ///
 /// ```
-/// # mod queuey { pub use queuey_core::*; pub use queuey_ops as ops; }
 /// use std::sync::Arc;
 ///
 /// use queuey::{Backend, MemoryBackend, QueueConfig};

@@ -23,7 +23,6 @@ const SOON_MS: u64 = 30_000;
 /// Handle to the retries, deferrals and scheduled jobs of one queue. Clones share the [`OperationProgress`].
 ///
 /// ```
-/// # mod queuey { pub use {queuey_core::*, queuey_ops as ops}; }
 /// use queuey::ops::{DelayKind, DelayedJobs};
 ///
 /// # async fn after_an_outage(backend: std::sync::Arc<dyn queuey_core::Backend>) -> queuey_core::Result<()> {

@@ -44,7 +44,6 @@ const MAX_CONSUMER_POLLS: u32 = 3;
 /// log. It takes names, and checks none of them, whereas a [`QueueHandle`](crate::QueueHandle) checks that a pause is obeyed.
 ///
 /// ```
-/// # mod queuey { pub use {queuey_core::*, queuey_ops as ops}; }
 /// use std::sync::Arc;
 /// use queuey::{MemoryBackend, Pause};
 /// use queuey::ops::Fleet;

@@ -39,7 +39,6 @@ impl<T: QueueOwner> QueueAccess for T {}
 /// restart of the broker.
 ///
 /// ```
-/// # mod queuey { pub use {queuey_core::*, queuey_ops as ops}; }
 /// use queuey::ops::QueueAccess;
 ///
 /// # async fn admin<Shop: queuey::QueueSet>(producer: queuey::Producer<Shop>, mails: Shop) -> Result<(), queuey::BoxError> {

@@ -50,7 +50,6 @@ const STATUS_PHRASES: [&str; 13] = [
 /// Conditions that a ready, delayed or dead job must all match. The default filter matches every job.
 ///
 /// ```
-/// # mod queuey { pub use {queuey_core::*, queuey_ops as ops}; }
 /// use queuey::ops::Filter;
 ///
 /// let filter = Filter::new().job_type("emails.send").payload("/order/id", "17");
@@ -255,8 +254,7 @@ pub fn reason_pattern(reason: &str) -> String {
 /// the result, [`Filter::reason_like`] matches the reasons with the same result.
 ///
 /// ```
-/// # mod queuey { pub use {queuey_core::*, queuey_ops as ops}; }
-/// assert_eq!(queuey::ops::reason_group("status 503 for order 17"), "status 503 for order ⋯");
+/// assert_eq!(queuey_ops::reason_group("status 503 for order 17"), "status 503 for order ⋯");
 /// ```
 pub fn reason_group(reason: &str) -> String {
     let (mut group, mut label) = (String::new(), "");

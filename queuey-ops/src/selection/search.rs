@@ -21,7 +21,6 @@ const MAX_DEPTH: usize = 64;
 /// case. Double quotes protect a value that has `=`, or white space at its ends.
 ///
 /// ```
-/// # mod queuey { pub use {queuey_core::*, queuey_ops as ops}; }
 /// let filter = queuey::ops::Filter::new().search("items.sku=a-17".parse()?);
 /// # Ok::<(), String>(())
 /// ```

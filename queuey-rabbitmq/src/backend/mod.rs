@@ -71,7 +71,6 @@ const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 /// jobs.
 ///
 /// ```no_run
-/// # mod queuey { pub use {queuey_core::*, queuey_rabbitmq::*}; }
 /// # async fn example() -> queuey_core::Result<()> {
 /// use queuey::{RabbitMqBackend, RabbitMqOptions};
 ///

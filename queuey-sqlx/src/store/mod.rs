@@ -107,7 +107,7 @@ pub struct Store<Q, DB: Database> {
     pub pool: sqlx::Pool<DB>,
     /// The options of each enqueue, which [`Tracker::add_members`] takes.
     pub outbox: Outbox<Q>,
-    /// Cancels jobs, asks questions, and publishes straight to the broker.
+    /// Asks questions, and publishes straight to the broker.
     pub producer: Producer<Q>,
     /// Discards duplicates, and releases unique keys.
     pub once: Once<DB>,

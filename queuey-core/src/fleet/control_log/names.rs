@@ -84,8 +84,7 @@ impl SetNames {
 /// [`find_log`](crate::control::find_log) returns the log that a queue set uses.
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
-/// use queuey::control::control_name;
+/// use queuey_core::control::control_name;
 ///
 /// assert_eq!(control_name(["myapp.emails", "myapp.reports"]), "myapp.control");
 /// assert_eq!(control_name(["emails", "reports"]), "queuey.control");
@@ -104,8 +103,7 @@ pub fn control_name<'a>(queues: impl IntoIterator<Item = &'a str>) -> String {
 /// Returns the possible names of the control log for `queue`, the most likely first.
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
-/// use queuey::control::control_names;
+/// use queuey_core::control::control_names;
 ///
 /// assert_eq!(control_names("a.b.c"), ["a.b.control", "a.control", "queuey.control"]);
 /// ```

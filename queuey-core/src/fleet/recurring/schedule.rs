@@ -23,7 +23,6 @@ const MAX_NAME_BYTES: usize = 255;
 /// "…", zone = "…")]` on the job.
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
 /// use std::time::Duration;
 /// use queuey::recurring::{Missed, Schedule};
 ///

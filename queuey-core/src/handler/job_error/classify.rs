@@ -19,7 +19,6 @@ use crate::{BuildError, Place};
 /// anyhow's `reallocate_into_boxed_dyn_error_without_backtrace()`.
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
 /// use std::time::Duration;
 /// use queuey::{JobError, JobErrorKind};
 ///

@@ -26,7 +26,6 @@ pub type JobResult = Result<(), JobError>;
 /// [`classify_error!`](crate::classify_error) gives kinds to your own errors.
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
 /// use std::time::Duration;
 /// use queuey::JobError;
 ///
@@ -129,7 +128,6 @@ impl JobError {
     /// the queue. If the limit applies to one host or customer, use [`key_limited`](Self::key_limited).
     ///
     /// ```
-    /// # extern crate queuey_core as queuey;
     /// use std::time::Duration;
     /// use queuey::JobError;
     ///
@@ -152,7 +150,6 @@ impl JobError {
     /// `max_deferrals`. Without `rate_by`, the whole job type pauses. Without a `rate`, it pauses only in this worker.
     ///
     /// ```
-    /// # extern crate queuey_core as queuey;
     /// use std::time::Duration;
     /// use queuey::{JobError, JobErrorKind};
     ///
@@ -211,7 +208,6 @@ impl JobError {
     /// the longest applies.
     ///
     /// ```
-    /// # extern crate queuey_core as queuey;
     /// use std::time::Duration;
     /// use queuey::{JobError, JobErrorKind};
     ///
@@ -413,7 +409,6 @@ impl fmt::Debug for JobError {
 /// `Fatal` displays the message and the sources of the wrapped error.
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
 /// use queuey::{Fatal, JobError};
 ///
 /// fn parse(text: &str) -> anyhow::Result<u32> {

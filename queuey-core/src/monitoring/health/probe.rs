@@ -24,9 +24,8 @@ use crate::{Backend, Health, backend::WeakBackend, clock};
 /// The probe holds a weak reference, and reports a dropped backend as closed.
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
 /// use std::sync::Arc;
-/// use queuey::{BackendProbe, MemoryBackend};
+/// use queuey::{MemoryBackend, worker_monitoring::BackendProbe};
 ///
 /// # #[tokio::main(flavor = "current_thread")]
 /// # async fn main() {

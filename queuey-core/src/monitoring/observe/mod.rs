@@ -38,7 +38,6 @@ pub use stall::StallReason;
 /// first is logged.
 ///
 /// ```
-/// # extern crate queuey_core as queuey;
 /// use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 /// use queuey::observe::{JobOutcome, Observation, Observer};
 ///
