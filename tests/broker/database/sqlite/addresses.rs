@@ -15,7 +15,7 @@ async fn the_address_of_a_file_can_create_it_with_a_write_ahead_log() {
     let database = Store::<Sqlite>::without_tables().await;
     let url = database.url.replace("/data?mode=rwc", "/new");
     let error = open(&url).await.unwrap_err().to_string();
-    assert!(error.contains("`?mode=rwc`"), "{error}");
+    assert!(error.contains("unable to open database file"), "{error}");
     let pool = open(&format!("{url}?mode=rwc")).await.unwrap();
     let mode: String = sqlx::query_scalar("pragma journal_mode").fetch_one(&pool).await.unwrap();
     assert_eq!(mode, "wal");

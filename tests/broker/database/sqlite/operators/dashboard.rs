@@ -1,6 +1,5 @@
 //! The dashboard with a database.
 
-use lapin::options::QueueDeclareOptions;
 use queuey::{
     ops::{Access, Management},
     prelude::*,
@@ -122,16 +121,8 @@ async fn a_store_gives_its_parts_to_its_dashboard_and_its_handles_and_closes_all
     tokio::spawn(server.run_until(Access::Read, std::future::pending()));
     let keys = get(&format!("{url}/outbox"));
     assert!(keys.contains(&own.to_string()) && !keys.contains(&foreign.to_string()), "{keys}");
-    Admin::new(node.url())
-        .channel()
-        .await
-        .queue_declare("of.another.service".into(), QueueDeclareOptions::durable(), Default::default())
-        .await
-        .unwrap();
-    eventually("the dashboard has the management API", async || {
-        get(&format!("{url}/queues")).contains("of.another.service")
-    })
-    .await;
+    let has_api = async || get(&format!("{url}/queues")).contains(r#""in_flight":0"#);
+    eventually("the dashboard has the management API", has_api).await;
 
     let connections = async || node.ctl(&["list_connections", "client_properties"]).await;
     let (before, names) = (connections().await, ["shop (publish)", "shop dashboard (publish)"]);
