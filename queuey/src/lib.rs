@@ -50,17 +50,17 @@
 //! | topic | main items | modules |
 //! |---|---|---|
 //! | Queues and jobs | [`Queues`](macro@Queues), [`Job`](macro@Job), [`QueueSet`], [`RetryPolicy`] | [`queue_settings`] |
-//! | Enqueueing | [`Producer`], [`EnqueueOptions`], [`NewJob`], [`BulkEnqueue`], [`BulkResults`] | |
+//! | Enqueueing | [`Producer`], [`EnqueueOptions`], [`NewJob`], [`BulkEnqueue`], [`BulkResults`], [`BoxFuture`] | |
 //! | Handlers and dead letters | [`handler`](macro@handler), [`JobResult`], [`JobError`], [`JobContext`], [`State`], [`Fatal`] | [`job_handling`] |
 //! | Batch handlers | [`JobBatch`], [`BatchResult`] | [`job_handling`] |
-//! | Layers | [`Layer`], [`Next`] | |
+//! | Layers | [`Layer`], [`Next`], [`Envelope`] | |
 //! | Schedules | [`Schedule`](recurring::Schedule) | [`recurring`] |
 //! | Chains and answers | [`Chain`], [`Question`] | |
 //! | Events | [`Event`](macro@Event) | [`events`] |
 //! | Workers | [`Worker`], [`WorkerBuilder`], [`WorkerHandle`], [`RunReport`] | |
 //! | Pausing and cancelling | [`WorkerHandle::pause`], [`Producer::cancel`] | |
 //! | Monitoring | [`WorkerHandle::stats`], [`WorkerHandle::health`] | [`worker_monitoring`], [`observe`], [`propagator`] |
-//! | Connecting | [`connect()`], [`MemoryBackend`] | |
+//! | Connecting | [`connect()`], [`Backend`], [`MemoryBackend`] | [`backend`], [`operate`] |
 #![cfg_attr(
     feature = "rabbitmq",
     doc = "| RabbitMQ | [`RabbitMqBackend`], [`RabbitMqOptions`] | [`rabbitmq_settings`] |"
