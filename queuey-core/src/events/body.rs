@@ -96,8 +96,10 @@ pub(super) fn text(message: &Message) -> Result<String, String> {
         let name = truncate_for_log(name);
         format!("its encoding {name:?} is unknown; use UTF-8, UTF-16, ISO-8859-1, gzip or deflate")
     };
-    let (text, charset, is_malformed) =
-        charset_named(name, &body).ok_or_else(|| is_unknown(name))?.decode(&body);
+    let charset = charset_named(name, &body).ok_or_else(|| is_unknown(name))?;
+    // Clients put their system's character set into `content-encoding`, although their JSON library writes UTF-8.
+    let is_mislabelled = named.is_none() && charset.is_ascii_compatible() && str::from_utf8(&body).is_ok();
+    let (text, charset, is_malformed) = if is_mislabelled { UTF_8 } else { charset }.decode(&body);
     if !is_malformed {
         return Ok(text.into_owned());
     }

@@ -45,6 +45,9 @@ async fn each_usual_encoding_gives_the_same_job() {
         typed("application/json; charset=us-ascii", BODY),
         encoded("latin-1", Vec::from_iter(BODY.chars().map(|c| c as u8))),
         encoded("UTF-8", BODY),
+        encoded("windows-1252", BODY),
+        encoded("ANSI_X3.4-1968", BODY),
+        encoded("windows-1252", Vec::from_iter(BODY.chars().map(|c| c as u8))),
         encoded("gzip", gzip(BODY.as_bytes())),
         encoded("gzip:UTF-8", gzip(BODY.as_bytes())),
         encoded("deflate", raw_deflate(BODY.as_bytes())),
@@ -62,7 +65,7 @@ async fn each_usual_encoding_gives_the_same_job() {
     let scene = Scene::default();
     scene.run(scene.builder(), &messages).await;
     scene.assert_dead(&[]);
-    assert_eq!(scene.jobs(), [r#"Welcome { user: 9007199254740993, name: "Zoë" }"#; 17]);
+    assert_eq!(scene.jobs(), [r#"Welcome { user: 9007199254740993, name: "Zoë" }"#; 20]);
 }
 
 #[tokio::test(start_paused = true)]
