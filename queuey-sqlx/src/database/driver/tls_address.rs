@@ -82,7 +82,8 @@ impl Settings {
         let (name, value) = form_urlencoded::parse(parameter.as_bytes()).next().unwrap_or_default();
         let Some(meaning) = meaning_of(self.dialect, &name, &value) else {
             return Err(format!(
-                "the TLS parameter `{}` of the database's URL is not supported with this value: use `sslmode`",
+                "the TLS parameter `{}` of the database's URL is not supported with this value: use `sslmode` with a value from \
+                 docs/operating/database.md",
                 name.escape_debug()
             ));
         };
