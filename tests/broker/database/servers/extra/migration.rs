@@ -109,7 +109,7 @@ pub(crate) async fn check_limited_store(url: &str) {
     store.stop().await;
 }
 
-/// Checks that the user of `pool` gets no store, and is told what to run.
+/// Checks that the user of `pool` gets no store, and that the error names the command to run.
 pub(crate) async fn check_refused_store(pool: Pool<DB>) {
     let error = queuey_sqlx::Store::<Work, DB>::start(pool, memory().await).await.unwrap_err().to_string();
     assert!(error.contains("run `queuey outbox migrate` as their owner, and grant access"), "{error}");
