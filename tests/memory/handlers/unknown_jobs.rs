@@ -125,7 +125,8 @@ async fn a_simulated_year_passes_in_a_moment_and_the_worker_is_well() {
 async fn an_idle_worker_wakes_rarely_on_a_paused_clock() {
     let worker = Running::start(old_release(&Arc::new(MemoryBackend::new()))).await;
     let day = Duration::from_secs(86_400);
-    tokio::time::sleep(day).await;
+    // The polls slow down with the skipped time. On the first days, their count varies with how many of them coincide.
+    tokio::time::sleep(100 * day).await;
     // The runtime parks each time it advances the clock.
     let parks = || tokio::runtime::Handle::current().metrics().worker_park_count(0);
     let before = parks();
