@@ -49,7 +49,8 @@ async fn consume(url: &str, pool: &SqlitePool, jobs: u64, in_batches: bool) -> R
     ours::fill::<Noop>(url, jobs).await?;
     let (backend, tally) = (ours::connect(url).await?, Arc::new(Tally::of(jobs)));
     let state = (pool.clone(), tally.clone());
-    let builder = Worker::<BenchQueue>::builder(backend.clone()).queues(&[Noop::QUEUE]);
+    let builder =
+        Worker::<BenchQueue>::builder(backend.clone()).queues(&[Noop::QUEUE]).allow_missing_handlers();
     let builder = if in_batches {
         builder.batch_handler(FnBatchHandler::<Noop, _>::with(500, state, async |state, jobs| {
             insert(state, &jobs).await

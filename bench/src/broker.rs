@@ -151,7 +151,7 @@ impl Kept {
 
 fn start_container(name: &str) -> Result<String> {
     let docker = |arguments: &[&str]| output(Command::new("docker").args(arguments));
-    docker(&["run", "--detach", "--rm", "--name", name, "--publish", "127.0.0.1::5672", "rabbitmq:3"])?;
+    docker(&["run", "--detach", "--rm", "--name", name, "--publish", "127.0.0.1::5672", "rabbitmq:4"])?;
     // `rabbitmqctl` fails until the Erlang runtime is up.
     let ready = "for try in $(seq 60); do rabbitmqctl -q await_startup && exit; sleep 1; done; exit 1";
     docker(&["exec", name, "sh", "-c", ready])?;
@@ -174,7 +174,10 @@ impl Node {
     }
 
     fn version() -> String {
-        env::var("QUEUEY_BROKER_VERSION").unwrap_or_else(|_| "host".to_owned())
+        env::var("QUEUEY_BROKER_VERSION").unwrap_or_else(|_| {
+            let has_latest = output(Command::new(SCRIPT).args(["has", "4.3"])).is_ok();
+            if has_latest { "4.3" } else { "host" }.to_owned()
+        })
     }
 
     pub(crate) fn is_at_hand() -> bool {

@@ -46,8 +46,10 @@ async fn measure(url: String, count: u64, rounds: usize) -> Result<Vec<(f64, f64
     let (mut workers, mut measured) = (Vec::new(), Vec::new());
     for round in 0..=rounds {
         let (begin, before) = (Instant::now(), resident_mebibytes().unwrap_or(0.0));
-        let builder =
-            Worker::<BenchQueue>::builder(backend.clone()).queues(&[BenchQueue::Plain]).control(true);
+        let builder = Worker::<BenchQueue>::builder(backend.clone())
+            .queues(&[BenchQueue::Plain])
+            .allow_missing_handlers()
+            .control(true);
         let worker =
             builder.handler(FnHandler::<Noop, _>::new(|_, _| std::future::ready(Ok(())))).build().await?;
         let handle = worker.handle();

@@ -87,6 +87,7 @@ where
 {
     Worker::<BenchQueue>::builder(backend.clone())
         .queues(&[J::QUEUE])
+        .allow_missing_handlers()
         .handler(FnHandler::<J, _>::new(handle))
         .concurrency(J::QUEUE.config().prefetch.into())
 }

@@ -36,6 +36,7 @@ pub(crate) async fn compare(urls: Urls, rounds: u64) -> Result<()> {
         Ok(())
     });
     let worker = Worker::<Bench>::builder(queuey::connect(&urls.rabbitmq).await?)
+        .allow_missing_handlers()
         .queues(&[Bench::Tracked])
         .layer(store.tracker.clone())
         .handler(FnHandler::<Tracked, _>::new(|_, _| async { Ok(()) }))

@@ -208,6 +208,7 @@ impl Program {
         let worker = self.store.worker_on(queuey::connect(&self.url).await?).close_backend_on_shutdown(true);
         let worker = worker
             .queues(&[Bench::Tracked])
+            .allow_missing_handlers()
             .handler(limited)
             .handler(tracked)
             .concurrency(SLOTS)

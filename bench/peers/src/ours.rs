@@ -102,7 +102,11 @@ impl<J: Wrapper> Framework for Queuey<J> {
             }
             None => Worker::builder(backend),
         };
-        let builder = builder.queues(&[J::QUEUE]).handler(handler).close_backend_on_shutdown(true);
+        let builder = builder
+            .queues(&[J::QUEUE])
+            .allow_missing_handlers()
+            .handler(handler)
+            .close_backend_on_shutdown(true);
         run(builder.concurrency(slots), until).await
     }
 
