@@ -14,7 +14,15 @@ impl<'a> Token<'a> {
         self.at + self.text.len()
     }
 
-    fn error(&self, why: impl Into<String>) -> Mistake {
+    /// Returns `true` for the name of a time zone, as other schedulers take it. A step after a slash is a number.
+    pub(crate) fn is_zone(&self) -> bool {
+        let is_word = |text: &str| text.starts_with(|first: char| first.is_ascii_uppercase());
+        let has_region =
+            self.text.split_once('/').is_some_and(|(region, city)| is_word(region) && is_word(city));
+        has_region || self.text == "UTC" || self.text.contains("TZ=")
+    }
+
+    pub(crate) fn error(&self, why: impl Into<String>) -> Mistake {
         Mistake { at: self.at..self.end(), why: why.into() }
     }
 
@@ -108,7 +116,8 @@ impl Field {
     }
 
     fn parse_step(&self, step: &Token<'_>) -> Result<usize, Mistake> {
-        let max = self.last - self.first;
+        // A step over all values means once in each period. Sunday has two numbers.
+        let max = if self.last == 7 { 7 } else { self.last - self.first + 1 };
         let number = parse_digits(step.text).filter(|number| (1..=max).contains(number));
         let why = || {
             format!(

@@ -50,6 +50,9 @@ impl Cron {
     /// Returns the first error found. An expression that never matches is an error too.
     pub fn parse(text: &str) -> Result<Self, Mistake> {
         let fields = tokenize(text);
+        if let Some(zone) = fields.iter().find(|field| field.is_zone()) {
+            return Err(zone.error(format!("`{}` is a time zone: pass its name as `zone`", zone.text)));
+        }
         let (seconds, rest) = match fields.len() {
             5 => (None, &fields[..]),
             6 => (Some(&fields[0]), &fields[1..]),
