@@ -102,8 +102,8 @@ pub enum Error {
     PoolExhausted,
     /// [`Store::enqueue`](crate::Store::enqueue) has waited too long for another transaction. Nothing was written.
     #[error(
-        "cannot enqueue job `{job}`, because an open transaction has locked its unique key or the outbox: try again \
-         after that transaction, or call `store.on(&mut tx).enqueue(&job)` inside it"
+        "cannot enqueue job `{job}`, because another transaction has locked its unique key or the outbox: try again later; \
+         after a lost connection, the server keeps its transaction for a while; inside your own, call `store.on(&mut tx).enqueue(&job)`"
     )]
     #[non_exhaustive]
     Locked {

@@ -32,8 +32,8 @@ pub(super) fn decode(message: &Message, program: &dyn Program) -> Result<Decoded
         )
         .into());
     }
-    let (mut positional, mut named, following): TaskBody = serde_json::from_str(&body::text(message)?)
-        .map_err(|_| "its body is not the JSON `[args, kwargs, embed]` of protocol 2".to_owned())?;
+    let (mut positional, mut named, following): TaskBody =
+        serde_json::from_str(&body::text(message)?).map_err(|error| describe_bad_body(&error))?;
     let is_set = |value: &Value| !value.is_null() && value.as_array().is_none_or(|tasks| !tasks.is_empty());
     let has = |part: &&str| following.as_ref().and_then(|parts| parts.get(*part)).is_some_and(is_set);
     if let Some(part) = ["chain", "chord", "callbacks", "errbacks"].into_iter().find(has) {
@@ -42,6 +42,14 @@ pub(super) fn decode(message: &Message, program: &dyn Program) -> Result<Decoded
     positional.iter_mut().chain(named.values_mut()).for_each(unwrap_python_types);
     let readers = program.readers(task).ok_or(Failure::Unhandled)?;
     Ok((readers.arguments)(Arguments { positional: &positional, named: &named })?)
+}
+
+/// Leaves out the text of an error about a value, because that text quotes the value.
+fn describe_bad_body(error: &serde_json::Error) -> String {
+    if error.is_data() {
+        return "its body is not the JSON `[args, kwargs, embed]` of protocol 2".to_owned();
+    }
+    format!("its body is not valid JSON: {error}; JSON has no number for Python's `inf` and `nan`")
 }
 
 /// Replaces the objects in which Celery wraps UUIDs, times, decimals and bytes by their texts. Bytes become base64.

@@ -74,7 +74,10 @@ impl Pause {
     /// Formats the pause with its remaining time: `paused for 5m by ana@host: the provider is down`.
     pub fn told(&self, now_ms: u64) -> String {
         let left = |until: u64| {
-            format!(" for {}", format_short(Duration::from_millis(until.saturating_sub(now_ms))))
+            format!(
+                " for {}",
+                format_short(Duration::from_secs(until.saturating_sub(now_ms).div_ceil(1_000)))
+            )
         };
         let by = if self.by.is_empty() { String::new() } else { format!(" by {}", self.by) };
         let why = if self.why.is_empty() { String::new() } else { format!(": {}", self.why) };
@@ -126,6 +129,7 @@ mod tests {
         let pause = Pause::new("ana@host", "the provider is down");
         assert_eq!(pause.told(0), "paused by ana@host: the provider is down");
         assert_eq!(Pause::new("", "").until_ms(300_000).told(0), "paused for 5m");
+        assert_eq!(Pause::new("", "").until_ms(593_572).told(0), "paused for 9m 54s");
     }
 
     fn pause() -> impl Strategy<Value = Option<Pause>> {

@@ -12,7 +12,7 @@ struct Mail {
     order: Option<uuid::Uuid>,
 }
 
-fn task(headers: &Value, body: &Value) -> Message {
+fn task(headers: &Value, body: &(impl ToString + ?Sized)) -> Message {
     with(Message::new("", "rust", body.to_string()), |message| {
         message.headers = serde_json::from_value(headers.clone()).unwrap();
         message.headers.entry("task".to_owned()).or_insert("tasks.send".into());
@@ -83,6 +83,7 @@ async fn a_task_that_cannot_run_says_why() {
         (task(&none, &json!([["a"], {"to": "b"}, null])), "duplicate field `to`"),
         (task(&json!({"eta": "soon"}), &body), "`eta` is no time"),
         (task(&json!({"task": "tasks.other"}), &body), "no handler for job `unread:tasks.other`"),
+        (task(&none, "[[Infinity], {}, null]"), "Python's `inf`"),
         (Message::new("", "rust", "{}"), "`task_protocol = 2`"),
     ]
     .into_iter()

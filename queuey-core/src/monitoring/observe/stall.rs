@@ -58,7 +58,10 @@ impl StallReason {
                 "no_leader",
                 "no leader grants permits; check the broker for alarms, and the replicas of the permit queue",
             ),
-            Self::Layer => ("layer", "a layer keeps the jobs from their handler"),
+            Self::Layer => (
+                "layer",
+                "the jobs wait in a layer; a store waits for its database, for a locked key, or until the lease of a crashed worker ends",
+            ),
             Self::Pool => (
                 "pool",
                 "handlers or other code hold all connections of this process's database pool; enlarge the pool if they need that many, \
