@@ -63,7 +63,7 @@ pub use {
     fleet::renames::{possible_logs, schedule_owner},
     queue::{is_quorum, is_shard, peek, refuse_delay_queue},
     relocate::ensure_selectable,
-    selection::filter::{reason_group, reason_pattern},
+    selection::reasons::reason_group,
     selection::letter::short_reason,
     store::backlog::OutboxBacklog,
     store::moving::{OutboxMove, OutboxMovePlan},

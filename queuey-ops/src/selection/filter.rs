@@ -5,47 +5,11 @@ use std::time::SystemTime;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
-use super::search::has_value_at;
+use super::{
+    reasons::{VARYING, is_pattern, reason_group, reason_pattern},
+    search::has_value_at,
+};
 use crate::{DelayKind, Letter, Search};
-
-/// Limits on the part of a reason that its pattern covers.
-const MAX_PATTERN_WORDS: usize = 40;
-const MAX_PATTERN_WORD_BYTES: usize = 60;
-
-/// Length of a group's pattern from which words are no longer split at punctuation.
-const MAX_SPLIT_BYTES: usize = 600;
-
-/// Placeholder of [`reason_group`]. It differs from the `…` of [`reason_pattern`], which also covers codes.
-const VARYING: &str = "⋯";
-
-/// Characters that separate the parts of a word. Ids, paths and mail addresses contain none of them.
-const PUNCTUATION: [char; 16] =
-    ['{', '}', '[', ']', '(', ')', '<', '>', '"', '\'', '`', '\\', ',', ';', ':', '='];
-
-/// Words before a code, in lower case and without `_` and `-`.
-const CODE_LABELS: [&str; 9] =
-    ["code", "errcode", "errno", "errorcode", "http", "httpstatus", "sqlstate", "status", "statuscode"];
-
-/// Words before a number from 400 to 599 that make it an HTTP status.
-const STATUS_LABELS: [&str; 9] =
-    ["answered", "error", "got", "http/1.1", "http/2", "responded", "response", "returned", "with"];
-
-/// First words of the phrases that follow an HTTP status, as in `502 Bad Gateway`.
-const STATUS_PHRASES: [&str; 13] = [
-    "Bad",
-    "Conflict",
-    "Forbidden",
-    "Gateway",
-    "Gone",
-    "Internal",
-    "Not",
-    "Payment",
-    "Request",
-    "Service",
-    "Too",
-    "Unauthorized",
-    "Unprocessable",
-];
 
 /// Conditions that a ready, delayed or dead job must all match. The default filter matches every job.
 ///
@@ -110,14 +74,15 @@ impl Filter {
     }
 
     /// Matches reasons that equal `example`, except for ids, mail addresses and numbers other than codes.
-    /// `example` is a reason, or a result of [`reason_group`] or [`reason_pattern`].
+    /// `example` is a reason, or the name of a group in the dashboard. In a reason without numbers, the word `…` stands for
+    /// any id, number or code.
     pub fn reason_like(self, example: &str) -> Self {
         let like = if example.contains(VARYING) {
             Like::Group(example.to_owned())
-        } else if example.split_whitespace().take(MAX_PATTERN_WORDS).any(varies) {
-            Like::Group(reason_group(example))
-        } else {
+        } else if is_pattern(example) {
             Like::Pattern(reason_pattern(example))
+        } else {
+            Like::Group(reason_group(example))
         };
         Filter { reason_like: Some(like), ..self }
     }
@@ -238,74 +203,6 @@ impl Like {
     }
 }
 
-/// Returns the first 40 words of a reason, with `…` for each word that is very long or has a digit or `@`.
-/// An empty reason becomes `…`. [`Filter::reason_like`] accepts these patterns.
-pub fn reason_pattern(reason: &str) -> String {
-    let words: Vec<&str> = reason
-        .split_whitespace()
-        .take(MAX_PATTERN_WORDS)
-        .map(|word| if varies(word) { "…" } else { word })
-        .collect();
-    if words.is_empty() { "…".to_owned() } else { words.join(" ") }
-}
-
-/// Returns the first 40 words of a reason, with `⋯` for ids, mail addresses and numbers. Unlike
-/// [`reason_pattern`], it keeps error codes, HTTP statuses, and the text around an id in compact JSON. Given
-/// the result, [`Filter::reason_like`] matches the reasons with the same result.
-///
-/// ```
-/// assert_eq!(queuey_ops::reason_group("status 503 for order 17"), "status 503 for order ⋯");
-/// ```
-pub fn reason_group(reason: &str) -> String {
-    let (mut group, mut label) = (String::new(), "");
-    let mut words = reason.split_whitespace().take(MAX_PATTERN_WORDS).peekable();
-    while let Some(word) = words.next() {
-        if varies(word) {
-            label = push_parts(&mut group, label, word, words.peek().copied().unwrap_or_default());
-        } else {
-            group.push_str(if word == "…" { VARYING } else { word });
-            label = word.rsplit(PUNCTUATION).find(|part| !part.is_empty()).unwrap_or(label);
-        }
-        group.extend(words.peek().map(|_| ' '));
-    }
-    if group.is_empty() { VARYING.to_owned() } else { group }
-}
-
-/// Appends `word` without its varying parts, and returns its last part. `label` is the part before `word`.
-fn push_parts<'a>(group: &mut String, mut label: &'a str, word: &'a str, next_word: &str) -> &'a str {
-    for piece in word.split_inclusive(PUNCTUATION) {
-        if group.len() > MAX_SPLIT_BYTES {
-            group.push_str(VARYING);
-            return "";
-        }
-        let part = piece.trim_end_matches(PUNCTUATION);
-        let is_kept = !varies(part) || is_code(label, part.trim_end_matches('.'), next_word);
-        group.extend([if is_kept { part } else { VARYING }, &piece[part.len()..]]);
-        label = if part.is_empty() { label } else { part };
-    }
-    label
-}
-
-fn varies(text: &str) -> bool {
-    text.len() > MAX_PATTERN_WORD_BYTES || text.bytes().any(|byte| byte.is_ascii_digit() || byte == b'@')
-}
-
-/// Returns `true` if its neighbours mark `part` as an error code or an HTTP status.
-fn is_code(label: &str, part: &str, next_word: &str) -> bool {
-    if part.len() > 32 || part.contains(['@', '.']) || part.bytes().filter(u8::is_ascii_digit).count() > 5 {
-        return false;
-    }
-    let letters = label.bytes().filter(|byte| !b"_-".contains(byte)).map(|byte| byte.to_ascii_lowercase());
-    let follows = |labels: &[&str]| labels.iter().any(|known| known.bytes().eq(letters.clone()));
-    let has_phrase = || STATUS_PHRASES.contains(&next_word.trim_end_matches(PUNCTUATION));
-    match part.parse::<u16>() {
-        _ if follows(&CODE_LABELS) => true,
-        Ok(400..600) => follows(&STATUS_LABELS) || has_phrase(),
-        Ok(_) => follows(&["error"]),
-        Err(_) => false,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use std::time::{Duration, UNIX_EPOCH};
@@ -322,46 +219,18 @@ mod tests {
     }
 
     #[test]
-    fn codes_split_a_group_and_ids_do_not() {
-        let groups = [
-            [
-                r#"failed: {"code":"rate_limited","request":"req_1"}"#,
-                r#"failed: {"code":"rate_limited","request":"r22"}"#,
-            ],
-            [
-                r#"failed: {"code":"charged","request":"req_2"}"#,
-                r#"failed: {"code":"charged","request":"req_3"}"#,
-            ],
-            ["returned 503 for order 402", "returned 503 for order 48000"],
-            ["returned 402 for order 1", "returned 402 for order 503"],
-            ["returned 17 for order 1", "returned 48000 for order …"],
-            [r#"{"status_code":503,"ms":1}"#, r#"{"status_code":503,"ms":20}"#],
-            [r#"{"status_code":402,"ms":1}"#, r#"{"status_code":402,"ms":20}"#],
-            ["(502 Bad Gateway) for a@b.c", "(502 Bad Gateway) for d.e@f.g"],
-            ["(400 Bad Gateway) for a@b.c", "(400 Bad Gateway) for 0190b2c0-abcd-7000"],
-            ["os error 104", "os  error 104"],
-            ["os error 111", "os error 111\n"],
-            ["", "17"],
-        ];
-        for (index, [example, _]) in groups.iter().enumerate() {
-            for (other, reasons) in groups.iter().enumerate() {
-                for reason in reasons {
-                    assert_eq!(
-                        is_like(&reason_group(example), reason),
-                        index == other,
-                        "{example} / {reason}"
-                    );
-                    assert!(!is_like(example, reason) || reason_pattern(example) == reason_pattern(reason));
-                }
-            }
-        }
-        assert!(reason_group(&"a,1,".repeat(9_000)).len() < 2 * MAX_SPLIT_BYTES);
-    }
-
-    #[test]
     fn a_pattern_with_an_ellipsis_matches_every_code() {
         assert!(is_like("status …", "status 503") && is_like("status …", "status 402"));
         assert!(!is_like("status …", "status unknown") && !is_like("status 503", "status 402"));
+    }
+
+    #[test]
+    fn the_group_of_a_reason_matches_it_and_no_other_ending() {
+        for words in [0, 45, 500] {
+            let reason = |end| format!("{}{end}", "cannot charge: ".repeat(words));
+            let group = reason_group(&reason("timed out"));
+            assert!(is_like(&group, &reason("timed out")) && !is_like(&group, &reason("already charged")));
+        }
     }
 
     #[test]

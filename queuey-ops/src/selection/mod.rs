@@ -3,4 +3,5 @@
 pub(crate) mod letter;
 pub(crate) mod delay_kind;
 pub(crate) mod search;
+pub(crate) mod reasons;
 pub(crate) mod filter;
