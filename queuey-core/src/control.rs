@@ -19,7 +19,7 @@
 //!   was confirmed earlier. It then republishes the state, because the barrier carries none.
 //! - **A worker with `control(true)` recreates a deleted log**, and each worker republishes the state that it knew.
 
-use std::{fmt, time::Duration};
+use std::{collections::VecDeque, fmt, time::Duration};
 
 use futures_util::StreamExt;
 use tokio::time::{sleep, timeout};
@@ -41,6 +41,9 @@ const CONTROL_LOG_TIMEOUT: Duration = Duration::from_secs(10);
 /// end marker, a [`Request::Barrier`].
 const READ_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// Maximum number of stopped workers that a member remembers.
+const MAX_STOPPED: usize = 1_024;
+
 /// Result of reading the existing messages of a log.
 enum CatchUpOutcome {
     ReachedBarrier,
@@ -58,6 +61,8 @@ pub struct Member {
     /// worker may have been disconnected when they were sent.
     pending_drains: Vec<String>,
     runs: UnendedRuns,
+    /// Ids of the workers that have noted their stop, the oldest first.
+    stopped: VecDeque<String>,
 }
 
 /// A state change or request that a [`Member`] received.
@@ -101,6 +106,7 @@ impl Member {
             state: known,
             pending_drains: Vec::new(),
             runs: UnendedRuns::default(),
+            stopped: VecDeque::new(),
         };
         match timeout(CONTROL_LOG_TIMEOUT, member.catch_up()).await {
             Ok(CatchUpOutcome::ReachedBarrier) => {}
@@ -152,6 +158,7 @@ impl Member {
             match message.request {
                 Some(Request::Drain(id)) => self.pending_drains.push(id),
                 Some(Request::Run(note)) => self.runs.hear(note),
+                Some(Request::Stopped(id)) => remember(&mut self.stopped, id),
                 _ => {}
             }
         }
@@ -170,6 +177,11 @@ impl Member {
     /// Returns the latest starts of the jobs that may be killing their workers, the likeliest first.
     pub fn crash_suspects(&self) -> Vec<RunNote> {
         self.runs.suspects(clock::now_ms())
+    }
+
+    /// Returns the ids of the latest workers that have noted their stop.
+    pub fn stopped_workers(&self) -> impl Iterator<Item = &str> {
+        self.stopped.iter().map(String::as_str)
     }
 
     /// Leaves the log and returns the state to pass to the next [`join`](Self::join).
@@ -197,6 +209,7 @@ impl Member {
             match request {
                 None | Some(Request::Barrier(_) | Request::Unknown) => {}
                 Some(Request::Run(note)) => self.runs.hear(note),
+                Some(Request::Stopped(id)) => remember(&mut self.stopped, id),
                 Some(request) => return Some(Event::Asked(request, entry.reply_to)),
             }
         }
@@ -255,8 +268,9 @@ impl Member {
         self.publisher.tell(&Message::of(self.state.clone()).with(request)).await
     }
 
-    /// Publishes a note on a run, unless the log already says the same.
-    pub(crate) async fn note_run(&mut self, note: RunNote) -> Result<()> {
+    /// Publishes a worker's note. Leaves out a note on a run if the log already says the same.
+    pub(crate) async fn note(&mut self, note: Request) -> Result<()> {
+        let Request::Run(note) = note else { return self.request(note).await };
         if self.runs.is_news(&note) {
             self.request(Request::Run(note.clone())).await?;
             // The run may end before this member has read its own note.
@@ -287,6 +301,13 @@ impl Member {
     pub async fn answer(&mut self, reply_to: &str, answer: &[u8]) {
         self.publisher.answer(reply_to, answer).await;
     }
+}
+
+fn remember(stopped: &mut VecDeque<String>, id: String) {
+    if stopped.len() == MAX_STOPPED {
+        stopped.pop_front();
+    }
+    stopped.push_back(id);
 }
 
 fn log_lost_error(name: &str) -> Error {

@@ -60,12 +60,17 @@ pub trait Operate: Backend {
         Box::pin(async { Ok(None) })
     }
 
-    /// Returns the numbers of ready messages and consumers of a queue.
+    /// Returns the numbers of ready messages and consumers of a queue. RabbitMQ reports zero for both while a quorum queue has
+    /// no leader.
     ///
     /// # Errors
     ///
     /// [`Error::NoQueue`], or a connection error.
     fn level<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Level>>;
+
+    /// Returns a source of levels for one operation that relies on an empty queue.
+    #[doc(hidden)]
+    fn confirmed_levels(&self) -> Box<dyn ConfirmedLevels + '_>;
 
     /// Starts an exclusive pass over a queue's messages, from its head.
     ///
@@ -216,6 +221,18 @@ impl Operable for dyn Backend {
             .map(|operator| *operator)
             .ok_or_else(|| Error::backend("this backend does not support operators"))
     }
+}
+
+/// Counts that never take a queue without a leader for empty. The check consumes an empty queue for a moment, so it needs the
+/// read permission, and is too costly for a poll.
+pub trait ConfirmedLevels: Send + Sync {
+    /// Returns the level of a queue.
+    ///
+    /// # Errors
+    ///
+    /// The errors of [`Operate::level`], [`Error::AccessRefused`], and [`Error::Unavailable`] if no leader confirms that the
+    /// queue is empty. After that error, each further empty queue fails at once.
+    fn level<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Level>>;
 }
 
 /// A pass over the messages of a queue. Messages stay in the queue unless they are [removed](Self::remove),

@@ -36,7 +36,7 @@ pub use crate::{
     job::{
         is_name_of,
         payload::read_payload,
-        uniqueness::{NotUnique, UNIQUE_METADATA, unique_key},
+        uniqueness::{NotUnique, UNIQUE_METADATA, UNTIL_STARTED_METADATA, unique_key},
     },
     monitoring::health::{CheckReporter, HealthCheck},
     outbox::{

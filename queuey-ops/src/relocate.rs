@@ -243,7 +243,7 @@ pub async fn relocate(
                 false => error,
             });
         }
-        let remaining = backend.level(&request.from).await?.ready;
+        let remaining = backend.confirmed_levels().level(&request.from).await?.ready;
         if mover.moved == before || remaining == 0 || request.is_restricted() || progress.is_stopped() {
             let Mover { moved, held, unconfirmed, ambiguous, refused, warning, skipped, is_partial, .. } =
                 mover;

@@ -62,6 +62,8 @@ fn reports_listings_and_requests_keep_their_fields() {
     assert_is_kept::<Listing>(include_str!("golden/schedule_listing.json"));
     assert_is_kept::<control::Message>(include_str!("golden/control_resume_breaker.json"));
     assert_is_kept::<control::Message>(include_str!("golden/control_run_note.json"));
+    assert_is_kept::<control::Message>(include_str!("golden/control_stopped.json"));
+    assert_is_kept::<WorkerReport>(include_str!("golden/worker_report_paused.json"));
     include_str!("golden/problem_kinds.jsonl").lines().for_each(assert_is_kept::<Problem>);
     assert_is_kept::<Problem>(include_str!("golden/problem_failed_renewal.json"));
 }

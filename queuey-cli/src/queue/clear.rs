@@ -131,7 +131,10 @@ fn print_report(report: &ClearReport, context: &Context) -> Result<()> {
         format_count(report.removed),
         until.as_deref().unwrap_or("the start")
     );
-    let object = json!({ "dry_run": false, "until": until, "removed": report.removed, "gaps": gaps });
+    let object = json!({
+        "dry_run": false, "until": until, "removed": report.removed, "until_started": report.until_started,
+        "complete": report.is_complete(), "gaps": gaps,
+    });
     Ok(context.output.report(&sentence, &object)?)
 }
 

@@ -115,7 +115,10 @@ pub(crate) async fn run(
         let delayed = in_place.filter(|jobs| *jobs > 0);
         let seems_empty = ready + rows == 0 && in_flight == Some(0) && delayed.is_none();
         refresh = refresh.filter(|_| seems_empty).or_else(|| seems_empty.then(|| source.refresh()));
-        let is_empty = refresh.as_ref().is_some_and(JoinHandle::is_finished);
+        let is_fresh = refresh.as_ref().is_some_and(JoinHandle::is_finished);
+        let parts =
+            intakes.iter().map(String::as_str).chain([queue]).chain(shards.iter().map(String::as_str));
+        let is_empty = is_fresh && is_confirmed_empty(&*backend, parts.collect()).await?;
         if is_empty || Instant::now() >= deadline {
             let mut object = json!({
                 "queue": queue, "empty": is_empty, "ready": ready, "in_hand": in_flight, "delayed_in_place": in_place,
@@ -130,6 +133,9 @@ pub(crate) async fn run(
             let in_flight = in_flight.map_or_else(|| "an unknown number".to_owned(), format_count);
             let sentence = match (is_empty, seems_empty) {
                 (true, _) => format!("{queue} is empty"),
+                (_, true) if is_fresh => {
+                    format!("{queue} seems empty, but no leader confirms that: run `queuey doctor`")
+                }
                 (_, true) => format!(
                     "{queue} seems empty, but the broker's statistics lag by a few seconds: wait longer"
                 ),
@@ -149,6 +155,22 @@ pub(crate) async fn run(
             () = &mut signal => return Ok(Exit::Interrupted),
         }
     }
+}
+
+/// Returns `false` if one of the queues has a ready message, or no leader.
+async fn is_confirmed_empty(backend: &dyn Operate, queues: Vec<&str>) -> Result<bool> {
+    let levels = backend.confirmed_levels();
+    for queue in queues {
+        match levels.level(queue).await {
+            Ok(Level { ready: 0, .. }) | Err(Error::NoQueue(_)) => {}
+            Ok(_) | Err(Error::Unavailable { .. }) => return Ok(false),
+            Err(error @ Error::AccessRefused { .. }) => {
+                message!("cannot check that {queue} has a leader: {error}");
+            }
+            Err(error) => return Err(error.into()),
+        }
+    }
+    Ok(true)
 }
 
 impl InFlightSource {

@@ -9,6 +9,9 @@ use crate::Job;
 /// Metadata entry with the name of the unique key that a job releases.
 pub const UNIQUE_METADATA: &str = "queuey.unique";
 
+/// Metadata entry of a job that releases its key at its start. It has the name that the job shares with equal jobs, if any.
+pub const UNTIL_STARTED_METADATA: &str = "queuey.until-started";
+
 /// The time for which a job holds its unique key. Usually set with `#[job(unique)]` or `#[job(unique = "until_started")]`.
 ///
 /// Only a store can obey the rule: call `store.enqueue(&job)`, `store.on(transaction).enqueue(&job)` or one of their

@@ -13,7 +13,10 @@ use super::{
 };
 use crate::{
     BoxFuture, Envelope, Error, QueueConfig, Result,
-    operate::{Death, Inspected, Level, Message, Operate, Read, Reading, Replayed, address_to_shards},
+    operate::{
+        ConfirmedLevels, Death, Inspected, Level, Message, Operate, Read, Reading, Replayed,
+        address_to_shards,
+    },
     queue::validate_queues,
 };
 
@@ -132,7 +135,20 @@ impl Shared {
     }
 }
 
+/// The levels of a backend whose queues need no leader.
+struct Levels<'a>(&'a MemoryBackend);
+
+impl ConfirmedLevels for Levels<'_> {
+    fn level<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Level>> {
+        self.0.level(queue)
+    }
+}
+
 impl Operate for MemoryBackend {
+    fn confirmed_levels(&self) -> Box<dyn ConfirmedLevels + '_> {
+        Box::new(Levels(self))
+    }
+
     fn connect_again<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Result<Arc<dyn Operate>>> {
         Box::pin(async { self.0.ensure_open().map(|()| Arc::new(self.clone()) as _) })
     }

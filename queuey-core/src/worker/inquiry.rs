@@ -2,7 +2,11 @@
 //!
 //! The executor and each sequencer show their jobs only on request, so running a job costs nothing here.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use futures_util::future::join_all;
 use parking_lot::Mutex;
@@ -44,6 +48,8 @@ pub(crate) struct Findings {
     pub(crate) is_partial: bool,
     pub(crate) longest_run: Option<Duration>,
     pub(crate) queues: BTreeMap<&'static str, WaitingJobs>,
+    /// The indexes of the paused queues of which the executor has only running jobs.
+    pub(crate) returned: BTreeSet<usize>,
 }
 
 /// Figures of the jobs of one queue that wait in the worker.
@@ -150,6 +156,7 @@ impl Findings {
     fn plus(mut self, other: Findings) -> Findings {
         self.jobs.extend(other.jobs);
         self.queues.extend(other.queues);
+        self.returned.extend(other.returned);
         Findings {
             omitted: self.omitted + other.omitted,
             is_partial: self.is_partial || other.is_partial,

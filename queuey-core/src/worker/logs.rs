@@ -40,6 +40,17 @@ pub(super) async fn follow_logs(backend: &Arc<dyn Backend>, shared: &Arc<WorkerS
     tasks
 }
 
+/// Tells the tools that the worker has stopped by itself, unless the broker is known to take no note.
+pub(super) async fn note_stop(backend: &dyn Backend, shared: &WorkerShared) {
+    let Some(control) = shared.control.as_ref().filter(|control| control.log.name.get().is_some()) else {
+        return;
+    };
+    let health = backend.health().await;
+    if health.connected && health.blocked.is_none() {
+        control.run_notes.note_stop(&control.log.worker_id).await;
+    }
+}
+
 /// Waits until the logs exist, and then follows them. Returns at once if the worker has opted out.
 async fn follow_later(backend: Arc<dyn Backend>, shared: Arc<WorkerShared>, control: Arc<Control>) {
     let Some(set) = &control.log.awaited else { return };

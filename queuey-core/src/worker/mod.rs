@@ -19,7 +19,7 @@ use crate::{
             heartbeat::{RunGuard, next_heartbeat},
             liveness::RunStage,
         },
-        logs::follow_logs,
+        logs::{follow_logs, note_stop},
         prefetch_tuner::Tuner,
         receive::{Consumers, handlerless::watch_handlerless},
         run::{executor::Executor, reconciler::PauseReconciler},
@@ -283,7 +283,10 @@ async fn run_jobs(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) -> (Re
     let mut reconciler = PauseReconciler::begin(shared.clone(), &mut executor);
     let opened = tokio::select! {
         biased;
-        () = shared.shutdown.cancelled() => return (Ok(()), RunReport::default()),
+        () = shared.shutdown.cancelled() => {
+            note_stop(&**backend, shared).await;
+            return (Ok(()), RunReport::default());
+        }
         opened = Consumers::open(backend, shared, |queue| reconciler.is_stopped(queue)) => opened,
     };
     let mut consumers = match opened {
@@ -306,7 +309,7 @@ async fn run_jobs(backend: &Arc<dyn Backend>, shared: &Arc<WorkerShared>) -> (Re
     shared.shutdown.cancel();
     shared.health.liveness.set_stage(RunStage::Draining);
     let report = drain(&**backend, shared, consumers, executor).await;
-    schedule_tasks.join().await;
+    tokio::join!(biased; schedule_tasks.join(), note_stop(&**backend, shared));
     (stopped, report)
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use queuey_core::{
     Error, Result,
     backend::format_error_chain,
-    operate::{Operate, Reading},
+    operate::{ConfirmedLevels, Level, Operate, Reading},
 };
 use queuey_syntax::auxiliary::Auxiliary;
 use tokio::time::timeout;
@@ -41,6 +41,7 @@ pub struct Gap {
 /// The broker's places for the delayed jobs of one queue.
 pub(crate) struct Places<'a> {
     backend: &'a dyn Operate,
+    pub(crate) levels: Box<dyn ConfirmedLevels + 'a>,
     management: Option<&'a Management>,
     queue: &'a str,
     listed: Result<Vec<QueueSeen>, ManagementError>,
@@ -68,7 +69,15 @@ impl<'a> Places<'a> {
         let listed = async { management.ok_or(ManagementError::NotAsked)?.queues().await }.await;
         let management = if listed.is_ok() { management } else { None };
         let policies = async { management?.policies().await.ok() }.await.unwrap_or_default();
-        Places { backend, management, queue, listed, policies, reads_any_size }
+        Places {
+            backend,
+            levels: backend.confirmed_levels(),
+            management,
+            queue,
+            listed,
+            policies,
+            reads_any_size,
+        }
     }
 
     /// Returns the delay queues in the order in which jobs pass them, so that a scan misses no job that moves on.
@@ -76,6 +85,20 @@ impl<'a> Places<'a> {
         match &self.listed {
             Ok(listed) => delay_queues_of(listed, self.queue),
             Err(_) => self.backend.delay_queues(self.queue),
+        }
+    }
+
+    /// Returns all queues of the virtual host, or none without the management API.
+    pub(crate) fn listed(&self) -> &[QueueSeen] {
+        self.listed.as_deref().unwrap_or_default()
+    }
+
+    /// Returns the level of a delay queue, or `None` if that is missing or confirmed to be empty.
+    pub(crate) async fn level_unless_empty(&self, name: &str) -> Result<Option<Level>> {
+        match self.levels.level(name).await {
+            Err(Error::NoQueue(_)) => Ok(None),
+            // The memory backend keeps delayed jobs in their own queue.
+            level => Ok(Some(level?).filter(|level| name == self.queue || *level != Level::default())),
         }
     }
 
@@ -121,9 +144,7 @@ impl<'a> Places<'a> {
         progress: &OperationProgress,
     ) -> Result<Option<Box<dyn Reading>>> {
         let opening = async {
-            let level = self.backend.level(name).await?;
-            // The memory backend keeps delayed jobs in their own queue.
-            if name != self.queue && level.ready + level.consumers == 0 {
+            if self.level_unless_empty(name).await?.is_none() {
                 return Ok(None);
             }
             let reading = match self.backend.read_delayed(name, delivery_limit).await {

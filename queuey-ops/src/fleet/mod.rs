@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use futures_util::StreamExt;
+use futures_util::{FutureExt, StreamExt};
 use queuey_core::{
     Backend, Envelope, Error, Pause, Result,
     backend::now_ms,
@@ -116,6 +116,18 @@ impl Fleet {
     /// Returns the pauses that apply to all workers, by queue name.
     pub fn paused(&self) -> &BTreeMap<String, Pause> {
         &self.member.state().paused
+    }
+
+    /// Returns the pause that a queue has now, which may be that of its former name.
+    #[doc(hidden)]
+    pub fn pause_of(&self, queue: &str) -> Option<&Pause> {
+        self.state().pause_of(queue).filter(|pause| pause.lasts(now_ms()))
+    }
+
+    /// Returns the ids of the latest workers that have noted their stop, by the messages that have arrived.
+    pub(crate) fn stopped_workers(&mut self) -> impl Iterator<Item = &str> {
+        while let Some(Some(_)) = self.member.next().now_or_never() {}
+        self.member.stopped_workers()
     }
 
     pub(crate) fn state(&self) -> &ControlState {
@@ -233,21 +245,35 @@ impl Fleet {
     ) -> Result<Reached> {
         let mut reached = self.until(queues, is_pause, APPLY_TIMEOUT).await?;
         if is_pause {
-            reached.workers += self.count_silent(backend, queues).await? as usize;
+            reached.workers += self.find_silent(backend, queues).await?.0 as usize;
         }
         Ok(reached)
     }
 
-    /// Returns the number of workers that consume one of `queues`, and don't reply. They are frozen, or follow no control log.
-    pub(crate) async fn count_silent(&mut self, backend: &dyn Operate, queues: &[String]) -> Result<u64> {
-        let mut silent = count_silent(backend, queues, &[]).await?;
+    /// Returns the number of consumers of `queues` for which no report accounts, and the reports that were read. Such a consumer
+    /// belongs to a frozen or dead process, or to a worker that follows no control log.
+    pub(crate) async fn find_silent(
+        &mut self,
+        backend: &dyn Operate,
+        queues: &[String],
+    ) -> Result<(u64, Vec<WorkerReport>)> {
+        let mut reports = Vec::new();
+        let mut consumers = count_consumers(backend, queues).await?;
         // The broker still counts a cancelled consumer for a moment.
         for _ in 0..MAX_CONSUMER_POLLS {
-            if silent > 0 {
-                silent = count_silent(backend, queues, &self.workers().await?).await?;
+            if most_silent(&consumers, &reports) == 0 {
+                break;
             }
+            reports.clear();
+            let mut replies = self.member.ask().await?;
+            while most_silent(&consumers, &reports) > 0
+                && let Ok(Some(reply)) = timeout(REPLY_IDLE_TIMEOUT, replies.next()).await
+            {
+                reports.extend(WorkerReport::from_bytes(&reply));
+            }
+            consumers = count_consumers(backend, queues).await?;
         }
-        Ok(silent)
+        Ok((most_silent(&consumers, &reports), reports))
     }
 
     /// Returns the job that a schedule would enqueue now, or `None` if no worker has the schedule. Enqueues
@@ -325,11 +351,20 @@ impl Fleet {
 
 /// Returns the highest number of consumers without a report on any of the queues.
 pub async fn count_silent(backend: &dyn Operate, queues: &[String], reports: &[WorkerReport]) -> Result<u64> {
-    let mut most = 0;
+    Ok(most_silent(&count_consumers(backend, queues).await?, reports))
+}
+
+async fn count_consumers<'a>(backend: &dyn Operate, queues: &'a [String]) -> Result<Vec<(&'a str, u64)>> {
+    let mut consumers = Vec::new();
     for queue in queues {
-        most = most.max(QueueWorkers::of(queue, reports, backend.level(queue).await?.consumers).silent);
+        consumers.push((&**queue, backend.level(queue).await?.consumers));
     }
-    Ok(most)
+    Ok(consumers)
+}
+
+fn most_silent(consumers: &[(&str, u64)], reports: &[WorkerReport]) -> u64 {
+    let silent = consumers.iter().map(|(queue, count)| QueueWorkers::of(queue, reports, *count).silent);
+    silent.max().unwrap_or(0)
 }
 
 /// Parses replies until none has arrived for [`REPLY_IDLE_TIMEOUT`].

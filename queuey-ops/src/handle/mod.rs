@@ -130,11 +130,13 @@ impl QueueHandle {
         pausing::store(&mut fleet, &self.target, None).await
     }
 
-    /// Permanently removes the waiting jobs: the ready and the delayed ones, and all rows in the outbox. Their unique keys and
-    /// places are freed, and their statuses end as cancelled, which fails their groups. No `before_cancel` is called.
+    /// Permanently removes the waiting jobs: the ready and the delayed ones, and all rows in the outbox. Their places and unique
+    /// keys are freed, except keys with `for_`. Their statuses end as cancelled, which fails their groups. No `before_cancel` is
+    /// called.
     ///
     /// The call pauses the queue, and restores its former state at the end. Running jobs finish, and their retries and
-    /// successors may stay. Dead letters stay. Check [`ClearReport::is_complete`] for the jobs that were out of reach.
+    /// successors may stay. Dead letters stay. Check [`ClearReport::is_complete`] for the jobs that were out of reach. They include
+    /// those of a queue's leader or a worker that hasn't confirmed within 30 s that nothing is left.
     ///
     /// Jobs that were enqueued or replayed after the call began stay. That *cut-off* compares the clock of this process with the
     /// clocks of the producers. A unique enqueue that returns `Exists` adds no job, and so shares the fate of the existing one,

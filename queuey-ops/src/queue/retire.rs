@@ -3,7 +3,7 @@
 use queuey_core::{
     Error, QueueConfig, Result,
     backend::{Intake, shard_state_name},
-    operate::{Level, Operate},
+    operate::{ConfirmedLevels, Level, Operate},
 };
 
 use crate::{
@@ -14,7 +14,6 @@ use crate::{
         shards::{count_in_name, listed_or_recorded},
     },
     delayed_in_place, held_for, is_shard,
-    queue::peek::count_ready,
     topology::delete_companions,
 };
 
@@ -131,7 +130,8 @@ pub async fn retire(
         return Ok(Retired::Refused(reasons));
     }
     let dead = backend.dead_letter_queue(queue);
-    let dead_letters = if seen.is_intake { 0 } else { count_ready(backend, &dead).await? };
+    let dead_letters =
+        if seen.is_intake { 0 } else { count_ready(&*backend.confirmed_levels(), &dead).await? };
     match backend.delete(queue).await {
         Err(Error::InUse { .. }) => {
             return Ok(Retired::Refused(vec!["a job or a consumer arrived during the check".to_owned()]));
@@ -224,11 +224,20 @@ async fn existing_intakes(backend: &(impl Operate + ?Sized), queue: &str) -> Res
 /// Counts the jobs in the delay levels of `queue` without the management API. The count excludes hold queues
 /// (`q.deferred.{ms}`), because only that API can list their names.
 async fn count_in_delay_levels(backend: &(impl Operate + ?Sized), queue: &str) -> Result<u64> {
+    let levels = backend.confirmed_levels();
     let mut delayed = 0;
     for companion in backend.companions(queue).iter().filter(|name| delay_queue_owner(name).is_some()) {
-        delayed += count_ready(backend, companion).await?;
+        delayed += count_ready(&*levels, companion).await?;
     }
     Ok(delayed)
+}
+
+/// Returns the number of ready messages of `queue`, which is 0 for a missing queue.
+async fn count_ready(levels: &dyn ConfirmedLevels, queue: &str) -> Result<u64> {
+    match levels.level(queue).await {
+        Err(Error::NoQueue(_)) => Ok(0),
+        level => Ok(level?.ready),
+    }
 }
 
 /// Returns a message with advice for each sign that the queue is in use.

@@ -34,6 +34,7 @@ use queuey_syntax::auxiliary::Auxiliary;
 use tokio::time::Instant;
 
 use super::{
+    confirmation::confirmed_level,
     message::from_amqp,
     queue_level::{level, operator_error},
     windows::{CAUTIOUS_WINDOW_SIZES, FIRST_WINDOW_SIZE, MAX_WINDOWS, next_window_size},
@@ -149,7 +150,7 @@ impl QueueBrowser {
     ) -> Result<Self> {
         let is_cautious = has_jobs && matches!(live.node_version(), Some((4, 0..=2)));
         let has_lock = lock_queue(&live, &queue, Auxiliary::Scan).await?;
-        let mut found = level(&live, &queue).await?;
+        let mut found = confirmed_level(&live, &queue).await?;
         // The broker may still be requeuing the messages of the previous scan.
         let until = Instant::now() + LOCK_TIMEOUT;
         while has_waited && Instant::now() < until {

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "a test panics where it fails")]
 
 mod worker_coordination;
+mod clearing;
 mod events;
 mod load;
 #[path = "../rabbitmq/order/worker_processes.rs"]

@@ -3,7 +3,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use queuey::{
-    Pause,
+    Backend, Pause,
     ops::{Clear, Filter, Fleet, QueueAccess, QueueError, QueueHandle},
 };
 use queuey_core::{
@@ -11,10 +11,10 @@ use queuey_core::{
     control::{Change, ControlState, Member},
 };
 use queuey_ops::{Severity, examine_all};
-use queuey_tests::Running;
-use tokio::time::{sleep, timeout};
+use queuey_tests::{Hooked, Running};
+use tokio::time::{Instant, sleep, timeout};
 
-use crate::fixtures::*;
+use crate::fixtures::{faulty_backend::Faulty, *};
 
 const SECOND: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(3_600);
@@ -64,13 +64,17 @@ impl Site {
     }
 
     async fn worker(&self, has_control: bool) -> Running {
+        self.worker_on(self.backend.clone(), has_control).await
+    }
+
+    async fn worker_on(&self, backend: Arc<dyn Backend>, has_control: bool) -> Running {
         let run = async |finished: Log<u64>, seconds| {
             sleep(Duration::from_secs(seconds)).await;
             note(&finished, seconds);
             Ok(())
         };
         let clear = async |mails: QueueHandle, _, _| Ok(mails.clear().await.map(drop)?);
-        let builder = Worker::<Shop>::builder(self.backend.clone())
+        let builder = Worker::<Shop>::builder(backend)
             .queues(&[Shop::Mails, Shop::Ledger])
             .concurrency(1)
             .control(has_control)
@@ -170,6 +174,24 @@ async fn a_dropped_clear_goes_on_and_spares_the_running_job_and_all_later_ones()
     sleep(HOUR).await;
     assert_eq!(noted(&site.finished), [vec![60], vec![2; 40]].concat());
     assert_eq!(site.backend.pending(Shop::Other).len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_clear_waits_until_a_worker_has_returned_its_jobs_and_names_one_that_takes_too_long() {
+    for (seconds, is_complete) in [(0, true), (10, true), (40, false)] {
+        let site = Site::new().await;
+        let slow = Faulty::passing(MemoryBackend::clone(&site.backend))
+            .settling(move || Box::pin(sleep(Duration::from_secs(seconds))));
+        let _worker = site.worker_on(Arc::new(Hooked(slow)), true).await;
+        site.block_with(10).await;
+        let began = Instant::now();
+        let report = site.mails.clear().await.unwrap();
+        assert_eq!(report.is_complete(), is_complete, "{report:?}");
+        assert_eq!(report.gaps.iter().any(|gap| gap.text.contains("has not confirmed")), !is_complete);
+        assert!(began.elapsed() < Duration::from_secs(seconds.min(30) * 3 / 2 + 3), "{:?}", began.elapsed());
+        sleep(HOUR).await;
+        assert_eq!(noted(&site.finished) == [60], is_complete, "{seconds} s");
+    }
 }
 
 #[tokio::test(start_paused = true)]

@@ -7,9 +7,11 @@ use queuey_tests::Running;
 use super::prelude::*;
 
 const GONE: &str = "each job before a clear either runs or is removed, and none starts after the clear";
+const COMPLETE: &str = "a clear on a healthy broker is complete";
 const EARLIER: &str = "job before a clear";
 const LATER: &str = "job during a clear";
 const REMOVED: &str = "removed jobs";
+const GAPS: &str = "gaps of the clear";
 const CLEARED_AT: &str = "end of the clear";
 
 const JOBS: usize = 24;
@@ -35,7 +37,7 @@ side_job!(Waiting in Cleared {
 });
 
 pub(super) fn generate(random: &mut Rng, _: &Scenario) -> Rc<dyn Feature> {
-    Rc::new(Clears { round_trip: pick(random, &[0, 20, 100]), delay_ms: random.u64(1..6_000) })
+    Rc::new(Clears { round_trip: pick(random, &[0, 20, 100, 400]), delay_ms: random.u64(1..6_000) })
 }
 
 impl Feature for Clears {
@@ -67,9 +69,10 @@ impl Feature for Clears {
                 }
             };
             let clearing = async {
-                let removed = producer.queue(Cleared::Only).clear().await.unwrap().removed;
+                let report = producer.queue(Cleared::Only).clear().await.unwrap();
                 for job in earlier {
-                    stage.jobs.note(job, REMOVED, removed);
+                    stage.jobs.note(job, REMOVED, report.removed);
+                    stage.jobs.note(job, GAPS, u64::from(!report.is_complete()));
                     stage.jobs.note(job, CLEARED_AT, stage.now());
                     stage.jobs.excuse(job);
                 }
@@ -91,6 +94,9 @@ impl Feature for Clears {
             if is_late || job.note(REMOVED) != Some(not_run) {
                 view.report(GONE, &[job]);
             }
+            if job.note(GAPS) > Some(0) {
+                view.report(COMPLETE, &[job]);
+            }
         }
     }
 }
@@ -110,4 +116,7 @@ fn each_rule_can_fail() {
         forged::broken(&Clears { round_trip: 0, delay_ms: 1 }, &[job])
     };
     assert_eq!([broken(11_000, 0), broken(13_000, 0), broken(11_000, 1)], [vec![], vec![GONE], vec![GONE]]);
+    let incomplete =
+        forged::job(EARLIER, 0).ran(11_000).noted(CLEARED_AT, 12_000).noted(REMOVED, 0).noted(GAPS, 1);
+    assert_eq!(forged::broken(&Clears { round_trip: 0, delay_ms: 1 }, &[incomplete]), [COMPLETE]);
 }

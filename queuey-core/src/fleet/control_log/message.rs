@@ -55,6 +55,8 @@ pub enum Request {
     },
     /// Tells the tools of a run that may crash its worker. Workers do nothing on it.
     Run(RunNote),
+    /// Tells the tools that the worker with this id has ended its drain. Workers do nothing on it.
+    Stopped(String),
 }
 
 /// Deserializes a request. Falls back to `Unknown`, so that the state in the same message stays readable.
@@ -119,6 +121,9 @@ pub struct WorkerReport {
     /// Always true. Without this field, the `doctor` of 0.1.1 reports that the worker runs jobs early.
     #[serde(default)]
     pub(crate) understands_retry_in_place: bool,
+    /// True if the worker sends [`Request::Stopped`] at its end. False from an earlier version.
+    #[serde(default)]
+    pub notes_stop: bool,
     /// Status of each consumed queue, by name.
     pub queues: BTreeMap<String, QueueReport>,
     /// The queues that the worker leaves to others, because it has no handler for them.
@@ -203,6 +208,10 @@ pub struct QueueReport {
     /// The active pause. `None` if the queue isn't paused.
     #[serde(default)]
     pub paused: Option<Pause>,
+    /// True if the worker has stopped consuming the queue, and has returned all its jobs except the running ones. `None` from an
+    /// earlier version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub has_returned_jobs: Option<bool>,
     /// Number of shards. `None` if the queue has no order.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shards: Option<u16>,

@@ -186,7 +186,7 @@ impl ControlListener<'_> {
                 },
                 Some((note, _guard)) = self.control.run_notes.next() => {
                     // The log has the same facts, and health reports the trouble of the broker.
-                    if self.member.note_run(note).await.is_err() {
+                    if self.member.note(note).await.is_err() {
                         self.control.run_notes.clear().await;
                     }
                 }

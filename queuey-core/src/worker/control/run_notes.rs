@@ -1,4 +1,4 @@
-//! Passes the notes on redelivered runs from the runners to the listener, which publishes them.
+//! Passes the notes on redelivered runs and on the worker's stop to the listener, which publishes them.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use tokio::{
 
 use crate::{
     clock,
-    control::{JobReport, RunNote},
+    control::{JobReport, Request, RunNote},
     observe::{JobOutcome, Subject},
 };
 
@@ -19,11 +19,14 @@ pub(crate) const MIN_NOTED_REDELIVERIES: u32 = 2;
 /// Maximum time that a job waits for the confirm of its note.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Maximum time that a stop waits for the confirm of its note.
+const STOP_TIMEOUT: Duration = Duration::from_millis(500);
+
 /// Maximum number of unpublished notes. Further ones are dropped.
 const MAX_PENDING: usize = 1_024;
 
 /// A note, and a guard whose drop shows that its publish has ended.
-type Pending = (RunNote, oneshot::Sender<()>);
+type Pending = (Request, oneshot::Sender<()>);
 
 /// The notes that have yet to be published.
 pub(crate) struct RunNotes {
@@ -44,6 +47,11 @@ impl RunNotes {
 
     pub(crate) fn note_end(&self, job: Subject<'_>, redeliveries: u32, outcome: JobOutcome) {
         self.send(job, redeliveries, Some(outcome));
+    }
+
+    /// Notes that the worker has drained, and waits a moment for the confirm.
+    pub(crate) async fn note_stop(&self, worker_id: &str) {
+        let _ = timeout(STOP_TIMEOUT, self.push(Request::Stopped(worker_id.to_owned()))).await;
     }
 
     /// Waits for the next note. Cancel safe.
@@ -67,6 +75,10 @@ impl RunNotes {
             has_ended: end.is_some(),
             is_removed: matches!(end, Some(JobOutcome::Cancelled | JobOutcome::Dead(_))),
         };
+        self.push(Request::Run(note))
+    }
+
+    fn push(&self, note: Request) -> oneshot::Receiver<()> {
         let (guard, published) = oneshot::channel();
         let _ = self.sender.try_send((note, guard));
         published

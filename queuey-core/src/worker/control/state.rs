@@ -104,6 +104,7 @@ impl Control {
                 latency_ms: counts.latency.map(clock::millis),
                 last_started_age_ms: self.states[index].counters.last_started_age_ms(),
                 paused: paused.remove(queue.name),
+                has_returned_jobs: Some(findings.returned.contains(&index)),
                 shards: queue.config.shards,
                 paused_keys: [self.states[index].key_pauses.list(), self.states[index].breakers.list()]
                     .concat(),
@@ -123,6 +124,7 @@ impl Control {
             oldest_ms: findings.longest_run.map(clock::millis),
             drains: self.shutdown.is_cancelled(),
             understands_retry_in_place: true,
+            notes_stop: true,
             queues: queues.collect(),
             left_alone: left_alone.map(|state| state.name.to_owned()).collect(),
             problems: self.health.check().checks.into_iter().filter_map(problem_of).collect(),

@@ -21,6 +21,10 @@ impl Executor {
 
     /// Shows the jobs of the runners, the longest run first, and then the waiting jobs.
     pub(super) fn answer(&self, mut inquiry: Inquiry) {
+        let is_closed =
+            |queue| self.starter.scheduler.backlog.is_paused(queue) || self.shared.shutdown.is_cancelled();
+        let is_returned = |queue: &usize| is_closed(*queue) && !self.requeue_tasks.has_jobs_of(*queue);
+        inquiry.findings.returned.extend((0..self.shared.settings.queues.len()).filter(is_returned));
         let mut assigned = Vec::from_iter(self.assigned());
         assigned.sort_by_cached_key(|(runner, _)| {
             runner.in_flight.attempt().as_ref().and_then(|it| it.started_at)
@@ -33,7 +37,10 @@ impl Executor {
                 inquiry.findings.longest_run.get_or_insert(since.elapsed());
                 let queue = self.shared.settings.queues[job.queue].name;
                 inquiry.show(&*attempt.delivery, queue, Position::running(since));
-            } else if inquiry.selects_id(job.job_id) {
+                continue;
+            }
+            inquiry.findings.returned.remove(&job.queue);
+            if inquiry.selects_id(job.job_id) {
                 inquiry.findings.jobs.push(self.describe(job));
             }
         }

@@ -69,6 +69,8 @@ pub(crate) struct RequeueTasks {
     shared: Arc<WorkerShared>,
     /// Each task returns its number of deliveries if it ended before the shutdown, and otherwise zero.
     tasks: JoinSet<u64>,
+    /// One token for each queue. A task keeps a clone of its queue's token.
+    tokens: Vec<Arc<()>>,
     /// Number of deliveries requeued during the shutdown. It includes those of unfinished tasks, which are
     /// requeued on drop.
     pub(crate) returned: u64,
@@ -76,7 +78,8 @@ pub(crate) struct RequeueTasks {
 
 impl RequeueTasks {
     pub(crate) fn new(shared: Arc<WorkerShared>) -> Self {
-        RequeueTasks { shared, tasks: JoinSet::new(), returned: 0 }
+        let tokens = shared.states.iter().map(|_| Arc::default()).collect();
+        RequeueTasks { shared, tasks: JoinSet::new(), tokens, returned: 0 }
     }
 
     /// Requeues deliveries of one queue, in order.
@@ -119,7 +122,9 @@ impl RequeueTasks {
         copies: fn(&WorkerShared, &dyn Delivery) -> bool,
     ) {
         let shared = self.shared.clone();
+        let token = self.tokens[queue].clone();
         self.tasks.spawn(async move {
+            let _token = token;
             let shared = &*shared;
             let settle = |received: Result<Box<dyn Delivery>>| async move {
                 match received {
@@ -149,6 +154,7 @@ impl RequeueTasks {
     {
         let shared = self.shared.clone();
         let count = group.len() as u64;
+        let tokens = Vec::from_iter(group.iter().map(|pending| self.tokens[pending.job.queue].clone()));
         let mut sizes = Vec::from_iter(group.iter().map(|it| it.job.delivery.envelope().estimated_size()));
         let (mut settlements, permits): (Vec<_>, Vec<_>) =
             group.into_iter().map(|Pending { job, permit }| (settle(shared.clone(), job), permit)).unzip();
@@ -161,13 +167,18 @@ impl RequeueTasks {
                 sizes.drain(..count);
                 join_all(settlements.drain(..count)).await;
             }
-            drop(permits);
+            drop((permits, tokens));
             if shared.shutdown.is_cancelled() { 0 } else { count }
         });
     }
 
     pub(crate) fn is_empty(&self) -> bool {
         self.tasks.is_empty()
+    }
+
+    /// Returns `true` while a task returns deliveries of this queue, or waits for those in transit.
+    pub(crate) fn has_jobs_of(&self, queue: usize) -> bool {
+        Arc::strong_count(&self.tokens[queue]) > 1
     }
 
     /// Waits for the next task to end. Returns `None` if there is no task.

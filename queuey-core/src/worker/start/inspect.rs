@@ -16,6 +16,7 @@ impl Starter {
         let claims = self.rates.claims.queues.values().flat_map(|claims| &claims.waiting);
         let claims = claims.map(|claim| (&claim.entry, ("permit", "it needs a permit of the shared rate")));
         for (entry, reason) in backlog.chain(suspects).chain(claims) {
+            inquiry.findings.returned.remove(&entry.arrival.queue);
             let queue = &self.shared.settings.queues[entry.arrival.queue];
             let since = entry.arrival.overdue_at - queue.max_pending_time();
             inquiry.show(&*entry.item.job.delivery, queue.name, Position::waiting(since, reason));

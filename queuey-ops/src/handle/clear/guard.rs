@@ -1,18 +1,25 @@
 //! Keeps the workers from a queue during its clear.
 
-use queuey_core::{Pause, Result, backend::now_ms, operate::Operate};
+use std::time::Duration;
 
-use super::{checks::refusal, outage::Outage, request::Choice};
+use queuey_core::{Pause, Result, backend::now_ms, operate::Operate};
+use tokio::time::Instant;
+
+use super::{checks::refusal, outage::Outage, request::Choice, returns::Returns};
 use crate::{
-    Fleet,
+    Fleet, OperationProgress,
     handle::{error::QueueError, pausing, pausing::StoredPause, target::Target},
     queue::ClearPause,
 };
+
+/// Time for which a clear waits for a confirmation, for locked jobs, and for busy shards.
+pub(super) const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct PauseGuard<'a> {
     backend: &'a dyn Operate,
     target: &'a Target,
     state: State,
+    pub(super) returns: Returns,
 }
 
 enum State {
@@ -29,18 +36,20 @@ impl<'a> PauseGuard<'a> {
         backend: &'a dyn Operate,
         target: &'a Target,
         choice: &Choice,
+        progress: &OperationProgress,
     ) -> Result<Self, QueueError> {
-        let mut guard = PauseGuard { backend, target, state: State::NoWorkers };
+        let mut guard = PauseGuard { backend, target, state: State::NoWorkers, returns: Returns::default() };
         if target.existing_log(backend).await?.is_none() {
             return if guard.is_in_force().await? { Ok(guard) } else { Err(guard.refuse_workers()) };
         }
         let mut fleet = pausing::join(backend, target).await?;
-        if fleet.count_silent(backend, &[target.name().to_owned()]).await? > 0 {
+        let (0, reports) = fleet.find_silent(backend, &[target.name().to_owned()]).await? else {
             return Err(guard.refuse_workers());
-        }
+        };
+        guard.returns = Returns::expecting(target.name(), reports);
         fleet.catch_up().await;
         guard.state = State::choose(stored_pause(&fleet, target), target, choice, now_ms())?;
-        match guard.pause_despite_outages(fleet).await {
+        match guard.pause_despite_outages(fleet, progress).await {
             Err(QueueError::NotObeyed { .. }) => {
                 guard.give_up().await.map_err(|source| pausing::unconfirmed(target, source))?;
                 Err(guard.refuse_workers())
@@ -55,6 +64,15 @@ impl<'a> PauseGuard<'a> {
             State::NoWorkers => Ok(self.backend.level(self.target.name()).await?.consumers == 0),
             _ => Ok(stored_pause(&pausing::join(self.backend, self.target).await?, self.target).is_some()),
         }
+    }
+
+    /// Returns `true` if the queue has a consumer that belongs to no running job. Its messages may yet return.
+    pub(super) async fn has_silent_consumer(&self) -> Result<bool> {
+        if let State::NoWorkers = self.state {
+            return Ok(!self.is_in_force().await?);
+        }
+        let mut fleet = pausing::join(self.backend, self.target).await?;
+        Ok(fleet.find_silent(self.backend, &[self.target.name().to_owned()]).await?.0 > 0)
     }
 
     /// Ends the pause after a finished clear, which also finishes an earlier one.
@@ -75,24 +93,43 @@ impl<'a> PauseGuard<'a> {
         }
     }
 
-    async fn pause_despite_outages(&self, mut fleet: Fleet) -> Result<(), QueueError> {
+    async fn pause_despite_outages(
+        &mut self,
+        mut fleet: Fleet,
+        progress: &OperationProgress,
+    ) -> Result<(), QueueError> {
         let mut outage = Outage::default();
-        let mut result = self.pause(&mut fleet).await;
+        let mut result = self.pause(&mut fleet, progress).await;
         while let Err(QueueError::Unconfirmed { source, .. }) = result {
             outage.wait(source).await.map_err(|source| pausing::unconfirmed(self.target, source))?;
             result = match pausing::join(self.backend, self.target).await {
-                Ok(mut fleet) => self.pause(&mut fleet).await,
+                Ok(mut fleet) => self.pause(&mut fleet, progress).await,
                 Err(source) => Err(pausing::unconfirmed(self.target, source)),
             };
         }
         result
     }
 
-    async fn pause(&self, fleet: &mut Fleet) -> Result<(), QueueError> {
+    async fn pause(&mut self, fleet: &mut Fleet, progress: &OperationProgress) -> Result<(), QueueError> {
         if let State::OwnPause { own, .. } = &self.state {
             pausing::store(fleet, self.target, Some(StoredPause::clone(own))).await?;
         }
-        pausing::await_workers(self.backend, fleet, self.target).await
+        let target = self.target;
+        let unconfirmed = |source| pausing::unconfirmed(target, source);
+        tokio::select! {
+            biased;
+            () = progress.stopped() => return Ok(()),
+            waited = self.returns.wait(fleet, Instant::now() + WAIT_TIMEOUT) => waited.map_err(unconfirmed)?,
+        }
+        // A worker without a confirmation is already a gap.
+        if !self.returns.is_confirmed() {
+            return Ok(());
+        }
+        let queue = target.name().to_owned();
+        match fleet.find_silent(self.backend, std::slice::from_ref(&queue)).await.map_err(unconfirmed)? {
+            (0, _) => Ok(()),
+            (workers, _) => Err(QueueError::NotObeyed { queue, workers }),
+        }
     }
 
     /// Replaces the own pause by the earlier one if that `is_wanted`, and otherwise resumes the queue. Leaves a pause that
@@ -116,7 +153,9 @@ impl<'a> PauseGuard<'a> {
     }
 
     fn refuse_workers(&self) -> QueueError {
-        refusal(self.target, "some of its workers would not pause: remove any `control(false)`, or stop them")
+        let why = "some of its workers would not pause, because they don't answer: if a process or a node has frozen or died, \
+                   try again when `queuey doctor` reports none; otherwise remove any `control(false)`, or stop them";
+        refusal(self.target, why)
     }
 }
 

@@ -13,27 +13,27 @@ use tracing::{Instrument, error, info, warn};
 mod request;
 mod checks;
 mod outage;
+mod returns;
 mod guard;
 mod unfinished;
+mod outcome;
 mod round;
 
 pub use request::{Clear, ClearReport};
 
 use super::{error::QueueError, target::Target};
 use crate::Gap;
-use guard::PauseGuard;
+use guard::{PauseGuard, WAIT_TIMEOUT};
 use outage::Outage;
+use outcome::{Halt, Round, describe_unconfirmed};
 use request::Choice;
-use round::{Halt, Remover, Round};
+use round::Remover;
 
-/// Shortest pause between two rounds, in which workers return their prefetched jobs, and relays publish their rows.
+/// Shortest pause between two rounds, in which workers hand over their shards, and relays publish their rows.
 const ROUND_PAUSE: Duration = Duration::from_secs(1);
 
 /// Maximum number of rounds that remove jobs.
 const MAX_ROUNDS: u32 = 20;
-
-/// Time for which a clear waits for locked jobs and busy shards.
-const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Clears a queue in a task, so that a dropped request leaves no pause behind.
 pub(super) async fn run_in_task(
@@ -81,7 +81,7 @@ async fn run(
 ) -> Result<ClearReport, QueueError> {
     // 1. Refuse what is unsafe, and pause the workers.
     checks::check(backend, target, choice).await?;
-    let guard = PauseGuard::begin(backend, target, choice).await?;
+    let guard = PauseGuard::begin(backend, target, choice, &options.progress).await?;
 
     // 2. Remove the jobs, and end the pause. After a failure, the messages of withdrawn jobs may be left, so the pause stays.
     let mut remover = Remover::new(backend, target, options, choice).await;
@@ -100,7 +100,7 @@ async fn run(
         Ok(Round { halt: Some(halt @ Halt::NoDatabase), .. }) if removed == 0 => {
             Err(QueueError::Refused { queue, why: halt.to_string() })
         }
-        Ok(last) => Ok(ClearReport { until, removed, gaps: last.into_gaps() }),
+        Ok(last) => Ok(ClearReport::new(until, removed, remover.until_started, last.into_gaps())),
         Err(source) => Err(QueueError::Unfinished {
             queue,
             until,
@@ -128,6 +128,10 @@ async fn remove_all(remover: &mut Remover<'_>, guard: &PauseGuard<'_>) -> Result
         let mut round = match result {
             // Only a whole round removes the messages that a failed one has left.
             Ok(Round { halt: Some(halt), .. }) if has_failed => return Err(Error::backend(halt.to_string())),
+            Ok(round) if has_failed && !round.unconfirmed.is_empty() => {
+                outage.wait(Error::backend(describe_unconfirmed(&round.unconfirmed))).await?;
+                continue;
+            }
             Ok(round) => round,
             Err(error) if remover.is_stopped() => return Err(error),
             Err(error) => {
@@ -136,7 +140,9 @@ async fn remove_all(remover: &mut Remover<'_>, guard: &PauseGuard<'_>) -> Result
                 continue;
             }
         };
-        has_failed = false;
+        if std::mem::take(&mut has_failed) {
+            removed_at = Instant::now();
+        }
         outage = Outage::default();
         removing_rounds += u32::from(has_removed);
         if removing_rounds == MAX_ROUNDS {
@@ -144,7 +150,8 @@ async fn remove_all(remover: &mut Remover<'_>, guard: &PauseGuard<'_>) -> Result
         }
         let keeps_waiting = round.has_waiting_jobs() && removed_at.elapsed() < WAIT_TIMEOUT;
         if round.halt.is_some() || !has_removed && !keeps_waiting {
-            round.gaps.extend(remover.find_unreachable().await);
+            round.gaps.extend(guard.returns.gaps());
+            round.gaps.extend(remover.find_unreachable(&guard.returns.reports()).await);
             return Ok(round);
         }
         // Each round may add a delivery to the jobs that stay, so a wait has few of them.
@@ -153,10 +160,17 @@ async fn remove_all(remover: &mut Remover<'_>, guard: &PauseGuard<'_>) -> Result
 }
 
 async fn run_round(remover: &mut Remover<'_>, guard: &PauseGuard<'_>) -> Result<Round> {
+    let queue = remover.queue();
     if !guard.is_in_force().await? {
         return Ok(Round { halt: Some(Halt::WorkersRun), ..Round::default() });
     }
-    remover.run_round().await
+    let before = remover.removed;
+    let mut round = remover.run_round().await?;
+    // Another round follows each removal. The consumer of this one may still be counted.
+    if remover.removed == before && round.has_consumers && guard.has_silent_consumer().await? {
+        round.unconfirmed.push(queue.to_owned());
+    }
+    Ok(round)
 }
 
 /// Logs the result, because the caller may be gone.

@@ -34,7 +34,10 @@ pub struct ClearReport {
     /// Number of the jobs that are gone. After an outage during the clear, it may lack one batch of up to 256, or
     /// include the redeliveries of running jobs.
     pub removed: u64,
-    /// The jobs and places that were out of reach.
+    /// Number of the removed jobs that had a key with `until_started`. Enqueue them again if you need the run that such a key
+    /// promises, because an enqueue that has returned `Exists` during the clear relies on one of them.
+    pub until_started: u64,
+    /// The jobs and places that were out of reach, and notes on what the clear couldn't check.
     pub gaps: Vec<Gap>,
 }
 
@@ -81,6 +84,17 @@ impl Clear {
 }
 
 impl ClearReport {
+    pub(super) fn new(until: SystemTime, removed: u64, until_started: u64, mut gaps: Vec<Gap>) -> Self {
+        if until_started > 0 {
+            let text = format!(
+                "some removed jobs had an `until_started` key, on which an enqueue during the clear may have relied; enqueue them \
+                 again if you need a run after each change (jobs: {until_started})"
+            );
+            gaps.push(Gap { text, misses_jobs: false });
+        }
+        ClearReport { until, removed, until_started, gaps }
+    }
+
     /// Returns `false` if jobs are probably left that should have been removed. They run once the queue is resumed.
     pub fn is_complete(&self) -> bool {
         self.gaps.iter().all(|gap| !gap.misses_jobs)

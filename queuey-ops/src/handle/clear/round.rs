@@ -1,25 +1,35 @@
 //! One round over all places of a queue's jobs. A job ends in the database first and leaves the broker last, so that a later
 //! round finds whatever a failed one has left.
 
-use std::{collections::HashMap, fmt, time::Duration};
+use std::{collections::HashMap, fmt, slice, time::Duration};
 
 use queuey_core::{
     Envelope, Error, Result,
-    operate::{Level, Message, Operate, Reading},
+    control::WorkerReport,
+    operate::{ConfirmedLevels, Level, Message, Operate, Reading},
     outbox::RowFilter,
+    store::UNTIL_STARTED_METADATA,
 };
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, timeout};
 
-use super::request::{Choice, Clear};
+use super::{
+    outcome::{Halt, Round},
+    request::{Choice, Clear},
+};
 use crate::{
     Gap, Letter,
     dead::MAX_BATCH_SIZE,
     delayed::{Places, needs_database},
-    describe_database_error, existing_shards, find_intakes,
+    describe_database_error, existing_shards,
     handle::target::Target,
     max_unacknowledged,
-    queue::{ReadLimit, count_ready},
+    queue::ReadLimit,
+    survey::Parts,
 };
+
+/// Time in which a worker must empty an intake queue or a source once, so that its steady traffic is no gap.
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(3);
+const SETTLE_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Maximum number of jobs that a pass over ready jobs leaves. The broker keeps them in memory meanwhile.
 const MAX_KEPT: u64 = 100_000;
@@ -40,27 +50,8 @@ pub(super) struct Remover<'a> {
     kept: HashMap<String, u64>,
     round: Round,
     pub(super) removed: u64,
-}
-
-/// The jobs that a round has left.
-#[derive(Default)]
-pub(super) struct Round {
-    /// The reason why no further round may follow.
-    pub(super) halt: Option<Halt>,
-    /// Number of the jobs whose row or key was locked.
-    pub(super) locked: u64,
-    /// The shards that workers have yet to hand over.
-    pub(super) busy_shards: Vec<String>,
-    pub(super) gaps: Vec<Gap>,
-}
-
-pub(super) enum Halt {
-    Stopped,
-    NoDatabase,
-    WorkersRun,
-    JobsKeepArriving,
-    /// Reading on would harm the jobs that stay.
-    Harm(String),
+    /// Number of the removed jobs that had a key until their start.
+    pub(super) until_started: u64,
 }
 
 /// The kind of a queue on the broker.
@@ -91,6 +82,7 @@ impl<'a> Remover<'a> {
             kept: HashMap::new(),
             round: Round::default(),
             removed: 0,
+            until_started: 0,
         }
     }
 
@@ -99,13 +91,14 @@ impl<'a> Remover<'a> {
     pub(super) async fn run_round(&mut self) -> Result<Round> {
         self.round = Round::default();
         self.remove_rows().await?;
-        self.remove_delayed().await?;
-        self.remove_ready(self.target.name()).await?;
+        let places = self.places().await;
+        self.remove_delayed(&places).await?;
+        self.remove_ready(&places, self.target.name()).await?;
         for shard in existing_shards(self.backend, self.target.name(), Default::default()).await? {
             if shard.level.consumers > 0 {
                 self.round.busy_shards.push(shard.name);
             } else {
-                self.remove_ready(&shard.name).await?;
+                self.remove_ready(&places, &shard.name).await?;
             }
         }
         // A stop may have kept a delay queue from being read.
@@ -113,24 +106,34 @@ impl<'a> Remover<'a> {
         Ok(std::mem::take(&mut self.round))
     }
 
+    pub(super) fn queue(&self) -> &'a str {
+        self.target.name()
+    }
+
     pub(super) fn is_stopped(&self) -> bool {
         self.options.progress.is_stopped()
     }
 
-    /// Names the waiting jobs that no round can reach.
-    pub(super) async fn find_unreachable(&self) -> Vec<Gap> {
-        let mut gaps = self.places().await.unreachable().await;
-        if let Some(former) = &self.target.config.drains
-            && let Ok(jobs @ 1..) = count_ready(self.backend, former).await
-        {
-            gaps.push(Gap::new(format!("the former queue `{former}` is left out (jobs: {jobs})")));
-        }
-        let listed = async { self.target.management.as_ref()?.queues().await.ok() }.await.unwrap_or_default();
-        for intake in find_intakes(self.target.name(), std::slice::from_ref(&self.target.config), &listed) {
-            if let Ok(Level { ready: events @ 1.., consumers: 0, .. }) = self.backend.level(&intake).await {
-                gaps.push(Gap::new(format!(
-                    "the events in `{intake}` are left out until a worker has made them jobs (events: {events})"
-                )));
+    /// Names the waiting jobs that no round can reach. Only the `workers` know the sources of the queue.
+    pub(super) async fn find_unreachable(&self, workers: &[WorkerReport]) -> Vec<Gap> {
+        let places = self.places().await;
+        let mut gaps = places.unreachable().await;
+        let config = &self.target.config;
+        let parts = Parts::find(self.queue(), slice::from_ref(config), places.listed(), workers);
+        for name in config.drains.iter().chain(&parts.intakes).chain(&parts.sources) {
+            match settled_level(&*places.levels, name).await {
+                Ok(Level { ready: 0, .. }) | Err(Error::NoQueue(_)) => {}
+                Ok(Level { ready, .. }) if config.drains.as_ref() == Some(name) => {
+                    gaps.push(Gap::new(format!("the former queue `{name}` is left out (jobs: {ready})")));
+                }
+                Ok(Level { ready, .. }) => gaps.push(Gap::new(format!(
+                    "the messages in `{name}` are left out until a worker has made them jobs (messages: {ready})"
+                ))),
+                // A source belongs to another service.
+                Err(error @ Error::AccessRefused { .. }) if parts.sources.contains(name) => {
+                    gaps.push(Gap { misses_jobs: false, ..Gap::of_queue(name, &error) });
+                }
+                Err(error) => gaps.push(Gap::of_queue(name, &error)),
             }
         }
         gaps
@@ -161,23 +164,43 @@ impl<'a> Remover<'a> {
         Ok(())
     }
 
-    async fn remove_delayed(&mut self) -> Result<()> {
-        let places = self.places().await;
+    async fn remove_delayed(&mut self, places: &Places<'_>) -> Result<()> {
         for name in places.names() {
             if self.is_halted() {
                 break;
             }
-            match places.open(&name, &self.options.progress).await {
+            let opening = async {
+                let Some(level) = places.level_unless_empty(&name).await? else { return Ok(None) };
+                // The messages of a lost scan have yet to return. The memory backend keeps delayed jobs in their own queue.
+                if level.consumers > 0 && name != self.target.name() {
+                    self.round.unconfirmed.push(name.clone());
+                }
+                places.open(&name, &self.options.progress).await
+            };
+            match opening.await {
                 Ok(Some(reading)) => self.pass(reading, &name, Source::Delayed).await?,
                 Ok(None) => {}
+                Err(Error::Unavailable { .. }) => self.round.unconfirmed.push(name),
                 Err(error) => self.round.gaps.push(Gap::of_queue(&name, &error)),
             }
         }
         Ok(())
     }
 
-    async fn remove_ready(&mut self, name: &str) -> Result<()> {
-        let Level { ready, consumers, .. } = self.backend.level(name).await?;
+    async fn remove_ready(&mut self, places: &Places<'_>, name: &str) -> Result<()> {
+        let Level { ready, consumers, .. } = match places.levels.level(name).await {
+            Err(Error::Unavailable { .. }) => {
+                self.round.unconfirmed.push(name.to_owned());
+                return Ok(());
+            }
+            level => level?,
+        };
+        if name == self.queue() {
+            self.round.has_consumers = consumers > 0;
+        } else if consumers > 0 {
+            self.round.busy_shards.push(name.to_owned());
+            return Ok(());
+        }
         // A consumer may be that of a lost scan, whose messages have yet to return.
         let has_no_news = self.kept.get(name).map_or(ready + consumers == 0, |kept| ready == *kept);
         if self.is_halted() || has_no_news {
@@ -269,6 +292,9 @@ impl<'a> Remover<'a> {
             return Ok(Vec::new());
         };
         let ended = tables.withdraw(jobs).await.map_err(|error| database_error(&error))?;
+        for ((job, _), has_ended) in jobs.iter().zip(&ended) {
+            self.until_started += u64::from(*has_ended && job.metadata.contains_key(UNTIL_STARTED_METADATA));
+        }
         self.round.locked += ended.iter().filter(|has_ended| !**has_ended).count() as u64;
         Ok(ended)
     }
@@ -305,39 +331,16 @@ impl<'a> Remover<'a> {
     }
 }
 
-impl Round {
-    /// Returns `true` if a later round may reach jobs that this one has left.
-    pub(super) fn has_waiting_jobs(&self) -> bool {
-        self.locked > 0 || !self.busy_shards.is_empty()
-    }
-
-    pub(super) fn into_gaps(self) -> Vec<Gap> {
-        let mut texts = Vec::from_iter(self.halt.map(|halt| halt.to_string()));
-        if let jobs @ 1.. = self.locked {
-            texts.push(format!(
-                "an open transaction has locked some jobs; repeat the clear after its end (jobs: {jobs})"
-            ));
-        }
-        for shard in self.busy_shards {
-            texts
-                .push(format!("a running job keeps `{shard}` in its worker; repeat the clear after its end"));
-        }
-        texts.into_iter().map(Gap::new).chain(self.gaps).collect()
-    }
-}
-
-impl fmt::Display for Halt {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Halt::Stopped => "the clear was stopped",
-            Halt::NoDatabase => {
-                "jobs with a status, a unique key or a group need their database: take the handle from the store, or pass \
-                 `--database` to the command"
+/// Counts a queue, and waits a moment while its consumers take its messages.
+async fn settled_level(levels: &dyn ConfirmedLevels, queue: &str) -> Result<Level> {
+    let deadline = Instant::now() + SETTLE_TIMEOUT;
+    loop {
+        match levels.level(queue).await? {
+            Level { ready: 1.., consumers: 1.., .. } if Instant::now() < deadline => {
+                sleep(SETTLE_INTERVAL).await;
             }
-            Halt::WorkersRun => "the queue was resumed during the clear, or a worker that ignores the control log has started",
-            Halt::JobsKeepArriving => "jobs from before the cut-off keep arriving, probably from chains or from a producer whose clock is behind",
-            Halt::Harm(why) => why,
-        })
+            level => return Ok(level),
+        }
     }
 }
 
@@ -347,4 +350,35 @@ fn too_many_kept(queue: &str, kept: u64) -> Halt {
 
 fn database_error(error: &dyn fmt::Display) -> Error {
     Error::backend(describe_database_error(error))
+}
+
+#[cfg(test)]
+mod tests {
+    use queuey_core::BoxFuture;
+
+    use super::*;
+
+    /// A queue that has a message until some time.
+    struct Emptying {
+        empty_at: Instant,
+        consumers: u64,
+    }
+
+    impl ConfirmedLevels for Emptying {
+        fn level<'a>(&'a self, _: &'a str) -> BoxFuture<'a, Result<Level>> {
+            Box::pin(async { Ok(Level::new((Instant::now() < self.empty_at).into(), self.consumers)) })
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_messages_that_no_consumer_takes_soon_are_left() {
+        for (seconds, consumers, left) in [(1, 1, 0), (1, 0, 1), (10, 1, 1)] {
+            let queue = Emptying { empty_at: Instant::now() + Duration::from_secs(seconds), consumers };
+            assert_eq!(
+                settled_level(&queue, "intake").await.unwrap().ready,
+                left,
+                "{seconds} s, {consumers}"
+            );
+        }
+    }
 }

@@ -14,7 +14,7 @@ use queuey_syntax::auxiliary::Auxiliary;
 
 use crate::{
     amqp::connection::{Dialler, LiveConnection},
-    browse::{level, operator_error},
+    browse::{confirmed_level, operator_error},
     error::{NOT_IMPLEMENTED, PRECONDITION_FAILED, Refusal},
     topology::{is_delay_level, unbound_shards_exchange_name},
 };
@@ -27,7 +27,7 @@ pub(super) async fn delete(dialler: &Dialler, queue: ShortString) -> Result<()> 
     let mut options = QueueDeleteOptions { if_empty: true, if_unused: true, nowait: false };
     loop {
         let live = dialler.dial().await?;
-        let is_free = match level(&live, &queue).await {
+        let is_free = match confirmed_level(&live, &queue).await {
             Ok(level) => Ok(level.ready == 0 && level.consumers == 0),
             Err(Error::NoQueue(_)) => Ok(true),
             Err(error) => Err(error),

@@ -5,13 +5,14 @@ use std::{sync::Arc, time::Duration};
 use lapin::options::QueuePurgeOptions;
 use queuey_core::{
     BoxFuture, Error, QueueConfig, Result,
-    operate::{Inspected, Level, Message, Operate, Reading, Replayed, address_to_shards},
+    operate::{ConfirmedLevels, Inspected, Level, Message, Operate, Reading, Replayed, address_to_shards},
     recurring::Firing,
 };
 use queuey_syntax::auxiliary::Auxiliary;
 
 mod republish;
 mod delete;
+mod levels;
 
 use super::{RabbitMqBackend, Shared};
 use crate::{
@@ -59,6 +60,10 @@ impl Operate for RabbitMqBackend {
         Box::pin(self.with_timeout(async move {
             level(&self.0.consume_connection().await?.live().await?, &short_name(queue)?).await
         }))
+    }
+
+    fn confirmed_levels(&self) -> Box<dyn ConfirmedLevels + '_> {
+        Box::new(levels::Levels::new(self))
     }
 
     fn read<'a>(&'a self, queue: &'a str) -> BoxFuture<'a, Result<Box<dyn Reading>>> {

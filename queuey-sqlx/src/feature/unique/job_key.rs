@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use queuey_core::{
     Envelope, JobContext,
-    store::{UNIQUE_METADATA, sql_millis as millis},
+    store::{UNIQUE_METADATA, UNTIL_STARTED_METADATA, sql_millis as millis},
 };
 use uuid::Uuid;
 
@@ -15,9 +15,6 @@ use crate::table::{
     },
     time::duration_of,
 };
-
-/// Metadata entry of a job whose key is released at its start instead. It has [`JobKey::retry`], if any.
-const UNTIL_STARTED_METADATA: &str = "queuey.until-started";
 
 /// Metadata entry of a job whose retries a newer version cancels.
 pub(super) const REPLACES_RETRIES_METADATA: &str = "queuey.replace-retries";

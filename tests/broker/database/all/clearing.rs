@@ -70,6 +70,8 @@ async fn a_clear_frees_keys_and_places_and_the_running_job_finishes() {
     queue.resume().await.unwrap();
     let report = queue.clear().await.unwrap();
     assert!(report.is_complete() && report.removed == 4 * count + 4, "{report:?}");
+    assert_eq!(report.until_started, count);
+    assert!(report.gaps.iter().any(|gap| gap.text.contains("enqueue them again")), "{report:?}");
     for id in [ready, due, delayed, on_broker] {
         assert_eq!(site.state(id).await, Some(JobState::Cancelled));
     }

@@ -4,9 +4,9 @@ use std::{ffi::OsString, process::ExitCode};
 
 use lapin::BasicProperties;
 use queuey::{
-    Backend, Job, QueueSet, Queues, RabbitMqBackend,
+    Backend, Job, Producer, QueueSet, Queues, RabbitMqBackend,
     events::{Binding, ExchangeKind},
-    ops::Management,
+    ops::{Management, QueueAccess},
 };
 use queuey_broker_tests::{Admin, ClosedPort, Node, Running, Starts, eventually, shared_broker, unique};
 use queuey_core::backend::Intake;
@@ -166,7 +166,7 @@ async fn the_doctor_reports_a_policy_and_a_permission_that_break_a_subscription(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn stats_count_the_queue_of_a_source() {
+async fn stats_count_the_queue_of_a_source_and_a_clear_names_it() {
     let node = Node::options().management().start().await;
     let (admin, backend) = (Admin::new(node.url()), queuey::connect(node.url()).await.unwrap());
     // The broker delivers only to the first consumer, which takes one message.
@@ -190,6 +190,12 @@ async fn stats_count_the_queue_of_a_source() {
         run_for(&node, &[Shop::Mails.config()], &["stats", "--json"]).await.objects()[0]["ready"].clone()
     };
     eventually("the source counts", async || ready().await == 3).await;
+    let queue =
+        Producer::<Shop>::new(queuey::connect(node.url()).await.unwrap()).await.unwrap().queue(Shop::Mails);
+    let report = queue.clear().await.unwrap();
+    assert!(report.gaps.iter().any(|gap| gap.misses_jobs && gap.text.contains("`legacy`")), "{report:?}");
+    channel.queue_purge("legacy".into(), Default::default()).await.unwrap();
+    assert!(queue.clear().await.unwrap().is_complete());
     worker.stop().await;
 }
 
